@@ -14,7 +14,7 @@ import { webSocketTransport } from '@troupe/transport-ws'
 import { raftClient } from '../src/consensus/raft/client.ts'
 import { raftGroup } from '../src/consensus/raft/group.ts'
 import { raft } from '../src/consensus/raft/raft.ts'
-import { sharedRaftLog } from '../src/consensus/raft/storage/shared-log.ts'
+import { sharedRaftLog } from '../src/consensus/raft/storage/disk.ts'
 
 const IDS = ['a', 'b', 'c']
 const VALUE = 'x'.repeat(100)

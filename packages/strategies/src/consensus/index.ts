@@ -34,8 +34,13 @@ export { type RaftEvent } from './raft/events.ts'
 export { type RaftGroup, raftGroup } from './raft/group.ts'
 export { type RaftMachine, type RaftOptions, raft, raftGuarantee } from './raft/raft.ts'
 export { type MemberReport, type RaftGroupStatus, type RaftStatus } from './raft/status.ts'
-export { type DiskRaftStorageOptions, diskRaftStorage } from './raft/storage/disk.ts'
+export {
+  type DiskRaftStorageOptions,
+  diskRaftStorage,
+  type SharedRaftLog,
+  type SharedRaftLogOptions,
+  sharedRaftLog,
+} from './raft/storage/disk.ts'
 export { memoryRaftStorage } from './raft/storage/memory.ts'
-export { type SharedRaftLog, type SharedRaftLogOptions, sharedRaftLog } from './raft/storage/shared-log.ts'
 export { type RaftStorage, type StateChunks, type StoredSnapshot } from './raft/storage.ts'
 export type { ArbiterOptions, GroupView, ViewStore } from './raft/views.ts'

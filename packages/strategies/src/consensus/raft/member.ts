@@ -4,9 +4,9 @@ import {
   DataCodec,
   type Deferred,
   type Forwarded,
+  type Handlers,
   InvalidOptionError,
   type Ref,
-  relayed,
   StashFullError,
 } from '@troupe/core'
 import { type ConfigurationChange, changedBy, isLeaving, membersOf, voteResult } from './core/configuration.ts'
@@ -19,28 +19,28 @@ import { HistoryLostError, LeaderLostError, RaftRefusedError } from './errors.ts
 import type { EventReporter } from './events.ts'
 import type {
   AwaitedChange,
-  EntryRange,
   Inner,
   Introduction,
   LeaderListener,
+  Loaded,
   MemberRef,
   SessionWrite,
   SnapshotPiece,
 } from './group.ts'
-import { checkFounders, type Peers } from './peers.ts'
-import { RestWatch } from './rest-watch.ts'
+import { checkFounders, Peers, RestWatch } from './peers.ts'
+import { Queries } from './queries.ts'
 import type { Command, Outcome, SessionMachine } from './sessions.ts'
 import { Snapshots } from './snapshots.ts'
 import { type RaftStatus, statusOf } from './status.ts'
 import type { RaftStorage } from './storage.ts'
 import { type ArbiterOptions, type GroupView, Views } from './views.ts'
-import { isChange, isMemberList, isMessageTo, isPiece, isRange, isSessionWrite, isView } from './well-formed.ts'
+import { isChange, isMemberList, isMessageTo, isPiece, isSessionWrite, isView } from './well-formed.ts'
 
-interface MemberParts {
+/** What a member consists of, once its storage is loaded. */
+export interface MemberParts {
   readonly core: RaftCore
   readonly storage: RaftStorage
   readonly machine: SessionMachine
-  readonly peers: Peers
   readonly heartbeatMs: number
   readonly snapshotEvery: number
   readonly stateBytes: number
@@ -59,25 +59,11 @@ interface Proposed {
   readonly reply: Deferred<unknown>
 }
 
-/** A question that waits until a state is recent enough. */
-interface Asked {
-  readonly answer: () => unknown
-  readonly reply: Deferred<unknown>
-}
-
-interface FollowerRead extends Asked {
-  /** The entry that must be applied. */
-  readonly index: number
-}
-
 /**
  * Heartbeats wait behind an operation that is being sent. Sending a larger one could take as long as an election, and
  * end the leadership.
  */
 const MAX_OPERATION_BYTES = 4 * 1024 * 1024
-
-/** Size of the entries in one answer to a backup. */
-const BACKUP_BYTES = 1024 * 1024
 
 /** How long a turn may take before the rest of its work waits for the next one, in ms. */
 const TURN_MS = 5
@@ -85,8 +71,85 @@ const TURN_MS = 5
 /** How long a change waits for new members, in ms. */
 const MEETING_MS = 1_000
 
+/**
+ * The handlers of the actor of a member. Requests wait until `$loaded` has arrived.
+ *
+ * @param storage closed when the actor ends
+ */
+export function memberHandlers(
+  ctx: Context<Inner>,
+  id: string,
+  storage: RaftStorage,
+  partsOf: (loaded: Loaded) => MemberParts,
+): Handlers<Inner> {
+  const peers = new Peers(ctx, id, (other) => ctx.self.tell('$met', other))
+  let member: Member | null = null
+  let registered: readonly MemberRef[] = []
+  let isNew = false
+  let storageName: string | undefined
+  const whenLoaded = <T>(act: (member: Member) => T): T | Forwarded =>
+    member === null ? setAside(ctx, id) : act(member)
+  ctx.onStop(() => {
+    member?.leave()
+    return storage.close()
+  })
+  return {
+    write: (operation) => whenLoaded((member) => member.write([0, operation])),
+    $open: () => whenLoaded((member) => member.write([1])),
+    $write: (request) => whenLoaded((member) => member.writeOnce(request)),
+    read: (question) => whenLoaded(({ queries }) => queries.read(question)),
+    followerRead: (question) => whenLoaded(({ queries }) => queries.followerRead(question)),
+    staleRead: (question) => whenLoaded(({ queries }) => queries.staleRead(question)),
+    $readIndex: () => whenLoaded(({ queries }) => queries.readIndex()),
+    $entries: (range) => whenLoaded(({ queries }) => queries.entries(range)),
+    status: () => whenLoaded((member) => member.status()),
+    change: (change) => whenLoaded((member) => member.change(change)),
+    $change: (change) => member?.changeAgain(change),
+    transfer: (to) => whenLoaded((member) => member.transfer(to)),
+    settle: (members) => whenLoaded((member) => member.settle(members)),
+    $follow: (client) => whenLoaded((member) => member.follow(client)),
+    $left: (client) => member?.left(client),
+    $id: () =>
+      whenLoaded(({ founders }) => ({
+        id,
+        founders,
+        isNew,
+        ...(storageName !== undefined && { storage: storageName }),
+      })),
+    // Messages that arrive before the log is loaded are dropped: their senders repeat them.
+    $step: (message) => member?.step(message),
+    $view: (view) => member?.view(view),
+    $piece: (piece) => whenLoaded((member) => member.piece(piece)),
+    $members: (refs) => {
+      registered = refs
+      if (member === null) return
+      peers.update(refs)
+      member.watchOthers()
+    },
+    $met: (other) => {
+      member?.meet(other)
+      ctx.unstash()
+    },
+    $meet: (ref) => peers.meet(ref),
+    $forgotten: (name) => {
+      if (isNew || (name !== undefined && name === storageName)) throw new HistoryLostError(id, {})
+    },
+    $loaded: (loaded) => {
+      isNew = loaded.isNew
+      storageName = loaded.stored.snapshot.storage
+      member = new Member(ctx, peers, partsOf(loaded))
+      // Peers check the founders of the group, which are known only now.
+      peers.update(registered)
+      ctx.unstash()
+    },
+    $lost: () => member?.lost(),
+    $turn: () => member?.turn(),
+    $tick: () => member?.tick(),
+  }
+}
+
 /** Stashes the present message until the log is loaded, or a leader is known. */
-export function setAside(ctx: Context<Inner>, id: string): Forwarded {
+function setAside(ctx: Context<Inner>, id: string): Forwarded {
   try {
     return ctx.stash()
   } catch (error) {
@@ -97,6 +160,7 @@ export function setAside(ctx: Context<Inner>, id: string): Forwarded {
 
 /** Carries out the effects of the core of a member, and answers the asks of clients. A write begins at `write`. */
 export class Member {
+  readonly queries: Queries
   readonly #ctx: Context<Inner>
   readonly #clock: Clock
   readonly #core: RaftCore
@@ -112,12 +176,7 @@ export class Member {
   readonly #writes = new Writes()
   /** Asks that wait for an entry to be applied, by its index. */
   readonly #proposed = new Map<number, Proposed>()
-  readonly #asked = new Map<number, Asked>()
   readonly #clients: Map<string, Ref<LeaderListener>>
-  /** The commit index that the storage had at the start. */
-  readonly #loadedCommit: number
-  #lastTag = 0
-  #followerReads: FollowerRead[] = []
   #isAwake = false
   /** A new commit index. It is written with the next entries, or at the next tick. */
   #unsaved: Persist | null = null
@@ -128,24 +187,24 @@ export class Member {
   /** Whether it is to begin the first election of the group: one of the founders does. */
   #isFirst: boolean
 
-  constructor(ctx: Context<Inner>, parts: MemberParts) {
+  constructor(ctx: Context<Inner>, peers: Peers, parts: MemberParts) {
     this.#ctx = ctx
     this.#clock = ctx.clock
     this.#core = parts.core
-    this.#loadedCommit = parts.core.log.committed
     this.#storage = parts.storage
     this.#machine = parts.machine
-    this.#peers = parts.peers
+    this.#peers = peers
     this.#heartbeatMs = parts.heartbeatMs
     this.#electionMs = parts.electionMs
     this.#reporter = parts.reporter
     this.#clients = parts.clients
     for (const client of parts.clients.values()) ctx.watch(client, '$left', client)
-    const { core, peers, arbiter, machine, electionMs, isNewId } = parts
+    const { core, arbiter, machine, electionMs, isNewId } = parts
     this.#isFirst = isNewId && arbiter === null && core.term === 0 && core.configuration.voters[0] === core.id
     const wake = (): void => this.wake()
     this.#views = arbiter && new Views(ctx, core, peers, arbiter, machine.founders, electionMs[0], wake)
-    this.#snapshots = new Snapshots(ctx, parts, this.#codec, () => this.wake())
+    this.#snapshots = new Snapshots(ctx, { ...parts, peers }, this.#codec, wake)
+    this.queries = new Queries(ctx, this, core, machine, this.#views)
     this.#restWatch = new RestWatch((ref) => void ctx.self.tell('$lost', ref))
     ctx.onStop(() => void this.#restWatch.watch([], 0))
     this.wake()
@@ -154,26 +213,26 @@ export class Member {
   // Requests
 
   write(command: Command): Deferred<unknown> | Forwarded {
-    if (this.#core.role !== 'leader') return this.#elsewhere()
+    if (this.#core.role !== 'leader') return this.elsewhere()
     let data: Uint8Array
     try {
       data = this.#codec.encode(command)
     } catch (error) {
       return this.#ctx.replyError(error)
     }
-    if (data.length > MAX_OPERATION_BYTES) return this.#refuse('too-large')
+    if (data.length > MAX_OPERATION_BYTES) return this.refuse('too-large')
     return this.#proposal(this.#core.propose(data.slice()))
   }
 
   writeOnce(request: SessionWrite<unknown>): Deferred<unknown> | Forwarded {
-    if (!isSessionWrite(request)) return this.#refuse('malformed')
+    if (!isSessionWrite(request)) return this.refuse('malformed')
     return this.write([2, request.session, request.sequence, request.answered, request.operation])
   }
 
   change(change: ConfigurationChange): Deferred<unknown> | Forwarded {
-    if (!isChange(change)) return this.#refuse('malformed')
-    if (this.#views !== null) return this.#refuse('arbiter')
-    if (this.#core.role !== 'leader') return this.#elsewhere()
+    if (!isChange(change)) return this.refuse('malformed')
+    if (this.#views !== null) return this.refuse('arbiter')
+    if (this.#core.role !== 'leader') return this.elsewhere()
     if (this.#keepsMajority(change)) return this.#proposal(this.#core.proposeChange(change))
     const reply = this.#ctx.reply<unknown>()
     this.changeAgain({ change, reply, untilMs: this.#clock.now() + MEETING_MS })
@@ -210,15 +269,15 @@ export class Member {
   }
 
   settle(members: readonly string[]): boolean | Forwarded {
-    if (!isMemberList(members)) return this.#refuse('malformed')
-    if (this.#views === null) return this.#refuse('no-arbiter')
-    return this.#core.role === 'leader' ? this.#views.settle(members) : this.#elsewhere()
+    if (!isMemberList(members)) return this.refuse('malformed')
+    if (this.#views === null) return this.refuse('no-arbiter')
+    return this.#core.role === 'leader' ? this.#views.settle(members) : this.elsewhere()
   }
 
   #proposal(proposal: Proposal): Deferred<unknown> | Forwarded {
     if ('dropped' in proposal) {
-      if (proposal.dropped === 'no-leader') return this.#elsewhere()
-      return this.#refuse(proposal.dropped)
+      if (proposal.dropped === 'no-leader') return this.elsewhere()
+      return this.refuse(proposal.dropped)
     }
     const reply = this.#ctx.reply<unknown>()
     this.#await(proposal.accepted, reply)
@@ -230,81 +289,12 @@ export class Member {
     this.wake()
   }
 
-  #refuse(reason: RaftRefusedError['reason']): Forwarded {
+  refuse(reason: RaftRefusedError['reason']): Forwarded {
     return this.#ctx.replyError(new RaftRefusedError(this.#core.id, reason))
   }
 
-  read(question: unknown): unknown {
-    const query = (): unknown => this.#machine.query(question)
-    if (this.#core.leadership?.answersNow(this.#clock.now()) !== true) return this.#confirmed(query)
-    try {
-      return query()
-    } catch (error) {
-      return this.#ctx.replyError(error)
-    }
-  }
-
-  readIndex(): Deferred<unknown> | Forwarded {
-    return this.#confirmed(() => {
-      // The follower that asks waits for it.
-      this.#core.leadership?.sendCommit()
-      return this.#core.log.applied
-    })
-  }
-
-  /** Calls `answer` once a majority has confirmed that this member leads. */
-  #confirmed(answer: () => unknown): Deferred<unknown> | Forwarded {
-    if (this.#core.role !== 'leader') return this.#elsewhere()
-    const reply = this.#ctx.reply<unknown>()
-    this.#asked.set(++this.#lastTag, { answer, reply })
-    this.#core.read(this.#lastTag, this.#clock.now())
-    this.wake()
-    return reply
-  }
-
-  /** @see Ongaro 2014, 6.4 */
-  followerRead(question: unknown): unknown {
-    const leader = this.#otherLeader
-    if (leader === undefined) return this.read(question)
-    this.#stir()
-    const reply = this.#ctx.reply<unknown>()
-    this.#ctx.ask(leader, '$readIndex').then(
-      (index) => {
-        this.#followerReads.push({ index, answer: () => this.#machine.query(question), reply })
-        this.wake()
-      },
-      (error) => reply.reject(relayed(error)),
-    )
-    return reply
-  }
-
-  /** Entries for a backup. */
-  entries(range: EntryRange): Deferred<unknown> | Forwarded {
-    if (!isRange(range)) return this.#refuse('malformed')
-    const { from, to } = range
-    const reply = this.#ctx.reply<unknown>()
-    const answer = (): readonly Entry[] | null =>
-      this.#core.log.from(from, BACKUP_BYTES)?.slice(0, to + 1 - from) ?? null
-    this.#followerReads.push({ index: to, answer, reply })
-    this.wake()
-    return reply
-  }
-
-  staleRead(question: unknown): Deferred<unknown> | Forwarded {
-    const reply = this.#ctx.reply<unknown>()
-    const query = (): unknown => {
-      if (this.#views?.isRecent(this.#clock.now()) === false) throw new RaftRefusedError(this.#core.id, 'outdated')
-      return this.#machine.query(question)
-    }
-    const read = { index: this.#loadedCommit, answer: query, reply }
-    // A member that starts applies its log in several turns. Until then its state is as old as its snapshot.
-    if (this.#core.log.applied < read.index) this.#followerReads.push(read)
-    else answer(read)
-    return reply
-  }
-
   transfer(to: string): boolean | Forwarded {
-    if (this.#core.role !== 'leader') return this.#elsewhere()
+    if (this.#core.role !== 'leader') return this.elsewhere()
     this.wake()
     return this.#core.transfer(to, this.#clock.now())
   }
@@ -317,25 +307,25 @@ export class Member {
   }
 
   /** Forwards the present message to the leader, or stashes it until there is one. */
-  #elsewhere(): Forwarded {
+  elsewhere(): Forwarded {
     const { id, configuration } = this.#core
-    const leader = this.#otherLeader
+    const leader = this.otherLeader
     if (leader !== undefined) {
-      this.#stir()
+      this.stir()
       return this.#ctx.forward(leader)
     }
-    return membersOf(configuration).includes(id) ? setAside(this.#ctx, id) : this.#refuse('no-member')
+    return membersOf(configuration).includes(id) ? setAside(this.#ctx, id) : this.refuse('no-member')
   }
 
   /** Ends the rest, as a request is sent to the leader, which may not answer, or a member is there that may lack entries. */
-  #stir(): void {
+  stir(): void {
     if (!this.#core.isResting) return
     this.#core.stir(this.#clock.now())
     this.wake()
   }
 
   /** The leader, if it is known and another member. */
-  get #otherLeader(): MemberRef | undefined {
+  get otherLeader(): MemberRef | undefined {
     const { leader, id } = this.#core
     return leader === null || leader === id ? undefined : this.#peers.get(leader)
   }
@@ -383,7 +373,7 @@ export class Member {
   }
 
   piece(piece: SnapshotPiece): void | Promise<void> | Forwarded {
-    return isPiece(piece) ? this.#snapshots.take(piece) : this.#refuse('malformed')
+    return isPiece(piece) ? this.#snapshots.take(piece) : this.refuse('malformed')
   }
 
   get founders(): readonly string[] {
@@ -393,7 +383,7 @@ export class Member {
   /** Another member has introduced itself. @throws {FoundersDifferError} */
   meet(other: Introduction): void {
     checkFounders(this.#core.id, this.#machine, other, this.#ctx.log)
-    this.#stir()
+    this.stir()
     if (this.#isFirst) this.wake()
   }
 
@@ -418,7 +408,7 @@ export class Member {
       this.wake()
       break
     }
-    this.#answerFollowerReads()
+    this.queries.answerApplied()
     this.#reporter?.look(nowMs)
     this.#views?.look(nowMs)
     this.watchOthers()
@@ -447,7 +437,7 @@ export class Member {
       if (this.#restWatch.watch(others, 2 * most) && isResting) this.lost()
       return
     }
-    const leader = isResting ? this.#otherLeader : undefined
+    const leader = isResting ? this.otherLeader : undefined
     const isMissing = this.#restWatch.watch(leader === undefined ? [] : [leader], least)
     if (isResting && (isMissing || leader === undefined)) this.lost()
   }
@@ -491,11 +481,8 @@ export class Member {
       this.#keepPromises()
     }
     if (committed.length > 0) this.#apply(committed)
-    for (const { tag } of reads) this.#answer(tag)
-    for (const tag of lostReads) {
-      this.#asked.get(tag)?.reply.reject(new LeaderLostError(this.#core.id, 'it could answer'))
-      this.#asked.delete(tag)
-    }
+    for (const { tag } of reads) this.queries.confirmed(tag)
+    for (const tag of lostReads) this.queries.lost(tag)
     if (role === null) return
     this.#ctx.log.info(`${role.role} in term ${this.#core.term}, led by ${role.leader ?? 'nobody'}`)
     if (role.role === 'leader') for (const client of this.#clients.values()) this.#announce(client)
@@ -559,26 +546,6 @@ export class Member {
     if (entry.data.length === 0) return { result: undefined }
     return this.#machine.apply(this.#codec.decode(entry.data) as Command, entry.index)
   }
-
-  #answer(tag: number): void {
-    answer(this.#asked.get(tag)!)
-    this.#asked.delete(tag)
-  }
-
-  #answerFollowerReads(): void {
-    if (this.#followerReads.length === 0) return
-    const { applied } = this.#core.log
-    for (const read of this.#followerReads) if (read.index <= applied) answer(read)
-    this.#followerReads = this.#followerReads.filter(({ index }) => index > applied)
-  }
-}
-
-function answer({ answer, reply }: Asked): void {
-  try {
-    reply.resolve(answer())
-  } catch (error) {
-    reply.reject(error)
-  }
 }
 
 /** One write to the storage, and the promises that rest on it. */
@@ -593,10 +560,6 @@ interface Write {
 /** Writes in progress, in order. A promise is sent when its write and all earlier ones are on disk. */
 class Writes {
   readonly #queue: Write[] = []
-
-  get isEmpty(): boolean {
-    return this.#queue.length === 0
-  }
 
   /** @param token null when nothing is written, and the promises rest on earlier writes */
   add(token: PersistToken | null, promises: readonly RaftMessage[]): Write {

@@ -2,7 +2,6 @@ import {
   type Actor,
   actor,
   DataCodec,
-  type Forwarded,
   InvalidOptionError,
   is,
   NewerFormatError,
@@ -17,11 +16,9 @@ import type { Guarantee } from '../../replication/guarantee.ts'
 import type { StateMachine } from '../../replication/state-machine.ts'
 import { RaftCore } from './core/raft-core.ts'
 import { beginning } from './core/ready.ts'
-import { HistoryLostError } from './errors.ts'
 import { EventReporter, type RaftEvent } from './events.ts'
-import type { AnyGroup, Inner, LeaderListener, Loaded, MemberRef, RaftGroup } from './group.ts'
-import { Member, setAside } from './member.ts'
-import { Peers } from './peers.ts'
+import type { AnyGroup, Inner, LeaderListener, Loaded, RaftGroup } from './group.ts'
+import { type MemberParts, memberHandlers } from './member.ts'
 import { SessionMachine } from './sessions.ts'
 import { measured, type Pause, piecesOf, readState } from './state-pieces.ts'
 import { memoryRaftStorage } from './storage/memory.ts'
@@ -160,14 +157,7 @@ export function raft(
   return actor(
     token,
     (ctx) => {
-      const peers = new Peers(ctx, settings.id, (other) => ctx.self.tell('$met', other))
-      let member: Member | null = null
-      let registered: readonly MemberRef[] = []
-      let isNew = false
-      let storageName: string | undefined
-      const start = ({ stored, machine, stateBytes, ...loaded }: Loaded): void => {
-        isNew = loaded.isNew
-        storageName = stored.snapshot.storage
+      const partsOf = ({ stored, machine, stateBytes }: Loaded): MemberParts => {
         const random = (bound: number): number => ctx.random.below(bound)
         // A leader with an arbiter needs no majority, and checks the members by their heartbeats.
         const kind = arbiter?.acks === 0 ? 'lossy' : 'safe'
@@ -175,69 +165,15 @@ export function raft(
         const core = new RaftCore({ ...LIMITS, ...settings, random, ...rules }, stored, ctx.clock.now())
         const { onEvent, electionMs } = settings
         const reporter = onEvent === undefined ? null : new EventReporter(core, 2 * electionMs[1], onEvent, ctx.log)
-        member = new Member(ctx, { ...settings, arbiter, reporter, core, storage, machine, stateBytes, peers, clients })
-        // Peers check the founders of the group, which are known only now.
-        peers.update(registered)
-        ctx.unstash()
+        return { ...settings, arbiter, reporter, core, storage, machine, stateBytes, clients }
       }
-      const whenLoaded = <T>(act: (member: Member) => T): T | Forwarded =>
-        member === null ? setAside(ctx, settings.id) : act(member)
       ctx.pipe(
         load(storage, settings.members, machine, ctx.self.id, () => ctx.sleep(0)),
         '$loaded',
       )
-      ctx.onStop(() => {
-        member?.leave()
-        return storage.close()
-      })
       ctx.register(token)
       ctx.subscribe(token, '$members')
-      return {
-        write: (operation) => whenLoaded((member) => member.write([0, operation])),
-        read: (question) => whenLoaded((member) => member.read(question)),
-        followerRead: (question) => whenLoaded((member) => member.followerRead(question)),
-        staleRead: (question) => whenLoaded((member) => member.staleRead(question)),
-        $readIndex: () => whenLoaded((member) => member.readIndex()),
-        $entries: (range) => whenLoaded((member) => member.entries(range)),
-        status: () => whenLoaded((member) => member.status()),
-        change: (change) => whenLoaded((member) => member.change(change)),
-        transfer: (to) => whenLoaded((member) => member.transfer(to)),
-        settle: (members) => whenLoaded((member) => member.settle(members)),
-        $open: () => whenLoaded((member) => member.write([1])),
-        $write: (request) => whenLoaded((member) => member.writeOnce(request)),
-        $follow: (client) => whenLoaded((member) => member.follow(client)),
-        $left: (client) => member?.left(client),
-        $id: () =>
-          whenLoaded(({ founders }) => ({
-            id: settings.id,
-            founders,
-            isNew,
-            ...(storageName !== undefined && { storage: storageName }),
-          })),
-        // Messages that arrive before the log is loaded are dropped: their senders repeat them.
-        $step: (message) => member?.step(message),
-        $view: (view) => member?.view(view),
-        $piece: (piece) => whenLoaded((member) => member.piece(piece)),
-        $members: (refs) => {
-          registered = refs
-          if (member === null) return
-          peers.update(refs)
-          member.watchOthers()
-        },
-        $met: (other) => {
-          member?.meet(other)
-          ctx.unstash()
-        },
-        $meet: (ref) => peers.meet(ref),
-        $forgotten: (name) => {
-          if (isNew || (name !== undefined && name === storageName)) throw new HistoryLostError(settings.id, {})
-        },
-        $loaded: start,
-        $change: (change) => member?.changeAgain(change),
-        $lost: () => member?.lost(),
-        $turn: () => member?.turn(),
-        $tick: () => member?.tick(),
-      }
+      return memberHandlers(ctx, settings.id, storage, partsOf)
     },
     { stashCapacity: 10_000, supervise: unlessStorageIsWrong },
   )

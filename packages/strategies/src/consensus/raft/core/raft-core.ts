@@ -3,15 +3,7 @@ import { Voter } from './election.ts'
 import { Leadership, type Proposal } from './leadership.ts'
 import type { AppendRequest, InstallRequest, RaftMessage, SnapshotId } from './message.ts'
 import { type Entry, type EntryId, RaftLog } from './raft-log.ts'
-import {
-  Effects,
-  type HardState,
-  type PersistToken,
-  type Ready,
-  type ReadyRead,
-  type Role,
-  type Stored,
-} from './ready.ts'
+import type { HardState, Persist, PersistToken, Ready, ReadyRead, Role, Stored } from './ready.ts'
 
 /** Settings of one member. Times are in ms. */
 export interface RaftCoreOptions {
@@ -412,5 +404,102 @@ export class RaftCore {
    */
   snapshotEnded(id: string, isInstalled: boolean): void {
     this.#leadership?.snapshotEnded(id, isInstalled)
+  }
+}
+
+/** The present state of a member, as far as its host needs it. */
+interface Situation {
+  readonly hard: HardState
+  readonly role: Role
+  readonly leader: string | null
+}
+
+const NONE: readonly never[] = []
+
+/** Collects effects until the host takes them. */
+class Effects {
+  readonly #log: RaftLog
+  readonly #pipelinesWrites: boolean
+  #now: RaftMessage[] = []
+  #promises: RaftMessage[] = []
+  /** Confirmed reads, by rising index. */
+  #reads: ReadyRead[] = []
+  #lostReads: number[] = []
+  /** As the host knows them. */
+  #hard: HardState
+  #role: Role = 'follower'
+  #leader: string | null = null
+
+  /** @param hard as it is on disk */
+  constructor(log: RaftLog, pipelinesWrites: boolean, hard: HardState) {
+    this.#log = log
+    this.#pipelinesWrites = pipelinesWrites
+    this.#hard = hard
+  }
+
+  send(message: RaftMessage): void {
+    // A vote or an acknowledgement is void if a crash makes its sender forget it: it waits for the disk.
+    const isPromise = message.kind === 'append-reply' || message.kind === 'vote-reply'
+    if (isPromise) this.#promises.push(message)
+    else this.#now.push(message)
+  }
+
+  answer(read: ReadyRead): void {
+    this.#reads.push(read)
+  }
+
+  loseReads(tags: readonly number[]): void {
+    for (const tag of tags) this.#lostReads.push(tag)
+  }
+
+  /** @returns null when there is nothing to do */
+  take({ hard, role, leader }: Situation): Ready | null {
+    const persist = this.#persist(hard)
+    const committed = this.#log.takeCommitted(!this.#pipelinesWrites)
+    const reads = this.#takeReads()
+    const isRoleNew = role !== this.#role || leader !== this.#leader
+    const messages = this.#now.length + this.#promises.length
+    const count = messages + committed.length + reads.length + this.#lostReads.length
+    if (persist === null && !isRoleNew && count === 0) return null
+    const ready = {
+      now: this.#now,
+      persist,
+      afterPersist: this.#promises,
+      committed,
+      reads,
+      lostReads: this.#lostReads,
+      role: isRoleNew ? { role, leader } : null,
+    }
+    this.#now = []
+    this.#promises = []
+    this.#lostReads = []
+    this.#role = role
+    this.#leader = leader
+    return ready
+  }
+
+  #persist(hard: HardState): Persist | null {
+    const log = this.#log
+    const isVoteNew = hard.term !== this.#hard.term || hard.vote !== this.#hard.vote
+    const isHardNew = isVoteNew || hard.commit !== this.#hard.commit
+    if (!isHardNew && !log.hasUnwritten) return null
+    this.#hard = hard
+    const snapshot = log.takeSnapshot()
+    const entries = log.takeUnwritten()
+    const sync = isVoteNew || entries.length > 0 || snapshot !== null
+    return {
+      hard: isHardNew ? hard : null,
+      entries,
+      snapshot,
+      sync,
+      token: { term: hard.term, last: log.last, snapshot },
+    }
+  }
+
+  /** The reads whose entries the host has been told to apply. */
+  #takeReads(): readonly ReadyRead[] {
+    if (this.#reads.length === 0) return NONE
+    const later = this.#reads.findIndex(({ index }) => index > this.#log.applying)
+    return this.#reads.splice(0, later === -1 ? this.#reads.length : later)
   }
 }

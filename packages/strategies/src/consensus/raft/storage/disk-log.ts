@@ -1,5 +1,141 @@
-import { type Disk, type DiskLock, FileInUseError, Serial } from '@troupe/core'
-import { type LogNames, OpenLog } from './open-log.ts'
+import {
+  DataCodec,
+  type Disk,
+  type DiskFile,
+  type DiskLock,
+  FileClosedError,
+  FileInUseError,
+  Serial,
+} from '@troupe/core'
+import type { SnapshotId } from '../core/message.ts'
+import type { Entry, EntryId } from '../core/raft-log.ts'
+import type { Persist, Stored } from '../core/ready.ts'
+import { RaftStorageDamagedError } from '../errors.ts'
+import type { RaftStorage, StateChunks, StoredSnapshot } from '../storage.ts'
+import { numbersOf } from './file-record.ts'
+import { GroupLog } from './group-log.ts'
+import { LogContent, type LogStep, type SmallSnapshot, startFrom, stepRecord } from './log-step.ts'
+import { readLog, type Segment } from './recovery.ts'
+import { SmallState, SnapshotFiles } from './snapshot-files.ts'
+
+/** The names of the files of a log. */
+export interface LogNames {
+  /** The files of the log are called `LOG.1`, `LOG.2` and so on. The lock is called `LOG`. */
+  readonly log: string
+  /** Snapshots of a group are called `SNAPSHOTS.1`, `SNAPSHOTS.2` and so on. */
+  readonly snapshotsOf: (group: string) => string
+}
+
+/** The storage of one member, whose log may be shared with others. */
+export class DiskStorage implements RaftStorage {
+  readonly #disk: Disk
+  readonly #log: DiskLog
+  readonly #names: LogNames
+  readonly #group: string
+  readonly #smallBytes: number
+  readonly #snapshots: SnapshotFiles
+  /** Runs `load`, `close` and `writeSnapshot` one after another. */
+  readonly #owner = new Serial()
+  #open: OpenLog | null = null
+  /** The latest snapshot, if it lies in the log. */
+  #saved: SmallSnapshot | null = null
+
+  /** @param smallBytes states up to this size are stored in the log */
+  constructor(disk: Disk, log: DiskLog, names: LogNames, group: string, smallBytes: number) {
+    this.#disk = disk
+    this.#log = log
+    this.#names = names
+    this.#group = group
+    this.#smallBytes = smallBytes
+    this.#snapshots = new SnapshotFiles(disk, names.snapshotsOf(group))
+  }
+
+  load(): Promise<Stored | null> {
+    return this.#owner.run(async () => {
+      await this.#close()
+      this.#open = await this.#log.join(this.#group)
+      try {
+        return await this.#load(this.#open)
+      } catch (error) {
+        await this.#close()
+        throw error
+      }
+    })
+  }
+
+  async #load(open: OpenLog): Promise<Stored | null> {
+    const log = await open.logOf(this.#group)
+    const inFile = await this.#snapshots.load(await this.#disk.list())
+    const isInLog = log !== null && log.saved !== null && log.saved.snapshot.index >= (inFile?.index ?? 0)
+    this.#saved = isInLog ? log.saved : null
+    if (isInLog && inFile !== null) await this.#snapshots.clear()
+    const snapshot = this.#saved?.snapshot ?? inFile
+    if (snapshot === null && log === null) return null
+    if (snapshot === null) throw new RaftStorageDamagedError(this.#names.snapshotsOf(this.#group), 'is missing')
+    if (!isInLog) await open.savedElsewhere(this.#group, snapshot)
+    if (log === null) return this.#load(open)
+    const { content } = log
+    const { base, last, hard } = content
+    if (snapshot.index < base.index)
+      throw new RaftStorageDamagedError(this.#names.log, `begins at ${base.index}, behind the snapshot`)
+    const stored = startFrom(snapshot, content)
+    const next = stored.entries.at(-1) ?? snapshot
+    const isReset = next.index !== last.index || next.term !== last.term
+    if (isReset || stored.hard.term !== hard.term || stored.hard.commit !== hard.commit)
+      await open.write(this.#group, {
+        hard: stored.hard,
+        entries: [],
+        snapshot: isReset ? snapshot : null,
+        sync: isReset,
+      })
+    await open.compact(this.#group, snapshot.index)
+    return stored
+  }
+
+  async write(persist: Persist): Promise<void> {
+    await this.#opened.write(this.#group, persist)
+  }
+
+  writeSnapshot(snapshot: SnapshotId, state: StateChunks): Promise<void> {
+    return this.#owner.run(async () => {
+      const open = this.#opened
+      if (snapshot.index < (this.#saved?.snapshot.index ?? 0)) return
+      const small = await SmallState.read(state, this.#smallBytes)
+      if (small.isWhole && snapshot.index >= (this.#snapshots.latest?.index ?? 0)) {
+        const saved = { snapshot, state: small.pieces }
+        await open.save(this.#group, saved)
+        this.#saved = saved
+        return this.#snapshots.clear()
+      }
+      await this.#snapshots.write(snapshot, small.all())
+      this.#saved = null
+      await open.savedElsewhere(this.#group, snapshot)
+    })
+  }
+
+  async readSnapshot(): Promise<StoredSnapshot | null> {
+    return this.#saved ?? this.#snapshots.read()
+  }
+
+  async compact(index: number): Promise<void> {
+    await this.#opened.compact(this.#group, index)
+  }
+
+  get #opened(): OpenLog {
+    if (this.#open === null) throw new FileClosedError(this.#names.log, 'write to')
+    return this.#open
+  }
+
+  close(): Promise<void> {
+    return this.#owner.run(() => this.#close())
+  }
+
+  async #close(): Promise<void> {
+    this.#open = null
+    await this.#snapshots.close()
+    await this.#log.leave(this.#group)
+  }
+}
 
 /**
  * A log for one or many groups. It is open, and its name locked, while a group uses it. After a failure it is read again for the
@@ -84,4 +220,346 @@ export class DiskLog {
       await this.leave(user)
     }
   }
+}
+
+/** A change of the log of one group. With a `snapshot`, the log restarts behind it. */
+interface LogWrite extends Omit<Persist, 'token'> {
+  readonly saved?: SmallSnapshot
+}
+
+/** Writes that share a sync. */
+interface Batch {
+  readonly writes: Map<string, LogWrite[]>
+  bytes: number
+  readonly done: Promise<void>
+}
+
+/** A record has to fit into memory, whatever a thousand groups write at once. */
+const BATCH_BYTES = 16 * 1024 * 1024
+/** How much is copied between two batches, which it delays. */
+const COPY_BYTES = 256 * 1024
+/** The files may have twice the size of what the groups need, and this many more. */
+const SPARE_SEGMENTS = 4
+
+/**
+ * A log from its opening to its end or first failure, in files that are each whole and durable before the next one begins. Writes that
+ * arrive while another one is in progress are written together, with one sync.
+ */
+class OpenLog {
+  readonly #disk: Disk
+  readonly #names: LogNames
+  readonly #segmentBytes: number
+  readonly #codec = new DataCodec()
+  readonly #serial = new Serial()
+  readonly #groups = new Map<string, GroupLog>()
+  readonly #segments: Segment[] = []
+  /** The last segment. */
+  #file: DiskFile | null = null
+  /** How much of `#file` is on disk. 0 <= durableBytes <= size of the file. */
+  #durableBytes = 0
+  /** Whether a crash leaves the last segment under its name. */
+  #isNameDurable = true
+  /** Collects writes until the one before is done. */
+  #batch: Batch | null = null
+  /** Why nothing can be written: the log is closed, or a write has failed and nothing may follow the gap. */
+  #failure: unknown = null
+  #isCleaning = false
+
+  constructor(disk: Disk, names: LogNames, segmentBytes: number) {
+    this.#disk = disk
+    this.#names = names
+    this.#segmentBytes = segmentBytes
+  }
+
+  get hasFailed(): boolean {
+    return this.#failure !== null
+  }
+
+  // Reading
+
+  /** Call it once, before everything else. @throws {RaftStorageDamagedError | NewerFormatError} */
+  read(): Promise<void> {
+    return this.#run(async () => {
+      // The last process may have ended between a rename and its sync.
+      await this.#disk.sync()
+      const files = await this.#disk.list()
+      const { segments, groups, lastBytes } = await readLog(this.#disk, this.#names.log, files)
+      this.#segments.push(...segments)
+      for (const [group, log] of groups) {
+        if (log.isDropped) await this.#removeSnapshots(group, files)
+        else this.#groups.set(group, log.joined())
+      }
+      if (segments.length > 0) await this.#rewrite(lastBytes)
+    })
+  }
+
+  /**
+   * Writes the last segment again, for two reasons: a part that a crash has torn has to go, and after a failed sync the rest may be
+   * readable without being on disk.
+   */
+  async #rewrite(whole: Uint8Array): Promise<void> {
+    const part = `${this.#names.log}.next`
+    const next = await this.#disk.open(part)
+    this.#file = next
+    try {
+      await next.truncate(0)
+      await next.append(whole)
+      this.#durableBytes = next.sizeBytes
+      await this.#mark(next)
+      await next.sync()
+    } catch (error) {
+      // On a full disk it would take the last space.
+      await this.#closeFile()
+      await this.#disk.remove(part).catch(() => {})
+      throw error
+    }
+    await this.#disk.rename(part, this.#fileOf(this.#segments.at(-1)!.number))
+    await this.#disk.sync()
+    this.#durableBytes = next.sizeBytes
+  }
+
+  /** Records how much of the file is on disk, by a step without effect. */
+  async #mark(file: DiskFile): Promise<void> {
+    const [first] = this.#groups
+    if (first === undefined) return
+    const [group, { content }] = first
+    const step: LogStep = { group, kind: 'write', hard: content.hard, previous: content.last, entries: [] }
+    await file.append(stepRecord(this.#codec, file.sizeBytes, this.#durableBytes, step))
+  }
+
+  names(): Promise<string[]> {
+    return this.#run(() => [...this.#groups.keys()].sort())
+  }
+
+  /** The log of a group after all calls until now. Null if it has none. */
+  logOf(group: string): Promise<GroupLog | null> {
+    return this.#run(() => this.#groups.get(group) ?? null)
+  }
+
+  // Writing
+
+  write(group: string, write: LogWrite): Promise<void> {
+    if (this.#batch === null || this.#batch.bytes > BATCH_BYTES) this.#batch = this.#nextBatch()
+    const { writes, done } = this.#batch
+    const earlier = writes.get(group)
+    if (earlier === undefined) writes.set(group, [write])
+    else earlier.push(write)
+    for (const { data } of write.entries) this.#batch.bytes += data.length
+    return done
+  }
+
+  #nextBatch(): Batch {
+    const writes: Batch['writes'] = new Map()
+    const done = this.#run(() => {
+      if (this.#batch?.writes === writes) this.#batch = null
+      const steps: LogStep[] = []
+      let needsSync = false
+      for (const [group, all] of writes) {
+        steps.push(joined(group, all, this.#groups.get(group)?.content))
+        needsSync ||= all.some(({ sync }) => sync)
+      }
+      return this.#append(steps, needsSync)
+    })
+    return { writes, bytes: 0, done }
+  }
+
+  /** Stores a snapshot that needs no file of its own. */
+  save(group: string, saved: SmallSnapshot): Promise<void> {
+    const snapshot = this.#groups.has(group) ? null : saved.snapshot
+    return this.write(group, { hard: null, entries: [], snapshot, saved, sync: true })
+  }
+
+  /** A snapshot is in a file of its own. Makes the group known from its first one on, which the first entry follows. */
+  async savedElsewhere(group: string, snapshot: SnapshotId): Promise<void> {
+    const log = this.#groups.get(group)
+    if (log === undefined) await this.write(group, { hard: null, entries: [], snapshot, sync: true })
+    else if (log.saved !== null && log.saved.snapshot.index <= snapshot.index) log.saved = null
+  }
+
+  #run<T>(work: () => T | Promise<T>): Promise<T> {
+    return this.#serial.run(async () => {
+      if (this.#failure !== null) throw this.#failure
+      try {
+        return await work()
+      } catch (error) {
+        this.#failure = error
+        throw error
+      }
+    })
+  }
+
+  async #append(steps: readonly LogStep[], sync: boolean): Promise<void> {
+    const isFull = this.#file !== null && this.#file.sizeBytes >= this.#segmentBytes
+    if (this.#file === null || isFull) await this.#beginSegment()
+    const file = this.#file!
+    const records: Uint8Array[] = []
+    let end = file.sizeBytes
+    for (const step of steps) {
+      const record = stepRecord(this.#codec, end, this.#durableBytes, step)
+      records.push(record)
+      end += record.length
+    }
+    await file.append(records.length === 1 ? records[0]! : concat(records, end - file.sizeBytes))
+    for (const step of steps) {
+      const log = this.#groups.get(step.group) ?? new GroupLog()
+      this.#groups.set(step.group, log)
+      log.written(step, this.#segments.at(-1)!.number)
+    }
+    if (sync) await this.#sync(file)
+    if (isFull) void this.#clean()
+  }
+
+  async #sync(file: DiskFile): Promise<void> {
+    await file.sync()
+    this.#durableBytes = file.sizeBytes
+    if (this.#isNameDurable) return
+    await this.#disk.sync()
+    this.#isNameDurable = true
+  }
+
+  async #beginSegment(): Promise<void> {
+    if (this.#file !== null) {
+      await this.#sync(this.#file)
+      this.#segments.at(-1)!.sizeBytes = this.#file.sizeBytes
+    }
+    await this.#closeFile()
+    const number = (this.#segments.at(-1)?.number ?? 0) + 1
+    this.#file = await this.#disk.open(this.#fileOf(number))
+    this.#segments.push({ number, sizeBytes: 0 })
+    this.#isNameDurable = false
+    this.#durableBytes = 0
+  }
+
+  // Removing
+
+  /** Forgets the entries of a group up to `index`. */
+  compact(group: string, index: number): Promise<void> {
+    return this.#run(() => {
+      this.#groups.get(group)?.compact(index)
+      return this.#removeUnused()
+    })
+  }
+
+  drop(group: string): Promise<void> {
+    return this.#run(async () => {
+      const log = this.#groups.get(group)
+      if (log === undefined) return
+      const { hard, last } = log.content
+      await this.#append([{ group, kind: 'drop', hard, previous: last, entries: [] }], true)
+      await this.#removeSnapshots(group, await this.#disk.list())
+      this.#groups.delete(group)
+      await this.#removeUnused()
+    })
+  }
+
+  async #removeSnapshots(group: string, files: readonly string[]): Promise<void> {
+    const name = this.#names.snapshotsOf(group)
+    const numbers = numbersOf(name, files)
+    for (const number of numbers) await this.#disk.remove(`${name}.${number}`)
+    if (numbers.length > 0) await this.#disk.sync()
+  }
+
+  /** Removes the first segments, as far as no group needs them. */
+  async #removeUnused(): Promise<void> {
+    if (this.#segments.length < 2) return
+    let needed = this.#segments.at(-1)!.number
+    for (const log of this.#groups.values()) needed = Math.min(needed, log.oldestFile)
+    if (this.#segments[0]!.number >= needed) return
+    // The steps that replace their content have to be on disk first.
+    if (this.#durableBytes < this.#file!.sizeBytes) await this.#sync(this.#file!)
+    // In order: after a crash the latest of them may be back, but without a gap.
+    while (this.#segments[0]!.number < needed) {
+      await this.#disk.remove(this.#fileOf(this.#segments[0]!.number))
+      this.#segments.shift()
+    }
+  }
+
+  /**
+   * Groups that write nothing keep old segments, which are full of what others have compacted. If more than half of the log is
+   * unused, this copies what is left in the two oldest segments, while writes go on.
+   */
+  async #clean(): Promise<void> {
+    if (this.#isCleaning) return
+    this.#isCleaning = true
+    try {
+      const last = (this.#segments[0]?.number ?? 0) + 1
+      while (this.#isWasteful && this.#segments[0]!.number <= last) await this.#run(() => this.#copyOldest())
+    } catch {
+      // The next write fails as well.
+    } finally {
+      this.#isCleaning = false
+    }
+  }
+
+  get #isWasteful(): boolean {
+    if (this.#failure !== null || this.#groups.size < 2 || this.#segments.length <= SPARE_SEGMENTS) return false
+    let unusedBytes = -SPARE_SEGMENTS * this.#segmentBytes
+    for (const { sizeBytes } of this.#segments) unusedBytes += sizeBytes
+    for (const { sizeBytes } of this.#groups.values()) unusedBytes -= 2 * sizeBytes
+    return unusedBytes > 0
+  }
+
+  async #copyOldest(): Promise<void> {
+    const { number } = this.#segments[0]!
+    const steps: LogStep[] = []
+    let bytes = 0
+    for (const [group, log] of this.#groups) {
+      const step = bytes < COPY_BYTES ? log.copyFrom(number, group, COPY_BYTES) : null
+      if (step === null) continue
+      steps.push(step)
+      for (const { data } of step.entries) bytes += data.length
+    }
+    if (steps.length > 0) await this.#append(steps, false)
+    else await this.#removeUnused()
+  }
+
+  close(): Promise<void> {
+    return this.#serial.run(async () => {
+      // The next write would record that this one is on disk. A crash may lose this record.
+      if (this.#failure === null && this.#file !== null) await this.#mark(this.#file).catch(() => {})
+      this.#failure ??= new FileClosedError(this.#names.log, 'write to')
+      await this.#closeFile()
+    })
+  }
+
+  async #closeFile(): Promise<void> {
+    const file = this.#file
+    this.#file = null
+    await file?.close()
+  }
+
+  #fileOf(number: number): string {
+    return `${this.#names.log}.${number}`
+  }
+}
+
+/** The effect of all these writes on the log of a group. */
+function joined(group: string, writes: readonly LogWrite[], content: LogContent = new LogContent()): LogStep {
+  let { hard } = content
+  let snapshot: EntryId | null = null
+  let saved: SmallSnapshot | undefined
+  const entries: Entry[] = []
+  for (const write of writes) {
+    hard = write.hard ?? hard
+    saved = write.saved ?? saved
+    if (write.snapshot !== null) {
+      snapshot = write.snapshot
+      entries.length = 0
+    }
+    const [first] = write.entries
+    while (first !== undefined && entries.length > 0 && entries.at(-1)!.index >= first.index) entries.pop()
+    for (const entry of write.entries) entries.push(entry)
+  }
+  const previous = snapshot ?? (entries.length === 0 ? content.last : content.before(entries[0]!.index))
+  return { group, kind: snapshot === null ? 'write' : 'reset', hard, previous, entries, saved }
+}
+
+function concat(parts: readonly Uint8Array[], length: number): Uint8Array {
+  const all = new Uint8Array(length)
+  let at = 0
+  for (const part of parts) {
+    all.set(part, at)
+    at += part.length
+  }
+  return all
 }

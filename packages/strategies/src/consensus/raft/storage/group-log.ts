@@ -1,9 +1,8 @@
-import type { Entry, EntryId } from '../core/raft-log.ts'
-import type { HardState } from '../core/ready.ts'
+import type { Entry } from '../core/raft-log.ts'
 import { LogContent, type LogStep, type SmallSnapshot } from './log-step.ts'
 
 /** Consecutive entries that lie in one file, up to those of the next run. */
-interface Run {
+export interface Run {
   readonly from: number
   readonly file: number
 }
@@ -94,56 +93,5 @@ export class GroupLog {
     const isGone = (next: Run | undefined): boolean =>
       next === undefined ? entries.length === 0 : next.from <= base.index + 1
     while (this.#runs.length > 0 && isGone(this.#runs[1])) this.#runs.shift()
-  }
-}
-
-/**
- * The log of one group while its files are read. Those that were removed leave gaps, which copies fill in any order.
- */
-export class FoundLog {
-  #hard: HardState = { term: 0, vote: null, commit: 0 }
-  #hardFile = 0
-  /** The index of the last entry. */
-  #last = 0
-  readonly #entries = new Map<number, { readonly entry: Entry; readonly file: number }>()
-  /** Terms of entries that other entries follow, by index. */
-  readonly #terms = new Map<number, number>()
-  #saved: SmallSnapshot | null = null
-  #savedFile = 0
-  isDropped = false
-
-  take({ kind, hard, previous, entries, saved }: LogStep, file: number): void {
-    this.isDropped = kind === 'drop'
-    if (kind === 'reset' || kind === 'drop') this.#entries.clear()
-    if (kind === 'drop') this.#saved = null
-    if (saved !== undefined) {
-      this.#saved = saved
-      this.#savedFile = file
-    }
-    this.#hard = hard
-    this.#hardFile = file
-    this.#terms.set(previous.index, previous.term)
-    if (entries.length === 0) this.#last = previous.index
-    for (const entry of entries) {
-      if (kind !== 'copy') for (; this.#last >= entry.index; this.#last--) this.#entries.delete(this.#last)
-      this.#entries.set(entry.index, { entry, file })
-      this.#last = Math.max(this.#last, entry.index)
-    }
-  }
-
-  /** Returns the entries behind the last gap. */
-  joined(): GroupLog {
-    let index = this.#last
-    while (this.#entries.has(index)) index--
-    const base: EntryId = { term: this.#terms.get(index) ?? 0, index }
-    const entries: Entry[] = []
-    const runs: Run[] = []
-    for (let found = this.#entries.get(++index); found !== undefined; found = this.#entries.get(++index)) {
-      entries.push(found.entry)
-      if (runs.at(-1)?.file !== found.file) runs.push({ from: index, file: found.file })
-    }
-    const content = new LogContent()
-    content.take({ kind: 'reset', hard: this.#hard, previous: base, entries })
-    return new GroupLog(content, runs, this.#hardFile, this.#saved, this.#savedFile)
   }
 }

@@ -187,3 +187,37 @@ export class SnapshotFiles {
     for (const { file } of kept) await file.close()
   }
 }
+
+/** The beginning of a state, which may be all of it. */
+export class SmallState {
+  readonly #rest: AsyncIterator<Uint8Array> | Iterator<Uint8Array>
+  readonly pieces: Uint8Array[] = []
+  isWhole = false
+
+  constructor(state: StateChunks) {
+    this.#rest = Symbol.asyncIterator in state ? state[Symbol.asyncIterator]() : state[Symbol.iterator]()
+  }
+
+  /** Reads until the end, or more than `smallBytes`; nothing if that is 0. */
+  static async read(state: StateChunks, smallBytes: number): Promise<SmallState> {
+    const small = new SmallState(state)
+    for (let bytes = 0; bytes < smallBytes && !small.isWhole; ) {
+      const { done, value } = await small.#rest.next()
+      small.isWhole = done === true
+      if (done === true) break
+      // The same array may be used for the next piece.
+      small.pieces.push(value.slice())
+      bytes += value.length
+    }
+    return small
+  }
+
+  async *all(): AsyncGenerator<Uint8Array> {
+    try {
+      yield* this.pieces
+      for (let next = await this.#rest.next(); next.done !== true; next = await this.#rest.next()) yield next.value
+    } finally {
+      await this.#rest.return?.()
+    }
+  }
+}

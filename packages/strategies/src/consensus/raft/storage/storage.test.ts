@@ -15,11 +15,10 @@ import { slowTest, times } from '../../../../../../scripts/slow-suite.ts'
 import { persist, type RaftStorageStage, snapshotAt } from '../../../testing/raft/storage-stage.ts'
 import { RaftStorageDamagedError } from '../errors.ts'
 import type { RaftStorage, StateChunks } from '../storage.ts'
-import { DiskStorage, diskRaftStorage } from './disk.ts'
-import { DiskLog } from './disk-log.ts'
+import { diskRaftStorage, type SharedRaftLog, sharedRaftLog } from './disk.ts'
+import { DiskLog, DiskStorage } from './disk-log.ts'
 import { recordAt, recordOf } from './file-record.ts'
 import { memoryRaftStorage } from './memory.ts'
-import { type SharedRaftLog, sharedRaftLog } from './shared-log.ts'
 import { entriesOf, raftStorageContract } from './storage.contract.ts'
 
 raftStorageContract(

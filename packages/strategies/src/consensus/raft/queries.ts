@@ -1,0 +1,147 @@
+import { type Context, type Deferred, type Forwarded, relayed } from '@troupe/core'
+import type { RaftCore } from './core/raft-core.ts'
+import type { Entry } from './core/raft-log.ts'
+import { LeaderLostError, RaftRefusedError } from './errors.ts'
+import type { EntryRange, Inner } from './group.ts'
+import type { Member } from './member.ts'
+import type { SessionMachine } from './sessions.ts'
+import type { Views } from './views.ts'
+import { isRange } from './well-formed.ts'
+
+/** A question that waits until a state is recent enough. */
+interface Query {
+  readonly answer: () => unknown
+  readonly reply: Deferred<unknown>
+}
+
+interface QueryAtIndex extends Query {
+  /** The entry that must be applied. */
+  readonly index: number
+}
+
+/** Size of the entries in one answer to a backup. */
+const BACKUP_BYTES = 1024 * 1024
+
+/** Answers the reads of a member, each from a state that is as recent as its kind promises. */
+export class Queries {
+  readonly #ctx: Context<Inner>
+  readonly #member: Member
+  readonly #core: RaftCore
+  readonly #machine: SessionMachine
+  readonly #views: Views | null
+  /** The commit index that the storage had at the start. */
+  readonly #loadedCommit: number
+  /** Queries that wait for a majority to confirm this leader, by their tag. */
+  readonly #unconfirmed = new Map<number, Query>()
+  #lastTag = 0
+  /** Queries that wait for an entry to be applied. */
+  #early: QueryAtIndex[] = []
+
+  constructor(ctx: Context<Inner>, member: Member, core: RaftCore, machine: SessionMachine, views: Views | null) {
+    this.#ctx = ctx
+    this.#member = member
+    this.#core = core
+    this.#machine = machine
+    this.#views = views
+    this.#loadedCommit = core.log.committed
+  }
+
+  read(question: unknown): unknown {
+    const query = (): unknown => this.#machine.query(question)
+    if (this.#core.leadership?.answersNow(this.#ctx.clock.now()) !== true) return this.#whenConfirmed(query)
+    try {
+      return query()
+    } catch (error) {
+      return this.#ctx.replyError(error)
+    }
+  }
+
+  readIndex(): Deferred<unknown> | Forwarded {
+    return this.#whenConfirmed(() => {
+      // The follower that asks waits for it.
+      this.#core.leadership?.sendCommit()
+      return this.#core.log.applied
+    })
+  }
+
+  /** Calls `answer` once a majority has confirmed that this member leads. */
+  #whenConfirmed(answer: () => unknown): Deferred<unknown> | Forwarded {
+    if (this.#core.role !== 'leader') return this.#member.elsewhere()
+    const reply = this.#ctx.reply<unknown>()
+    this.#unconfirmed.set(++this.#lastTag, { answer, reply })
+    this.#core.read(this.#lastTag, this.#ctx.clock.now())
+    this.#member.wake()
+    return reply
+  }
+
+  /** @see Ongaro 2014, 6.4 */
+  followerRead(question: unknown): unknown {
+    const leader = this.#member.otherLeader
+    if (leader === undefined) return this.read(question)
+    this.#member.stir()
+    const reply = this.#ctx.reply<unknown>()
+    this.#ctx.ask(leader, '$readIndex').then(
+      (index) => {
+        this.#early.push({ index, answer: () => this.#machine.query(question), reply })
+        this.#member.wake()
+      },
+      (error) => reply.reject(relayed(error)),
+    )
+    return reply
+  }
+
+  staleRead(question: unknown): Deferred<unknown> | Forwarded {
+    const reply = this.#ctx.reply<unknown>()
+    const query = (): unknown => {
+      if (this.#views?.isRecent(this.#ctx.clock.now()) === false) throw new RaftRefusedError(this.#core.id, 'outdated')
+      return this.#machine.query(question)
+    }
+    const read = { index: this.#loadedCommit, answer: query, reply }
+    // A member that starts applies its log in several turns. Until then its state is as old as its snapshot.
+    if (this.#core.log.applied < read.index) this.#early.push(read)
+    else answer(read)
+    return reply
+  }
+
+  /** Returns entries for a backup. */
+  entries(range: EntryRange): Deferred<unknown> | Forwarded {
+    if (!isRange(range)) return this.#member.refuse('malformed')
+    const { from, to } = range
+    const reply = this.#ctx.reply<unknown>()
+    const answer = (): readonly Entry[] | null =>
+      this.#core.log.from(from, BACKUP_BYTES)?.slice(0, to + 1 - from) ?? null
+    this.#early.push({ index: to, answer, reply })
+    this.#member.wake()
+    return reply
+  }
+
+  // Effects of the core
+
+  /** A majority has confirmed the read with this tag, and its entries are applied. */
+  confirmed(tag: number): void {
+    answer(this.#unconfirmed.get(tag)!)
+    this.#unconfirmed.delete(tag)
+  }
+
+  /** This member lost the lead before the read with this tag was confirmed. */
+  lost(tag: number): void {
+    this.#unconfirmed.get(tag)?.reply.reject(new LeaderLostError(this.#core.id, 'it could answer'))
+    this.#unconfirmed.delete(tag)
+  }
+
+  /** Answers the queries whose entry is applied by now. */
+  answerApplied(): void {
+    if (this.#early.length === 0) return
+    const { applied } = this.#core.log
+    for (const query of this.#early) if (query.index <= applied) answer(query)
+    this.#early = this.#early.filter(({ index }) => index > applied)
+  }
+}
+
+function answer({ answer, reply }: Query): void {
+  try {
+    reply.resolve(answer())
+  } catch (error) {
+    reply.reject(error)
+  }
+}

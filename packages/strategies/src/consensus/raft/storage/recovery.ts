@@ -1,0 +1,113 @@
+import { DataCodec, type Disk } from '@troupe/core'
+import type { Entry, EntryId } from '../core/raft-log.ts'
+import type { HardState } from '../core/ready.ts'
+import { RaftStorageDamagedError } from '../errors.ts'
+import { numbersOf } from './file-record.ts'
+import { GroupLog, type Run } from './group-log.ts'
+import { LogContent, type LogStep, readSteps, type SmallSnapshot } from './log-step.ts'
+
+/** One file of the log. */
+export interface Segment {
+  readonly number: number
+  /** The size when the next one began; 0 before. */
+  sizeBytes: number
+}
+
+/** The contents of the files of a log. */
+interface Recovered {
+  readonly segments: readonly Segment[]
+  readonly groups: ReadonlyMap<string, FoundLog>
+  /** The last segment, without a part that a crash has torn. */
+  readonly lastBytes: Uint8Array
+}
+
+/**
+ * Reads all files of a log, and changes none.
+ *
+ * @param files all names on the disk
+ * @throws {RaftStorageDamagedError | NewerFormatError}
+ */
+export async function readLog(disk: Disk, log: string, files: readonly string[]): Promise<Recovered> {
+  const codec = new DataCodec()
+  const segments: Segment[] = []
+  const groups = new Map<string, FoundLog>()
+  let lastBytes: Uint8Array = new Uint8Array(0)
+  const numbers = numbersOf(log, files)
+  for (const [i, number] of numbers.entries()) {
+    if (number !== numbers[0]! + i) throw new RaftStorageDamagedError(`${log}.${number - 1}`, 'is missing')
+    const name = `${log}.${number}`
+    const bytes = await contentOf(disk, name)
+    const { steps, end, isDamaged } = readSteps(codec, bytes, name)
+    // Each segment but the last was on disk as a whole: a crash cannot have torn it.
+    if (isDamaged || (i < numbers.length - 1 && end < bytes.length))
+      throw new RaftStorageDamagedError(name, `is damaged at byte ${end}`)
+    segments.push({ number, sizeBytes: end })
+    lastBytes = bytes.subarray(0, end)
+    for (const step of steps) {
+      const found = groups.get(step.group) ?? new FoundLog()
+      groups.set(step.group, found)
+      found.take(step, number)
+    }
+  }
+  return { segments, groups, lastBytes }
+}
+
+async function contentOf(disk: Disk, name: string): Promise<Uint8Array> {
+  const file = await disk.open(name, { create: false })
+  try {
+    return await file.read(0, file.sizeBytes)
+  } finally {
+    await file.close()
+  }
+}
+
+/**
+ * The log of one group while its files are read. Those that were removed leave gaps, which copies fill in any order.
+ */
+class FoundLog {
+  #hard: HardState = { term: 0, vote: null, commit: 0 }
+  #hardFile = 0
+  /** The index of the last entry. */
+  #last = 0
+  readonly #entries = new Map<number, { readonly entry: Entry; readonly file: number }>()
+  /** Terms of entries that other entries follow, by index. */
+  readonly #terms = new Map<number, number>()
+  #saved: SmallSnapshot | null = null
+  #savedFile = 0
+  isDropped = false
+
+  take({ kind, hard, previous, entries, saved }: LogStep, file: number): void {
+    this.isDropped = kind === 'drop'
+    if (kind === 'reset' || kind === 'drop') this.#entries.clear()
+    if (kind === 'drop') this.#saved = null
+    if (saved !== undefined) {
+      this.#saved = saved
+      this.#savedFile = file
+    }
+    this.#hard = hard
+    this.#hardFile = file
+    this.#terms.set(previous.index, previous.term)
+    if (entries.length === 0) this.#last = previous.index
+    for (const entry of entries) {
+      if (kind !== 'copy') for (; this.#last >= entry.index; this.#last--) this.#entries.delete(this.#last)
+      this.#entries.set(entry.index, { entry, file })
+      this.#last = Math.max(this.#last, entry.index)
+    }
+  }
+
+  /** Returns the entries behind the last gap. */
+  joined(): GroupLog {
+    let index = this.#last
+    while (this.#entries.has(index)) index--
+    const base: EntryId = { term: this.#terms.get(index) ?? 0, index }
+    const entries: Entry[] = []
+    const runs: Run[] = []
+    for (let found = this.#entries.get(++index); found !== undefined; found = this.#entries.get(++index)) {
+      entries.push(found.entry)
+      if (runs.at(-1)?.file !== found.file) runs.push({ from: index, file: found.file })
+    }
+    const content = new LogContent()
+    content.take({ kind: 'reset', hard: this.#hard, previous: base, entries })
+    return new GroupLog(content, runs, this.#hardFile, this.#saved, this.#savedFile)
+  }
+}
