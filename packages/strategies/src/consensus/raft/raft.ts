@@ -71,7 +71,8 @@ export interface RaftOptions {
   readonly reads?: 'index' | 'lease'
   /**
    * Number of entries after which a snapshot is stored and the log compacted. A large state is stored less often, so that snapshots
-   * do not cost more than the writes between them. Default 10,000.
+   * do not cost more than the writes between them. Large entries are compacted sooner: when they have 32 MiB, or the size of the
+   * state. Default 10,000.
    */
   readonly snapshotEvery?: number
   /** Called on this node for each event, for logs, metrics and alerts. */

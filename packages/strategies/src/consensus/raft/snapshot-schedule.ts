@@ -1,14 +1,17 @@
 import { type Configuration, membersOf } from './core/configuration.ts'
-import { bytesOf, type Entry } from './core/raft-log.ts'
+import { bytesOf, type Entry, type RaftLog } from './core/raft-log.ts'
 
 /** States up to four times this size are saved after each `every` entries. */
 const SMALL_LOG_BYTES = 1024 * 1024
+/** Entries of this size make a snapshot due, however few they are. The log is in memory. */
+const LARGE_LOG_BYTES = 32 * 1024 * 1024
 /** The approximate size of an entry without its data. */
 const ENTRY_BYTES = 20
 
 /**
  * Decides when a member saves its state. All members save equally often, at different entries, so that not all of them are busy at
- * once. A large state is saved less often: the log then grows to a quarter or a half of its size.
+ * once. A large state is saved less often: the log then grows to a quarter or a half of its size. Large entries make it
+ * save more often: the log then grows to the size of the state, or 32 MiB.
  */
 export class SnapshotSchedule {
   readonly #id: string
@@ -49,10 +52,25 @@ export class SnapshotSchedule {
     // The first entries say little about the size of the others.
     if (this.#count === 0 || this.#bytes + SMALL_LOG_BYTES < stateBytes / 8) return false
     const interval = this.#intervalFor(stateBytes)
-    const first = Math.floor(interval * this.#shareIn(configuration))
-    if (Math.floor((before - first) / interval) === Math.floor((index - first) / interval)) return false
+    const share = this.#shareIn(configuration)
+    const first = Math.floor(interval * share)
+    const isAtInterval = Math.floor((before - first) / interval) !== Math.floor((index - first) / interval)
+    if (!isAtInterval && this.#bytes < (1 - share / 4) * largeLogBytes(stateBytes)) return false
     this.restart(index)
     return true
+  }
+
+  /**
+   * Returns the last entry that a snapshot at `index` makes unnecessary; less than 1 for none. Some entries stay for members that are
+   * slightly behind, which would need the whole state otherwise.
+   */
+  compactable(log: RaftLog, index: number, stateBytes: number): number {
+    const first = Math.max(log.firstIndex, index + 1 - this.#every)
+    const kept = log.from(first, Infinity)?.slice(0, Math.max(0, index + 1 - first)) ?? []
+    let last = first - 1
+    let excess = bytesOf(kept) - largeLogBytes(stateBytes) / 2
+    for (let i = 0; excess > 0; i++, last++) excess -= kept[i]!.data.length
+    return Math.min(last, index)
   }
 
   /** Entries between two snapshots. Members whose states differ a little in size agree on it, because it is rounded. */
@@ -70,4 +88,8 @@ export class SnapshotSchedule {
     this.#share = Math.max(0, members.indexOf(this.#id)) / Math.max(1, members.length)
     return this.#share
   }
+}
+
+function largeLogBytes(stateBytes: number): number {
+  return Math.max(LARGE_LOG_BYTES, stateBytes)
 }

@@ -289,6 +289,25 @@ test('a member saves its rows on disk, and starts again with them', async (t) =>
   t.true(applied <= 100, `${applied} operations were applied again`)
 })
 
+test('a member compacts its log by size, when large operations replace a small state', async (t) => {
+  const MIB = 1024 * 1024
+  const Rows = raftGroup<readonly Row[], number, string, unknown>('rows')
+  const system = await createSystem({ name: 'a', askTimeoutMs: 60_000, log: false })
+  t.teardown(() => system.stop())
+  const member = system.spawn(raft(Rows, table, { id: 'a', members: ['a'] }))
+  // Many small entries first: their average size says nothing about the next ones.
+  await Promise.all(Array.from({ length: 1_000 }, (_, i) => member.ask('write', [['small', i]])))
+  const value = new Uint8Array(MIB)
+  let mostBytes = 0
+  for (let i = 0; i < 100; i++) {
+    await member.ask('write', [['large', value]])
+    // Lets a snapshot go on, as a disk or a connection would.
+    await pause()
+    mostBytes = Math.max(mostBytes, (await member.ask('status')).log.bytes)
+  }
+  t.true(mostBytes < 70 * MIB, `the log had ${mostBytes} bytes`)
+})
+
 test('members save a large state one after the other, each when the log has a quarter to a half of its size', (t) => {
   const members = ['a', 'b', 'c']
   const configuration = { voters: members, outgoing: [], learners: [], nextLearners: [], leavesItself: false }

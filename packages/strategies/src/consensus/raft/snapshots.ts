@@ -24,7 +24,6 @@ export class Snapshots {
   readonly #core: RaftCore
   readonly #storage: RaftStorage
   readonly #peers: Peers
-  readonly #every: number
   /** The name of the storage. */
   readonly #name: string
   readonly #machine: SessionMachine
@@ -46,7 +45,6 @@ export class Snapshots {
     this.#core = parts.core
     this.#storage = parts.storage
     this.#peers = parts.peers
-    this.#every = parts.snapshotEvery
     this.#name = parts.core.snapshot.storage ?? ctx.self.id
     this.#stateBytes = parts.stateBytes
     this.#machine = parts.machine
@@ -76,8 +74,7 @@ export class Snapshots {
       this.#isSaving = false
       if (!isSaved) return
       this.#core.saved(snapshot)
-      // Keep some entries for members that are slightly behind. Otherwise these would need the whole state.
-      const to = index - this.#every
+      const to = this.#schedule.compactable(log, index, this.#stateBytes)
       if (to <= 0) return
       this.#core.compact(to)
       await this.#storage.compact(to)
