@@ -76,7 +76,6 @@ export { checkOptions, is, type OptionCheck, requireOptions } from './options.ts
 export type { SystemOptions } from './released.ts'
 export type { Peer, PeerEvent, RemoteStats } from './remoting/peers/peer.ts'
 export { checksum } from './remoting/wire/seal.ts'
-export type { Clock } from './runtime/clock.ts'
 export {
   checkExtent,
   checkFileName,
@@ -95,8 +94,7 @@ export {
 export { type DispatchStrategy, randomDispatch } from './runtime/dispatcher.ts'
 export { realRuntime } from './runtime/host.ts'
 export { drawBelow, hash32, type Random, SeededRandom } from './runtime/random.ts'
-export type { Runtime } from './runtime/runtime.ts'
-export type { Cancellable, Scheduler } from './runtime/scheduler.ts'
+export type { Cancellable, Clock, Runtime, Scheduler } from './runtime/runtime.ts'
 export type { Signals } from './runtime/signals.ts'
 export { type Enforcement, enforcement } from './supervision/enforcement.ts'
 export {

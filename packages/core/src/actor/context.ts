@@ -1,7 +1,6 @@
 import type { MailboxStrategy } from '../mailbox/mailbox.ts'
-import type { Clock } from '../runtime/clock.ts'
 import type { Random } from '../runtime/random.ts'
-import type { Cancellable } from '../runtime/scheduler.ts'
+import type { Cancellable, Clock } from '../runtime/runtime.ts'
 import type { RestartPolicy, Supervision } from '../supervision/supervision.ts'
 import type { AnyActorOptions } from './actor.ts'
 import type { AskOptions } from './ask/ask.ts'

@@ -19,7 +19,7 @@ import {
   toError,
 } from '../errors.ts'
 import { checkOptions, delayOf, is, periodOf, timeoutOf } from '../options.ts'
-import type { Cancellable } from '../runtime/scheduler.ts'
+import type { Cancellable } from '../runtime/runtime.ts'
 import type { Cell, Life } from './cell.ts'
 import { attempt, fail, stop } from './life.ts'
 import { unstash } from './messages.ts'

@@ -10,7 +10,7 @@ import {
   textsOf,
   unsentAnswer,
 } from '../errors.ts'
-import { MOST_NAME_BYTES, MOST_NAMES } from '../remoting/wire/names.ts'
+import { MOST_NAME_BYTES, MOST_NAMES } from '../remoting/wire/envelopes.ts'
 import type { Page } from './page.ts'
 import { offering, type QueuedMessage } from './queue.ts'
 import { CREDIT, type Envelope, EVERYBODY, FAILURE, OFFER, REPLY } from './wire.ts'

@@ -1,7 +1,7 @@
 import type { SubscribeOptions } from '../actor/cell/cell-host.ts'
 import { ActorRef, type AnyRef, type Ref } from '../actor/ref.ts'
 import { ServiceNotFoundError } from '../errors.ts'
-import type { Cancellable } from '../runtime/scheduler.ts'
+import type { Cancellable } from '../runtime/runtime.ts'
 import type { Surroundings } from '../system/receptionist.ts'
 
 type Listener = (refs: readonly Ref<never>[]) => void

@@ -7,7 +7,7 @@ import {
   MAX_REST_SHARE,
   MAX_WAIT_SHARE,
   mayRetry,
-} from '../remoting/handshake/backoff.ts'
+} from '../remoting/handshake/retry.ts'
 import type { Peer } from '../remoting/peers/peer.ts'
 import { DialError, RefusedError } from '../transport/link-errors.ts'
 import type { Transport } from '../transport/transport.ts'

@@ -2,10 +2,10 @@ import { link, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises
 import { join } from 'node:path'
 import type { ClusterLease } from '../cluster/split-brain/lease.ts'
 import { is, requireOptions } from '../options.ts'
-import type { Clock } from '../runtime/clock.ts'
 import { checkFormat } from '../runtime/disk.ts'
 import { realRuntime } from '../runtime/host.ts'
 import { makeFolder } from '../runtime/node-disk.ts'
+import type { Clock } from '../runtime/runtime.ts'
 
 export interface FileLeaseOptions {
   /** A folder that all nodes of the cluster share. It is created if it does not exist. */

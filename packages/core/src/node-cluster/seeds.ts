@@ -5,7 +5,7 @@ import type { Discovery } from '../cluster/discovery/discovery.ts'
 import { InvalidOptionError } from '../errors.ts'
 import { checkOptions, is, type OptionCheck, requireOptions } from '../options.ts'
 import { realRuntime } from '../runtime/host.ts'
-import type { Cancellable } from '../runtime/scheduler.ts'
+import type { Cancellable } from '../runtime/runtime.ts'
 
 // By a name server
 

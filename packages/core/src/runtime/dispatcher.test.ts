@@ -18,7 +18,7 @@ import { realRuntime } from './host.ts'
 import { nanoidFrom } from './ids.ts'
 import { manualRuntime } from './manual.ts'
 import { SeededRandom } from './random.ts'
-import type { Cancellable, Scheduler } from './scheduler.ts'
+import type { Cancellable, Scheduler } from './runtime.ts'
 
 // The cost of a message (law 3). First and alone, because hooks see the whole thread.
 

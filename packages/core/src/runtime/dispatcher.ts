@@ -1,7 +1,6 @@
 import { Ring } from '../mailbox/ring.ts'
-import type { Clock } from './clock.ts'
 import type { Random } from './random.ts'
-import type { Scheduler } from './scheduler.ts'
+import type { Clock, Scheduler } from './runtime.ts'
 import type { TimerQueue } from './timer-queue.ts'
 
 /** An actor handles at most so many messages before every other ready actor has had a turn. */

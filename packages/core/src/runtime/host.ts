@@ -1,7 +1,6 @@
 import { idOf, nanoidFrom } from './ids.ts'
 import { drawBelow, hash32, type Random, SeededRandom } from './random.ts'
-import type { Runtime } from './runtime.ts'
-import type { Cancellable, Scheduler } from './scheduler.ts'
+import type { Cancellable, Runtime, Scheduler } from './runtime.ts'
 import { hostSignals } from './signals.ts'
 
 /** Taken once: tests replace the globals by fake timers, which hold up whatever waits for them. */

@@ -1,7 +1,6 @@
 import { nanoidFrom } from './ids.ts'
 import { SeededRandom } from './random.ts'
-import type { Runtime } from './runtime.ts'
-import type { Cancellable } from './scheduler.ts'
+import type { Cancellable, Runtime } from './runtime.ts'
 
 /** Taken once, because tests may replace the global by a fake timer. */
 const { setImmediate } = globalThis

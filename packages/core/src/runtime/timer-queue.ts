@@ -1,5 +1,4 @@
-import type { Clock } from './clock.ts'
-import { type Cancellable, runDue, type Scheduler } from './scheduler.ts'
+import { type Cancellable, type Clock, runDue, type Scheduler } from './runtime.ts'
 
 /** Shorter delays, in ms, start at the next look at the clock, and not at the end of the slice. */
 const SHORT_MS = 50

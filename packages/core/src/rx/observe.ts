@@ -7,7 +7,7 @@ import type { Terminated, TerminationReason } from '../actor/watcher.ts'
 import type { ClientSystem } from '../client/create-system.ts'
 import { SystemStoppedError, TroupeError, toError } from '../errors.ts'
 import { checkOptions, is } from '../options.ts'
-import type { Cancellable } from '../runtime/scheduler.ts'
+import type { Cancellable } from '../runtime/runtime.ts'
 import type { Output, OutputName, OutputObserver, OutputValue } from './output.ts'
 import { SystemObservable, untilStopped } from './system.ts'
 

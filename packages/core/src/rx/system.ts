@@ -13,7 +13,7 @@ import type { Logger } from '../actor/logger.ts'
 import type { ClientSystem } from '../client/create-system.ts'
 import { toError } from '../errors.ts'
 import type { Peer } from '../remoting/peers/peer.ts'
-import type { Cancellable } from '../runtime/scheduler.ts'
+import type { Cancellable } from '../runtime/runtime.ts'
 import type { SystemEvent } from '../system/events.ts'
 
 /**

@@ -1,7 +1,7 @@
 import { type EndingDetails, RESTARTING, STOPPING } from '../actor/cell/life.ts'
 import { toError } from '../errors.ts'
-import type { Clock } from '../runtime/clock.ts'
 import type { Random } from '../runtime/random.ts'
+import type { Clock } from '../runtime/runtime.ts'
 import type { Cohort, Member } from './cohort.ts'
 import {
   checkDecision,

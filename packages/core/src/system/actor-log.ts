@@ -1,7 +1,7 @@
 import type { Context } from '../actor/context.ts'
 import type { LogLevel, LogSink } from '../actor/logger.ts'
 import { textsOf } from '../errors.ts'
-import type { Clock } from '../runtime/clock.ts'
+import type { Clock } from '../runtime/runtime.ts'
 import type { Directive } from '../supervision/supervision.ts'
 
 /** At most so many different mistakes of one kind are logged: another node may send any number of wrong names. */

@@ -3,7 +3,7 @@ import type { ActorInfo } from '../actor/cell/inspect.ts'
 import { ActorRef } from '../actor/ref.ts'
 import { InvalidOptionError, toError } from '../errors.ts'
 import { checkOptions, is } from '../options.ts'
-import type { Clock } from '../runtime/clock.ts'
+import type { Clock } from '../runtime/runtime.ts'
 
 /** Options of {@link ActorSystem.inspect}. */
 export interface InspectOptions {

@@ -4,7 +4,7 @@ import { type Protocol, protocol } from '../actor/protocol.ts'
 import type { AnyRef, Ref } from '../actor/ref.ts'
 import { SharedPayload } from '../codec/encoded.ts'
 import { FromPeer } from '../remoting/peers/peer.ts'
-import type { Cancellable } from '../runtime/scheduler.ts'
+import type { Cancellable } from '../runtime/runtime.ts'
 import type { Listing, Receptionist } from './receptionist.ts'
 
 /** A message about the registrations of a node. Versions count its messages to one receiver, so that gaps show. */

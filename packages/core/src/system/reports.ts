@@ -13,7 +13,7 @@ import {
 } from '../actor/logger.ts'
 import { toError } from '../errors.ts'
 import type { PeerEvent, RemoteStats } from '../remoting/peers/peer.ts'
-import type { Clock } from '../runtime/clock.ts'
+import type { Clock } from '../runtime/runtime.ts'
 import { UNSUPERVISED } from '../supervision/supervision.ts'
 import { ActorLog, Mistakes } from './actor-log.ts'
 import { SystemEvents } from './events.ts'

@@ -1,6 +1,5 @@
 import { realRuntime } from '../runtime/host.ts'
-import type { Runtime } from '../runtime/runtime.ts'
-import type { Scheduler } from '../runtime/scheduler.ts'
+import type { Runtime, Scheduler } from '../runtime/runtime.ts'
 import type { CloseCode, Link, LinkHandlers, Transport } from '../transport/transport.ts'
 
 /** Two new transports that can reach each other. The suite calls `listen` on each, and closes them. */

@@ -1,4 +1,4 @@
-import type { Cancellable } from '../../runtime/scheduler.ts'
+import type { Cancellable } from '../../runtime/runtime.ts'
 
 /** Tasks by signal. An entry is deleted with its last task, because a signal may outlive all of them. */
 const tasksOf = /* @__PURE__ */ new WeakMap<AbortSignal, Set<() => void>>()

@@ -1,6 +1,5 @@
 import { read, textsOf, toError } from '../../errors.ts'
-import type { Clock } from '../../runtime/clock.ts'
-import type { Cancellable, Scheduler } from '../../runtime/scheduler.ts'
+import type { Cancellable, Clock, Scheduler } from '../../runtime/runtime.ts'
 
 /** How long an ask that has failed may be awaited later, in ms: programs make many, and await one after the other. */
 const GRACE_MS = 250

@@ -1,7 +1,7 @@
 import { bindOnAccess } from '../../bind-on-access.ts'
 import { LinkedActorError, toError } from '../../errors.ts'
 import type { Random } from '../../runtime/random.ts'
-import type { Cancellable } from '../../runtime/scheduler.ts'
+import type { Cancellable } from '../../runtime/runtime.ts'
 import { refuse } from '../ask/ask-failure.ts'
 import { type Origin, OwnMessage } from '../ask/origin.ts'
 import type { Logger } from '../logger.ts'

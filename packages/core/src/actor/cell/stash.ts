@@ -1,5 +1,5 @@
 import { Fifo } from '../../mailbox/fifo.ts'
-import type { Clock } from '../../runtime/clock.ts'
+import type { Clock } from '../../runtime/runtime.ts'
 import { type Head, nameOf, type Origin } from '../ask/origin.ts'
 import { endedEarly } from '../ask/pending-ask.ts'
 import type { DeadLetterReason } from '../dead-letter.ts'

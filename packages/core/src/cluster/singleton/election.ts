@@ -1,5 +1,5 @@
 import type { Context } from '../../actor/context.ts'
-import type { Clock } from '../../runtime/clock.ts'
+import type { Clock } from '../../runtime/runtime.ts'
 import type { Member } from '../membership/member.ts'
 import type { Peers, SingletonManager } from './messages.ts'
 

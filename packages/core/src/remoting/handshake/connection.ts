@@ -17,7 +17,7 @@ export interface GreetingHandler {
   over(): void
 }
 
-/** One link, from its first frame to its end. After the handshake its frames go to an association. */
+/** One link, from its first frame to its end. After the handshake its frames go to the receiver of an association. */
 export class Connection implements LinkHandlers {
   /**
    * Number of the connection, from 1 in order of creation. The run on the other side existed after the connection
@@ -131,7 +131,7 @@ export class Connection implements LinkHandlers {
     try {
       if (this.#association === null) return this.#greeting?.frame(bytes)
       if (this.#mostBytes !== null) this.#checkSize(bytes.length, this.#mostBytes)
-      this.#association.receive(bytes)
+      this.#association.receiver.receive(bytes)
     } catch (thrown) {
       this.#break(toError(thrown))
     }

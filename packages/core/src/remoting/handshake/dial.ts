@@ -4,7 +4,6 @@ import { Association } from '../peers/association.ts'
 import type { Peer } from '../peers/peer.ts'
 import type { Remoting } from '../remoting.ts'
 import type { VersionRange } from '../wire/dialect.ts'
-import { mayRetry } from './backoff.ts'
 import { Connection } from './connection.ts'
 import {
   decodeGreeting,
@@ -20,6 +19,7 @@ import {
   refusal,
   type Welcome,
 } from './greeting.ts'
+import { mayRetry } from './retry.ts'
 
 /** Refusals that anyone may send, or that say nothing of the run of a node. */
 const UNPROVEN: ReadonlySet<string> = new Set<RefusalCode>(['secret', 'busy'])

@@ -47,11 +47,14 @@ export class Receiver {
   }
 
   /** @throws {MalformedFrameError} to close the link */
-  receive(frame: Uint8Array, link: OpenLink): void {
+  receive(frame: Uint8Array): void {
+    const { link } = this.#association
+    if (link === null) return
     const { tracing } = this.#remoting.node
     // The socket may have been opened within a trace.
     if (tracing === null) this.#receive(frame, link)
     else tracing.outside(() => this.#receive(frame, link))
+    if (this.#association.link === link) this.#association.weigh()
   }
 
   #receive(frame: Uint8Array, link: OpenLink): void {

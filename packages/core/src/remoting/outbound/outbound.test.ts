@@ -15,8 +15,15 @@ import { checkSystemOptions } from '../../system/system-options.ts'
 import { CreditLedger } from '../inbound/credit.ts'
 import { Traffic } from '../peers/peer.ts'
 import { LARGE_PORTIONS } from '../wire/dialect.ts'
-import { type Envelope, encodePayload, Kind, payloadOf, type SystemEnvelope } from '../wire/envelopes.ts'
-import { ReceivedNames, SentNames } from '../wire/names.ts'
+import {
+  type Envelope,
+  encodePayload,
+  Kind,
+  payloadOf,
+  ReceivedNames,
+  SentNames,
+  type SystemEnvelope,
+} from '../wire/envelopes.ts'
 import { decodeBatch } from '../wire/read.ts'
 import { encodeBatch } from '../wire/write.ts'
 import { ChunkSender, Reassembly } from './chunks.ts'

@@ -28,8 +28,8 @@ export class Association {
   readonly links: LinkHistory
   readonly sender: Sender
   readonly watches: RemoteWatches
+  readonly receiver: Receiver
   readonly #remoting: Remoting
-  readonly #receiver: Receiver
   /** Limits the actors and refs that the peer may use here. */
   readonly #scope: PeerScope
   readonly #credit: CreditLedger
@@ -47,7 +47,12 @@ export class Association {
     this.#credit = new CreditLedger(remoting.node, () => this.sender.creditDue())
     this.sender = new Sender(remoting, this, this.#scope, this.#credit)
     this.watches = new RemoteWatches(this.sender, this.#scope.local)
-    this.#receiver = new Receiver(remoting, this, this.#scope, this.#credit)
+    this.receiver = new Receiver(remoting, this, this.#scope, this.#credit)
+  }
+
+  /** Null without a connection. */
+  get link(): OpenLink | null {
+    return this.#link
   }
 
   get connected(): boolean {
@@ -102,19 +107,19 @@ export class Association {
   answer(link: OpenLink, answer: Answer, sizeBytes: number, question: Question): void {
     if (link !== this.#link) return this.#lateReply(question, link.endedMs)
     this.sender.answer(answer, sizeBytes, question)
-    this.#weigh()
+    this.weigh()
   }
 
   /** Called at each heartbeat. */
   beat(): void {
     this.sender.beat()
-    this.#weigh()
+    this.weigh()
   }
 
   drained(): void {
     this.#link?.drained()
     this.sender.drained()
-    this.#weigh()
+    this.weigh()
   }
 
   /** The connection has ended, or the other side is silent, or accepts nothing. */
@@ -128,7 +133,7 @@ export class Association {
     // A listener may have ended the association.
     if (this.#down) return
     this.#remoting.runs.wantConnection(this)
-    this.#weigh()
+    this.weigh()
   }
 
   /** @see whenSilent */
@@ -189,7 +194,7 @@ export class Association {
   #over(reason: 'node-down' | 'node-restarted' | 'left'): void {
     this.#end('node-down', true)
     this.watches.end(reason === 'left' ? 'node-down' : reason)
-    this.#weigh()
+    this.weigh()
     if (this.#parted === null) this.#remoting.emit({ type: 'peer-down', peer: this.peer, reason })
   }
 
@@ -227,7 +232,7 @@ export class Association {
 
   /** A message was queued. It counts only if the link does not take it, as most leave at the end of the turn. */
   queuedMore(): void {
-    if (this.#link === null || this.#link.isFull) this.#weigh()
+    if (this.#link === null || this.#link.isFull) this.weigh()
   }
 
   /** Closes this client: all clients together use too much memory, and it uses most. Only its end frees that. */
@@ -246,25 +251,63 @@ export class Association {
   }
 
   /** Reports the memory that is used for this client. */
-  #weigh(): void {
+  weigh(): void {
     if (this.peer.role !== 'client') return
     const linkBytes = this.#link?.heldBytes ?? LOST_CLIENT_BYTES
     const heldBytes = this.sender.keptBytes + this.watches.heldBytes + linkBytes
     this.#remoting.clientMemory.keeps(this, this.#down ? 0 : heldBytes)
   }
 
-  // Frames
-
-  /** @throws {MalformedFrameError} to have the link closed */
-  receive(frame: Uint8Array): void {
-    const link = this.#link
-    if (link === null) return
-    this.#receiver.receive(frame, link)
-    if (this.#link === link) this.#weigh()
-  }
-
   /** Reports an answer whose asker lost its connection at `endedMs`. */
   #lateReply({ target, message }: Question, endedMs: number): void {
     this.#remoting.node.answeredLate(target, message, endedMs)
+  }
+}
+
+/** Share of the memory that is freed in addition. */
+const SPARE_SHARE = 1 / 64
+
+/** A client, with its waiting messages, incomplete messages and watches. */
+type Client = Pick<Association, 'sharedBytes' | 'overLimit'>
+
+/** Limits the memory for all clients of a node. Above the maximum, the clients with most of it are closed. */
+export class ClientMemory {
+  readonly #mostBytes: number
+  readonly #bytes = new Map<Client, number>()
+  readonly #common: { readonly sharedBytes: number }
+  #ownBytes = 0
+
+  /**
+   * @param mostBytes for all clients together
+   * @param common has the size of payloads that are kept once for many clients
+   */
+  constructor(mostBytes: number, common: { readonly sharedBytes: number }) {
+    this.#mostBytes = mostBytes
+    this.#common = common
+  }
+
+  get #totalBytes(): number {
+    return this.#ownBytes + this.#common.sharedBytes
+  }
+
+  /** Sets the memory of a client. O(1), except for the rare case that clients have to be closed. */
+  keeps(client: Client, bytes: number): void {
+    this.#ownBytes += bytes - (this.#bytes.get(client) ?? 0)
+    if (bytes === 0) this.#bytes.delete(client)
+    else this.#bytes.set(client, bytes)
+    if (this.#totalBytes > this.#mostBytes) this.#endGreatest()
+  }
+
+  #endGreatest(): void {
+    // Frees a little more than needed. If all clients are small, the next one would otherwise need another pass.
+    const enoughBytes = this.#mostBytes * (1 - SPARE_SHARE)
+    const weights = Array.from(this.#bytes, ([client, bytes]) => [client, bytes, bytes + client.sharedBytes] as const)
+    for (const [client, bytes] of weights.sort(([, , a], [, , b]) => b - a)) {
+      if (this.#totalBytes <= enoughBytes) return
+      // Removed first, because `overLimit` may call `keeps`.
+      if (!this.#bytes.delete(client)) continue
+      this.#ownBytes -= bytes
+      client.overLimit()
+    }
   }
 }

@@ -4,12 +4,10 @@ import type { AnswerRoute } from '../inbound/answers.ts'
 import { Reassembly } from '../outbound/chunks.ts'
 import type { Remoting } from '../remoting.ts'
 import { DIALECT, Feature } from '../wire/dialect.ts'
-import { type Envelope, Kind } from '../wire/envelopes.ts'
-import { LinkNames, SentNames } from '../wire/names.ts'
+import { type Envelope, Kind, LinkNames, SentNames } from '../wire/envelopes.ts'
 import { encodeBatch } from '../wire/write.ts'
 import type { Association } from './association.ts'
-import { Heartbeat, type Pulse } from './heartbeat.ts'
-import { SilenceWatch } from './silence.ts'
+import { Heartbeat, type Pulse, SilenceWatch } from './heartbeat.ts'
 
 /** Encoded once: heartbeats acknowledge nothing. */
 const PING: Uint8Array = encodeBatch([[Kind.ping]], new SentNames())

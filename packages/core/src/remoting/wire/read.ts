@@ -3,8 +3,7 @@ import type { Encoded } from '../../codec/encoded.ts'
 import { cachedText, MOST_CACHED } from '../../codec/known-texts.ts'
 import { skipItem } from '../../codec/well-formed.ts'
 import { MalformedFrameError } from '../../errors.ts'
-import { askOf, type Envelope, Kind, type To, tellOf } from './envelopes.ts'
-import { ReceivedNames } from './names.ts'
+import { askOf, type Envelope, Kind, ReceivedNames, type To, tellOf } from './envelopes.ts'
 import { CONTENT_AT, checkSeal } from './seal.ts'
 
 /**

@@ -3,8 +3,7 @@ import type { Encoded } from '../../codec/encoded.ts'
 import { fastEncodeInto, headLength, NOT_ENCODED } from '../../codec/fast-encode.ts'
 import type { RefEncoder } from '../../codec/forms.ts'
 import { bytesOf } from '../../codec/text.ts'
-import { type Envelope, Kind, type To } from './envelopes.ts'
-import { SentNames } from './names.ts'
+import { type Envelope, Kind, SentNames, type To } from './envelopes.ts'
 import { CONTENT_AT, sealPart } from './seal.ts'
 
 /** Size of the blocks that frames are written into, in bytes. A larger frame gets a block of its own. */
