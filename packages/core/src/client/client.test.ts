@@ -1,5 +1,6 @@
 import test from 'ava'
-import { isSlow } from '../../../../scripts/slow-suite.ts'
+import { anyOf } from '../../../../scripts/any-of.ts'
+import { isSlow, slowTest } from '../../../../scripts/slow-suite.ts'
 import { actor } from '../actor/actor.ts'
 import { protocol } from '../actor/protocol.ts'
 import type { Ref } from '../actor/ref.ts'
@@ -117,6 +118,22 @@ test('100,000 messages told at once are handled in order, and an actor that floo
   await system.stop()
   t.true(system.stopped)
   t.throws(() => system.spawn(counter), { instanceOf: SystemStoppedError })
+})
+
+slowTest('a restart of an actor of a page takes as long with many queued messages as with few', async (t) => {
+  const timeOf = async (queued: number): Promise<number> => {
+    const runtime = manualRuntime()
+    const system = await createSystem({ name: 'page', runtime, log: false })
+    const parser = actor(protocol<Pick<Parser, 'parse'>>('parser'), () => ({ parse: (json) => JSON.parse(json) }))
+    const ref = system.spawn(parser, { supervise: alwaysRestart })
+    for (let i = 0; i < queued; i++) ref.tell('parse', '{')
+    await runtime.advance(10)
+    const beganMs = performance.now()
+    // An actor restarts 1,000 times a second.
+    await runtime.advance(500)
+    return performance.now() - beganMs
+  }
+  await anyOf(t, async (t) => void t.true((await timeOf(200_000)) < 3 * (await timeOf(2_000))))
 })
 
 test('an unhandled message is logged once', async (t) => {

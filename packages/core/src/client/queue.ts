@@ -44,7 +44,7 @@ export function next(cell: Cell, isFree: boolean): QueuedMessage | undefined {
 
 /** Puts the stashed messages before all others. */
 export function takeBack(cell: Cell): void {
-  cell.front = cell.front.concat([...cell.stash.splice(0), ...cell.beside.splice(0)].reverse())
+  for (const queued of [...cell.stash.splice(0), ...cell.beside.splice(0)].reverse()) cell.front.push(queued)
   if (cell.busy !== null) sift(cell)
 }
 
