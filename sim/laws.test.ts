@@ -43,6 +43,7 @@ import { escalation } from './scenarios/escalation.ts'
 import { fairness } from './scenarios/fairness.ts'
 import { hostileFrames } from './scenarios/hostile-frames.ts'
 import { keyspace } from './scenarios/keyspace.ts'
+import { keyspaceAsynchronous } from './scenarios/keyspace-asynchronous.ts'
 import { keyspaceMemory } from './scenarios/keyspace-memory.ts'
 import { largeMessages } from './scenarios/large-messages.ts'
 import { lostLease } from './scenarios/lost-lease.ts'
@@ -69,6 +70,7 @@ import { supervision } from './scenarios/supervision.ts'
 import { systemMessages } from './scenarios/system-messages.ts'
 import { topics } from './scenarios/topics.ts'
 import { candidates } from './workloads/candidates.ts'
+import { keepsOlderRows } from './workloads/lossy-rows.ts'
 import { paxosRegisters } from './workloads/paxos-registers.ts'
 import { votingRegisters } from './workloads/registers.ts'
 import { noneLost, oneSet, replicatedList } from './workloads/replicated-list.ts'
@@ -121,6 +123,7 @@ const laws: readonly (readonly [promise: string, scenario: Scenario])[] = [
   ['a distributed cache with failover answers no value older than an acknowledged change', cacheFailover],
   ['each key of a keyspace is linearizable from any node, under crashes and partitions', keyspace],
   ['a keyspace in memory loses no write while its nodes restart one after the other', keyspaceMemory],
+  ['a keyspace with asynchronous copies loses only writes around a failure', keyspaceAsynchronous],
   ['an entity is one object for all nodes, wherever it runs, and no alarm is lost', entities],
   ['a stranger breaks nothing and changes no prototype (law 18)', hostileFrames],
   ['senders that are ten times too fast fill no memory and delay no notice (law 19)', overload],
@@ -138,7 +141,7 @@ const recheckOneIn = (law: number): number => times(law % 8 === 0 ? 1 : 0, 4)
  */
 const slowOnly = new Set<Scenario>([
   ...[slowReceiver, overload, largeMessages, singleton, cacheFailover],
-  ...[changedSides, discovery, entities, keyspace, keyspaceMemory],
+  ...[changedSides, discovery, entities, keyspace, keyspaceAsynchronous, keyspaceMemory],
 ])
 
 for (const [i, [promise, scenario]] of laws.entries()) {
@@ -310,6 +313,12 @@ const claims: readonly (readonly [title: string, scenario: Scenario, found: stri
     ]),
     'linearizable register',
     1,
+  ],
+  [
+    'a keyspace with asynchronous copies loses acknowledged writes of a primary that fails',
+    { ...keyspaceAsynchronous, checkers: [keepsOlderRows(false)] },
+    'older rows',
+    4,
   ],
   [
     'a lease alone does not prevent two active candidates if one is paused',

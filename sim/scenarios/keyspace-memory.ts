@@ -26,7 +26,7 @@ export const keyspaceMemory = scenario({
   start: (node) => startDesk(node, null),
   client: useRows,
   invariant(cluster) {
-    disturbOneAtATime(cluster, DURATION_MS, isWhole, stopInOrder)
+    disturbOneAtATime(cluster, { endMs: DURATION_MS, calmMs: 1_000, isRecovered: isWhole, stop: stopInOrder })
     return null
   },
   converged: answers,

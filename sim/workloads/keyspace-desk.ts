@@ -33,7 +33,7 @@ import { SITE } from '../faults/network.ts'
 import { lastRead } from './last-read.ts'
 
 /** Gives clients of the simulation access to the keyspace of each node. */
-interface Desk {
+export interface Desk {
   get: (key: string) => number | null
   put: (row: Row) => void
   /** Returns whether the key had the value `from`. */
@@ -55,7 +55,7 @@ interface Row {
   readonly value: number
 }
 
-const Desk: Protocol<Desk> = protocol<Desk>('desk')
+export const Desk: Protocol<Desk> = protocol<Desk>('desk')
 
 const MIN_SHARDS = 1
 /** Two keys of one shard, so that one batch may change both. */
@@ -63,7 +63,7 @@ const PAIR = twoKeysOfOneShard()
 const KEYS = ['x', 'y', ...PAIR] as const
 /** Key of the sum, which `update` changes. */
 export const SUM = 'sum'
-const TIMEOUT_MS = 2_000
+export const TIMEOUT_MS = 2_000
 /** Most rows that are written once, and must be in each later listing. */
 const MOST_KEPT = 8
 
@@ -259,7 +259,11 @@ export function isWhole(cluster: SimulatedCluster): Promise<boolean> {
   return everywhere(cluster, (desk) => [desk.ask('isWhole', undefined, { timeoutMs: 500 })])
 }
 
-async function everywhere(cluster: SimulatedCluster, ask: (desk: Ref<Desk>) => Promise<boolean>[]): Promise<boolean> {
+/** Whether all nodes are members, and all their answers are true. */
+export async function everywhere(
+  cluster: SimulatedCluster,
+  ask: (desk: Ref<Desk>) => Promise<boolean>[],
+): Promise<boolean> {
   if (!agree(cluster)) return false
   const desks = [...cluster.nodes.values()].flatMap(({ system }) => deskOf(system) ?? [])
   if (desks.length < cluster.nodes.size) return false
@@ -277,7 +281,8 @@ export function stopInOrder({ nodes }: SimulatedCluster, name: string): void {
   if (system !== undefined) deskOf(system)?.tell('leave')
 }
 
-function deskOf(system: ActorSystem): Ref<Desk> | undefined {
+/** The desk of this node. */
+export function deskOf(system: ActorSystem): Ref<Desk> | undefined {
   return system.findAll(Desk).find(({ id }) => id.startsWith(system.uid))
 }
 

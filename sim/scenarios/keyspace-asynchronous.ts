@@ -1,0 +1,29 @@
+import { asynchronous } from '@troupe/data'
+import { scenario } from '@troupe/testkit'
+import { disturbOneAtATime } from '../faults/one-at-a-time.ts'
+import { isWhole, ROWS_ON_DISKS, startDesk, stopInOrder } from '../workloads/keyspace-desk.ts'
+import { haveSameRows, keepsOlderRows, listRows, writeOrList } from '../workloads/lossy-rows.ts'
+
+const DURATION_MS = 20_000
+
+/**
+ * Keyspace with a primary that does not wait for its backup: one node at a time crashes, stops, pauses or is cut off. Only
+ * writes of those seconds are lost, and no answer lacks another one for more than 5 s.
+ */
+export const keyspaceAsynchronous = scenario({
+  ...ROWS_ON_DISKS,
+  name: 'keyspace-asynchronous',
+  clients: 3,
+  durationMs: DURATION_MS,
+  thinkMs: 200,
+  faults: { kinds: ['clock'] },
+  start: (node) => startDesk(node, node.disk, asynchronous()),
+  client: writeOrList,
+  invariant(cluster) {
+    disturbOneAtATime(cluster, { endMs: DURATION_MS, calmMs: 8_000, isRecovered: isWhole, stop: stopInOrder })
+    return null
+  },
+  converged: haveSameRows,
+  settle: listRows,
+  checkers: [keepsOlderRows(true)],
+})
