@@ -8,7 +8,7 @@ import { selectsFiles } from './scripts/test-arguments.mjs'
 const stripsTypes = Boolean(process.features.typescript)
 
 /** The longest files. They begin first, so that none of them keeps one core waiting at the end. */
-const LONG = /\/(scripts\/(docs|scripts|suites)|examples|bench|sim|data|transport-ws\/src)\b/
+const LONG = /\/(scripts\/(docs|suites)|examples|bench|sim|data|transport-ws\/src)\b/
 
 // Each file runs in a new thread, whose functions V8 optimizes anew, and most end soon after. V8 waits ten times longer here,
 // which saves 20 % of the CPU time of `time npx ava packages/core/src/client`. Threads accept no V8 options of their own.

@@ -221,21 +221,24 @@ test('the bench of the checker verifies its verdicts', async (t) => {
   for (const { name, min } of JSON.parse(out).rows as { name: string; min: number }[]) t.true(min > 0, name)
 })
 
-test('99 % of requests of many callers take less than 53, 90 and 100 ms with the default balancer, within the variation of seeds', (t) => {
-  for (const [callers, slowNodes, barMs] of [
-    [1, 0, 53],
-    [20, 0, 90],
-    [20, 4, 100],
-  ] as const) {
-    const requests = times(50_000, 200_000)
-    const farm = { callers, slowNodes, requests, seed: 1, linkMs: 0.1 }
-    const { latenciesMs, probes, turnedDown } = runFarm(farm, (random) => new LeastLoaded(random))
+slowTest(
+  '99 % of requests of many callers take less than 53, 90 and 100 ms with the default balancer, within the variation of seeds',
+  (t) => {
+    for (const [callers, slowNodes, barMs] of [
+      [1, 0, 53],
+      [20, 0, 90],
+      [20, 4, 100],
+    ] as const) {
+      const requests = times(50_000, 200_000)
+      const farm = { callers, slowNodes, requests, seed: 1, linkMs: 0.1 }
+      const { latenciesMs, probes, turnedDown } = runFarm(farm, (random) => new LeastLoaded(random))
 
-    const p99Ms = latenciesMs[0.99 * requests]!
-    t.true(p99Ms < barMs * 1.05, `${p99Ms} ms with ${callers} callers and ${slowNodes} slow nodes`)
-    t.true(probes + turnedDown < 0.5, 'additional round trips per request')
-  }
-})
+      const p99Ms = latenciesMs[0.99 * requests]!
+      t.true(p99Ms < barMs * 1.05, `${p99Ms} ms with ${callers} callers and ${slowNodes} slow nodes`)
+      t.true(probes + turnedDown < 0.5, 'additional round trips per request')
+    }
+  },
+)
 
 slowTest('real actors over links with a slow node gain as much by reported load as the model predicts', async (t) => {
   const farm = { callers: 5, nodes: 5, slowNodes: 1, requests: 10_000, seed: 1, linkMs: 0.1 }

@@ -1,5 +1,7 @@
 import { execFile } from 'node:child_process'
-import { readdirSync, readFileSync } from 'node:fs'
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
@@ -208,3 +210,32 @@ async function ran(t: ExecutionContext, file: string, ...args: string[]): Promis
   t.teardown(() => programs.remove())
   return (await run(process.execPath, [programs.path(file), ...args])).stdout
 }
+
+const example = (name: string): Promise<{ readonly stdout: string }> =>
+  run(process.execPath, [fileURLToPath(new URL('../scripts/example.mjs', import.meta.url)), name])
+
+slowTest('npm run example takes a path for the name of an example', async (t) => {
+  t.is((await example('examples/hello.ts')).stdout, 'hello, the count is 42\n')
+})
+
+test('npm run example suggests the name that was meant', async (t) => {
+  const failed = { code: 2, stderr: '' }
+  const { code, stderr } = await example('helo.ts')
+    .catch((error: typeof failed) => error as typeof failed)
+    .then((end) => ({ ...failed, ...end }))
+
+  t.is(code, 2)
+  t.regex(stderr, /^there is no example named helo\.ts; did you mean hello\?\n/)
+})
+
+slowTest('a program ends silently if the reader closes the pipe', async (t) => {
+  const dir = await mkdtemp(join(tmpdir(), 'troupe-'))
+  t.teardown(() => rm(dir, { recursive: true, force: true }))
+  const program = join(dir, 'endless.ts')
+  writeFileSync(program, `setInterval(() => console.log('x'.repeat(100_000)))`)
+
+  const { stdout, stderr } = await run('sh', ['-c', `node scripts/run.mjs ${program} | head -c 3`])
+
+  t.is(stdout, 'xxx')
+  t.is(stderr, '')
+})

@@ -22,12 +22,11 @@ interface Kept {
  * one, what it wrote then is written again: that takes 0.02 s of CPU, where esbuild takes 0.3 s.
  *
  * @param dir new, with nothing in it; `outdir` or `outfile` of the options lie there
- * @param cache folder of what is kept
  * @throws what esbuild throws
  */
-export async function cachedBuild(dir: string, options: BuildOptions, cache: string = CACHE): Promise<void> {
+export async function cachedBuild(dir: string, options: BuildOptions): Promise<void> {
   const key = JSON.stringify([dirname(dir), options]).replaceAll(dir, '')
-  const place = join(cache, `${createHash('sha1').update(key).digest('hex')}.json`)
+  const place = join(CACHE, `${createHash('sha1').update(key).digest('hex')}.json`)
   const kept = read(place)
   if (kept !== null) {
     for (const [path, text] of Object.entries(kept.files)) writeFileSync(join(dir, path), text)

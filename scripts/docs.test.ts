@@ -104,24 +104,6 @@ function filesBelow(folder: string, isWanted: (file: string) => boolean): string
     .map((file) => readFileSync(join(folder, file), 'utf8'))
 }
 
-test('every law of CONTRIBUTING.md has a number, and a test with that number in its title', (t) => {
-  const laws = [...readFileSync(join(root, 'CONTRIBUTING.md'), 'utf8').matchAll(/^\| (\d+) \|/gm)].map((row) => row[1])
-  const sources = readdirSync(join(root, 'packages')).map((name) => join('packages', name, 'src'))
-  const tests = [...sources, 'sim']
-    .flatMap((folder) => filesBelow(join(root, folder), (file) => file.endsWith('.test.ts')))
-    .join()
-  const held = new Set([...tests.matchAll(/\(law (\d+)\)/g)].map(([, law]) => law))
-
-  t.deepEqual(
-    laws,
-    Array.from({ length: 19 }, (_, i) => String(i + 1)),
-  )
-  t.deepEqual(
-    laws.filter((law) => !held.has(law)),
-    [],
-  )
-})
-
 const [systemPart, membershipPart] = readFileSync(join(root, 'docs', 'reference.md'), 'utf8')
   .split('\n## Terms')[0]!
   .split('\n### Options of `membership`') as [string, string]

@@ -12,7 +12,7 @@ export function times(few: number, many: number): number {
 }
 
 /**
- * A test of the slow suite alone, one at a time: where the quick one has another that can find the same fault. There the
+ * A test of the slow suite alone, one at a time: an expensive one whose subject has quick tests too. In `npm test` the
  * runner counts it as waiting, by the end of its title.
  */
 export function slowTest(title: string, run: (t: ExecutionContext) => void | Promise<void>): void {

@@ -1,7 +1,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join, relative, resolve, sep } from 'node:path'
 
-const WITH_VALUE = new Set(['--match', '-m', '--timeout', '-T', '--concurrency', '-c', '--root'])
+const WITH_VALUE = new Set(['--match', '-m', '--timeout', '-T', '--concurrency', '-c'])
 /** Calls that make a file do more in the slow suite: `times`, `slowTest`, or properties, whose runs it multiplies. */
 const DOES_MORE_WHEN_SLOW = /slow-suite|fast-check|\.contract\.ts/
 
@@ -35,7 +35,6 @@ export function readArguments(argv) {
     else if (name === '--slow') found.slow = true
     else if (name === '--timings') found.timings = true
     else if (name === '--retry') found.retry = true
-    else if (name === '--root') found.root = resolve(value)
     else if (name === '--isolate')
       continue // Each file has a thread of its own.
     else if (name === '--watch' || name === '-w')

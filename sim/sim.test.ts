@@ -234,7 +234,7 @@ slowTest('sim reports histories that a checker could not decide, with the reason
   t.regex(out, /^mind: a checker could not decide: judge: too long\n/m)
 })
 
-test('sim accepts any text as seed, prints one object for --json, and a progress bar on terminals', async (t) => {
+slowTest('sim accepts any text as seed, prints one object for --json, and a progress bar on terminals', async (t) => {
   const args = ['counter', '--seeds=3', '--from=d6ea1e4', '--jobs=1', '--json', '--mode', 'fifo']
   const { status, out, err } = await called(args, true)
 
@@ -447,7 +447,7 @@ test('sim prints a replay command that names the project if npm would not find i
     t.regex(simFrom(outside), /^npm --prefix \S+ run sim --$/)
 })
 
-test('sim prints the message of a process whose heap is full, without the dump', async (t) => {
+slowTest('sim prints the message of a process whose heap is full, without the dump', async (t) => {
   const fill = `console.error('one'); console.error('two'); const rows = []; for (;;) rows.push(new Array(10_000).fill(0.5))`
   const child = spawn(process.execPath, ['--max-old-space-size=20', '-e', fill], {
     stdio: ['ignore', 'ignore', 'pipe'],
@@ -631,7 +631,7 @@ function read(process: string, value: unknown): HistoryEvent[] {
   ]
 }
 
-test('malformed frames close hundreds of links, and harm nothing else (law 18)', async (t) => {
+slowTest('malformed frames close hundreds of links, and harm nothing else (law 18)', async (t) => {
   const frames = times(2_000, 50_000)
   const { status, out } = await fuzzed('--frames', String(frames), '--from', 'test')
 

@@ -695,7 +695,7 @@ function bytesKept(work: () => void): number {
   return process.memoryUsage().heapUsed - before
 }
 
-test('a value uses the memory that is counted for it, also after many short appends', (t) => {
+slowTest('a value uses the memory that is counted for it, also after many short appends', (t) => {
   const keys = new Keyspace(64 * MIB)
 
   const appended = bytesKept(() => {
@@ -724,7 +724,7 @@ test('the port opens when all nodes are up, so the first client can write', asyn
   client.socket.destroy()
 })
 
-test('a node exits if its parent has exited before it is up', async (t) => {
+slowTest('a node exits if its parent has exited before it is up', async (t) => {
   const programs = await bundled(t)
   const args = ['0', 'ws://127.0.0.1:1', String(LEAST_BYTES)]
   const env = { ...process.env, CACHE_SECRET: 'x'.repeat(64) }

@@ -231,29 +231,26 @@ slowTest('no file is lost when two nodes die one after the other', async (t) => 
   t.true((await read(client, 'later')).equals(CONTENT.subarray(1)))
 })
 
-test.serial(
-  'a block damaged on disk is detected by its hash, not served, and repaired from another node',
-  async (t) => {
-    const { cluster, client, view, folder } = await testCluster(t)
-    await client.put('file', [CONTENT], null)
-    const [victim] = await view.blocksOf('file')
-    const stores = LivingStores.of(cluster.observer)
-    const owners = stores.order(victim!).slice(0, COPIES)
-    const pathOn = (node: string): string => join(folder, node, 'blocks', victim!.slice(0, 2), victim!)
-    const sound = await readFile(pathOn(owners[2]!))
+slowTest('a block damaged on disk is detected by its hash, not served, and repaired from another node', async (t) => {
+  const { cluster, client, view, folder } = await testCluster(t)
+  await client.put('file', [CONTENT], null)
+  const [victim] = await view.blocksOf('file')
+  const stores = LivingStores.of(cluster.observer)
+  const owners = stores.order(victim!).slice(0, COPIES)
+  const pathOn = (node: string): string => join(folder, node, 'blocks', victim!.slice(0, 2), victim!)
+  const sound = await readFile(pathOn(owners[2]!))
 
-    await writeFile(pathOn(owners[0]!), randomBytes(BLOCK_BYTES))
-    await truncate(pathOn(owners[1]!), 17)
+  await writeFile(pathOn(owners[0]!), randomBytes(BLOCK_BYTES))
+  await truncate(pathOn(owners[1]!), 17)
 
-    t.true((await read(client, 'file')).equals(CONTENT))
-    for (const node of owners.slice(0, 2)) {
-      const served = await stores.ref(node).ask('get', victim!)
-      t.true(served === undefined || sound.equals(served))
-      await until(`healed on ${node}`, async () => sound.equals(await readFile(pathOn(node)).catch(() => Buffer.of())))
-    }
-    await until('both are counted', async () => (await view.healed()) === 2)
-  },
-)
+  t.true((await read(client, 'file')).equals(CONTENT))
+  for (const node of owners.slice(0, 2)) {
+    const served = await stores.ref(node).ask('get', victim!)
+    t.true(served === undefined || sound.equals(served))
+    await until(`healed on ${node}`, async () => sound.equals(await readFile(pathOn(node)).catch(() => Buffer.of())))
+  }
+  await until('both are counted', async () => (await view.healed()) === 2)
+})
 
 slowTest('a cluster keeps its files over a restart, and deletes half-written ones', async (t) => {
   const folder = await scratch(t)
@@ -277,7 +274,7 @@ slowTest('a cluster keeps its files over a restart, and deletes half-written one
   t.deepEqual(await readdir(blocks).then((names) => names.filter((name) => name.includes('tmp'))), [])
 })
 
-test.serial('a cluster starts although the names of a node are damaged, and status says so', async (t) => {
+slowTest('a cluster starts although the names of a node are damaged, and status says so', async (t) => {
   const folder = await scratch(t)
   const first = await startTestCluster(folder)
   await first.client.put('kept', [Buffer.from('kept')], null)
@@ -302,7 +299,7 @@ test.serial('a cluster starts although the names of a node are damaged, and stat
   t.deepEqual(cluster.nodes, ['s2', 's3', 's4', 's5', 's6'])
 })
 
-test.serial('a node is replaced while files are read: status, scrub, replace and drain of the command', async (t) => {
+slowTest('a node is replaced while files are read: status, scrub, replace and drain of the command', async (t) => {
   const { cluster, client, view, folder } = await testCluster(t, undefined, { periodMs: 1_000 })
   const fs = async (...args: string[]) => {
     const [out, err] = [new Captured(), new Captured()]
@@ -329,7 +326,7 @@ test.serial('a node is replaced while files are read: status, scrub, replace and
   t.is(simple.status, 400, 'which pages of other sites could send')
 })
 
-test.serial('blocks that no file needs are deleted, and all others stay', async (t) => {
+slowTest('blocks that no file needs are deleted, and all others stay', async (t) => {
   const { cluster, client, view } = await testCluster(t, undefined, { periodMs: 200, unusedMs: 100 })
   const bytes = (value: number): Buffer => Buffer.alloc(100_000, value)
   for (const value of [1, 2, 3, 4]) await client.put(`f/${value}`, [bytes(value)], null)

@@ -32,7 +32,7 @@ test.after.always(() => programs.remove())
 const LAST =
   /^stored (\d+) files \(\d+ bytes\) on 5 processes, killed 1, healed [1-9]\d* copies, verified \1 of \1, lost 0$/
 
-test('the demonstration in one process loses nothing when a node is killed', async (t) => {
+slowTest('the demonstration in one process loses nothing when a node is killed', async (t) => {
   const out = new Captured()
   const folder = await tree(t)
 
@@ -371,7 +371,7 @@ test('an unused block is deleted in two steps, unless somebody stores or reads i
   t.deepEqual([disk.ids.size, await disk.read(ID)], [0, undefined])
 })
 
-test('a filter of blocks has all that were added, and one in a hundred others', (t) => {
+slowTest('a filter of blocks has all that were added, and one in a hundred others', (t) => {
   const ids = Array.from({ length: 20_000 }, (_, i) => blockIdOf(Buffer.from(String(i))))
   for (let turn = 0; turn < 8; turn++) {
     const filter = BlockFilter.for(10_000, turn)

@@ -6,17 +6,20 @@ import { fileURLToPath } from 'node:url'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 
-/** Each is a package, and has a file `PACKAGE.test.mjs` in this folder. */
-export const suites = ['core', 'strategies', 'testkit', 'transport-memory']
+/** Each is a package or the examples, and has a file `SUITE.test.mjs` in this folder. */
+export const suites = ['core', 'data', 'examples', 'strategies', 'testkit', 'transport-memory']
 
 /**
  * Files with a thread of their own: they wait before they declare their first test, change what a thread has only once, or
  * need an idle thread.
  */
 const ALONE = new Set([
+  'examples/file-system/http/gateway.test.ts',
+  'examples/file-system/main.test.ts',
   'packages/core/src/client/client.test.ts',
   'packages/core/src/node-cluster/node-cluster.test.ts',
   'packages/core/src/system/stop.test.ts',
+  'packages/data/src/keyspace.test.ts',
   'packages/strategies/src/caching/stores/stores.test.ts',
   'packages/strategies/src/strategies.test.ts',
   'packages/transport-memory/src/memory-transport.test.ts',
@@ -27,12 +30,16 @@ const ALONE = new Set([
 
 /** @returns paths from the root */
 export function filesOf(suite) {
-  const folder = `packages/${suite}/src`
-  return readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' })
-    .filter((file) => /(?<!\.types)\.test\.ts$/.test(file))
-    .map((file) => `${folder}/${file.replaceAll('\\', '/')}`)
-    .filter((file) => !ALONE.has(file))
+  return filesBelow(suite === 'examples' ? suite : `packages/${suite}/src`)
+    .filter((file) => /(?<!\.types)\.test\.ts$/.test(file) && !ALONE.has(file))
     .sort()
+}
+
+function filesBelow(folder) {
+  return readdirSync(join(root, folder), { withFileTypes: true }).flatMap((entry) => {
+    const path = `${folder}/${entry.name}`
+    return entry.isDirectory() && entry.name !== 'node_modules' ? filesBelow(path) : [path]
+  })
 }
 
 /** Declares the tests of all files of a suite. */

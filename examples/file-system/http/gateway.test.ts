@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import test, { type ExecutionContext, type Implementation } from 'ava'
-import { isSlow } from '../../../scripts/slow-suite.ts'
+import { isSlow, slowTest } from '../../../scripts/slow-suite.ts'
 import { scratch, startTestCluster, type TestCluster, until } from '../nodes/test-cluster.ts'
 import type { EntryJson, FolderJson } from './folder-json.ts'
 import { startGateway } from './gateway.ts'
@@ -395,7 +395,7 @@ test('a destination on another server, in itself or without its folder is refuse
 
 const LOCKINFO = '<lockinfo xmlns="DAV:"><lockscope><exclusive/></lockscope><locktype><write/></locktype></lockinfo>'
 
-test('a lock holds on every gateway, and ends by itself', async (t) => {
+slowTest('a lock holds on every gateway, and ends by itself', async (t) => {
   const other = await startGateway(shared.cluster.files, { port: 0 })
   t.teardown(() => other.close())
   const put = (headers: Record<string, string> = {}): Promise<number> =>

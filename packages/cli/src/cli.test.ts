@@ -220,7 +220,7 @@ test('a node refuses messages and its stop unless its console allows actions', a
   t.false(b.stopped)
 })
 
-test('ask reaches an entity by its path, and status names the node whose copies are missing', async (t) => {
+slowTest('ask reaches an entity by its path, and status names the node whose copies are missing', async (t) => {
   const network = memoryNetwork()
   const Cart = protocol<{ add: (tea: string) => number }>('cart')
   const cart = entity(Cart, (ctx) => {
@@ -246,7 +246,7 @@ test('ask reaches an entity by its path, and status names the node whose copies 
   t.regex((await called(['status'], { env })).out, /^keyspace cart lacks 5 copies: c is away$/m)
 })
 
-test('node runs the actors of a file until it is drained', async (t) => {
+slowTest('node runs the actors of a file until it is drained', async (t) => {
   const folder = emptyFolder(t)
   writeFileSync(
     join(folder, 'shop.ts'),
@@ -285,21 +285,24 @@ test('completion knows the commands and their options', async (t) => {
   t.regex((await called(['completion', 'zsh'])).out, /^ +'status:show nodes .*'$/m)
 })
 
-// One of them shows that `create` works.
-for (const template of ['actors', 'cluster', 'entities', 'browser']) {
-  const declare = template === 'actors' ? test : slowTest
-  declare(`create begins a project from the template ${template}, whose tests pass`, async (t: ExecutionContext) => {
-    const folder = emptyFolder(t)
-    const { status, out } = await called(['create', 'My Shop', '--template', template, '--no-install'], { folder })
-    t.is(status, 0)
-    t.regex(out, /^Created My Shop\./)
-    const project = join(folder, 'My Shop')
-    t.is(JSON.parse(readFileSync(join(project, 'package.json'), 'utf8')).name, 'my-shop')
-    t.true(existsSync(join(project, '.gitignore')))
-    t.is((await called(['create', 'My Shop', '--no-install'], { folder })).status, 2)
-    const json = await called(['create', 'other', '--no-install', '--json'], { folder })
-    t.like(JSON.parse(json.out), { template: 'actors', isInstalled: false })
+test('create begins a project in a new folder, and rejects one that exists', async (t) => {
+  const folder = emptyFolder(t)
+  const { status, out } = await called(['create', 'My Shop', '--no-install'], { folder })
+  t.is(status, 0)
+  t.regex(out, /^Created My Shop\./)
+  const project = join(folder, 'My Shop')
+  t.is(JSON.parse(readFileSync(join(project, 'package.json'), 'utf8')).name, 'my-shop')
+  t.true(existsSync(join(project, '.gitignore')))
+  t.is((await called(['create', 'My Shop', '--no-install'], { folder })).status, 2)
+  const json = await called(['create', 'other', '--no-install', '--json'], { folder })
+  t.like(JSON.parse(json.out), { template: 'actors', isInstalled: false })
+})
 
+for (const template of ['actors', 'cluster', 'entities', 'browser']) {
+  slowTest(`create begins a project from the template ${template}, whose tests pass`, async (t) => {
+    const folder = emptyFolder(t)
+    t.is((await called(['create', 'My Shop', '--template', template, '--no-install'], { folder })).status, 0)
+    const project = join(folder, 'My Shop')
     const files = ['unit', 'simulation'].map((name) => `test/${name}.test.ts`)
     const options = ['--conditions=@troupe/source', '--import=tsx', '--test', ...files]
     const tests = spawnSync(process.execPath, options, { cwd: project, encoding: 'utf8', env: {} })

@@ -134,7 +134,7 @@ test('an update keeps its time limit and its signal behind one that gets no answ
   t.true((await during(hasty))! - startMs <= 200)
 })
 
-test('many large rows can be read at the same time from any node', async (t) => {
+slowTest('many large rows can be read at the same time from any node', async (t) => {
   const [seeds, network] = [memorySeeds(), memoryNetwork()]
   const start = async (name: string): Promise<Keyspace<string>> => {
     const membership = { minMembers: 2, foundAfterMs: 100 }

@@ -75,7 +75,7 @@ function offering(world: World, remote: Ref<Slow>): { offered: number; failed: u
   return state
 }
 
-test('at most 4,096 offered messages wait in front of an actor of another node', async (t) => {
+slowTest('at most 4,096 offered messages wait in front of an actor of another node', async (t) => {
   const { world, b, done, queued, remote } = await pair(1)
   const offers = offering(world, remote)
   await world.time.advance(100)
@@ -207,7 +207,7 @@ test('answers and notices need no credit, so two nodes whose actors flood each o
   await world.stop()
 })
 
-test('unhandled messages of a lost link use credit on the next one, and lost messages do not', async (t) => {
+slowTest('unhandled messages of a lost link use credit on the next one, and lost messages do not', async (t) => {
   const { world, done, queued, remote } = await pair(2)
   const offers = offering(world, remote)
   let most = 0

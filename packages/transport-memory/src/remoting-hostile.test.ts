@@ -750,7 +750,7 @@ test('messages that wait in a consumer are limited in bytes, however many produc
   await world.stop()
 })
 
-test('the messages of a producer are handled in order and once while clients fill the consumer', async (t) => {
+slowTest('the messages of a producer are handled in order and once while clients fill the consumer', async (t) => {
   const handled: string[] = []
   const { world, buyerAt, stranger } = await attackedShop((text) => {
     if (text.startsWith('bad')) throw new Error('not an order')

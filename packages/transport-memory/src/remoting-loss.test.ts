@@ -685,7 +685,7 @@ slowTest('20,000 system messages wait for a lost peer; with one more it counts a
   await world.stop()
 })
 
-test('25,000 watches made in one turn are no backlog on an open link', async (t) => {
+slowTest('25,000 watches made in one turn are no backlog on an open link', async (t) => {
   const world = new World()
   const [a, b] = await world.pair()
   const remotes: Ref<Recorder>[] = []

@@ -12,6 +12,7 @@ import {
   type Transport,
 } from '@troupe/core'
 import test from 'ava'
+import { slowTest } from '../../../scripts/slow-suite.ts'
 import { eventsOf, type Node, type Recorder, recorder, World } from './testing/world.ts'
 
 test('two nodes introduce themselves by name, address and uid', async (t) => {
@@ -637,7 +638,7 @@ test('a seed that answers at the second attempt, one that rejects, and the node 
   )
 })
 
-test('20 nodes connect to each other, list the same registrations, and stop', async (t) => {
+slowTest('20 nodes connect to each other, list the same registrations, and stop', async (t) => {
   const world = new World()
   const Service = protocol<{ ping: () => string }>('service')
   const seeds = Array.from({ length: 20 }, (_, i) => `memory://n${i}`)

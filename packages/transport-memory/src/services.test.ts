@@ -32,7 +32,7 @@ import {
 import { into, type Output, observe, output, peers } from '@troupe/core/rx'
 import { DIALECT } from '@troupe/core/testing'
 import test from 'ava'
-import { times } from '../../../scripts/slow-suite.ts'
+import { slowTest, times } from '../../../scripts/slow-suite.ts'
 import { eventsOf, type Node, type Recorder, recorder, World } from './testing/world.ts'
 
 interface Desk {
@@ -200,7 +200,7 @@ test('a singleton that cannot start moves to the next oldest member by default',
   await cluster.world.stop()
 })
 
-test('a singleton that needs a database survives an outage and then the loss of its host by default', async (t) => {
+slowTest('a singleton that needs a database survives an outage and then the loss of its host by default', async (t) => {
   const cluster = new Cluster()
   let isAway = true
   const service = (fence: number): Actor<Desk> =>

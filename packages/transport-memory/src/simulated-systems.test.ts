@@ -451,7 +451,7 @@ interface Sink {
 }
 const Sink = protocol<Sink>('sink')
 
-test('10,000 offered messages arrive in order over a slow link, and none is a dead letter', async (t) => {
+slowTest('10,000 offered messages arrive in order over a slow link, and none is a dead letter', async (t) => {
   const world = new World(1, memoryNetwork({ highWaterBytes: 4_096 }))
   const [a, b] = await world.pair()
   const { ref, noted } = recorder(a)

@@ -114,7 +114,7 @@ test.serial('two processes ask each other at the same time, and each answer is r
   t.deepEqual(await Promise.all([a.stop(), b.stop()]), [0, 0])
 })
 
-test.serial('an answer that waits in the socket while the asker is busy counts, also after its timeout', async (t) => {
+slowTest('an answer that waits in the socket while the asker is busy counts, also after its timeout', async (t) => {
   const child = await ChildNode.start({ name: 'a', port: 0, expose: [{ id: counterOf('a').id }] })
   const node = await here(undefined, { seeds: [child.address] })
   const transport = browserTransport({ webSocket: WebSocket })

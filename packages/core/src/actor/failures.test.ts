@@ -1,6 +1,7 @@
 import { getEventListeners } from 'node:events'
 import { runInNewContext } from 'node:vm'
 import test from 'ava'
+import { slowTest } from '../../../../scripts/slow-suite.ts'
 import { ActorFailedError, ReplyError } from '../errors.ts'
 import { alwaysResume, oneForOne } from '../supervision/strategies.ts'
 import type { SystemEvent } from '../system/events.ts'
@@ -496,7 +497,7 @@ test('a failed find, connect or ready of a system that nobody awaits is a warnin
   )
 })
 
-test('forgotten asks made in great number are all reported', async (t) => {
+slowTest('forgotten asks made in great number are all reported', async (t) => {
   const { runtime, mailer, unawaited } = await forgetfulShop(() => {})
   // A page has timers for each ask, which take long on virtual time.
   const asks = isPage() ? 1_200 : 12_000

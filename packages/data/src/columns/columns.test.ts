@@ -1,7 +1,7 @@
 import { createSystem, DataCodec, type Ref, ReplyError } from '@troupe/core'
 import { type Action, checkLinearizable, type HistoryEvent, type Model, manualRuntime } from '@troupe/testkit'
 import test, { type ExecutionContext } from 'ava'
-import { times } from '../../../../scripts/slow-suite.ts'
+import { slowTest, times } from '../../../../scripts/slow-suite.ts'
 import type { KeyspaceMessages, PutRequest, Versioned } from '../client/protocol.ts'
 import {
   byColumn,
@@ -59,7 +59,7 @@ test('rows are found by key, and listed by the value of their column', async (t)
   t.true((await rows.put('ada', { city: 'London', name: 'Ada' }, { revision: 0 })) > moved)
 })
 
-test('long listings go on from page to page, in both directions', async (t) => {
+slowTest('long listings go on from page to page, in both directions', async (t) => {
   const rows = await guests(t)
   const all = Array.from({ length: 1_200 }, (_, i) => `guest/${String(i).padStart(4, '0')}`)
   await Promise.all(
@@ -180,7 +180,7 @@ test('a change of several groups takes no revision, because each has its own', a
   t.deepEqual((await rows.get('ada'))?.value, { name: 'Ada' })
 })
 
-test('a listing joins the groups, or asks for some of them', async (t) => {
+slowTest('a listing joins the groups, or asks for some of them', async (t) => {
   const rows = await users(t)
   const keys = Array.from({ length: 1_100 }, (_, i) => `user/${String(i).padStart(4, '0')}`)
   const valueOf = (i: number): User => ({ ...(i % 3 > 0 && { name: `${i}` }), ...(i % 3 < 2 && { visits: i }) })

@@ -18,7 +18,7 @@ import { nodeDisk } from '@troupe/core/node-disk'
 import { webSocketTransport } from '@troupe/transport-ws'
 import test, { type ExecutionContext } from 'ava'
 import { from, take, toArray } from 'rxjs'
-import { times } from '../../../../scripts/slow-suite.ts'
+import { slowTest, times } from '../../../../scripts/slow-suite.ts'
 import {
   type AlarmTime,
   type Entities,
@@ -279,7 +279,7 @@ test('above maxActive the entities leave memory that were used least recently', 
   )
 })
 
-test('a follower gets the latest state while nodes crash in turn', async (t) => {
+slowTest('a follower gets the latest state while nodes crash in turn', async (t) => {
   const names = ['a', 'b', 'c']
   const { world, on, during } = await simulatedEntities(names, () => cart)
   for (const [i, name] of names.entries()) {
@@ -417,7 +417,7 @@ interface Paper {
 }
 const Paper: Protocol<Paper> = protocol<Paper>('paper')
 
-test('an alarm with a cron pattern comes again and again, once for all times that were missed', async (t) => {
+slowTest('an alarm with a cron pattern comes again and again, once for all times that were missed', async (t) => {
   const paper = entity(Paper, (ctx) => {
     const state = ctx.state({ delivered: [] as string[] })
     return {
@@ -480,7 +480,7 @@ test('a read waits until it is known that no other node has the entity, also whi
   t.is((await during(read)).sum, 3)
 })
 
-test('an entity answers elsewhere within a second, mostly, once its node has crashed', async (t) => {
+slowTest('an entity answers elsewhere within a second, mostly, once its node has crashed', async (t) => {
   const place = (where: string) =>
     entity(Place, (ctx) => {
       const state = ctx.state({ sum: 0 })

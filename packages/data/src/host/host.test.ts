@@ -25,38 +25,41 @@ import {
 } from '../index.ts'
 import { ASK, type SimulatedKeyspace, simulated } from '../testing/simulated.ts'
 
-test('a count stays exact while a node joins and each of the first ones stops in order, without a disk', async (t) => {
-  const first = ['a', 'b', 'c']
-  const { world, on, during, add } = await simulated<number>(first, () => ({ shards: 4 }), false)
-  await during(on('a').put('n', 0, ASK))
-  await add('d')
-  const counts = on('d')
-  let added = 0
-  const stopping = async (): Promise<void> => {
-    let isOver = false
-    const adding = (async () => {
-      for (; !isOver; added++) {
-        await counts.update('n', (n) => n! + 1, ASK)
-        await world.sleep(20)
-      }
-    })()
-    for (const name of first) await world.nodes.get(name)!.system.stop()
-    isOver = true
-    await adding
-    // The last change of the shard map may still be on its way to this node.
-    while ((await counts.status()).moving > 0) await world.sleep(20)
-  }
-  await during(stopping())
-  const { nodes } = await during(counts.status())
-  t.like(
-    nodes.find(({ name }) => name === 'd'),
-    { copies: 4, isDraining: false },
-  )
-  t.true(added > 10)
-  t.is((await during(counts.get('n', ASK)))?.value, added)
-})
+slowTest(
+  'a count stays exact while a node joins and each of the first ones stops in order, without a disk',
+  async (t) => {
+    const first = ['a', 'b', 'c']
+    const { world, on, during, add } = await simulated<number>(first, () => ({ shards: 4 }), false)
+    await during(on('a').put('n', 0, ASK))
+    await add('d')
+    const counts = on('d')
+    let added = 0
+    const stopping = async (): Promise<void> => {
+      let isOver = false
+      const adding = (async () => {
+        for (; !isOver; added++) {
+          await counts.update('n', (n) => n! + 1, ASK)
+          await world.sleep(20)
+        }
+      })()
+      for (const name of first) await world.nodes.get(name)!.system.stop()
+      isOver = true
+      await adding
+      // The last change of the shard map may still be on its way to this node.
+      while ((await counts.status()).moving > 0) await world.sleep(20)
+    }
+    await during(stopping())
+    const { nodes } = await during(counts.status())
+    t.like(
+      nodes.find(({ name }) => name === 'd'),
+      { copies: 4, isDraining: false },
+    )
+    t.true(added > 10)
+    t.is((await during(counts.get('n', ASK)))?.value, added)
+  },
+)
 
-test('one node soon leads all shards of a small keyspace, and another one after its end', async (t) => {
+slowTest('one node soon leads all shards of a small keyspace, and another one after its end', async (t) => {
   const leaders = new Map<string, string | null>()
   const plain = consensus()
   const copy: Replication['copy'] = (options) => {
@@ -119,7 +122,7 @@ for (const partition of [undefined, byRange()]) {
   })
 }
 
-test('the copies of a node that has restarted count as missing until it has read them from its disk', async (t) => {
+slowTest('the copies of a node that has restarted count as missing until it has read them from its disk', async (t) => {
   const { world, on, during } = await simulated<number>(['a', 'b', 'c'], () => ({}))
   await during(on('a').put('key', 1, ASK))
   const missing = async (): Promise<number> => (await during(on('a').status())).missing
@@ -334,22 +337,25 @@ slowTest('nodes with disks can be drained, and stop in order, while another one 
 })
 
 for (const replicate of [consensus(), primaryBackup()])
-  test(`shards with ${replicate.name} go on when a node stops in order soon after another one was killed`, async (t) => {
-    const { world, on, during } = await simulated<number>(['n1', 'n2', 'n3', 'n4', 'n5'], () => ({
-      shards: 4,
-      replicate,
-    }))
-    await during(on('n5').put('k', 1, ASK))
-    await world.advance(3_000)
-    world.crash('n1')
-    await world.advance(4_000)
-    await during(world.nodes.get('n3')!.system.stop())
-    world.crash('n3')
-    const writes = Array.from({ length: 30 }, (_, i) => on('n5').put(`k${i}`, 1))
-    await t.notThrowsAsync(during(Promise.all(writes)))
-  })
+  slowTest(
+    `shards with ${replicate.name} go on when a node stops in order soon after another one was killed`,
+    async (t) => {
+      const { world, on, during } = await simulated<number>(['n1', 'n2', 'n3', 'n4', 'n5'], () => ({
+        shards: 4,
+        replicate,
+      }))
+      await during(on('n5').put('k', 1, ASK))
+      await world.advance(3_000)
+      world.crash('n1')
+      await world.advance(4_000)
+      await during(world.nodes.get('n3')!.system.stop())
+      world.crash('n3')
+      const writes = Array.from({ length: 30 }, (_, i) => on('n5').put(`k${i}`, 1))
+      await t.notThrowsAsync(during(Promise.all(writes)))
+    },
+  )
 
-test('a node is drained only when the others have a majority without it', async (t) => {
+slowTest('a node is drained only when the others have a majority without it', async (t) => {
   const { world, on, during } = await simulated<number>(['n1', 'n2', 'n3'], () => ({}))
   await during(on('n3').put('k', 1, ASK))
   world.crash('n1')
@@ -553,7 +559,7 @@ async function readAlone(replicate: Replication): Promise<readonly (readonly (nu
   return answers
 }
 
-test('primary-backup gives no old answer with reads from the primary', async (t) => {
+slowTest('primary-backup gives no old answer with reads from the primary', async (t) => {
   t.deepEqual(await readAlone(primaryBackup()), Array(3).fill([null, null]))
 })
 

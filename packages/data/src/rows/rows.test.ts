@@ -6,7 +6,7 @@ import test from 'ava'
 import fc from 'fast-check'
 import { anyCharacter } from '../../../../scripts/any-character.ts'
 import { anyOf } from '../../../../scripts/any-of.ts'
-import { times } from '../../../../scripts/slow-suite.ts'
+import { slowTest, times } from '../../../../scripts/slow-suite.ts'
 import { byHash, byRange, type Partition } from '../partition/partition.ts'
 import { lmdbRows } from './lmdb.ts'
 import { RowsMachine } from './machine.ts'
@@ -209,7 +209,7 @@ test('a page of large rows ends early', (t) => {
   t.is(listed(machine, { ...everything, reverse: true }).length, 30)
 })
 
-test('many expired rows are deleted in several operations', (t) => {
+slowTest('many expired rows are deleted in several operations', (t) => {
   const machine = new RowsMachine(byHash(), all)
   const batch = Array.from({ length: 25_000 }, (_, i) => ({ key: `${i}`, value: new Uint8Array(1), expiresAtMs: i }))
   machine.apply({ kind: 'write', nowMs: 0, batches: [batch] })
@@ -247,7 +247,7 @@ test('changes are kept up to a limit, and their followers told when some are mis
   t.like(follow(revision - 6, 9), { next: revision - 5, isLast: false })
 })
 
-test('a write takes as long with many rows as with few', async (t) => {
+slowTest('a write takes as long with many rows as with few', async (t) => {
   const machine = new RowsMachine(byHash(), all)
   const many = times(100_000, 200_000)
   const value = new Uint8Array(100)
@@ -518,46 +518,49 @@ test('spans move while their keys are written, requests are lost and repeated, a
   }
 })
 
-test('a shard with many rows gives a part of them away in short steps, and takes back what was cancelled', async (t) => {
-  const source = new RowsMachine(byHash(), [whole])
-  const target = new RowsMachine(byHash(), [])
-  const rows = 30_000
-  for (let i = 0; i < rows; i += 1_000)
-    source.apply({
-      kind: 'write',
-      nowMs: 0,
-      batches: [Array.from({ length: 1_000 }, (_, j) => ({ key: `${i + j}`, value: new Uint8Array(10) }))],
+slowTest(
+  'a shard with many rows gives a part of them away in short steps, and takes back what was cancelled',
+  async (t) => {
+    const source = new RowsMachine(byHash(), [whole])
+    const target = new RowsMachine(byHash(), [])
+    const rows = 30_000
+    for (let i = 0; i < rows; i += 1_000)
+      source.apply({
+        kind: 'write',
+        nowMs: 0,
+        batches: [Array.from({ length: 1_000 }, (_, j) => ({ key: `${i + j}`, value: new Uint8Array(10) }))],
+      })
+    let steps = 0
+    const direct = (machine: RowsMachine): ShardClient => ({
+      write: async (operation) => machine.apply((steps++, operation)),
+      read: async (question) => machine.query(question),
     })
-  let steps = 0
-  const direct = (machine: RowsMachine): ShardClient => ({
-    write: async (operation) => machine.apply((steps++, operation)),
-    read: async (question) => machine.query(question),
-  })
-  const stopping: ShardClient = {
-    ...direct(target),
-    write: async (operation) => {
-      if (operation.kind === 'import' && target.size.rows > 5_000) throw new Error('the node has failed')
-      return target.apply(operation)
-    },
-  }
-  const span = { from: '8', to: null }
-  await t.throwsAsync(transferSpan({ transfer: 1, span }, direct(source), stopping))
-  t.true(await cancelTransfer({ transfer: 1, span }, direct(source), direct(target)))
-  t.deepEqual(target.size, { rows: 0, bytes: 0 })
-  t.false(await transferSpan({ transfer: 1, span }, direct(source), direct(target)))
+    const stopping: ShardClient = {
+      ...direct(target),
+      write: async (operation) => {
+        if (operation.kind === 'import' && target.size.rows > 5_000) throw new Error('the node has failed')
+        return target.apply(operation)
+      },
+    }
+    const span = { from: '8', to: null }
+    await t.throwsAsync(transferSpan({ transfer: 1, span }, direct(source), stopping))
+    t.true(await cancelTransfer({ transfer: 1, span }, direct(source), direct(target)))
+    t.deepEqual(target.size, { rows: 0, bytes: 0 })
+    t.false(await transferSpan({ transfer: 1, span }, direct(source), direct(target)))
 
-  steps = 0
-  t.true(await transferSpan({ transfer: 2, span }, direct(source), direct(target)))
-  t.is(source.size.rows + target.size.rows, rows)
-  t.true(Math.abs(target.size.rows - rows / 2) < rows / 50)
-  t.true(steps > 30)
-  // The rows went, and their deletion is no change for those that follow the source.
-  const { changes } = source.query({ kind: 'changes', after: 30, start: '', end: null, limit: 10 }) as Extract<
-    Changes,
-    { changes: unknown }
-  >
-  t.deepEqual(changes, [{ revision: 31, transfer: 2, span, isOwner: false }])
-})
+    steps = 0
+    t.true(await transferSpan({ transfer: 2, span }, direct(source), direct(target)))
+    t.is(source.size.rows + target.size.rows, rows)
+    t.true(Math.abs(target.size.rows - rows / 2) < rows / 50)
+    t.true(steps > 30)
+    // The rows went, and their deletion is no change for those that follow the source.
+    const { changes } = source.query({ kind: 'changes', after: 30, start: '', end: null, limit: 10 }) as Extract<
+      Changes,
+      { changes: unknown }
+    >
+    t.deepEqual(changes, [{ revision: 31, transfer: 2, span, isOwner: false }])
+  },
+)
 
 const path = mkdtempSync(join(tmpdir(), 'troupe-rows-'))
 test.after.always(() => rmSync(path, { recursive: true, force: true }))

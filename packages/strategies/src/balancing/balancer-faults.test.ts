@@ -3,6 +3,7 @@ import { manualRuntime, patient } from '@troupe/core/testing'
 import { memoryNetwork } from '@troupe/transport-memory'
 import { webSocketTransport } from '@troupe/transport-ws'
 import test from 'ava'
+import { slowTest } from '../../../../scripts/slow-suite.ts'
 import { within } from '../testing/within.ts'
 import type { BalancerControl } from './balancer.ts'
 import type { BalancerOptions } from './balancer-options.ts'
@@ -201,35 +202,38 @@ test('hundreds of idempotent requests of a lost target are handled by the two ot
 
 for (const isThere of [false, true]) {
   const when = isThere ? 'when one worker is there' : 'before any worker is there'
-  test(`1,500 idempotent jobs that are sent ${when} are shared by two later workers when the first one is cut off`, async (t) => {
-    const { runtime } = await stage()
-    const network = memoryNetwork()
-    const at = (name: string, seeds: readonly string[] = []) =>
-      createSystem({ name, runtime, log: false, transport: network.transport(), seeds })
-    const here = await at('here')
-    const ref = here.spawn(balancer<Desk>({ strategy: new LeastConnections(), idempotent: 'all', follow: Desk }))
-    const join = async (name: string) => {
-      const system = await at(name, [here.address])
-      const work = () => new Promise<string>((done) => void runtime.scheduler.after(1, () => done(name)))
-      system.register(Desk, system.spawn(actor(Desk, () => ({ work }))))
-      await runtime.advance(10)
-      return system
-    }
-    const ask = () => Array.from({ length: 1_500 }, (_, i) => ref.ask('work', String(i), { timeoutMs: 60_000 }))
+  slowTest(
+    `1,500 idempotent jobs that are sent ${when} are shared by two later workers when the first one is cut off`,
+    async (t) => {
+      const { runtime } = await stage()
+      const network = memoryNetwork()
+      const at = (name: string, seeds: readonly string[] = []) =>
+        createSystem({ name, runtime, log: false, transport: network.transport(), seeds })
+      const here = await at('here')
+      const ref = here.spawn(balancer<Desk>({ strategy: new LeastConnections(), idempotent: 'all', follow: Desk }))
+      const join = async (name: string) => {
+        const system = await at(name, [here.address])
+        const work = () => new Promise<string>((done) => void runtime.scheduler.after(1, () => done(name)))
+        system.register(Desk, system.spawn(actor(Desk, () => ({ work }))))
+        await runtime.advance(10)
+        return system
+      }
+      const ask = () => Array.from({ length: 1_500 }, (_, i) => ref.ask('work', String(i), { timeoutMs: 60_000 }))
 
-    const early = isThere ? null : ask()
-    const first = await join('a')
-    const answers = Promise.all(early ?? ask())
-    await runtime.advance(50)
-    network.cut(here.address, first.address)
-    await join('b')
-    await runtime.advance(100)
-    await join('c')
+      const early = isThere ? null : ask()
+      const first = await join('a')
+      const answers = Promise.all(early ?? ask())
+      await runtime.advance(50)
+      network.cut(here.address, first.address)
+      await join('b')
+      await runtime.advance(100)
+      await join('c')
 
-    const names = await within(runtime, answers, 10_000)
-    const [b, c] = ['b', 'c'].map((name) => names.filter((each) => each === name).length)
-    t.true(Math.abs(b! - c!) < 200, `${b} and ${c}`)
-  })
+      const names = await within(runtime, answers, 10_000)
+      const [b, c] = ['b', 'c'].map((name) => names.filter((each) => each === name).length)
+      t.true(Math.abs(b! - c!) < 200, `${b} and ${c}`)
+    },
+  )
 }
 
 test('a new target gets more than 64 requests at once when they would fail otherwise, and when they go by key', async (t) => {

@@ -569,7 +569,7 @@ test('a group goes on when its state cannot be encoded for a snapshot', async (t
   for (let i = 3; i < 10; i++) t.is(await ref.ask('write', i), i)
 })
 
-test('a member that was away gets a snapshot of many pieces', async (t) => {
+slowTest('a member that was away gets a snapshot of many pieces', async (t) => {
   const systems = await nodes(t, MEMBERS)
   const [first] = [start(systems[0]!, { snapshotEvery: 2 }), start(systems[1]!, { snapshotEvery: 2 })]
   for (let i = 0; i < 8; i++) await first!.ask('write', 'x'.repeat(200_000))

@@ -82,32 +82,35 @@ test('a cluster serves requests while nodes crash and links break, and converges
   t.true(faults.size > 5, [...faults].join())
 })
 
-test('malformed frames harm no cluster, and a payload that stops or restarts an actor is a violation', async (t) => {
-  for (const seed of [1, 2]) {
-    const { violations, history, nemesis } = await simulate({ scenario: fuzzed(counting), seed })
-    t.deepEqual(violations, [])
-    t.true(history.filter(({ type }) => type === 'ok').length > 10)
-    t.true(nemesis.some(({ op }) => op === 'fuzz'))
-  }
+slowTest(
+  'malformed frames harm no cluster, and a payload that stops or restarts an actor is a violation',
+  async (t) => {
+    for (const seed of [1, 2]) {
+      const { violations, history, nemesis } = await simulate({ scenario: fuzzed(counting), seed })
+      t.deepEqual(violations, [])
+      t.true(history.filter(({ type }) => type === 'ok').length > 10)
+      t.true(nemesis.some(({ op }) => op === 'fuzz'))
+    }
 
-  const Till = protocol<{ pay: (bill: { amount: number }) => number }>('till')
-  const paid = async (supervise?: Supervision): Promise<readonly Violation[]> => {
-    const trusting = alone({
-      durationMs: 20_000,
-      async start(node) {
-        const system = await node.createSystem(supervise && { supervise })
-        system.register(Till, system.spawn(actor(Till, () => ({ pay: ({ amount }) => amount }))))
-      },
-    })
-    return (await simulate({ scenario: fuzzed(trusting, { messages: ['pay'] }), seed: 1 })).violations
-  }
-  for (const supervise of [undefined, alwaysRestart]) {
-    const [violation] = await paid(supervise)
-    t.like(violation, { kind: 'crash', node: 'n1' })
-    t.regex(messageOf(violation), /^TypeError: .*amount/)
-  }
-  t.deepEqual(await paid(alwaysResume), [])
-})
+    const Till = protocol<{ pay: (bill: { amount: number }) => number }>('till')
+    const paid = async (supervise?: Supervision): Promise<readonly Violation[]> => {
+      const trusting = alone({
+        durationMs: 20_000,
+        async start(node) {
+          const system = await node.createSystem(supervise && { supervise })
+          system.register(Till, system.spawn(actor(Till, () => ({ pay: ({ amount }) => amount }))))
+        },
+      })
+      return (await simulate({ scenario: fuzzed(trusting, { messages: ['pay'] }), seed: 1 })).violations
+    }
+    for (const supervise of [undefined, alwaysRestart]) {
+      const [violation] = await paid(supervise)
+      t.like(violation, { kind: 'crash', node: 'n1' })
+      t.regex(messageOf(violation), /^TypeError: .*amount/)
+    }
+    t.deepEqual(await paid(alwaysResume), [])
+  },
+)
 
 test('synced data survives crashes and disk faults, and a scenario that does not sync is reported', async (t) => {
   const found = async (syncs: boolean): Promise<string[]> => {
@@ -417,7 +420,7 @@ test('a client may fail with errors of an unavailable cluster, and any other err
   t.regex(messageOf(thrown), /oops[^]*a client may reject with an AskError/)
 })
 
-test('an endless series of turns, or of messages in one turn, at one instant is a violation', async (t) => {
+slowTest('an endless series of turns, or of messages in one turn, at one instant is a violation', async (t) => {
   t.like(
     await violationOf({
       start({ runtime: { scheduler } }) {
@@ -462,7 +465,7 @@ test('an endless series of turns, or of messages in one turn, at one instant is 
   )
 })
 
-test('an endless loop, or an endless chain of promises, is aborted, with the same run each time', async (t) => {
+slowTest('an endless loop, or an endless chain of promises, is aborted, with the same run each time', async (t) => {
   const Loop = protocol<{ sync: () => void; async: () => Promise<void> }>('loop')
   for (const how of ['sync', 'async'] as const) {
     const hanging = alone({
@@ -497,36 +500,39 @@ test('an endless loop, or an endless chain of promises, is aborted, with the sam
   }
 })
 
-test('actors that send each other messages for ever at one instant are a violation that names the messages', async (t) => {
-  const Circle = protocol<{ tell: () => void; wait: () => Promise<void> }>('circle')
-  // With promises in between, only the limit of a million turns ends it.
-  for (const how of (['tell', 'wait'] as const).slice(0, times(1, 2))) {
-    const circling = alone({
-      async start(node) {
-        const system = await node.createSystem()
-        const circle = actor(Circle, (context) => ({
-          tell: () => context.self.tell('tell'),
-          wait: async () => {
-            await null
-            context.self.tell('wait')
-          },
-        }))
-        const ref = system.spawn(circle, { name: 'one' })
-        node.runtime.scheduler.after(500, () => ref.tell(how))
-      },
-    })
+slowTest(
+  'actors that send each other messages for ever at one instant are a violation that names the messages',
+  async (t) => {
+    const Circle = protocol<{ tell: () => void; wait: () => Promise<void> }>('circle')
+    // With promises in between, only the limit of a million turns ends it.
+    for (const how of (['tell', 'wait'] as const).slice(0, times(1, 2))) {
+      const circling = alone({
+        async start(node) {
+          const system = await node.createSystem()
+          const circle = actor(Circle, (context) => ({
+            tell: () => context.self.tell('tell'),
+            wait: async () => {
+              await null
+              context.self.tell('wait')
+            },
+          }))
+          const ref = system.spawn(circle, { name: 'one' })
+          node.runtime.scheduler.after(500, () => ref.tell(how))
+        },
+      })
 
-    const unhurried = { turnLimitMs: 600_000 }
-    const { violations, hash } = await simulate({ scenario: circling, seed: 1, ...unhurried })
+      const unhurried = { turnLimitMs: 600_000 }
+      const { violations, hash } = await simulate({ scenario: circling, seed: 1, ...unhurried })
 
-    t.like(violations[0], { kind: 'crash', name: 'livelock', node: 'n1' })
-    t.regex(violations[0]!.message, new RegExp(`1,000,000 .*, the last by /user/one with "${how}"`))
-    await anyOf(t, async (t) => {
-      const cutOff = await simulate({ scenario: circling, seed: 1, turnLimitMs: 50 })
-      t.is(cutOff.hash, hash)
-    })
-  }
-})
+      t.like(violations[0], { kind: 'crash', name: 'livelock', node: 'n1' })
+      t.regex(violations[0]!.message, new RegExp(`1,000,000 .*, the last by /user/one with "${how}"`))
+      await anyOf(t, async (t) => {
+        const cutOff = await simulate({ scenario: circling, seed: 1, turnLimitMs: 50 })
+        t.is(cutOff.hash, hash)
+      })
+    }
+  },
+)
 
 test('a run is aborted after its limit of real time, however short its turns are', async (t) => {
   const busy = alone({

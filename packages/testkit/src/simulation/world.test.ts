@@ -2,7 +2,7 @@ import { actor, protocol, type Ref, SeededRandom, tellAll } from '@troupe/core'
 import { type Assertions, behaviourContract, type TestFunction } from '@troupe/core/testing'
 import test from 'ava'
 import fc from 'fast-check'
-import { times } from '../../../../scripts/slow-suite.ts'
+import { slowTest, times } from '../../../../scripts/slow-suite.ts'
 import { operations } from '../checkers/history.ts'
 import { drawLinks } from '../nemesis/draw-links.ts'
 import { counting } from '../testing/counting.ts'
@@ -427,7 +427,7 @@ function* withoutEnd(ear: Ref<Ear>): Generator<Ref<Ear>> {
   for (;;);
 }
 
-test('an encoding that was cut off does not affect later runs', async (t) => {
+slowTest('an encoding that was cut off does not affect later runs', async (t) => {
   const { hash } = await simulate({ scenario: counting, seed: 1 })
   const ways: Readonly<Record<string, (ear: Ref<Ear>) => void>> = {
     plain: (ear) => ear.tell('hear', endless),

@@ -1,6 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
-import { times } from '../../../../../scripts/slow-suite.ts'
+import { slowTest, times } from '../../../../../scripts/slow-suite.ts'
 import { Cbor } from '../../codec/cbor.ts'
 import { createSystem } from '../../create-system.ts'
 import { type GossipLoop, type LoopNode, settled } from '../../testing/gossip-loop.ts'
@@ -167,7 +167,7 @@ test('of three members at most one is down after one was cut off, whenever it is
   t.deepEqual(lost, [])
 })
 
-test('a majority continues also if one of it has just joined', (t) => {
+slowTest('a majority continues also if one of it has just joined', (t) => {
   const stopped: string[] = []
   for (let seed = 1; seed <= times(50, 300); seed++) {
     const loop = settled(6, { seed, membership: QUICK })

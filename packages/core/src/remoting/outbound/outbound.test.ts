@@ -1,6 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
-import { times } from '../../../../../scripts/slow-suite.ts'
+import { slowTest, times } from '../../../../../scripts/slow-suite.ts'
 import { UnawaitedAsks } from '../../actor/ask/answer.ts'
 import { PendingOffer } from '../../actor/ask/offer.ts'
 import { type Asked, PendingAsk } from '../../actor/ask/pending-ask.ts'
@@ -307,7 +307,7 @@ test('a lost link reports each of 200,000 waiting answers', (t) => {
   t.is(queue.backlog.keptBytes, 0)
 })
 
-test('waiting answers count by their size in memory: 700,000 empty ones are too many', (t) => {
+slowTest('waiting answers count by their size in memory: 700,000 empty ones are too many', (t) => {
   const queue = new SendQueue(new Traffic())
   const question = { target: '/user/x', message: 'get' }
   const answer = [Kind.failure, 1, 'handler', '', '', null] as const

@@ -11,6 +11,7 @@ import fc from 'fast-check'
 import { Redis } from 'ioredis'
 import { Client as Memjs } from 'memjs'
 import { createClient } from 'redis'
+import { slowTest } from '../../../../../scripts/slow-suite.ts'
 import { type CacheStore, cache } from '../index.ts'
 import { MemcachedStore } from './memcached.ts'
 import { RedisStore } from './redis.ts'
@@ -324,14 +325,17 @@ redisTest('after an outage the store deletes the old values of changed keys for 
   t.is(await other.get('k3', 0), 3)
 })
 
-test('after an outage no changed key shows its old value, even if more keys changed than are remembered', async (t) => {
-  const server = new MapServer()
-  const store = new ServerStore<number>('test', server, { awayTimeoutMs: 0 })
-  await surviveOutage(t.is, store, 10_100, (isAway) => void (server.isDown = isAway))
+slowTest(
+  'after an outage no changed key shows its old value, even if more keys changed than are remembered',
+  async (t) => {
+    const server = new MapServer()
+    const store = new ServerStore<number>('test', server, { awayTimeoutMs: 0 })
+    await surviveOutage(t.is, store, 10_100, (isAway) => void (server.isDown = isAway))
 
-  while (server.entries.size > 1) await sleep(10)
-  t.deepEqual([...server.entries.keys()], ['k3'])
-})
+    while (server.entries.size > 1) await sleep(10)
+    t.deepEqual([...server.entries.keys()], ['k3'])
+  },
+)
 
 /** Changes all keys while the server is away, and one of them once it is back. */
 async function surviveOutage(
@@ -351,7 +355,7 @@ async function surviveOutage(
   equal(await store.get('k3', 0), 3)
 }
 
-test('a store writes at most 10,000 new keys to a server that cannot be cleared', async (t) => {
+slowTest('a store writes at most 10,000 new keys to a server that cannot be cleared', async (t) => {
   const server = new MapServer()
   server.refusesClear = true
   const store = new ServerStore<number>('test', server, { awayTimeoutMs: 60_000 })

@@ -16,7 +16,7 @@ import type { ManualRuntime } from '@troupe/core/testing'
 import { manualRuntime, SimulatedDisk, World } from '@troupe/testkit'
 import test, { type ExecutionContext } from 'ava'
 import { anyOf } from '../../../../../scripts/any-of.ts'
-import { isSlow, times } from '../../../../../scripts/slow-suite.ts'
+import { isSlow, slowTest, times } from '../../../../../scripts/slow-suite.ts'
 import { List, listMachine } from '../../testing/raft/list.ts'
 import { persist } from '../../testing/raft/storage-stage.ts'
 import { within } from '../../testing/within.ts'
@@ -153,26 +153,29 @@ test('members report a new leader, a snapshot, and a member that is behind until
   t.is((await world.during(client.ask('status'))).term, term)
 })
 
-test('a leader logs once that its snapshot is damaged, and a member that is far behind gets the next one', async (t) => {
-  const errors: string[] = []
-  const log: LogSink = (level, _path, message) => void (level === 'error' && errors.push(message))
-  const { world, client, refs, leader } = await group({ snapshotEvery: 10 }, log)
-  const id = await leader()
-  const late = MEMBERS.find((member) => member !== id)!
-  world.crash(late)
-  for (let i = 1; i <= 40; i++) await world.during(client.ask('write', i))
+slowTest(
+  'a leader logs once that its snapshot is damaged, and a member that is far behind gets the next one',
+  async (t) => {
+    const errors: string[] = []
+    const log: LogSink = (level, _path, message) => void (level === 'error' && errors.push(message))
+    const { world, client, refs, leader } = await group({ snapshotEvery: 10 }, log)
+    const id = await leader()
+    const late = MEMBERS.find((member) => member !== id)!
+    world.crash(late)
+    for (let i = 1; i <= 40; i++) await world.during(client.ask('write', i))
 
-  world.setDisk(id, { corruptedReadPerMillion: 1_000_000 })
-  await world.during(world.boot(late))
-  await world.advance(3_000)
-  t.is(errors.length, 1)
-  t.regex(errors[0]!, /cannot read the stored snapshot.* is damaged at byte/)
+    world.setDisk(id, { corruptedReadPerMillion: 1_000_000 })
+    await world.during(world.boot(late))
+    await world.advance(3_000)
+    t.is(errors.length, 1)
+    t.regex(errors[0]!, /cannot read the stored snapshot.* is damaged at byte/)
 
-  world.setDisk(id, { corruptedReadPerMillion: 0 })
-  for (let i = 41; i <= 60; i++) await world.during(client.ask('write', i))
-  await world.advance(3_000)
-  t.is(((await world.during(refs.get(late)!.ask('staleRead', null))) as number[]).at(-1), 60)
-})
+    world.setDisk(id, { corruptedReadPerMillion: 0 })
+    for (let i = 41; i <= 60; i++) await world.during(client.ask('write', i))
+    await world.advance(3_000)
+    t.is(((await world.during(refs.get(late)!.ask('staleRead', null))) as number[]).at(-1), 60)
+  },
+)
 
 test('a follower answers followerRead with every operation acknowledged before', async (t) => {
   const { world, client, refs, leader } = await group()
@@ -356,7 +359,7 @@ async function stopped(t: ExecutionContext, count: number): Promise<RaftStorage>
   return storage
 }
 
-test.serial(
+slowTest(
   'a backup of a long log has records of about 1 MiB, and is restored from pieces of any size in linear time',
   async (t) => {
     const count = times(50_000, 150_000)
@@ -381,7 +384,7 @@ test.serial(
   },
 )
 
-test.serial(
+slowTest(
   'restoreRaft can be called again after the disk had no room for the log, also with an older backup',
   async (t) => {
     const older = await bytesOf(raftBackup(await stopped(t, 3)))
@@ -647,10 +650,11 @@ async function testTakeovers(t: ExecutionContext, inFlights: readonly number[]):
   t.true(quantile('lostToAnswer', 0.99) <= 1_200)
 }
 
-test('a client gets an answer at once when another member leads, however many requests are in flight', (t) =>
-  testTakeovers(t, isSlow ? [1, 40] : [5]))
+slowTest('a client gets an answer at once when another member leads, however many requests are in flight', (t) =>
+  testTakeovers(t, isSlow ? [1, 40] : [5]),
+)
 
-test('a group that rests replaces a lost leader as fast as a busy one', (t) => testTakeovers(t, [0]))
+slowTest('a group that rests replaces a lost leader as fast as a busy one', (t) => testTakeovers(t, [0]))
 
 /** Keeps the view of the only group. */
 class Views {

@@ -6,7 +6,7 @@ import { nodeDisk } from '@troupe/core/node-disk'
 import { manualRuntime } from '@troupe/testkit'
 import test from 'ava'
 import { Map as ImmutableMap } from 'immutable'
-import { times } from '../../../../../scripts/slow-suite.ts'
+import { slowTest, times } from '../../../../../scripts/slow-suite.ts'
 import { within } from '../../testing/within.ts'
 import type { RaftMachine } from '../index.ts'
 import { raftClient } from './client.ts'
@@ -128,7 +128,7 @@ test('a machine without rows and an older version refuse a snapshot with the rea
   t.throws(() => machineOf(() => ({ ...plain(), rows: () => [] })), { message: /with restoreRows, as it has rows/ })
 })
 
-test('other work goes on after each 10,000 rows of a large state', async (t) => {
+slowTest('other work goes on after each 10,000 rows of a large state', async (t) => {
   const machine = machineOf(table)
   machine.apply([0, Array.from({ length: 100_000 }, (_, i): Row => [`key ${i}`, i])], 1)
   let seen = 0

@@ -1,0 +1,3 @@
+import { declare } from './suites.mjs'
+
+await declare('data')
