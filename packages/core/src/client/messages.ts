@@ -12,6 +12,9 @@ const MOST_BESIDE = 128
 /** Members of a behaviour that are no messages. Members of every object are none either. */
 const RESERVED: ReadonlySet<string> = new Set(['constructor', 'unhandled', CHILD_FAILED])
 
+/** Turns that are scheduled for one actor, as on nodes. A restart or a pending handler wastes them all. */
+const MOST_VISITS = 128
+
 /**
  * Queues a message.
  *
@@ -49,18 +52,19 @@ export function offerTo(cell: Cell, queued: QueuedMessage, offer: Offer): void {
   else join(cell.line, offer, () => !cell.mailbox?.full && put(cell, queued))
 }
 
-/** Schedules a turn for each message that can be handled now. */
+/** Schedules a turn for each of the next messages that can be handled now. */
 export function goOn(cell: Cell): void {
   if (cell.isParked) cell.options.supervise?.enforcement?.wanted(cell)
   if (cell.state !== RUNNING) return
   const { beside, front, back, mailbox } = cell
   const ready = beside.length + (cell.busy === null ? front.length + back.length + (mailbox?.size ?? 0) : 0)
-  while (cell.visits < ready) {
+  while (cell.visits < Math.min(ready, MOST_VISITS)) {
     cell.visits++
     cell.page.post(() => {
       cell.visits--
       const queued = cell.state === RUNNING ? next(cell, cell.busy === null) : undefined
       if (queued) handle(cell, queued)
+      if (cell.state === RUNNING) goOn(cell)
     })
   }
 }
