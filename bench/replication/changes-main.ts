@@ -6,7 +6,7 @@ import type { ChildProcess } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Keyspace } from '@troupe/data'
+import type { Keyspace, KeyspaceStatus } from '@troupe/data'
 import { freePort } from '../../scripts/free-port.ts'
 import { contestant, joined, type MemberOptions } from './contestants/keyspace.ts'
 import { forkMember, killAll } from './processes.ts'
@@ -21,17 +21,31 @@ export interface Changes {
   /** Share of all copies that the fourth node got. */
   readonly share: number
   readonly movedMs: number
+  readonly oneShard: OneShard
+}
+
+/** Latencies with all keys in one shard. */
+export interface OneShard {
+  readonly quiet: Latencies
+  /** While its copies and its lead move to other nodes. */
+  readonly moving: Latencies
+  /** While half of its rows move to a new shard. */
+  readonly splitting: Latencies
 }
 
 export interface Latencies {
   readonly p50: number
   readonly p99: number
+  /** No key was closed to writes for longer. */
+  readonly most: number
   readonly writes: number
   readonly failed: number
 }
 
 const WRITES_PER_SECOND = 2_000
 const VALUE = 'x'.repeat(100)
+/** A little more than the size of a key and its value. */
+const ROW_BYTES = 115
 
 const [role, argument, last, keys] = process.argv.slice(2) as ['main' | 'member', string, string, string]
 const KEYS = Number(keys)
@@ -41,16 +55,34 @@ else process.on('message', async () => process.send!(await measure(argument, Num
 process.send!('ready')
 
 async function measure(folder: string, rounds: number): Promise<Changes> {
+  return { ...(await killAndAdd(join(folder, 'many'), rounds)), oneShard: await moveAndSplit(join(folder, 'one')) }
+}
+
+interface Cluster {
+  readonly rows: Keyspace<string>
+  readonly members: ChildProcess[]
+  /** Starts one of four nodes. */
+  start(i: number): Promise<ChildProcess>
+  stop(): Promise<void>
+}
+
+/** Starts three nodes, and a client in this process. */
+async function cluster(folder: string, sizes: MemberOptions['sizes'] = {}): Promise<Cluster> {
   const ports = await Promise.all(['a', 'b', 'c', 'd'].map(() => freePort()))
   const seeds = ports.map((port) => `ws://127.0.0.1:${port}`)
   const start = (i: number): Promise<ChildProcess> => {
-    const options: MemberOptions = { name: `n${i}`, folder: join(folder, `${i}`), port: ports[i]!, seeds }
+    const options: MemberOptions = { name: `n${i}`, folder: join(folder, `${i}`), port: ports[i]!, seeds, sizes }
     mkdirSync(options.folder, { recursive: true })
     return forkMember('keyspace', options)
   }
   const members = await Promise.all([0, 1, 2].map(start))
   const { system, rows } = await joined('client', 0, seeds, { holdsCopies: false })
   await settled(rows, 3)
+  return { rows, members, start, stop: () => system.stop().then(() => killAll(members)) }
+}
+
+async function killAndAdd(folder: string, rounds: number): Promise<Omit<Changes, 'oneShard'>> {
+  const { rows, members, start, stop } = await cluster(folder)
   await fill(rows)
 
   const killedMs: number[] = []
@@ -72,9 +104,44 @@ async function measure(folder: string, rounds: number): Promise<Changes> {
   const { nodes } = await rows.status()
   const copies = nodes.reduce((sum, node) => sum + node.copies, 0)
   const share = (nodes.find(({ name }) => name === 'n3')?.copies ?? 0) / copies
-  await system.stop()
-  await killAll(members)
+  await stop()
   return { killedMs, quiet, moving, share, movedMs }
+}
+
+async function moveAndSplit(folder: string): Promise<OneShard> {
+  const { rows, members, start, stop } = await cluster(folder, { shards: 1, maxShardBytes: KEYS * ROW_BYTES })
+  // In batches: as many single writes would split the shard.
+  for (let first = 0; first < KEYS; first += 1_000)
+    await rows.batch(Array.from({ length: 1_000 }, (_, i) => ({ key: `key ${first + i}`, value: VALUE })))
+  members.push(await start(3))
+  await until(rows, ({ nodes }) => nodes.some(({ name }) => name === 'n3'))
+  await settled(rows, 3)
+
+  const quiet = await write(rows, sleep(5_000))
+  const moving = await write(rows, drainInTurn(rows))
+  const grown = async (): Promise<void> => {
+    for (let i = 0; i < KEYS / 1_000; i++) await rows.put(`large ${i}`, 'x'.repeat(10_000))
+    await until(rows, ({ shards }) => shards > 1)
+    // The status does not say when the rows of the new shard have moved.
+    await sleep(KEYS / 10)
+  }
+  const splitting = await write(rows, grown())
+  await stop()
+  return { quiet, moving, splitting }
+}
+
+/** Empties each node once, so that the shard moves away from its leader too. */
+async function drainInTurn(rows: Keyspace<string>): Promise<void> {
+  const { nodes } = await rows.status()
+  for (const { id } of nodes.filter(({ name }) => name !== 'client')) {
+    await rows.drain(id)
+    await until(rows, ({ nodes }) => nodes.some((node) => node.id === id && node.isDraining && node.copies === 0))
+    await rows.undrain(id)
+  }
+}
+
+async function until(rows: Keyspace<string>, isReached: (status: KeyspaceStatus) => boolean): Promise<void> {
+  while (!isReached(await rows.status())) await sleep(20)
 }
 
 /** Resolves when `count` nodes hold copies, and none is missing or moving. */
@@ -96,10 +163,10 @@ async function fill(rows: Keyspace<string>): Promise<void> {
   await Promise.all(Array.from({ length: 256 }, work))
 }
 
-/** Writes at a steady rate until `until` settles. */
-async function write(rows: Keyspace<string>, until: Promise<unknown>): Promise<Latencies> {
+/** Writes at a steady rate until `end` resolves. */
+async function write(rows: Keyspace<string>, end: Promise<unknown>): Promise<Latencies> {
   let isOver = false
-  void until.then(() => void (isOver = true))
+  void end.then(() => void (isOver = true))
   const timesMs: number[] = []
   const writes: Promise<unknown>[] = []
   let failed = 0
@@ -119,5 +186,5 @@ async function write(rows: Keyspace<string>, until: Promise<unknown>): Promise<L
   await Promise.all(writes)
   timesMs.sort((a, b) => a - b)
   const at = (part: number): number => timesMs[Math.floor(part * timesMs.length)] ?? Number.NaN
-  return { p50: at(0.5), p99: at(0.99), writes: writes.length, failed }
+  return { p50: at(0.5), p99: at(0.99), most: timesMs.at(-1) ?? Number.NaN, writes: writes.length, failed }
 }

@@ -5,10 +5,10 @@ import { bundle } from '../bundle.ts'
 import type { Changes, Latencies } from './changes-main.ts'
 import { answerOf, start } from './processes.ts'
 
-/** Measures a keyspace of real processes while nodes are killed and one is added. */
+/** Measures a keyspace of real processes while nodes are killed and one is added, and while a shard moves and splits. */
 export const keyspaceChanges: Bench = {
   name: 'keyspace-changes',
-  about: 'a keyspace of 100,000 keys while nodes are killed, and while a fourth one takes its share',
+  about: 'a keyspace of 100,000 keys while nodes are killed or added, and while a shard moves or splits',
   rounds: 21,
   async run({ rounds, quick }: RunOptions): Promise<Report> {
     const built = await bundle('replication/changes-main.ts')
@@ -27,15 +27,18 @@ export const keyspaceChanges: Bench = {
   },
 }
 
-function textOf({ killedMs, quiet, moving, share, movedMs }: Changes): string {
+function textOf({ killedMs, quiet, moving, share, movedMs, oneShard }: Changes): string {
   const sorted = [...killedMs].sort((a, b) => a - b)
   const at = (part: number): string => `${sorted[Math.floor(part * sorted.length)]!.toFixed(0)} ms`
-  const told = ({ p50, p99, writes, failed }: Latencies): string =>
-    `p50 ${p50.toFixed(1)} ms, p99 ${p99.toFixed(1)} ms, ${failed} of ${writes} failed`
+  const told = ({ p50, p99, most, writes, failed }: Latencies): string =>
+    `p50 ${p50.toFixed(1)} ms, p99 ${p99.toFixed(1)} ms, at most ${most.toFixed(0)} ms, ${failed} of ${writes} failed`
   return [
     `node killed until all keys can be written: p50 ${at(0.5)}, p99 ${at(0.99)}, ${sorted.length} times`,
     `2,000 writes a second: ${told(quiet)}`,
     `while a fourth node joins: ${told(moving)}`,
     `it got ${(100 * share).toFixed(1)} % of the copies within ${(movedMs / 1_000).toFixed(1)} s`,
+    `all keys in one shard: ${told(oneShard.quiet)}`,
+    `while it moves: ${told(oneShard.moving)}`,
+    `while it splits: ${told(oneShard.splitting)}`,
   ].join('\n')
 }

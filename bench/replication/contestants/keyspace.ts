@@ -13,6 +13,7 @@ export interface MemberOptions {
   readonly folder: string
   readonly port: number
   readonly seeds: readonly string[]
+  readonly sizes?: Pick<KeyspaceOptions, 'shards' | 'maxShardBytes'>
 }
 
 const NAMES = ['a', 'b', 'c']
@@ -45,8 +46,8 @@ export const contestant: Contestant = {
     }
   },
   async member(options) {
-    const { name, folder, port, seeds } = JSON.parse(options) as MemberOptions
-    await joined(name, port, seeds, { disk: nodeDisk(folder) })
+    const { name, folder, port, seeds, sizes } = JSON.parse(options) as MemberOptions
+    await joined(name, port, seeds, { ...sizes, disk: nodeDisk(folder) })
   },
 }
 

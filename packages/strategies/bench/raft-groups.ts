@@ -113,7 +113,8 @@ async function main(where = '.', groups = 1_000, idleSeconds = 20, inFlight = 25
     const startCpu = sum(await all('start'))
     const startMs = performance.now() - begun
     console.log(`${groups} groups: led after ${Math.round(startMs)} ms, ${Math.round(startCpu)} ms of CPU`)
-    await pause(10_000)
+    // V8 shrinks the heap once in the first half minute of a process, which takes as much CPU time as 20 s of idleness.
+    await pause(40_000)
     const [before, sinceMs] = [await all('cpu'), performance.now()]
     await pause(idleSeconds * 1_000)
     const cpu = sum(await all('cpu')) - sum(before)
