@@ -83,6 +83,12 @@ function spanOf({ ranges }: ShardMap, shard: number, at: string): Span | null {
 /** After every position that a key can have. */
 const END = '\uffff'.repeat(600)
 
+/** Sends requests for the span of a transfer to its target, while the source still deletes its rows. */
+export function spanMoved(map: ShardMap, moved: SpanTransfer): ShardMap {
+  if (!map.transfers.some(({ transfer }) => transfer === moved.transfer)) return map
+  return { ...map, ranges: reassigned(map.ranges, moved.span, moved.target) }
+}
+
 /** Ends a transfer. Shards that own nothing then end too. @param isMoved whether the target owns the span */
 export function transferEnded(map: ShardMap, ended: SpanTransfer, isMoved: boolean): ShardMap {
   if (!map.transfers.some(({ transfer }) => transfer === ended.transfer)) return map

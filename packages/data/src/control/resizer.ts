@@ -2,7 +2,16 @@ import type { ActorSystem, Ref } from '@troupe/core'
 import type { Replication, RowsClient } from '../replication/replication.ts'
 import { cancelTransfer, type ShardClient, transferSpan } from '../rows/transfer.ts'
 import { type ControlClient, changeMap } from './control-group.ts'
-import { mergeBegun, type ResizeLimits, type ShardLoad, splitBegun, toMerge, toSplit, transferEnded } from './resize.ts'
+import {
+  mergeBegun,
+  type ResizeLimits,
+  type ShardLoad,
+  spanMoved,
+  splitBegun,
+  toMerge,
+  toSplit,
+  transferEnded,
+} from './resize.ts'
 import { groupName, type ShardMap, type SpanTransfer } from './shard-map.ts'
 
 export interface ResizerOptions extends ResizeLimits {
@@ -46,8 +55,9 @@ export class Resizer {
   }
 
   async #complete(control: ControlClient, map: ShardMap, transfer: SpanTransfer): Promise<void> {
+    const onOwned = (): Promise<void> => changeMap(control, (latest) => spanMoved(latest, transfer))
     const isMoved = await this.#with(map, [transfer.source, transfer.target], async ([source, target]) => {
-      if (await transferSpan(transfer, source!, target!)) return true
+      if (await transferSpan(transfer, source!, target!, { onOwned })) return true
       return !(await cancelTransfer(transfer, source!, target!))
     })
     await changeMap(control, (latest) => transferEnded(latest, transfer, isMoved))

@@ -495,7 +495,8 @@ test('spans move while their keys are written, requests are lost and repeated, a
         const [source, target] = [shards[from]!, shards[1 - from]!]
         const at = network.below(ends.length)
         const span = { from: ends[at]!, to: ends[at + 1 + network.below(ends.length)] ?? null }
-        const move = (): Promise<boolean> => transferSpan({ transfer, span }, source, target, 1 + network.below(4))
+        const move = (): Promise<boolean> =>
+          transferSpan({ transfer, span }, source, target, { pageRows: 1 + network.below(4) })
         const isInside = (key: string): boolean =>
           world.positionOf(key) >= span.from && (span.to === null || world.positionOf(key) < span.to)
         const before = world.owners()
@@ -518,6 +519,27 @@ test('spans move while their keys are written, requests are lost and repeated, a
   }
 })
 
+test('a transfer announces the new owner once, before the source deletes its rows', async (t) => {
+  const source = new RowsMachine(byRange(), [whole])
+  const target = new RowsMachine(byRange(), [])
+  const changes = Array.from({ length: 5_000 }, (_, i) => ({ key: `${i}`, value: new Uint8Array(1) }))
+  source.apply({ kind: 'write', nowMs: 0, batches: [changes] })
+  const seen: unknown[] = []
+  const onOwned = async (): Promise<void> =>
+    void seen.push([source.size.rows, 'rows' in (target.query({ kind: 'get', keys: ['7'] }) as object)])
+
+  t.true(await transferSpan({ transfer: 1, span: whole }, direct(source), direct(target), { onOwned }))
+  t.deepEqual(seen, [[5_000, true]])
+  t.is(source.size.rows, 0)
+})
+
+function direct(machine: RowsMachine, onWrite: () => void = () => {}): ShardClient {
+  return {
+    write: async (operation) => machine.apply((onWrite(), operation)),
+    read: async (question) => machine.query(question),
+  }
+}
+
 slowTest(
   'a shard with many rows gives a part of them away in short steps, and takes back what was cancelled',
   async (t) => {
@@ -531,10 +553,7 @@ slowTest(
         batches: [Array.from({ length: 1_000 }, (_, j) => ({ key: `${i + j}`, value: new Uint8Array(10) }))],
       })
     let steps = 0
-    const direct = (machine: RowsMachine): ShardClient => ({
-      write: async (operation) => machine.apply((steps++, operation)),
-      read: async (question) => machine.query(question),
-    })
+    const counted = (machine: RowsMachine): ShardClient => direct(machine, () => steps++)
     const stopping: ShardClient = {
       ...direct(target),
       write: async (operation) => {
@@ -548,8 +567,7 @@ slowTest(
     t.deepEqual(target.size, { rows: 0, bytes: 0 })
     t.false(await transferSpan({ transfer: 1, span }, direct(source), direct(target)))
 
-    steps = 0
-    t.true(await transferSpan({ transfer: 2, span }, direct(source), direct(target)))
+    t.true(await transferSpan({ transfer: 2, span }, counted(source), counted(target)))
     t.is(source.size.rows + target.size.rows, rows)
     t.true(Math.abs(target.size.rows - rows / 2) < rows / 50)
     t.true(steps > 30)

@@ -6,8 +6,12 @@ export interface ShardClient {
   read(question: RowQuestion): Promise<unknown>
 }
 
-/** Each shard is busy with a page for about 2 ms. */
-const PAGE_ROWS = 200
+export interface TransferOptions {
+  /** Called when the target owns the span, before the source deletes its rows, which takes long. Requests wait until they know. */
+  readonly onOwned?: () => Promise<void>
+  /** Default 200: each shard is busy with a page for about 2 ms. */
+  readonly pageRows?: number
+}
 
 /**
  * Moves a span from one shard to another while both are in use. Only the changes of a few milliseconds are left to be moved when
@@ -21,21 +25,24 @@ export async function transferSpan(
   transfer: Transfer,
   source: ShardClient,
   target: ShardClient,
-  pageRows: number = PAGE_ROWS,
+  { onOwned, pageRows = 200 }: TransferOptions = {},
 ): Promise<boolean> {
   const begin = async (): Promise<SourceState> => (await source.write({ kind: 'begin', ...transfer })) as SourceState
   const id = { transfer: transfer.transfer }
   let from = await begin()
   let to: TargetState = 'clearing'
+  let isAnnounced = false
   while (from === 'copying' || from === 'fenced' || from === 'forgetting') {
     if (to === 'refused' && from === 'copying') {
       // Another node may be further.
       from = await begin()
       if (from === 'copying') return false
-    } else if (from === 'forgetting' || to === 'owned' || to === 'refused')
+    } else if (from === 'forgetting' || to === 'owned' || to === 'refused') {
       // The target refuses a transfer after the fence only if it has owned the span, and has already given it to a third shard.
+      if (!isAnnounced) await onOwned?.()
+      isAnnounced = true
       from = (await source.write({ kind: 'forget', ...id })) as SourceState
-    else if (to === 'clearing') to = (await target.write({ kind: 'receive', ...transfer })) as TargetState
+    } else if (to === 'clearing') to = (await target.write({ kind: 'receive', ...transfer })) as TargetState
     else {
       const { after } = to
       const page = (await source.read({ kind: 'export', ...id, after, limit: pageRows })) as ExportPage | null
