@@ -6,6 +6,7 @@ import type { ChildProcess } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { hash32 } from '@troupe/core'
 import type { Keyspace, KeyspaceStatus } from '@troupe/data'
 import { freePort } from '../../scripts/free-port.ts'
 import { contestant, joined, type MemberOptions } from './contestants/keyspace.ts'
@@ -36,8 +37,9 @@ export interface OneShard {
 export interface Latencies {
   readonly p50: number
   readonly p99: number
-  /** No key was closed to writes for longer. */
   readonly most: number
+  /** Longest time in which an eighth of the hashes had no acknowledged write. It includes the fence of a move or a split. */
+  readonly closed: number
   readonly writes: number
   readonly failed: number
 }
@@ -170,13 +172,22 @@ async function write(rows: Keyspace<string>, end: Promise<unknown>): Promise<Lat
   const timesMs: number[] = []
   const writes: Promise<unknown>[] = []
   let failed = 0
+  let closed = 0
   const beganMs = performance.now()
+  const acknowledgedMs = new Array<number>(8).fill(beganMs)
+  const acknowledged = (key: string, atMs: number): void => {
+    const [nowMs, eighth] = [performance.now(), hash32(key) >>> 29]
+    timesMs.push(nowMs - atMs)
+    closed = Math.max(closed, nowMs - acknowledgedMs[eighth]!)
+    acknowledgedMs[eighth] = nowMs
+  }
   while (!isOver) {
     const due = ((performance.now() - beganMs) * WRITES_PER_SECOND) / 1_000
     while (writes.length < due) {
       const atMs = performance.now()
-      const done = rows.put(`key ${(writes.length * 7_919) % KEYS}`, VALUE).then(
-        () => timesMs.push(performance.now() - atMs),
+      const key = `key ${(writes.length * 7_919) % KEYS}`
+      const done = rows.put(key, VALUE).then(
+        () => acknowledged(key, atMs),
         () => failed++,
       )
       writes.push(done)
@@ -186,5 +197,5 @@ async function write(rows: Keyspace<string>, end: Promise<unknown>): Promise<Lat
   await Promise.all(writes)
   timesMs.sort((a, b) => a - b)
   const at = (part: number): number => timesMs[Math.floor(part * timesMs.length)] ?? Number.NaN
-  return { p50: at(0.5), p99: at(0.99), most: timesMs.at(-1) ?? Number.NaN, writes: writes.length, failed }
+  return { p50: at(0.5), p99: at(0.99), most: timesMs.at(-1) ?? Number.NaN, closed, writes: writes.length, failed }
 }

@@ -30,8 +30,8 @@ export const keyspaceChanges: Bench = {
 function textOf({ killedMs, quiet, moving, share, movedMs, oneShard }: Changes): string {
   const sorted = [...killedMs].sort((a, b) => a - b)
   const at = (part: number): string => `${sorted[Math.floor(part * sorted.length)]!.toFixed(0)} ms`
-  const told = ({ p50, p99, most, writes, failed }: Latencies): string =>
-    `p50 ${p50.toFixed(1)} ms, p99 ${p99.toFixed(1)} ms, at most ${most.toFixed(0)} ms, ${failed} of ${writes} failed`
+  const told = ({ p50, p99, most, closed, writes, failed }: Latencies): string =>
+    `p50 ${p50.toFixed(1)} ms, p99 ${p99.toFixed(1)} ms, at most ${most.toFixed(0)} ms, closed for ${closed.toFixed(0)} ms, ${failed} of ${writes} failed`
   return [
     `node killed until all keys can be written: p50 ${at(0.5)}, p99 ${at(0.99)}, ${sorted.length} times`,
     `2,000 writes a second: ${told(quiet)}`,
