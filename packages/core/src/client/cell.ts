@@ -64,6 +64,8 @@ export interface Cell extends Target, Governed<Cell> {
   back: QueuedMessage[]
   /** Messages in `interleave`, which do not wait for a pending handler. */
   beside: QueuedMessage[]
+  /** Whether `front` or `back` may have messages in `interleave`. */
+  isMixed: boolean
   stash: QueuedMessage[]
   readonly line: OfferLine
   /** Turns that are scheduled for this actor. */
@@ -112,6 +114,7 @@ export function spawn(page: Page, parent: Cell | null, actor: AnyActor, options:
     front: [],
     back: [],
     beside: [],
+    isMixed: false,
     stash: [],
     line: new Map(),
     visits: 0,

@@ -120,21 +120,31 @@ test('100,000 messages told at once are handled in order, and an actor that floo
   t.throws(() => system.spawn(counter), { instanceOf: SystemStoppedError })
 })
 
-slowTest('a restart of an actor of a page takes as long with many queued messages as with few', async (t) => {
-  const timeOf = async (queued: number): Promise<number> => {
-    const runtime = manualRuntime()
-    const system = await createSystem({ name: 'page', runtime, log: false })
-    const parser = actor(protocol<Pick<Parser, 'parse'>>('parser'), () => ({ parse: (json) => JSON.parse(json) }))
-    const ref = system.spawn(parser, { supervise: alwaysRestart })
-    for (let i = 0; i < queued; i++) ref.tell('parse', '{')
-    await runtime.advance(10)
-    const beganMs = performance.now()
-    // An actor restarts 1,000 times a second.
-    await runtime.advance(500)
-    return performance.now() - beganMs
-  }
-  await anyOf(t, async (t) => void t.true((await timeOf(200_000)) < 3 * (await timeOf(2_000))))
-})
+for (const [step, handler] of [
+  ['a restart', () => JSON.parse('{')],
+  ['an asynchronous handler', (sleep: () => Promise<void>) => sleep()],
+] as const)
+  slowTest(`${step} of an actor of a page takes as long with many queued messages as with few`, async (t) => {
+    const timeOf = async (queued: number): Promise<number> => {
+      const runtime = manualRuntime()
+      const system = await createSystem({ name: 'page', runtime, log: false })
+      let handled = 0
+      const worker = actor(
+        protocol<{ work: () => void; peek: () => void }>('worker'),
+        (ctx) => ({ work: () => (handled++, handler(() => ctx.sleep(1))), peek: () => {} }),
+        { interleave: ['peek'] },
+      )
+      const ref = system.spawn(worker, { supervise: alwaysRestart })
+      for (let i = 0; i < queued; i++) ref.tell('work')
+      await runtime.advance(10)
+      const [before, beganMs] = [handled, performance.now()]
+      await runtime.advance(500)
+      const tookMs = performance.now() - beganMs
+      if (handled - before < 400) throw new Error(`only ${handled - before} messages were handled`)
+      return tookMs
+    }
+    await anyOf(t, async (t) => void t.true((await timeOf(200_000)) < 3 * (await timeOf(2_000))))
+  })
 
 test('an unhandled message is logged once', async (t) => {
   const lines: string[] = []

@@ -27,7 +27,9 @@ export function put(cell: Cell, queued: QueuedMessage): boolean {
     return true
   }
   if (state >= STOPPING) return refused(state === STOPPING ? 'stopping' : 'stopped')
-  const isBeside = cell.busy !== null && cell.actor.options?.interleave?.has(queued.message)
+  const isInterleaved = cell.actor.options?.interleave?.has(queued.message)
+  const isBeside = isInterleaved && cell.busy !== null
+  if (isInterleaved && !isBeside) cell.isMixed = true
   if (isBeside && (mailbox === null || beside.length < MOST_BESIDE)) beside.push(queued)
   else if (mailbox === null) cell.back.push(queued)
   else {

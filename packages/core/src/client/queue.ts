@@ -44,14 +44,18 @@ export function next(cell: Cell, isFree: boolean): QueuedMessage | undefined {
 
 /** Puts the stashed messages before all others. */
 export function takeBack(cell: Cell): void {
-  for (const queued of [...cell.stash.splice(0), ...cell.beside.splice(0)].reverse()) cell.front.push(queued)
+  for (const queued of [...cell.stash.splice(0), ...cell.beside.splice(0)].reverse()) {
+    cell.front.push(queued)
+    cell.isMixed = true
+  }
   if (cell.busy !== null) sift(cell)
 }
 
 /** Moves waiting messages in `interleave` to `beside`. */
 export function sift(cell: Cell): void {
   const names = cell.actor.options?.interleave
-  if (!names) return
+  if (!names || !cell.isMixed) return
+  cell.isMixed = false
   // A mailbox given at spawn keeps what it holds.
   const waiting = [...cell.front.reverse(), ...cell.back]
   cell.front = []
