@@ -7,8 +7,8 @@ const PAGE_BYTES = 1024 * 1024
 
 /** The latest changes of a shard, for those that follow them. */
 export class History {
-  /** In order. Those before `#first` are dropped. */
-  #records: ChangeRecord[] = []
+  /** In order. Those before `#first` are dropped, and null. */
+  #records: (ChangeRecord | null)[] = []
   #first = 0
   #bytes = 0
   #since = 0
@@ -19,14 +19,15 @@ export class History {
   }
 
   get records(): readonly ChangeRecord[] {
-    return this.#records.slice(this.#first)
+    return this.#records.slice(this.#first) as ChangeRecord[]
   }
 
   add(record: ChangeRecord): void {
     this.#records.push(record)
     this.#bytes += sizeOf(record)
     while (this.#records.length - this.#first > MAX_CHANGES || this.#bytes > MAX_BYTES) {
-      const oldest = this.#records[this.#first++]!
+      const oldest = this.#records[this.#first]!
+      this.#records[this.#first++] = null
       this.#bytes -= sizeOf(oldest)
       this.#since = oldest.revision
     }

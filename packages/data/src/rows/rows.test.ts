@@ -1,6 +1,8 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import { DataCodec, SeededRandom } from '@troupe/core'
 import test from 'ava'
 import fc from 'fast-check'
@@ -517,6 +519,22 @@ test('spans move while their keys are written, requests are lost and repeated, a
     await Promise.all(done)
     t.deepEqual(world.problems(), [], `seed ${seed}`)
   }
+})
+
+slowTest('a shard frees overwritten values that its history no longer has', async (t) => {
+  setFlagsFromString('--expose-gc')
+  const machine = new RowsMachine(byRange(), [whole])
+  const put = (): void =>
+    void machine.apply({ kind: 'write', nowMs: 0, batches: [[{ key: 'k', value: new Uint8Array(1_000_000) }]] })
+  put()
+  const first = new WeakRef((machine.query({ kind: 'get', keys: ['k'] }) as { rows: readonly object[] }).rows[0]!)
+  for (let i = 0; i < 10; i++) put()
+  // A weak reference holds its target until the turn is over.
+  await new Promise((resolve) => setImmediate(resolve))
+  runInNewContext('gc()')
+
+  t.true(first.deref() === undefined)
+  t.is(machine.size.rows, 1)
 })
 
 test('a transfer announces the new owner once, before the source deletes its rows', async (t) => {
