@@ -154,6 +154,13 @@ for (const [i, [promise, scenario]] of laws.entries()) {
   })
 }
 
+slowTest(
+  'a founder of a group with asynchronous copies does not replace a primary that has just been appointed',
+  async (t) => {
+    t.deepEqual((await simulate({ scenario: keyspaceAsynchronous, seed: 193 })).violations, [])
+  },
+)
+
 interface Monitor {
   watch: (ref: Ref<object>) => void
   gone: (notice: Terminated) => void

@@ -137,6 +137,7 @@ export class Views {
   look(nowMs: number): void {
     const { role, leader } = this.#core
     if (leader === null) this.#isVoter = false
+    else this.#deferred = 0
     if (this.#isBusy) return
     if (role === 'leader') this.#tend(nowMs)
     else if (role === 'follower' && leader === null && nowMs >= this.#restUntilMs) this.#run(() => this.#stand())
@@ -194,7 +195,10 @@ export class Views {
     if (votes < this.#votesOf(view)) return
     // A more recent member goes first, and the first leader waits for all founders: those that are silent would be no voters.
     const isEarly = votes <= answers.length || (view.leader === null && votes < view.voters.length)
-    if (isEarly && ++this.#deferred < PATIENCE) return
+    // A leader that was appointed a moment ago may not have reached this member yet. Its writes would be lost without any failure.
+    const isUnheard =
+      this.#arbiter.acks === 0 && view.leader !== null && view.leader !== id && view.term > log.last.term
+    if ((isEarly || isUnheard) && ++this.#deferred < PATIENCE) return
     this.#deferred = 0
     const term = Math.max(view.term, this.#core.term, ...answers.map((answer) => answer.term)) + 1
     const claimed = { ...view, version: view.version + 1, term, leader: id }
