@@ -115,8 +115,10 @@ class ArbitratedReplication implements Replication {
   }
 
   async settle(system: ActorSystem, group: string, wanted: readonly string[]): Promise<boolean> {
-    // Any member knows the leader.
-    const [member] = system.findAll(raftGroup(group))
-    return member?.ask('settle', wanted, { timeoutMs: SETTLE_MS }) ?? false
+    // Members forward it to the leader, except those that have left the group: these know of none, and never answer.
+    const members = system.findAll(raftGroup(group))
+    return (
+      members.length > 0 && Promise.any(members.map((member) => member.ask('settle', wanted, { timeoutMs: SETTLE_MS })))
+    )
   }
 }
