@@ -80,7 +80,7 @@ export interface WatchOptions {
   /** Whether the present rows come first, as changes. Default false. */
   readonly initial?: boolean
   /**
-   * Called when this node was out of reach for so long that changes were lost. The present rows follow: forget those that do not
+   * Called when changes were lost, mostly because this node was out of reach. The present rows follow: forget those that do not
    * come again.
    */
   readonly onLost?: () => void

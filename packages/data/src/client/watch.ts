@@ -71,21 +71,33 @@ interface ListedPage {
   readonly revision: number
 }
 
+/** The state of a watch since its start, or since changes were lost. */
+interface Run {
+  /** Whether the present rows come first. */
+  readonly initial: boolean
+  /** The shards that are followed. */
+  readonly followed: Set<number>
+  /** Transfers whose source has no more changes. */
+  readonly given: Set<number>
+}
+
+function newRun(initial: boolean): Run {
+  return { initial, followed: new Set(), given: new Set() }
+}
+
 class Watch {
   readonly #ctx: Context<Watcher>
   readonly #request: WatchRequest<unknown>
   readonly #others: Others
   readonly #codec = new DataCodec()
-  /** The shards that are followed. */
-  readonly #followed = new Set<number>()
-  /** Transfers whose source has no more changes. */
-  readonly #given = new Set<number>()
   #map: ShardMap | null = null
+  #run: Run
 
   constructor(ctx: Context<Watcher>, request: WatchRequest<unknown>) {
     this.#ctx = ctx
     this.#request = request
     this.#others = new Others(ctx)
+    this.#run = newRun(request.initial)
   }
 
   update(refs: readonly Ref<HostMessages>[] | null): void {
@@ -99,22 +111,35 @@ class Watch {
     if (map === null || map.epoch <= (this.#map?.epoch ?? 0)) return
     const isFirst = this.#map === null || this.#map.shards.length === 0
     this.#map = map
-    for (const { number } of map.shards) {
-      if (this.#followed.has(number)) continue
-      this.#followed.add(number)
-      // A shard that came later has received its rows from others: all of its own changes are new.
-      this.#ctx.task(() => this.#follow(number, isFirst ? null : 0))
-    }
+    // A shard that came later has received its rows from others: all of its own changes are new.
+    this.#followAll(map, isFirst ? null : 0)
   }
 
   /** @param from the revision behind which changes are new; null for the present one */
-  async #follow(shard: number, from: number | null): Promise<void> {
-    const { start, end, initial } = this.#request
+  #followAll({ shards }: ShardMap, from: number | null): void {
+    const run = this.#run
+    for (const { number } of shards) {
+      if (run.followed.has(number)) continue
+      run.followed.add(number)
+      this.#ctx.task(() => this.#follow(run, number, from))
+    }
+  }
+
+  /** Changes are lost. Begins anew with the rows of all shards: the caller forgets those that do not come again. */
+  #restart(run: Run): void {
+    if (run !== this.#run) return
+    this.#run = newRun(true)
+    this.#followAll(this.#map!, null)
+    this.#request.onLost()
+  }
+
+  async #follow(run: Run, shard: number, from: number | null): Promise<void> {
+    const { start, end } = this.#request
     let after = from
     let listed: readonly ListedPage[] = []
-    while (this.#isThere(shard)) {
+    while (run === this.#run && this.#map!.shards.some(({ number }) => number === shard)) {
       if (after === null) {
-        const pages = await this.#list(shard, initial)
+        const pages = await this.#list(run, shard)
         if (pages === null) continue
         listed = pages
         after = pages[0]!.revision
@@ -124,26 +149,17 @@ class Watch {
         this.#ctx.ask(host, '$changes', request, { timeoutMs: ANSWER_MS }),
       )
       if (answer === null) continue
-      if ('tooOld' in answer) {
-        this.#request.onLost()
-        listed = await this.#listAll(shard)
-        after = listed[0]?.revision ?? 0
-        continue
-      }
-      for (const record of answer.changes) await this.#take(record, listed)
+      if ('tooOld' in answer) return this.#restart(run)
+      for (const record of answer.changes) if (run === this.#run) await this.#take(run, record, listed)
       after = answer.next
     }
-    this.#followed.delete(shard)
+    run.followed.delete(shard)
   }
 
-  #isThere(shard: number): boolean {
-    return this.#map?.shards.some(({ number }) => number === shard) === true
-  }
-
-  async #take(record: ChangeRecord, listed: readonly ListedPage[]): Promise<void> {
+  async #take(run: Run, record: ChangeRecord, listed: readonly ListedPage[]): Promise<void> {
     if ('transfer' in record) {
-      if (!record.isOwner) this.#given.add(record.transfer)
-      else await this.#untilGiven(record.transfer)
+      if (!record.isOwner) run.given.add(record.transfer)
+      else await this.#untilGiven(run, record.transfer)
       return
     }
     const { key, row, revision } = record
@@ -151,33 +167,27 @@ class Watch {
     if (page === undefined || revision > page.revision) this.#tell(key, row, revision)
   }
 
-  /** Changes of the new owner come after those of the old one. */
-  async #untilGiven(transfer: number): Promise<void> {
-    const isOpen = (): boolean => this.#map?.transfers.some((one) => one.transfer === transfer) === true
-    for (let left = GIVEN_TRIES; !this.#given.has(transfer) && (left > 0 || isOpen()); left--)
+  /** Changes of the new owner come after those of the old one. These are lost if that shard has ended before they were read. */
+  async #untilGiven(run: Run, transfer: number): Promise<void> {
+    const isOpen = (): boolean => this.#map!.transfers.some((one) => one.transfer === transfer)
+    for (let left = GIVEN_TRIES; run === this.#run && !run.given.has(transfer) && (left > 0 || isOpen()); left--)
       await this.#ctx.sleep(RETRY_MS)
-    this.#given.delete(transfer)
+    if (!run.given.delete(transfer)) this.#restart(run)
   }
 
   #tell(key: string, row: StoredRow | null, revision: number): void {
     this.#request.onChange({ key, value: row === null ? undefined : this.#codec.decode(row.value), revision })
   }
 
-  async #listAll(shard: number): Promise<readonly ListedPage[]> {
-    for (;;) {
-      const pages = await this.#list(shard, true)
-      if (pages !== null || !this.#isThere(shard)) return pages ?? []
-    }
-  }
-
-  /** @param isTold whether the rows are told, or only the revision is wanted @returns null if no host answers now */
-  async #list(shard: number, isTold: boolean): Promise<readonly ListedPage[] | null> {
+  /** Tells the rows if the run begins with them; otherwise only finds the revision. @returns null if no host answers now */
+  async #list(run: Run, shard: number): Promise<readonly ListedPage[] | null> {
+    const isTold = run.initial
     const pages: ListedPage[] = []
     const { end } = this.#request
     for (let start: string | null = this.#request.start; start !== null; ) {
       const listing: Listing = { start, end, reverse: false, limit: isTold ? LIMIT : 1 }
       const page: Page | null = await this.#ask(shard, (host) => this.#ctx.ask(host, '$rows', { shard, ...listing }))
-      if (page === null) return null
+      if (page === null || run !== this.#run) return null
       if (isTold) for (const [key, row] of page.rows) this.#tell(key, row, row.revision)
       start = isTold ? page.next : null
       pages.push({ next: start, revision: page.revision })
@@ -196,5 +206,5 @@ class Watch {
   }
 }
 
-/** A source whose changes are gone holds the new owner up for 5 s. */
+/** The changes of a source count as lost after 5 s. */
 const GIVEN_TRIES = 100

@@ -1,4 +1,4 @@
-// What `byColumn` stores for a row: a cell in the shard that owns the value of its column, and its place in the directory.
+// `byColumn` stores two things for a row: a cell in the shard that owns the value of its column, and its place in the directory.
 
 /** The stored form of a row, or of one that may come. */
 export type Cell = RowCell | ExpectingCell

@@ -21,6 +21,9 @@ export interface ResizerOptions extends ResizeLimits {
 
 type ShardRef = Ref<RowsClient>
 
+/** A merged shard ends after this time, in which watchers read its last changes. */
+const LAST_CHANGES_MS = 2_000
+
 /**
  * Splits shards that are large or busy, and merges small ones, one at a time. It runs on the leader of the control group.
  * A transfer that ends half done is completed by the next leader.
@@ -60,6 +63,8 @@ export class Resizer {
       if (await transferSpan(transfer, source!, target!, { onOwned })) return true
       return !(await cancelTransfer(transfer, source!, target!))
     })
+    const isEmptied = isMoved && !spanMoved(map, transfer).ranges.some(({ shard }) => shard === transfer.source)
+    if (isEmptied) await new Promise<void>((resolve) => void this.#system.after(LAST_CHANGES_MS, resolve))
     await changeMap(control, (latest) => transferEnded(latest, transfer, isMoved))
   }
 

@@ -417,7 +417,7 @@ interface Paper {
 }
 const Paper: Protocol<Paper> = protocol<Paper>('paper')
 
-slowTest('an alarm with a cron pattern comes again and again, once for all times that were missed', async (t) => {
+test('an alarm with a cron pattern comes again and again, once for all times that were missed', async (t) => {
   const paper = entity(Paper, (ctx) => {
     const state = ctx.state({ delivered: [] as string[] })
     return {
@@ -472,7 +472,7 @@ test('a read waits until it is known that no other node has the entity, also whi
   const read = add(where, 0)
   await world.advance(1)
   for (const other of others) {
-    // What they have said of the entity is lost with the connection.
+    // Their messages about the entity are lost with the connection.
     world.network.reset(other, where)
     world.network.release(other, where)
   }

@@ -1,7 +1,9 @@
-import { type Disk, InvalidOptionError, type LogSink } from '@troupe/core'
+import { actor, createSystem, type Disk, InvalidOptionError, type LogSink, protocol } from '@troupe/core'
+import { raftGroup } from '@troupe/strategies/consensus'
 import { World } from '@troupe/testkit'
 import test from 'ava'
 import { slowTest, times } from '../../../../scripts/slow-suite.ts'
+import { rangeAt, type ShardMap } from '../control/shard-map.ts'
 import {
   asynchronous,
   byRange,
@@ -23,6 +25,7 @@ import {
   voting,
   WriteRejectedError,
 } from '../index.ts'
+import { joinKeyspace } from '../keyspace.ts'
 import { ASK, type SimulatedKeyspace, simulated } from '../testing/simulated.ts'
 
 slowTest(
@@ -155,6 +158,36 @@ slowTest('a small shard is split while it gets more than 5,000 writes a second',
   t.is(await shardsAfter(10_000, 9), 2)
 })
 
+test('the map names the new owner of a span before the transfer ends, in a split and in a merge', async (t) => {
+  const world = new World({ seed: 1 })
+  const maps: ShardMap[] = []
+  let rows!: Keyspace<string>
+  world.add('n1', async (node) => {
+    const options = { partition: byRange(), shards: 1, maxShardBytes: 1_000 }
+    const membership = { minMembers: 1, foundAfterMs: 100 }
+    const listener = { follow: (map: ShardMap) => void maps.push(map), lead: () => {} }
+    rows = joinKeyspace(await node.createSystem({ membership, log: false }), 'rows', options, listener)
+  })
+  await world.start()
+  const untilShards = async (shards: number): Promise<void> => {
+    while (maps.at(-1)!.shards.length !== shards || maps.at(-1)!.transfers.length > 0) await world.sleep(100)
+  }
+  const growAndShrink = async (): Promise<void> => {
+    for (const key of ['a', 'b']) await rows.put(key, 'x'.repeat(600))
+    await untilShards(2)
+    for (const key of ['a', 'b']) await rows.put(key, '')
+    await untilShards(1)
+  }
+  await world.during(growAndShrink(), 60_000)
+
+  const owners = maps.flatMap((map) =>
+    map.transfers.map(({ span, target }) =>
+      map.ranges[rangeAt(map, span.from)]!.shard === target ? 'target' : 'source',
+    ),
+  )
+  t.deepEqual(owners, ['source', 'target', 'source', 'target'])
+})
+
 test('watch gives all changes of a key in order while shards split', async (t) => {
   const options = { partition: byRange(), maxShardBytes: 2_000 }
   const { world, on, during } = await simulated<number>(['n1'], () => options, false)
@@ -180,6 +213,37 @@ test('watch gives all changes of a key in order while shards split', async (t) =
     const first = values[0] === -1 ? last + 1 : values[0]!
     t.deepEqual(values, [...Array.from({ length: last + 1 - first }, (_, i) => first + i), -1])
   }
+})
+
+test('a watcher that misses the last changes of a merged shard is told so, and gets the rows of all shards', async (t) => {
+  const options = { partition: byRange(), maxShardBytes: 1_000 }
+  const names = ['n1', 'n2', 'n3', 'far']
+  const optionsOf = (name: string): KeyspaceOptions => ({ ...options, holdsCopies: name !== 'far' })
+  const { world, on, during } = await simulated<string>(names, optionsOf, true, { stableAfterMs: 60_000 })
+  const rows = on('n1')
+  const untilShards = async (shards: number): Promise<void> => {
+    while ((await rows.status()).shards !== shards) await world.sleep(100)
+    await world.sleep(3_000)
+  }
+  for (const key of ['a', 'b', 'c']) await during(rows.put(key, 'x'.repeat(600), ASK))
+  await during(untilShards(3))
+  const seen = new Map<string, string | undefined>()
+  let losses = 0
+  const onLost = (): void => (losses++, seen.clear())
+  on('far').watch({ initial: true, onLost }, ({ key, value }) => void seen.set(key, value?.slice(0, 3)))
+  await world.advance(2_000)
+
+  world.network.partition([['far'], names.slice(0, 3)])
+  await during(Promise.all([rows.put('b', 'new', ASK), rows.delete('c', ASK)]))
+  await during(untilShards(2))
+  world.network.heal()
+  await world.advance(25_000)
+
+  t.is(losses, 1)
+  t.deepEqual([...seen].sort(), [
+    ['a', 'xxx'],
+    ['b', 'new'],
+  ])
 })
 
 slowTest('a watcher that was out of reach for too many changes is told so, and gets the present rows', async (t) => {
@@ -395,6 +459,30 @@ const ALL: readonly Replication[] = [
   voting({ validate: () => true }),
 ]
 
+test('a group with a primary is settled although its first member has left it, and does not answer', async (t) => {
+  const system = await createSystem({ name: 'a', log: false })
+  t.teardown(() => system.stop())
+  const group = raftGroup('shard')
+  const Member = protocol<{ settle: (members: readonly string[]) => boolean }>(group.id)
+  system.register(
+    Member,
+    system.spawn(
+      actor(Member, (ctx) => ({ settle: () => ctx.stash() })),
+      { name: 'a' },
+    ),
+  )
+  system.register(
+    Member,
+    system.spawn(
+      actor(Member, () => ({ settle: () => true })),
+      { name: 'b' },
+    ),
+  )
+  while (system.findAll(group).length < 2) await new Promise((resolve) => setImmediate(resolve))
+
+  t.true(await synchronous().settle(system, 'shard', ['b']))
+})
+
 const options = (replicate: Replication) => (): KeyspaceOptions => ({ replicate })
 
 /** Waits until each node has its copy. */
@@ -532,7 +620,7 @@ slowTest(
   },
 )
 
-/** What each node answers while it is cut off and others write: at once, and after 3 s. */
+/** The answers of each node while it is cut off and others write: at once, and after 3 s. */
 async function readAlone(replicate: Replication): Promise<readonly (readonly (number | null)[])[]> {
   const cluster = await simulated<number>(NAMES, options(replicate))
   const { world, on, during } = cluster
@@ -588,7 +676,7 @@ async function parted<V>(merge: MergeRule | ((a: V, b: V) => V) | undefined, fir
     return world.nowMs - startMs
   }
   const leftMs = await took(on('n1').put('k', left, ASK))
-  // Of two writes in one millisecond either one may count as the later one.
+  // Either of two writes in one millisecond may count as the later one.
   await world.advance(10)
   const tookMs = leftMs + (await took(on('n3').put('k', right, ASK)))
   const during1 = (await during(on('n1').get('k', ASK)))?.value

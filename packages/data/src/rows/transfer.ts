@@ -7,7 +7,7 @@ export interface ShardClient {
 }
 
 export interface TransferOptions {
-  /** Called when the target owns the span, before the source deletes its rows, which takes long. Requests wait until they know. */
+  /** Called when the target owns the span, before the source deletes its rows. Requests for the span wait until the map names the target. */
   readonly onOwned?: () => Promise<void>
   /** Default 200: each shard is busy with a page for about 2 ms. */
   readonly pageRows?: number

@@ -1,3 +1,4 @@
+import type { MembershipOptions } from '@troupe/core'
 import { type SimulatedNode, World } from '@troupe/testkit'
 import { type Keyspace, type KeyspaceOptions, keyspace } from '../index.ts'
 
@@ -15,16 +16,21 @@ export interface SimulatedKeyspace<V> {
 /** Longer than anything here takes. */
 export const ASK = { timeoutMs: 60_000 } as const
 
-/** @param optionsOf the options of a node @param hasDisk whether copies outlive a crash of their node */
+/**
+ * @param optionsOf the options of a node
+ * @param hasDisk whether copies outlive a crash of their node
+ * @param more further options of the membership
+ */
 export async function simulated<V>(
   names: readonly string[],
   optionsOf: (name: string) => KeyspaceOptions,
   hasDisk = true,
+  more: MembershipOptions = {},
 ): Promise<SimulatedKeyspace<V>> {
   const world = new World({ seed: 1 })
   const spaces = new Map<string, Keyspace<V>>()
   const start = async (node: SimulatedNode): Promise<void> => {
-    const membership = { minMembers: Math.min(2, names.length), foundAfterMs: 100 }
+    const membership = { minMembers: Math.min(2, names.length), foundAfterMs: 100, ...more }
     // A partition is to heal: it is no death.
     const system = await node.createSystem({ seeds: node.others, membership, disconnectGraceMs: 60_000, log: false })
     spaces.set(
