@@ -16,6 +16,9 @@ setFlagsFromString('--interrupt-budget=700000')
 
 /** A run of all tests: files of a suite run with it, and not by themselves. */
 const inSuites = ['scripts/suites/*.test.mjs', ...suites.flatMap(filesOf).map((file) => `!${file}`)]
+const argv = process.argv.slice(2)
+/** `--retry` names the suite of a failed test. */
+const usesSuites = !selectsFiles(argv) || argv.some((argument) => argument.startsWith('scripts/suites/'))
 
 export default {
   files: [
@@ -26,7 +29,7 @@ export default {
     'scripts/*.test.ts',
     // Tests of types, which `npm run typecheck` runs.
     '!**/*.types.test.ts',
-    ...(selectsFiles(process.argv.slice(2)) ? [] : inSuites),
+    ...(usesSuites ? inSuites : []),
   ],
   extensions: { ts: 'module', mjs: true },
   sortTestFiles: (a, b) => Number(LONG.test(b)) - Number(LONG.test(a)) || a.localeCompare(b),
