@@ -146,11 +146,6 @@ export class Remoting {
     return new RemoteRef<P>(this, { address, nodeUid: uid, path, uid: 0 })
   }
 
-  /** The actor of this node that others may send to by uid, or by path if that is exposed. */
-  local(to: To): LocalTarget | null {
-    return typeof to === 'string' && !this.settings.exposed.has(to) ? null : this.node.local(to)
-  }
-
   /** Connects to a node, unless it counts as down. @returns whether it does not */
   wantPeer(uid: string, address: string): boolean {
     return this.runs.associationFor(uid, address) !== null
@@ -220,14 +215,11 @@ export interface RemotingSettings {
   /** The same for clients. */
   readonly clientGraceMs: number
   readonly reconnectMinMs: number
-  /** Decides which peers are down (membership). Null: the grace periods alone decide. */
-  readonly judge: PeerJudge | null
-}
-
-/** Decides when a peer whose connection is lost counts as down. */
-export interface PeerJudge {
-  /** Whether that is for it to say of this one. */
-  judges(peer: Peer): boolean
-  /** The peer refuses this node for good, as one that counts as down. */
-  refusedBy(uid: string): void
+  /** The membership, which decides when a lost peer counts as down. Null: the grace periods alone decide. */
+  readonly judge: {
+    /** Whether it decides about this peer. */
+    judges(peer: Peer): boolean
+    /** The peer refuses this node for good, as one that counts as down. */
+    refusedBy(uid: string): void
+  } | null
 }

@@ -53,11 +53,15 @@ export class PeerScope implements RefEncoder {
     return piecesLeaving(ref, this.note)
   }
 
-  /** Finds an actor. A client reaches by uid those that it was given, and none by path. */
+  /** Finds an actor. A node reaches any by uid, and exposed ones by path. A client reaches by uid those that it was given. */
   readonly local = (to: To): LocalTarget | null => {
-    const { node } = this.#remoting
-    if (this.#given === null) return this.#remoting.local(to)
-    return typeof to === 'number' && this.#given.get({ nodeUid: node.uid, uid: to }) ? this.#remoting.local(to) : null
+    const { node, settings } = this.#remoting
+    const given = this.#given
+    const isAllowed =
+      typeof to === 'string'
+        ? given === null && settings.exposed.has(to)
+        : given === null || given.get({ nodeUid: node.uid, uid: to })
+    return isAllowed ? node.local(to) : null
   }
 
   /**
@@ -76,7 +80,7 @@ export class PeerScope implements RefEncoder {
 
   /** Name of a target, for reports. */
   nameOf(to: To): string {
-    return typeof to === 'string' ? to : (this.#remoting.local(to)?.path ?? `#${to}`)
+    return typeof to === 'string' ? to : (this.#remoting.node.local(to)?.path ?? `#${to}`)
   }
 }
 
