@@ -1,6 +1,6 @@
 import { nodeOptions } from './scripts/run-typescript.mjs'
 
-/** What needs a real browser: `npm run test:browser`. Its files start processes, which get their options from here. */
+/** Tests that need a real browser: `npm run test:browser`. Its files start processes, which get their options from here. */
 export default {
   files: ['examples/**/*.browser.ts', 'packages/*/page/*.browser.ts'],
   extensions: { ts: 'module' },

@@ -18,7 +18,7 @@ export function packRoot(folder) {
     encoding: 'utf8',
     stdio: ['ignore', 'pipe', 'inherit'],
   })
-  // What the build says stands before it.
+  // The output of the build stands before it.
   const [{ filename }] = JSON.parse(output.slice(output.search(/^\[/m)))
   return join(folder, filename)
 }

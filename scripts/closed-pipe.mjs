@@ -1,4 +1,4 @@
-// Whoever reads what a program prints may have seen enough, as `head` has: then the program ends, and that is no error.
+// Ends a program without an error when its reader closes the pipe, as `head` does.
 process.stdout.on('error', (error) => {
   if (error.code !== 'EPIPE') throw error
   process.exit()

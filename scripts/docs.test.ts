@@ -94,13 +94,8 @@ function allSources(): string[] {
 }
 
 function sources(folder: string): string[] {
-  return filesBelow(folder, (file) => file.endsWith('.ts') && !file.endsWith('.test.ts'))
-}
-
-/** Their texts. */
-function filesBelow(folder: string, isWanted: (file: string) => boolean): string[] {
   return readdirSync(folder, { recursive: true, encoding: 'utf8' })
-    .filter((file) => !file.includes('node_modules') && isWanted(file))
+    .filter((file) => !file.includes('node_modules') && file.endsWith('.ts') && !file.endsWith('.test.ts'))
     .map((file) => readFileSync(join(folder, file), 'utf8'))
 }
 
@@ -144,7 +139,7 @@ for (const { name, part, file, types, defaults } of tables) {
   })
 }
 
-/** Of `5,000` and `1 MiB`. */
+/** Parses `5,000` and `1 MiB`. */
 function numberOf(cell: string): number {
   return Number.parseFloat(cell.replaceAll(',', '')) * (cell.endsWith(' MiB') ? 1024 * 1024 : 1)
 }
@@ -245,7 +240,7 @@ slowTest('the cluster of docs/getting-started.md still counts after the node of 
     return t.fail('the node has ended')
   }
 
-  // Of two members, only the older one goes on without the other: wait until all three have joined.
+  // Only the older of two members goes on without the other: wait until all three have joined.
   const [first] = (await Promise.all(nodes.map((node) => countedBy(node, (port) => ports.includes(port))))) as [number]
   nodes[ports.indexOf(first)]!.kill('SIGKILL')
   const survivor = nodes[(ports.indexOf(first) + 1) % 3]!

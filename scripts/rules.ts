@@ -7,7 +7,7 @@ import { lineAt, type Source } from './source-scan.ts'
  */
 
 /**
- * What holds a simulation up, and so may touch what code in it must not: it takes turns of the host's event loop and
+ * The host of a simulation, which may touch what code in it must not: it takes turns of the host's event loop and
  * looks at its clock between those of the run, and it replaces whatever no seed decides by something that fails.
  */
 const SIMULATOR: ReadonlySet<string> = new Set([

@@ -1,4 +1,4 @@
-// What a package has for readers in its tarball, where `../../docs` leads nowhere: its README and the pages of docs/ that
+// The pages of a package in its tarball, where `../../docs` leads nowhere: its README and the pages of docs/ that
 // this links. `prepack` of each package puts them there, `postpack` takes them away again.
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join, posix, relative, resolve } from 'node:path'

@@ -11,7 +11,7 @@ export function selectsFiles(argv) {
 }
 
 /**
- * What `npm test -- ARGS` means.
+ * Parses the arguments of `npm test`.
  *
  * @param argv without node and the script
  * @returns root: folder with AVA's configuration; patterns: of test files, as AVA takes them; problem: why nothing can be

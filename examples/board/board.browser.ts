@@ -100,7 +100,7 @@ test.serial('two tabs share a board; when the server of one is killed it goes on
   t.deepEqual([ada.errors, grace.errors], [[], []])
 })
 
-test.serial('what is written without a connection is kept, also over a reload, and saved later', async (t) => {
+test.serial('a note written without a connection is kept, also over a reload, and saved later', async (t) => {
   const stage = await Stage.start(t)
   const ada = await stage.open('Ada', 0)
   const grace = await stage.open('Grace', 1)

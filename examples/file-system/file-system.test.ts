@@ -231,26 +231,29 @@ slowTest('no file is lost when two nodes die one after the other', async (t) => 
   t.true((await read(client, 'later')).equals(CONTENT.subarray(1)))
 })
 
-slowTest('a block damaged on disk is detected by its hash, not served, and repaired from another node', async (t) => {
-  const { cluster, client, view, folder } = await testCluster(t)
-  await client.put('file', [CONTENT], null)
-  const [victim] = await view.blocksOf('file')
-  const stores = LivingStores.of(cluster.observer)
-  const owners = stores.order(victim!).slice(0, COPIES)
-  const pathOn = (node: string): string => join(folder, node, 'blocks', victim!.slice(0, 2), victim!)
-  const sound = await readFile(pathOn(owners[2]!))
+test.serial(
+  'a block damaged on disk is detected by its hash, not served, and repaired from another node',
+  async (t) => {
+    const { cluster, client, view, folder } = await testCluster(t)
+    await client.put('file', [CONTENT], null)
+    const [victim] = await view.blocksOf('file')
+    const stores = LivingStores.of(cluster.observer)
+    const owners = stores.order(victim!).slice(0, COPIES)
+    const pathOn = (node: string): string => join(folder, node, 'blocks', victim!.slice(0, 2), victim!)
+    const sound = await readFile(pathOn(owners[2]!))
 
-  await writeFile(pathOn(owners[0]!), randomBytes(BLOCK_BYTES))
-  await truncate(pathOn(owners[1]!), 17)
+    await writeFile(pathOn(owners[0]!), randomBytes(BLOCK_BYTES))
+    await truncate(pathOn(owners[1]!), 17)
 
-  t.true((await read(client, 'file')).equals(CONTENT))
-  for (const node of owners.slice(0, 2)) {
-    const served = await stores.ref(node).ask('get', victim!)
-    t.true(served === undefined || sound.equals(served))
-    await until(`healed on ${node}`, async () => sound.equals(await readFile(pathOn(node)).catch(() => Buffer.of())))
-  }
-  await until('both are counted', async () => (await view.healed()) === 2)
-})
+    t.true((await read(client, 'file')).equals(CONTENT))
+    for (const node of owners.slice(0, 2)) {
+      const served = await stores.ref(node).ask('get', victim!)
+      t.true(served === undefined || sound.equals(served))
+      await until(`healed on ${node}`, async () => sound.equals(await readFile(pathOn(node)).catch(() => Buffer.of())))
+    }
+    await until('both are counted', async () => (await view.healed()) === 2)
+  },
+)
 
 slowTest('a cluster keeps its files over a restart, and deletes half-written ones', async (t) => {
   const folder = await scratch(t)

@@ -200,7 +200,7 @@ interface Served {
   readonly process: ChildProcess
   readonly url: string
   readonly children: readonly number[]
-  /** What it has printed so far. */
+  /** Its output so far. */
   output(): string
 }
 

@@ -1,4 +1,4 @@
-/** What actors promise, kept or not by the browser that loads this: the contract that nodes run as well. */
+/** Runs the behaviour contract of actors in the browser that loads this file. Nodes run the same contract. */
 import { createSystem } from '@troupe/core/client'
 import { type Assertions, behaviourContract, type TestFunction } from '@troupe/core/testing'
 import { stringify } from 'fast-check'

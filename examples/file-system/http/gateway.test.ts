@@ -80,7 +80,7 @@ test('conditions are judged on every method (RFC 9110, section 13.2.2)', async (
   }
 })
 
-test('of several clients with the same condition exactly one stores its file', async (t) => {
+test('exactly one of several clients with the same condition stores its file', async (t) => {
   const race = async (headers: OutgoingHttpHeaders): Promise<number[]> => {
     const answers = await Promise.all(
       [1, 2, 3, 4].map((n) => ask('PUT', '/race/a', headers, `${n} ${Object.keys(headers)}`)),
@@ -365,7 +365,7 @@ test('PROPFIND lists one folder, of any size, and no whole tree', async (t) => {
   t.is((await ask('PROPFIND', '/none', { Depth: 0 }, PROPFIND)).status, 404)
 })
 
-test('of a change of properties all are made or none', async (t) => {
+test('PROPPATCH makes all changes of properties or none', async (t) => {
   const set = (...names: string[]): string =>
     `<p:propertyupdate xmlns:p="DAV:"><p:set><p:prop xml:lang="de" xmlns="urn:x">${names.join('')}</p:prop></p:set></p:propertyupdate>`
   await ask('PUT', '/props/a', {}, 'x')

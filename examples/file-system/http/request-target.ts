@@ -7,7 +7,7 @@ export interface Target {
   readonly authority: string | undefined
 }
 
-/** What a request asks for. Clients that use a proxy send the whole URL: RFC 9112, section 3.2.2. */
+/** The target of a request. Clients that use a proxy send the whole URL: RFC 9112, section 3.2.2. */
 export function parseTarget(url: string): Target {
   // Not by URL: it would resolve `..` before anybody could refuse it.
   const [, authority, path, query = ''] = /^(?:https?:\/\/([^/?]*))?([^?]*)\??(.*)$/is.exec(url) ?? []

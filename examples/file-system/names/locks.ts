@@ -5,7 +5,7 @@ import { asFileSystemError } from '../storage-failure.ts'
 import { whileMajority } from './majority.ts'
 import { LOCKS, type Lock, type NameRow } from './rows.ts'
 
-/** What a change touches. */
+/** The paths that a change touches. */
 export interface Touched {
   readonly name: string
   /** All that is in the folder changes too. */
@@ -14,7 +14,7 @@ export interface Touched {
   readonly isMember?: boolean
 }
 
-/** Of all locks, in bytes: a row has at most 1 MiB. One lock takes about 200. */
+/** Maximum size of all locks, in bytes: a row has at most 1 MiB. One lock takes about 200. */
 const MAX_BYTES = 900_000
 /** The longest time without a refresh. */
 export const MAX_LOCK_MS = 3_600_000
@@ -78,7 +78,7 @@ export class Locks {
     return isFound
   }
 
-  /** Of what is gone. */
+  /** Removes the locks of a path that is gone, and of all below it. */
   async removeBelow(name: string): Promise<void> {
     if ((await this.all()).some((lock) => isWithin(lock.name, name)))
       await this.#change((locks) => locks.filter((lock) => !isWithin(lock.name, name)))

@@ -63,7 +63,7 @@ test('a file is found by its present name, although others have moved its folder
   t.is((await others.file('a/b/c/file')).sha256, 'newer')
 })
 
-test('of many writers of one name, `only` lets exactly one create it, and each count its own change', async (t) => {
+test('`only` lets exactly one of many writers create a name, and each count its own change', async (t) => {
   const { names } = await setUp(t)
   const results = await Promise.allSettled(
     Array.from({ length: 20 }, (_, i) =>

@@ -21,7 +21,7 @@ const ASK = { timeoutMs: 8_000 }
 /** A copy of a folder that has no name yet. */
 export interface Copied {
   readonly id: string
-  /** Of its row in the list of detached folders. */
+  /** The revision of its row in the list of detached folders. */
   readonly revision: number
 }
 
@@ -67,7 +67,7 @@ export async function deleteDetached(rows: Keyspace<NameRow>): Promise<void> {
     const { detachedMs } = value as DetachedRow
     if (detachedMs > Date.now() - ABANDONED_MS) continue
     try {
-      // Whoever still fills it notices.
+      // A writer that still fills it notices.
       const taken = await rows.put(key, { detachedMs: 0 }, { revision, ...ASK })
       await deleteTree(rows, key.slice(DETACHED.length))
       await rows.delete(key, { revision: taken, ...ASK })

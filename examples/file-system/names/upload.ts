@@ -53,7 +53,7 @@ export class Upload {
     }
   }
 
-  /** What has to be changed together with the name of the file. @throws {FileSystemError} UNAVAILABLE if blocks may be gone */
+  /** Returns the changes to make together with the name of the file. @throws {FileSystemError} UNAVAILABLE if blocks may be gone */
   async end(): Promise<DeleteRequest | undefined> {
     clearInterval(this.#timer)
     await this.#writing

@@ -246,7 +246,7 @@ slowTest('ask reaches an entity by its path, and status names the node whose cop
   t.regex((await called(['status'], { env })).out, /^keyspace cart lacks 5 copies: c is away$/m)
 })
 
-slowTest('node runs the actors of a file until it is drained', async (t) => {
+test('node runs the actors of a file until it is drained', async (t) => {
   const folder = emptyFolder(t)
   writeFileSync(
     join(folder, 'shop.ts'),

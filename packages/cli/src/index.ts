@@ -97,7 +97,7 @@ export async function run(
       result = await drain(node, options, terminal)
     },
   )
-  // What runs actors is loaded only when it is used.
+  // Commands that run actors are loaded only when they are used.
   program
     .command('node [file]')
     .description('start a node of a cluster; the file exports `start(system)`, which starts its actors')

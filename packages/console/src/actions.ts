@@ -14,7 +14,7 @@ import { actorAt, stopAsSignalled } from '@troupe/core/internal'
 import { entityAt } from './entities.ts'
 import { nodeOf } from './report.ts'
 
-/** What a console may do on a node that allows it. */
+/** The actions that a console may take on a node that allows it. */
 interface ActionAgent {
   /** The actor at a path, for a console that sends it a message. */
   actor: (path: string) => AnyRef | null
@@ -40,7 +40,7 @@ export interface ActionAnswer {
   readonly body: unknown
 }
 
-/** What a request asks for. `node` is a uid; by default it is the node of the console. */
+/** The action of a request. `node` is a uid; by default it is the node of the console. */
 interface Wish {
   readonly node?: unknown
   readonly path?: unknown
@@ -140,7 +140,7 @@ function parsed(text: string): Wish | null {
   }
 }
 
-/** What JSON has no form for, in the closest one. */
+/** Converts values that JSON lacks to the closest form. */
 function plain(answer: unknown): unknown {
   const text = JSON.stringify(answer, (_, value: unknown) => {
     if (typeof value === 'bigint') return String(value)

@@ -26,7 +26,7 @@ import { History } from './history.ts'
 import { Recorder, type Recording } from './recorder.ts'
 import type { ActorRow, NodeReport, ProcessFigures } from './report.ts'
 
-/** What consoles ask of a node. */
+/** The messages of consoles to a node. */
 export interface ConsoleAgent {
   report: () => Promise<NodeReport>
   actors: (options: InspectOptions) => Inspection
@@ -171,7 +171,7 @@ class Measurement {
     this.#messages = system.stats().messagesHandled
   }
 
-  /** What has happened since the last call. @param messages handled since the start of the system */
+  /** Measures the time since the last call. @param messages handled since the start of the system */
   take(messages: number): {
     readonly loads: readonly ActorLoad[]
     readonly tookMs: number

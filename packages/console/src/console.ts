@@ -22,7 +22,7 @@ export interface ConsoleOptions {
   readonly host?: string
   /** Everything but `/livez` and `/readyz` asks for it. Default: none. */
   readonly token?: string
-  /** What this node needs to take requests, by name. `/readyz` answers 503 as long as one of them fails. */
+  /** Checks that must pass before this node takes requests, by name. `/readyz` answers 503 as long as one of them fails. */
   readonly checks?: Readonly<Record<string, ReadinessCheck>>
   /**
    * Whether users of consoles may send messages to the actors of this node, and stop it: `troupe ask`, `tell` and `drain`.

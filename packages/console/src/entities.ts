@@ -8,7 +8,7 @@ const MOST_ENTITIES = 50
 /** How long a node may take for its part, in ms. */
 const FIND_MS = 2_000
 
-/** What to look for: entities of that name whose keys begin with `prefix`. */
+/** A search for entities of that name whose keys begin with `prefix`. */
 export interface EntityQuery {
   readonly name: string
   readonly prefix: string

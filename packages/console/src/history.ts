@@ -9,7 +9,7 @@ const MOST_PROBLEMS = 100
 /** Characters of a text. Names and messages may come from strangers. */
 const TEXT_LENGTH = 300
 
-/** What has happened on a node lately. */
+/** The recent history of a node. */
 export class History {
   readonly #wall: () => number
   readonly #events: EventRow[] = []

@@ -1,11 +1,11 @@
 import type { ActorSystem } from '@troupe/core'
 import { statusParts } from '@troupe/core/internal'
 
-/** What a node tells consoles of a keyspace. Older nodes leave out the optional fields. */
+/** The report of a node about a keyspace. Older nodes leave out the optional fields. */
 export interface KeyspaceView {
   /** Whether the keyspace has begun, and this node has read its disk. A later failure of the disk is a `problem`. */
   readonly isReady: boolean
-  /** What keeps this node from its part of the work; null if nothing does. */
+  /** The problem that keeps this node from its part of the work; null for none. */
   readonly problem?: string | null
   readonly missing: number
   readonly moving: number

@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from 'node:fs'
 /** Where the manual is: in the package `troupe`, in a package of its own, and in a checkout. */
 const PLACES = ['../../docs/', '../docs/', '../../../docs/']
 
-/** What the manual says about an error, the reason of a dead letter, or an event of a slow actor. */
+/** The advice of the manual for an error, the reason of a dead letter, or an event of a slow actor. */
 export interface Explanation {
   /** Null if it says nothing. */
   readonly text: string | null

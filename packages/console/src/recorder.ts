@@ -11,7 +11,7 @@ const MOST_RECORDINGS = 16
 /** Characters of a name or path. */
 const TEXT_LENGTH = 300
 
-/** What happened to a message on a node. */
+/** The record of a message on a node. */
 export interface Step {
   readonly what: 'sent' | 'begun' | 'ended' | 'lost'
   /** Names the message, on all nodes. */
@@ -170,7 +170,7 @@ export function isEntity(path: string): boolean {
   return path.startsWith('/entities/')
 }
 
-/** What goes with a message: the request that it belongs to, and its own id. */
+/** The context of a message: the request that it belongs to, and its own id. */
 interface Ticket {
   readonly request: string
   readonly id: string

@@ -27,7 +27,7 @@ export interface NodeReport {
   readonly parts: readonly PartRow[]
 }
 
-/** What the operating system and Node say about the process. */
+/** Figures of the operating system and of Node about the process. */
 export interface ProcessFigures {
   /** Used time of a core since the last report, from 0 to the number of cores. */
   readonly cpu: number

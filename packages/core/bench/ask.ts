@@ -1,18 +1,5 @@
 /**
- * What an ask costs beside a bare queue that makes one promise and one object per question. CPU time in ns, least
- * of 41 rounds and four runs on a busy machine (Node 20.20): the ratios matter.
- *
- *                               ask   bare   ratio   before
- *   one at a time               165    122    0.74     0.57
- *   100 in flight               136    106    0.78
- *   1,000 in flight             155     92    0.59     0.45   (beyond 128 an actor's own queues are in between)
- *   1,000 by a handler          200                           (195 without diagnostics)
- *   1,000 by ctx.ask            245
- *
- * What was tried: no deadline before the slice is over (-12 in flight), six fields fewer because most asks never
- * get a deadline at all (-15), a closure per promise instead of one shared executor (-17, the engine inlines it),
- * the options looked at elsewhere; without effect: plain instead of #private fields; dearer: everything inside the
- * promise's executor (+30).
+ * Compares an ask with a bare queue that makes one promise and one object per question. Prints the least CPU time of all rounds, in ns.
  *
  *   node scripts/run.mjs packages/core/bench/ask.ts [rounds]
  */

@@ -1,5 +1,5 @@
 /**
- * What a message costs while thousands wait, by kind of mailbox: told in bursts of 8,192, or with
+ * Measures the cost of a message while thousands wait, by kind of mailbox: told in bursts of 8,192, or with
  * `if (!ref.tell(...)) await ref.offer(...)` where 1,024 fit. ns a message, sent and handled; least of 31 rounds.
  *
  *   node scripts/run.mjs packages/core/bench/mailboxes.ts

@@ -1,5 +1,5 @@
 /**
- * What many Raft groups cost that three processes share: their start, their idleness, and writes spread over all of them.
+ * Measures many Raft groups that three processes share: their start, their idleness, and writes spread over all of them.
  * docs/performance.md has the figures.
  *
  *   node scripts/run.mjs packages/strategies/bench/raft-groups.ts FOLDER [groups] [idleSeconds] [writesInFlight] [electionMs]

@@ -1,5 +1,5 @@
 /**
- * What a write to a member's log costs beside an append and a sync of as many bytes, which it cannot go below. Entries of 100
+ * Compares a write to a member's log with an append and a sync of as many bytes, which it cannot go below. Entries of 100
  * bytes a second: the ratios matter. docs/performance.md has the figures.
  *
  *   node scripts/run.mjs packages/strategies/bench/raft-storage.ts FOLDER [rounds]

@@ -6,7 +6,7 @@ import { simulate } from '../src/simulation/simulate.ts'
 import { World } from '../src/simulation/world.ts'
 
 /*
- * What a simulation costs, in CPU time of this process on one core, median of three:
+ * Measures a simulation, in CPU time of this process on one core, median of three:
  * npm run -s bootstrap && node scripts/run.mjs packages/testkit/bench/simulation.ts
  *
  * Under load the product itself takes most of the time, CBOR first; event loop, queue and trace take a tenth together.

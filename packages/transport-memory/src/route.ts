@@ -6,7 +6,7 @@ import type { SimulatedLink } from './simulated-link.ts'
 export const Travel = { frame: 0, copy: 1, dial: 2, notice: 3, resume: 4, farewell: 5, drain: 6 } as const
 export type Travel = (typeof Travel)[keyof typeof Travel]
 
-/** What happens to a frame, as bits of a number. Most frames have none of them. */
+/** The faults of a frame, as bits of a number. Most frames have none of them. */
 export const Fate = { drop: 1, duplicate: 2, corrupt: 4, reset: 8, delay: 16 } as const
 
 /** One direction between two nodes: its state, and its random draws for a whole run. */
@@ -148,7 +148,7 @@ export class Route {
 /** TCP retransmits lost data after 0.2 s, and then at growing intervals. */
 const MAX_RESEND_US = 200_000
 
-/** What a draw is for. Latencies are drawn for each kind of transfer, so they have the first numbers. */
+/** The purpose of a draw. Latencies are drawn for each kind of transfer, so they have the first numbers. */
 const Aspect = {
   latency: 0,
   tail: 1,

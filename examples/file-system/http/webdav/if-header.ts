@@ -41,7 +41,7 @@ export function tokensOf({ headers }: IncomingMessage): readonly string[] {
 
 /** Conditions that have to hold together. */
 export interface Conditions {
-  /** What they are about; undefined for the target of the request. */
+  /** The resource that they apply to; undefined for the target of the request. */
   readonly name: string | undefined
   readonly all: readonly Condition[]
 }

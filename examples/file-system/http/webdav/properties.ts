@@ -8,7 +8,7 @@ import { DAV, type Element, emptyElement, escapeXml } from './xml.ts'
 /** A property by its namespace and name. */
 type Name = Pick<Element, 'namespace' | 'name'>
 
-/** What a PROPFIND wants to know: `names` without values, or properties, and all others with `isAll`. */
+/** The request of a PROPFIND: `names` without values, or properties, and all others with `isAll`. */
 export type Wanted = 'names' | { readonly isAll: boolean; readonly properties: readonly Name[] }
 
 type LiveProperty = (entry: Entry | Folder, locks: readonly Lock[]) => string | undefined

@@ -49,7 +49,7 @@ async function parseXml(bytes: Uint8Array): Promise<Element> {
       readonly scope: ReadonlyMap<string, string>
       readonly start: number
     }[] = [{ children: root, scope: new Map(), start: 0 }]
-    // Whoever declares entities can make a short document very long.
+    // Declared entities can make a short document very long.
     parser.on('doctype', () => {
       throw new Error('it has a DOCTYPE')
     })

@@ -53,7 +53,7 @@ export interface TreeOptions extends NodeOptions {
   readonly node?: string
 }
 
-/** What a node answers for a page of actors. */
+/** A page of actors, as a node answers it. */
 interface Page {
   readonly actors: readonly ActorInfo[]
   readonly next: string | null

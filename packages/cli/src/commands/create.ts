@@ -35,7 +35,7 @@ export function create(folder: string, { template, install, json }: CreateOption
   writeFileSync(join(home, 'package.json'), `${JSON.stringify(manifest, null, 2)}\n`)
   if (install) {
     terminal.err('Installing …')
-    // What npm says is no result.
+    // The output of npm is no result.
     const stdio = ['ignore', 2, 2] as const
     const { status } = spawnSync('npm install --no-audit --no-fund', { cwd: home, shell: true, stdio: [...stdio] })
     if (status !== 0) throw new CommandError(`npm install has failed in ${folder}. Run it again there.`)

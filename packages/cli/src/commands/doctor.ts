@@ -4,7 +4,7 @@ import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { coloured, DONE, FAILED, type Terminal } from '../terminal.ts'
 
-/** What was looked at. `advice` is empty if nothing is to do. */
+/** The result of one check. `advice` is empty if nothing is to do. */
 interface Finding {
   readonly name: string
   readonly isGood: boolean

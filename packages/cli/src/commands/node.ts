@@ -20,7 +20,7 @@ export interface NodeCommandOptions {
   readonly json?: boolean
 }
 
-/** What a file may export: it spawns and registers the actors of the node. */
+/** The export of a node's file. It spawns and registers the actors of the node. */
 type Start = (system: ActorSystem) => unknown
 
 /** `troupe node [FILE]`: a node of a cluster, until it is stopped. */

@@ -105,7 +105,7 @@ function lackOf({ missing, nodes = [] }: KeyspaceView): string {
   return away.length === 0 ? lack : `${lack}: ${away.join(', ')} ${away.length === 1 ? 'is' : 'are'} away`
 }
 
-/** What keeps nodes from their part of a keyspace. */
+/** The problems that keep nodes from their part of a keyspace. */
 function problemsOf(view: ClusterView): readonly string[] {
   const problems = new Map<string, string | null | undefined>()
   const keyOf = (keyspace: string, node: string): string => `keyspace ${plain(keyspace)} on ${plain(node)}`

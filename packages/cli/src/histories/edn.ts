@@ -39,7 +39,7 @@ class Reader {
     return Object.fromEntries(pairs(items))
   }
 
-  /** What stands between a bracket that was read and its end. */
+  /** Reads the items up to the closing bracket. */
   #items(bracket: string | undefined, token: string = bracket ?? ''): unknown[] {
     const closing = bracket === undefined ? undefined : CLOSING[bracket]
     if (closing === undefined)

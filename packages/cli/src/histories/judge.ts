@@ -44,7 +44,7 @@ export const CHECKERS: Readonly<Record<string, () => Checker>> = {
   convergence: () => convergence(),
 }
 
-/** What a history is held to, as texts of a command. */
+/** The checks for a history, as texts of a command. */
 export interface JudgeOptions {
   /** Name of a model: the history must be linearizable. */
   readonly model?: string | undefined
@@ -56,7 +56,7 @@ export interface JudgeOptions {
   readonly independent?: boolean | undefined
 }
 
-/** What was found out about a history. */
+/** The verdict on a history. */
 export interface Judgement {
   readonly result: CheckResult
   /** Number of operations. */

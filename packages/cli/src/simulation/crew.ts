@@ -30,7 +30,7 @@ export class Worker {
   #onProgress: (report: Extract<Report, { report: 'progress' }>) => void = () => {}
 
   constructor({ file, args = [], nodeOptions = [] }: Program) {
-    // What a scenario prints is no result.
+    // The output of a scenario is no result.
     const stdio = ['ignore', 2, 'pipe', 'ipc'] as ['ignore', number, 'pipe', 'ipc']
     this.#process = fork(file, [...args], {
       stdio,

@@ -124,7 +124,7 @@ class Explorer {
           worker = await this.#after(report.outcome, worker)
         }
       } catch (error) {
-        // Of a worker that hung until somebody had enough of it nobody knows whether it was the seed's fault.
+        // A worker that hung until it was interrupted does not prove a fault of the seed.
         if (this.#isInterrupted && error instanceof WorkerLostError) return
         const hasDied = worker.isLost
         worker = await this.#inPlaceOf(worker)
@@ -156,7 +156,7 @@ class Explorer {
     return worker
   }
 
-  /** Of a turn that was cut off no `finally` ran: in module variables it may have left anything to the next run. */
+  /** A turn that was cut off ran no `finally`, and may have left any state in module variables. */
   async #after({ violations }: Outcome, worker: Worker): Promise<Worker> {
     if (!violations.some(({ name }) => name === LIVELOCK)) return worker
     worker.close()
@@ -289,7 +289,7 @@ const PROCESS_LOST = 'process-lost'
 /** Time for a seed that has ended a process before. */
 const SUSPECT_MS = 30_000
 
-/** What becomes of a seed whose run ended its process, or gave no result. */
+/** The outcome of a seed whose run ended its process, or gave no result. */
 function lost(seed: number | string, error: unknown): Outcome {
   const message = error instanceof Error ? error.message : String(error)
   const name = error instanceof WorkerLostError ? PROCESS_LOST : 'no-result'

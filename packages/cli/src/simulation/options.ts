@@ -16,7 +16,7 @@ export interface SimulationOptions {
   readonly json: boolean
 }
 
-/** What the value of an option must look like, and how to say so. */
+/** The form of an option's value, and its description. */
 export type Form = readonly [form: RegExp, expected: string]
 
 const COUNT = /^[1-9]\d{0,8}$/

@@ -7,7 +7,7 @@ export interface ScenarioFile {
   readonly isKnown: boolean
 }
 
-/** What a process is started with to run a scenario. */
+/** The arguments of a process that runs a scenario. */
 export interface Program {
   readonly file: string
   readonly args?: readonly string[]
@@ -23,7 +23,7 @@ export interface Workplace {
   readonly folder: string
   /** Failures are written below it, unless the option `out` names another folder. */
   readonly failures: string
-  /** What a shell begins a simulation, and a replay, with. */
+  /** The shell commands that begin a simulation and a replay. */
   readonly commands: { readonly sim: string; readonly replay: string }
   /** @throws {UsageError} when there is none */
   find(word: string, folder: string): ScenarioFile

@@ -1,6 +1,6 @@
 import type { Outcome, Repro, ShrinkProgress, Traits, Violation } from '@troupe/testkit'
 
-/** What a worker is told to do: one thing at a time, but for `stop`. */
+/** A task for a worker. It gets one at a time, except for `stop`. */
 export type Task =
   | {
       readonly task: 'seed'
@@ -21,7 +21,7 @@ export type Task =
   /** Ends a shrink that is under way with the best so far. */
   | { readonly task: 'stop' }
 
-/** What a worker says. */
+/** A message of a worker. */
 export type Report =
   | { readonly report: 'ready'; readonly traits: Traits }
   | { readonly report: 'seed'; readonly outcome: Outcome }

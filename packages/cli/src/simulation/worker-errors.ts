@@ -3,7 +3,7 @@ import type { Readable } from 'node:stream'
 /** With this V8 begins to say that the heap is full. Pages about its own state follow, and the end of the process. */
 const HEAP_IS_FULL = '<--- Last few GCs --->'
 
-/** What a worker prints on standard error is printed here, but not V8's dump of a full heap: the verdict says that. */
+/** Prints the standard error of a worker, without V8's dump of a full heap: the verdict reports that. */
 export class WorkerErrors {
   /** The process ends for want of memory. */
   isHeapFull = false

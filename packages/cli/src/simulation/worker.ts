@@ -60,7 +60,7 @@ export async function work(
   send({ report: 'ready', traits: traitsOf(scenario) })
 }
 
-/** What is wrong, and the first line that is not ours. */
+/** The message of an error, and the first line of its stack outside Troupe. */
 function whyAndWhere(error: unknown): string {
   if (!(error instanceof Error)) return String(error)
   const site = error.stack?.split('\n').find((line) => /^ +at /.test(line) && !/[/\\]packages[/\\]|node:/.test(line))

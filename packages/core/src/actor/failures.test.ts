@@ -284,7 +284,7 @@ test("over three hops the end of the first asker's time fails nobody", async (t)
   t.false(events.some(({ type }) => type === 'actor-failed'))
 })
 
-// What is thrown
+// Thrown values
 
 /** Reads well `reads` times, then throws. */
 function closing(key: string, reads: number): Error {

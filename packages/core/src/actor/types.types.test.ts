@@ -315,7 +315,7 @@ export async function aroundASystem(): Promise<void> {
   system.spawn(actor(Store, () => ({ ...storeHandlers, [inspect]: () => 1 })))
   // @ts-expect-error what inspectors see is given by a method
   system.spawn(actor(Store, () => ({ ...storeHandlers, [inspect]: 1 })))
-  // What inspectors call is no message.
+  // The method for inspectors is no message.
   const inferred = actor('inferred', () => ({ get: () => 1, [inspect]: () => 2 }))
   const ref = system.spawn(inferred)
   await ref.ask('get')

@@ -256,7 +256,7 @@ test('a stop with drain handles all messages queued before it, whatever their pr
   t.deepEqual(letters, [])
 })
 
-// What a stop leaves over
+// Messages that a stop leaves over
 
 test('onUndelivered gets the remaining tells of an ended actor, in order, before its watchers are told', async (t) => {
   for (const how of ['stop', 'fail', 'kill'] as const) {

@@ -1,7 +1,7 @@
 import test from 'ava'
 import fc from 'fast-check'
 import { anyText } from '../../../../scripts/any-character.ts'
-import { slowTest, times } from '../../../../scripts/slow-suite.ts'
+import { times } from '../../../../scripts/slow-suite.ts'
 import type { AnyRef } from '../actor/ref.ts'
 import { Cbor, type RefParts } from '../codec/cbor.ts'
 import { MalformedFrameError } from '../errors.ts'
@@ -525,7 +525,7 @@ test('both sides keep the same one of two simultaneous links, whichever they see
 const route = { pushSystem: () => {}, pushNotice: () => {} }
 const actor = { addWatcher: () => {}, removeWatcher: () => {} }
 
-slowTest('a peer may have 262,144 watches, and loses its link with one more', (t) => {
+test('a peer may have 262,144 watches, and loses its link with one more', (t) => {
   const watches = new RemoteWatches(route, () => actor as never)
   for (let id = 1; id <= 262_144; id++) watches.watchedBy(1, id, 0)
 

@@ -315,7 +315,7 @@ test('a new cohort, after the last member has gone, has a new count of restarts'
   t.is(await home.member('a').ask('add', 1), 1)
 })
 
-// What happens meanwhile
+// Events during a restart
 
 test('a member that its parent stops during a restart stays stopped, and the restart completes', async (t) => {
   for (const stopped of ['a', 'b', 'c']) {

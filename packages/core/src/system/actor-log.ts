@@ -55,7 +55,7 @@ export class ActorLog {
   /** Failures that end actors are a kind of their own, so that they are not lost among those that restart them. */
   failed(path: string, directive: Directive, error: Error): void {
     const kind = directive === 'stop' || directive === 'escalate' ? 'actor-ended' : 'actor-failed'
-    // What is thrown may throw itself when it is read.
+    // A thrown value may throw itself when it is read.
     this.write(kind, 'error', path, `failed, directive ${directive}`, textsOf(error).message, error)
   }
 

@@ -406,7 +406,7 @@ class Trial {
     return new Promise((resolve) => void this.#system.after(ms, resolve))
   }
 
-  // What is right
+  // Expectations
 
   #judge(id: number, fate: Fate): void {
     const { how, handled, dead, refused, outcome } = fate

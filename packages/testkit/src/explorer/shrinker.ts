@@ -18,7 +18,7 @@ import { limitsFor, type Repro, shows, simulateOptions } from './repro.ts'
 
 /** Progress of a shrinker. */
 export interface ShrinkProgress {
-  /** What it is reducing; `again`: it repeats the unchanged run. */
+  /** The part that it is reducing; `again`: it repeats the unchanged run. */
   readonly step: 'again' | 'horizon' | 'nodes' | 'clients' | 'operations' | 'nemesis' | 'message faults' | 'delays'
   /** Runs so far, and how many of them showed the violation. */
   readonly tried: number

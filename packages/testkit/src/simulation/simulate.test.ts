@@ -465,7 +465,7 @@ slowTest('an endless series of turns, or of messages in one turn, at one instant
   )
 })
 
-slowTest('an endless loop, or an endless chain of promises, is aborted, with the same run each time', async (t) => {
+test('an endless loop, or an endless chain of promises, is aborted, with the same run each time', async (t) => {
   const Loop = protocol<{ sync: () => void; async: () => Promise<void> }>('loop')
   for (const how of ['sync', 'async'] as const) {
     const hanging = alone({

@@ -496,7 +496,7 @@ test('an answer or a failure that comes after its ask is over is reported as lat
   ])
 })
 
-// What never reaches a handler
+// Asks that never reach a handler
 
 test('an expired ask reaches no handler, be it queued, forwarded, waiting for a restart or for a first turn (law 13)', async (t) => {
   const { runtime, system } = await world()

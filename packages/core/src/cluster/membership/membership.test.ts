@@ -149,7 +149,7 @@ test('only the side with the majority continues, and the other one stops (law 14
   t.pass()
 })
 
-test('of three members at most one is down after one was cut off, whenever it is heard again', (t) => {
+test('at most one of three members is down after one was cut off, whenever it is heard again', (t) => {
   const lost: string[] = []
   // It takes a rare order of probes to lose two: the first seeds have it.
   const seeds = [15, 39, 45, 55, 67, 76, ...Array.from({ length: times(0, 150) }, (_, i) => 100 + i)]

@@ -85,7 +85,7 @@ export class LmdbStore<V = unknown> implements CacheStore<V> {
   #pendingBytes = 0
   #waiting = 0
   #last: Promise<unknown> = Promise.resolve()
-  /** What the pending writes will have changed, by key: LMDB itself returns the earlier entry until their commit. */
+  /** The changes of pending writes, by key: LMDB itself returns the earlier entry until their commit. */
   readonly #unwritten = new Map<string, Unwritten>()
   /** Calls of `clear` that are pending: without them, no earlier entry is valid. */
   #clearing = 0

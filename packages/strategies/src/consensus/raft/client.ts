@@ -69,7 +69,7 @@ const DEFAULT_MS = 5_000
 
 export interface RaftClientOptions {
   /**
-   * What `read` does: for callers that do not choose themselves. `followerRead` and `staleRead` ask the member on this node first,
+   * The kind of read behind `read`, for callers that do not choose themselves. `followerRead` and `staleRead` ask the member on this node first,
    * if there is one. Default `read`.
    */
   readonly reads?: 'read' | 'followerRead' | 'staleRead'

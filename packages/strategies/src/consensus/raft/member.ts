@@ -29,14 +29,14 @@ import type {
 } from './group.ts'
 import { checkFounders, Peers, RestWatch } from './peers.ts'
 import { Queries } from './queries.ts'
-import type { Command, Outcome, SessionMachine } from './sessions.ts'
+import { type Command, ONCE, OPEN, type Outcome, PLAIN, type SessionMachine } from './sessions.ts'
 import { Snapshots } from './snapshots.ts'
 import { type RaftStatus, statusOf } from './status.ts'
 import type { RaftStorage } from './storage.ts'
 import { type ArbiterOptions, type GroupView, Views } from './views.ts'
 import { isChange, isMemberList, isMessageTo, isPiece, isSessionWrite, isView } from './well-formed.ts'
 
-/** What a member consists of, once its storage is loaded. */
+/** The parts of a member, once its storage is loaded. */
 export interface MemberParts {
   readonly core: RaftCore
   readonly storage: RaftStorage
@@ -94,8 +94,8 @@ export function memberHandlers(
     return storage.close()
   })
   return {
-    write: (operation) => whenLoaded((member) => member.write([0, operation])),
-    $open: () => whenLoaded((member) => member.write([1])),
+    write: (operation) => whenLoaded((member) => member.write([PLAIN, operation])),
+    $open: () => whenLoaded((member) => member.write([OPEN])),
     $write: (request) => whenLoaded((member) => member.writeOnce(request)),
     read: (question) => whenLoaded(({ queries }) => queries.read(question)),
     followerRead: (question) => whenLoaded(({ queries }) => queries.followerRead(question)),
@@ -158,7 +158,7 @@ function setAside(ctx: Context<Inner>, id: string): Forwarded {
   }
 }
 
-/** Carries out the effects of the core of a member, and answers the asks of clients. A write begins at `write`. */
+/** Carries out the effects of the core of a member, and answers the asks of clients. A write of a client begins at `writeOnce`. */
 export class Member {
   readonly queries: Queries
   readonly #ctx: Context<Inner>
@@ -226,7 +226,7 @@ export class Member {
 
   writeOnce(request: SessionWrite<unknown>): Deferred<unknown> | Forwarded {
     if (!isSessionWrite(request)) return this.refuse('malformed')
-    return this.write([2, request.session, request.sequence, request.answered, request.operation])
+    return this.write([ONCE, request.session, request.sequence, request.answered, request.operation])
   }
 
   change(change: ConfigurationChange): Deferred<unknown> | Forwarded {
@@ -474,7 +474,7 @@ export class Member {
       if (message.kind === 'install') this.#snapshots.send(message)
       else if (!this.#peers.send(message)) this.#core.unreachable(message.to)
     }
-    if (persist?.sync === true) this.#write(persist, afterPersist)
+    if (persist?.sync === true) this.#persist(persist, afterPersist)
     else {
       if (persist !== null) this.#unsaved = persist
       if (afterPersist.length > 0) this.#writes.add(null, afterPersist)
@@ -495,7 +495,7 @@ export class Member {
     if (unsaved !== null) this.#ctx.task(() => this.#storage.write(unsaved))
   }
 
-  #write(persist: Persist, promises: Ready['afterPersist']): void {
+  #persist(persist: Persist, promises: Ready['afterPersist']): void {
     const write = this.#writes.add(persist.token, promises)
     const unsaved = this.#unsaved
     this.#unsaved = null

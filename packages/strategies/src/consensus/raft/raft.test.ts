@@ -650,11 +650,10 @@ async function testTakeovers(t: ExecutionContext, inFlights: readonly number[]):
   t.true(quantile('lostToAnswer', 0.99) <= 1_200)
 }
 
-slowTest('a client gets an answer at once when another member leads, however many requests are in flight', (t) =>
-  testTakeovers(t, isSlow ? [1, 40] : [5]),
-)
+test('a client gets an answer at once when another member leads, however many requests are in flight', (t) =>
+  testTakeovers(t, isSlow ? [1, 40] : [5]))
 
-slowTest('a group that rests replaces a lost leader as fast as a busy one', (t) => testTakeovers(t, [0]))
+test('a group that rests replaces a lost leader as fast as a busy one', (t) => testTakeovers(t, [0]))
 
 /** Keeps the view of the only group. */
 class Views {

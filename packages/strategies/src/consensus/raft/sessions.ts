@@ -2,11 +2,18 @@ import { DiskFullError, InvalidOptionError } from '@troupe/core'
 import { SessionExpiredError } from './errors.ts'
 import type { RaftMachine } from './raft.ts'
 
+/** Applies an operation. */
+export const PLAIN = 0
+/** Opens a session. */
+export const OPEN = 1
+/** Applies an operation of a session, unless it was applied before. */
+export const ONCE = 2
+
 /** The data of a log entry. It is short, because each operation pays for it. */
 export type Command =
-  | readonly [kind: 0, operation: unknown]
-  | readonly [kind: 1]
-  | readonly [kind: 2, session: number, sequence: number, answered: number, operation: unknown]
+  | readonly [kind: typeof PLAIN, operation: unknown]
+  | readonly [kind: typeof OPEN]
+  | readonly [kind: typeof ONCE, session: number, sequence: number, answered: number, operation: unknown]
 
 /** The result of an operation, or its error. */
 export type Outcome = { readonly result: unknown } | { readonly error: unknown }
@@ -69,8 +76,8 @@ export class SessionMachine {
 
   /** @param index the index of the entry, which becomes the number of the session that it opens */
   apply(command: Command, index: number): Outcome {
-    if (command[0] === 0) return this.#do(command[1])
-    if (command[0] === 1) return this.#open(index)
+    if (command[0] === PLAIN) return this.#do(command[1])
+    if (command[0] === OPEN) return this.#open(index)
     const [, id, sequence, answered, operation] = command
     const session = this.#sessions.get(id)
     // The client already has the result of this operation. This is a late copy.

@@ -9,9 +9,9 @@ const LARGE_LOG_BYTES = 32 * 1024 * 1024
 const ENTRY_BYTES = 20
 
 /**
- * Decides when a member saves its state. All members save equally often, at different entries, so that not all of them are busy at
- * once. A large state is saved less often: the log then grows to a quarter or a half of its size. Large entries make it
- * save more often: the log then grows to the size of the state, or 32 MiB.
+ * Decides when a member saves its state. Members save at different entries, so that not all of them are busy at once. A large state
+ * is saved less often: after entries of a quarter or a half of its size. Large entries make it save more often: after 32 MiB of
+ * them, or the size of the state if that is more.
  */
 export class SnapshotSchedule {
   readonly #id: string
@@ -55,6 +55,7 @@ export class SnapshotSchedule {
     const share = this.#shareIn(configuration)
     const first = Math.floor(interval * share)
     const isAtInterval = Math.floor((before - first) / interval) !== Math.floor((index - first) / interval)
+    // The maximum differs a little between members, which keeps them apart too.
     if (!isAtInterval && this.#bytes < (1 - share / 4) * largeLogBytes(stateBytes)) return false
     this.restart(index)
     return true

@@ -298,14 +298,15 @@ test('a member compacts its log by size, when large operations replace a small s
   // Many small entries first: their average size says nothing about the next ones.
   await Promise.all(Array.from({ length: 1_000 }, (_, i) => member.ask('write', [['small', i]])))
   const value = new Uint8Array(MIB)
-  let mostBytes = 0
+  const sizes: number[] = []
   for (let i = 0; i < 100; i++) {
     await member.ask('write', [['large', value]])
     // Lets a snapshot go on, as a disk or a connection would.
     await pause()
-    mostBytes = Math.max(mostBytes, (await member.ask('status')).log.bytes)
+    sizes.push(Math.round((await member.ask('status')).log.bytes / MIB))
   }
-  t.true(mostBytes < 70 * MIB, `the log had ${mostBytes} bytes`)
+  t.true(Math.max(...sizes) < 70, `the log had ${sizes.join()} MiB`)
+  t.true(Math.min(...sizes.slice(20)) >= 15, 'entries stay for members that are slightly behind')
 })
 
 test('members save a large state one after the other, each when the log has a quarter to a half of its size', (t) => {

@@ -22,7 +22,7 @@ export function diskRaftStorage(disk: Disk, name: string, options?: DiskRaftStor
   checkOptions('diskRaftStorage', options, { segmentBytes: is.integer(1) })
   const names: LogNames = { log: `${name}.log`, snapshotsOf: () => `${name}.snapshot` }
   const log = new DiskLog(disk, names, options?.segmentBytes ?? DEFAULT_SEGMENT_BYTES)
-  // Version 5d15697 has to find the snapshots.
+  // No snapshot lies in the log: earlier versions look for them in files only.
   return new DiskStorage(disk, log, names, '', 0)
 }
 

@@ -211,7 +211,7 @@ test('a second process is rejected by the storage while the first runs, and not 
   const owner = `process ${writer.pid} on ${hostname()}`
   const error = await t.throwsAsync(storage.load(), { code: 'FILE_IN_USE' })
   t.true(error!.message.includes(folder) && error!.message.includes(owner))
-  // Of another member, so free.
+  // The name of another member is free.
   const other = diskRaftStorage(nodeDisk(folder), 'other')
   t.is(await other.load(), null)
   await other.close()
