@@ -9,6 +9,7 @@ import {
   type SystemEvent,
   type Terminated,
 } from '@troupe/core'
+import { counters, multiWriter } from '@troupe/data'
 import { activePassive, type Fenced, fenced, Lease, lease } from '@troupe/strategies/failover'
 import { Asynchronous, PrimaryBackup, Synchronous } from '@troupe/strategies/replication'
 import {
@@ -45,6 +46,7 @@ import { hostileFrames } from './scenarios/hostile-frames.ts'
 import { keyspace } from './scenarios/keyspace.ts'
 import { keyspaceAsynchronous } from './scenarios/keyspace-asynchronous.ts'
 import { keyspaceMemory } from './scenarios/keyspace-memory.ts'
+import { keyspaceMultiWriter } from './scenarios/keyspace-multi-writer.ts'
 import { largeMessages } from './scenarios/large-messages.ts'
 import { lostLease } from './scenarios/lost-lease.ts'
 import { mailboxes } from './scenarios/mailboxes.ts'
@@ -70,6 +72,7 @@ import { supervision } from './scenarios/supervision.ts'
 import { systemMessages } from './scenarios/system-messages.ts'
 import { topics } from './scenarios/topics.ts'
 import { candidates } from './workloads/candidates.ts'
+import { startDesk } from './workloads/keyspace-desk.ts'
 import { keepsOlderRows } from './workloads/lossy-rows.ts'
 import { paxosRegisters } from './workloads/paxos-registers.ts'
 import { votingRegisters } from './workloads/registers.ts'
@@ -326,6 +329,12 @@ const claims: readonly (readonly [title: string, scenario: Scenario, found: stri
     { ...keyspaceAsynchronous, checkers: [keepsOlderRows(false)] },
     'older rows',
     4,
+  ],
+  [
+    'a keyspace with several writers loses the writes of a copy that is replaced while it is cut off',
+    { ...keyspaceMultiWriter, start: (node) => startDesk(node, node.disk, multiWriter({ merge: counters() })) },
+    'counter interval',
+    509,
   ],
   [
     'a lease alone does not prevent two active candidates if one is paused',

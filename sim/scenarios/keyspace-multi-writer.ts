@@ -9,7 +9,8 @@ import { count, haveSameSum, ROWS_ON_DISKS, readSum, startDesk } from '../worklo
 export const keyspaceMultiWriter = scenario({
   ...ROWS_ON_DISKS,
   name: 'keyspace-multi-writer',
-  start: (node) => startDesk(node, node.disk, multiWriter({ merge: counters() })),
+  // No node is away for so long. A copy that is replaced may take writes with it, as the guarantee says.
+  start: (node) => startDesk(node, node.disk, multiWriter({ merge: counters() }), { replaceAfterMs: 300_000 }),
   client: count,
   converged: haveSameSum,
   async settle(cluster) {

@@ -77,8 +77,18 @@ function twoKeysOfOneShard(): readonly [string, string] {
 /** Options that all nodes of a run share. */
 const terms = (): { options: KeyspaceOptions | null } => ({ options: null })
 
-/** Starts a node that takes part in a keyspace. @param disk null to keep copies in memory */
-export async function startDesk(node: SimulatedNode, disk: Disk | null, replicate?: Replication): Promise<void> {
+/**
+ * Starts a node that takes part in a keyspace.
+ *
+ * @param disk null to keep copies in memory
+ * @param fixed options in the place of those that the seed draws
+ */
+export async function startDesk(
+  node: SimulatedNode,
+  disk: Disk | null,
+  replicate?: Replication,
+  fixed: KeyspaceOptions = {},
+): Promise<void> {
   const common = node.outside(terms)
   common.options ??= {
     partition: node.random.below(2) === 0 ? byHash() : byRange(),
@@ -87,6 +97,7 @@ export async function startDesk(node: SimulatedNode, disk: Disk | null, replicat
     ...(node.random.below(2) === 0 && { maxShardBytes: 20 + node.random.below(150) }),
     replaceAfterMs: 1_000 + node.random.below(10_000),
     ...(replicate !== undefined && { replicate }),
+    ...fixed,
   }
   const system = await join(node)
   const rows = keyspace<number>(system, 'rows', { ...common.options, ...(disk !== null && { disk }) })
