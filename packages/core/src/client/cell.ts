@@ -65,7 +65,7 @@ export interface Cell extends Target, Governed<Cell> {
   /** Messages in `interleave`, which do not wait for a pending handler. */
   beside: QueuedMessage[]
   /** Whether `front` or `back` may have messages in `interleave`. */
-  isMixed: boolean
+  isMixed?: boolean
   stash: QueuedMessage[]
   readonly line: OfferLine
   /** Turns that are scheduled for this actor. */
@@ -92,7 +92,7 @@ export interface Cell extends Target, Governed<Cell> {
 /** @throws {NameTakenError | SystemStoppedError | InvalidOptionError} */
 export function spawn(page: Page, parent: Cell | null, actor: AnyActor, options: AnySpawnOptions): Cell {
   const uid = page.nextUid()
-  const path = parent === null ? '/user' : `${parent.ref.path}/${options.name ?? `$${uid}`}`
+  const path = parent ? `${parent.ref.path}/${options.name ?? `$${uid}`}` : '/user'
   const { supervise, mailbox } = options
   if (parent && parent.state >= RESTARTING) throw new SystemStoppedError(parent.ref.path, 'spawn')
   if (options.name && parent?.children.some(({ ref }) => ref.path === path)) throw new NameTakenError(path)
@@ -114,7 +114,6 @@ export function spawn(page: Page, parent: Cell | null, actor: AnyActor, options:
     front: [],
     back: [],
     beside: [],
-    isMixed: false,
     stash: [],
     line: new Map(),
     visits: 0,

@@ -28,13 +28,12 @@ export function put(cell: Cell, queued: QueuedMessage): boolean {
   }
   if (state >= STOPPING) return refused(state === STOPPING ? 'stopping' : 'stopped')
   const isInterleaved = cell.actor.options?.interleave?.has(queued.message)
-  const isBeside = isInterleaved && cell.busy !== null
-  if (isInterleaved && !isBeside) cell.isMixed = true
-  if (isBeside && (mailbox === null || beside.length < MOST_BESIDE)) beside.push(queued)
-  else if (mailbox === null) cell.back.push(queued)
+  if (isInterleaved && !cell.busy) cell.isMixed = true
+  if (isInterleaved && cell.busy && (!mailbox || beside.length < MOST_BESIDE)) beside.push(queued)
+  else if (!mailbox) cell.back.push(queued)
   else {
     const pushed = mailbox.push(queued, queued.payload)
-    if (pushed === 'rejected' && queued.origin === null) return false
+    if (pushed === 'rejected' && !queued.origin) return false
     if (pushed === 'failed' && !cell.isFailing) {
       // Fails later, not inside the sender's `tell`, and once for any number of messages.
       cell.isFailing = true
@@ -58,15 +57,15 @@ export function offerTo(cell: Cell, queued: QueuedMessage, offer: Offer): void {
 export function goOn(cell: Cell): void {
   if (cell.isParked) cell.options.supervise?.enforcement?.wanted(cell)
   if (cell.state !== RUNNING) return
-  const { beside, front, back, mailbox } = cell
-  const ready = beside.length + (cell.busy === null ? front.length + back.length + (mailbox?.size ?? 0) : 0)
-  while (cell.visits < Math.min(ready, MOST_VISITS)) {
+  const ready = cell.beside.length + (cell.busy ? 0 : cell.front.length + cell.back.length + (cell.mailbox?.size ?? 0))
+  while (cell.visits < ready && cell.visits < MOST_VISITS) {
     cell.visits++
     cell.page.post(() => {
       cell.visits--
-      const queued = cell.state === RUNNING ? next(cell, cell.busy === null) : undefined
-      if (queued) handle(cell, queued)
-      if (cell.state === RUNNING) goOn(cell)
+      const queued = cell.state === RUNNING && next(cell, !cell.busy)
+      if (!queued) return
+      goOn(cell)
+      handle(cell, queued)
     })
   }
 }
@@ -97,7 +96,7 @@ function handle(cell: Cell, queued: QueuedMessage): void {
   const { at } = cell
   cell.at = outer
   if (!promise) return ended(cell, queued, result, failure)
-  if (cell.busy === null) {
+  if (!cell.busy) {
     cell.busy = queued
     cell.at = at
     sift(cell)
@@ -115,8 +114,7 @@ function call(cell: Cell, queued: QueuedMessage): unknown {
   const { message, payload } = queued
   const handler = handlers[message]
   const isMessage = !RESERVED.has(message) && handler !== NO_HANDLERS[message]
-  const isFunction = typeof handler === 'function'
-  if (isFunction && (isMessage || queued.own)) return handler.call(handlers, payload)
+  if (typeof handler === 'function' && (isMessage || queued.own)) return handler.call(handlers, payload)
   if (queued.own && message === CHILD_FAILED) return undefined
   if (typeof handlers.unhandled === 'function') return handlers.unhandled(message, payload)
   if (!queued.own) cell.page.undelivered('unhandled', cell.ref.path, queued)
@@ -131,11 +129,11 @@ function ended(cell: Cell, queued: QueuedMessage, value: unknown, error?: Error)
   if (cell.busy === queued) cell.busy = cell.at = null
   const { origin } = queued
   queued.origin = null
-  if (error === undefined) origin?.settle(value)
+  if (!error) origin?.settle(value)
   else {
     const interruption = interruptionOf(error, origin, cell.life?.abort.signal)
     if (interruption === null) {
-      if (origin !== null) failFor(origin, error)
+      if (origin) failFor(origin, error)
       // A stashed message comes again.
       failed(cell, error, { byRequest: !queued.own && !cell.stash.length })
     } else origin?.abandoned(interruption, error)

@@ -24,17 +24,16 @@ export function queuedMessage(message: string, payload: unknown, origin: Origin 
  * @param isFree false while a handler is pending: then only messages in `interleave` are taken
  */
 export function next(cell: Cell, isFree: boolean): QueuedMessage | undefined {
-  const { mailbox } = cell
   let queued = cell.beside.shift()
-  if (queued === undefined && isFree) {
-    if (cell.front.length === 0) {
+  if (!queued && isFree) {
+    if (!cell.front.length) {
       cell.front = cell.back.reverse()
       cell.back = []
     }
     queued = cell.front.pop()
-    if (queued === undefined && mailbox?.take()) {
-      queued = mailbox.head as QueuedMessage
-      mailbox.forget()
+    if (!queued && cell.mailbox?.take()) {
+      queued = cell.mailbox.head as QueuedMessage
+      cell.mailbox.forget()
       admit(cell.line)
     }
   }
@@ -48,7 +47,7 @@ export function takeBack(cell: Cell): void {
     cell.front.push(queued)
     cell.isMixed = true
   }
-  if (cell.busy !== null) sift(cell)
+  if (cell.busy) sift(cell)
 }
 
 /** Moves waiting messages in `interleave` to `beside`. */
@@ -59,8 +58,8 @@ export function sift(cell: Cell): void {
   // A mailbox given at spawn keeps what it holds.
   const waiting = [...cell.front.reverse(), ...cell.back]
   cell.front = []
-  for (const queued of waiting) if (names.has(queued.message)) cell.beside.push(queued)
-  cell.back = waiting.filter(({ message }) => !names.has(message))
+  cell.back = []
+  for (const queued of waiting) (names.has(queued.message) ? cell.beside : cell.back).push(queued)
 }
 
 /** Offers that wait for room, in order. Each comes with a function that queues its message if there is room. */
