@@ -111,7 +111,7 @@ test('sim rejects a file that cannot be built, or exports no scenario, with the 
   t.regex(wrong.err, /it cannot be loaded: UnknownOptionError: .*did you mean "durationMs"\?\n +at .*empty\.ts:2/)
 })
 
-test('sim warns if a run without violations had no operations', async (t) => {
+slowTest('sim warns if a run without violations had no operations', async (t) => {
   const file = join(folder(t), 'broken.ts')
   writeFileSync(
     file,

@@ -154,7 +154,7 @@ test('an interrupted upload creates no file, and leaves the old one unchanged', 
   )
 })
 
-test('a read during an overwrite returns the old or the new content, never a mixture', async (t) => {
+slowTest('a read during an overwrite returns the old or the new content, never a mixture', async (t) => {
   const { client } = shared
   const versions = [1, 2, 3, 4].map((value) => Buffer.alloc(2 * BLOCK_BYTES + value, value))
   await client.put('overwritten', [versions[0]!], null)

@@ -130,7 +130,7 @@ test('a request may name the whole URL (RFC 9112, section 3.2.2)', async (t) => 
   t.is((await ask('GET', '/whole?json')).headers.location, '/whole/?json')
 })
 
-test('any name that a file may have is kept, ambiguous ones and other methods are rejected', async (t) => {
+slowTest('any name that a file may have is kept, ambiguous ones and other methods are rejected', async (t) => {
   const names = ['a b', '100%', '%25', 'a+b', '#1?', '.hidden', "it's <b>", 'a:b;c=d&e', '日本', 'back\\slash', '...']
   for (const name of names) {
     const path = `/names/${encodeURIComponent(name)}`
@@ -162,7 +162,7 @@ let text = ''
 socket.on('data', (bytes) => { text += bytes }).on('end', () => { console.log(text.slice(9, 12)); process.exit() })
 `
 
-test('a refusal reaches a client that is still sending', async (t) => {
+slowTest('a refusal reaches a client that is still sending', async (t) => {
   const { port } = new URL(shared.cluster.url)
   await ask('PUT', '/refused/there', {}, 'x')
   const statusOf = (path: string): Promise<string> =>

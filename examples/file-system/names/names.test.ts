@@ -1,5 +1,6 @@
 import { createSystem } from '@troupe/core'
 import test, { type ExecutionContext } from 'ava'
+import { slowTest } from '../../../scripts/slow-suite.ts'
 import { FileSystemError, type FileSystemErrorCode } from '../file-system-error.ts'
 import type { Manifest } from './manifest.ts'
 import { Names } from './names.ts'
@@ -106,7 +107,7 @@ test('a folder goes with its last file, unless it was made by itself', async (t)
   await refused('NO_PARENT', names.put('x/y', fileOf(''), { makeFolders: false }))
 })
 
-test('no acknowledged file is lost while others empty its folder, again and again', async (t) => {
+slowTest('no acknowledged file is lost while others empty its folder, again and again', async (t) => {
   const { names, tree } = await setUp(t)
   for (let round = 0; round < 30; round++) {
     await names.put('f/old', fileOf('old'))

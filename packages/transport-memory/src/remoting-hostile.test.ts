@@ -315,7 +315,7 @@ test('invalid messages to the receptionist change no registrations', async (t) =
   await stillWorks(t)
 })
 
-test('thousands of random and mutated frames only close links (law 18)', async (t) => {
+slowTest('thousands of random and mutated frames only close links (law 18)', async (t) => {
   const { world, a, raw, stillWorks } = await attackedNode()
   const { ref } = recorder(a)
   const c = await world.node('c')

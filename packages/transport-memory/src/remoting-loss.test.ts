@@ -232,7 +232,7 @@ test('a restart at the same address ends watches of the old run with node-restar
   await world.stop()
 })
 
-test('a notice comes after all messages of the ended actor, however often the link is lost', async (t) => {
+slowTest('a notice comes after all messages of the ended actor, however often the link is lost', async (t) => {
   for (let lostFrame = 0; lostFrame < 40; lostFrame++) {
     // Each round delivers one more frame before the cut. The last rounds cut nothing.
     const { world, a, b, remote } = await linked(lostFrame + 1)

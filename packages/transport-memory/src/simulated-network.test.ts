@@ -10,7 +10,7 @@ import {
 import { manualRuntime, transportContract } from '@troupe/core/testing'
 import test from 'ava'
 import fc from 'fast-check'
-import { times } from '../../../scripts/slow-suite.ts'
+import { slowTest, times } from '../../../scripts/slow-suite.ts'
 import { bridgeOf, type Direction, isolationOf, majoritiesRingOf, partitionOf } from './partition.ts'
 import { type LinkModel, simulatedNetwork } from './simulated.ts'
 import { Drive, type Ends, numbered, numbersOf, Stage } from './testing/stage.ts'
@@ -669,23 +669,26 @@ async function stream(stage: Stage, ends: Ends, frames: number): Promise<void> {
   await stage.time.advance(5_000)
 }
 
-test('latencies are exponential above the minimum, with a tail, and the same integers on each engine', async (t) => {
-  const stage = new Stage({ model: { ...LONG_TAIL, kind: 'datagram' } })
-  const { near } = await stage.link()
-  for (let n = 0; n < 10_000; n++) near.link.send(numbered(n))
-  await stage.time.advance(200)
+slowTest(
+  'latencies are exponential above the minimum, with a tail, and the same integers on each engine',
+  async (t) => {
+    const stage = new Stage({ model: { ...LONG_TAIL, kind: 'datagram' } })
+    const { near } = await stage.link()
+    for (let n = 0; n < 10_000; n++) near.link.send(numbered(n))
+    await stage.time.advance(200)
 
-  const us = latenciesUs(stage).sort((a, b) => a - b)
-  const at = (share: number): number => us[Math.floor(share * us.length)]!
-  t.deepEqual(
-    { least: us[0], median: at(0.5), p90: at(0.9), p99: at(0.99), most: us.at(-1), sum: us.reduce((a, b) => a + b) },
-    { least: 1_000, median: 7_536, p90: 23_546, p99: 62_128, most: 138_827, sum: 110_612_615 },
-  )
-  t.true(us[0]! >= 1_000)
-  // The mean is 9 ms above 1, and one frame in 50 takes 50 ms more on average.
-  const mean = us.reduce((a, b) => a + b) / us.length
-  t.true(Math.abs(mean - 11_000) < 250, `${mean}`)
-})
+    const us = latenciesUs(stage).sort((a, b) => a - b)
+    const at = (share: number): number => us[Math.floor(share * us.length)]!
+    t.deepEqual(
+      { least: us[0], median: at(0.5), p90: at(0.9), p99: at(0.99), most: us.at(-1), sum: us.reduce((a, b) => a + b) },
+      { least: 1_000, median: 7_536, p90: 23_546, p99: 62_128, most: 138_827, sum: 110_612_615 },
+    )
+    t.true(us[0]! >= 1_000)
+    // The mean is 9 ms above 1, and one frame in 50 takes 50 ms more on average.
+    const mean = us.reduce((a, b) => a + b) / us.length
+    t.true(Math.abs(mean - 11_000) < 250, `${mean}`)
+  },
+)
 
 test('a frame of an ordered link takes its own latency, or arrives with the one before it', async (t) => {
   const [datagrams, ordered] = [

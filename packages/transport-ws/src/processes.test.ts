@@ -93,7 +93,7 @@ test.afterEach.always(killAll)
 
 // Serial, because these tests measure time and start processes.
 
-test.serial('two processes ask each other at the same time, and each answer is right', async (t) => {
+slowTest('two processes ask each other at the same time, and each answer is right', async (t) => {
   // Long limits: this test loses no link, and the machine may be busy.
   const calm = { heartbeatMs: 5_000, disconnectGraceMs: 30_000 }
   const a = await ChildNode.start({ name: 'a', port: 0, ...calm })

@@ -872,7 +872,7 @@ test('a value arrives equal, whichever of the fast and the slow encoder and deco
   )
 })
 
-test('texts longer than a block arrive equal from the fast encoder', (t) => {
+slowTest('texts longer than a block arrive equal from the fast encoder', (t) => {
   const long = fc
     .tuple(fc.string({ unit: anyCharacter, minLength: 1, maxLength: 5 }), fc.integer({ min: 4_000, max: 70_000 }))
     .map(([text, times]) => text.repeat(times))

@@ -1,6 +1,7 @@
 import { getEventListeners } from 'node:events'
 import test from 'ava'
 import { pino } from 'pino'
+import { slowTest } from '../../../../scripts/slow-suite.ts'
 import { actor } from '../actor/actor.ts'
 import type { Actor } from '../actor/context.ts'
 import { consoleSink, type LogSink } from '../actor/logger.ts'
@@ -785,7 +786,7 @@ nodeTest('a failure that comes back after each restart is logged less and less o
   await system.stop()
 })
 
-test('thousands of failures make a short log, though each has a text of its own', async (t) => {
+slowTest('thousands of failures make a short log, though each has a text of its own', async (t) => {
   const broken = actor(protocol<{ work: (n: number) => void }>('broken'), () => ({
     work: (n) => {
       throw new Error(`no row ${n}`)

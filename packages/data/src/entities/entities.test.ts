@@ -312,7 +312,7 @@ interface Lamp {
 }
 const Lamp: Protocol<Lamp> = protocol<Lamp>('lamp')
 
-test('an alarm comes at its time, on another node if need be, and again until its handler ends well', async (t) => {
+slowTest('an alarm comes at its time, on another node if need be, and again until its handler ends well', async (t) => {
   let failures = 2
   const lamp = entity(Lamp, (ctx) => {
     const state = ctx.state({ log: [] as string[] })

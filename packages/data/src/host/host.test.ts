@@ -366,7 +366,7 @@ test('status names a full disk; nothing acknowledged is lost, and writes go on w
   t.truthy(await during(rows.get('first')))
 })
 
-test('drain empties a node, and undrain gives it its share again', async (t) => {
+slowTest('drain empties a node, and undrain gives it its share again', async (t) => {
   const { world, on, during } = await simulated<number>(['n1', 'n2', 'n3', 'n4'], () => ({ shards: 4 }))
   const rows = on('n1')
   await during(rows.put('k', 1, ASK))

@@ -96,7 +96,7 @@ slowTest('a failure that explore finds is reported, reduced, saved and replayed 
   t.regex(spaceTime(again), /"ask write #\d+"/)
 })
 
-test('a run has the same hash if its faults come from a list, and if its events are recorded', async (t) => {
+slowTest('a run has the same hash if its faults come from a list, and if its events are recorded', async (t) => {
   for (const seed of [1, 'd6ea1e4+0']) {
     for (const mode of ['explore', 'fifo'] as const) {
       const run = await simulate({ scenario: forgetful, seed, mode })
@@ -393,7 +393,7 @@ test('parseRepro rejects an unknown fault, which would replay without a violatio
   refused(null, /nemesis: each must be/)
 })
 
-test('parseRepro reads every fault that a seed can draw', (t) => {
+slowTest('parseRepro reads every fault that a seed can draw', (t) => {
   const targets = { nodes: ['n1', 'n2', 'n3'], clients: ['c1'], durationMs: 30_000, hasLeader: true }
   const ops = new Set<string>()
   for (let seed = 0; seed < 60; seed++) {

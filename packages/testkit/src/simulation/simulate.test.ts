@@ -148,7 +148,7 @@ slowTest('a run is the same in a new process as in a worker thread', async (t) =
   t.is(isMainThread, process.env.AVA_PROCESSES === '1')
 })
 
-test('concurrent runs do not affect each other', async (t) => {
+slowTest('concurrent runs do not affect each other', async (t) => {
   const together = await Promise.all(SEEDS.map((seed) => counted(seed)))
 
   t.deepEqual(

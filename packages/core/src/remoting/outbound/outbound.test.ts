@@ -476,7 +476,7 @@ function bytesOf(envelope: Envelope): string {
   return Buffer.from(bytes.subarray(start, end)).toString('latin1')
 }
 
-test('four large messages at a time are sent in pieces, in turns, and arrive equal', (t) => {
+slowTest('four large messages at a time are sent in pieces, in turns, and arrive equal', (t) => {
   const sizes = fc.array(fc.integer({ min: PIECE + 1, max: 9 * PIECE }), { minLength: 1, maxLength: 7 })
   fc.assert(
     fc.property(sizes, (lengths) => {

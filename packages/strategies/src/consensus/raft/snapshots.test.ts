@@ -289,7 +289,7 @@ test('a member saves its rows on disk, and starts again with them', async (t) =>
   t.true(applied <= 100, `${applied} operations were applied again`)
 })
 
-test('a member compacts its log by size, when large operations replace a small state', async (t) => {
+slowTest('a member compacts its log by size, when large operations replace a small state', async (t) => {
   const MIB = 1024 * 1024
   const Rows = raftGroup<readonly Row[], number, string, unknown>('rows')
   const system = await createSystem({ name: 'a', askTimeoutMs: 60_000, log: false })

@@ -17,7 +17,7 @@ import test from 'ava'
 import fc from 'fast-check'
 import { anyText } from '../../../../../scripts/any-character.ts'
 import { anyValue } from '../../../../../scripts/any-value.ts'
-import { times } from '../../../../../scripts/slow-suite.ts'
+import { slowTest, times } from '../../../../../scripts/slow-suite.ts'
 import { within } from '../../within.ts'
 import { DiskAtlas } from './disk-atlas.ts'
 import type { DiskEvent } from './disk-event.ts'
@@ -766,7 +766,7 @@ function logStage(seed: number) {
   return { runtime, disk, open, run: <T>(work: T | Promise<T>) => within(runtime, Promise.resolve(work)) }
 }
 
-test('a delivery log on disk has all durable messages after each crash, in order and without a gap', async (t) => {
+slowTest('a delivery log on disk has all durable messages after each crash, in order and without a gap', async (t) => {
   for (let seed = 1; seed <= 100; seed++) {
     const { runtime, disk, open, run } = logStage(seed)
     const { random } = runtime
