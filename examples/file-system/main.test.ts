@@ -10,7 +10,7 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import test, { type ExecutionContext } from 'ava'
 import fc from 'fast-check'
-import { bundlePrograms } from '../../scripts/bundle-programs.ts'
+import { bundlePrograms, type Programs } from '../../scripts/bundle-programs.ts'
 import { isSlow, slowTest, times } from '../../scripts/slow-suite.ts'
 import { hasSmallDisks, withSmallDisk } from '../../scripts/small-disk.ts'
 import { BLOCK_BYTES, blockIdOf, cut } from './blocks/block.ts'
@@ -23,10 +23,12 @@ import { startMemoryCluster } from './nodes/memory-cluster.ts'
 import { Captured, scratch, until } from './nodes/test-cluster.ts'
 
 const here = (file: string): string => fileURLToPath(new URL(file, import.meta.url))
-const programs = await bundlePrograms(
-  ['main.ts', 'nodes/storage-process.ts', 'nodes/gateway-process.ts', 'nodes/full-disk-program.ts'].map(here),
-)
-const MAIN = programs.path('main.ts')
+let programs: Programs
+test.before(async () => {
+  programs = await bundlePrograms(
+    ['main.ts', 'nodes/storage-process.ts', 'nodes/gateway-process.ts', 'nodes/full-disk-program.ts'].map(here),
+  )
+})
 test.after.always(() => programs.remove())
 
 const LAST =
@@ -50,7 +52,7 @@ slowTest(
   'the demonstration with processes loses nothing after a SIGKILL, and leaves no process or file behind',
   async (t) => {
     const folder = await scratch(t)
-    const args = [MAIN, 'demo', '--generate-mib', '8', '--folder', await tree(t)]
+    const args = [programs.path('main.ts'), 'demo', '--generate-mib', '8', '--folder', await tree(t)]
 
     const { stdout } = await promisify(execFile)(process.execPath, args, { env: { ...process.env, TMPDIR: folder } })
 
@@ -206,7 +208,7 @@ interface Served {
 
 /** Starts `serve` with three nodes on a folder and a free port; gone after the test. @param shell wraps the command: `... "$@"` */
 async function served(t: ExecutionContext, folder: string, shell = 'exec "$@"'): Promise<Served> {
-  const command = [process.execPath, MAIN, 'serve', '--data', folder, '--port', '0', '--nodes', '3']
+  const command = [process.execPath, programs.path('main.ts'), 'serve', '--data', folder, '--port', '0', '--nodes', '3']
   const child = spawn('sh', ['-c', shell, 'sh', ...command], { stdio: ['ignore', 'pipe', 'inherit'] })
   let text = ''
   child.stdout.on('data', (chunk) => {
@@ -235,7 +237,7 @@ async function called(args: readonly string[]): Promise<{ status: number; stderr
 }
 
 async function run(args: readonly string[]): Promise<{ status: number; stderr: string }> {
-  const child = spawn(process.execPath, [MAIN, ...args], { stdio: ['ignore', 'ignore', 'pipe'] })
+  const child = spawn(process.execPath, [programs.path('main.ts'), ...args], { stdio: ['ignore', 'ignore', 'pipe'] })
   let stderr = ''
   child.stderr.on('data', (chunk) => {
     stderr += chunk

@@ -14,17 +14,9 @@ export const suites = ['core', 'data', 'examples', 'strategies', 'testkit', 'tra
  * need an idle thread.
  */
 const ALONE = new Set([
-  'examples/file-system/http/gateway.test.ts',
-  'examples/file-system/main.test.ts',
   'packages/core/src/client/client.test.ts',
   'packages/core/src/node-cluster/node-cluster.test.ts',
-  'packages/core/src/system/stop.test.ts',
-  'packages/data/src/keyspace.test.ts',
   'packages/strategies/src/caching/stores/stores.test.ts',
-  'packages/strategies/src/strategies.test.ts',
-  'packages/transport-memory/src/memory-transport.test.ts',
-  'packages/transport-memory/src/remoting-flow.test.ts',
-  'packages/transport-memory/src/simulated-network.test.ts',
   'packages/transport-memory/src/tracing.test.ts',
 ])
 

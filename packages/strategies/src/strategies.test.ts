@@ -411,10 +411,14 @@ const exported = {
   ...redis,
 }
 
-const system = await core.createSystem({ name: 'a', askTimeoutMs: 60_000, log: false })
-test.after.always(() => system.stop())
 const definition = core.actor('empty', () => ({}))
-const ref = system.spawn(definition)
+let system: ActorSystem
+let ref: Ref<object>
+test.before(async () => {
+  system = await core.createSystem({ name: 'a', askTimeoutMs: 60_000, log: false })
+  ref = system.spawn(definition)
+})
+test.after.always(() => system.stop())
 const random = new core.SeededRandom(1)
 const roundRobin = new strategies.RoundRobin()
 const store = new strategies.MemoryStore()

@@ -550,7 +550,8 @@ slowTest('an answer of more than 16 MiB rejects its ask, and the link stays open
   await world.stop()
 })
 
-test('ten answers of 1 MiB are sent in many frames of at most 256 KiB', async (t) => {
+// Serial, because it observes all links of the thread.
+test.serial('ten answers of 1 MiB are sent in many frames of at most 256 KiB', async (t) => {
   const network = memoryNetwork()
   const { world, b, store } = await connectedStore(network)
   let largest = 0

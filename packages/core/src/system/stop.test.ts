@@ -11,13 +11,12 @@ import type { SystemEvent } from './events.ts'
 import type { StopPhase } from './stop-phases.ts'
 import type { CreateSystemOptions } from './system-options.ts'
 
-// Before the first test, because AVA wants all tests declared in one turn.
 const CHILD = fileURLToPath(new URL('../testing/stopped-by-signal.ts', import.meta.url))
-const programs = await bundlePrograms([CHILD])
+const programs = bundlePrograms([CHILD])
 const running = new Set<ChildProcess>()
-test.after.always(() => {
+test.after.always(async () => {
   for (const child of running) child.kill('SIGKILL')
-  programs.remove()
+  await programs.then(({ remove }) => remove())
 })
 
 /** Longer than any stall of a machine. */
@@ -302,10 +301,11 @@ test('stopOnSignals rejects SIGKILL and unknown names', async (t) => {
 
 /** Starts a process with a node whose handler runs. Its messages go to `heard`. */
 async function startProcess(handlerMs: number | 'forever', stopTimeoutMs: number) {
-  const child = fork(programs.path(CHILD), [`${handlerMs}`, `${stopTimeoutMs}`], { execArgv: [] })
+  const child = fork((await programs).path(CHILD), [`${handlerMs}`, `${stopTimeoutMs}`], { execArgv: [] })
   running.add(child)
   const heard: string[] = []
-  const exited = new Promise<number | null>((resolve) => child.once('exit', resolve))
+  // Not `exit`, which may come before the last messages.
+  const exited = new Promise<number | null>((resolve) => child.once('close', resolve))
   const hears = (what: string): Promise<void> =>
     new Promise((resolve, reject) => {
       child.on('message', (said) => said === what && resolve())
