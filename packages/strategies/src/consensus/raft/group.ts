@@ -118,7 +118,7 @@ export interface Inner extends AnyGroup {
   $met: (other: Introduction) => void
   /** Tries a change again. */
   $change: (change: AwaitedChange) => void
-  /** The connection with another member was lost while this one rested. */
+  /** The connection with another member was lost, or has been silent for an election time. */
   $lost: (other: MemberRef) => void
   /** A client has ended. */
   $left: (client: Ref<LeaderListener>) => void

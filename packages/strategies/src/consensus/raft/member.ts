@@ -27,7 +27,7 @@ import type {
   SessionWrite,
   SnapshotPiece,
 } from './group.ts'
-import { checkFounders, Peers, RestWatch } from './peers.ts'
+import { ConnectionWatch, checkFounders, Peers } from './peers.ts'
 import { Queries } from './queries.ts'
 import { type Command, ONCE, OPEN, type Outcome, PLAIN, type SessionMachine } from './sessions.ts'
 import { Snapshots } from './snapshots.ts'
@@ -183,7 +183,9 @@ export class Member {
   #tickAtMs = Infinity
   /** Whether the last tick was put off. */
   #isDelayed = false
-  readonly #restWatch: RestWatch
+  readonly #connections: ConnectionWatch
+  /** Whether no member has sent anything as the leader since the connection with the leader was lost. */
+  #isLeaderLost = false
   /** Whether it is to begin the first election of the group: one of the founders does. */
   #isFirst: boolean
 
@@ -205,8 +207,8 @@ export class Member {
     this.#views = arbiter && new Views(ctx, core, peers, arbiter, machine.founders, electionMs[0], wake)
     this.#snapshots = new Snapshots(ctx, { ...parts, peers }, this.#codec, wake)
     this.queries = new Queries(ctx, this, core, machine, this.#views)
-    this.#restWatch = new RestWatch((ref) => void ctx.self.tell('$lost', ref))
-    ctx.onStop(() => void this.#restWatch.watch([], 0))
+    this.#connections = new ConnectionWatch((ref) => void ctx.self.tell('$lost', ref))
+    ctx.onStop(() => void this.#connections.watch([], 0))
     this.wake()
   }
 
@@ -364,6 +366,7 @@ export class Member {
     } catch (cause) {
       throw cause instanceof RangeError ? new HistoryLostError(id, { cause }) : cause
     }
+    if (message.from === this.#core.leader) this.#isLeaderLost = false
     this.wake()
   }
 
@@ -434,18 +437,21 @@ export class Member {
     // A leader that rests has nothing to do for a lost member but to report it.
     if (leadership !== null) {
       const others = isResting ? [...leadership.progress.keys()].flatMap((id) => this.#peers.get(id) ?? []) : []
-      if (this.#restWatch.watch(others, 2 * most) && isResting) this.lost()
+      if (this.#connections.watch(others, 2 * most) && isResting) this.lost()
       return
     }
-    const leader = isResting ? this.otherLeader : undefined
-    const isMissing = this.#restWatch.watch(leader === undefined ? [] : [leader], least)
+    const leader = this.#isLeaderLost || this.#views !== null ? undefined : this.otherLeader
+    const isMissing = this.#connections.watch(leader === undefined ? [] : [leader], least)
     if (isResting && (isMissing || leader === undefined)) this.lost()
   }
 
-  /** This member rests, and the connection with its leader is lost, or that of a leader with another member. */
+  /** The connection with the leader is lost, or that of a leader that rests with another member. */
   lost(): void {
     const nowMs = this.#clock.now()
-    if (this.#core.leadership === null) this.#core.leaderLost(nowMs)
+    // A watch reports one loss. The next one begins anew.
+    this.#connections.watch([], 0)
+    this.#isLeaderLost = this.#core.leadership === null
+    if (this.#isLeaderLost) this.#core.leaderLost(nowMs)
     else this.#core.stir(nowMs)
     this.wake()
   }

@@ -115,10 +115,10 @@ export function checkFounders(
 }
 
 /**
- * The members that one which rests depends on. It gets no heartbeats from them, and has to notice by the connections of its node if
- * they are lost.
+ * Watches the connections with other members. A member that rests gets no heartbeats, and has no other sign of a loss. A busy one
+ * learns of it sooner than by missing heartbeats.
  */
-export class RestWatch {
+export class ConnectionWatch {
   readonly #lost: (ref: MemberRef) => void
   /** Ends the wait for the silence of each. */
   readonly #watched = new Map<MemberRef, () => void>()

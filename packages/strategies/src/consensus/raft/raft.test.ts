@@ -655,6 +655,12 @@ test('a client gets an answer at once when another member leads, however many re
 
 test('a group that rests replaces a lost leader as fast as a busy one', (t) => testTakeovers(t, [0]))
 
+test('a busy group replaces a leader whose process has ended before the shortest election time is over', async (t) => {
+  const timesMs = (await takeovers(1, 5, 1, false)).map(({ lostToElected }) => lostToElected)
+
+  t.true(timesMs.sort((a, b) => a - b)[2]! < 250, `${timesMs}`)
+})
+
 /** Keeps the view of the only group. */
 class Views {
   view: GroupView | null = null

@@ -54,7 +54,10 @@ export interface RaftOptions {
   readonly isNewId?: boolean
   /** Default: in memory, which is lost with the process and suits tests only. */
   readonly storage?: RaftStorage
-  /** How long a member waits for its leader, in ms: drawn from this range each time. Default 300 to 600. */
+  /**
+   * How long a member waits for its leader, in ms: drawn from this range each time. After a lost connection it waits `least` less.
+   * Default 300 to 600.
+   */
   readonly electionMs?: readonly [least: number, most: number]
   /** Default 50 ms. */
   readonly heartbeatMs?: number

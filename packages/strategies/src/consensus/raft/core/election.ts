@@ -65,9 +65,12 @@ export class Voter {
   }
 
   leaderLost(nowMs: number): void {
-    if (!this.isResting) return
+    // Without a pre-vote, one lost connection would depose a leader that the others still hear.
+    const isHarmless = this.#options.preVote && this.#options.arbiter === undefined && this.leader !== null
+    // A lease of the leader has to end first.
+    if (!this.isResting && (!isHarmless || this.#watch.isBound(nowMs))) return
     this.stir(nowMs)
-    this.#watch.shorten()
+    this.#watch.shorten(nowMs)
   }
 
   /** Begins an election if no leader was heard until `deadline`. With an arbiter, the host asks that first. */
@@ -249,9 +252,9 @@ class LeaderWatch {
     this.isResting = false
   }
 
-  /** Leaves the random part of the wait: the leader is known to be lost. */
-  shorten(): void {
-    this.#sinceMs -= this.#options.electionMs[0]
+  /** Leaves at most the random part of the wait: the leader is known to be lost. */
+  shorten(nowMs: number): void {
+    this.#sinceMs = Math.min(this.#sinceMs, nowMs - this.#options.electionMs[0])
   }
 
   heard(nowMs: number): void {
