@@ -143,6 +143,22 @@ slowTest('the copies of a node that has restarted count as missing until it has 
   t.is(await missing(), 0)
 })
 
+test('the copies of a node count as missing as soon as its connection is lost', async (t) => {
+  const { world, on, during } = await simulated<number>(['a', 'b', 'c'], () => ({}))
+  await during(on('a').put('key', 1, ASK))
+  while ((await during(on('a').status())).missing > 0) await world.advance(100)
+
+  world.crash('c')
+  await world.advance(100)
+
+  const status = await during(on('a').status())
+  t.like(status, { missing: 2, atRisk: 1 })
+  t.like(
+    status.nodes.find(({ lastName }) => lastName === 'c'),
+    { name: null },
+  )
+})
+
 slowTest('a small shard is split while it gets more than 5,000 writes a second', async (t) => {
   const { world, on, during } = await simulated<number>(['n1'], () => ({}), false)
   const rows = on('n1')

@@ -63,6 +63,7 @@ export interface DrainRequest {
 interface Inner extends Host {
   $load: () => void
   $hosts: (refs: readonly Ref<Host>[]) => void
+  $connected: (refs: readonly Ref<Host>[]) => void
   $met: (host: Met) => void
   $saved: (map: ShardMap) => void
   $notSaved: (error: Error) => void
@@ -107,6 +108,7 @@ export function host(system: ActorSystem, options: HostOptions, follow: (map: Sh
     (ctx) => {
       const node = new HostNode(ctx, system, options, follow)
       ctx.subscribe<Host>(token, '$hosts')
+      ctx.subscribe<Host>(token, '$connected', { reachable: true })
       ctx.every(TICK_MS, '$tick')
       ctx.every(LOOK_MS, '$look')
       ctx.self.tell('$load')
@@ -124,6 +126,7 @@ export function host(system: ActorSystem, options: HostOptions, follow: (map: Sh
         $introduce: (known) => node.introduce(known),
         $map: (map) => node.adopt(map),
         $hosts: (refs) => node.update(refs),
+        $connected: (refs) => node.setConnected(refs),
         $met: (host) => node.meet(host),
         $saved: (map) => node.saved(map),
         $notSaved: (error) => node.notSaved(error),
@@ -239,7 +242,7 @@ class HostNode {
 
   status(): KeyspaceStatus {
     const { holdsCopies, replicate } = this.#options
-    const present = new Map<string, PresentNode>(this.#others.known.map((host) => [host.node, host]))
+    const present = new Map<string, PresentNode>(this.#others.connected.map((host) => [host.node, host]))
     const { name } = this.#system
     const own = { name, isStarting: this.#isStarting, problem: this.#problem }
     present.set(this.#id, { ...own, holdsCopies: holdsCopies && this.#isLoaded })
@@ -274,6 +277,10 @@ class HostNode {
     const listed = new Set(this.status().nodes.map(({ id }) => id))
     for (const node of this.#names.keys()) if (!listed.has(node)) this.#names.delete(node)
     this.#others.ask(versionOf(this.map))
+  }
+
+  setConnected(refs: readonly Ref<Host>[]): void {
+    this.#others.setConnected(refs)
   }
 
   introduce(known: MapVersion | null): Introduction {

@@ -49,6 +49,8 @@ export class Others {
   #refs: readonly Ref<HostMessages>[] = []
   /** By the id of their ref. */
   readonly #known = new Map<string, KnownHost>()
+  /** The ids of the refs whose nodes have a connection with this one. */
+  #connected: ReadonlySet<string> = new Set()
   readonly #asked = new Set<string>()
   #next = 0
 
@@ -58,6 +60,15 @@ export class Others {
 
   get known(): readonly KnownHost[] {
     return [...this.#known.values()]
+  }
+
+  /** A killed node stays known for some seconds, until it is down or has started again. It is not among these. */
+  get connected(): readonly KnownHost[] {
+    return this.known.filter(({ ref }) => this.#connected.has(ref.id))
+  }
+
+  setConnected(refs: readonly Ref<HostMessages>[]): void {
+    this.#connected = new Set(refs.map(({ id }) => id))
   }
 
   update(refs: readonly Ref<HostMessages>[]): void {
