@@ -6,15 +6,16 @@ import type { ChildProcess } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { hash32 } from '@troupe/core'
+import { type ActorSystem, hash32 } from '@troupe/core'
 import type { Keyspace, KeyspaceStatus } from '@troupe/data'
+import { hostProtocol } from '../../packages/data/src/host/host.ts'
 import { freePort } from '../../scripts/free-port.ts'
 import { contestant, joined, type MemberOptions } from './contestants/keyspace.ts'
 import { forkMember, killAll } from './processes.ts'
 
 /** All times in ms. */
 export interface Changes {
-  /** Times from the kill of a node until all keys can be written again. */
+  /** Times from the kill of the node that leads most shards until all keys can be written again. */
   readonly killedMs: readonly number[]
   readonly quiet: Latencies
   /** Latencies while a fourth node gets its share. */
@@ -61,6 +62,7 @@ async function measure(folder: string, rounds: number): Promise<Changes> {
 }
 
 interface Cluster {
+  readonly system: ActorSystem
   readonly rows: Keyspace<string>
   readonly members: ChildProcess[]
   /** Starts one of four nodes. */
@@ -80,16 +82,16 @@ async function cluster(folder: string, sizes: MemberOptions['sizes'] = {}): Prom
   const members = await Promise.all([0, 1, 2].map(start))
   const { system, rows } = await joined('client', 0, seeds, { holdsCopies: false })
   await settled(rows, 3)
-  return { rows, members, start, stop: () => system.stop().then(() => killAll(members)) }
+  return { system, rows, members, start, stop: () => system.stop().then(() => killAll(members)) }
 }
 
 async function killAndAdd(folder: string, rounds: number): Promise<Omit<Changes, 'oneShard'>> {
-  const { rows, members, start, stop } = await cluster(folder)
+  const { system, rows, members, start, stop } = await cluster(folder)
   await fill(rows)
 
   const killedMs: number[] = []
   for (let round = 0; round < rounds; round++) {
-    const i = round % 3
+    const i = await leader(system)
     const beganMs = performance.now()
     await killAll([members[i]!])
     await Promise.all(Array.from({ length: 200 }, (_, key) => rows.put(`key ${key}`, VALUE, { timeoutMs: 30_000 })))
@@ -108,6 +110,16 @@ async function killAndAdd(folder: string, rounds: number): Promise<Omit<Changes,
   const share = (nodes.find(({ name }) => name === 'n3')?.copies ?? 0) / copies
   await stop()
   return { killedMs, quiet, moving, share, movedMs }
+}
+
+/** The number of the node that leads most shards. */
+async function leader(system: ActorSystem): Promise<number> {
+  for (; ; await sleep(20)) {
+    const hosts = system.findAll(hostProtocol('bench'))
+    const counts = await Promise.all(hosts.map(async (host) => (await host.ask('$loads')).length))
+    const most = Math.max(...counts)
+    if (most > 0) return Number((await hosts[counts.indexOf(most)]!.ask('$introduce', null)).name.slice(1))
+  }
 }
 
 async function moveAndSplit(folder: string): Promise<OneShard> {

@@ -33,7 +33,7 @@ function textOf({ killedMs, quiet, moving, share, movedMs, oneShard }: Changes):
   const told = ({ p50, p99, most, closed, writes, failed }: Latencies): string =>
     `p50 ${p50.toFixed(1)} ms, p99 ${p99.toFixed(1)} ms, at most ${most.toFixed(0)} ms, closed for ${closed.toFixed(0)} ms, ${failed} of ${writes} failed`
   return [
-    `node killed until all keys can be written: p50 ${at(0.5)}, p99 ${at(0.99)}, ${sorted.length} times`,
+    `leader killed until all keys can be written: p50 ${at(0.5)}, p99 ${at(0.99)}, ${sorted.length} times`,
     `2,000 writes a second: ${told(quiet)}`,
     `while a fourth node joins: ${told(moving)}`,
     `it got ${(100 * share).toFixed(1)} % of the copies within ${(movedMs / 1_000).toFixed(1)} s`,
