@@ -9,7 +9,6 @@ import {
   type SystemEvent,
   type Terminated,
 } from '@troupe/core'
-import { counters, multiWriter } from '@troupe/data'
 import { activePassive, type Fenced, fenced, Lease, lease } from '@troupe/strategies/failover'
 import { Asynchronous, PrimaryBackup, Synchronous } from '@troupe/strategies/replication'
 import {
@@ -72,7 +71,6 @@ import { supervision } from './scenarios/supervision.ts'
 import { systemMessages } from './scenarios/system-messages.ts'
 import { topics } from './scenarios/topics.ts'
 import { candidates } from './workloads/candidates.ts'
-import { startDesk } from './workloads/keyspace-desk.ts'
 import { keepsOlderRows } from './workloads/lossy-rows.ts'
 import { paxosRegisters } from './workloads/paxos-registers.ts'
 import { votingRegisters } from './workloads/registers.ts'
@@ -127,6 +125,7 @@ const laws: readonly (readonly [promise: string, scenario: Scenario])[] = [
   ['each key of a keyspace is linearizable from any node, under crashes and partitions', keyspace],
   ['a keyspace in memory loses no write while its nodes restart one after the other', keyspaceMemory],
   ['a keyspace with asynchronous copies loses only writes around a failure', keyspaceAsynchronous],
+  ['a keyspace with several writers loses no write while its copies move', keyspaceMultiWriter],
   ['an entity is one object for all nodes, wherever it runs, and no alarm is lost', entities],
   ['a stranger breaks nothing and changes no prototype (law 18)', hostileFrames],
   ['senders that are ten times too fast fill no memory and delay no notice (law 19)', overload],
@@ -144,7 +143,7 @@ const recheckOneIn = (law: number): number => times(law % 8 === 0 ? 1 : 0, 4)
  */
 const slowOnly = new Set<Scenario>([
   ...[slowReceiver, overload, largeMessages, singleton, cacheFailover],
-  ...[changedSides, discovery, entities, keyspace, keyspaceAsynchronous, keyspaceMemory],
+  ...[changedSides, discovery, entities, keyspace, keyspaceAsynchronous, keyspaceMemory, keyspaceMultiWriter],
 ])
 
 for (const [i, [promise, scenario]] of laws.entries()) {
@@ -329,12 +328,6 @@ const claims: readonly (readonly [title: string, scenario: Scenario, found: stri
     { ...keyspaceAsynchronous, checkers: [keepsOlderRows(false)] },
     'older rows',
     4,
-  ],
-  [
-    'a keyspace with several writers loses the writes of a copy that is replaced while it is cut off',
-    { ...keyspaceMultiWriter, start: (node) => startDesk(node, node.disk, multiWriter({ merge: counters() })) },
-    'counter interval',
-    509,
   ],
   [
     'a lease alone does not prevent two active candidates if one is paused',

@@ -1,17 +1,16 @@
 import { counters, multiWriter } from '@troupe/data'
 import { counterInterval, scenario } from '@troupe/testkit'
-import { count, haveSameSum, ROWS_ON_DISKS, readSum, startDesk } from '../workloads/keyspace-desk.ts'
+import { count, drainOne, haveSameSum, ROWS_ON_DISKS, readSum, startDesk } from '../workloads/keyspace-desk.ts'
 
 /**
- * Keyspace with a counter that every copy accepts additions for: crashes, partitions and disk errors. In the end all
- * copies agree, and no acknowledged addition is missing.
+ * Keyspace with a counter that every copy accepts additions for: crashes, partitions, disk errors and drained nodes.
+ * In the end all copies agree, and no acknowledged addition is missing.
  */
 export const keyspaceMultiWriter = scenario({
   ...ROWS_ON_DISKS,
   name: 'keyspace-multi-writer',
-  // No node is away for so long. A copy that is replaced may take writes with it, as the guarantee says.
-  start: (node) => startDesk(node, node.disk, multiWriter({ merge: counters() }), { replaceAfterMs: 300_000 }),
-  client: count,
+  start: (node) => startDesk(node, node.disk, multiWriter({ merge: counters() })),
+  client: (client) => (client.random.below(50) === 0 ? drainOne(client) : count(client)),
   converged: haveSameSum,
   async settle(cluster) {
     // A copy whose disk failed reads it again, and then sends what the others lack.

@@ -4,7 +4,7 @@ import type { ShardLoad } from '../control/resize.ts'
 import { type Copy, type Group, groupName, groupsOf, MapMachine, type ShardMap } from '../control/shard-map.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { Consensus } from '../replication/consensus.ts'
-import type { Replication, RowsClient } from '../replication/replication.ts'
+import type { Replication, RowsClient, RowsCopyOptions } from '../replication/replication.ts'
 import { RowsMachine } from '../rows/machine.ts'
 import type { Load } from '../rows/operations.ts'
 import type { RowStore } from '../rows/table.ts'
@@ -21,8 +21,10 @@ export interface CopiesOptions {
   readonly lead: (shard: number, isLeading: boolean) => void
 }
 
-/** A copy that was started on this node, until its data is deleted. */
+/** A copy that was started on this node, until it has ended and the map no longer has it. */
 interface Running extends EndedCopy {
+  /** The map at its start. */
+  readonly map: ShardMap
   readonly ref: Ref<unknown>
   leads: boolean
   /** Null unless the copy leads its shard. */
@@ -56,6 +58,8 @@ export class Copies {
   /** Null to keep all copies in memory. */
   readonly #log: SharedRaftLog | null
   readonly #running = new Map<number, Running>()
+  /** The files of removed copies whose hand-over has begun: a sweep that fails is repeated. */
+  readonly #handedOver = new Set<string>()
 
   /** @param control keeps the copies of the shard map @param viewsOf the views of a group, kept beside that map @param changed called after changes of a shard */
   constructor(
@@ -107,75 +111,86 @@ export class Copies {
     }
   }
 
-  #start(map: ShardMap, { number, founders }: Group, copy: Copy): void {
-    const { name, partition, replicate, rows } = this.#options
-    const file = fileOf(map, number, copy.id)
+  #start(map: ShardMap, { number, founders }: Group, { id }: Copy): void {
+    const file = fileOf(map, number, id)
     const common = {
-      group: groupName(name, map, number),
-      id: copy.id,
-      founders: founders.includes(copy.id) ? founders : [],
-      storage: this.#log?.storage(file) ?? null,
-      views: this.#viewsOf(number),
+      ...this.#common(map, number, id),
+      founders: founders.includes(id) ? founders : [],
       onLeader: (leader: string | null): void => {
         const running = this.#running.get(number)
         if (running === undefined) return
-        running.leads = leader === copy.id
+        running.leads = leader === id
         if (number !== 0) this.#options.lead(number, running.leads)
         else if (running.leads) this.#ctx.self.tell('$tick')
       },
     }
-    const first = map.shards.find((shard) => shard.number === number)?.first ?? null
     const options = { name: `copy-${number}` }
+    // The first operation is for the first epoch, and replaces all the rest.
+    const machine = (): MapMachine => new MapMachine({ ...map, epoch: 1 }, (next) => this.#ctx.self.tell('$map', next))
     const ref =
       number === 0
-        ? this.#ctx.spawn(
-            this.#control.copy({
-              ...common,
-              // The first operation is for the first epoch, and replaces all the rest.
-              machine: () => new MapMachine({ ...map, epoch: 1 }, (next) => this.#ctx.self.tell('$map', next)),
-            }),
-            options,
-          )
-        : this.#ctx.spawn(
-            replicate.copy({
-              ...common,
-              machine: () =>
-                new RowsMachine(
-                  partition,
-                  first === null ? [] : [first],
-                  () => this.#changed(number),
-                  rows?.tables(`${name}/${file}`),
-                ),
-            }),
-            options,
-          )
+        ? this.#ctx.spawn(this.#control.copy({ ...common, machine }), options)
+        : this.#ctx.spawn(this.#options.replicate.copy(common), options)
     this.#ctx.watch(ref, '$ended', { number, file })
-    this.#running.set(number, { number, file, ref, leads: false, meter: null, state: 'running' })
+    this.#running.set(number, { number, file, map, ref, leads: false, meter: null, state: 'running' })
   }
 
-  /** Deletes the data of a copy that has moved away. */
-  async ended({ number, file }: EndedCopy): Promise<void> {
+  /** The options of a copy of a shard, whether it takes part in its group or was removed. */
+  #common(map: ShardMap, number: number, id: string): RowsCopyOptions {
+    const { name, partition, rows } = this.#options
+    const file = fileOf(map, number, id)
+    const first = map.shards.find((shard) => shard.number === number)?.first ?? null
+    const spans = first === null ? [] : [first]
+    return {
+      group: groupName(name, map, number),
+      id,
+      founders: [],
+      storage: this.#log?.storage(file) ?? null,
+      views: this.#viewsOf(number),
+      machine: () => new RowsMachine(partition, spans, () => this.#changed(number), rows?.tables(`${name}/${file}`)),
+    }
+  }
+
+  /** A copy has ended, or its hand-over has. Deletes its data if it has moved away. */
+  async ended(copy: EndedCopy): Promise<void> {
+    const { number, file } = copy
     const running = this.#running.get(number)
-    if (running?.file !== file) return
-    running.leads = false
-    if (running.state !== 'ending') {
-      running.state = 'broken'
-      return
+    if (running?.file === file) {
+      running.leads = false
+      if (running.state !== 'ending') {
+        running.state = 'broken'
+        return
+      }
+      this.#running.delete(number)
+      if (this.#handOver(running.map, file)) return
     }
     try {
       await this.#log?.drop(file)
       this.#options.rows?.drop(`${this.#options.name}/${file}`)
-      this.#running.delete(number)
     } catch (error) {
       this.#ctx.log.warn(`the data of a copy that has moved away cannot be deleted, tried again: ${String(error)}`)
-      this.#ctx.after(RETRY_MS, '$ended', { number, file })
+      this.#ctx.after(RETRY_MS, '$ended', copy)
     }
   }
 
   /** Deletes what is left of copies that a map no longer has, because the node crashed before it did so. */
   async sweep(map: ShardMap): Promise<void> {
     const kept = new Set(groupsOf(map).flatMap(({ number, copies }) => copies.map(({ id }) => fileOf(map, number, id))))
-    for (const file of (await this.#log?.groups()) ?? []) if (!kept.has(file)) await this.#log?.drop(file)
+    for (const file of (await this.#log?.groups()) ?? [])
+      if (!kept.has(file) && !this.#handOver(map, file)) await this.#log?.drop(file)
+  }
+
+  /** Lets a removed copy give its own writes to the others, if the strategy has such. @returns whether `$ended` follows */
+  #handOver(map: ShardMap, file: string): boolean {
+    const { replicate } = this.#options
+    if (this.#log === null || replicate.handOver === undefined) return false
+    if (this.#handedOver.has(file)) return true
+    const number = map.shards.find((shard) => file.startsWith(fileOf(map, shard.number, '')))?.number
+    if (number === undefined) return false
+    const id = file.slice(fileOf(map, number, '').length)
+    this.#handedOver.add(file)
+    this.#ctx.watch(this.#ctx.spawn(replicate.handOver(this.#common(map, number, id))), '$ended', { number, file })
+    return true
   }
 
   /** Resolves when the copies that run now have applied their logs, or have ended. */

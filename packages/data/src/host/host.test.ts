@@ -710,6 +710,29 @@ test('both sides of a partition take writes, and converge to the later one', asy
   t.like(conflicts[0], { key: 'k', earlier: 'left', later: 'right', merged: 'right' })
 })
 
+test('a copy that was replaced while its node was away gives its writes to the others when the node returns', async (t) => {
+  const names = [...NAMES, 'n4']
+  const cluster = await simulated<string>(names, () => ({ replicate: multiWriter(), replaceAfterMs: 1_000 }))
+  const { world, on, during } = cluster
+  await during(on('n1').put('k', 'first', ASK))
+  await world.advance(2_000)
+  const holders = async (asked: string): Promise<readonly (string | null)[]> =>
+    (await during(on(asked).status())).nodes.filter(({ copies }) => copies > 0).map(({ lastName }) => lastName)
+  const away = (await holders('n1'))[0]!
+  const other = names.find((name) => name !== away)!
+
+  cutOff(cluster, names, away)
+  await during(on(away).put('k', 'alone', ASK))
+  world.crash(away)
+  world.network.heal()
+  while ((await holders(other)).includes(away)) await world.advance(1_000)
+  t.is((await during(on(other).get('k', ASK)))?.value, 'first')
+  await during(world.boot(away))
+  await world.advance(5_000)
+
+  t.is((await during(on(other).get('k', ASK)))?.value, 'alone')
+})
+
 test('counters add up what both sides have counted', async (t) => {
   t.deepEqual((await parted(counters(), 10, 13, 8)).values, [11, 11, 11])
 })

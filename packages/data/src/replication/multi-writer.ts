@@ -1,7 +1,7 @@
 import { type Actor, type ActorSystem, checkOptions, is } from '@troupe/core'
 import type { Guarantee } from '@troupe/strategies/replication'
 import { writerClient } from './multi-writer/client.ts'
-import { writer, writerProtocol } from './multi-writer/copy.ts'
+import { handOver, writer, writerProtocol } from './multi-writer/copy.ts'
 import type { MergeConflict } from './multi-writer/machine.ts'
 import { lastWriter, type MergeRule, mergedBy } from './multi-writer/merge.ts'
 import type { Replication, RowsClient, RowsCopyOptions } from './replication.ts'
@@ -46,7 +46,7 @@ class MultiWriter implements Replication {
   readonly guarantee: Guarantee = {
     acknowledged: 'One copy has it in its storage, and sends it to the others.',
     reads: 'From one copy: the writes that it has received. Copies that can reach each other come to the same values.',
-    losesWhen: 'That copy loses its storage, or is replaced as its node is away, before another one has the write.',
+    losesWhen: 'That copy loses its storage before another one has the write.',
   }
   readonly copies: number
   readonly hasFixedShards = true
@@ -62,6 +62,10 @@ class MultiWriter implements Replication {
 
   copy(options: RowsCopyOptions): Actor<RowsClient> {
     return writer(options, this.#rule, this.#report)
+  }
+
+  handOver(options: RowsCopyOptions): Actor<object> {
+    return handOver(options, this.#rule)
   }
 
   client(group: string): Actor<RowsClient> {

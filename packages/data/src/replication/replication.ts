@@ -45,6 +45,11 @@ export interface Replication {
   readonly hasFixedShards?: boolean
   /** An actor that holds one copy, and takes requests as well. */
   copy(options: RowsCopyOptions): Actor<RowsClient>
+  /**
+   * An actor that gives the stored writes of a removed copy to a present one, and then ends. The storage is deleted after that. Absent
+   * where a removed copy has no writes of its own.
+   */
+  handOver?(options: RowsCopyOptions): Actor<object>
   /** An actor that reaches a group from any node. */
   client(group: string): Actor<RowsClient>
   /**

@@ -1,7 +1,7 @@
 import { type Actor, actor, alwaysResume, type Context, type Protocol, protocol, type Ref, relayed } from '@troupe/core'
 import { type RaftGroup, raft, raftGroup } from '@troupe/strategies/consensus'
 import type { RowAnswer, RowOperation, RowQuestion, RowResult } from '../../rows/operations.ts'
-import type { CopyOptions, GroupClient } from '../replication.ts'
+import type { GroupClient, RowsCopyOptions } from '../replication.ts'
 import { type MergeConflict, type MergeOperation, MultiWriterRows, type SentPage } from './machine.ts'
 import type { MergeRule } from './merge.ts'
 
@@ -56,17 +56,13 @@ export function writerProtocol(group: string): Protocol<Writer> {
   return protocol<Writer>(`keyspace-writer/${group}`)
 }
 
-/** Each copy keeps its rows in a group of one member, which has all that a copy needs: a log, snapshots, and sessions. */
-export function storeProtocol(group: string, copy: string): Protocol<Store> {
-  return raftGroup(`${group}/${copy}`)
-}
-
 /** A copy that takes writes by itself, and exchanges them with the others. */
 export function writer(
-  { group, id, machine, storage, onLeader }: CopyOptions<RowOperation, RowResult, RowQuestion, RowAnswer>,
+  options: RowsCopyOptions,
   rule: MergeRule,
   report: ((conflict: MergeConflict) => void) | null,
 ): Actor<Writer> {
+  const { group, id, machine, onLeader } = options
   const token: Protocol<Inner> = { id: writerProtocol(group).id }
   return actor(
     token,
@@ -76,8 +72,7 @@ export function writer(
         rows = new MultiWriterRows(machine(), id, rule, () => exchange.wake())
         return rows
       }
-      const options = { id, members: [id], isNewId: true, ...(storage !== null && { storage }) }
-      const store = ctx.spawn(raft(storeProtocol(group, id), make, options), { name: 'store' })
+      const store = ctx.spawn(storeOf(options, make), { name: 'store' })
       const exchange = new Exchange(ctx, id, () => rows)
       ctx.watch(store, '$ended')
       ctx.self.tell('$load')
@@ -121,6 +116,67 @@ export function writer(
     },
     { supervise: alwaysResume },
   )
+}
+
+interface HandOver {
+  $attempt: () => Promise<void>
+  $writers: (refs: readonly Ref<Writer>[]) => void
+  $ended: () => void
+}
+
+/**
+ * Sends the stored changes of a removed copy to any present one, and ends. It accepts no changes, so they cannot come back to it.
+ * That copy does the same if it is removed later.
+ */
+export function handOver(options: RowsCopyOptions, rule: MergeRule): Actor<HandOver> {
+  const { group, id, machine } = options
+  return actor(
+    protocol<HandOver>('keyspace-hand-over'),
+    (ctx) => {
+      let rows!: MultiWriterRows
+      let writers: readonly Ref<Writer>[] = []
+      const make = (): MultiWriterRows => (rows = new MultiWriterRows(machine(), id, rule, () => {}))
+      const store = ctx.spawn(storeOf(options, make), { name: 'store' })
+      const sendAll = async (ref: Ref<Writer>): Promise<boolean> => {
+        const before = rows
+        await store.ask('read', { kind: 'load' })
+        const { copy, received } = await ref.ask('$meet', id)
+        const peer: Peer = { ref, copy, sent: received, isBusy: true }
+        while (await sendPage(rows, id, peer, MERGE_MS));
+        // A store that has restarted meanwhile may not have applied its whole log.
+        return rows === before
+      }
+      ctx.watch(store, '$ended')
+      ctx.subscribe(writerProtocol(group), '$writers', { reachable: true })
+      ctx.self.tell('$attempt')
+      return {
+        $attempt: async () => {
+          const heir = writers[ctx.random.below(Math.max(1, writers.length))]
+          if (heir !== undefined && (await sendAll(heir).catch(() => false))) ctx.stop()
+          else ctx.after(RETRY_MS, '$attempt')
+        },
+        $writers: (refs) => void (writers = refs),
+        // Its storage is damaged.
+        $ended: () => ctx.stop(),
+      }
+    },
+    { supervise: alwaysResume },
+  )
+}
+
+/** Each copy keeps its rows in a group of one member, which has all that a copy needs: a log, snapshots, and sessions. */
+function storeOf({ group, id, storage }: RowsCopyOptions, make: () => MultiWriterRows): Actor<Store> {
+  const store: Protocol<Store> = raftGroup(`${group}/${id}`)
+  return raft(store, make, { id, members: [id], isNewId: true, ...(storage !== null && { storage }) })
+}
+
+/** @returns false if there was nothing to send */
+async function sendPage(rows: MultiWriterRows, from: string, peer: Peer, timeoutMs: number): Promise<boolean> {
+  const page = rows.changesFor(peer.copy, peer.sent)
+  if (page.next === peer.sent) return false
+  if (page.entries.length > 0) await peer.ref.ask('$merge', { from, ...page }, { timeoutMs })
+  peer.sent = page.next
+  return true
 }
 
 /** Sends the changes of a copy to the others, each at its own pace. */
@@ -178,21 +234,12 @@ class Exchange {
   async #send(peer: Peer): Promise<void> {
     peer.isBusy = true
     try {
-      while (await this.#sendPage(peer, MERGE_MS));
+      while (await sendPage(this.#rows(), this.#copy, peer, MERGE_MS));
     } catch {
       if (!this.#ctx.signal.aborted) this.#ctx.after(RETRY_MS, '$push')
     } finally {
       peer.isBusy = false
     }
-  }
-
-  /** @returns false if there was nothing to send */
-  async #sendPage(peer: Peer, timeoutMs: number): Promise<boolean> {
-    const page = this.#rows().changesFor(peer.copy, peer.sent)
-    if (page.next === peer.sent) return false
-    if (page.entries.length > 0) await peer.ref.ask('$merge', { from: this.#copy, ...page }, { timeoutMs })
-    peer.sent = page.next
-    return true
   }
 
   status(): WriterStatus {
@@ -203,12 +250,12 @@ class Exchange {
     }
   }
 
-  /** Sends the last changes before this copy ends. Nothing else knows of them. */
+  /** Sends the last changes before this copy ends. Without a disk nothing else has them. */
   async flush(): Promise<void> {
     await Promise.all([...this.#peers.values()].map((peer) => this.#finish(peer).catch(() => {})))
   }
 
   async #finish(peer: Peer): Promise<void> {
-    while (await this.#sendPage(peer, FLUSH_MS));
+    while (await sendPage(this.#rows(), this.#copy, peer, FLUSH_MS));
   }
 }
