@@ -1,7 +1,7 @@
 import { defined, is, requireOptions } from '../options.ts'
+import { Ring } from '../runtime/ring.ts'
 import { Fifo } from './fifo.ts'
 import type { Mailbox, MailboxStrategy, MessageHead, Pushed } from './mailbox.ts'
-import { Ring } from './ring.ts'
 
 /** How a full mailbox treats a new message. */
 export type Overflow =

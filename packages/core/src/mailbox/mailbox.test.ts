@@ -12,6 +12,7 @@ import type { AnyRef, Ref } from '../actor/ref.ts'
 import type { Terminated } from '../actor/watcher.ts'
 import { MailboxFullError } from '../errors.ts'
 import { type ManualRuntime, manualRuntime } from '../runtime/manual.ts'
+import { Ring } from '../runtime/ring.ts'
 import { oneForOne } from '../supervision/strategies.ts'
 import type { ActorSystem } from '../system/actor-system.ts'
 import type { SystemEvent } from '../system/events.ts'
@@ -21,7 +22,6 @@ import { bounded, type Overflow } from './bounded.ts'
 import { UnboundedMailbox } from './fifo.ts'
 import type { Mailbox, MailboxStrategy, MessageHead, Pushed } from './mailbox.ts'
 import { priority } from './priority.ts'
-import { Ring } from './ring.ts'
 
 const OVERFLOWS: readonly Overflow[] = ['drop-newest', 'drop-oldest', 'reject', 'fail']
 

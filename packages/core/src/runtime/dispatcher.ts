@@ -1,5 +1,5 @@
-import { Ring } from '../mailbox/ring.ts'
 import type { Random } from './random.ts'
+import { Ring } from './ring.ts'
 import type { Clock, Scheduler } from './runtime.ts'
 import type { TimerQueue } from './timer-queue.ts'
 

@@ -1,7 +1,7 @@
 import { Block } from '../../codec/block.ts'
 import type { Encoded } from '../../codec/encoded.ts'
 import { MalformedFrameError } from '../../errors.ts'
-import { Ring } from '../../mailbox/ring.ts'
+import { Ring } from '../../runtime/ring.ts'
 import type { Deadline, TimerQueue } from '../../runtime/timer-queue.ts'
 import { type Envelope, Kind, MAX_MESSAGE_BYTES, payloadOf, withPayload } from '../wire/envelopes.ts'
 import type { Lanes } from './lanes.ts'

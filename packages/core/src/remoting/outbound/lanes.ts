@@ -1,6 +1,6 @@
 import { OfferLine } from '../../actor/ask/offer.ts'
 import { MalformedFrameError } from '../../errors.ts'
-import { Ring } from '../../mailbox/ring.ts'
+import { Ring } from '../../runtime/ring.ts'
 import { chosenKey, EVERYBODY, type To } from '../wire/envelopes.ts'
 import type { Notice } from './messages.ts'
 

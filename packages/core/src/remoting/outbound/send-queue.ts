@@ -1,5 +1,5 @@
 import { OfferLine, type PendingOffer } from '../../actor/ask/offer.ts'
-import { Ring } from '../../mailbox/ring.ts'
+import { Ring } from '../../runtime/ring.ts'
 import type { Question } from '../inbound/answers.ts'
 import type { Traffic } from '../peers/peer.ts'
 import { LARGE_PORTIONS, type Portions } from '../wire/dialect.ts'

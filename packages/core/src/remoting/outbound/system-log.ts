@@ -1,5 +1,5 @@
 import { MalformedFrameError } from '../../errors.ts'
-import { Ring } from '../../mailbox/ring.ts'
+import { Ring } from '../../runtime/ring.ts'
 import { type Envelope, Kind, type SystemEnvelope } from '../wire/envelopes.ts'
 
 /** Maximum of unacknowledged system messages; then the peer counts as down. */
