@@ -45,6 +45,18 @@ test('no test file uses test.only', (t) => {
   clean(t, exclusive(sources))
 })
 
+test('test files that also run on pages take createSystem from testing/world.ts', (t) => {
+  const read = (file: string): string => readFileSync(join(root, 'packages/core/src', file), 'utf8')
+  const files = [...read('client/client.test.ts').matchAll(/^import '\.\.\/(.+\.test\.ts)'/gm)].map(([, file]) => file!)
+  const ofNodes = /^import \{[^}]*\bcreateSystem\b[^}]*\} from '(?![^']*\/testing\/world\.ts')/m
+
+  t.true(files.length > 0)
+  t.deepEqual(
+    files.filter((file) => ofNodes.test(read(file))),
+    [],
+  )
+})
+
 for (const suite of suites) {
   test(`test files of ${suite} that share a thread declare their tests at once, with different titles`, (t) => {
     const texts = filesOf(suite).map((file) => [file, readFileSync(join(root, file), 'utf8')] as const)
@@ -56,7 +68,7 @@ for (const suite of suites) {
     t.deepEqual(
       waiting.map(([file]) => file),
       [],
-      'add them to ALONE in scripts/suites/suites.mjs',
+      `remove them from scripts/suites/${suite}.test.mjs`,
     )
     t.true(titles.length > 50)
     t.deepEqual(

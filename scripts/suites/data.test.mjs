@@ -1,3 +1,5 @@
-import { declare } from './suites.mjs'
-
-await declare('data')
+import '../../packages/data/src/columns/columns.test.ts'
+import '../../packages/data/src/entities/entities.test.ts'
+import '../../packages/data/src/host/host.test.ts'
+import '../../packages/data/src/keyspace.test.ts'
+import '../../packages/data/src/rows/rows.test.ts'

@@ -1,3 +1,15 @@
-import { declare } from './suites.mjs'
-
-await declare('strategies')
+import '../../packages/strategies/src/balancing/balancer-faults.test.ts'
+import '../../packages/strategies/src/balancing/balancer.test.ts'
+import '../../packages/strategies/src/balancing/chooser.test.ts'
+import '../../packages/strategies/src/balancing/routers/routers.test.ts'
+import '../../packages/strategies/src/balancing/strategies/strategies.test.ts'
+import '../../packages/strategies/src/caching/caching.test.ts'
+import '../../packages/strategies/src/caching/distributed/distributed.test.ts'
+import '../../packages/strategies/src/caching/stores/servers.test.ts'
+import '../../packages/strategies/src/consensus/consensus.test.ts'
+import '../../packages/strategies/src/consensus/raft/raft-core.test.ts'
+import '../../packages/strategies/src/consensus/raft/raft.test.ts'
+import '../../packages/strategies/src/consensus/raft/snapshots.test.ts'
+import '../../packages/strategies/src/consensus/raft/storage/storage.test.ts'
+import '../../packages/strategies/src/replication/replication.test.ts'
+import '../../packages/strategies/src/strategies.test.ts'

@@ -1,3 +1,7 @@
-import { declare } from './suites.mjs'
-
-await declare('testkit')
+import '../../packages/testkit/src/checkers/checkers.test.ts'
+import '../../packages/testkit/src/explorer/explorer.test.ts'
+import '../../packages/testkit/src/nemesis/swarm.test.ts'
+import '../../packages/testkit/src/probe.test.ts'
+import '../../packages/testkit/src/simulation/disk/simulated-disk.test.ts'
+import '../../packages/testkit/src/simulation/simulate.test.ts'
+import '../../packages/testkit/src/simulation/world.test.ts'

@@ -1,3 +1,9 @@
-import { declare } from './suites.mjs'
-
-await declare('transport-memory')
+import '../../packages/transport-memory/src/memory-transport.test.ts'
+import '../../packages/transport-memory/src/remoting-clients.test.ts'
+import '../../packages/transport-memory/src/remoting-discovery.test.ts'
+import '../../packages/transport-memory/src/remoting-flow.test.ts'
+import '../../packages/transport-memory/src/remoting-hostile.test.ts'
+import '../../packages/transport-memory/src/remoting-loss.test.ts'
+import '../../packages/transport-memory/src/remoting.test.ts'
+import '../../packages/transport-memory/src/services.test.ts'
+import '../../packages/transport-memory/src/simulated-systems.test.ts'

@@ -1,6 +1,6 @@
 import test from 'ava'
 import { anyOf } from '../../../../scripts/any-of.ts'
-import { isSlow, slowTest } from '../../../../scripts/slow-suite.ts'
+import { slowTest } from '../../../../scripts/slow-suite.ts'
 import { actor } from '../actor/actor.ts'
 import { protocol } from '../actor/protocol.ts'
 import type { Ref } from '../actor/ref.ts'
@@ -9,24 +9,23 @@ import { pageRuntime } from '../runtime/host.ts'
 import { manualRuntime } from '../runtime/manual.ts'
 import { alwaysRestart } from '../supervision/strategies.ts'
 import { behaviourContract, patient } from '../testing/behaviour-contract.ts'
-import { onPages } from '../testing/world.ts'
 import { type ClientOptions, createSystem } from './create-system.ts'
 
-/** Pages have no code of their own for these, so only the slow suite runs them here. */
-const UPON_ACTORS = [
-  ...['cohort', 'policies'].map((name) => `supervision/${name}`),
-  'rx/rx',
-  'system/conservation',
-  'mailbox/mailbox',
-]
-
 // Pages keep the same laws as nodes, so the tests of nodes run here once more.
-await onPages(
-  ...['actor', 'ask/ask', 'context', 'failures', 'cell/interleave', 'cell/stash'].map((name) => `actor/${name}`),
-  'supervision/restart',
-  'system/system',
-  ...(isSlow ? UPON_ACTORS : []),
-)
+import '../testing/on-pages.ts'
+import '../actor/actor.test.ts'
+import '../actor/ask/ask.test.ts'
+import '../actor/context.test.ts'
+import '../actor/failures.test.ts'
+import '../actor/cell/interleave.test.ts'
+import '../actor/cell/stash.test.ts'
+import '../mailbox/mailbox.test.ts'
+import '../rx/rx.test.ts'
+import '../supervision/cohort.test.ts'
+import '../supervision/policies.test.ts'
+import '../supervision/restart.test.ts'
+import '../system/conservation.test.ts'
+import '../system/system.test.ts'
 
 behaviourContract(
   test,

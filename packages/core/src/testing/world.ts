@@ -1,4 +1,3 @@
-import { readFile } from 'node:fs/promises'
 import test, { type ExecutionContext } from 'ava'
 import { actor } from '../actor/actor.ts'
 import { AskError } from '../actor/ask/ask.ts'
@@ -27,30 +26,14 @@ let page = false
 
 export const isPage = (): boolean => page
 
+/** Holds for the whole thread. See on-pages.ts. */
+export function usePages(): void {
+  page = true
+}
+
 /** Makes a node, or a page if the tests run on pages. */
 export const createSystem: typeof createNode = (options) =>
   page ? (createClient as unknown as typeof createNode)(options) : createNode(options)
-
-/**
- * Runs test files on the runtime of pages too, except for each {@link nodeTest}.
- *
- * @param names `actor/ask/ask` is the file `actor/ask/ask.test.ts`
- */
-export async function onPages(...names: readonly string[]): Promise<void> {
-  const files = names.map((name) => new URL(`../${name}.test.ts`, import.meta.url))
-  for (const file of files)
-    for (const [, names = '', from] of (await readFile(file, 'utf8')).matchAll(/^import \{([^}]*)\} from '([^']*)'/gm))
-      if (/\bcreateSystem\b/.test(names) && !from?.endsWith('/testing/world.ts'))
-        throw new Error(`${file.pathname} would test nodes, not pages: import createSystem from testing/world.ts`)
-  page = true
-  // One import of them all, because AVA starts soon after the first test. The query makes new modules of files that are loaded.
-  const all = files.map(({ href }) => `import "${href}?on=page.ts"`).join('\n')
-  await import(`data:text/javascript,${encodeURIComponent(all)}`)
-  // The thread may run another test file afterwards.
-  test.after.always('the next file is about nodes again', () => {
-    page = false
-  })
-}
 
 /** A test of a feature that pages lack. */
 export function nodeTest(title: string, run: (t: ExecutionContext) => void | Promise<void>): void {
