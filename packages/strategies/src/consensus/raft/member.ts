@@ -142,7 +142,7 @@ export function memberHandlers(
       peers.update(registered)
       ctx.unstash()
     },
-    $lost: () => member?.lost(),
+    $lost: (other) => member?.lost(other),
     $turn: () => member?.turn(),
     $tick: () => member?.tick(),
   }
@@ -184,7 +184,7 @@ export class Member {
   /** Whether the last tick was put off. */
   #isDelayed = false
   readonly #connections: ConnectionWatch
-  /** Whether no member has sent anything as the leader since the connection with the leader was lost. */
+  /** True from a lost connection with the leader until the next message of a leader. Nothing is watched meanwhile. */
   #isLeaderLost = false
   /** Whether it is to begin the first election of the group: one of the founders does. */
   #isFirst: boolean
@@ -305,7 +305,7 @@ export class Member {
   leave(): void {
     this.#saveCommit()
     const message = this.#views === null ? this.#core.farewell() : null
-    if (message !== null) this.#peers.send(message)
+    if (message !== null) this.#send(message)
   }
 
   /** Forwards the present message to the leader, or stashes it until there is one. */
@@ -445,8 +445,11 @@ export class Member {
     if (isResting && (isMissing || leader === undefined)) this.lost()
   }
 
-  /** The connection with the leader is lost, or that of a leader that rests with another member. */
-  lost(): void {
+  /** A watched connection is lost. A follower watches its leader, and a leader that rests watches all others. */
+  lost(other?: MemberRef): void {
+    const leader = this.otherLeader
+    // The notice is about an earlier leader.
+    if (other !== undefined && leader !== undefined && other.id !== leader.id) return
     const nowMs = this.#clock.now()
     // A watch reports one loss. The next one begins anew.
     this.#connections.watch([], 0)
@@ -478,7 +481,7 @@ export class Member {
   #do({ now, persist, afterPersist, committed, reads, lostReads, role }: Ready): void {
     for (const message of now) {
       if (message.kind === 'install') this.#snapshots.send(message)
-      else if (!this.#peers.send(message)) this.#core.unreachable(message.to)
+      else if (!this.#send(message)) this.#core.unreachable(message.to)
     }
     if (persist?.sync === true) this.#persist(persist, afterPersist)
     else {
@@ -493,6 +496,11 @@ export class Member {
     this.#ctx.log.info(`${role.role} in term ${this.#core.term}, led by ${role.leader ?? 'nobody'}`)
     if (role.role === 'leader') for (const client of this.#clients.values()) this.#announce(client)
     if (role.leader !== null) this.#ctx.unstash()
+  }
+
+  /** @returns false when the member cannot be reached now */
+  #send(message: RaftMessage): boolean {
+    return this.#peers.get(message.to)?.tell('$step', message) ?? false
   }
 
   #saveCommit(): void {
@@ -523,7 +531,7 @@ export class Member {
         for (const index of this.#proposed.keys()) if (index <= this.#core.log.applied) this.#proposed.delete(index)
       for (const message of promises) {
         if (message.to === this.#core.id) this.#core.step(message, this.#clock.now())
-        else this.#peers.send(message)
+        else this.#send(message)
       }
     }
   }

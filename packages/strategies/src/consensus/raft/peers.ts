@@ -1,6 +1,5 @@
 import type { Context, Logger } from '@troupe/core'
 import { whenSilent } from '@troupe/core/internal'
-import type { RaftMessage } from './core/message.ts'
 import { FoundersDifferError } from './errors.ts'
 import type { Inner, Introduction, MemberRef } from './group.ts'
 import type { SessionMachine } from './sessions.ts'
@@ -28,11 +27,6 @@ export class Peers {
 
   get(id: string): MemberRef | undefined {
     return this.#refs.get(id)
-  }
-
-  /** @returns false when the member cannot be reached now */
-  send(message: RaftMessage): boolean {
-    return this.#refs.get(message.to)?.tell('$step', message) ?? false
   }
 
   /** @param refs all that are registered now */

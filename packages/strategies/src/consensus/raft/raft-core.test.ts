@@ -166,6 +166,24 @@ test('a member that misses a leader by mistake deposes nobody', (t) => {
   t.is(leader.term, 1)
 })
 
+test('a busy follower that loses its leader begins an election sooner, but not without a pre-vote or during a lease', (t) => {
+  const gainedMs = (cluster: Cluster): number => {
+    const [leader, follower] = [cluster.core('1'), cluster.core('2')]
+    const { term } = leader
+    const before = follower.deadline
+    follower.leaderLost(cluster.nowMs)
+    const gained = before - follower.deadline
+    cluster.pass(10 * ELECTION_MS)
+    t.like(leader, { role: 'leader', term })
+    return gained
+  }
+  const busy = (preVote: boolean): Cluster => quiet({ restAfterMs: Infinity, checkQuorum: true, preVote }).cluster
+
+  t.true(gainedMs(busy(true)) > ELECTION_MS / 2)
+  t.is(gainedMs(busy(false)), 0)
+  t.is(gainedMs(leased(true)), 0)
+})
+
 test('a leader that was started again is replaced at its first vote request, though the others rest', (t) => {
   const { cluster, leader } = quiet()
   const { snapshot } = beginning(TRIO)

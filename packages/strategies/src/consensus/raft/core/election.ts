@@ -65,12 +65,18 @@ export class Voter {
   }
 
   leaderLost(nowMs: number): void {
-    // Without a pre-vote, one lost connection would depose a leader that the others still hear.
-    const isHarmless = this.#options.preVote && this.#options.arbiter === undefined && this.leader !== null
-    // A lease of the leader has to end first.
-    if (!this.isResting && (!isHarmless || this.#watch.isBound(nowMs))) return
+    if (!this.isResting && !this.#mayHurry(nowMs)) return
     this.stir(nowMs)
     this.#watch.shorten(nowMs)
+  }
+
+  /**
+   * Whether an early election is harmless. The others may still hear the leader, and only a pre-vote asks them: an arbiter does not.
+   * During a lease the election would fail, and the next one come later.
+   */
+  #mayHurry(nowMs: number): boolean {
+    const { preVote, arbiter } = this.#options
+    return this.leader !== null && preVote && arbiter === undefined && !this.#watch.isBound(nowMs)
   }
 
   /** Begins an election if no leader was heard until `deadline`. With an arbiter, the host asks that first. */

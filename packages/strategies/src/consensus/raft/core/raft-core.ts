@@ -15,8 +15,8 @@ export interface RaftCoreOptions {
   readonly electionMs: readonly [least: number, most: number]
   readonly heartbeatMs: number
   /**
-   * After so long without a request, members that have everything rest: they send no heartbeats and wait for none. The host calls
-   * `leaderLost` if it loses the connection with the leader meanwhile. Infinity for never.
+   * After so long without a request, members that have everything rest: they send no heartbeats and wait for none. They rely on
+   * the host to call `leaderLost`. Infinity for never.
    */
   readonly restAfterMs: number
   /** Whether a candidate first asks if it would win. A member that was partitioned then does not depose the leader. */
