@@ -10,6 +10,8 @@ import { anyCharacter } from '../../../../scripts/any-character.ts'
 import { anyOf } from '../../../../scripts/any-of.ts'
 import { slowTest, times } from '../../../../scripts/slow-suite.ts'
 import { byHash, byRange, type Partition } from '../partition/partition.ts'
+import { MultiWriterRows } from '../replication/multi-writer/machine.ts'
+import { lastWriter } from '../replication/multi-writer/merge.ts'
 import { lmdbRows } from './lmdb.ts'
 import { RowsMachine } from './machine.ts'
 import type {
@@ -670,4 +672,23 @@ test('ordered numbers sort as text, and are read again', (t) => {
     texts.map((text) => numberAt(`xy${text}`, 2)),
     numbers,
   )
+})
+
+test('a copy with several writers offers no changes while its snapshot is being restored', async (t) => {
+  const make = () =>
+    new MultiWriterRows(new RowsMachine(byHash(), [{ from: '', to: null }]), 'a', lastWriter(), () => {})
+  const [saved, restored] = [make(), make()]
+  saved.apply({ kind: 'write', nowMs: 0, batches: [[{ key: 'k', value: new DataCodec().encode(1).slice() }]] })
+  const offered: unknown[] = []
+  async function* observed(): AsyncGenerator<unknown> {
+    for (const row of saved.rows()) {
+      offered.push(...restored.changesFor('b', 0).entries)
+      yield row
+    }
+  }
+
+  await restored.restoreRows(observed())
+
+  t.deepEqual(offered, [])
+  t.deepEqual(restored.changesFor('b', 0), saved.changesFor('b', 0))
 })

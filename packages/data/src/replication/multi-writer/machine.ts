@@ -189,6 +189,8 @@ export class MultiWriterRows
     let next = after
     let bytes = 0
     for (const [place, key] of this.#places.entries(after + 1)) {
+      // A snapshot is being restored. Entries come before their rows, which would count as deleted.
+      if (place > this.#place) break
       if (entries.length === PAGE_ENTRIES || bytes >= PAGE_BYTES) return { entries, next }
       next = place
       const { versions, stamp, writer, notes, source } = this.#entries.get(key)!
