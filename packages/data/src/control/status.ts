@@ -7,9 +7,9 @@ export interface KeyspaceStatus {
   readonly isReady: boolean
   /** Number of shards. */
   readonly shards: number
-  /** Number of copies that shards and the map of shards lack, because nodes are lost, too few, or still starting or copying. */
+  /** Number of copies that shards and the map of shards lack, because nodes are lost, disconnected, too few, or still starting or copying. */
   readonly missing: number
-  /** Copies that are on the move to another node. */
+  /** Copies that are on the move to another node. With `multiWriter` also removed ones of this node that still hand over writes. */
   readonly moving: number
   /** Number of shards of which most copies are on nodes that are gone. Requests to them wait until enough nodes are back. */
   readonly withoutMajority: number
@@ -36,6 +36,7 @@ export interface PresentNode {
   readonly name: string
   readonly holdsCopies: boolean
   readonly isStarting?: boolean
+  readonly isDisconnected?: boolean
   readonly problem?: string | null
 }
 
@@ -51,8 +52,10 @@ export function statusOf(
   names: ReadonlyMap<string, string> = new Map(),
 ): KeyspaceStatus {
   const isPresent = (node: string): boolean => present.has(node)
-  const isGood = ({ node, isJoining, isLeaving }: Copy): boolean =>
-    present.has(node) && present.get(node)!.isStarting !== true && !isJoining && !isLeaving
+  const isGood = ({ node, isJoining, isLeaving }: Copy): boolean => {
+    const host = present.get(node)
+    return host !== undefined && !host.isStarting && !host.isDisconnected && !isJoining && !isLeaving
+  }
   const missingOf = (group: Group, wanted: number): number => Math.max(0, wanted - group.copies.filter(isGood).length)
   const copies = map === null ? [] : map.shards.flatMap((shard) => shard.copies)
   const holding = map === null ? [] : groupsOf(map).flatMap((group) => group.copies.map(({ node }) => node))

@@ -58,8 +58,9 @@ export class Copies {
   /** Null to keep all copies in memory. */
   readonly #log: SharedRaftLog | null
   readonly #running = new Map<number, Running>()
-  /** The files of removed copies whose hand-over has begun: a sweep that fails is repeated. */
-  readonly #handedOver = new Set<string>()
+  /** The files of removed copies, from the start of their hand-over until they are deleted. */
+  readonly #handing = new Set<string>()
+  #handOvers = 0
 
   /** @param control keeps the copies of the shard map @param viewsOf the views of a group, kept beside that map @param changed called after changes of a shard */
   constructor(
@@ -80,6 +81,13 @@ export class Copies {
 
   get size(): number {
     return this.#running.size
+  }
+
+  /** Number of copies here that a map no longer has, and that may still have to hand over their writes. */
+  leftBy(map: ShardMap | null): number {
+    if (map === null || this.#options.replicate.handOver === undefined) return 0
+    const kept = filesOf(map)
+    return this.#handing.size + [...this.#running.values()].filter(({ file }) => !kept.has(file)).length
   }
 
   /** Whether the copy of a group on this node leads it. */
@@ -167,6 +175,7 @@ export class Copies {
     try {
       await this.#log?.drop(file)
       this.#options.rows?.drop(`${this.#options.name}/${file}`)
+      this.#handing.delete(file)
     } catch (error) {
       this.#ctx.log.warn(`the data of a copy that has moved away cannot be deleted, tried again: ${String(error)}`)
       this.#ctx.after(RETRY_MS, '$ended', copy)
@@ -175,21 +184,23 @@ export class Copies {
 
   /** Deletes what is left of copies that a map no longer has, because the node crashed before it did so. */
   async sweep(map: ShardMap): Promise<void> {
-    const kept = new Set(groupsOf(map).flatMap(({ number, copies }) => copies.map(({ id }) => fileOf(map, number, id))))
+    const kept = filesOf(map)
     for (const file of (await this.#log?.groups()) ?? [])
       if (!kept.has(file) && !this.#handOver(map, file)) await this.#log?.drop(file)
   }
 
-  /** Lets a removed copy give its own writes to the others, if the strategy has such. @returns whether `$ended` follows */
+  /** Starts the `handOver` of the strategy for a removed copy. @returns whether `$ended` follows */
   #handOver(map: ShardMap, file: string): boolean {
     const { replicate } = this.#options
     if (this.#log === null || replicate.handOver === undefined) return false
-    if (this.#handedOver.has(file)) return true
+    if (this.#handing.has(file)) return true
     const number = map.shards.find((shard) => file.startsWith(fileOf(map, shard.number, '')))?.number
     if (number === undefined) return false
     const id = file.slice(fileOf(map, number, '').length)
-    this.#handedOver.add(file)
-    this.#ctx.watch(this.#ctx.spawn(replicate.handOver(this.#common(map, number, id))), '$ended', { number, file })
+    this.#handing.add(file)
+    const options = { name: `copy-${number}-removed-${++this.#handOvers}` }
+    const ref = this.#ctx.spawn(replicate.handOver(this.#common(map, number, id)), options)
+    this.#ctx.watch(ref, '$ended', { number, file })
     return true
   }
 
@@ -260,6 +271,10 @@ const SMOOTHING = 0.1
 /** The name of a copy on the disk of its node, short enough for every disk. */
 function fileOf({ id: keyspace }: ShardMap, number: number, id: string): string {
   return `${hash32(keyspace).toString(36)}-${number}-${id}`
+}
+
+function filesOf(map: ShardMap): ReadonlySet<string> {
+  return new Set(groupsOf(map).flatMap(({ number, copies }) => copies.map(({ id }) => fileOf(map, number, id))))
 }
 
 /** Longer than the largest copies take to start. */

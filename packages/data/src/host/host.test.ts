@@ -151,12 +151,7 @@ test('the copies of a node count as missing as soon as its connection is lost', 
   world.crash('c')
   await world.advance(100)
 
-  const status = await during(on('a').status())
-  t.like(status, { missing: 2, atRisk: 1 })
-  t.like(
-    status.nodes.find(({ lastName }) => lastName === 'c'),
-    { name: null },
-  )
+  t.like(await during(on('a').status()), { missing: 2, withoutMajority: 0 })
 })
 
 slowTest('a small shard is split while it gets more than 5,000 writes a second', async (t) => {
@@ -730,6 +725,7 @@ test('a copy that was replaced while its node was away gives its writes to the o
   await during(world.boot(away))
   await world.advance(5_000)
 
+  t.is((await during(on(away).status())).moving, 0)
   t.is((await during(on(other).get('k', ASK)))?.value, 'alone')
 })
 

@@ -242,11 +242,14 @@ class HostNode {
 
   status(): KeyspaceStatus {
     const { holdsCopies, replicate } = this.#options
-    const present = new Map<string, PresentNode>(this.#others.connected.map((host) => [host.node, host]))
+    const present = new Map<string, PresentNode>(
+      this.#others.known.map((host) => [host.node, { ...host, isDisconnected: !this.#others.isConnected(host) }]),
+    )
     const { name } = this.#system
     const own = { name, isStarting: this.#isStarting, problem: this.#problem }
     present.set(this.#id, { ...own, holdsCopies: holdsCopies && this.#isLoaded })
-    return statusOf(this.map, replicate.copies, present, this.#names)
+    const status = statusOf(this.map, replicate.copies, present, this.#names)
+    return { ...status, moving: status.moving + this.#copies.leftBy(this.map) }
   }
 
   get health(): HostHealth {

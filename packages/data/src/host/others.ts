@@ -62,9 +62,9 @@ export class Others {
     return [...this.#known.values()]
   }
 
-  /** A killed node stays known for some seconds, until it is down or has started again. It is not among these. */
-  get connected(): readonly KnownHost[] {
-    return this.known.filter(({ ref }) => this.#connected.has(ref.id))
+  /** A killed node stays known for some seconds, until it is down or has started again. Its connection is lost at once. */
+  isConnected({ ref }: KnownHost): boolean {
+    return this.#connected.has(ref.id)
   }
 
   setConnected(refs: readonly Ref<HostMessages>[]): void {

@@ -38,11 +38,14 @@ interface Inner extends Writer {
 type Store = RaftGroup<RowOperation | MergeOperation, RowResult | readonly MergeConflict[], RowQuestion, RowAnswer>
 
 /** Another copy. */
-interface Peer {
+interface Receiver {
   readonly ref: Ref<Writer>
   readonly copy: string
   /** The place of the last change here that it has. */
   sent: number
+}
+
+interface Peer extends Receiver {
   isBusy: boolean
 }
 
@@ -125,8 +128,8 @@ interface HandOver {
 }
 
 /**
- * Sends the stored changes of a removed copy to any present one, and ends. It accepts no changes, so they cannot come back to it.
- * That copy does the same if it is removed later.
+ * Sends the stored changes of a removed copy to any present one, and ends. The receiver does the same if it is removed
+ * later. This actor accepts no changes, so two removed copies never rely on each other.
  */
 export function handOver(options: RowsCopyOptions, rule: MergeRule): Actor<HandOver> {
   const { group, id, machine } = options
@@ -139,10 +142,10 @@ export function handOver(options: RowsCopyOptions, rule: MergeRule): Actor<HandO
       const store = ctx.spawn(storeOf(options, make), { name: 'store' })
       const sendAll = async (ref: Ref<Writer>): Promise<boolean> => {
         const before = rows
-        await store.ask('read', { kind: 'load' })
-        const { copy, received } = await ref.ask('$meet', id)
-        const peer: Peer = { ref, copy, sent: received, isBusy: true }
-        while (await sendPage(rows, id, peer, MERGE_MS));
+        await ctx.ask(store, 'read', { kind: 'load' })
+        const { copy, received } = await ctx.ask(ref, '$meet', id)
+        const heir: Receiver = { ref, copy, sent: received }
+        while (!ctx.signal.aborted && (await sendPage(rows, id, heir, MERGE_MS)));
         // A store that has restarted meanwhile may not have applied its whole log.
         return rows === before
       }
@@ -151,8 +154,14 @@ export function handOver(options: RowsCopyOptions, rule: MergeRule): Actor<HandO
       ctx.self.tell('$attempt')
       return {
         $attempt: async () => {
-          const heir = writers[ctx.random.below(Math.max(1, writers.length))]
-          if (heir !== undefined && (await sendAll(heir).catch(() => false))) ctx.stop()
+          const ref = writers[ctx.random.below(Math.max(1, writers.length))]
+          const failed = (error: unknown): boolean => {
+            ctx.log.debug('the hand-over of a removed copy is tried again', error)
+            return false
+          }
+          const isDone = ref !== undefined && (await sendAll(ref).catch(failed))
+          if (ctx.signal.aborted) return
+          if (isDone) ctx.stop()
           else ctx.after(RETRY_MS, '$attempt')
         },
         $writers: (refs) => void (writers = refs),
@@ -171,7 +180,7 @@ function storeOf({ group, id, storage }: RowsCopyOptions, make: () => MultiWrite
 }
 
 /** @returns false if there was nothing to send */
-async function sendPage(rows: MultiWriterRows, from: string, peer: Peer, timeoutMs: number): Promise<boolean> {
+async function sendPage(rows: MultiWriterRows, from: string, peer: Receiver, timeoutMs: number): Promise<boolean> {
   const page = rows.changesFor(peer.copy, peer.sent)
   if (page.next === peer.sent) return false
   if (page.entries.length > 0) await peer.ref.ask('$merge', { from, ...page }, { timeoutMs })
