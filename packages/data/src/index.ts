@@ -36,6 +36,7 @@ export {
 } from './errors.ts'
 export {
   type GetOptions,
+  type KeyRange,
   Keyspace,
   type KeyspaceOptions,
   keyspace,

@@ -52,6 +52,22 @@ test('one process without options stores, changes and deletes rows', async (t) =
   t.false(await seats.delete('a'))
 })
 
+test('list and watch take a prefix together with other options, but not with start or end', async (t) => {
+  const seats = await alone<number>(t)
+  for (const key of ['a', 'row/1', 'row/2', 'row0']) await seats.put(key, 1)
+
+  const listed: string[] = []
+  for await (const { key } of seats.list({ prefix: 'row/', reverse: true })) listed.push(key)
+  const watched: string[] = []
+  await new Promise<void>((resolve) =>
+    t.teardown(seats.watch({ prefix: 'row/', initial: true }, ({ key }) => watched.push(key) === 2 && resolve())),
+  )
+
+  t.deepEqual(listed, ['row/2', 'row/1'])
+  t.deepEqual(watched.sort(), ['row/1', 'row/2'])
+  t.throws(() => seats.watch({ prefix: 'row/', start: 'row/2' }, () => {}), { code: 'INVALID_OPTION' })
+})
+
 for (const partition of [undefined, byRange()]) {
   test(`list returns each key once and in order, with a partition by ${partition?.name ?? 'hash'}`, async (t) => {
     const seats = await alone(t, { shards: 4, ...(partition && { partition }) })

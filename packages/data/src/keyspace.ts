@@ -57,11 +57,16 @@ export interface PutOptions extends AskOptions {
   readonly ttlMs?: number
 }
 
-export interface ListOptions extends AskOptions {
+export interface KeyRange {
+  /** Only keys that begin with it. Not together with `start` or `end`. Default: all. */
+  readonly prefix?: string
   /** The first key. Default: the first of all. */
   readonly start?: string
   /** The first key that is not included. Default: none. */
   readonly end?: string
+}
+
+export interface ListOptions extends KeyRange, AskOptions {
   /** Number of rows. Default: all. */
   readonly limit?: number
   /** Lists the last key first. Default false. */
@@ -72,11 +77,7 @@ export interface ListOptions extends AskOptions {
   readonly columns?: readonly string[]
 }
 
-export interface WatchOptions {
-  /** The first key. Default: the first of all. */
-  readonly start?: string
-  /** The first key that is not included. Default: none. */
-  readonly end?: string
+export interface WatchOptions extends KeyRange {
   /** Whether the present rows come first, as changes. Default false. */
   readonly initial?: boolean
   /**
@@ -312,8 +313,14 @@ export class Keyspace<V> {
    * @throws {InvalidOptionError} for a keyspace with `byColumn` or `columnGroups`
    */
   watch(range: string | WatchOptions, onChange: (change: KeyChange<V>) => void): () => void {
-    const options: WatchOptions = typeof range === 'string' ? withPrefix(range) : range
-    checkOptions('watch', options, { start: is.anything, end: is.anything, initial: is.boolean, onLost: is.function })
+    const options: WatchOptions = withoutPrefix('watch', range)
+    checkOptions('watch', options, {
+      prefix: is.anything,
+      start: is.anything,
+      end: is.anything,
+      initial: is.boolean,
+      onLost: is.function,
+    })
     const { start = '', end = null, initial = false, onLost = noop } = options
     return this.#parts.watch({ start, end, initial, onLost, onChange })
   }
@@ -361,7 +368,7 @@ export class Keyspace<V> {
       column,
       columns,
       ...ask
-    } = typeof range === 'string' ? withPrefix(range) : range
+    }: Omit<ListOptions, 'prefix'> = withoutPrefix('list', range)
     const first = { start, end: end ?? null, reverse, limit: PAGE_ROWS }
     let next: PageRequest | null = {
       ...first,
@@ -381,7 +388,20 @@ export class Keyspace<V> {
 
 const noop = (): void => {}
 
-function withPrefix(prefix: string): ListOptions {
+/** The same options, with `start` and `end` in the place of a prefix. @throws {InvalidOptionError} */
+function withoutPrefix<O extends KeyRange>(
+  call: string,
+  range: string | O,
+): Omit<KeyRange, 'prefix'> | Omit<O, 'prefix'> {
+  if (typeof range === 'string') return rangeOf(range)
+  const { prefix, ...options } = range
+  if (prefix === undefined) return options
+  if (typeof prefix !== 'string' || range.start !== undefined || range.end !== undefined)
+    throw new InvalidOptionError(call, 'prefix', 'a string, without start and end', prefix)
+  return { ...options, ...rangeOf(prefix) }
+}
+
+function rangeOf(prefix: string): Omit<KeyRange, 'prefix'> {
   if (prefix === '') return {}
   // The smallest string behind all that begin with the prefix. No string follows one of \uffff only.
   const kept = prefix.replace(/\uffff+$/, '')
