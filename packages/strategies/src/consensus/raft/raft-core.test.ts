@@ -179,7 +179,7 @@ test('a busy follower that loses its leader begins an election sooner, but not w
   }
   const busy = (preVote: boolean): Cluster => quiet({ restAfterMs: Infinity, checkQuorum: true, preVote }).cluster
 
-  t.true(gainedMs(busy(true)) > ELECTION_MS / 2)
+  t.true(gainedMs(busy(true)) > ELECTION_MS / 4)
   t.is(gainedMs(busy(false)), 0)
   t.is(gainedMs(leased(true)), 0)
 })

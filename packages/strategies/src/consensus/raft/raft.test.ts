@@ -658,7 +658,7 @@ test('a group that rests replaces a lost leader as fast as a busy one', (t) => t
 test('a busy group replaces a leader whose process has ended before the shortest election time is over', async (t) => {
   const timesMs = (await takeovers(1, 5, 1, false)).map(({ lostToElected }) => lostToElected)
 
-  t.true(timesMs.sort((a, b) => a - b)[2]! < 250, `${timesMs}`)
+  t.true(timesMs.sort((a, b) => a - b)[2]! < 300, `${timesMs}`)
 })
 
 /** Keeps the view of the only group. */

@@ -55,7 +55,7 @@ export interface RaftOptions {
   /** Default: in memory, which is lost with the process and suits tests only. */
   readonly storage?: RaftStorage
   /**
-   * How long a member waits for its leader, in ms: drawn from this range each time. After a lost connection it waits `least` less,
+   * How long a member waits for its leader, in ms: drawn from this range each time. After a lost connection two heartbeats count as `least`,
    * unless it has an arbiter or a lease is running. Default 300 to 600.
    */
   readonly electionMs?: readonly [least: number, most: number]

@@ -65,9 +65,12 @@ export class Voter {
   }
 
   leaderLost(nowMs: number): void {
-    if (!this.isResting && !this.#mayHurry(nowMs)) return
-    this.stir(nowMs)
-    this.#watch.shorten(nowMs)
+    if (this.isResting) {
+      this.stir(nowMs)
+      this.#watch.shorten(nowMs)
+    }
+    // A leader that lives has two heartbeats to be heard on a new connection.
+    else if (this.#mayHurry(nowMs)) this.#watch.shorten(nowMs + 2 * this.#options.heartbeatMs)
   }
 
   /**
@@ -258,9 +261,9 @@ class LeaderWatch {
     this.isResting = false
   }
 
-  /** Leaves at most the random part of the wait: the leader is known to be lost. */
-  shorten(nowMs: number): void {
-    this.#sinceMs = Math.min(this.#sinceMs, nowMs - this.#options.electionMs[0])
+  /** Ends the fixed part of the wait by `endMs`, and leaves the random one: the leader is probably lost. */
+  shorten(endMs: number): void {
+    this.#sinceMs = Math.min(this.#sinceMs, endMs - this.#options.electionMs[0])
   }
 
   heard(nowMs: number): void {

@@ -156,7 +156,7 @@ export class RaftCore {
     else this.#voter.stir(nowMs)
   }
 
-  /** The host has lost the connection with the leader. Ends the rest, and skips the fixed part of the wait for an election. */
+  /** The host has lost the connection with the leader. Ends the rest, and shortens the wait for an election. */
   leaderLost(nowMs: number): void {
     if (this.#leadership === null) this.#voter.leaderLost(nowMs)
   }
