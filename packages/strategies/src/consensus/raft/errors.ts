@@ -69,8 +69,9 @@ export class HistoryLostError extends TroupeError {
 
   constructor(id: string, options: ErrorOptions) {
     super(
-      `"${id}" lacks entries that it had acknowledged: its storage was emptied or replaced by an older copy, or its first ` +
-        '"members" differ from those of the others; remove it from the group, and add it under a new id with an empty storage',
+      `"${id}" lacks entries that it had acknowledged: its storage was emptied or replaced by an older copy, its first ` +
+        '"members" differ from those of the others, or with acks 0 a new leader lacks its last entries; remove it from the group, ' +
+        'and add it under a new id with an empty storage, as a keyspace does by itself',
       options,
     )
   }
