@@ -526,12 +526,12 @@ function inOrder(nodes: readonly string[], draining: readonly string[] = []): Sh
 test('status misses no copy because of nodes that drain or only use the keyspace', (t) => {
   const holders = ['a', 'b', 'c', 'd', 'e']
   const present = new Map(holders.map((name) => [name, { name, holdsCopies: true }]))
-  t.is(statusOf(inOrder(holders), 3, present).missing, 0)
-  t.is(statusOf(inOrder(holders, ['e']), 3, present).missing, 0)
+  t.is(statusOf(inOrder(holders), consensus(), present).missing, 0)
+  t.is(statusOf(inOrder(holders, ['e']), consensus(), present).missing, 0)
   const four = new Map([...present].slice(0, 4)).set('web', { name: 'web', holdsCopies: false })
-  t.is(statusOf(inOrder(holders.slice(0, 4)), 3, four).missing, 0)
+  t.is(statusOf(inOrder(holders.slice(0, 4)), consensus(), four).missing, 0)
   four.delete('a')
-  t.true(statusOf(inOrder(holders.slice(0, 4)), 3, four).missing > 0)
+  t.true(statusOf(inOrder(holders.slice(0, 4)), consensus(), four).missing > 0)
 })
 
 test('withoutMajority counts shards that no majority can decide for, neither of the old copies nor of the new ones', (t) => {
@@ -541,7 +541,8 @@ test('withoutMajority counts shards that no majority can decide for, neither of 
     ...emptyMap(),
     shards: [{ number: 2, founders: [], first: null, copies: [...copies, ...more] }],
   })
-  const lost = (map: ShardMap, ...nodes: string[]): boolean => statusOf(map, 3, here(...nodes)).withoutMajority === 1
+  const lost = (map: ShardMap, ...nodes: string[]): boolean =>
+    statusOf(map, consensus(), here(...nodes)).withoutMajority === 1
 
   t.false(lost(of(), 'a', 'b'))
   t.true(lost(of(), 'a', 'z'))
@@ -549,9 +550,9 @@ test('withoutMajority counts shards that no majority can decide for, neither of 
   t.false(lost(growing, 'a', 'b'), 'two of the three that have everything')
   t.false(lost(growing, 'a', 'd', 'e'), 'the new ones may vote already')
   t.true(lost(growing, 'a', 'd'))
-  t.is(statusOf(null, 3, here('a')).withoutMajority, 0)
+  t.is(statusOf(null, consensus(), here('a')).withoutMajority, 0)
 
-  const atRisk = (...nodes: string[]): number => statusOf(of(), 3, here(...nodes)).atRisk
+  const atRisk = (...nodes: string[]): number => statusOf(of(), consensus(), here(...nodes)).atRisk
   t.deepEqual([atRisk('a', 'b', 'c'), atRisk('a', 'b'), atRisk('a')], [0, 1, 0])
 })
 

@@ -1,3 +1,4 @@
+import type { Replication } from '../replication/replication.ts'
 import { controlCopies } from './plan.ts'
 import { type Copy, type Group, groupsOf, type ShardMap } from './shard-map.ts'
 
@@ -7,13 +8,16 @@ export interface KeyspaceStatus {
   readonly isReady: boolean
   /** Number of shards. */
   readonly shards: number
-  /** Number of copies that shards and the map of shards lack, because nodes are lost, disconnected, too few, or still starting or copying. */
+  /** Number of copies that shards and the map of shards lack, because nodes are lost, disconnected, too few, or still starting, catching up or copying. */
   readonly missing: number
   /** Copies that are on the move to another node. With `multiWriter` also removed ones of this node that still hand over writes. */
   readonly moving: number
-  /** Number of shards of which most copies are on nodes that are gone. Requests to them wait until enough nodes are back. */
+  /**
+   * Number of shards with too few copies on nodes that are there: a majority, or as many as the strategy needs. Requests to them wait
+   * until enough nodes are back.
+   */
   readonly withoutMajority: number
-  /** Number of shards that lose their majority with one more node. */
+  /** Number of shards that have too few copies after the loss of one more node. */
   readonly atRisk: number
   readonly nodes: readonly NodeStatus[]
 }
@@ -37,26 +41,29 @@ export interface PresentNode {
   readonly holdsCopies: boolean
   readonly isStarting?: boolean
   readonly isDisconnected?: boolean
+  /** Numbers of the groups whose copy there has not caught up since its restart. */
+  readonly behind?: readonly number[]
   readonly problem?: string | null
 }
 
 /**
- * @param wanted number of copies of each shard
  * @param present the nodes that are there, by id
  * @param names of nodes that were there before, by id
  */
 export function statusOf(
   map: ShardMap | null,
-  wanted: number,
+  { copies: wanted, neededCopies }: Pick<Replication, 'copies' | 'neededCopies'>,
   present: ReadonlyMap<string, PresentNode>,
   names: ReadonlyMap<string, string> = new Map(),
 ): KeyspaceStatus {
   const isPresent = (node: string): boolean => present.has(node)
-  const isGood = ({ node, isJoining, isLeaving }: Copy): boolean => {
+  const isGood = ({ number }: Group, { node, isJoining, isLeaving }: Copy): boolean => {
     const host = present.get(node)
-    return host !== undefined && !host.isStarting && !host.isDisconnected && !isJoining && !isLeaving
+    if (host === undefined || isJoining || isLeaving) return false
+    return !host.isStarting && !host.isDisconnected && !host.behind?.includes(number)
   }
-  const missingOf = (group: Group, wanted: number): number => Math.max(0, wanted - group.copies.filter(isGood).length)
+  const missingOf = (group: Group, wanted: number): number =>
+    Math.max(0, wanted - group.copies.filter((copy) => isGood(group, copy)).length)
   const copies = map === null ? [] : map.shards.flatMap((shard) => shard.copies)
   const holding = map === null ? [] : groupsOf(map).flatMap((group) => group.copies.map(({ node }) => node))
   const nodes = [...new Set([...present.keys(), ...holding, ...(map?.draining ?? [])])].map((id) => ({
@@ -75,20 +82,22 @@ export function statusOf(
     shards: map?.shards.length ?? 0,
     missing: missing.concat(map?.shards.map((shard) => missingOf(shard, wanted)) ?? []).reduce((a, b) => a + b, 0),
     moving: copies.filter(({ isLeaving }) => isLeaving).length,
-    withoutMajority: map?.shards.filter((shard) => lacksMajority(shard, isPresent)).length ?? 0,
-    atRisk: map?.shards.filter((shard) => isAtRisk(shard, isPresent)).length ?? 0,
+    withoutMajority: map?.shards.filter((shard) => hasTooFew(shard, neededCopies, isPresent)).length ?? 0,
+    atRisk: map?.shards.filter((shard) => isAtRisk(shard, neededCopies, isPresent)).length ?? 0,
     nodes: nodes.sort((a, b) => (a.id < b.id ? -1 : 1)),
   }
 }
 
-/** While copies move, either the old ones or the new ones may decide. */
-function lacksMajority({ copies }: Group, isPresent: (node: string) => boolean): boolean {
-  const isLost = (voters: readonly Copy[]): boolean =>
-    2 * voters.filter(({ node }) => isPresent(node)).length <= voters.length
+/** While copies move, either the old ones or the new ones may decide. @param needed undefined for a majority */
+function hasTooFew({ copies }: Group, needed: number | undefined, isPresent: (node: string) => boolean): boolean {
+  const isLost = (voters: readonly Copy[]): boolean => {
+    const present = voters.filter(({ node }) => isPresent(node)).length
+    return needed === undefined ? 2 * present <= voters.length : present < Math.max(1, Math.min(needed, voters.length))
+  }
   return isLost(copies.filter(({ isJoining }) => !isJoining)) && isLost(copies.filter(({ isLeaving }) => !isLeaving))
 }
 
-function isAtRisk(group: Group, isPresent: (node: string) => boolean): boolean {
-  if (lacksMajority(group, isPresent)) return false
-  return group.copies.some(({ node: lost }) => lacksMajority(group, (node) => node !== lost && isPresent(node)))
+function isAtRisk(group: Group, needed: number | undefined, isPresent: (node: string) => boolean): boolean {
+  if (hasTooFew(group, needed, isPresent)) return false
+  return group.copies.some(({ node: lost }) => hasTooFew(group, needed, (node) => node !== lost && isPresent(node)))
 }

@@ -1,4 +1,4 @@
-import { type Context, type Disk, hash32, type Ref } from '@troupe/core'
+import { type ActorSystem, type Context, type Disk, hash32, type Ref } from '@troupe/core'
 import { type SharedRaftLog, sharedRaftLog, type ViewStore } from '@troupe/strategies/consensus'
 import type { ShardLoad } from '../control/resize.ts'
 import { type Copy, type Group, groupName, groupsOf, MapMachine, type ShardMap } from '../control/shard-map.ts'
@@ -25,7 +25,10 @@ export interface CopiesOptions {
 interface Running extends EndedCopy {
   /** The map at its start. */
   readonly map: ShardMap
+  readonly id: string
   readonly ref: Ref<unknown>
+  /** Whether it has restarted, and may still lack what it has missed. */
+  isBehind: boolean
   leads: boolean
   /** Null unless the copy leads its shard. */
   meter: Meter | null
@@ -140,7 +143,17 @@ export class Copies {
         ? this.#ctx.spawn(this.#control.copy({ ...common, machine }), options)
         : this.#ctx.spawn(this.#options.replicate.copy(common), options)
     this.#ctx.watch(ref, '$ended', { number, file })
-    this.#running.set(number, { number, file, map, ref, leads: false, meter: null, state: 'running' })
+    this.#running.set(number, {
+      number,
+      file,
+      map,
+      id,
+      ref,
+      isBehind: false,
+      leads: false,
+      meter: null,
+      state: 'running',
+    })
   }
 
   /** The options of a copy of a shard, whether it takes part in its group or was removed. */
@@ -209,6 +222,27 @@ export class Copies {
     const shards = [...this.#running.values()].filter(({ number }) => number !== 0)
     const options = { timeoutMs: LOAD_MS }
     await Promise.allSettled(shards.map(({ ref }) => (ref as ShardRef).ask('staleRead', { kind: 'load' }, options)))
+  }
+
+  /** The copies that run now come from the disk, and may have missed writes. */
+  restarted(): void {
+    for (const running of this.#running.values()) running.isBehind = true
+  }
+
+  /** Numbers of the groups whose copy has not caught up since the restart. */
+  get behind(): readonly number[] {
+    return [...this.#running.values()].filter(({ isBehind }) => isBehind).map(({ number }) => number)
+  }
+
+  /** Asks the groups of these copies whether they have caught up. */
+  async checkBehind(system: ActorSystem): Promise<void> {
+    const check = async (running: Running): Promise<void> => {
+      const { map, number, id } = running
+      const strategy = number === 0 ? this.#control : this.#options.replicate
+      const group = groupName(this.#options.name, map, number)
+      if ((await strategy.hasCaughtUp?.(system, group, id)) ?? true) running.isBehind = false
+    }
+    await Promise.allSettled([...this.#running.values()].filter(({ isBehind }) => isBehind).map(check))
   }
 
   /** The copy of a shard on this node. */

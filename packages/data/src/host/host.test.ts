@@ -154,6 +154,29 @@ test('the copies of a node count as missing as soon as its connection is lost', 
   t.like(await during(on('a').status()), { missing: 2, withoutMajority: 0 })
 })
 
+for (const replicate of [synchronous(), consensus()])
+  test(`a restarted copy with ${replicate.name} counts as missing until another one can be spared`, async (t) => {
+    const { world, on, during } = await simulated<string>(['a', 'b', 'c'], () => ({ replicate }))
+    await during(on('a').put('key', 'first', ASK))
+    const status = (name: string) => during(on(name).status())
+    while ((await status('a')).missing > 0) await world.advance(100)
+    const [first, second] = (await status('a')).nodes.flatMap(({ copies, name }) => (copies > 0 ? [name!] : []))
+    t.like(await status('a'), { atRisk: 0 })
+
+    world.crash(first!)
+    for (let i = 0; i < 10; i++) await during(on(second!).put(`key ${i}`, 'missed', ASK))
+    t.like(await status(second!), { withoutMajority: 0 })
+    // It can read its disk, but hears of nothing that it has missed.
+    world.network.partition([[first!], ['a', 'b', 'c'].filter((name) => name !== first)])
+    await during(world.boot(first!))
+    await world.advance(500)
+    world.network.heal()
+    while ((await status(first!)).missing > 0) await world.advance(1)
+    world.crash(second!)
+
+    t.is((await during(on(first!).get('key 9', { timeoutMs: 3_000 })))?.value, 'missed')
+  })
+
 slowTest('a small shard is split while it gets more than 5,000 writes a second', async (t) => {
   const { world, on, during } = await simulated<number>(['n1'], () => ({}), false)
   const rows = on('n1')

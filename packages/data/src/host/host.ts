@@ -225,6 +225,7 @@ class HostNode {
         this.#carryOut(map)
         this.adopt(map)
         this.#isStarting = true
+        this.#copies.restarted()
         void this.#copies.loaded().then(() => void (this.#isStarting = false))
       }
       this.#isLoaded = true
@@ -246,9 +247,9 @@ class HostNode {
       this.#others.known.map((host) => [host.node, { ...host, isDisconnected: !this.#others.isConnected(host) }]),
     )
     const { name } = this.#system
-    const own = { name, isStarting: this.#isStarting, problem: this.#problem }
+    const own = { name, isStarting: this.#isStarting, behind: this.#copies.behind, problem: this.#problem }
     present.set(this.#id, { ...own, holdsCopies: holdsCopies && this.#isLoaded })
-    const status = statusOf(this.map, replicate.copies, present, this.#names)
+    const status = statusOf(this.map, replicate, present, this.#names)
     return { ...status, moving: status.moving + this.#copies.leftBy(this.map) }
   }
 
@@ -297,6 +298,7 @@ class HostNode {
       name,
       holdsCopies,
       isStarting: this.#isStarting,
+      behind: this.#copies.behind,
       problem: this.#problem,
       version: versionOf(this.#saved),
       map: isKnown ? null : map,
@@ -367,6 +369,7 @@ class HostNode {
   look(): void {
     this.#copies.look()
     this.feeds.look()
+    if (!this.#isStarting) void this.#copies.checkBehind(this.#system)
     if (!this.#leads || this.#isResizing || this.map === null || this.#control === null) return
     this.#isResizing = true
     this.#resize(this.#control.ref, this.map)

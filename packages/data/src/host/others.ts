@@ -27,6 +27,8 @@ export interface Introduction {
   readonly holdsCopies: boolean
   /** Whether its copies are still reading their rows from the disk. */
   readonly isStarting: boolean
+  /** Numbers of the groups whose copy there has not caught up since its restart. */
+  readonly behind?: readonly number[]
   /** See `NodeStatus`. */
   readonly problem: string | null
   /** The map that the node follows; null without one. */
@@ -77,12 +79,13 @@ export class Others {
     for (const id of this.#known.keys()) if (!present.has(id)) this.#known.delete(id)
   }
 
-  /** Asks the hosts that have not answered yet, are starting or have an older map, and another one in turn. */
+  /** Asks the hosts that have not answered yet, are starting, catching up or have an older map, and another one in turn. */
   ask(known: MapVersion | null): void {
     const next = this.#refs[this.#next++ % Math.max(1, this.#refs.length)]
     for (const ref of this.#refs) {
-      const { version = null, isStarting = false } = this.#known.get(ref.id) ?? {}
-      const isCurrent = !isStarting && version !== null && version.id === known?.id && version.epoch >= known.epoch
+      const { version = null, isStarting = false, behind = [] } = this.#known.get(ref.id) ?? {}
+      const isSteady = !isStarting && behind.length === 0
+      const isCurrent = isSteady && version !== null && version.id === known?.id && version.epoch >= known.epoch
       if (this.#asked.has(ref.id) || (isCurrent && ref !== next)) continue
       this.#asked.add(ref.id)
       this.#ctx

@@ -95,6 +95,10 @@ export class Consensus implements Replication {
     return false
   }
 
+  hasCaughtUp(system: ActorSystem, group: string, copy: string): Promise<boolean> {
+    return isCurrentVoter(system, group, copy)
+  }
+
   async lead(system: ActorSystem, group: string, copy: string): Promise<void> {
     const { members, answers } = await statuses(system, group)
     const leader = answers.findIndex((answer) => answer?.role === 'leader')
@@ -103,6 +107,20 @@ export class Consensus implements Replication {
     if (next && (answers[leader]?.commit ?? Infinity) - next.applied < MAX_LAG)
       await members[leader]!.ask('transfer', copy)
   }
+}
+
+/** Whether the leader of a Raft group counts a member among its voters, and that member has all committed entries. */
+export async function isCurrentVoter(system: ActorSystem, group: string, id: string): Promise<boolean> {
+  const { members, answers } = await statuses(system, group)
+  const term = Math.max(0, ...answers.map((answer) => answer?.term ?? 0))
+  const leader = answers.find((answer) => answer?.role === 'leader' && answer.term === term)
+  const member = members[answers.findIndex((answer) => answer?.id === id)]
+  if (!leader || member === undefined) return false
+  const { voters, outgoing } = leader.configuration
+  if (!voters.includes(id) || outgoing.length > 0) return false
+  // Asked again, because a busy leader has committed more since the first answer.
+  const { last } = (await member.ask('status', undefined, { timeoutMs: STATUS_MS })).log
+  return last.term === term && last.index >= leader.commit
 }
 
 /** The members of a group, and the state of each; null for one that does not answer. */

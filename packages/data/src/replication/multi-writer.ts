@@ -49,6 +49,7 @@ class MultiWriter implements Replication {
     losesWhen: 'That copy loses its storage before another one has the write.',
   }
   readonly copies: number
+  readonly neededCopies = 1
   readonly hasFixedShards = true
   readonly #rule: MergeRule
   readonly #report: ((conflict: MergeConflict) => void) | null

@@ -2,6 +2,7 @@ import { type Actor, type ActorSystem, checkOptions, InvalidOptionError, is } fr
 import { type ArbiterOptions, raft, raftClient, raftGroup } from '@troupe/strategies/consensus'
 import type { Guarantee } from '@troupe/strategies/replication'
 import type { RowAnswer, RowOperation, RowQuestion, RowResult } from '../rows/operations.ts'
+import { isCurrentVoter } from './consensus.ts'
 import type { Replication, RowsClient, RowsCopyOptions } from './replication.ts'
 
 const SETTLE_MS = 1_000
@@ -80,6 +81,7 @@ class ArbitratedReplication implements Replication {
   readonly name: string
   readonly guarantee: Guarantee
   readonly copies: number
+  readonly neededCopies: number
   readonly #acks: ArbiterOptions['acks']
   readonly #reads: 'read' | 'followerRead' | 'staleRead'
 
@@ -92,6 +94,7 @@ class ArbitratedReplication implements Replication {
   ) {
     this.name = name
     this.copies = copies
+    this.neededCopies = acks === 'all' ? 1 : acks + 1
     this.guarantee = guarantee
     this.#acks = acks
     this.#reads = reads
@@ -112,6 +115,10 @@ class ArbitratedReplication implements Replication {
 
   client(group: string): Actor<RowsClient> {
     return raftClient(raftGroup<RowOperation, RowResult, RowQuestion, RowAnswer>(group), { reads: this.#reads })
+  }
+
+  hasCaughtUp(system: ActorSystem, group: string, copy: string): Promise<boolean> {
+    return isCurrentVoter(system, group, copy)
   }
 
   async settle(system: ActorSystem, group: string, wanted: readonly string[]): Promise<boolean> {

@@ -43,6 +43,8 @@ export interface Replication {
   readonly copies: number
   /** Whether shards are never split or merged: that needs copies that apply all operations in one order. Default false. */
   readonly hasFixedShards?: boolean
+  /** The number of present copies with which a shard goes on. Default: a majority. */
+  readonly neededCopies?: number
   /** An actor that holds one copy, and takes requests as well. */
   copy(options: RowsCopyOptions): Actor<RowsClient>
   /**
@@ -58,6 +60,8 @@ export interface Replication {
    * @returns whether exactly these take part now, and all are up to date
    */
   settle(system: ActorSystem, group: string, wanted: readonly string[]): Promise<boolean>
+  /** Whether a copy that has restarted has what it missed, so that its group can spare another one. Absent: always. */
+  hasCaughtUp?(system: ActorSystem, group: string, copy: string): Promise<boolean>
   /** Has a copy lead its group, if it can. Absent where that makes no difference, or others decide. */
   lead?(system: ActorSystem, group: string, copy: string): Promise<void>
 }

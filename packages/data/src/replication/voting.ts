@@ -72,6 +72,10 @@ class Voting implements Replication {
   settle(system: ActorSystem, group: string, wanted: readonly string[]): Promise<boolean> {
     return this.#consensus.settle(system, group, wanted)
   }
+
+  hasCaughtUp(system: ActorSystem, group: string, copy: string): Promise<boolean> {
+    return this.#consensus.hasCaughtUp(system, group, copy)
+  }
 }
 
 interface Proposer extends RowsClient {
