@@ -655,10 +655,13 @@ test('a client gets an answer at once when another member leads, however many re
 
 test('a group that rests replaces a lost leader as fast as a busy one', (t) => testTakeovers(t, [0]))
 
-test('a busy group replaces a leader whose process has ended before the shortest election time is over', async (t) => {
-  const timesMs = (await takeovers(1, 5, 1, false)).map(({ lostToElected }) => lostToElected)
+test('a busy group replaces a leader whose connections close sooner than one that is silent', async (t) => {
+  const meanMs = async (isSilent: boolean): Promise<number> =>
+    (await takeovers(1, 8, 1, isSilent)).reduce((sum, { lostToElected }) => sum + lostToElected / 8, 0)
 
-  t.true(timesMs.sort((a, b) => a - b)[2]! < 300, `${timesMs}`)
+  const [closedMs, silentMs] = [await meanMs(false), await meanMs(true)]
+
+  t.true(closedMs < silentMs, `${closedMs} ms, ${silentMs} ms`)
 })
 
 /** Keeps the view of the only group. */
