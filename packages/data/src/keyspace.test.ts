@@ -12,7 +12,7 @@ import test, { type ExecutionContext } from 'ava'
 import Keyv from 'keyv'
 import { isSlow, slowTest } from '../../../scripts/slow-suite.ts'
 import { hasSmallDisks, withSmallDisk } from '../../../scripts/small-disk.ts'
-import { type LedShard, leadMoves } from './control/leads.ts'
+import { type LedShard, togetherMoves } from './control/leads.ts'
 import { type PlanOptions, placed } from './control/plan.ts'
 import { type Copy, firstMap, type Group, type ShardMap } from './control/shard-map.ts'
 import { statusOf } from './control/status.ts'
@@ -557,7 +557,8 @@ test('withoutMajority counts shards that no majority can decide for, neither of 
 })
 
 test('one node leads the shards that it has copies of, until it has much to do', (t) => {
-  const { map: planned } = settled(emptyMap(), { present: ['a', 'b', 'c', 'd'] })
+  const present = ['a', 'b', 'c', 'd']
+  const { map: planned } = settled(emptyMap(), { present })
   const shards = planned.shards.map((shard) => ({
     ...shard,
     copies: shard.copies.map(({ node, id }) => ({ node, id })),
@@ -569,7 +570,7 @@ test('one node leads the shards that it has copies of, until it has much to do',
       ...{ shard, rows: 1, bytes: 1, writesPerSecond, readsPerSecond: 0 },
       leader: copies.some(({ node }) => node === leader) ? leader! : copies[0]!.node,
     }))
-  const moved = (loads: readonly LedShard[], moves: ReturnType<typeof leadMoves>): LedShard[] =>
+  const moved = (loads: readonly LedShard[], moves: ReturnType<typeof togetherMoves>): LedShard[] =>
     loads.map((load) => {
       const copy = moves.find(({ shard }) => shard === load.shard)?.copy
       const all = map.shards.flatMap(({ copies }) => copies)
@@ -578,13 +579,13 @@ test('one node leads the shards that it has copies of, until it has much to do',
   const ledByD = (loads: readonly LedShard[]): number => loads.filter(({ leader }) => leader === 'd').length
 
   let loads = led(100)
-  for (let i = 0; i < 3; i++) loads = moved(loads, leadMoves(map, loads, 'd'))
+  for (let i = 0; i < 3; i++) loads = moved(loads, togetherMoves(map, loads, present, 'd'))
   t.is(ledByD(loads), 12)
-  t.deepEqual(leadMoves(map, loads, 'd'), [])
-  t.deepEqual(leadMoves({ ...map, draining: ['d'] }, led(100), 'd'), [])
+  t.deepEqual(togetherMoves(map, loads, present, 'd'), [])
+  t.deepEqual(togetherMoves(map, led(100), ['a', 'b', 'c'], 'd'), [])
 
   // 12 shards with 1,000 writes a second are too many for one node. What it gives away does not come back.
   loads = led(1_000, 'd')
-  for (let i = 0; i < 5; i++) loads = moved(loads, leadMoves(map, loads, 'd'))
+  for (let i = 0; i < 5; i++) loads = moved(loads, togetherMoves(map, loads, present, 'd'))
   t.is(ledByD(loads), 10)
 })

@@ -21,6 +21,7 @@ import type {
 } from './client/protocol.ts'
 import { Turns } from './client/turns.ts'
 import { type KeyChange, type WatchRequest, watcher } from './client/watch.ts'
+import type { LeaderOptions } from './control/leader-placement.ts'
 import type { ShardMap } from './control/shard-map.ts'
 import type { KeyspaceStatus } from './control/status.ts'
 import { isTimeout, noAnswer, RevisionConflictError, reasonOf, told } from './errors.ts'
@@ -109,11 +110,11 @@ const PAGE_ROWS = 1_000
  * @throws {NameTakenError} when this node has joined it before
  */
 export function keyspace<V>(system: ActorSystem, name: string, options: KeyspaceOptions = {}): Keyspace<V> {
-  return joinKeyspace(system, name, options, { follow: noop, lead: noop })
+  return joinKeyspace(system, name, options, { follow: noop, lead: noop, leaders: 'together', priority: 0 })
 }
 
-/** Tells actors of this node about its part in a keyspace. */
-export interface KeyspaceListener {
+/** Tells actors of this node about its part in a keyspace, and says where they need the leaders. */
+export interface KeyspaceListener extends LeaderOptions {
   readonly follow: (map: ShardMap) => void
   /** This node leads a shard, or has ceased to do so. */
   readonly lead: (shard: number, isLeading: boolean) => void
@@ -161,7 +162,8 @@ export function joinKeyspace<V>(
     writesPerSecond: MAX_SHARD_WRITES,
     replaceAfterMs: options.replaceAfterMs ?? 300_000,
     lead: listener.lead,
-    movesLeads: listener.lead === noop,
+    leaders: listener.leaders,
+    priority: listener.priority,
   }
   let isReady = false
   let latest: ShardMap | null = null

@@ -2,7 +2,6 @@ import type { ActorSystem } from '@troupe/core'
 import type { Partition } from '../partition/partition.ts'
 import type { Replication } from '../replication/replication.ts'
 import type { ControlClient } from './control-group.ts'
-import { type LedShard, leadMoves } from './leads.ts'
 import { placed } from './plan.ts'
 import { type Copy, type Group, groupName, groupsOf, type Shard, type ShardMap } from './shard-map.ts'
 
@@ -12,8 +11,6 @@ export interface ConductorOptions {
   readonly replicate: Replication
   /** The number of shards at the beginning. */
   readonly shards: number
-  /** Whether it does not matter to others which node leads a shard. */
-  readonly movesLeads: boolean
 }
 
 /** The nodes as the leader of the control group sees them. */
@@ -56,18 +53,6 @@ export class Conductor {
     const control = cleared(map.control)
     if (control !== map.control || shards.some((shard, i) => shard !== map.shards[i]))
       await this.#replace(client, map, { ...map, control, shards })
-  }
-
-  /**
-   * Has shards led by the nodes where that costs least.
-   *
-   * @param home the node that leads the control group
-   */
-  async moveLeads(map: ShardMap, loads: readonly LedShard[], home: string): Promise<void> {
-    const { replicate, movesLeads, name } = this.#options
-    if (!movesLeads || replicate.lead === undefined) return
-    const moves = leadMoves(map, loads, home)
-    await Promise.all(moves.map(({ shard, copy }) => replicate.lead!(this.#system, groupName(name, map, shard), copy)))
   }
 
   #next(map: ShardMap, { present, lost, areReady }: Nodes): ShardMap {

@@ -52,6 +52,11 @@ export interface EntitiesOptions {
   readonly runsEntities?: boolean
   /** Number of parts that move from node to node. Default 4. */
   readonly shards?: number
+  /**
+   * Whether the shards, and so the entities, are spread evenly over the nodes. Default true. With false one node runs them while it
+   * has little to do, which batches their writes better.
+   */
+  readonly spread?: boolean
   /** How long an entity without messages stays in memory. Default 60,000. */
   readonly idleMs?: number
   /** Above this number, the least recently used entities leave memory. Default 100,000. */
@@ -78,6 +83,7 @@ export function entities<P>(system: ActorSystem, definition: Entity<P>, options:
     reads: is.oneOf('index', 'lease'),
     runsEntities: is.boolean,
     shards: is.integer(1, 4_096),
+    spread: is.boolean,
     idleMs: is.number(1, Number.POSITIVE_INFINITY),
     maxActive: is.integer(1),
   })
@@ -88,6 +94,7 @@ export function entities<P>(system: ActorSystem, definition: Entity<P>, options:
     reads = 'index',
     runsEntities,
     shards,
+    spread = true,
     idleMs = 60_000,
     maxActive = 100_000,
   } = options
@@ -115,6 +122,9 @@ export function entities<P>(system: ActorSystem, definition: Entity<P>, options:
     {
       follow: (map) => void own.tell('$map', map),
       lead: (shard, isLeading) => void own.tell('$leads', [shard, isLeading]),
+      leaders: spread ? 'spread' : 'together',
+      // Nodes of the first release, with priority 0, do not deliver durable messages.
+      priority: 1,
     },
   )
   const all = new Entities<P>(system, name, router, states)

@@ -30,6 +30,8 @@ interface Running extends EndedCopy {
   /** Whether it has restarted, and may still lack what it has missed. */
   isBehind: boolean
   leads: boolean
+  /** The id of the copy that leads its group; null without one. */
+  leader: string | null
   /** Null unless the copy leads its shard. */
   meter: Meter | null
   /** `ending`: it was stopped. `broken`: it has stopped by itself, as one does whose storage is damaged. */
@@ -98,6 +100,12 @@ export class Copies {
     return this.#running.get(number)?.leads === true
   }
 
+  /** The id of the leader that the copy of a group on this node follows; null without one, or until the copy has caught up. */
+  leaderOf(number: number): string | null {
+    const running = this.#running.get(number)
+    return running?.state === 'running' && !running.isBehind ? running.leader : null
+  }
+
   /** Numbers of the groups whose copy has stopped by itself. */
   get broken(): readonly number[] {
     return [...this.#running.values()].filter(({ state }) => state === 'broken').map(({ number }) => number)
@@ -130,6 +138,7 @@ export class Copies {
       onLeader: (leader: string | null): void => {
         const running = this.#running.get(number)
         if (running === undefined) return
+        running.leader = leader
         running.leads = leader === id
         if (number !== 0) this.#options.lead(number, running.leads)
         else if (running.leads) this.#ctx.self.tell('$tick')
@@ -151,6 +160,7 @@ export class Copies {
       ref,
       isBehind: false,
       leads: false,
+      leader: null,
       meter: null,
       state: 'running',
     })

@@ -199,7 +199,12 @@ test('the map names the new owner of a span before the transfer ends, in a split
   world.add('n1', async (node) => {
     const options = { partition: byRange(), shards: 1, maxShardBytes: 1_000 }
     const membership = { minMembers: 1, foundAfterMs: 100 }
-    const listener = { follow: (map: ShardMap) => void maps.push(map), lead: () => {} }
+    const listener = {
+      follow: (map: ShardMap) => void maps.push(map),
+      lead: () => {},
+      leaders: 'together',
+      priority: 0,
+    } as const
     rows = joinKeyspace(await node.createSystem({ membership, log: false }), 'rows', options, listener)
   })
   await world.start()

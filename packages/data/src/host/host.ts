@@ -15,6 +15,7 @@ import {
 import { Conductor, type ConductorOptions, type Nodes } from '../control/conductor.ts'
 import { type ControlClient, ControlledViews, changeMap } from '../control/control-group.ts'
 import { foundersOf, isMajority, replaces } from '../control/founding.ts'
+import { type Holder, type LeaderOptions, LeaderPlacement } from '../control/leader-placement.ts'
 import type { LedShard } from '../control/leads.ts'
 import { NodeRecordFile } from '../control/node-record.ts'
 import type { ShardLoad } from '../control/resize.ts'
@@ -72,7 +73,7 @@ interface Inner extends Host {
   $look: () => void
 }
 
-export interface HostOptions extends ConductorOptions, CopiesOptions, ResizerOptions {
+export interface HostOptions extends ConductorOptions, CopiesOptions, LeaderOptions, ResizerOptions {
   readonly holdsCopies: boolean
   /** How long a node with a disk may be away before its copies are made anew. */
   readonly replaceAfterMs: number
@@ -159,6 +160,7 @@ class HostNode {
   readonly #file: NodeRecordFile | null
   readonly #conductor: Conductor
   readonly #resizer: Resizer
+  readonly #leaders: LeaderPlacement
   readonly #startedMs: number
   /** When all members took part in the keyspace last. */
   #completeMs: number
@@ -205,6 +207,7 @@ class HostNode {
     this.feeds = new Feeds(ctx, (shard) => this.#copies.get(shard))
     this.#conductor = new Conductor(system, CONTROL, options)
     this.#resizer = new Resizer(system, options)
+    this.#leaders = new LeaderPlacement(system, options)
     const copies = `${ctx.self.path}/copy-`
     const unsubscribe = system.events.subscribe((event) => {
       if (event.type === 'actor-failed' && event.path.startsWith(copies)) this.#failed(event.error.message)
@@ -291,12 +294,13 @@ class HostNode {
     const { map } = this
     const isKnown = map === null || (known?.id === map.id && known.epoch >= map.epoch)
     const { uid, name } = this.#system
-    const { holdsCopies } = this.#options
+    const { holdsCopies, priority } = this.#options
     return {
       node: this.#id,
       uid,
       name,
       holdsCopies,
+      priority,
       isStarting: this.#isStarting,
       behind: this.#copies.behind,
       problem: this.#problem,
@@ -370,7 +374,12 @@ class HostNode {
     this.#copies.look()
     this.feeds.look()
     if (!this.#isStarting) void this.#copies.checkBehind(this.#system)
-    if (!this.#leads || this.#isResizing || this.map === null || this.#control === null) return
+    if (this.map === null) return
+    this.#leaders.observe(this.map, this.#holders)
+    this.#leaders
+      .takeOver(this.map, this.#id, (shard) => this.#copies.leaderOf(shard))
+      .catch((error) => this.#ctx.log.debug('a transfer of leadership is tried again', error))
+    if (!this.#leads || this.#isResizing || this.#control === null) return
     this.#isResizing = true
     this.#resize(this.#control.ref, this.map)
       .catch((error) => this.#ctx.log.debug('a split or merge of shards is tried again', error))
@@ -387,7 +396,25 @@ class HostNode {
     const others = this.#others.known.map(async ({ node, ref }) => ledBy(node, await ref.ask('$loads').catch(() => [])))
     const loads = [...ledBy(this.#id, this.loads), ...(await Promise.all(others)).flat()]
     await this.#resizer.step(control, map, loads)
-    await this.#conductor.moveLeads(map, loads, this.#id)
+    await this.#leaders.rebalance(map, loads, this.#id)
+  }
+
+  /** The nodes that hold copies, with this one. */
+  get #holders(): readonly Holder[] {
+    const { members } = this.#system
+    const own = this.introduce(versionOf(this.map))
+    const isAvailable = ({ uid }: Pick<Introduction, 'uid'>): boolean =>
+      members.some((member) => member.uid === uid && member.state === 'up' && member.reachable)
+    const holder = (host: Omit<Introduction, 'map'>, isPresent: boolean): Holder => {
+      const { node, name, priority = 0, isStarting, behind = [], problem } = host
+      const isHealthy = isPresent && isAvailable(host) && !isStarting && behind.length === 0 && problem === null
+      return { node, name, priority, isHealthy }
+    }
+    const others = this.#others.known.filter(({ holdsCopies }) => holdsCopies)
+    return [
+      ...(own.holdsCopies ? [holder(own, this.#leaving === null)] : []),
+      ...others.map((host) => holder(host, this.#others.isConnected(host))),
+    ]
   }
 
   // Control

@@ -25,6 +25,8 @@ export interface Introduction {
   /** The name of its system. */
   readonly name: string
   readonly holdsCopies: boolean
+  /** See `LeaderOptions`. Absent in the first release. */
+  readonly priority?: number
   /** Whether its copies are still reading their rows from the disk. */
   readonly isStarting: boolean
   /** Numbers of the groups whose copy there has not caught up since its restart. */
