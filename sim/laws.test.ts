@@ -12,8 +12,6 @@ import {
 import { activePassive, type Fenced, fenced, Lease, lease } from '@troupe/strategies/failover'
 import { Asynchronous, PrimaryBackup, Synchronous } from '@troupe/strategies/replication'
 import {
-  assertNoViolations,
-  explore,
   type HistoryEvent,
   linearizable,
   registerModel,
@@ -22,7 +20,7 @@ import {
   simulate,
   World,
 } from '@troupe/testkit'
-import test, { type ExecutionContext } from 'ava'
+import test from 'ava'
 import { cbor, sealed } from '../packages/transport-memory/src/testing/raw-peer.ts'
 import { isSlow, slowTest, times } from '../scripts/slow-suite.ts'
 import { join, MEMBERSHIP } from './checks/members.ts'
@@ -31,130 +29,13 @@ import { DistantLease } from './faults/distant-lease.ts'
 import { faultyLinks } from './mutants/faulty-parts.ts'
 import { mutantsCommand } from './mutants/hunt.ts'
 import { mutant } from './mutants/planting.ts'
-import { balancers } from './scenarios/balancers.ts'
-import { cacheFailover } from './scenarios/cache-failover.ts'
-import { changedSides } from './scenarios/changed-sides.ts'
-import { delivery } from './scenarios/delivery.ts'
-import { discovery } from './scenarios/discovery.ts'
-import { distributedCaches } from './scenarios/distributed-caches.ts'
-import { endings } from './scenarios/endings.ts'
-import { entities } from './scenarios/entities.ts'
-import { escalation } from './scenarios/escalation.ts'
-import { fairness } from './scenarios/fairness.ts'
-import { hostileFrames } from './scenarios/hostile-frames.ts'
-import { keyspace } from './scenarios/keyspace.ts'
 import { keyspaceAsynchronous } from './scenarios/keyspace-asynchronous.ts'
-import { keyspaceMemory } from './scenarios/keyspace-memory.ts'
-import { keyspaceMultiWriter } from './scenarios/keyspace-multi-writer.ts'
-import { largeMessages } from './scenarios/large-messages.ts'
-import { lostLease } from './scenarios/lost-lease.ts'
-import { mailboxes } from './scenarios/mailboxes.ts'
-import { membership } from './scenarios/membership.ts'
-import { membershipHealing } from './scenarios/membership-healing.ts'
-import { mixedVersions } from './scenarios/mixed-versions.ts'
-import { overload } from './scenarios/overload.ts'
-import { pairOrder } from './scenarios/pair-order.ts'
-import { receptionist } from './scenarios/receptionist.ts'
 import { remoteAsks } from './scenarios/remote-asks.ts'
-import { remoteWatch } from './scenarios/remote-watch.ts'
-import { rollingRestarts } from './scenarios/rolling-restarts.ts'
-import { saturatedLink } from './scenarios/saturated-link.ts'
-import { simultaneousDials } from './scenarios/simultaneous-dials.ts'
-import { singleton } from './scenarios/singleton.ts'
-import { singletonHandover } from './scenarios/singleton-handover.ts'
-import { slowReceiver } from './scenarios/slow-receiver.ts'
-import { splitBrain } from './scenarios/split-brain.ts'
-import { splitBrainLease } from './scenarios/split-brain-lease.ts'
-import { splitByHearsay } from './scenarios/split-by-hearsay.ts'
-import { strangers } from './scenarios/strangers.ts'
-import { supervision } from './scenarios/supervision.ts'
-import { systemMessages } from './scenarios/system-messages.ts'
-import { topics } from './scenarios/topics.ts'
 import { candidates } from './workloads/candidates.ts'
 import { keepsOlderRows } from './workloads/lossy-rows.ts'
 import { paxosRegisters } from './workloads/paxos-registers.ts'
 import { votingRegisters } from './workloads/registers.ts'
 import { noneLost, oneSet, replicatedList } from './workloads/replicated-list.ts'
-
-/**
- * Seeds for each law. Five of them, in the slow suite, find most planted bugs. `npm run sim -- pair-order --seeds 1000`
- * runs more.
- */
-const SEEDS = times(1, 5)
-
-/** Each test: what it promises, and the scenario that checks it. The promise is also the seed. */
-const laws: readonly (readonly [promise: string, scenario: Scenario])[] = [
-  ['messages between two actors stay in order, and only a lost connection loses any (law 1)', pairOrder],
-  ['a synchronous handler creates no promise, and a flood delays a timer by one slice (law 3)', fairness],
-  ['N failures are N restarts, and one more stops the actor (law 7)', supervision],
-  ['limits of nested supervisors multiply, and failing set-ups wait between attempts (law 7)', escalation],
-  ['cohorts stop in reverse order and start in order, without temporary siblings (law 8)', supervision],
-  ['a stop during an await runs each clean-up at most once, and keeps its time limit (law 9)', endings],
-  ['large messages arrive unchanged, and no later message overtakes them (law 1, law 10)', largeMessages],
-  ['the queues of a slow receiver are bounded on both sides, and never stop (law 19)', slowReceiver],
-  ['each watch brings one notice, after everything the target sent (law 10)', remoteWatch],
-  [
-    'nodes that dial each other at the same time keep one link, and read no frame of an older one (law 1)',
-    simultaneousDials,
-  ],
-  ['system messages are numbered without a gap, and not repeated after their acknowledgement (law 10)', systemMessages],
-  ['a short connection loss has no effect, and a long one is one death, for good (law 11)', remoteWatch],
-  ['a node that was stalled accuses no other (law 15)', remoteWatch],
-  ['each overflow policy drops the message it says, and offers keep their order (law 12)', mailboxes],
-  ['an answered ask was handled once, an unsent one never, and none outlives its deadline (law 13)', remoteAsks],
-  ['all nodes list the same actors after all faults, and each of them answers', receptionist],
-  ['malformed frames close their own link only (law 17)', hostileFrames],
-  ['nodes of two versions watch each other during upgrades and downgrades (law 17)', mixedVersions],
-  ['a full link delays no heartbeat (law 19)', saturatedLink],
-  ['no healthy member is declared down, even by a node that was stalled (law 15)', membership],
-  ['all nodes see the same members after a partition, and no removed one returns (law 14)', membershipHealing],
-  ['two sides of a partition never both continue (law 14)', splitBrain],
-  ['two sides never both continue if only one has heard of a change of members (law 14)', splitByHearsay],
-  ['a cluster continues if members are lost while the others are restarted', rollingRestarts],
-  ['two sides never both continue if a member is restarted on the side it has decided against (law 14)', changedSides],
-  ['two sides that want one lease never both continue (law 14)', splitBrainLease],
-  ['a side that loses its lease, or the lease owner, stops soon if the other one continues (law 14)', lostLease],
-  ['nodes that start together and find each other late form one cluster', discovery],
-  ['a cluster has at most one valid instance of a singleton, and one in the end (law 16)', singleton],
-  ['a singleton that moves loses no message (law 16)', singletonHandover],
-  ['a message from a producer is handled once and in order while the consumer runs', delivery],
-  ['a published message reaches each subscriber at most once, and all of them after all faults', topics],
-  ['a balancer loses no acknowledged request, and repeats only idempotent ones', balancers],
-  ['a distributed cache answers no value older than an earlier one, or than an acknowledged change', distributedCaches],
-  ['a distributed cache with failover answers no value older than an acknowledged change', cacheFailover],
-  ['each key of a keyspace is linearizable from any node, under crashes and partitions', keyspace],
-  ['a keyspace in memory loses no write while its nodes restart one after the other', keyspaceMemory],
-  ['a keyspace with asynchronous copies loses only writes around a failure', keyspaceAsynchronous],
-  ['a keyspace with several writers loses no write while its copies move', keyspaceMultiWriter],
-  ['an entity is one object for all nodes, wherever it runs, and no alarm is lost', entities],
-  ['a stranger breaks nothing and changes no prototype (law 18)', hostileFrames],
-  ['senders that are ten times too fast fill no memory and delay no notice (law 19)', overload],
-  ['a stranger without the secret reaches no actor, whatever it has overheard (law 18)', strangers],
-]
-
-/**
- * One seed in so many runs twice, to check that only the seed decides: in the quick suite each one of every eighth law.
- */
-const recheckOneIn = (law: number): number => times(law % 8 === 0 ? 1 : 0, 4)
-
-/**
- * Scenarios that only the slow suite runs: expensive ones with quick tests in `packages`, and each one at its second
- * use.
- */
-const slowOnly = new Set<Scenario>([
-  ...[slowReceiver, overload, largeMessages, singleton, cacheFailover],
-  ...[changedSides, discovery, entities, keyspace, keyspaceAsynchronous, keyspaceMemory, keyspaceMultiWriter],
-])
-
-for (const [i, [promise, scenario]] of laws.entries()) {
-  const declare = slowOnly.has(scenario) ? slowTest : test
-  slowOnly.add(scenario)
-  declare(`under simulated faults, ${promise}`, async (t: ExecutionContext) => {
-    const exploration = await explore(scenario, { seeds: SEEDS, from: promise, recheckOneIn: recheckOneIn(i) })
-
-    t.notThrows(() => assertNoViolations(exploration))
-  })
-}
 
 slowTest(
   'a founder of a group with asynchronous copies does not replace a primary that has just been appointed',

@@ -15,7 +15,8 @@ export function knownScenarios(): { readonly name: string; readonly about: strin
   }))
 }
 
-function scenarioNames(): string[] {
+/** Returns the names of the files in `scenarios`, without extension. */
+export function scenarioNames(): string[] {
   return readdirSync(folder)
     .filter((file) => file.endsWith('.ts') && !file.endsWith('.test.ts'))
     .map((file) => basename(file, '.ts'))

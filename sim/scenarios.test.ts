@@ -1,0 +1,105 @@
+import { assertNoViolations, explore, type Scenario } from '@troupe/testkit'
+import test, { type ExecutionContext } from 'ava'
+import { constantName } from '../packages/cli/src/simulation/scenario-file.ts'
+import { slowTest, times } from '../scripts/slow-suite.ts'
+import { scenarioNames } from './scenario-files.ts'
+
+/**
+ * Seeds for each test. Five of them, in the slow suite, find most planted bugs. `npm run sim -- pair-order --seeds 1000`
+ * runs more.
+ */
+const SEEDS = times(1, 5)
+
+/** Promises, each with the scenario that checks it. A scenario needs no line here: the slow suite runs all files. */
+const laws: readonly (readonly [promise: string, scenario: string])[] = [
+  ['messages between two actors stay in order, and only a lost connection loses any (law 1)', 'pair-order'],
+  ['a synchronous handler creates no promise, and a flood delays a timer by one slice (law 3)', 'fairness'],
+  ['N failures are N restarts, and one more stops the actor (law 7)', 'supervision'],
+  ['limits of nested supervisors multiply, and failing set-ups wait between attempts (law 7)', 'escalation'],
+  ['cohorts stop in reverse order and start in order, without temporary siblings (law 8)', 'supervision'],
+  ['a stop during an await runs each clean-up at most once, and keeps its time limit (law 9)', 'endings'],
+  ['large messages arrive unchanged, and no later message overtakes them (law 1, law 10)', 'large-messages'],
+  ['the queues of a slow receiver are bounded on both sides, and never stop (law 19)', 'slow-receiver'],
+  ['each watch brings one notice, after everything the target sent (law 10)', 'remote-watch'],
+  [
+    'nodes that dial each other at the same time keep one link, and read no frame of an older one (law 1)',
+    'simultaneous-dials',
+  ],
+  [
+    'system messages are numbered without a gap, and not repeated after their acknowledgement (law 10)',
+    'system-messages',
+  ],
+  ['a short connection loss has no effect, and a long one is one death, for good (law 11)', 'remote-watch'],
+  ['a node that was stalled accuses no other (law 15)', 'remote-watch'],
+  ['each overflow policy drops the message it says, and offers keep their order (law 12)', 'mailboxes'],
+  ['an answered ask was handled once, an unsent one never, and none outlives its deadline (law 13)', 'remote-asks'],
+  ['all nodes list the same actors after all faults, and each of them answers', 'receptionist'],
+  ['malformed frames close their own link only (law 17)', 'hostile-frames'],
+  ['nodes of two versions watch each other during upgrades and downgrades (law 17)', 'mixed-versions'],
+  ['a full link delays no heartbeat (law 19)', 'saturated-link'],
+  ['no healthy member is declared down, even by a node that was stalled (law 15)', 'membership'],
+  ['all nodes see the same members after a partition, and no removed one returns (law 14)', 'membership-healing'],
+  ['two sides of a partition never both continue (law 14)', 'split-brain'],
+  ['two sides never both continue if only one has heard of a change of members (law 14)', 'split-by-hearsay'],
+  ['a cluster continues if members are lost while the others are restarted', 'rolling-restarts'],
+  [
+    'two sides never both continue if a member is restarted on the side it has decided against (law 14)',
+    'changed-sides',
+  ],
+  ['two sides that want one lease never both continue (law 14)', 'split-brain-lease'],
+  ['a side that loses its lease, or the lease owner, stops soon if the other one continues (law 14)', 'lost-lease'],
+  ['nodes that start together and find each other late form one cluster', 'discovery'],
+  ['a cluster has at most one valid instance of a singleton, and one in the end (law 16)', 'singleton'],
+  ['a singleton that moves loses no message (law 16)', 'singleton-handover'],
+  ['a message from a producer is handled once and in order while the consumer runs', 'delivery'],
+  ['a published message reaches each subscriber at most once, and all of them after all faults', 'topics'],
+  ['a balancer loses no acknowledged request, and repeats only idempotent ones', 'balancers'],
+  [
+    'a distributed cache answers no value older than an earlier one, or than an acknowledged change',
+    'distributed-caches',
+  ],
+  ['a distributed cache with failover answers no value older than an acknowledged change', 'cache-failover'],
+  ['each key of a keyspace is linearizable from any node, under crashes and partitions', 'keyspace'],
+  ['a keyspace in memory loses no write while its nodes restart one after the other', 'keyspace-memory'],
+  ['a keyspace with asynchronous copies loses only writes around a failure', 'keyspace-asynchronous'],
+  ['a keyspace with several writers loses no write while its copies move', 'keyspace-multi-writer'],
+  ['an entity is one object for all nodes, wherever it runs, and no alarm is lost', 'entities'],
+  ['a stranger breaks nothing and changes no prototype (law 18)', 'hostile-frames'],
+  ['senders that are ten times too fast fill no memory and delay no notice (law 19)', 'overload'],
+  ['a stranger without the secret reaches no actor, whatever it has overheard (law 18)', 'strangers'],
+]
+
+/**
+ * Scenarios of laws that only the slow suite runs: expensive ones with quick tests in `packages`, and each one at its
+ * second use.
+ */
+const slowOnly = new Set([
+  ...['slow-receiver', 'overload', 'large-messages', 'singleton', 'cache-failover', 'changed-sides', 'discovery'],
+  ...['entities', 'keyspace', 'keyspace-asynchronous', 'keyspace-memory', 'keyspace-multi-writer'],
+])
+
+for (const [i, [promise, name]] of laws.entries()) {
+  const declare = slowOnly.has(name) ? slowTest : test
+  slowOnly.add(name)
+  // The quick suite checks the determinism of every eighth law.
+  const recheckOneIn = times(i % 8 === 0 ? 1 : 0, 4)
+  declare(`under simulated faults, ${promise}`, (t: ExecutionContext) => passes(t, name, promise, recheckOneIn))
+}
+
+for (const name of scenarioNames()) {
+  if (laws.some(([, scenario]) => scenario === name)) continue
+  slowTest(`the scenario ${name} has no violation`, (t) => passes(t, name, name, times(0, 4)))
+}
+
+/**
+ * @param from names the seeds, as `npm run sim -- NAME --from` does
+ * @param recheckOneIn one seed in so many runs twice, to check that only the seed decides
+ */
+async function passes(t: ExecutionContext, name: string, from: string, recheckOneIn: number): Promise<void> {
+  const scenario: Scenario | undefined = (await import(`./scenarios/${name}.ts`))[constantName(name)]
+  if (scenario === undefined) return t.fail(`sim/scenarios/${name}.ts must export a scenario as ${constantName(name)}`)
+
+  const exploration = await explore(scenario, { seeds: SEEDS, from, recheckOneIn })
+
+  t.notThrows(() => assertNoViolations(exploration))
+}
