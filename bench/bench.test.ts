@@ -262,7 +262,7 @@ test('an unknown bench or option prints the list with status 2', async (t) => {
     called(),
   ])
 
-  for (const { err } of [wrong, odd, foreign, none]) t.regex(err, /usage: npm run bench[^]* tell [^]* hello /)
+  for (const { err } of [wrong, odd, foreign, none]) t.regex(err, /usage: npm run bench[\s\S]* tell [\s\S]* hello /)
   t.regex(wrong.err, /there is no bench called nope/)
   t.regex(odd.err, /unknown option --fast/)
   t.deepEqual(
@@ -399,7 +399,7 @@ test('cache:replay reads a trace, packed or not, and prints the miss rate', (t) 
   t.is(replayed('--policy', 'default', '--capacity', '3', join(folder, 'plain'))[1], 'requests 6 misses 3 ratio 50.00%')
   t.is(replayed('--capacity', '2', join(folder, 'torn'))[0], 1)
   t.is(replayed('--capacity', '2', join(folder, 'none'))[0], 1)
-  t.regex(replayed('--policy', 'nope', '--capacity', '2', 'x')[1], /no policy called nope[^]*s3-fifo/)
+  t.regex(replayed('--policy', 'nope', '--capacity', '2', 'x')[1], /no policy called nope[\s\S]*s3-fifo/)
   t.is(replayed('--policy', 'lru', 'x')[0], 2)
 })
 

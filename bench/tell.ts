@@ -66,7 +66,12 @@ class Stage {
 
   variants(scaled: (count: number) => number): Variant[] {
     const loop = new BareLoop(2_048)
-    const bare = { sum: 0, note: (number: number): void => void (bare.sum += number) }
+    const bare = {
+      sum: 0,
+      note: (number: number): void => {
+        bare.sum += number
+      },
+    }
     const tells = (name: string, { actor, ref }: Target, count: number): Variant => ({
       name,
       count: scaled(count),

@@ -62,7 +62,7 @@ function headingsOf(page: string): string[] {
 
 /** A page without its blocks of code, and without code in its lines. */
 function proseOf(page: string, withoutInline = true): string {
-  const text = readFileSync(page, 'utf8').replace(/^```[^]*?^```/gm, '')
+  const text = readFileSync(page, 'utf8').replace(/^```[\s\S]*?^```/gm, '')
   return withoutInline ? text.replace(/`[^`\n]*`/g, '') : text
 }
 

@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url'
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
 /** Code, or a link, or a picture: what looks like one in code is none. */
-const LINK = /```[^]*?```|`[^`\n]*`|!?\[([^\]]*)\]\(([^)\s]+)\)/g
+const LINK = /```[\s\S]*?```|`[^`\n]*`|!?\[([^\]]*)\]\(([^)\s]+)\)/g
 
 /** @returns where the links of a page lead that are no web addresses, without what follows a # */
 export function linksOf(text) {

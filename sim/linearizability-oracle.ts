@@ -50,7 +50,7 @@ function statedIn(folder: string): Stated[] {
 }
 
 function logsIn(readme: string): [string, boolean][] {
-  return [...readme.matchAll(/^```json\n([^]*?)^```/gm)].flatMap(([, block]) => {
+  return [...readme.matchAll(/^```json\n([\s\S]*?)^```/gm)].flatMap(([, block]) => {
     const lists = JSON.parse(block!) as Readonly<Record<string, readonly number[] | undefined>>
     const name = (n: number): string => `jepsen/etcd_${String(n).padStart(3, '0')}.log`
     return [

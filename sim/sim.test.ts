@@ -38,8 +38,12 @@ function sim(...args: readonly string[]): Promise<Output> {
 async function called(args: readonly string[], isTerminal: boolean): Promise<Output> {
   const printed = { out: '', err: '' }
   const status = await main(args, {
-    out: (line) => void (printed.out += `${line}\n`),
-    err: (text) => void (printed.err += text),
+    out: (line) => {
+      printed.out += `${line}\n`
+    },
+    err: (text) => {
+      printed.err += text
+    },
     isTerminal,
   })
   return { status, ...printed }
@@ -301,7 +305,7 @@ slowTest('sim finds and reduces a loop that fills the memory', async (t) => {
     const { status, out } = await sim(file, '--seeds', '10', '--jobs', '1', '--shrink', '200', '--out', dir)
 
     t.is(status, 4)
-    t.regex(out, /crash violation livelock\n.*the last by \/user\/one with "take"[^]*made smaller: .* 1 faults/)
+    t.regex(out, /crash violation livelock\n.*the last by \/user\/one with "take"[\s\S]*made smaller: .* 1 faults/)
   })
 })
 
@@ -325,7 +329,7 @@ slowTest('sim reports a nondeterministic run as that, and does not claim to have
   const replayed = await sim('replay', join(dir, 'shared-0'))
 
   t.deepEqual([status, replayed.status], [5, 5])
-  t.regex(out, /not made smaller, as it differs from run to run: [^]* VIOLATION nondeterminism trace: /)
+  t.regex(out, /not made smaller, as it differs from run to run: [\s\S]* VIOLATION nondeterminism trace: /)
   t.is(lastLine(replayed.out), 'another run, by its hash, as each time: that is the violation')
 })
 
@@ -453,7 +457,9 @@ slowTest('sim prints the message of a process whose heap is full, without the du
     stdio: ['ignore', 'ignore', 'pipe'],
   })
   let printed = ''
-  const errors = new WorkerErrors(child.stderr, (text) => void (printed += text))
+  const errors = new WorkerErrors(child.stderr, (text) => {
+    printed += text
+  })
 
   await once(child, 'close')
 
@@ -530,7 +536,7 @@ test('check splits keys from values of Jepsen if its option says so', (t) => {
   t.is(checked(t, lines, '--model', 'register', '--independent').out, 'ok\n')
 
   const other = checked(t, lines.replaceAll('[4 nil]', '[3 nil]'), '--model', 'register', '--independent')
-  t.regex(other.out, /on key "3"[^]*read -> null/)
+  t.regex(other.out, /on key "3"[\s\S]*read -> null/)
   const { status, err } = checked(t, writeHistory(GOOD), '--model', 'register', '--independent')
   t.deepEqual([status, err], [3, 'event 0: with --independent a value is [key, value], not 1\n'])
 })

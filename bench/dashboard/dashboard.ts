@@ -53,8 +53,12 @@ export const dashboard: Bench = {
 function work(system: ActorSystem): () => void {
   const Counter = protocol<{ add: (n: number) => void }>('counter')
   const counter = actor(Counter, () => {
-    let sum = 0
-    return { add: (n) => void (sum += n) }
+    const total = { sum: 0 }
+    return {
+      add: (n) => {
+        total.sum += n
+      },
+    }
   })
   const refs: readonly Ref<{ add: (n: number) => void }>[] = Array.from({ length: ACTORS }, () => system.spawn(counter))
   let next = 0

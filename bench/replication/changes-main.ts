@@ -180,7 +180,9 @@ async function fill(rows: Keyspace<string>): Promise<void> {
 /** Writes at a steady rate until `end` resolves. */
 async function write(rows: Keyspace<string>, end: Promise<unknown>): Promise<Latencies> {
   let isOver = false
-  void end.then(() => void (isOver = true))
+  void end.then(() => {
+    isOver = true
+  })
   const timesMs: number[] = []
   const writes: Promise<unknown>[] = []
   let failed = 0

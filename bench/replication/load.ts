@@ -55,16 +55,16 @@ export class Loader {
 
   async #write(): Promise<void> {
     const key = `key-${this.#writes++ % KEYS}`
-    await this.#store.put(key, valueOf(key))
+    await this.#store.put(key, valueFor(key))
   }
 
   async #read(): Promise<void> {
     const key = `key-${this.#reads++ % Math.min(this.#writes, KEYS)}`
     const value = await this.#store.get(key)
-    if (value !== valueOf(key)) throw new Error(`${key} is ${value}`)
+    if (value !== valueFor(key)) throw new Error(`${key} is ${value}`)
   }
 }
 
-function valueOf(key: string): string {
+function valueFor(key: string): string {
   return key.padEnd(VALUE_BYTES, '.')
 }

@@ -699,11 +699,11 @@ slowTest('a value uses the memory that is counted for it, also after many short 
   const keys = new Keyspace(64 * MIB)
 
   const appended = bytesKept(() => {
-    for (let i = 0; i < times(MIB / 4, MIB); i++) STRING_COMMANDS['append']!(keys, ['append', `key ${i % 4}`, 'x'])
+    for (let i = 0; i < times(MIB / 4, MIB); i++) STRING_COMMANDS.append!(keys, ['append', `key ${i % 4}`, 'x'])
   })
   const typed = bytesKept(() => {
     const line = `set key ${'v'.repeat(60_000)}`
-    for (let i = 0; i < 32; i++) STRING_COMMANDS['set']!(keys, ['set', `typed ${i}`, inlineRequest(line)![2]!])
+    for (let i = 0; i < 32; i++) STRING_COMMANDS.set!(keys, ['set', `typed ${i}`, inlineRequest(line)![2]!])
   })
 
   t.true(appended < 2 * MIB, `appended: ${appended} bytes`)

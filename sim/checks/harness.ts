@@ -98,7 +98,7 @@ export class Harness {
       if (left === 0) {
         this.isDriven = false
         last()
-        return this.ended('driver')
+        return void this.ended('driver')
       }
       this.after(this.random.below(mostMs + 1), () => {
         step()

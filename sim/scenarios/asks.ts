@@ -96,7 +96,7 @@ class Workload {
   #failed(id: number, known: Known, error: unknown): void {
     const harness = this.#harness
     const { nowMs } = harness
-    if (!(error instanceof AskError)) return harness.violated(`ask ${id} ends with ${String(error)}`)
+    if (!(error instanceof AskError)) return void harness.violated(`ask ${id} ends with ${String(error)}`)
     const { outcome, reason } = error
     this.#settled(id, known, `${outcome}, ${reason}`)
     harness.expect(outcome !== 'not-sent' || !known.hasBegun, `ask ${id} is not sent, and its handler has begun`)

@@ -117,12 +117,12 @@ class Intruder {
     const number = this.#begin(link)
     switch (this.#random.below(4)) {
       case 0:
-        return this.#break(link, number, sealed({ ...this.#welcome(number), uid: '' }))
+        return void this.#break(link, number, sealed({ ...this.#welcome(number), uid: '' }))
       case 1:
-        return this.#break(link, number, Uint8Array.of(0xff))
+        return void this.#break(link, number, Uint8Array.of(0xff))
       case 2:
         link.send(sealed(this.#welcome(number)))
-        return this.#work(link, number)
+        return void this.#work(link, number)
       default:
     }
   }
@@ -133,7 +133,7 @@ class Intruder {
     const identity = { cluster: 'default', name: INTRUDER, uid: `${INTRUDER}-${number}`, address, epoch: 0 }
     const hello = sealed({ troupe: 'hello', min: 1, max: 1, ...identity })
     if (this.#random.below(4) === 0) {
-      return this.#break(link, number, hello.subarray(0, this.#random.below(hello.length)))
+      return void this.#break(link, number, hello.subarray(0, this.#random.below(hello.length)))
     }
     link.send(hello)
     this.#work(link, number)
@@ -162,7 +162,7 @@ class Intruder {
       const good = content(random)
       link.send(sealedBytes(random.below(3) === 0 ? damaged(random, good) : good))
     }
-    if (random.below(8) > 0) return this.#later(() => this.#break(link, number, brokenFrame(random)))
+    if (random.below(8) > 0) return void this.#later(() => this.#break(link, number, brokenFrame(random)))
     this.#later(() => {
       this.#ended(number)
       link.close('normal', 'enough')

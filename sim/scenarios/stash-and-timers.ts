@@ -209,9 +209,10 @@ class Workload {
     const harness = this.#harness
     harness.expect(!this.#isBusy, `a tick of timer ${timer} is handled while a message is`)
     harness.expect(incarnation === present, `timer ${timer} of incarnation ${incarnation} ticks in ${present}`)
-    if (timer === 0) return this.#reopen()
+    if (timer === 0) return void this.#reopen()
     const known = this.#live.get(timer)
-    if (known === undefined) return harness.violated(`timer ${timer} ticks after it was cancelled, replaced or done`)
+    if (known === undefined)
+      return void harness.violated(`timer ${timer} ticks after it was cancelled, replaced or done`)
     known.atOnce = known.lastMs === harness.nowMs ? known.atOnce + 1 : 1
     known.lastMs = harness.nowMs
     harness.expect(known.atOnce <= MOST_TICKS_AT_ONCE, `${known.atOnce} ticks of timer ${timer} at one instant`)

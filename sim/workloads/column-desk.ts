@@ -106,13 +106,13 @@ export async function useColumns(client: SimulatedClient): Promise<void> {
 /** Records a listing as a read of each key: its row is in the listing, or not. */
 async function list(client: SimulatedClient, desk: Ref<ColumnDesk>, column: number | null): Promise<void> {
   const listing = desk.ask('list', column, { timeoutMs: TIMEOUT_MS })
-  const valueOf = (key: string) => async (): Promise<number | null> => {
+  const listed = (key: string) => async (): Promise<number | null> => {
     const found = (await listing).filter((row) => row[0] === key)
     if (found.length > 1) client.note(TWICE, key)
     return found[0]?.[1] ?? null
   }
   const f = column === null ? 'read' : `list ${column}`
-  await Promise.all(KEYS.map((key) => client.operation(f, { key, read: true }, valueOf(key))))
+  await Promise.all(KEYS.map((key) => client.operation(f, { key, read: true }, listed(key))))
 }
 
 const TWICE = 'there twice'

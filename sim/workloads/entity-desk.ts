@@ -43,7 +43,9 @@ const cell = entity(Cell, (ctx) => {
       return true
     },
     forget: () => ctx.forget(),
-    add: (value) => void (state.sum += value),
+    add: (value) => {
+      state.sum += value
+    },
     sum: () => state.sum,
     writeLater: (value) => ctx.alarm('write', { afterMs: 10 * (value % 500) }, value),
   }

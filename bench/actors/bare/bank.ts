@@ -63,13 +63,13 @@ class Account extends AsyncActor {
   }
 
   debit(question: Question<number, number>): void {
-    if (this.busy) return this.wait('debit', question)
+    if (this.busy) return void this.wait('debit', question)
     this.#balance += question.value
     question.reply(this.#balance)
   }
 
   balance(question: Question<undefined, number>): void {
-    if (this.busy) return this.wait('balance', question)
+    if (this.busy) return void this.wait('balance', question)
     question.reply(this.#balance)
   }
 }

@@ -31,8 +31,11 @@ export function BoardPage({ board, outbox, connection, name, newId, problems }: 
   const server = useSyncExternalStore(connection.subscribe, connection.snapshot)
   const [message, setMessage] = useState<Message | null>(null)
 
+  // biome-ignore lint/correctness/useExhaustiveDependencies: the effect also runs after each change of the outbox
   useEffect(() => void (notes !== undefined && outbox.shown(notes)), [notes, outbox, changes])
-  useEffect(() => void (problems.tell = (text) => setMessage({ text })), [problems])
+  useEffect(() => {
+    problems.tell = (text) => setMessage({ text })
+  }, [problems])
   useEffect(() => {
     document.title = `${board.key} · Board`
   }, [board])
@@ -205,7 +208,7 @@ function NoteCard({ note, onWrite, onRemove }: NoteProps): ReactElement {
       ) : (
         <textarea
           aria-label="Text of the note"
-          // The guest has just asked for it.
+          // biome-ignore lint/a11y/noAutofocus: the guest has just asked for this field
           autoFocus
           maxLength={MAX_TEXT}
           value={draft}

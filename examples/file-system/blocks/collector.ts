@@ -98,15 +98,23 @@ async function addNeeded(needed: BlockFilter, names: Keyspace<NameRow>, reader: 
       check()
     })
   const first = await names.put(LAST_KEY, { closedMs: Date.now() })
-  const unwatch = names.watch({ initial: true, onLost: () => void (isLost = true) }, ({ key, value, revision }) => {
-    if (value !== undefined && 'blocks' in value) {
-      for (const id of unpackIds(value.blocks)) needed.add(id)
-      if (value.isIndexed) indexed.push(value)
-    }
-    if (key !== LAST_KEY) return
-    latest = revision
-    check()
-  })
+  const unwatch = names.watch(
+    {
+      initial: true,
+      onLost: () => {
+        isLost = true
+      },
+    },
+    ({ key, value, revision }) => {
+      if (value !== undefined && 'blocks' in value) {
+        for (const id of unpackIds(value.blocks)) needed.add(id)
+        if (value.isIndexed) indexed.push(value)
+      }
+      if (key !== LAST_KEY) return
+      latest = revision
+      check()
+    },
+  )
   try {
     await reached(first)
     // All rows were listed. The changes that were made meanwhile come before this one.

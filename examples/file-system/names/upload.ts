@@ -36,7 +36,9 @@ export class Upload {
     this.#names = names
     this.#list = list
     this.#timer = setInterval(() => {
-      this.#writing ??= this.#protect().finally(() => void (this.#writing = null))
+      this.#writing ??= this.#protect().finally(() => {
+        this.#writing = null
+      })
     }, PROTECT_MS)
     this.#timer.unref()
   }

@@ -74,7 +74,9 @@ async function addInPlaceOf(cluster: Cluster, node: string, sleep: (ms: number) 
       .catch(() => {})
   }
   let isAdding = true
-  const added = cluster.add().finally(() => void (isAdding = false))
+  const added = cluster.add().finally(() => {
+    isAdding = false
+  })
   // Awaited below.
   added.catch(() => {})
   while (isAdding && !isThere()) await sleep(ADDED_MS)

@@ -58,5 +58,5 @@ test.serial('on a phone the page is as wide as the screen, shows the state of th
   await page.locator('th[aria-sort="ascending"] a:text-is("Size")').waitFor(PATIENCE)
   await page.locator('th a:text-is("Size")').click(PATIENCE)
   await page.locator('th[aria-sort="descending"]').waitFor(PATIENCE)
-  t.true((await page.locator('td a').first().innerText()).startsWith('long'))
+  t.true((await page.locator('td a').first().textContent())!.startsWith('long'))
 })

@@ -50,5 +50,5 @@ export function coloured(terminal: Terminal, colour: keyof typeof COLOURS, text:
 
 /** Text of other nodes, which must not control this terminal. */
 export function plain(text: string): string {
-  return text.replace(/[\u0000-\u001F\u007F-\u009F]/g, ' ')
+  return text.replace(/\p{Cc}/gu, ' ')
 }

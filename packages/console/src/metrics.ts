@@ -110,7 +110,7 @@ function addKeyspaces(system: ActorSystem, registers: Registry[]): void {
     })
     return reading
   }
-  for (const [name, help, valueOf] of KEYSPACE_GAUGES)
+  for (const [name, help, measure] of KEYSPACE_GAUGES)
     new Gauge({
       name: `troupe_keyspace_${name}`,
       help,
@@ -120,7 +120,7 @@ function addKeyspaces(system: ActorSystem, registers: Registry[]): void {
         const keyspaces = await read()
         this.reset()
         for (const [keyspace, view] of keyspaces) {
-          if (view !== null) this.set({ keyspace }, valueOf(view))
+          if (view !== null) this.set({ keyspace }, measure(view))
           else if (name === 'ready') this.set({ keyspace }, 0)
         }
       },

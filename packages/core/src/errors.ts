@@ -15,6 +15,7 @@ export abstract class TroupeError extends Error {
 
   /** Makes `instanceof` work for errors of another copy of Troupe. */
   static override [Symbol.hasInstance](error: unknown): boolean {
+    // biome-ignore lint/complexity/noThisInStatic: `this` is the subclass on the right of `instanceof`
     return isOfClass(this, error)
   }
 }

@@ -44,7 +44,9 @@ function machine(): RaftMachine<readonly Row[], number, null, number> {
       all = next.asImmutable()
     },
     snapshot: () => [...all],
-    restore: (snapshot) => void (all = ImmutableMap(snapshot as Row[])),
+    restore: (snapshot) => {
+      all = ImmutableMap(snapshot as Row[])
+    },
   }
 }
 
@@ -78,7 +80,9 @@ try {
   }
   const writeUntil = async (event: Promise<unknown>): Promise<void> => {
     let isOver = false
-    void event.then(() => void (isOver = true))
+    void event.then(() => {
+      isOver = true
+    })
     while (!isOver) await write()
   }
   const checkSize = (size: number): void => {
@@ -86,8 +90,18 @@ try {
   }
 
   while (written < ROWS) await write()
-  await writeUntil(new Promise<void>((resolve) => void (onRows = resolve)))
-  await measure('saved', () => writeUntil(new Promise<void>((resolve) => void (onSaved = resolve))))
+  await writeUntil(
+    new Promise<void>((resolve) => {
+      onRows = resolve
+    }),
+  )
+  await measure('saved', () =>
+    writeUntil(
+      new Promise<void>((resolve) => {
+        onSaved = resolve
+      }),
+    ),
+  )
   await measure('only writes', () => writeUntil(sleep(1_000)))
   const { snapshot } = await member.ask('status')
   console.log(`${ROWS} rows, ${(snapshot.bytes / 1e6).toFixed(0)} MB`)

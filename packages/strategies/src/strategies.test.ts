@@ -636,7 +636,12 @@ test('a lease rejects an invalid ttlMs, and its owner keeps it', async (t) => {
 test('epochs keep increasing after a restart of a lease that has a storage', async (t) => {
   const { runtime, system } = await stage()
   let saved = 0
-  const storage = { load: () => saved, save: (epoch: number) => void (saved = epoch) }
+  const storage = {
+    load: () => saved,
+    save: (epoch: number) => {
+      saved = epoch
+    },
+  }
   const first = system.spawn(lease(storage))
   await within(runtime, first.ask('acquire', { owner: 'a', ttlMs: 100 }))
   await within(runtime, system.stop(first))

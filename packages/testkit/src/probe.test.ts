@@ -306,7 +306,14 @@ test('the outcome is failed if a handler rethrows the error of its own ask', asy
 })
 
 test('the outcome is abandoned if the actor stops during the message', async (t) => {
-  const alone = await behave(actor('ending', (ctx) => ({ end: () => (ctx.stop(), ctx.reply<number>()) })))
+  const alone = await behave(
+    actor('ending', (ctx) => ({
+      end: () => {
+        ctx.stop()
+        return ctx.reply<number>()
+      },
+    })),
+  )
   const ending = await alone.handle('end')
   t.like(ending, { outcome: 'abandoned', reply: undefined, error: null })
   t.deepEqual(ending.effects, [{ type: 'stop', to: '/user/subject', drain: false }])

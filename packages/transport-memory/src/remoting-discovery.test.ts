@@ -156,7 +156,13 @@ test('a look-up that fails, throws or never ends keeps the earlier result, and i
 test('a look-up is aborted when the node stops, and none follows', async (t) => {
   const world = new World()
   const looks: AbortSignal[] = []
-  const seeds: Discovery = { name: 'slow', lookup: (signal) => (looks.push(signal), new Promise(() => {})) }
+  const seeds: Discovery = {
+    name: 'slow',
+    lookup: (signal) => {
+      looks.push(signal)
+      return new Promise(() => {})
+    },
+  }
   const a = await world.node('a', { seeds })
   await world.time.advance(100)
   t.false(looks[0]!.aborted)
@@ -539,7 +545,7 @@ test('a producer takes another consumer when the connection to its own is lost f
   await world.until('consumers', () => system.findAll(Orders).length === 2)
   const orders = system.spawn(producer<number>({ id: 'buyer', consumer: Orders }))
   await world.during(orders.ask('send', 1))
-  const [used, other] = handled['one']!.length > 0 ? ['one', 'two'] : ['two', 'one']
+  const [used, other] = handled.one!.length > 0 ? ['one', 'two'] : ['two', 'one']
 
   world.network.cut(`memory://${used}`, 'memory://buyer')
 

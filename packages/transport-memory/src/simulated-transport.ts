@@ -142,7 +142,7 @@ class SimulatedDial {
   }
 
   start(): void {
-    if (this.#signal.aborted) return this.#aborted()
+    if (this.#signal.aborted) return void this.#aborted()
     this.#signal.addEventListener('abort', this.#aborted)
     const { dialTimeoutMs } = this.#there.conditions
     this.#deadline = this.#from.scheduler.after(dialTimeoutMs, () => this.fail(`no answer within ${dialTimeoutMs} ms`))
@@ -160,7 +160,7 @@ class SimulatedDial {
 
   #requested(): void {
     if (this.#isOver) return
-    if (this.#there.isBlocked) return this.#later(() => this.#request())
+    if (this.#there.isBlocked) return void this.#later(() => this.#request())
     const listener = this.#listener
     if (listener !== null) {
       const { log } = this.#network
@@ -181,9 +181,9 @@ class SimulatedDial {
 
   #answered(): void {
     if (this.#isOver) return
-    if (this.#back.isBlocked) return this.#later(() => this.#answered())
+    if (this.#back.isBlocked) return void this.#later(() => this.#answered())
     const link = this.#link
-    if (link === null) return this.fail('no node listens there')
+    if (link === null) return void this.fail('no node listens there')
     this.#end()
     this.#network.log.link('linked', this.#there.from, this.#there.to, link.id, '')
     this.#network.log.link('dialled', this.#there.from, this.#there.to, link.id, '')

@@ -21,7 +21,7 @@ import { counter, counterOf } from './testing/counter.ts'
 
 const SECRET = 'correct horse battery staple'
 /** Set another number for a long run: `TROUPE_SILENT_SOCKETS=5000`. */
-const SILENT_SOCKETS = Number(process.env['TROUPE_SILENT_SOCKETS'] ?? 500)
+const SILENT_SOCKETS = Number(process.env.TROUPE_SILENT_SOCKETS ?? 500)
 
 /** Long time limits, so that sockets are closed because they are too many, and not because the machine is busy. */
 const LONG_MS = 60_000

@@ -21,7 +21,7 @@ export async function watch(options: NodeOptions & { readonly json?: boolean }, 
 }
 
 function show(event: EventRow, isJson: boolean | undefined, terminal: Terminal): void {
-  if (isJson) return terminal.out(JSON.stringify(event))
+  if (isJson) return void terminal.out(JSON.stringify(event))
   const time = coloured(terminal, 'dim', new Date(event.atMs).toISOString())
   terminal.out(`${time} ${event.type} ${plain(event.subject)} ${plain(event.text)}`)
 }

@@ -444,8 +444,18 @@ test('become changes the handlers from the next message on', async (t) => {
   const { system } = await world()
   const ref = system.spawn(
     actor(protocol<{ turn: () => string }>('moody'), (context) => {
-      const bright = { turn: () => (context.become(dark), 'bright') }
-      const dark = { turn: () => (context.become(bright), 'dark') }
+      const bright = {
+        turn: () => {
+          context.become(dark)
+          return 'bright'
+        },
+      }
+      const dark = {
+        turn: () => {
+          context.become(bright)
+          return 'dark'
+        },
+      }
       return bright
     }),
   )
@@ -1084,17 +1094,21 @@ type Loose = Record<string, (payload?: unknown) => unknown>
 test('the mailbox waits for a promise of another realm, of a subclass, and for a thenable', async (t) => {
   class Slow extends Promise<number> {}
   class Broken extends Promise<number> {
+    // biome-ignore lint/suspicious/noThenProperty: a thenable on purpose
     override then(): never {
       throw new Error('no then')
     }
   }
   const makers: Record<string, () => unknown> = {
+    // biome-ignore lint/suspicious/noThenProperty: a thenable on purpose
     thenable: () => ({ then: (resolve: (value: number) => void) => setImmediate(() => resolve(7)) }),
     foreign: () => runInNewContext('Promise.resolve().then(() => 7)'),
     subclass: () => new Slow((resolve) => setImmediate(() => resolve(7))),
+    // biome-ignore lint/suspicious/noThenProperty: a thenable on purpose
     rejects: () => ({ then: (_: unknown, reject: (reason: Error) => void) => reject(new Error('no then')) }),
     broken: () => new Broken((resolve) => resolve(7)),
     getter: () => ({
+      // biome-ignore lint/suspicious/noThenProperty: a thenable on purpose
       get then(): never {
         throw new Error('no then')
       },

@@ -76,6 +76,7 @@ export interface SpawnOptions {
 }
 
 /** The arguments after the actor: options, which must hold `args` if its set-up takes any. */
+// biome-ignore lint/suspicious/noConfusingVoidType: a set-up without arguments has `void`
 export type SpawnArgs<A> = [A] extends [void]
   ? [options?: SpawnOptions]
   : [options: SpawnOptions & { readonly args: A }]

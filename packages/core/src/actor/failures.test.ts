@@ -411,7 +411,14 @@ async function forgetfulShop(ask: (ctx: Context<Shop>, mailer: Ref<Mailer>) => u
     })),
     { supervise: oneForOne() },
   )
-  const shop = all.system.spawn(actor(Shop, (ctx) => ({ buy: (how) => (ask(ctx, mailer), how) })))
+  const shop = all.system.spawn(
+    actor(Shop, (ctx) => ({
+      buy: (how) => {
+        ask(ctx, mailer)
+        return how
+      },
+    })),
+  )
   const unawaited = (): readonly SystemEvent[] => all.events.filter(({ type }) => type === 'unawaited-ask')
   return { ...all, mailer, shop, unawaited }
 }

@@ -73,6 +73,7 @@ export type Handlers<P> = {
  * The results that a handler may return for a reply of type `R`. A `void` handler may return anything. `R` itself is included
  * for generic actors, because TypeScript cannot resolve the other types for a type parameter.
  */
+// biome-ignore lint/suspicious/noConfusingVoidType: a handler without an answer returns `void`
 export type Answer<R> = [Answered<R>] extends [void]
   ? unknown
   : R | Answered<R> | Promise<Answered<R> | Forwarded> | Deferred<Answered<R>> | Forwarded

@@ -29,5 +29,5 @@ export function isRestarting(ref: AnyRef, service: string): boolean {
   if (!(target instanceof Cell)) return false
   if (target.isRestarting) return true
   const child = target.oldestChild
-  return child !== null && child.isRestarting && child.givenName === service
+  return child?.isRestarting === true && child.givenName === service
 }

@@ -98,6 +98,7 @@ export abstract class ActorRef<P> implements Ref<P> {
 
   /** A system takes refs to actors of another copy of Troupe. */
   static [Symbol.hasInstance](value: unknown): boolean {
+    // biome-ignore lint/complexity/noThisInStatic: `this` is the subclass on the right of `instanceof`
     return isOfClass(this, value)
   }
 

@@ -91,7 +91,7 @@ export async function asking(ref: Ref<Store>): Promise<void> {
 }
 
 export async function offering(ref: Ref<Store>): Promise<void> {
-  const nothing: void = await ref.offer('put', { key: 'a', value: 1 })
+  const nothing: Promise<void> = ref.offer('put', { key: 'a', value: 1 })
   await ref.offer('clear')
   await ref.offer('clear', undefined, { timeoutMs: 10 })
   await ref.offer('get', 'a', { signal: new AbortController().signal })

@@ -130,7 +130,13 @@ for (const [step, handler] of [
       let handled = 0
       const worker = actor(
         protocol<{ work: () => void; peek: () => void }>('worker'),
-        (ctx) => ({ work: () => (handled++, handler(() => ctx.sleep(1))), peek: () => {} }),
+        (ctx) => ({
+          work: () => {
+            handled++
+            return handler(() => ctx.sleep(1))
+          },
+          peek: () => {},
+        }),
         { interleave: ['peek'] },
       )
       const ref = system.spawn(worker, { supervise: alwaysRestart })

@@ -31,7 +31,7 @@ export function failed(cell: Cell, error: Error, how: Causes = {}): void {
   const { page, parent, options, state, restarts, ref } = cell
   const { supervise } = options
   const isOver = parent === null || state !== RUNNING
-  if (!isOver && supervise?.enforcement) return supervise.enforcement.judge(cell, error, how)
+  if (!isOver && supervise?.enforcement) return void supervise.enforcement.judge(cell, error, how)
   // The actor at the top has no parent to decide. An end that has begun goes on.
   const directive = parent === null ? 'resume' : state === RESTARTING ? 'restart' : 'stop'
   const { escalations = 0 } = how
@@ -79,7 +79,7 @@ export function stop(cell: Cell, isDraining = false, byItself = false): void {
 
 /** Begins the end of an incarnation. A stop takes precedence over a restart. */
 export function end(cell: Cell, towards: number, how: Partial<Ending> = {}): void {
-  if (cell.state >= towards) return release(cell)
+  if (cell.state >= towards) return void release(cell)
   cell.ending?.limit?.cancel()
   cell.state = towards
   cell.isParked = false
@@ -112,9 +112,9 @@ function step(cell: Cell): void {
   const { ending, life, page } = cell
   if (!ending?.limit || cell.isParked || cell.isCleaning || cell.pending.size > 0) return
   const youngest = cell.keepsChildren ? undefined : cell.children.at(-1)
-  if (youngest) return stop(youngest, ending.isDraining)
+  if (youngest) return void stop(youngest, ending.isDraining)
   const cleanUp = life?.cleanUps.pop()
-  if (!cleanUp) return over(cell, ending)
+  if (!cleanUp) return void over(cell, ending)
   cell.isCleaning = true
   void attempt(cleanUp, (error) => page.log(cell.ref.path).error('a clean-up failed', error)).then(() => {
     if (cell.life !== life) return
@@ -160,7 +160,7 @@ function over(cell: Cell, ending: Ending): void {
   life?.abort.abort()
   for (const end of [...(life?.ends.values() ?? [])].reverse()) end()
   takeBack(cell)
-  if (cell.state === STOPPING) return gone(cell, ending)
+  if (cell.state === STOPPING) return void gone(cell, ending)
   cell.isParked = true
   cohortOf(cell)?.down()
 }

@@ -95,7 +95,7 @@ function handle(cell: Cell, queued: QueuedMessage): void {
   // Null if the handler has stashed the message.
   const { at } = cell
   cell.at = outer
-  if (!promise) return ended(cell, queued, result, failure)
+  if (!promise) return void ended(cell, queued, result, failure)
   if (!cell.busy) {
     cell.busy = queued
     cell.at = at
@@ -125,7 +125,7 @@ function call(cell: Cell, queued: QueuedMessage): unknown {
 /** Handles the end of a handler. */
 function ended(cell: Cell, queued: QueuedMessage, value: unknown, error?: Error): void {
   // The incarnation of the handler is over.
-  if (!cell.pending.delete(queued)) return cell.page.report({ type: 'stale-result', path: cell.ref.path })
+  if (!cell.pending.delete(queued)) return void cell.page.report({ type: 'stale-result', path: cell.ref.path })
   if (cell.busy === queued) cell.busy = cell.at = null
   const { origin } = queued
   queued.origin = null

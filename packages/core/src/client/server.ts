@@ -249,35 +249,45 @@ export function serverOf(
         const path = typeof to === 'number' ? null : incoming.nameOf(Array.isArray(to) ? to[0] : to)
         const message = incoming.nameOf(second)
         const [payload, bytes] = incoming.read(third)
-        if (path !== null) return page.registry.heard(server.peer.uid, message, payload)
+        if (path !== null) return void page.registry.heard(server.peer.uid, message, payload)
         const over = link
         const encode = (answer: unknown): Uint8Array => encodePayload(answer, 'reply', server.messageBytes)
         const answer = (envelope: Outgoing['envelope'], payload: Uint8Array = NOTHING): unknown =>
           link === over && push({ to: 0, payload, envelope })
         const origin = kind === ASK ? answering(page, message, fourth, fifth, encode, answer) : null
-        return incoming.deliver(kind, id, { message, payload, own: false, origin }, bytes)
+        incoming.deliver(kind, id, { message, payload, own: false, origin }, bytes)
+        break
       }
       case REPLY:
-        return mail.answered(id, (origin) => origin.settle(incoming.read(second)[0]))
+        mail.answered(id, (origin) => origin.settle(incoming.read(second)[0]))
+        break
       case FAILURE:
-        return mail.answered(id, (origin, asked) => failWith(origin, String(asked), rest))
+        mail.answered(id, (origin, asked) => failWith(origin, String(asked), rest))
+        break
       case WATCH:
-        return once(fourth, () => watches.watched(id, second, third))
+        once(fourth, () => watches.watched(id, second, third))
+        break
       case UNWATCH:
-        return once(second, () => watches.unwatched(id))
+        once(second, () => watches.unwatched(id))
+        break
       case TERMINATED:
-        return once(third, () => watches.terminated(id, second))
+        once(third, () => watches.terminated(id, second))
+        break
       case PING:
-        return send([[PONG]])
+        send([[PONG]])
+        break
       case BYE:
-        return server.end('left')
+        server.end('left')
+        break
       case CHUNK:
-        return incoming.add(id, fourth)
+        incoming.add(id, fourth)
+        break
       case JOIN:
-        return incoming.join(id)
+        incoming.join(id)
+        break
       case CREDIT:
         out.credit(id, second, third)
-        return flushSoon()
+        flushSoon()
     }
   }
   return server

@@ -975,7 +975,7 @@ test('texts of each short length arrive equal, wherever a letter beyond ASCII st
 })
 
 test('decoding a text with half of a surrogate pair does not change its frame', (t) => {
-  const sent = ['party \ud83d', 'x'.repeat(100) + '\ude00', '\ue000\ud83d\ue000']
+  const sent = ['party \ud83d', `${'x'.repeat(100)}\ude00`, '\ue000\ud83d\ue000']
   const { bytes, start, end } = fastEncode(sent)!
   const frame = Buffer.from(bytes.slice(start, end))
   const before = frame.toString('hex')

@@ -76,7 +76,9 @@ export function cachedText(bytes: Uint8Array, start: number, length: number): st
   const slot = (hash ^ (hash >>> 10)) & (SLOTS - 1)
   const known = texts[slot]!
   if (known.length === length && isText(known, bytes, start)) return known
-  return (texts[slot] = newText(bytes, start, length))
+  const text = newText(bytes, start, length)
+  texts[slot] = text
+  return text
 }
 
 function newText(bytes: Uint8Array, start: number, length: number): string {

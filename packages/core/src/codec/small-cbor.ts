@@ -49,10 +49,10 @@ export function encodeItem(item: unknown): Uint8Array {
     at = end
   }
   const head = (major: number, length: number): void => {
-    if (length < 24) return put([major | length])
-    if (length < 0x100) return put([major | 24, length])
-    if (length < 0x10000) return put([major | 25, length >> 8, length])
-    put([major | 26, length >>> 24, length >> 16, length >> 8, length])
+    if (length < 24) put([major | length])
+    else if (length < 0x100) put([major | 24, length])
+    else if (length < 0x10000) put([major | 25, length >> 8, length])
+    else put([major | 26, length >>> 24, length >> 16, length >> 8, length])
   }
   /** Writes a head with the length of `part`, and `part`. */
   const run = (major: number, part: Uint8Array): void => {
@@ -62,7 +62,8 @@ export function encodeItem(item: unknown): Uint8Array {
   const write = (item: unknown): void => {
     if (typeof item === 'string') run(0x60, bytesOf(item))
     else if (typeof item === 'number') {
-      if (Number.isInteger(item) && Math.abs(item) < 2 ** 32) return item < 0 ? head(0x20, -1 - item) : head(0, item)
+      if (Number.isInteger(item) && Math.abs(item) < 2 ** 32)
+        return void (item < 0 ? head(0x20, -1 - item) : head(0, item))
       put([0xfb])
       // Every machine with a browser is little-endian.
       put(new Uint8Array(Float64Array.of(item).buffer).reverse())
@@ -113,6 +114,7 @@ export function decode(bytes: Uint8Array, refOf: (pieces: unknown) => AnyRef): u
   const run = (length: number): Uint8Array => {
     // A negative length would move back, and read the same bytes for ever.
     if (length < 0 || at + length > bytes.length) throw new RangeError('cut off')
+    // biome-ignore lint/suspicious/noAssignInExpressions: the smallest form, and pages load it
     return bytes.subarray(at, (at += length))
   }
   /** Whether another item follows. Skips the mark at the end of an array or map without a length. */
@@ -145,10 +147,11 @@ export function decode(bytes: Uint8Array, refOf: (pieces: unknown) => AnyRef): u
   }
   /** Reads a float or a simple value (RFC 8949, 3.3). */
   const simple = (info: number): unknown => {
-    const from = at
+    // biome-ignore lint/suspicious/noAssignInExpressions: the smallest form, and pages load it
     if (info === 27) return view.getFloat64((at += 8) - 8)
+    // biome-ignore lint/suspicious/noAssignInExpressions: the smallest form, and pages load it
     if (info === 26) return view.getFloat32((at += 4) - 4)
-    if (info < 20 || info > 23) throw new TypeError(`byte ${view.getUint8(from - 1)}`)
+    if (info < 20 || info > 23) throw new TypeError(`byte ${view.getUint8(at - 1)}`)
     return [false, true, null, undefined][info - 20]
   }
 

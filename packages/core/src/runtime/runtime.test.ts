@@ -240,7 +240,10 @@ test('a timer reads the arrived input first after a stall of the process, but no
   const scheduler = {
     defer: queueTask,
     yield: queueTask,
-    after: (_: number, task: () => void) => (queueTask(task), { cancel: () => {} }),
+    after: (_: number, task: () => void) => {
+      queueTask(task)
+      return { cancel: () => {} }
+    },
   }
   const queue = new TimerQueue({ now: () => nowMs, wall: () => nowMs }, scheduler)
   for (const [lateMs, turns] of [
@@ -465,15 +468,15 @@ test('a lock is free although its file names a process that runs: a crashed one 
 const withFlock = process.platform === 'linux' ? test.serial : test.skip
 withFlock('without the command flock a folder is used unlocked, with a warning', async (t) => {
   const folder = await newFolder()
-  const path = process.env['PATH']
+  const path = process.env.PATH
   t.teardown(() => rm(folder, { recursive: true }))
-  process.env['PATH'] = folder
+  process.env.PATH = folder
   const warned = once(process, 'warning')
   try {
     const lock = await nodeDisk(folder).lock!('log')
     await lock.release()
   } finally {
-    process.env['PATH'] = path
+    process.env.PATH = path
   }
   const [warning] = await warned
   t.like(warning, { code: 'TROUPE_NO_LOCK' })

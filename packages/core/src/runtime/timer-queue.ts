@@ -142,7 +142,7 @@ export class TimerQueue {
    * end, unless they are short or many.
    */
   tell(nowMs: number): void {
-    if (this.#shortestMs < SHORT_MS) return this.startLazy(nowMs)
+    if (this.#shortestMs < SHORT_MS) return void this.startLazy(nowMs)
     this.#toldMs = nowMs
     if (this.#lazy.length <= MAX_LAZY) return
     this.#forgetSettled()

@@ -91,7 +91,7 @@ class Observation {
     try {
       this.#observer = this.#system.spawn(receiver)
     } catch (thrown) {
-      if (thrown instanceof SystemStoppedError) return this.#complete()
+      if (thrown instanceof SystemStoppedError) return void this.#complete()
       throw thrown
     }
     this.#join(this.#observer)
@@ -103,7 +103,7 @@ class Observation {
     const observer = this.#observer
     if (observer === null) return
     const stop = (): void => void this.#system.stop(observer)
-    if (this.#over) return stop()
+    if (this.#over) return void stop()
     this.#over = true
     // Values may be on their way. The receiver stays until all have arrived, or they would become dead letters.
     this.#target.ask(this.#name, { step: 'leave', observer }).then(stop, stop)

@@ -174,15 +174,15 @@ class OutputPublisher implements Publisher<unknown> {
   }
 
   #handle({ step, observer }: OutputRequest<unknown>): void {
-    if (observer === null) return this.#changed()
-    if (step === 'join') return this.#join(observer)
+    if (observer === null) return void this.#changed()
+    if (step === 'join') return void this.#join(observer)
     if (!this.#observers.delete(observer.id)) return
     if (step === 'leave') this.#ctx.unwatch(observer)
     this.#changed()
   }
 
   #join(observer: Observing): void {
-    if (this.#farewell !== null) return this.#farewell(observer)
+    if (this.#farewell !== null) return void this.#farewell(observer)
     // An observer repeats its request if it does not know the outcome.
     if (this.#observers.has(observer.id)) return
     this.#observers.set(observer.id, observer)

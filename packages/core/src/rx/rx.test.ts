@@ -640,7 +640,7 @@ test('a listener can be a function, an object, or an instance with methods that 
   source.subscribe((value) => heard.push(`function ${value}`))
   source.subscribe({ complete: () => heard.push('object') })
   source.subscribe(null)
-  await source.forEach((value) => heard.push(`forEach ${value}`))
+  await source.forEach((value) => void heard.push(`forEach ${value}`))
   await t.throwsAsync(source.forEach(boom), { message: 'boom' })
 
   t.deepEqual(heard, ['next 1', 'complete', 'function 1', 'object', 'forEach 1'])

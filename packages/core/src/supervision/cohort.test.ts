@@ -723,14 +723,14 @@ class Twin {
 
   #ends(node: Node, failed: boolean): void {
     const { parent } = node
-    if (parent === null) return this.#end(node)
+    if (parent === null) return void this.#end(node)
     const { restart } = node.child
-    if (restart === 'temporary' || (restart === 'transient' && !failed)) return this.#remove(node)
+    if (restart === 'temporary' || (restart === 'transient' && !failed)) return void this.#remove(node)
     const { scope, maxRestarts } = parent.child.below!
     const concerned = this.#concerned(node)
     const counted = scope === 'one' ? node.name : 'all'
     const recent = (parent.restartsMs.get(counted) ?? []).filter((at) => this.nowMs - at < WINDOW_MS)
-    if (recent.length >= maxRestarts) return this.#giveUp(parent, concerned)
+    if (recent.length >= maxRestarts) return void this.#giveUp(parent, concerned)
     parent.restartsMs.set(counted, [...recent, this.nowMs])
     for (const member of concerned.toReversed()) {
       if (member !== node && member.child.restart === 'temporary') this.#remove(member)
@@ -748,7 +748,7 @@ class Twin {
 
   /** The count is used up: all concerned stop, and the parent fails if one of them was to run for good. */
   #giveUp(parent: Node, concerned: readonly Node[]): void {
-    if (concerned.some(({ child }) => child.restart === 'permanent')) return this.#ends(parent, true)
+    if (concerned.some(({ child }) => child.restart === 'permanent')) return void this.#ends(parent, true)
     for (const member of concerned.toReversed()) this.#remove(member)
   }
 }

@@ -145,7 +145,7 @@ export class Cohort<M extends Member> {
 
   #over(): void {
     this.#round = this.#next.shift() ?? null
-    if (this.#round !== null) return this.#goOn()
+    if (this.#round !== null) return void this.#goOn()
     for (const task of this.#afterwards.splice(0)) task()
   }
 }

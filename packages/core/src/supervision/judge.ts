@@ -114,7 +114,8 @@ function decide<C extends Member>(failed: Failed<C>, error: Error, circumstances
   const { restart = 'transient' } = member.options
   const { clock, random } = host.runtime
   try {
-    const supervisor = (holder.supervisor ??= failed.supervision.supervise())
+    holder.supervisor ??= failed.supervision.supervise()
+    const { supervisor } = holder
     const failure = {
       error,
       nowMs: clock.now(),

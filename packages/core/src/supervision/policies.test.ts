@@ -453,7 +453,12 @@ test('a childFailed message from outside is unhandled, before and after a real o
 test('a failed child makes no dead letter, and no call of unhandled, if the parent has no childFailed', async (t) => {
   const { runtime, system, events } = await world()
   const seen: string[] = []
-  system.spawn(actor('silent', (context) => (context.spawn(child).tell('fail'), {})))
+  system.spawn(
+    actor('silent', (context) => {
+      context.spawn(child).tell('fail')
+      return {}
+    }),
+  )
   const generic = actor('generic', (context) => {
     context.spawn(child).tell('fail')
     return { unhandled: (name: string) => void seen.push(name) }
@@ -621,7 +626,10 @@ test('restart limits of nested permanent actors multiply: a leaf that always fai
       supervise: oneForOne({ maxRestarts, withinMs: 1e6, backoff: AT_ONCE }),
       restart: 'permanent',
     })
-    const middle = actor('middle', (context) => (context.spawn(leaf, level(b)), {}))
+    const middle = actor('middle', (context) => {
+      context.spawn(leaf, level(b))
+      return {}
+    })
 
     system.spawn(middle, level(a))
     await runtime.advance(1_000)
@@ -814,7 +822,11 @@ function parentOfMany(
   system.spawn(
     actor(End, (context) => {
       context.watch(parent, 'gone')
-      return { gone: () => void (home.alive = false) }
+      return {
+        gone: () => {
+          home.alive = false
+        },
+      }
     }),
   )
   return home

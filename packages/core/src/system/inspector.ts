@@ -268,6 +268,6 @@ class StateCopy {
 }
 
 function nameOf(value: object): string {
-  const { constructor } = value
-  return typeof constructor === 'function' ? constructor.name : 'Object'
+  const type = value.constructor
+  return typeof type === 'function' ? type.name : 'Object'
 }

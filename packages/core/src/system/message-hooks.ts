@@ -157,13 +157,13 @@ class PassingMessage implements Origin {
   settle(value: unknown): void {
     this.#journey?.end('completed', null)
     if (this.#inner === null) return
-    if (this.#guard === null) return this.#inner.settle(value)
+    if (this.#guard === null) return void this.#inner.settle(value)
     let guarded: unknown
     try {
       guarded = this.#guard(value, 'reply')
     } catch (thrown) {
       // As between nodes.
-      return this.#inner.abandoned('not-serializable', unsentAnswer(thrown))
+      return void this.#inner.abandoned('not-serializable', unsentAnswer(thrown))
     }
     this.#inner.settle(guarded)
   }

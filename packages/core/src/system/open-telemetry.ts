@@ -115,7 +115,7 @@ class OpenTelemetryTracer implements Tracer {
   handle(message: TracedMessage, bytes: Uint8Array, call: (onEnd: (error: Error | null) => void) => void): void {
     const { context, trace, ROOT_CONTEXT } = this.#api
     const sender = this.#decode(bytes, message.isRemote)
-    if (!trace.isSpanContextValid(sender)) return call(() => {})
+    if (!trace.isSpanContextValid(sender)) return void call(() => {})
     const scope = trace.setSpanContext(ROOT_CONTEXT, sender)
     const span = this.#start('process', CONSUMER, message, scope, [{ context: sender }])
     const onEnd = (error: Error | null): void => {

@@ -137,7 +137,7 @@ class Syncing {
     const { node, version, protocol, added, removed } = this.#said(sent)
     if (node === undefined || version === undefined || typeof protocol !== 'string') return
     if (!Array.isArray(added) || !Array.isArray(removed)) return
-    if (version !== (this.#heard.get(node) ?? -1) + 1) return this.#ask(node)
+    if (version !== (this.#heard.get(node) ?? -1) + 1) return void this.#ask(node)
     this.#heard.set(node, version)
     this.#receptionist.update(node, protocol, added, removed)
   }

@@ -157,8 +157,10 @@ export class Receptionist implements Registry {
     const all = this.#refs(protocol)
     let near: Refs | null = null
     for (const [listener, reachable] of [...listeners]) {
-      if (reachable) listener((near ??= this.#refs(protocol, true)))
-      else if (!isReach) listener(all)
+      if (reachable) {
+        near ??= this.#refs(protocol, true)
+        listener(near)
+      } else if (!isReach) listener(all)
     }
   }
 

@@ -95,7 +95,7 @@ export class Reports {
       const { type, paths, messages } = event
       const steps = paths.map((path, i) => `${path} asks "${messages[i]}" of`).join(' ')
       const line = `waits for itself: ${steps} ${paths[0]}; none of them gets an answer`
-      return this.#actors.write(type, 'warn', paths[0]!, line, line)
+      return void this.#actors.write(type, 'warn', paths[0]!, line, line)
     }
     if (event.type === 'unawaited-ask') {
       const path = event.asker ?? '/'

@@ -142,7 +142,7 @@ export class GossipLoop {
     if (node.crashed || this.#ticks.get(node.uid) !== plannedMs) return
     if (node.pausedUntilMs > this.nowMs) {
       this.#ticks.set(node.uid, node.pausedUntilMs)
-      return this.#at(node.pausedUntilMs, () => this.#tick(node, node.pausedUntilMs))
+      return void this.#at(node.pausedUntilMs, () => this.#tick(node, node.pausedUntilMs))
     }
     this.#ticks.delete(node.uid)
     if (node.machine.nextMs <= this.nowMs) this.#apply(node, node.machine.tick(this.nowMs))
@@ -178,7 +178,7 @@ export class GossipLoop {
   #arrive(to: string, message: Gossip): void {
     const node = this.nodes.get(to)
     if (node === undefined || node.crashed) return
-    if (node.pausedUntilMs > this.nowMs) return this.#at(node.pausedUntilMs + 1, () => this.#arrive(to, message))
+    if (node.pausedUntilMs > this.nowMs) return void this.#at(node.pausedUntilMs + 1, () => this.#arrive(to, message))
     this.input(node, (machine) => machine.receive(message, this.nowMs))
   }
 }

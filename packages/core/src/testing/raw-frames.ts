@@ -84,15 +84,20 @@ export function uncbor(bytes: Uint8Array): unknown {
     const value = count(info)
     if (major === 0) return value
     if (major === 1) return -1 - value
-    if (major === 2) return bytes.slice(at, (at += value))
-    if (major === 3) return new TextDecoder().decode(bytes.subarray(at, (at += value)))
+    if (major === 2) return bytes.slice(skip(value), at)
+    if (major === 3) return new TextDecoder().decode(bytes.subarray(skip(value), at))
     if (major === 4) return Array.from({ length: value }, item)
     if (major === 5) return Object.fromEntries(Array.from({ length: value }, () => [item(), item()]))
     return new Tagged(value, item())
   }
+  /** Returns the position before the skipped bytes. */
+  const skip = (length: number): number => {
+    at += length
+    return at - length
+  }
   const simple = (info: number): unknown => {
-    if (info === 26) return view.getFloat32((at += 4) - 4)
-    if (info === 27) return view.getFloat64((at += 8) - 8)
+    if (info === 26) return view.getFloat32(skip(4))
+    if (info === 27) return view.getFloat64(skip(8))
     return info === 20 ? false : info === 21 ? true : info === 22 ? null : undefined
   }
   return item()

@@ -252,7 +252,7 @@ class Client {
     const [writes, reads] = [this.#writes, this.#reads]
     if (this.#refusal !== null) reject([...writes, ...reads], this.#refusal)
     // The requests wait for the first shards.
-    else if (map === null || map.shards.length === 0) return this.#wait()
+    else if (map === null || map.shards.length === 0) return void this.#wait()
     this.#writes = []
     this.#reads = []
     if (map === null || this.#refusal !== null) return

@@ -183,15 +183,15 @@ test('a change of several groups takes no revision, because each has its own', a
 slowTest('a listing joins the groups, or asks for some of them', async (t) => {
   const rows = await users(t)
   const keys = Array.from({ length: 1_100 }, (_, i) => `user/${String(i).padStart(4, '0')}`)
-  const valueOf = (i: number): User => ({ ...(i % 3 > 0 && { name: `${i}` }), ...(i % 3 < 2 && { visits: i }) })
-  await Promise.all(keys.map((key, i) => rows.put(key, valueOf(i), { timeoutMs: 60_000 })))
+  const userAt = (i: number): User => ({ ...(i % 3 > 0 && { name: `${i}` }), ...(i % 3 < 2 && { visits: i }) })
+  await Promise.all(keys.map((key, i) => rows.put(key, userAt(i), { timeoutMs: 60_000 })))
   for (const reverse of [false, true]) {
     const ordered = reverse ? keys.toReversed() : keys
     const found: [string, User][] = []
     for await (const { key, value } of rows.list({ timeoutMs: 60_000, reverse })) found.push([key, value])
     t.deepEqual(
       found,
-      ordered.map((key) => [key, valueOf(keys.indexOf(key))]),
+      ordered.map((key) => [key, userAt(keys.indexOf(key))]),
     )
     const visited: string[] = []
     for await (const { key } of rows.list({ timeoutMs: 60_000, reverse, columns: ['visits'], limit: 700 }))
@@ -258,7 +258,12 @@ class Shards {
           })
         })
       })
-    return { ref: { ask } as unknown as Ref<KeyspaceMessages<unknown>>, crash: () => void (isUp = false) }
+    return {
+      ref: { ask } as unknown as Ref<KeyspaceMessages<unknown>>,
+      crash: () => {
+        isUp = false
+      },
+    }
   }
 
   /** Does one step, if there is any. */
@@ -370,7 +375,10 @@ async function run(seed: number): Promise<HistoryEvent[]> {
       else if (one === 2) await operation('delete', null, () => rows.delete({ key: 'k' }, 0))
       else if (one === 3) {
         let known: Versioned<unknown> | undefined
-        await operation('get', null, async () => (known = await rows.get({ key: 'k' }, 0))?.value ?? null)
+        await operation('get', null, async () => {
+          known = await rows.get({ key: 'k' }, 0)
+          return known?.value ?? null
+        })
         const { value: from = null, revision = 0 } = known ?? {}
         await operation('swap', [from, row], () => put(row, revision))
       } else if (one === 4) await operation('get', null, () => listed())

@@ -124,7 +124,7 @@ export class MovingRows {
     for (;;) {
       const sights = await Promise.all(changes.map(({ key }) => this.#look(key)))
       const settled = sights.map((sight, i) => this.#settledCell(changes[i]!, sight))
-      const moving = settled.findIndex((cell) => cell === null)
+      const moving = settled.indexOf(null)
       if (moving !== -1) {
         // Puts the row into its cell again.
         const sight = sights[moving]!

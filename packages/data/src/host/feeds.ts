@@ -76,7 +76,7 @@ export class Feeds {
 
   #read(shard: number, waiter: Waiter): void {
     const copy = this.#copyOf(shard)
-    if (copy === undefined) return waiter.reply.resolve(null)
+    if (copy === undefined) return void waiter.reply.resolve(null)
     const before = this.#changed.get(shard)
     copy.ask('staleRead', { kind: 'changes', ...waiter.request }).then(
       (answer) => {

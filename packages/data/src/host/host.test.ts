@@ -268,7 +268,10 @@ test('a watcher that misses the last changes of a merged shard is told so, and g
   await during(untilShards(3))
   const seen = new Map<string, string | undefined>()
   let losses = 0
-  const onLost = (): void => (losses++, seen.clear())
+  const onLost = (): void => {
+    losses++
+    seen.clear()
+  }
   on('far').watch({ initial: true, onLost }, ({ key, value }) => void seen.set(key, value?.slice(0, 3)))
   await world.advance(2_000)
 

@@ -229,7 +229,9 @@ class HostNode {
         this.adopt(map)
         this.#isStarting = true
         this.#copies.restarted()
-        void this.#copies.loaded().then(() => void (this.#isStarting = false))
+        void this.#copies.loaded().then(() => {
+          this.#isStarting = false
+        })
       }
       this.#isLoaded = true
       this.#save()
@@ -336,7 +338,7 @@ class HostNode {
     const { map } = this
     if (map === null || map === this.#saved || !this.#isLoaded || this.#isSaving) return
     if (!areSame(map.terms, this.#terms)) return
-    if (this.#file === null) return this.#carryOut(map)
+    if (this.#file === null) return void this.#carryOut(map)
     this.#isSaving = true
     const written = this.#file.write({ node: this.#id, map }).then(() => map)
     this.#ctx.pipe(written, '$saved', '$notSaved')
@@ -383,7 +385,9 @@ class HostNode {
     this.#isResizing = true
     this.#resize(this.#control.ref, this.map)
       .catch((error) => this.#ctx.log.debug('a split or merge of shards is tried again', error))
-      .finally(() => void (this.#isResizing = false))
+      .finally(() => {
+        this.#isResizing = false
+      })
   }
 
   get loads(): readonly ShardLoad[] {
@@ -436,14 +440,16 @@ class HostNode {
     if (!isFounded) this.#tellWhoIsMissing(nowMs)
     if (!this.#isLoaded) return
     if (this.map !== null && this.#isAbandoned(this.map)) this.#forgetMap()
-    if (this.map === null) return this.#found()
+    if (this.map === null) return void this.#found()
     if (!this.#leads || this.#isBusy || this.#control === null) return
     this.#isBusy = true
     this.#conductor
       .step(this.#control.ref, this.map, this.#nodes(this.map))
       // The next tick tries again.
       .catch((error) => this.#ctx.log.debug('a step of the keyspace failed', error))
-      .finally(() => void (this.#isBusy = false))
+      .finally(() => {
+        this.#isBusy = false
+      })
   }
 
   /** Whether the first shards exist. */
@@ -557,7 +563,9 @@ class HostNode {
         : group
     this.#change((map) => ({ ...map, control: without(map.control), shards: map.shards.map(without) }))
       .catch(() => {})
-      .finally(() => void (this.#isGivingAway = false))
+      .finally(() => {
+        this.#isGivingAway = false
+      })
   }
 
   /**
@@ -577,7 +585,7 @@ class HostNode {
     const others = this.#staying
       .filter(({ node, uid }) => map?.draining.includes(node) === false && !silent.has(uid))
       .map(({ node }) => node)
-    if (map === null || this.#copies.size === 0 || others.length === 0) return this.#leaving.resolve()
+    if (map === null || this.#copies.size === 0 || others.length === 0) return void this.#leaving.resolve()
     if (this.#options.disk !== null) {
       const isNeeded = (group: Group): boolean => isMissed(group, this.#id, others)
       if (groupsOf(map).some(isNeeded)) this.#giveAway(isNeeded)
@@ -586,7 +594,9 @@ class HostNode {
       this.#isDraining = true
       this.#drain({ node: this.#id, isDraining: true })
         .catch(() => {})
-        .finally(() => void (this.#isDraining = false))
+        .finally(() => {
+          this.#isDraining = false
+        })
     }
   }
 

@@ -116,7 +116,10 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQues
       const { batches, nowMs, fence = this.#fence } = operation
       return batches.map((batch) => (fence === this.#fence ? this.#write(batch, nowMs) : { elsewhere: true }))
     }
-    if (operation.kind === 'claim') return (this.#fence = ++this.#revision)
+    if (operation.kind === 'claim') {
+      this.#fence = ++this.#revision
+      return this.#fence
+    }
     if (operation.kind === 'expire') return this.#expire(operation.nowMs)
     return this.#transfers.apply(operation)
   }

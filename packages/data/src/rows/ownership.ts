@@ -64,6 +64,7 @@ export class Ownership {
         continue
       }
       if (piece.from < span.from) add({ ...piece, to: span.from })
+      // biome-ignore lint/complexity/useMathMinMax: these are strings
       const from = piece.from < span.from ? span.from : piece.from
       const endsInside = span.to !== null && (piece.to === null || span.to < piece.to)
       add({ ...piece, ...change, from, to: endsInside ? span.to : piece.to })

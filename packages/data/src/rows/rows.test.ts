@@ -555,7 +555,10 @@ test('a transfer announces the new owner once, before the source deletes its row
 
 function direct(machine: RowsMachine, onWrite: () => void = () => {}): ShardClient {
   return {
-    write: async (operation) => machine.apply((onWrite(), operation)),
+    write: async (operation) => {
+      onWrite()
+      return machine.apply(operation)
+    },
     read: async (question) => machine.query(question),
   }
 }

@@ -129,7 +129,7 @@ class BalancedRef implements Balanced<AnyProtocol>, Choices<BalancedTarget> {
     const { name, payload, options, dueMs } = asked
     const nowMs = this.#clock.now()
     const target = this.#pick(name, payload, nowMs)
-    if (target === undefined) return asked.reject(asked.lastError ?? new NoRouteesError('balanced'))
+    if (target === undefined) return void asked.reject(asked.lastError ?? new NoRouteesError('balanced'))
     asked.target = target
     const left = dueMs === Number.POSITIVE_INFINITY ? options : { ...options, timeoutMs: Math.max(0, dueMs - nowMs) }
     this.#chooser.ask(target, name, payload, left, asked)

@@ -159,7 +159,8 @@ export class Chooser<T extends Askable> {
 
   /** Asks the target that was picked last. */
   ask(target: T, name: string, payload: unknown, options: AskOptions, listener: OutcomeListener): void {
-    if (this.#hearsReports && target.reports === true) return this.#askToServe(target, name, payload, options, listener)
+    if (this.#hearsReports && target.reports === true)
+      return void this.#askToServe(target, name, payload, options, listener)
     const sentMs = this.#clock.now()
     this.#choices.started(target)
     this.#settle(target, target.ref.ask(name, payload, options), sentMs, listener, (value) => {

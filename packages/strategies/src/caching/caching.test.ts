@@ -223,7 +223,9 @@ async function machine() {
     clear: () => memory.clear(),
     size: () => memory.size(),
   }
-  const set = (byMs: number): void => void (offMs += byMs)
+  const set = (byMs: number): void => {
+    offMs += byMs
+  }
   return { time, system, store, set }
 }
 
@@ -362,6 +364,7 @@ test('a cache keeps running when its loader, store or listener fails', async (t)
 test('a loader may return any thenable', async (t) => {
   const { runtime, system } = await loadStage()
   // As query builders do.
+  // biome-ignore lint/suspicious/noThenProperty: a thenable on purpose
   const query = { then: (resolve: (value: string) => void) => resolve('row') }
   const ref = system.spawn(cache<string>(new MemoryStore(), { load: () => query as never }))
   t.is(await within(runtime, ref.ask('get', 'k')), 'row')

@@ -11,7 +11,7 @@ export interface SaveTimer {
 
 /** A caller that waits until its write is saved. */
 interface Writer {
-  resolve(nothing: void): void
+  resolve(): void
   reject(error: unknown): void
 }
 

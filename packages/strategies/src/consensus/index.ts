@@ -14,14 +14,14 @@ export {
   paxosRegister,
 } from './paxos/atomic-register.ts'
 export { PaxosRegister, type PaxosRegisterOptions } from './paxos/paxos-register.ts'
-export { type Accepted, type Ballot, type Change, type Changed } from './paxos/proposal.ts'
+export type { Accepted, Ballot, Change, Changed } from './paxos/proposal.ts'
 export { ConflictLostError, type ProposerRuntime } from './paxos/proposer.ts'
 export { raftBackup, restoreRaft } from './raft/backup.ts'
 export { type RaftClient, type RaftClientOptions, raftClient } from './raft/client.ts'
-export { type Configuration, type ConfigurationChange, type MemberChange } from './raft/core/configuration.ts'
-export { type SnapshotId } from './raft/core/message.ts'
-export { type Entry, type EntryId } from './raft/core/raft-log.ts'
-export { type HardState, type Persist, type PersistToken, type Role, type Stored } from './raft/core/ready.ts'
+export type { Configuration, ConfigurationChange, MemberChange } from './raft/core/configuration.ts'
+export type { SnapshotId } from './raft/core/message.ts'
+export type { Entry, EntryId } from './raft/core/raft-log.ts'
+export type { HardState, Persist, PersistToken, Role, Stored } from './raft/core/ready.ts'
 export {
   FoundersDifferError,
   HistoryLostError,
@@ -30,10 +30,10 @@ export {
   RaftStorageDamagedError,
   SessionExpiredError,
 } from './raft/errors.ts'
-export { type RaftEvent } from './raft/events.ts'
+export type { RaftEvent } from './raft/events.ts'
 export { type RaftGroup, raftGroup } from './raft/group.ts'
 export { type RaftMachine, type RaftOptions, raft, raftGuarantee } from './raft/raft.ts'
-export { type MemberReport, type RaftGroupStatus, type RaftStatus } from './raft/status.ts'
+export type { MemberReport, RaftGroupStatus, RaftStatus } from './raft/status.ts'
 export {
   type DiskRaftStorageOptions,
   diskRaftStorage,
@@ -42,5 +42,5 @@ export {
   sharedRaftLog,
 } from './raft/storage/disk.ts'
 export { memoryRaftStorage } from './raft/storage/memory.ts'
-export { type RaftStorage, type StateChunks, type StoredSnapshot } from './raft/storage.ts'
+export type { RaftStorage, StateChunks, StoredSnapshot } from './raft/storage.ts'
 export type { ArbiterOptions, GroupView, ViewStore } from './raft/views.ts'

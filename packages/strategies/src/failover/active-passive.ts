@@ -156,7 +156,10 @@ class Candidate {
   #answered(grant: Grant, askedAtMs: number, renewed: boolean): void {
     this.#asking = false
     if (this.#ctx.signal.aborted) return
-    if (!grant.granted || (renewed && this.#service === null)) return renewed ? this.#deactivate() : undefined
+    if (!grant.granted || (renewed && this.#service === null)) {
+      if (renewed) this.#deactivate()
+      return
+    }
     const validUntilMs = askedAtMs + this.#ttlMs
     if (validUntilMs <= this.#ctx.clock.now()) return
     this.#validUntilMs = validUntilMs

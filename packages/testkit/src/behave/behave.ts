@@ -13,6 +13,7 @@ export interface BehaveOptions extends SpawnOptions {
  * Arguments after the actor. The options must contain `args` if its set-up takes any, or `argsFrom` if they refer to
  * stand-ins.
  */
+// biome-ignore lint/suspicious/noConfusingVoidType: a set-up without arguments has `void`
 export type BehaveArgs<A> = [A] extends [void]
   ? [options?: BehaveOptions]
   : [options: BehaveOptions & ({ readonly args: A } | { readonly argsFrom: (standIn: StandIn) => A })]

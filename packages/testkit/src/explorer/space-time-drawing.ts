@@ -1,5 +1,5 @@
 /** Drawing functions of the script of a space-time diagram, as text. They use the names of that script. */
-export const SPACE_TIME_DRAWING: string = String.raw`function draw() {
+export const SPACE_TIME_DRAWING: string = `function draw() {
   g.clearRect(0, 0, width, height)
   g.fillStyle = colours.back
   g.fillRect(0, 0, width, height)

@@ -11,10 +11,10 @@ export function applyNemesis(world: World, action: NemesisAction): void {
   const { network } = world
   switch (action.op) {
     case 'heal':
-      return network.heal()
+      return void network.heal()
     case 'partition': {
       const groups = action.groups.map((group) => group.filter((name) => world.has(name)))
-      return network.partition(groups, { oneWay: action.oneWay ?? false })
+      return void network.partition(groups, { oneWay: action.oneWay ?? false })
     }
     case 'cut':
     case 'restore':
@@ -38,15 +38,15 @@ function applyToNode(world: World, action: Extract<NemesisAction, { readonly nod
       world.crash(action.node)
       return void world.boot(action.node, action.version)
     case 'clock':
-      return world.setClock(action.node, action)
+      return void world.setClock(action.node, action)
     case 'disk':
-      return world.setDisk(action.node, action.changes)
+      return void world.setDisk(action.node, action.changes)
     case 'fuzz':
-      return sendMalformed(world, action)
+      return void sendMalformed(world, action)
     case 'slow':
-      return world.slow(action.node, action.turnMs)
+      return void world.slow(action.node, action.turnMs)
     default:
-      return world[action.op](action.node)
+      return void world[action.op](action.node)
   }
 }
 

@@ -88,34 +88,34 @@ class Swarm {
     switch (kind) {
       case 'crash':
       case 'wipe':
-        return this.#down(kind, atMs, random)
+        return void this.#down(kind, atMs, random)
       case 'upgrade':
-        return this.#upgrade(atMs, random)
+        return void this.#upgrade(atMs, random)
       case 'pause':
-        return this.#onNode(atMs, random, (node) => [
+        return void this.#onNode(atMs, random, (node) => [
           { op: 'pause', node },
           { op: 'resume', node },
         ])
       case 'slow':
-        return this.#onNode(atMs, random, (node) => [
+        return void this.#onNode(atMs, random, (node) => [
           { op: 'slow', node, turnMs: 1 + random.below(20) },
           { op: 'slow', node, turnMs: 0 },
         ])
       case 'slow-disk':
       case 'disk-errors':
       case 'disk-lies':
-        return this.#disk(kind, atMs, random)
+        return void this.#disk(kind, atMs, random)
       case 'clock':
-        return this.#clock(atMs, random)
+        return void this.#clock(atMs, random)
       case 'partition':
-        return this.#partition(atMs, random)
+        return void this.#partition(atMs, random)
       case 'clog':
-        return this.#clog(atMs, random)
+        return void this.#clog(atMs, random)
       case 'fuzz':
-        return this.#fuzz(atMs, random)
+        return void this.#fuzz(atMs, random)
       case 'reset': {
         const [from, to] = this.#pair(random)
-        return this.#add(atMs, { op: 'reset', from, to })
+        return void this.#add(atMs, { op: 'reset', from, to })
       }
     }
   }

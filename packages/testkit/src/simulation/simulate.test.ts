@@ -42,7 +42,8 @@ function counted(seed: number, options: Partial<SimulateOptions> = {}): Promise<
 }
 
 function firstRuns(): Promise<Run[]> {
-  return (first ??= runSeedsInTurn())
+  first ??= runSeedsInTurn()
+  return first
 }
 
 async function runSeedsInTurn(): Promise<Run[]> {
@@ -394,7 +395,7 @@ test('an uncaught error or rejection is a crash violation that names the node', 
   for (const [name, start] of Object.entries(cases)) {
     const violation = await violationOf({ start })
     t.like(violation, { kind: 'crash', name, node: 'n1' })
-    t.regex((violation as { readonly message: string }).message, /oops[^]*simulate\.test\.ts/)
+    t.regex((violation as { readonly message: string }).message, /oops[\s\S]*simulate\.test\.ts/)
   }
 })
 
@@ -417,7 +418,7 @@ test('a client may fail with errors of an unavailable cluster, and any other err
     node: 'c1',
   })
   const thrown = await violationOf({ clients: 1, client: () => Promise.reject(new RangeError('oops')) })
-  t.regex(messageOf(thrown), /oops[^]*a client may reject with an AskError/)
+  t.regex(messageOf(thrown), /oops[\s\S]*a client may reject with an AskError/)
 })
 
 slowTest('an endless series of turns, or of messages in one turn, at one instant is a violation', async (t) => {

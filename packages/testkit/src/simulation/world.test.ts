@@ -556,7 +556,10 @@ test('the event loop of the host gets a turn after 5 ms of work, however long tu
   }
   const loop = new EventLoop(new Trace(false), () => t.fail(), new Timed(null))
   const process = new Process('a', 1, new VirtualClock(loop, 0), null)
-  for (let i = 0; i < 1_000; i++) loop.at(process, i, () => void (nowMs += i < 500 ? 0.01 : 20))
+  for (let i = 0; i < 1_000; i++)
+    loop.at(process, i, () => {
+      nowMs += i < 500 ? 0.01 : 20
+    })
 
   await loop.run(10_000, () => false)
 

@@ -215,13 +215,13 @@ export class PendingAsk implements Origin, LazyTimeout {
   }
 
   settle(value: unknown): void {
-    if ((this.#state & OVER) !== 0) return this.answeredLate()
+    if ((this.#state & OVER) !== 0) return void this.answeredLate()
     this.finish()
     this.succeedWith(value)
   }
 
   fail(error: Error, reason: 'handler' | 'refused'): void {
-    if (this.settled) return this.answeredLate()
+    if (this.settled) return void this.answeredLate()
     const cause = reason === 'handler' ? asFailure(this.#target.path, error) : asRefusal(error)
     this.reject('failed', reason, cause.message, { cause })
   }
@@ -242,8 +242,8 @@ export class PendingAsk implements Origin, LazyTimeout {
   }
 
   protected unanswered(outcome: AskOutcome, reason: AskFailureReason, detail: string, cause?: Error): void {
-    if (cause === undefined) return this.reject(outcome, reason, detail)
-    if (this.settled) return this.answeredLate()
+    if (cause === undefined) return void this.reject(outcome, reason, detail)
+    if (this.settled) return void this.answeredLate()
     const refusal = asRefusal(cause)
     this.reject(outcome, reason, refusal.message, { cause: refusal })
   }

@@ -209,7 +209,8 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     }
     this.mode |= QUEUED
     const waiting = this.ownWaiting
-    const mailbox = (waiting.mailbox ??= new UnboundedMailbox())
+    waiting.mailbox ??= new UnboundedMailbox()
+    const { mailbox } = waiting
     const { interleavedNames } = this
     if (hooks === null && interleavedNames === null) waiting.plainMailbox = mailbox
     if (interleavedNames?.has(nameOf(head)) === true && interleaving.enqueue(this, waiting, mailbox, head, payload))
@@ -273,7 +274,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
 
   /** Takes an entry of the ring. */
   receive(head: unknown, payload: unknown): void {
-    if (this.mode !== DIRECT) return this.receiveQueued(head, payload)
+    if (this.mode !== DIRECT) return void this.receiveQueued(head, payload)
     this.inRing--
     if (typeof head === 'string') this.handleTell(head, payload)
     else this.handleFrom(head as Origin, payload)
@@ -287,9 +288,9 @@ export class Cell extends Asker implements Runnable, LocalTarget {
   }
 
   private receiveQueued(head: unknown, payload: unknown): void {
-    if (head === VISIT) return this.visit()
-    if (head === START) return this.startInTurn()
-    if (head === interleaving.VISIT_INTERLEAVED) return interleaving.visit(this)
+    if (head === VISIT) return void this.visit()
+    if (head === START) return void this.startInTurn()
+    if (head === interleaving.VISIT_INTERLEAVED) return void interleaving.visit(this)
     this.inRing--
     const waiting = this.ownWaiting
     if (this.canHandle && waiting.deferred === null) this.handle(head as Head, payload)
@@ -312,7 +313,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     waiting.visitPosted = false
     if (!this.canHandle) {
       this.dispatcher.putAside()
-      return this.schedule()
+      return void this.schedule()
     }
     const { dispatcher } = this
     const most = dispatcher.beginVisit()
@@ -320,7 +321,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     // Nearly always there is but one queue, and whatever makes another one disturbs the visit.
     const sole = waiting.deferred === null && waiting.interleaved === null ? waiting.mailbox : null
     this.mode &= ~DISTURBED
-    // Math.min would have it counted in floating point.
+    // biome-ignore lint/complexity/useMathMinMax: Math.min would have it counted in floating point
     for (let left = queued < most ? queued : most; left > 0; left--) {
       const queue = sole === null ? takeOldest(waiting) : sole.take() ? sole : null
       if (queue === null) break
@@ -489,7 +490,8 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     const { head, payload } = this.dispatcher
     waiting.busy = true
     this.useQueues()
-    const turn = (waiting.turn ??= new PendingTurn(this))
+    waiting.turn ??= new PendingTurn(this)
+    const { turn } = waiting
     turn.head = (head as Head | undefined) ?? null
     turn.payload = payload
     turn.sinceMs = this.dispatcher.lastLookMs
@@ -530,13 +532,13 @@ export class Cell extends Asker implements Runnable, LocalTarget {
   /** Whether a handler of the present incarnation is pending, as `turn`. */
   isPending(turn: PendingTurn): boolean {
     const { waiting } = this
-    return waiting !== null && waiting.busy && waiting.turn === turn
+    return waiting?.busy === true && waiting.turn === turn
   }
 
   /** The pending handler, unless an interleaved one is being called. */
   private get pendingOwn(): PendingTurn | null {
     const { waiting } = this
-    return waiting !== null && waiting.busy && !waiting.interleaving ? waiting.turn : null
+    return waiting?.busy && !waiting.interleaving ? waiting.turn : null
   }
 
   /** Name of the message whose handler is pending; null when none is. */
@@ -662,7 +664,9 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     const place = this.pendingOwn ?? this.dispatcher
     place.head = null
     place.payload = undefined
-    const stash = (this.ownWaiting.stash ??= new Stash())
+    const { ownWaiting } = this
+    ownWaiting.stash ??= new Stash()
+    const { stash } = ownWaiting
     stash.messages.push(head, payload)
   }
 
@@ -702,7 +706,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
 
   get pendingHead(): Head {
     const { waiting } = this
-    return waiting !== null && waiting.busy ? (waiting.turn!.head ?? '') : ''
+    return waiting?.busy ? (waiting.turn!.head ?? '') : ''
   }
 
   get endLimit(): Deadline | null {
@@ -735,7 +739,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
    */
   private postStart(): void {
     const { dispatcher } = this
-    if (dispatcher.inStep) return dispatcher.signal(this, 'start')
+    if (dispatcher.inStep) return void dispatcher.signal(this, 'start')
     this.mode |= FRESH
     dispatcher.post(this, START, undefined)
   }
@@ -856,7 +860,9 @@ export class Cell extends Asker implements Runnable, LocalTarget {
   spawn(actor: AnyActor, options: AnySpawnOptions): Cell {
     if (this.state >= RESTARTING)
       throw new SystemStoppedError(this.path, `start "${options.name ?? actor.id}" below it`)
-    const children = (this.ownLife.children ??= new Children())
+    const { ownLife } = this
+    ownLife.children ??= new Children()
+    const { children } = ownLife
     if (options.name !== undefined && children.named(options.name) !== null)
       throw new NameTakenError(`${this.path}/${options.name}`)
     const child = new Cell(this.host, this, actor, options)
@@ -919,7 +925,9 @@ export class Cell extends Asker implements Runnable, LocalTarget {
       watcher.terminated('not-found')
       return
     }
-    const watchers = (this.ownLife.watchers ??= new Set())
+    const { ownLife } = this
+    ownLife.watchers ??= new Set()
+    const { watchers } = ownLife
     watchers.add(watcher)
   }
 

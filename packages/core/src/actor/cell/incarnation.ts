@@ -270,7 +270,7 @@ export class Incarnation implements Context<AnyProtocol> {
   }
 
   get hasCleanUps(): boolean {
-    return this.#belongings !== null && this.#belongings.hasCleanUps
+    return this.#belongings?.hasCleanUps === true
   }
 
   /** Runs the clean-ups, the last one first. @returns a promise only when one of them is asynchronous */

@@ -114,8 +114,8 @@ export function handle(cell: Cell, queued: Head, payload: unknown): void {
   waiting.interleaving = false
   cell.origin = pending
   const promise = promiseOf(result)
-  if (promise !== null) return awaitTurn(cell, promise, head, answerTo)
-  if (failure !== null) return cell.turnFailed(head, answerTo, failure)
+  if (promise !== null) return void awaitTurn(cell, promise, head, answerTo)
+  if (failure !== null) return void cell.turnFailed(head, answerTo, failure)
   answerTo?.settle(result)
   cell.host.hooks?.handled(head, null)
 }

@@ -135,7 +135,9 @@ function kill(cell: Cell, why: string): void {
   countRestarting(cell.state, STOPPING)
   cell.state = STOPPING
   cell.rejectOffers()
-  const ending = (cell.ownLife.ending ??= new Ending(false))
+  const { ownLife } = cell
+  ownLife.ending ??= new Ending(false)
+  const { ending } = ownLife
   ending.reason = 'killed'
   killChildren(cell, why)
   terminate(cell, ending)
@@ -158,7 +160,7 @@ function windDown(
   reason: TerminationReason,
   details: EndingDetails = {},
 ): void {
-  if (cell.state >= towards) return release(cell)
+  if (cell.state >= towards) return void release(cell)
   // Most actors that are started and stopped in great number leave nothing behind: they need no record of their end.
   if (details === STOPPED_ITSELF && cell.state === RUNNING && cell.life === null) {
     cell.endAfterTurn()
@@ -173,7 +175,8 @@ function windDown(
   cell.state = towards
   if (towards === STOPPING) cell.rejectOffers()
   const { ownLife } = cell
-  const ending = (ownLife.ending ??= new Ending(!started && ownLife.restarts === 0))
+  ownLife.ending ??= new Ending(!started && ownLife.restarts === 0)
+  const { ending } = ownLife
   ending.redirect(reason, details)
   cell.incarnation?.abort()
   if (details.held === true) ending.phase = HELD
@@ -228,7 +231,7 @@ function step(cell: Cell): void {
   }
   ending.phase = CLEANING
   const cleaning = incarnation?.cleanUp() ?? null
-  if (cleaning === null) return cleanedUp(cell)
+  if (cleaning === null) return void cleanedUp(cell)
   limitEnding(cell, ending)
   // Clean-ups that outlived their time say nothing about the present incarnation.
   void cleaning.then(() => incarnation === cell.incarnation && post(cell, 'cleaned-up'))
@@ -496,9 +499,14 @@ function cohortBelow({ life }: Cell, supervision: Supervision | undefined): Coho
 export function joinCohort(parent: Cell, child: Cell): void {
   const { supervise } = child.options
   if (supervise?.scope !== 'all' && supervise?.scope !== 'rest') return
-  const cohorts = (parent.ownLife.cohorts ??= new Map())
+  const { ownLife } = parent
+  ownLife.cohorts ??= new Map()
+  const { cohorts } = ownLife
   let cohort = cohorts.get(supervise)
-  if (cohort === undefined) cohorts.set(supervise, (cohort = new Cohort<Cell>(cohortHome(parent))))
+  if (cohort === undefined) {
+    cohort = new Cohort<Cell>(cohortHome(parent))
+    cohorts.set(supervise, cohort)
+  }
   cohort.size++
   // While its siblings are being restarted, it waits and starts with them.
   if (cohort.joins(child)) windDown(child, RESTARTING, 'stopped')

@@ -124,7 +124,7 @@ class Consuming {
       known.missing = false
       this.#producers.set(known)
       // After a refusal one message is enough to see whether there is space again.
-      return this.#confirm(known, 0, known.refused ? known.queue.length + 1 : this.#settings.window)
+      return void this.#confirm(known, 0, known.refused ? known.queue.length + 1 : this.#settings.window)
     }
     // The message of the last session takes space until the target has answered it.
     if (known?.busy) return void this.#successors.set(id, hello)
@@ -153,7 +153,7 @@ class Consuming {
     producer.missing = !isAccepted
     producer.refused = !isAccepted
     // The producer sends nothing more until there is space.
-    if (!isAccepted) return this.#confirm(producer, next, producer.queue.length)
+    if (!isAccepted) return void this.#confirm(producer, next, producer.queue.length)
     this.#next(producer)
   }
 
@@ -166,7 +166,7 @@ class Consuming {
     const successor = this.#successors.get(id)
     if (successor !== undefined) {
       this.#successors.delete(id)
-      return this.$hello(successor)
+      return void this.$hello(successor)
     }
     const number = producer.handled + 1
     if (error !== null && ++producer.attempts < this.#settings.maxAttempts) {
@@ -175,7 +175,7 @@ class Consuming {
         const again = `and is tried again each ${this.#settings.retryMs} ms: ${error.message}`
         warnLimited(this.#context, `${what} was not handled, ${again}`, undefined, 'unhandled')
       }
-      return this.#rest(producer)
+      return void this.#rest(producer)
     }
     if (error !== null) this.#context.log.error(`message ${number} of producer "${id}" is given up`, error)
     producer.attempts = 0
@@ -239,7 +239,7 @@ class Consuming {
   /** Gives the target the first message of a producer. */
   #next(producer: KnownProducer): void {
     if (producer.busy || producer.resting || producer.queue.length === 0) return
-    if (this.#pending > 0 && this.#overdueBytes > this.#settings.bufferBytes) return this.#rest(producer)
+    if (this.#pending > 0 && this.#overdueBytes > this.#settings.bufferBytes) return void this.#rest(producer)
     producer.busy = true
     this.#pending++
     const { id } = producer

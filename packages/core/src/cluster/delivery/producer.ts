@@ -206,7 +206,7 @@ class Producing {
   $confirmed(message: Confirmed): void {
     if (!isConfirmed(message) || message.session !== this.#session || message.consumer !== this.#consumer?.id) return
     const { seq, upTo, missing } = message
-    if (seq > this.#known) return this.#beginAnew(seq)
+    if (seq > this.#known) return void this.#beginAnew(seq)
     this.#confirm(Math.min(seq, this.#sent))
     this.#upTo = Math.max(this.#confirmed, upTo)
     // The consumer has dropped all messages after the gap.
@@ -249,7 +249,7 @@ class Producing {
     this.#hasProgressed = false
     const [other] = this.#near
     // Not as soon as a connection is lost, because most come back. Another consumer would handle the same messages again.
-    if (other !== undefined && !this.#near.some(({ id }) => id === this.#consumer?.id)) return this.#connect(other)
+    if (other !== undefined && !this.#near.some(({ id }) => id === this.#consumer?.id)) return void this.#connect(other)
     // A message was lost, or the consumer has restarted. It answers with what it misses.
     if (isStuck) this.#hello()
   }

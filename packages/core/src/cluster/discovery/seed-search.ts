@@ -68,7 +68,7 @@ export class SeedSearch {
     // After a failed lookup the seeds found before stay connected.
     if (addresses !== null) remoting.followSeeds(addresses)
     if (this.#members === null || this.#members.isUp) {
-      return this.#report(failure === null ? null : toError(failure).message, nowMs)
+      return void this.#report(failure === null ? null : toError(failure).message, nowMs)
     }
     this.#founding.found(addresses, nowMs)
     const view = {

@@ -194,21 +194,21 @@ export class ClusterView {
   learn(theirs: MemberRecord, isRumour: boolean, nowMs: number): void {
     const { uid } = theirs.info
     const ours = this.members.get(uid)
-    if (ours === undefined) return this.#add(theirs, isRumour, nowMs)
+    if (ours === undefined) return void this.#add(theirs, isRumour, nowMs)
     if (isSameRecord(ours, theirs)) return
     if (ours.state >= DOWN && theirs.state < DOWN) {
       // The sender does not know yet that it is down.
       this.effects.rumours.add(uid)
       return
     }
-    if (uid === this.uid) return this.#learnOfSelf(theirs, nowMs)
+    if (uid === this.uid) return void this.#learnOfSelf(theirs, nowMs)
     this.change(merge(ours, theirs), nowMs, isRumour || theirs.opinion !== ALIVE || theirs.state >= DOWN)
   }
 
   #learnOfSelf(theirs: MemberRecord, nowMs: number): void {
     const { own } = this
     // Also when the decision is not confirmed by all: others may already rely on it.
-    if (theirs.state >= CONDEMNED) return this.stopSelf('declared-down', nowMs)
+    if (theirs.state >= CONDEMNED) return void this.stopSelf('declared-down', nowMs)
     const { state, upNumber } = merge(own, { ...theirs, state: Math.min(theirs.state, UP) })
     const isAccused = theirs.opinion !== ALIVE && theirs.incarnation >= own.incarnation
     if (isAccused) this.detector.accused()
@@ -277,7 +277,7 @@ export class ClusterView {
       this.detector.suspect(uid, all, nowMs)
       // The ping tells the suspect, which can contradict at once. In a large cluster rumours do that.
       if (all <= SMALL_CLUSTER && uid !== this.uid) this.effects.send('ping', uid)
-      return this.effects.emit('member-suspected', record)
+      return void this.effects.emit('member-suspected', record)
     }
     this.detector.clear(uid)
     // Also for a leaving member: it may have stopped, or be on the other side of a partition, where it counts.

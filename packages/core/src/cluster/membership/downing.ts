@@ -173,8 +173,8 @@ export class Downing {
   #decide(electorate: readonly MemberRecord[], nowMs: number): void {
     this.#decided = this.#view.version
     const decisions = this.#decisions(electorate)
-    if (decisions.every((decision) => decision === CONTINUE)) return this.#condemn(electorate, nowMs)
-    if (decisions.some(isStop)) return this.#stopSide(electorate, 'partition', nowMs)
+    if (decisions.every((decision) => decision === CONTINUE)) return void this.#condemn(electorate, nowMs)
+    if (decisions.some(isStop)) return void this.#stopSide(electorate, 'partition', nowMs)
     this.#claim(electorate)
   }
 
@@ -205,7 +205,7 @@ export class Downing {
   #execute(nowMs: number): void {
     const { members, uid, version } = this.#view
     if (this.#decided !== version || !this.#isSplit || this.#isNewcomer || this.#claimant !== null)
-      return this.#agreement.rest()
+      return void this.#agreement.rest()
     const electorate = members.electorate()
     const condemned = electorate.filter(({ state }) => state === CONDEMNED)
     const others = sideOf(electorate).filter(({ info }) => info.uid !== uid)
@@ -253,7 +253,7 @@ export class Downing {
       return
     }
     this.#claimant = null
-    if (claimant.info.uid === uid) return effects.unclaim()
+    if (claimant.info.uid === uid) return void effects.unclaim()
     // A claimant that is down was refused, and its whole side with it. One that was leaving is down for another reason.
     const state = members.get(claimant.info.uid)?.state ?? DOWN
     if (claimant.state < LEAVING && state >= DOWN) this.#view.stopSelf('lease-refused', nowMs)

@@ -268,7 +268,7 @@ export class Membership {
     const { members, effects, detector } = this.#view
     switch (kind) {
       case 'ping':
-        return effects.send('ack', from, number)
+        return void effects.send('ack', from, number)
       case 'ack': {
         const probed = detector.probed(number)
         if (probed !== null) this.#hear(probed, nowMs)
@@ -282,7 +282,7 @@ export class Membership {
       case 'sync':
       case 'compare':
       case 'page':
-        return this.#syncing.answer(gossip)
+        return void this.#syncing.answer(gossip)
       case 'call':
         effects.send('present', from, members.electorateDigest)
         break
@@ -292,7 +292,7 @@ export class Membership {
         this.#votes.answered(from, number)
         break
       case 'heard':
-        return this.#votes.learnHeard(gossip, nowMs)
+        return void this.#votes.learnHeard(gossip, nowMs)
       case 'news':
         return
     }
@@ -340,7 +340,7 @@ class Promotion {
 
   pass(nowMs: number): void {
     const { members, uid } = this.#view
-    if (!this.#isDue(nowMs)) return this.#agreement.rest()
+    if (!this.#isDue(nowMs)) return void this.#agreement.rest()
     const electorate = members.electorate()
     const nominated = electorate.filter(isNominated)
     const others = electorate.filter(({ info }) => info.uid !== uid)

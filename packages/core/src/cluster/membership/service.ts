@@ -188,16 +188,15 @@ export class MembershipService {
   #do(effect: MembershipEffect): void {
     switch (effect.type) {
       case 'send':
-        return this.#send(effect.to, effect.message)
+        return void this.#send(effect.to, effect.message)
       case 'event':
-        return effect.event.member.uid === this.#system.uid
-          ? this.#selfChanged(effect.event)
-          : this.#memberChanged(effect.event)
+        if (effect.event.member.uid === this.#system.uid) return void this.#selfChanged(effect.event)
+        return void this.#memberChanged(effect.event)
       case 'claim':
         if (this.#lease === null) this.#apply(this.#machine.claimed(false, this.#nowMs))
-        return this.#lease?.claim()
+        return void this.#lease?.claim()
       case 'unclaim':
-        return this.#lease?.giveUp()
+        return void this.#lease?.giveUp()
     }
   }
 

@@ -116,7 +116,7 @@ export class Votes {
     const isWhole = unreachable + condemned === 0
     if (joining > 0) this.#grant(nowMs)
     const expired = isWhole && members.oldest()?.info.uid === uid ? this.#expired(nowMs) : []
-    if (expired.length === 0) return this.#agreement.rest()
+    if (expired.length === 0) return void this.#agreement.rest()
     const others = members.electorate().filter(({ info }) => info.uid !== uid)
     if (!this.#agreement.isReached(others, [], nowMs)) return
     this.#agreement.rest()

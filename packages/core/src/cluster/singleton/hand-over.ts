@@ -114,7 +114,7 @@ export class Departure {
    */
   proceed(isHere: boolean, host: ActorRef<SingletonManager> | null): void {
     if (this.#replies.length === 0) return
-    if (this.#untilMs <= this.#context.clock.now()) return this.end()
+    if (this.#untilMs <= this.#context.clock.now()) return void this.end()
     if (isHere) return
     if (host === null) {
       if (this.#peers.candidates.willing.length === 0) this.end()

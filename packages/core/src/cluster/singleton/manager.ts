@@ -234,7 +234,7 @@ class Managing {
       if (!(isChosen && isLatest) && tenure.moveUntilMs === null) this.#beginMove(tenure)
       return
     }
-    if (!isChosen) return this.#campaign.end()
+    if (!isChosen) return void this.#campaign.end()
     const agreed = this.#campaign.collect(again)
     if (agreed !== null && this.#nowMs >= this.#takeoverMs) this.#start(agreed)
   }

@@ -111,9 +111,9 @@ export class LeaseKeeper {
       this.#takenMs = nowMs
       this.#sureUntilMs = beganMs + ttlMs
       this.#askIn(ttlMs / RENEWALS)
-      return this.#options.claimed(true)
+      return void this.#options.claimed(true)
     }
-    if (nowMs - this.#claimedMs < PATIENCE * ttlMs) return this.#askIn(ttlMs / TRIES)
+    if (nowMs - this.#claimedMs < PATIENCE * ttlMs) return void this.#askIn(ttlMs / TRIES)
     this.#claimedMs = null
     this.#options.claimed(false)
   }

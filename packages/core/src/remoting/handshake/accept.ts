@@ -86,20 +86,20 @@ export class Acceptor {
   /** Handles a frame of a link that is not open yet. */
   greeted(by: Introduction, bytes: Uint8Array): void {
     const { guard } = this.#settings
-    if (guard === null) return this.#introduced(by, bytes)
-    if (by.proofs === null) return this.#challenged(by, bytes, guard)
+    if (guard === null) return void this.#introduced(by, bytes)
+    if (by.proofs === null) return void this.#challenged(by, bytes, guard)
     const hello = decodeGreeting(this.#remoting.cbor, bytes)
     if (hello.troupe !== 'proven') throw misplaced(hello, 'a proof')
-    if (!by.proofs.accepts(hello)) return this.#reject(by, 'secret', OTHER_SECRET)
+    if (!by.proofs.accepts(hello)) return void this.#reject(by, 'secret', OTHER_SECRET)
     this.#introduced(by, hello.greeting)
   }
 
   #challenged(by: Introduction, bytes: Uint8Array, guard: Guard): void {
     const theirs = decodeGreeting(this.#remoting.cbor, bytes)
-    if (theirs.troupe === 'hello') return this.#reject(by, 'secret', ONE_SECRET)
+    if (theirs.troupe === 'hello') return void this.#reject(by, 'secret', ONE_SECRET)
     if (theirs.troupe !== 'challenge') throw misplaced(theirs, 'a challenge')
     if (commonVersion(theirs, this.#settings.dialect.versions) === null)
-      return this.#reject(by, 'protocol', 'no version in common')
+      return void this.#reject(by, 'protocol', 'no version in common')
     by.proofs = guard.accept(bytes)
     by.connection.send(by.proofs.challenge)
   }
@@ -107,11 +107,12 @@ export class Acceptor {
   #introduced(by: Introduction, bytes: Uint8Array): void {
     const { cbor } = this.#remoting
     const hello = decodeGreeting(cbor, bytes)
-    if (hello.troupe === 'challenge' && this.#settings.guard === null) return this.#reject(by, 'secret', ONE_SECRET)
+    if (hello.troupe === 'challenge' && this.#settings.guard === null)
+      return void this.#reject(by, 'secret', ONE_SECRET)
     if (hello.troupe !== 'hello') throw misplaced(hello, 'a hello')
-    if (by.proofs?.isClient && hello.role !== 'client') return this.#reject(by, 'secret', NO_CLIENT)
+    if (by.proofs?.isClient && hello.role !== 'client') return void this.#reject(by, 'secret', NO_CLIENT)
     const refused = this.#refusalFor(hello, by.connection)
-    if (refused === null) return this.#welcome(hello, by)
+    if (refused === null) return void this.#welcome(hello, by)
     if (refused.code !== 'duplicate') this.#emitRefused(hello.name, refused)
     this.#refuse(by.connection, refused, this.#sealed(by, encodeGreeting(cbor, refused)))
   }

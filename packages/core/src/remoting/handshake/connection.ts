@@ -129,7 +129,7 @@ export class Connection implements LinkHandlers {
   frame(bytes: Uint8Array): void {
     if (this.#closed) return
     try {
-      if (this.#association === null) return this.#greeting?.frame(bytes)
+      if (this.#association === null) return void this.#greeting?.frame(bytes)
       if (this.#mostBytes !== null) this.#checkSize(bytes.length, this.#mostBytes)
       this.#association.receiver.receive(bytes)
     } catch (thrown) {

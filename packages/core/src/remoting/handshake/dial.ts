@@ -221,14 +221,14 @@ function introduce(
   const proofs = guard.dial()
   const proven = (bytes: Uint8Array): void => {
     const answer = decodeGreeting(cbor, bytes)
-    if (answer.troupe === 'refusal') return answered(unproven(answer, OTHER_SECRET))
+    if (answer.troupe === 'refusal') return void answered(unproven(answer, OTHER_SECRET))
     if (answer.troupe !== 'proven') throw misplaced(answer, 'a proof')
     if (proofs.accepts(answer)) decoded(answer.greeting)
     else answered(refusal('', 'secret', OTHER_SECRET, settings.dialect.versions))
   }
   const challenged = (bytes: Uint8Array): void => {
     const answer = decodeGreeting(cbor, bytes)
-    if (answer.troupe === 'refusal') return answered(unproven(answer, ONE_SECRET))
+    if (answer.troupe === 'refusal') return void answered(unproven(answer, ONE_SECRET))
     if (answer.troupe !== 'challenge') throw misplaced(answer, 'a challenge')
     onFrame = proven
     connection.send(encodeGreeting(cbor, proofs.hello(bytes, encodeGreeting(cbor, hello))))

@@ -160,9 +160,9 @@ export type WireReason = 'handler' | 'refused' | `abandoned:${AbandonReason}` | 
 export function failFromWire(origin: Origin, target: string, failure: Failure): void {
   const [, , reason, message, causeName, causeCode, retryable] = failure
   const detail = reason.slice(reason.indexOf(':') + 1)
-  if (reason === 'handler') return origin.fail(new ActorFailedError(target, message, causeName, causeCode), reason)
+  if (reason === 'handler') return void origin.fail(new ActorFailedError(target, message, causeName, causeCode), reason)
   const cause = new ReplyError(message, causeName, causeCode, undefined, retryable === 1)
-  if (reason === 'refused') return origin.fail(cause, reason)
+  if (reason === 'refused') return void origin.fail(cause, reason)
   // The failure of another ask, which the actor made for this one. Nodes of the first release do not send it.
   const behind = causeName === '' ? undefined : cause
   if (isDeadLetterReason(detail) && reason.startsWith('undelivered:')) origin.undelivered(detail, behind)

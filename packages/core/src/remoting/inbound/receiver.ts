@@ -77,35 +77,36 @@ export class Receiver {
     if (envelope[0] !== Kind.tell) this.#forgetTarget()
     switch (envelope[0]) {
       case Kind.tell:
-        return this.#deliver(envelope[1], envelope[2], envelope[3], null, false, envelope[4])
+        return void this.#deliver(envelope[1], envelope[2], envelope[3], null, false, envelope[4])
       case Kind.offer:
-        return this.#deliver(envelope[1], envelope[2], envelope[3], null, true)
+        return void this.#deliver(envelope[1], envelope[2], envelope[3], null, true)
       case Kind.ask:
-        return this.#ask(envelope, link)
+        return void this.#ask(envelope, link)
       case Kind.reply: {
         const pending = sender.askOf(envelope[1])
-        return pending?.settle(
+        return void pending?.settle(
           this.#remoting.cbor.decodePart(envelope[2], this.#scope.resolveRef, this.#scope.isStranger),
         )
       }
       case Kind.failure: {
         const pending = sender.askOf(envelope[1])
-        return pending ? failFromWire(pending, pending.target, envelope) : undefined
+        if (pending) failFromWire(pending, pending.target, envelope)
+        return
       }
       case Kind.watch:
-        return this.#once(envelope[4], () => watches.watchedBy(envelope[1], envelope[2], envelope[3]))
+        return void this.#once(envelope[4], () => watches.watchedBy(envelope[1], envelope[2], envelope[3]))
       case Kind.unwatch:
-        return this.#once(envelope[2], () => watches.unwatchedBy(envelope[1]))
+        return void this.#once(envelope[2], () => watches.unwatchedBy(envelope[1]))
       case Kind.terminated:
-        return this.#once(envelope[3], () => watches.terminated(envelope[1], envelope[2]))
+        return void this.#once(envelope[3], () => watches.terminated(envelope[1], envelope[2]))
       case Kind.ping:
-        return link.asked()
+        return void link.asked()
       case Kind.pong:
         return
       case Kind.bye:
-        return this.#association.goodbye()
+        return void this.#association.goodbye()
       case Kind.credit:
-        return sender.credit(envelope[1], envelope[2], envelope[3])
+        return void sender.credit(envelope[1], envelope[2], envelope[3])
       default:
         throw new MalformedFrameError('a piece of a message that is complete')
     }
@@ -161,7 +162,7 @@ export class Receiver {
       node.undelivered(reason, this.#scope.nameOf(to), name, payload, originOf(head))
     } else {
       const hasRoom = typeof to === 'string' || !this.#credit.isFullFor(to)
-      if (hasRoom && isOffered) return this.#offer(target, name, told, account, sizeBytes, objects)
+      if (hasRoom && isOffered) return void this.#offer(target, name, told, account, sizeBytes, objects)
       isKept = hasRoom && target.enqueue(head, told)
       if (!isKept) node.undelivered('mailbox-full', target.path, name, payload, originOf(head))
     }
@@ -186,8 +187,8 @@ export class Receiver {
       ended(false)
     }
     const obstacle = target.offer(name, payload)
-    if (obstacle === null) return ended(true)
-    if (obstacle !== 'full') return refused(obstacle)
+    if (obstacle === null) return void ended(true)
+    if (obstacle !== 'full') return void refused(obstacle)
     const offer = new PendingOffer(target.ref, name, Number.POSITIVE_INFINITY)
     const stopsWaiting = account === null ? () => {} : this.#credit.waits(account, sizeBytes, objects)
     offer.queued.finally(stopsWaiting).then(

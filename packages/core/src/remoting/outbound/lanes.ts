@@ -95,7 +95,7 @@ export class Lanes {
   credit(to: number, messages: number, payloadBytes: number): void {
     if (!Number.isInteger(messages) || !Number.isInteger(payloadBytes))
       throw new MalformedFrameError(`a credit of ${messages} messages and ${payloadBytes} bytes`)
-    if (to === EVERYBODY) return this.#forgetEarlier()
+    if (to === EVERYBODY) return void this.#forgetEarlier()
     const lane = this.known(to)
     if (lane === null || !lane.credit(messages, payloadBytes))
       throw new MalformedFrameError(`credit for ${messages} messages to actor ${to}, which was sent ${lane?.sent ?? 0}`)

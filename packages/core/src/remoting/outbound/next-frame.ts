@@ -217,7 +217,10 @@ export class OpenFrame {
     }
     const last = this.#last
     if (last !== null && last.target === target) last.messages++
-    else this.#runs.push((this.#last = { target, messages: 1 }))
+    else {
+      this.#last = { target, messages: 1 }
+      this.#runs.push(this.#last)
+    }
     return sizeBytes
   }
 

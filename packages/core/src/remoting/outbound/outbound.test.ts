@@ -351,7 +351,9 @@ test('messages to more than 65,536 actors without credit are malformed', (t) => 
 test('credit for messages to thousands of actors is sent within a second', (t) => {
   let isDue = false
   const timers = { after: () => ({ cancel: () => {} }) }
-  const ledger = new CreditLedger({ dispatcher: {}, timers } as never, () => void (isDue = true))
+  const ledger = new CreditLedger({ dispatcher: {}, timers } as never, () => {
+    isDue = true
+  })
   ledger.connected(false)
   const send = (to: number): void => ledger.queued(ledger.received(to, 1), 1, 0, null, false)
   for (let to = 1; to < MOST_WAITING / 8; to++) send(to)
@@ -371,7 +373,12 @@ test('credit for 512 messages, 512 KiB or 64 actors gets a frame of its own', (t
   ] as const) {
     let restOver: () => void = () => {}
     let asked = 0
-    const timers = { after: (_: number, task: () => void) => ({ cancel: () => {}, task: (restOver = task) }) }
+    const timers = {
+      after: (_: number, task: () => void) => {
+        restOver = task
+        return { cancel: () => {} }
+      },
+    }
     const ledger = new CreditLedger({ dispatcher: {}, timers } as never, () => void asked++)
     ledger.connected(false)
     ledger.take()

@@ -87,7 +87,7 @@ export class Sender {
     const envelope = tellOf(to, name, encoded, contexts)
     const { peer, isDown } = this.#association
     // Messages to services of the runtime are addressed by path, and go before user messages.
-    if (typeof to === 'string' && !isDown) return this.pushSystem(envelope, sizeBytes)
+    if (typeof to === 'string' && !isDown) return void this.pushSystem(envelope, sizeBytes)
     const shared = peer.role === 'client' ? sharedBy(payload) : null
     this.#push(new OutgoingMessage(envelope, sizeBytes, payload, target, null, shared))
   }
@@ -109,8 +109,8 @@ export class Sender {
   /** Queues a message once there is room for it, behind earlier offers. @throws {NotSerializableError} */
   offer(to: To, target: Asked, name: string, payload: unknown, offer: PendingOffer): void {
     const encoded = this.#encode(to, name, payload)
-    if (this.#association.isDown) return offer.reject('node-down')
-    if (this.#association.isUnreachable) return offer.reject('unreachable')
+    if (this.#association.isDown) return void offer.reject('node-down')
+    if (this.#association.isUnreachable) return void offer.reject('unreachable')
     const envelope = [Kind.offer, to, name, encoded] as const
     this.#offers.add(new OutgoingMessage(envelope, encoded.end - encoded.start, payload, target, null), offer)
     this.#flushOrLater()
@@ -147,7 +147,7 @@ export class Sender {
   }
 
   #push(message: OutgoingMessage): void {
-    if (this.#association.isDown) return this.#association.undelivered('node-down', message)
+    if (this.#association.isDown) return void this.#association.undelivered('node-down', message)
     if (this.#offers.comeFirst || !this.#queue.push(message)) this.#association.undelivered('outbound-full', message)
     else this.#flushOrLater()
     this.#association.queuedMore()

@@ -105,7 +105,7 @@ export class Association {
 
   /** Queues an answer for the link of its ask. On a later link nobody waits for it. */
   answer(link: OpenLink, answer: Answer, sizeBytes: number, question: Question): void {
-    if (link !== this.#link) return this.#lateReply(question, link.endedMs)
+    if (link !== this.#link) return void this.#lateReply(question, link.endedMs)
     this.sender.answer(answer, sizeBytes, question)
     this.weigh()
   }
@@ -222,7 +222,7 @@ export class Association {
 
   /** A goodbye has arrived. Nothing is sent to that node any more. Its last answers may still come before it closes the link. */
   goodbye(): void {
-    if (this.#parted !== null) return this.#parted()
+    if (this.#parted !== null) return void this.#parted()
     if (this.#down) return
     this.sender.leave()
     this.#over('left')

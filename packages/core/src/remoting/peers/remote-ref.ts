@@ -89,7 +89,7 @@ export class RemoteRef<P> extends ActorRef<P> {
   }
 
   deliver(name: string, payload: unknown, origin: Origin | null): void {
-    if (origin === null) return this.#tell(name, payload)
+    if (origin === null) return void this.#tell(name, payload)
     const relayed = new RelayedAsk(this, name, origin)
     relayed.startNow(this.#remoting.node.timers)
     this.#ask(payload, relayed, undefined)
@@ -134,7 +134,7 @@ export class RemoteRef<P> extends ActorRef<P> {
 
   #offer(payload: unknown, pending: PendingOffer): void {
     const association = this.#association()
-    if (association === null) return pending.reject('node-down')
+    if (association === null) return void pending.reject('node-down')
     try {
       association.sender.offer(this.#to, this, pending.message, payload, pending)
     } catch (thrown) {

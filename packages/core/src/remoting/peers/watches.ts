@@ -51,7 +51,7 @@ export class RemoteWatches {
   }
 
   watch(to: To, watcher: Watcher): void {
-    if (this.#isOver) return watcher.terminated('node-down')
+    if (this.#isOver) return void watcher.terminated('node-down')
     if (this.#outward.size === 0) {
       this.#outward = new Map()
       this.#ids = new Map()

@@ -275,7 +275,7 @@ function writeField(value: Field): void {
 }
 
 function writeTo(to: To): void {
-  if (typeof to === 'number') return writeNumber(to)
+  if (typeof to === 'number') return void writeNumber(to)
   // A plain number would be the uid of an actor.
   if (names.get(to) !== undefined) block[at++] = 0x81
   writeName(to)
@@ -283,7 +283,7 @@ function writeTo(to: To): void {
 
 function writeName(name: string): void {
   const known = names.get(name)
-  if (known !== undefined) return writeHead(0x00, known)
+  if (known !== undefined) return void writeHead(0x00, known)
   names.wrote(name, writeText(name))
 }
 
@@ -297,7 +297,7 @@ function writePayload({ bytes, start, end }: Encoded): void {
   const to = at
   at = to + length
   // Up to this size copying by hand is faster than a call.
-  if (length > 96) return block.set(bytes.subarray(start, end), to)
+  if (length > 96) return void block.set(bytes.subarray(start, end), to)
   if (bytes !== source) {
     source = bytes
     sourceView = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
@@ -330,8 +330,8 @@ function writeText(text: string): number {
 }
 
 function writeNumber(value: number): void {
-  if (value >>> 0 === value) return writeHead(0x00, value)
-  if (value < 0 && -1 - value === (-1 - value) >>> 0) return writeHead(0x20, -1 - value)
+  if (value >>> 0 === value) return void writeHead(0x00, value)
+  if (value < 0 && -1 - value === (-1 - value) >>> 0) return void writeHead(0x20, -1 - value)
   block[at++] = 0xfb
   view.setFloat64(at, value)
   at += 8

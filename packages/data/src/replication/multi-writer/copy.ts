@@ -164,7 +164,9 @@ export function handOver(options: RowsCopyOptions, rule: MergeRule): Actor<HandO
           if (isDone) ctx.stop()
           else ctx.after(RETRY_MS, '$attempt')
         },
-        $writers: (refs) => void (writers = refs),
+        $writers: (refs) => {
+          writers = refs
+        },
         // Its storage is damaged.
         $ended: () => ctx.stop(),
       }

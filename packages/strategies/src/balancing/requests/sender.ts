@@ -63,7 +63,7 @@ export class Sender {
     }
     if (!this.queue.hasRoom(request) && this.#targets.trustNew()) {
       this.sendQueued()
-      return this.accept(request, nowMs)
+      return void this.accept(request, nowMs)
     }
     this.#restWithoutTargets(nowMs)
     this.queue.shed(this.#targets.size)
@@ -223,7 +223,7 @@ export class Sender {
   }
 
   #retryOrReject(request: Request, error: unknown, verdict: Verdict): void {
-    if (verdict === 'answered' || verdict === 'failed') return request.reply?.reject(relayed(error))
+    if (verdict === 'answered' || verdict === 'failed') return void request.reply?.reject(relayed(error))
     const inTime = this.#ctx.clock.now() < request.dueMs
     const obstacle = inTime ? this.#obstacle(request, verdict) : ''
     if (obstacle === null) this.#queueAgain(request)
@@ -248,7 +248,7 @@ export class Sender {
   }
 
   #queueAgain(request: Request): void {
-    if (this.#ctx.signal.aborted) return this.queue.rejectClosed(request)
+    if (this.#ctx.signal.aborted) return void this.queue.rejectClosed(request)
     this.#restWithoutTargets(this.#ctx.clock.now())
     this.queue.add(request)
   }

@@ -206,7 +206,7 @@ export class Router {
   #askAnother(request: Relayed): void {
     const { signal, clock, self } = this.#ctx
     // A new ask would end with this actor. The asker learns that the request was not handled.
-    if (signal.aborted) return request.reply.reject(new QueueClosedError(self.path))
+    if (signal.aborted) return void request.reply.reject(new QueueClosedError(self.path))
     const key = keyBy(this.#key, request.name, request.payload)
     const target = this.#chooser.pick(this.targets.available(0), key, clock.now())
     if (target === undefined) request.reply.reject(new NoRouteesError(self.path))

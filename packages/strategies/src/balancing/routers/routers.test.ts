@@ -73,7 +73,11 @@ async function promisesOfTells({ runtime }: RouterStage, router: Ref<Work>): Pro
 
 async function promisesMade(work: () => Promise<void>): Promise<number> {
   let made = 0
-  const hook = createHook({ init: (_id, type) => void (made += type === 'PROMISE' ? 1 : 0) }).enable()
+  const hook = createHook({
+    init: (_id, type) => {
+      made += type === 'PROMISE' ? 1 : 0
+    },
+  }).enable()
   await work()
   hook.disable()
   return made
@@ -616,7 +620,7 @@ for (const [kind, front] of Object.entries(FRONTS)) {
     await runtime.advance(5_000)
     for (let n = 10; n < 14; n++) ref.tell('note', n)
     await runtime.advance(1)
-    t.is(noted['one']!.length, 2)
+    t.is(noted.one!.length, 2)
   })
 }
 

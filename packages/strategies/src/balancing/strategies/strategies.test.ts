@@ -256,11 +256,7 @@ test('prequal: picks the fastest cold target, else the hot one with the fewest r
   t.deepEqual(picked, [b, a, d, c])
 
   const probed = Array.from({ length: 9 }, () => strategy.probe([a, b, c, d]))
-  t.is(
-    probed.findIndex((target) => target === undefined),
-    8,
-    'two for each request',
-  )
+  t.is(probed.indexOf(undefined), 8, 'two for each request')
 })
 
 test('least loaded: picks the target that reports the least load, whichever balancer its requests are from', (t) => {

@@ -171,7 +171,7 @@ export class TargetSet implements Choices<Member> {
    */
   add(target: WeightedTarget<AnyProtocol>, slot?: string): void {
     const known = this.#members.get(target.ref.id)
-    if (known === undefined) return this.#insert(target, this.#removed.delete(target.ref.id), slot)
+    if (known === undefined) return void this.#insert(target, this.#removed.delete(target.ref.id), slot)
     known.weight = target.weight ?? 1
     known.zone = target.zone
     this.#changed()

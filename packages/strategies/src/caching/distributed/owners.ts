@@ -106,7 +106,9 @@ export class Owners {
 
   /** Does the same for all keys of some owners. */
   passByAll(owners: readonly Owner[]): void {
-    this.#ownerOf.forEach((owner, slot) => owner !== null && owners.includes(owner) && this.#pass(slot))
+    this.#ownerOf.forEach((owner, slot) => {
+      if (owner !== null && owners.includes(owner)) this.#pass(slot)
+    })
   }
 
   /** Whether the owner must load the value again. */

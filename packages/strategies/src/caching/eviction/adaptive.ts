@@ -114,12 +114,12 @@ export class Adaptive implements EvictionPolicy {
 
   #observe(hash: number): void {
     const differed = this.#contest.round(this.#shadows.use(hash))
-    if (this.#closely > 0 && --this.#closely === 0) return this.#watch(AT_A_GLANCE)
+    if (this.#closely > 0 && --this.#closely === 0) return void this.#watch(AT_A_GLANCE)
     if (!differed) return
     const leader = this.#contest.leader(this.#leader)
     if (leader === this.#leader) return
     // Small shadows detect a change. Large ones then decide.
-    if (this.#closely === 0) return this.#watch(CLOSELY)
+    if (this.#closely === 0) return void this.#watch(CLOSELY)
     this.#leader = leader
     this.#queues.manner = MANNERS[leader]!
     this.#closely = PATIENCE * this.#shadowEntries

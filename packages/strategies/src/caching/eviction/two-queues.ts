@@ -153,7 +153,7 @@ export class TwoQueues implements EvictionPolicy {
     // The last use is unknown. Treat the entry like one that has just become replaceable.
     const warmth = usedAt === 0 ? this.#now - OUT_OF_USE * this.#maxEntries : usedAt
     const isCold = this.#main > 0 && ((warmth - this.#lists.note(coldest)) | 0) <= 0
-    if (isCold || this.#maxMain === 0) return this.#enter(SMALL, slot)
+    if (isCold || this.#maxMain === 0) return void this.#enter(SMALL, slot)
     if (this.#main >= this.#maxMain) {
       this.remove(coldest)
       this.#enter(SMALL, coldest)

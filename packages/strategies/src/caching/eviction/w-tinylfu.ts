@@ -62,7 +62,7 @@ export class WTinyLfu implements EvictionPolicy {
 
   touch(slot: number): void {
     this.#sketch.add(this.#lists.hash(slot))
-    if (this.#listOf[slot] === WINDOW) return this.#move(WINDOW, slot)
+    if (this.#listOf[slot] === WINDOW) return void this.#move(WINDOW, slot)
     this.#move(PROTECTED, slot)
     if (this.#sizes[PROTECTED]! > this.#maxProtected) this.#move(PROBATION, this.#lists.last(PROTECTED))
   }

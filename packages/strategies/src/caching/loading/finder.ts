@@ -118,8 +118,10 @@ export class Finder {
       if (this.#ctx.signal.aborted) return
       flights.forEach((flight, i) => {
         const cached = all[i]
-        if (cached === undefined || !this.#isGood(flight.key, cached, flight.waiting))
-          return this.#want(flight, cached, loader)
+        if (cached === undefined || !this.#isGood(flight.key, cached, flight.waiting)) {
+          this.#want(flight, cached, loader)
+          return
+        }
         this.#loads.land(flight)
         flight.found(cached)
       })
@@ -198,7 +200,7 @@ export class Finder {
     try {
       cached = this.#entries.entry(value, options, flight.startedAtMs)
     } catch (error) {
-      return this.failed(flight, error)
+      return void this.failed(flight, error)
     }
     this.#backoffs.release(key)
     this.#count('misses', key, flight.waiting)
@@ -215,7 +217,7 @@ export class Finder {
     if (this.#backoffMs > 0) this.#backoffs.hold(key, error, now + this.#backoffMs)
     if (fallback !== null) {
       this.#countStale(key, flight.waiting)
-      return flight.found(fallback)
+      return void flight.found(fallback)
     }
     if (errorTtlMs > 0) this.#errors.hold(key, error, now + errorTtlMs)
     this.#count('misses', key, flight.waiting)

@@ -38,7 +38,7 @@ export class Flight {
 
   /** @param untilMs the deadline of the waiter; infinite if the key must be loaded in any case */
   join(waiter: Waiter, untilMs: number): void {
-    if (this.#outcome !== null) return this.#outcome(waiter)
+    if (this.#outcome !== null) return void this.#outcome(waiter)
     this.#waiting.push(waiter)
     this.untilMs = Math.max(this.untilMs, untilMs)
   }

@@ -104,7 +104,7 @@ export class Loads {
         return load(signal)
       })
       .then(
-        (valueOf) => this.#loaded(call, valueOf),
+        (valueFor) => this.#loaded(call, valueFor),
         (error) => this.#failed(call, () => error),
       )
   }
@@ -115,7 +115,7 @@ export class Loads {
     const { timeoutMs, patienceMs } = this.#limits
     if (now >= call.startedMs + timeoutMs) {
       call.abort.abort()
-      return this.#failed(call, ({ key }) => new CacheLoadTimeoutError(key, timeoutMs))
+      return void this.#failed(call, ({ key }) => new CacheLoadTimeoutError(key, timeoutMs))
     }
     if (now >= call.startedMs + patienceMs) {
       for (const flight of call.flights) if (isPatient(flight)) this.#impatient(flight)
@@ -146,14 +146,14 @@ export class Loads {
     call.timer = this.#ctx.after(atMs - this.#ctx.clock.now(), '$check', call)
   }
 
-  #loaded(call: LoadCall, valueOf: ValueOf): void {
+  #loaded(call: LoadCall, valueFor: ValueOf): void {
     if (!this.#end(call)) return
     for (const flight of call.flights) {
       if (flight.isOver) continue
       const isCurrent = this.land(flight)
       let value: unknown
       try {
-        value = valueOf(flight.key)
+        value = valueFor(flight.key)
       } catch (error) {
         this.#finder.failed(flight, error)
         continue

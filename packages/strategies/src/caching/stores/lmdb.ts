@@ -239,7 +239,10 @@ export class LmdbStore<V = unknown> implements CacheStore<V> {
 
   async #close(): Promise<void> {
     // LMDB ends the process if it is read after it was closed, as a failed write does.
-    if (this.#open > 0) await new Promise<void>((resolve) => void (this.#whenIdle = resolve))
+    if (this.#open > 0)
+      await new Promise<void>((resolve) => {
+        this.#whenIdle = resolve
+      })
     // `close` of LMDB waits for the last commit to reach the disk, for ever if that has failed. An empty one succeeds.
     await this.#root.transaction(() => {}).catch(() => {})
     await this.#root.close()

@@ -99,6 +99,7 @@ class MemcachedServer implements ValueServer {
     await this.#write(this.#lifeName, () => this.#client.set(this.#lifeName, newLife(), { expires: 0 }))
   }
 
+  // biome-ignore lint/correctness/useYield: a walk of no steps
   async *size(): Walk<number> {
     return Number.NaN
   }

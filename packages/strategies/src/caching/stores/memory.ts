@@ -248,8 +248,8 @@ export class MemoryStore<V = unknown> implements CacheStore<V> {
   }
 
   #makeRoom(entries: number, sizeBytes: number): void {
-    while (this.#keys.size + entries > this.#maxEntries || (this.#sizes !== null && this.#sizes.isOver(sizeBytes))) {
-      if (this.#keys.size === 0) return this.#sizes?.clear()
+    while (this.#keys.size + entries > this.#maxEntries || this.#sizes?.isOver(sizeBytes)) {
+      if (this.#keys.size === 0) return void this.#sizes?.clear()
       if (this.#sizes !== null) this.#learnRoom(entries)
       this.#evict()
     }

@@ -61,6 +61,7 @@ class RedisServer implements ValueServer {
     this.#client = client
     this.#namespace = namespace
     // Escape zeros, because the first one ends the namespace.
+    // biome-ignore lint/suspicious/noControlCharactersInRegex: the separator of keys, and its escape
     this.#prefix = `${namespace.replace(/[\0\x01]/g, (sign) => (sign === '\0' ? '\x01\x02' : '\x01\x01'))}\0`
     this.#keyPrefix = ('callBuffer' in client ? client.options?.keyPrefix : null) ?? ''
   }
@@ -107,6 +108,7 @@ class RedisServer implements ValueServer {
 
   /** Yields all entries of the namespace by key, with the names to use in commands. An entry may come twice. */
   async *#all(): AsyncGenerator<{ readonly present: Names; readonly old: Names }> {
+    // biome-ignore lint/suspicious/noControlCharactersInRegex: the separator of keys, and its escape
     const common = `${this.#keyPrefix}${this.#namespace.replace(/[\0\x01].*/s, '')}`
     const pattern = `${common.replace(/[\\*?[\]]/g, '\\$&')}*`
     const keyPrefix = Buffer.byteLength(this.#keyPrefix)

@@ -44,7 +44,8 @@ const redisEngine: Engine = {
   ]),
   // The brackets and the star have a meaning in patterns.
   store: async (options) => {
-    const client = await (redisClient ??= redis())
+    redisClient ??= redis()
+    const client = await redisClient
     return new RedisStore({ client, namespace: `[*]${++namespaces}:`, ...patient, ...options })
   },
 }
@@ -52,7 +53,8 @@ const memcachedEngine: Engine = {
   // Port -1 is a free one, which the server writes to a file.
   ...start('memcached', '-V', ['-p', '-1', '-U', '0', '-l', '127.0.0.1', '-u', 'root']),
   store: async (options) => {
-    const client = await (memcachedClient ??= memcached())
+    memcachedClient ??= memcached()
+    const client = await memcachedClient
     return new MemcachedStore({ client, namespace: `${++namespaces}:`, ...patient, ...options })
   },
 }
@@ -318,7 +320,9 @@ redisTest('after an outage the store deletes the old values of changed keys for 
   }
   const store = new RedisStore<number>({ client: flaky, namespace: 'flaky:', ...patient, awayTimeoutMs: 0 })
   const other = new RedisStore<number>({ client, namespace: 'flaky:', ...patient })
-  await surviveOutage(t.is, store, 10, (isAway) => void (isDown = isAway))
+  await surviveOutage(t.is, store, 10, (isAway) => {
+    isDown = isAway
+  })
 
   // Without another call of the first store.
   while ((await other.size()) > 1) await sleep(10)
@@ -330,7 +334,9 @@ slowTest(
   async (t) => {
     const server = new MapServer()
     const store = new ServerStore<number>('test', server, { awayTimeoutMs: 0 })
-    await surviveOutage(t.is, store, 10_100, (isAway) => void (server.isDown = isAway))
+    await surviveOutage(t.is, store, 10_100, (isAway) => {
+      server.isDown = isAway
+    })
 
     while (server.entries.size > 1) await sleep(10)
     t.deepEqual([...server.entries.keys()], ['k3'])
@@ -466,12 +472,14 @@ class MapServer implements ValueServer {
     return keys.filter((key) => this.entries.delete(key)).length
   }
 
+  // biome-ignore lint/correctness/useYield: a walk of no steps
   async *clear(isKept: (key: string) => boolean): Walk<void> {
     this.#check()
     if (this.refusesClear) throw new Error('not permitted')
     for (const key of this.entries.keys()) if (!isKept(key)) this.entries.delete(key)
   }
 
+  // biome-ignore lint/correctness/useYield: a walk of no steps
   async *size(): Walk<number> {
     this.#check()
     return this.entries.size

@@ -16,6 +16,7 @@ export interface CacheStore<V = unknown> {
    * @param expiresAtMs the first instant at which the value has expired; infinite for never
    * @returns false when the store has not stored it, if it knows
    */
+  // biome-ignore lint/suspicious/noConfusingVoidType: the method of a store may be declared to return `void`
   set(key: string, value: V, expiresAtMs: number, nowMs: number): boolean | void | Promise<boolean | void>
   /** @returns whether there was an entry, as far as the store knows */
   delete(key: string): boolean | Promise<boolean>

@@ -235,7 +235,10 @@ test('a key table behaves like a Map, with short, long and colliding keys', (t) 
           table.remove(slot)
           twin.delete(key)
         } else if (does === 'add' && slot === 0) {
-          if (table.isFull) table.reserve((slots = 2 * slots + 1))
+          if (table.isFull) {
+            slots = 2 * slots + 1
+            table.reserve(slots)
+          }
           twin.set(key, table.add(key, table.hashOf(key)))
         }
       }

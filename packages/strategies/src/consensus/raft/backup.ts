@@ -127,7 +127,7 @@ export async function restoreRaft(storage: RaftStorage, backup: StateChunks, id:
     if (stored !== null && !isUnfinished(stored))
       throw new InvalidOptionError('restoreRaft', 'storage', 'empty: it has the log of a member', storage)
     const rows = rowsIn(backup)
-    const { format, snapshot: old } = (await rows.next()).value?.row as Head
+    const { format, snapshot: old } = (await rows.next()).value!.row as Head
     if (format > FORMAT) throw new NewerFormatError('the backup', format, FORMAT)
     const entries: Entry[] = []
     let next = await rows.next()

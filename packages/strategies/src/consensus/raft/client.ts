@@ -197,17 +197,17 @@ class Client {
     if (request === undefined || request.attempt !== null) return
     const leftMs = request.untilMs - this.#ctx.clock.now()
     // The ask of the caller has timed out.
-    if (leftMs <= 0) return this.#end(number, request)
+    if (leftMs <= 0) return void this.#end(number, request)
     const { kind, payload } = request
     const member = this.#memberFor(request)
     if (member === undefined) {
       this.#noAnswer('this node knows of no member; start some, and connect it with their nodes')
-      return this.#later(number)
+      return void this.#later(number)
     }
     const options = { timeoutMs: Math.min(ATTEMPT_MS, leftMs) }
-    if (kind !== 'write') return this.#attempt(number, request, member, member.ask(kind, payload, options))
+    if (kind !== 'write') return void this.#attempt(number, request, member, member.ask(kind, payload, options))
     if (request.place === null) {
-      if (this.#session === null) return this.#open(member)
+      if (this.#session === null) return void this.#open(member)
       request.place = { session: this.#session, sequence: ++this.#lastSequence }
       this.#unanswered.add(this.#lastSequence)
     }

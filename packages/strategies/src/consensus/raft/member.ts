@@ -245,14 +245,14 @@ export class Member {
   changeAgain(awaited: AwaitedChange): void {
     const { change, reply, untilMs } = awaited
     const { id, role } = this.#core
-    if (role !== 'leader') return reply.reject(new LeaderLostError(id, 'this was done'))
+    if (role !== 'leader') return void reply.reject(new LeaderLostError(id, 'this was done'))
     if (!this.#keepsMajority(change)) {
-      if (this.#clock.now() >= untilMs) return reply.reject(new RaftRefusedError(id, 'unreachable'))
+      if (this.#clock.now() >= untilMs) return void reply.reject(new RaftRefusedError(id, 'unreachable'))
       this.#ctx.after(this.#heartbeatMs, '$change', awaited)
       return
     }
     const proposal = this.#core.proposeChange(change)
-    if ('accepted' in proposal) return this.#await(proposal.accepted, reply)
+    if ('accepted' in proposal) return void this.#await(proposal.accepted, reply)
     reply.reject(new RaftRefusedError(id, proposal.dropped === 'no-leader' ? 'no-member' : proposal.dropped))
   }
 
@@ -341,7 +341,7 @@ export class Member {
       this.#ctx.watch(client, '$left', client)
     } catch (error) {
       if (error instanceof InvalidOptionError)
-        return this.#ctx.log.warn(`ignored a malformed message: ${error.message}`)
+        return void this.#ctx.log.warn(`ignored a malformed message: ${error.message}`)
       throw error
     }
     this.#clients.set(client.id, client)
@@ -360,7 +360,8 @@ export class Member {
 
   step(message: RaftMessage): void {
     const { id } = this.#core
-    if (!isMessageTo(id, message)) return this.#ctx.log.warn('ignored a malformed message, or one for another member')
+    if (!isMessageTo(id, message))
+      return void this.#ctx.log.warn('ignored a malformed message, or one for another member')
     try {
       this.#core.step(message, this.#clock.now())
     } catch (cause) {
@@ -371,7 +372,7 @@ export class Member {
   }
 
   view(view: GroupView): void {
-    if (!isView(view)) return this.#ctx.log.warn('ignored a malformed view')
+    if (!isView(view)) return void this.#ctx.log.warn('ignored a malformed view')
     this.#views?.follow(view)
   }
 

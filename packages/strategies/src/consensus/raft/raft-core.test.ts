@@ -115,7 +115,7 @@ test('a write, a read, a transfer and a vote request wake a group that rests', (
 
 test('members that rest elect another leader as soon as their host misses the old one', (t) => {
   let drawn = 0
-  const { cluster, follower } = quiet({ random: (bound) => (drawn += 37) % bound })
+  const { cluster, follower } = quiet({ random: (bound) => (++drawn * 37) % bound })
   cluster.cutOff.add('1')
   cluster.pass(10 * ELECTION_MS)
   t.is(follower.leader, '1')
@@ -601,7 +601,7 @@ function decides(configuration: Configuration, ids: readonly string[]): boolean 
 }
 
 test('any two majorities before and after a change have a member in common (Ongaro 2014, 4.1 and 4.3)', (t) => {
-  const groups = IDS.reduce<string[][]>((sets, id) => [...sets, ...sets.map((set) => [...set, id])], [[]])
+  const groups = IDS.reduce<string[][]>((sets, id) => sets.concat(sets.map((set) => [...set, id])), [[]])
   fc.assert(
     fc.property(begin, fc.array(change, { maxLength: 8 }), (first, changes) => {
       const path = pathOf(first, changes)

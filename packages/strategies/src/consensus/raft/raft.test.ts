@@ -612,7 +612,9 @@ async function takeovers(seed: number, count: number, inFlight: number, isSilent
   }
   for (let i = 0; i < inFlight; i++) void write().catch(() => {})
   const once = (): Promise<void> =>
-    client.ask('write', 1, { timeoutMs: 30_000 }).then(() => void (answeredMs = world.nowMs))
+    client.ask('write', 1, { timeoutMs: 30_000 }).then(() => {
+      answeredMs = world.nowMs
+    })
 
   const all: Takeover[] = []
   for (let i = 0; i < count; i++) {

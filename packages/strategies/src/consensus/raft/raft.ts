@@ -212,7 +212,9 @@ async function load(
 ): Promise<Loaded> {
   const codec = new DataCodec()
   let stateBytes = 0
-  const add = (bytes: number): void => void (stateBytes += bytes)
+  const add = (bytes: number): void => {
+    stateBytes += bytes
+  }
   const stored = await storage.load()
   const saved = stored === null ? null : await storage.readSnapshot()
   if (stored !== null && saved !== null) {

@@ -258,7 +258,13 @@ test('a member saves its rows on disk, and starts again with them', async (t) =>
   let applied = 0
   const counted = (): Table => {
     const made = table()
-    return { ...made, apply: (rows) => (applied++, made.apply(rows)) }
+    return {
+      ...made,
+      apply: (rows) => {
+        applied++
+        return made.apply(rows)
+      },
+    }
   }
   let taken = (): void => {}
   const isTaken = new Promise<void>((resolve) => (taken = resolve))

@@ -102,7 +102,9 @@ export class Snapshots {
   async #save(snapshot: SnapshotId, state: StateChunks): Promise<boolean> {
     try {
       let stateBytes = 0
-      const add = (bytes: number): void => void (stateBytes += bytes)
+      const add = (bytes: number): void => {
+        stateBytes += bytes
+      }
       await this.#storage.writeSnapshot(snapshot, this.#checked(measured(state, add)))
       this.#stateBytes = stateBytes
       return true
@@ -134,7 +136,9 @@ export class Snapshots {
     const stored = await this.#storage.readSnapshot()
     if (stored?.snapshot.index !== index) throw new Error(`the snapshot at entry ${index} is not in the storage`)
     let stateBytes = 0
-    const add = (bytes: number): void => void (stateBytes += bytes)
+    const add = (bytes: number): void => {
+      stateBytes += bytes
+    }
     const install = await readState(this.#machine, this.#codec, measured(stored.state, add), this.#pause)
     return () => {
       install()
@@ -272,7 +276,9 @@ class Incoming {
   /** Resolves when the piece is stored. */
   add(piece: Uint8Array): Promise<void> {
     this.place++
-    const taken = new Promise<void>((resolve) => void (this.#taken = resolve))
+    const taken = new Promise<void>((resolve) => {
+      this.#taken = resolve
+    })
     this.#give(piece)
     return Promise.race([taken, this.#stored])
   }

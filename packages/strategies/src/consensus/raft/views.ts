@@ -246,7 +246,7 @@ export class Views {
     if (nowMs - this.#last.atMs >= this.#checkMs) {
       this.#check(nowMs, view)
       // It may be needed to bring new members up to date. But others may have a new leader.
-      if (this.#next === null && !this.#hasQuorum) return this.#run(() => this.#confirm())
+      if (this.#next === null && !this.#hasQuorum) return void this.#run(() => this.#confirm())
     }
     const next = this.#isSent ? this.#next! : this.#nextOf(view)
     if (this.#next === null ? next !== view : !isEqual(next, this.#next)) {
@@ -254,7 +254,7 @@ export class Views {
       this.#core.configure(this.#configurationOf(next, next === view ? null : view))
       this.#wake()
     }
-    if (next === view) return this.#transfer(view)
+    if (next === view) return void this.#transfer(view)
     // The voters of the next view need all that may be committed already. That is certain only up to an entry of this term.
     const { log, term, leadership } = this.#core
     const held = committedBy(this.#configurationOf(next, null), (id) => leadership?.progress.get(id)?.match ?? 0)

@@ -261,7 +261,7 @@ export class Leadership {
     if (progress === undefined) return
     progress.isActive = true
     progress.isAbsent = false
-    if (hint !== null) return this.#refused(from, progress, index, hint)
+    if (hint !== null) return void this.#refused(from, progress, index, hint)
     if (!this.#accepted(progress, index)) return
     const { log, id } = this.#core
     // A change of the members may remove some that have to learn of it.
@@ -426,9 +426,9 @@ export class Leadership {
     this.stir()
     const { log, configuration, term, id } = this.#core
     // The commit index is known only after the first entry of the term is committed. @see Ongaro 2014, 6.4
-    if (log.termAt(log.committed) !== term) return this.#reads.addEarly(tag)
+    if (log.termAt(log.committed) !== term) return void this.#reads.addEarly(tag)
     if (isOnlyVoter(configuration, id) || this.#rounds.isLeased(nowMs))
-      return this.#core.confirmed({ tag, index: log.committed })
+      return void this.#core.confirmed({ tag, index: log.committed })
     this.#reads.add(tag, log.committed, this.#rounds.last + 1)
     this.#isRoundWanted = true
   }

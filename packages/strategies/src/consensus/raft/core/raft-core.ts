@@ -256,19 +256,19 @@ export class RaftCore {
 
   /** Handles a message, even of a sender that is no member: it may know of a later configuration. */
   step(message: RaftMessage, nowMs: number): void {
-    if (message.kind === 'vote' && this.#voter.isLoyal(message, nowMs)) return this.stir(nowMs)
+    if (message.kind === 'vote' && this.#voter.isLoyal(message, nowMs)) return void this.stir(nowMs)
     if (message.term > this.term) this.#voter.heardLaterTerm(message, nowMs)
-    if (message.term < this.term) return this.#answerOldTerm(message)
+    if (message.term < this.term) return void this.#answerOldTerm(message)
     const leadership = this.#leadership
     switch (message.kind) {
       case 'vote':
-        return this.#voter.answer(message, nowMs)
+        return void this.#voter.answer(message, nowMs)
       case 'vote-reply':
-        return this.#voter.voted(message, nowMs)
+        return void this.#voter.voted(message, nowMs)
       case 'append-reply':
-        return leadership?.appendReplied(message, nowMs)
+        return void leadership?.appendReplied(message, nowMs)
       case 'heartbeat-reply':
-        return leadership?.heartbeatReplied(message)
+        return void leadership?.heartbeatReplied(message)
       case 'timeout-now':
         if (this.#options.arbiter !== undefined) {
           this.#heirInTerm = this.term
@@ -318,7 +318,7 @@ export class RaftCore {
     const isKnown = previous.index < log.committed && this.#isAgreed(previous)
     const last = isKnown ? log.committed : log.take(previous, entries, commit)
     if (last !== null && last >= log.committed) this.#agreedTerm = this.term
-    if (last !== null) return this.#answerAppend(from, last, null)
+    if (last !== null) return void this.#answerAppend(from, last, null)
     this.#answerAppend(from, previous.index, log.conflictBefore(Math.min(previous.index, log.lastIndex), previous.term))
   }
 

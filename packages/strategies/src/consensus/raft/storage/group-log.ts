@@ -53,7 +53,7 @@ export class GroupLog {
       this.saved = step.saved
       this.#savedFile = file
     }
-    if (step.kind === 'copy') return this.#moved(step.entries, file)
+    if (step.kind === 'copy') return void this.#moved(step.entries, file)
     this.content.take(step)
     const runs = this.#runs
     if (step.kind === 'reset') runs.length = 0

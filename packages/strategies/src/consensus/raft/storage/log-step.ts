@@ -123,7 +123,10 @@ function stepOf(
     entries.push({ term, index, data: data.subarray(at, at + length), change: changeOf.get(i / 3) ?? null })
     at += length
   }
-  const state = saved?.[1].map((length) => data.subarray(at, (at += length)))
+  const state = saved?.[1].map((length) => {
+    at += length
+    return data.subarray(at - length, at)
+  })
   const [term, vote, commit] = hard
   return {
     group,
