@@ -1,3 +1,4 @@
+// [real time]
 import { spawn } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -79,15 +80,14 @@ slowTest(
 )
 
 slowTest('a hello world prints its first line within 1 s', async (t) => {
-  await anyOf(t, async (t) => {
+  await anyOf(t, 1_000, async () => {
     const { status, out, err } = await called('hello', '--rounds=1', '--json')
 
     t.is(status, 0, err)
-    // The limit grows if node alone takes longer than 60 ms, because other tests run at the same time.
     const [node, ...hellos] = JSON.parse(out).rows as { name: string; min: number }[]
-    const limitMs = 1_000 * Math.max(1, node!.min / 60)
     t.true(hellos.length > 0)
-    for (const { name, min } of hellos) t.true(min < limitMs, `${name}: ${min} ms of ${limitMs}`)
+    // The time is scaled down if node alone takes longer than 60 ms, because other tests run at the same time.
+    return Math.max(...hellos.map(({ min }) => min)) / Math.max(1, node!.min / 60)
   })
 })
 
@@ -193,16 +193,14 @@ test('a comparison is the geometric mean over the common workloads, with the wor
 })
 
 slowTest('the bench of fairness measures the delay of timers and sockets during a flood, and its cost', async (t) => {
-  await anyOf(t, async (t) => {
-    const { status, out, err } = await called('fairness', '--quick', '--rounds=1', '--json')
+  const { status, out, err } = await called('fairness', '--quick', '--rounds=1', '--json')
 
-    t.is(status, 0, err)
-    const { lateMs, throughput } = JSON.parse(out)
-    t.deepEqual(Object.keys(lateMs).slice(0, 3), ['setTimeout', 'context.after', 'socket echo'])
-    // Not the delay itself, which depends on the load of the machine.
-    for (const what of Object.keys(lateMs).slice(0, 3)) t.true(lateMs[what].samples > 0, what)
-    t.true(throughput > 0)
-  })
+  t.is(status, 0, err)
+  const { lateMs, throughput } = JSON.parse(out)
+  t.deepEqual(Object.keys(lateMs).slice(0, 3), ['setTimeout', 'context.after', 'socket echo'])
+  // Not the delay itself, which depends on the load of the machine.
+  for (const what of Object.keys(lateMs).slice(0, 3)) t.true(lateMs[what].samples > 0, what)
+  t.true(throughput > 0)
 })
 
 slowTest('a short soak leaks nothing', async (t) => {

@@ -3,13 +3,21 @@ import type { ExecutionContext } from 'ava'
 const TRIES = 5
 
 /**
- * Runs assertions until they hold, five times at most. For what is measured in real time: a busy machine may spoil some of
- * the tries, a fault spoils all of them.
+ * Asserts that one of five measurements of real time is below a limit. A busy machine may spoil some of them, and a fault
+ * spoils all. Only the measurement is repeated: an assertion in `measure` fails the test.
+ *
+ * @param measure returns a duration, or a ratio of durations
  */
-export async function anyOf(t: ExecutionContext, run: (t: ExecutionContext) => void | Promise<void>): Promise<void> {
-  for (let left = TRIES; ; left--) {
-    const attempt = await t.try(run)
-    if (attempt.passed || left === 1) return attempt.commit()
-    attempt.discard()
+export async function anyOf(
+  t: ExecutionContext,
+  limit: number,
+  measure: () => number | Promise<number>,
+): Promise<void> {
+  const measured: number[] = []
+  while (measured.length < TRIES) {
+    const value = await measure()
+    if (value < limit) return void t.pass()
+    measured.push(value)
   }
+  t.fail(`no measurement is below ${limit}: ${measured.join(', ')}`)
 }

@@ -144,7 +144,7 @@ function numberOf(cell: string): number {
   return Number.parseFloat(cell.replaceAll(',', '')) * (cell.endsWith(' MiB') ? 1024 * 1024 : 1)
 }
 
-slowTest('npm run docs:api prints no warning', async (t) => {
+slowTest('npm run docs:api prints no warning [real time]', async (t) => {
   t.timeout(300_000)
   const typedoc = join(root, 'docs', 'api', 'node_modules', 'typedoc', 'bin', 'typedoc')
   const args = [typedoc, '--options', join(root, 'docs', 'api'), '--emit', 'none', '--treatWarningsAsErrors']
@@ -192,7 +192,7 @@ for (const { path, blocks } of programPages) {
 for (const [i, { title, code: whole, isLong }] of programs.entries()) {
   const code = isSlow ? whole : hurried(whole)
   const declare = isLong ? slowTest : test
-  declare(`${title} prints what it says it prints`, async (t: ExecutionContext) => {
+  declare(`${title} prints what it says it prints [real time]`, async (t: ExecutionContext) => {
     // Below examples/, where the packages resolve as they do for a user.
     const file = join(root, 'examples', `.readme-${process.pid}-${i + 1}.ts`)
     const promised = [...code.matchAll(/\/\/ → (.*)$/gm)].map(([, text]) => text)
@@ -224,74 +224,82 @@ async function startsOf(t: ExecutionContext, page: string, edited: (code: string
   }
 }
 
-slowTest('the cluster of docs/getting-started.md still counts after the node of the counter is killed', async (t) => {
-  t.timeout(120_000)
-  const ports = await Promise.all([1, 2, 3].map(freePort))
-  const start = await startsOf(t, 'docs/getting-started.md', (code) =>
-    code.replace('7001, 7002, 7003', ports.join(', ')),
-  )
-  const nodes = ports.map(start)
-  /** The port of the node that counts, by the next count that this node prints. */
-  const countedBy = async (node: (typeof nodes)[number], isNew: (port: number) => boolean) => {
-    for await (const line of createInterface(node.stdout!)) {
-      const port = Number(/counted by node (\d+),/.exec(line)?.[1])
-      if (isNew(port)) return port
+slowTest(
+  'the cluster of docs/getting-started.md still counts after the node of the counter is killed [real time]',
+  async (t) => {
+    t.timeout(120_000)
+    const ports = await Promise.all([1, 2, 3].map(freePort))
+    const start = await startsOf(t, 'docs/getting-started.md', (code) =>
+      code.replace('7001, 7002, 7003', ports.join(', ')),
+    )
+    const nodes = ports.map(start)
+    /** The port of the node that counts, by the next count that this node prints. */
+    const countedBy = async (node: (typeof nodes)[number], isNew: (port: number) => boolean) => {
+      for await (const line of createInterface(node.stdout!)) {
+        const port = Number(/counted by node (\d+),/.exec(line)?.[1])
+        if (isNew(port)) return port
+      }
+      return t.fail('the node has ended')
     }
-    return t.fail('the node has ended')
-  }
 
-  // Only the older of two members goes on without the other: wait until all three have joined.
-  const [first] = (await Promise.all(nodes.map((node) => countedBy(node, (port) => ports.includes(port))))) as [number]
-  nodes[ports.indexOf(first)]!.kill('SIGKILL')
-  const survivor = nodes[(ports.indexOf(first) + 1) % 3]!
-  const second = await countedBy(survivor, (port) => ports.includes(port) && port !== first)
+    // Only the older of two members goes on without the other: wait until all three have joined.
+    const [first] = (await Promise.all(nodes.map((node) => countedBy(node, (port) => ports.includes(port))))) as [
+      number,
+    ]
+    nodes[ports.indexOf(first)]!.kill('SIGKILL')
+    const survivor = nodes[(ports.indexOf(first) + 1) % 3]!
+    const second = await countedBy(survivor, (port) => ports.includes(port) && port !== first)
 
-  t.not(second, first)
-})
+    t.not(second, first)
+  },
+)
 
 for (const place of ['in memory', 'on disks'])
-  slowTest(`the count of docs/data.md, ${place}, stays exact while a node is killed and one is added`, async (t) => {
-    t.timeout(170_000)
-    const folder = mkdtempSync(join(tmpdir(), 'troupe-count-'))
-    t.teardown(() => rmSync(folder, { recursive: true, force: true }))
-    const ports = await Promise.all([1, 2, 3, 4, 5].map(freePort))
-    const onDisks = (code: string): string =>
-      `import { nodeDisk } from 'troupe/node-disk'\n${code}`.replace(
-        "'counts'",
-        `'counts', { disk: nodeDisk(\`${folder}/\${port}\`) }`,
+  slowTest(
+    `the count of docs/data.md, ${place}, stays exact while a node is killed and one is added [real time]`,
+    async (t) => {
+      t.timeout(170_000)
+      const folder = mkdtempSync(join(tmpdir(), 'troupe-count-'))
+      t.teardown(() => rmSync(folder, { recursive: true, force: true }))
+      const ports = await Promise.all([1, 2, 3, 4, 5].map(freePort))
+      const onDisks = (code: string): string =>
+        `import { nodeDisk } from 'troupe/node-disk'\n${code}`.replace(
+          "'counts'",
+          `'counts', { disk: nodeDisk(\`${folder}/\${port}\`) }`,
+        )
+      const start = await startsOf(t, 'docs/data.md', (code) =>
+        (place === 'in memory' ? code : onDisks(code))
+          .replace('7001, 7002, 7003, 7004', ports.slice(0, 4).join(', '))
+          .replace('1_000', '50')
+          // The others may have counted before the fifth is there, which is nothing alone.
+          .replace('await system.stop()', ''),
       )
-    const start = await startsOf(t, 'docs/data.md', (code) =>
-      (place === 'in memory' ? code : onDisks(code))
-        .replace('7001, 7002, 7003, 7004', ports.slice(0, 4).join(', '))
-        .replace('1_000', '50')
-        // The others may have counted before the fifth is there, which is nothing alone.
-        .replace('await system.stop()', ''),
-    )
-    const counts: number[] = []
-    const count = async (port: number, isKilled = false): Promise<void> => {
-      const node = start(port)
-      let own = 0
-      for await (const line of createInterface(node.stdout!)) {
-        counts.push(Number(line))
-        if (++own === 50) break
-        if (isKilled && own === 10) node.kill('SIGKILL')
+      const counts: number[] = []
+      const count = async (port: number, isKilled = false): Promise<void> => {
+        const node = start(port)
+        let own = 0
+        for await (const line of createInterface(node.stdout!)) {
+          counts.push(Number(line))
+          if (++own === 50) break
+          if (isKilled && own === 10) node.kill('SIGKILL')
+        }
+        t.true(own === 50 || isKilled)
       }
-      t.true(own === 50 || isKilled)
-    }
-    const first = ports.slice(0, 4).map((port, i) => count(port, i === 2))
-    await first[2]
-    await Promise.all([...first, count(ports[4]!)])
-    t.is(new Set(counts).size, counts.length)
-    // The killed process may not have printed its last one.
-    t.true(Math.max(...counts) - counts.length <= 1)
-  })
+      const first = ports.slice(0, 4).map((port, i) => count(port, i === 2))
+      await first[2]
+      await Promise.all([...first, count(ports[4]!)])
+      t.is(new Set(counts).size, counts.length)
+      // The killed process may not have printed its last one.
+      t.true(Math.max(...counts) - counts.length <= 1)
+    },
+  )
 
 /** Where a fault is sought, from a seed that shows it in a run that is soon made small: a second instead of five. */
 function hurried(code: string): string {
   return code.replace('seeds: 200', 'seeds: 200, from: 133')
 }
 
-slowTest('the code of these pages passes the type checker', async (t) => {
+slowTest('the code of these pages passes the type checker [real time]', async (t) => {
   const folder = join(root, 'examples', `.readme-types-${process.pid}`)
   t.teardown(() => rmSync(folder, { recursive: true, force: true }))
   mkdirSync(folder)

@@ -76,6 +76,17 @@ for (const suite of suites) {
       [],
     )
   })
+
+  test(`the suite ${suite} is marked as using real time if and only if its files are`, (t) => {
+    const isMarked = (file: string): boolean => readFileSync(join(root, file), 'utf8').startsWith('// [real time]\n')
+    const ofSuite = isMarked(`scripts/suites/${suite}.test.mjs`)
+
+    t.deepEqual(
+      filesOf(suite).filter((file) => isMarked(file) !== ofSuite),
+      [],
+      `remove them from scripts/suites/${suite}.test.mjs: the runner reads the mark of the suite`,
+    )
+  })
 }
 
 test('all packages share one version, the root among them', (t) => {

@@ -7,14 +7,14 @@
 //   npm test -- --match '*dead letter*'      tests by title
 //   npm test -- --verbose                    print each title
 //   npm test -- --timings                    one file at a time, and in the end the tests that took longest
-//   npm test -- --retry                      a few failed tests once more, each alone; those that pass then are named as unstable
+//   npm test -- --retry                      failed tests that are marked `[real time]` once more, each alone
 //
 //   npm run test:slow -- ...                 the same, with the seeds, runs and programs that take minutes
 //
 // Other options go to AVA: --serial, --fail-fast, --timeout=2m, --update-snapshots.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
@@ -37,10 +37,12 @@ const SUMMARY = /^ {2}\d+ tests? (passed|failed|skipped|todo)$/
 const END_OF_TESTS = /^ {2}─$/
 /** Ends the title of a test that `npm test` leaves to the slow suite: see scripts/slow-suite.ts. */
 const SLOW = /\[npm run test:slow\]$/
+/** Marks a test that depends on real time: in its title, or as a comment in the first line of its file. */
+const REAL_TIME = '[real time]'
 
 const LONGEST_LISTED = 30
 /** More failures than this are no accident. */
-const MOST_RETRIED = 3
+const MAX_REPEATED = 3
 
 const { root, verbose, slow, timings, retry, patterns, avaFlags, problem } = readArguments(process.argv.slice(2))
 if (problem !== null) {
@@ -49,7 +51,7 @@ if (problem !== null) {
 }
 
 const isTerminal = process.stdout.isTTY === true
-const counts = { passed: 0, failed: 0, skipped: 0, slow: 0, pending: 0, timedOut: 0, retried: 0 }
+const counts = { passed: 0, failed: 0, skipped: 0, slow: 0, pending: 0, timedOut: 0, repeated: 0, flaky: 0 }
 const durations = [] // { ms, title }
 const failedTests = [] // `folder › file › title`, perhaps with a message behind it
 const failedTitles = new Set() // The same as AVA repeats them above the failures, without a message
@@ -119,22 +121,27 @@ function show(line) {
 }
 
 /**
- * Runs failed tests again, one at a time. What passes then counts as passed: it depends on time, and the machine was busy with
- * the other tests.
+ * Repeats failed tests that depend on real time, one at a time. A test that passes then counts as passed: the machine was busy
+ * with the other tests. Any other failure stands.
  */
 async function retryFailed() {
   if (hasCrashed || counts.pending + counts.timedOut > 0) return
-  if (failedTitles.size !== counts.failed || counts.failed > MOST_RETRIED) return
+  if (failedTitles.size !== counts.failed || counts.failed > MAX_REPEATED) return
   for (const name of failedTitles) {
     const { file, title } = locate(name)
     if (file === undefined) continue
+    if (!title.includes(REAL_TIME) && !readFileSync(join(root, file), 'utf8').startsWith(`// ${REAL_TIME}\n`)) {
+      show(`\nnot repeated, because it is not marked ${REAL_TIME}: ${name}`)
+      continue
+    }
     show(`\nonce more, alone: ${name}`)
+    counts.repeated++
     const [status] = await once(start([...avaFlags, file, '--match', title], 'inherit'), 'close')
     if (status !== 0) continue
     counts.failed--
     counts.passed++
-    counts.retried++
-    show(`unstable, to be mended: ${name}`)
+    counts.flaky++
+    show(`flaky: ${name}`)
   }
 }
 
@@ -160,9 +167,10 @@ function locate(name) {
 function conclude(status) {
   // All tests passed, but something keeps a file running: that is a timeout without a pending test.
   let failed = counts.failed + Math.max(counts.pending, counts.timedOut)
-  if (failed === 0 && status !== 0 && counts.retried === 0) failed = 1
+  if (failed === 0 && status !== 0 && counts.flaky === 0) failed = 1
   if (timings) showDurations()
   if (counts.slow > 0) show(`${counts.slow} more tests, and more runs of others: npm run test:slow`)
+  if (retry) show(`real-time tests repeated: ${counts.repeated}, of which ${counts.flaky} passed`)
   show(`${counts.passed} passed, ${failed} failed${counts.skipped > 0 ? `, ${counts.skipped} skipped` : ''}`)
   process.exitCode = failed === 0 && counts.passed > 0 ? 0 : 1
 }

@@ -1,3 +1,4 @@
+// [real time]
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
@@ -11,7 +12,6 @@ import { readEdn } from '../packages/cli/src/histories/edn.ts'
 import { parseHistory, recognize } from '../packages/cli/src/histories/history-file.ts'
 import { exitStatus } from '../packages/cli/src/simulation/printer.ts'
 import { WorkerErrors } from '../packages/cli/src/simulation/worker-errors.ts'
-import { anyOf } from '../scripts/any-of.ts'
 import { slowTest, times } from '../scripts/slow-suite.ts'
 import { simFrom } from './called-from.ts'
 import { check } from './check-command.ts'
@@ -300,13 +300,10 @@ slowTest('sim finds and reduces a loop that fills the memory', async (t) => {
   // The heap is full within 10 s, the limit of a turn.
   process.env.NODE_OPTIONS = '--max-old-space-size=1000'
 
-  // While sim reduces a loop, it gives each turn half a second. A busy machine may stall another turn for as long.
-  await anyOf(t, async (t) => {
-    const { status, out } = await sim(file, '--seeds', '10', '--jobs', '1', '--shrink', '200', '--out', dir)
+  const { status, out } = await sim(file, '--seeds', '10', '--jobs', '1', '--shrink', '200', '--out', dir)
 
-    t.is(status, 4)
-    t.regex(out, /crash violation livelock\n.*the last by \/user\/one with "take"[\s\S]*made smaller: .* 1 faults/)
-  })
+  t.is(status, 4)
+  t.regex(out, /crash violation livelock\n.*the last by \/user\/one with "take"[\s\S]*made smaller: .* 1 faults/)
 })
 
 slowTest('sim reports a nondeterministic run as that, and does not claim to have reduced it', async (t) => {

@@ -1,3 +1,4 @@
+// [real time]
 import {
   type ChildProcess,
   type ChildProcessWithoutNullStreams,

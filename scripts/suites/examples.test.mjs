@@ -1,3 +1,4 @@
+// [real time]
 import '../../examples/board/board.test.ts'
 import '../../examples/cache-server/cache-server.test.ts'
 import '../../examples/examples.test.ts'

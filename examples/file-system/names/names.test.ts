@@ -1,3 +1,4 @@
+// [real time]
 import { createSystem } from '@troupe/core'
 import test, { type ExecutionContext } from 'ava'
 import { slowTest } from '../../../scripts/slow-suite.ts'

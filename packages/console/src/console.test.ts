@@ -1,3 +1,4 @@
+// [real time]
 import { spawnSync } from 'node:child_process'
 import { subscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
@@ -15,7 +16,6 @@ import { manualRuntime } from '@troupe/core/testing'
 import { type Entities, entities, entity, keyspace } from '@troupe/data'
 import { memoryNetwork, memoryTransport } from '@troupe/transport-memory'
 import test, { type ExecutionContext } from 'ava'
-import { anyOf } from '../../../scripts/any-of.ts'
 import type { EntityRow, EntityView } from './entities.ts'
 import type { FollowedMessage, FollowedRequest } from './follow.ts'
 import { appearInConsole, type CheckResult, type ClusterView, type ConsoleOptions, serveConsole } from './index.ts'
@@ -205,13 +205,10 @@ test('/statusz shows each node that appears in consoles, and a node that blocks 
     ],
   )
   const [quick, slow] = [b.spawn(worker, { name: 'quick' }), b.spawn(worker, { name: 'slow' })]
-  // The machine may stop this process while another actor has its turn.
-  await anyOf(t, async (t) => {
-    quick.tell('block', 1)
-    await slow.ask('block', 250, ASK)
-    const [busiest] = (await view()).nodes[1]!.actors.toSorted((one, other) => other.load - one.load)
-    t.is(busiest?.path, '/user/slow')
-  })
+  quick.tell('block', 1)
+  await slow.ask('block', 250, ASK)
+  const [busiest] = (await view()).nodes[1]!.actors.toSorted((one, other) => other.load - one.load)
+  t.is(busiest?.path, '/user/slow')
   const actorOf = async (path: string) => (await fetch(`${url}/actor?node=${b.uid}&path=${path}`)).json()
   t.like(await actorOf('/user/slow'), { kind: 'worker', status: 'running' })
   t.deepEqual(await actorOf('/user/none'), { error: 'This actor has ended.' })

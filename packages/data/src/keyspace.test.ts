@@ -38,7 +38,7 @@ async function alone<V>(t: ExecutionContext, options?: KeyspaceOptions): Promise
   return keyspace<V>(system, 'seats', options)
 }
 
-test('one process without options stores, changes and deletes rows', async (t) => {
+test('one process without options stores, changes and deletes rows [real time]', async (t) => {
   const seats = await alone<{ guest: string }>(t)
   const revision = await seats.put('a', { guest: 'ada' }, { revision: 0 })
   t.deepEqual(await seats.get('a'), { value: { guest: 'ada' }, revision })
@@ -52,7 +52,7 @@ test('one process without options stores, changes and deletes rows', async (t) =
   t.false(await seats.delete('a'))
 })
 
-test('list and watch take a prefix together with other options, but not with start or end', async (t) => {
+test('list and watch take a prefix together with other options, but not with start or end [real time]', async (t) => {
   const seats = await alone<number>(t)
   for (const key of ['a', 'row/1', 'row/2', 'row0']) await seats.put(key, 1)
 
@@ -69,7 +69,7 @@ test('list and watch take a prefix together with other options, but not with sta
 })
 
 for (const partition of [undefined, byRange()]) {
-  test(`list returns each key once and in order, with a partition by ${partition?.name ?? 'hash'}`, async (t) => {
+  test(`list returns each key once and in order, with a partition by ${partition?.name ?? 'hash'} [real time]`, async (t) => {
     const seats = await alone(t, { shards: 4, ...(partition && { partition }) })
     const keys = Array.from({ length: 1_200 }, (_, i) => `row/${String(i).padStart(4, '0')}`)
     await Promise.all(['before', 'row', 'row0', ...keys].map((key, i) => seats.put(key, i)))
@@ -85,7 +85,7 @@ for (const partition of [undefined, byRange()]) {
   })
 }
 
-test('a key or a value above its limit is refused, and nothing is stored', async (t) => {
+test('a key or a value above its limit is refused, and nothing is stored [real time]', async (t) => {
   const seats = await alone(t, { shards: 1 })
   for (const [key, value, reason] of [
     ['k'.repeat(513), 1, 'key'],
@@ -112,7 +112,7 @@ slowTest('200,000 writes and as many reads of one shard are answered when they c
   await within(runtime, system.stop())
 })
 
-test('updates of one key on one node call their functions once each, in order, also after one has thrown', async (t) => {
+test('updates of one key on one node call their functions once each, in order, also after one has thrown [real time]', async (t) => {
   const counts = await alone<number>(t)
   const calls: number[] = []
   const numbers = Array.from({ length: 100 }, (_, i) => i)
@@ -150,7 +150,7 @@ test('an update keeps its time limit and its signal behind one that gets no answ
   t.true((await during(hasty))! - startMs <= 200)
 })
 
-slowTest('many large rows can be read at the same time from any node', async (t) => {
+slowTest('many large rows can be read at the same time from any node [real time]', async (t) => {
   const [seeds, network] = [memorySeeds(), memoryNetwork()]
   const start = async (name: string): Promise<Keyspace<string>> => {
     const membership = { minMembers: 2, foundAfterMs: 100 }
@@ -187,7 +187,7 @@ test('a key with a time to live does not exist after it, and its row is deleted'
 })
 
 for (const place of ['memory', 'files']) {
-  test(`rows in ${place} are there again after a restart, if the node has a disk`, async (t) => {
+  test(`rows in ${place} are there again after a restart, if the node has a disk [real time]`, async (t) => {
     const folder = mkdtempSync(join(tmpdir(), 'troupe-keyspace-'))
     t.teardown(() => rmSync(folder, { recursive: true }))
     for (const start of [1, 2, 3]) {
@@ -200,7 +200,7 @@ for (const place of ['memory', 'files']) {
   })
 }
 
-test('keyspaces whose rows are in the same folder keep them apart', async (t) => {
+test('keyspaces whose rows are in the same folder keep them apart [real time]', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'troupe-keyspace-'))
   const system = await createSystem({ name: 'alone', askTimeoutMs: 60_000 })
   t.teardown(() => rmSync(folder, { recursive: true }))
@@ -216,7 +216,7 @@ test('keyspaces whose rows are in the same folder keep them apart', async (t) =>
 
 if (isSlow && !hasSmallDisks()) test.skip('LMDB does not end the process on a full disk [needs unshare]', () => {})
 else
-  slowTest('LMDB does not end the process on a full disk, and no acknowledged row is lost', async (t) => {
+  slowTest('LMDB does not end the process on a full disk, and no acknowledged row is lost [real time]', async (t) => {
     const folder = mkdtempSync(join(tmpdir(), 'troupe-keyspace-'))
     t.teardown(() => rmSync(folder, { recursive: true }))
     const program = [process.execPath, 'scripts/run.mjs', 'packages/data/src/testing/full-disk.ts', folder]
@@ -245,7 +245,7 @@ test('a failed request that nobody awaits is an event, and the process goes on',
   await within(runtime, system.stop())
 })
 
-test('a node whose folder is in use takes the place of no other one, and uses the keyspace', async (t) => {
+test('a node whose folder is in use takes the place of no other one, and uses the keyspace [real time]', async (t) => {
   const [seeds, network] = [memorySeeds(), memoryNetwork()]
   const folder = mkdtempSync(join(tmpdir(), 'troupe-keyspace-'))
   t.teardown(() => rmSync(folder, { recursive: true }))
@@ -291,7 +291,7 @@ function watched(rows: Keyspace<number>, initial: boolean): Promise<KeyChange<nu
   })
 }
 
-test('watch gives the present rows, then each change once', async (t) => {
+test('watch gives the present rows, then each change once [real time]', async (t) => {
   const rows = await alone<number>(t, { shards: 1 })
   await rows.put('a', 1)
   await rows.put('b', 1)
@@ -307,7 +307,7 @@ test('watch gives the present rows, then each change once', async (t) => {
   t.deepEqual(values, [1, 2, undefined].slice(3 - values.length))
 })
 
-test('a batch needs keys of one shard', async (t) => {
+test('a batch needs keys of one shard [real time]', async (t) => {
   const system = await createSystem({ name: 'alone' })
   t.teardown(() => system.stop())
   const rows = keyspace<number>(system, 'rows')
@@ -336,7 +336,7 @@ function runner(name: string) {
     beforeEach: (hook: () => Promise<void>) => void before.push(hook),
     afterEach: (hook: () => Promise<void>) => void after.push(hook),
     it: (title: string, run: Run) =>
-      test.serial(`${name}: ${title}`, async (t) => {
+      test.serial(`${name}: ${title} [real time]`, async (t) => {
         for (const hook of before) await hook()
         await run({ expect: expectOf(t) })
         for (const hook of after) await hook()
@@ -361,7 +361,7 @@ const store = () => new KeyvStore(keyvRows)
 suite(runner('keyv') as never, Keyv as never, store as never)
 keyvIteratorTests(runner('iterator') as never, Keyv as never, store as never)
 
-test.serial('clear deletes more keys than are deleted at once, and no other namespace', async (t) => {
+test.serial('clear deletes more keys than are deleted at once, and no other namespace [real time]', async (t) => {
   const [many, other] = ['many', 'other'].map((namespace) => new Keyv({ store: store(), namespace }))
   const keys = Array.from({ length: 250 }, (_, i) => `${i}`)
   await Promise.all(keys.map((key) => many!.set(key, key)))

@@ -50,7 +50,7 @@ import {
   watcher,
 } from './testing/world.ts'
 
-transportContract(test, 'memory', () => {
+transportContract(test, 'memory [real time]', () => {
   const network = memoryNetwork()
   return {
     server: network.transport('memory://server'),
@@ -204,7 +204,7 @@ async function connected(
 
 behaviourContract(
   test,
-  'page and server, memory',
+  'page and server, memory [real time]',
   async () => {
     const network = memoryNetwork()
     const there = await createSystem({ ...patient, name: 'there', transport: network.transport(), expose })
@@ -412,7 +412,7 @@ for (const kind of ['page', 'node'] as const)
     }
   })
 
-behaviourContract(test, 'memory', async () => {
+behaviourContract(test, 'memory [real time]', async () => {
   const network = memoryNetwork()
   const there = await createSystem({ ...patient, name: 'there', transport: network.transport() })
   const here = await createSystem({ ...patient, name: 'here', transport: network.transport() })

@@ -1,3 +1,4 @@
+// [real time]
 import { execFile } from 'node:child_process'
 import { createHash, randomBytes } from 'node:crypto'
 import { once } from 'node:events'
@@ -23,7 +24,6 @@ import { createSystem as createPage } from '@troupe/core/client'
 import { patient } from '@troupe/core/testing'
 import test from 'ava'
 import { WebSocket } from 'ws'
-import { anyOf } from '../../../scripts/any-of.ts'
 import { bundlePrograms } from '../../../scripts/bundle-programs.ts'
 import { freePort } from '../../../scripts/free-port.ts'
 import { slowTest } from '../../../scripts/slow-suite.ts'
@@ -121,15 +121,12 @@ slowTest('an answer that waits in the socket while the asker is busy counts, als
   const page = await createPage({ ...patient, name: 'page', transport, seeds: [child.address] })
   for (const system of [node.system, page]) {
     const ref = await system.find(counterOf('a'))
-    // A busy machine may stop the other process for all that time.
-    await anyOf(t, async (t) => {
-      const asked = ref.ask('pid', undefined, { timeoutMs: 300 })
-      // The ask leaves, and the answer comes while this thread is busy.
-      await new Promise((resolve) => setImmediate(resolve))
-      const untilMs = performance.now() + 900
-      while (performance.now() < untilMs);
-      t.is(await asked, child.process.pid!)
-    })
+    const asked = ref.ask('pid', undefined, { timeoutMs: 300 })
+    // The ask leaves, and the answer comes while this thread is busy.
+    await new Promise((resolve) => setImmediate(resolve))
+    const untilMs = performance.now() + 900
+    while (performance.now() < untilMs);
+    t.is(await asked, child.process.pid!)
   }
   await Promise.all([page.stop(), node.system.stop()])
   await child.stop()
@@ -442,16 +439,13 @@ test.serial('a member that gets SIGTERM is leaving, down and removed, and never 
 })
 
 test.serial('a member with a blocked event loop stays a member, and suspects no other (law 15)', async (t) => {
-  // The machine may stop the others as well, and then they are rightly suspected.
-  await anyOf(t, async (t) => {
-    const sinceMs = sharedNowMs()
-    c.tell({ blockMs: 1_500 })
-    await c.until('the end of it', () => c.blockedUntilMs > sinceMs)
-    await sleep(600)
+  const sinceMs = sharedNowMs()
+  c.tell({ blockMs: 1_500 })
+  await c.until('the end of it', () => c.blockedUntilMs > sinceMs)
+  await sleep(600)
 
-    for (const member of [a, b]) t.is(member.sawAfterMs('member-down', 'c', sinceMs), null, member.name)
-    for (const { name } of [a, b]) t.is(c.sawAfterMs('member-suspected', name, sinceMs), null)
-  })
+  for (const member of [a, b]) t.is(member.sawAfterMs('member-down', 'c', sinceMs), null, member.name)
+  for (const { name } of [a, b]) t.is(c.sawAfterMs('member-suspected', name, sinceMs), null)
 })
 
 slowTest(

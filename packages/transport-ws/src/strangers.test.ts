@@ -1,3 +1,4 @@
+// [real time]
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import {

@@ -29,7 +29,7 @@ import '../system/system.test.ts'
 
 behaviourContract(
   test,
-  'page',
+  'page [real time]',
   async () => {
     const system = await createSystem({ ...patient, name: 'page' })
     return { here: system, there: system, close: () => system.stop() }
@@ -123,33 +123,36 @@ for (const [step, handler] of [
   ['a restart', () => JSON.parse('{')],
   ['an asynchronous handler', (sleep: () => Promise<void>) => sleep()],
 ] as const)
-  slowTest(`${step} of an actor of a page takes as long with many queued messages as with few`, async (t) => {
-    const timeOf = async (queued: number): Promise<number> => {
-      const runtime = manualRuntime()
-      const system = await createSystem({ name: 'page', runtime, log: false })
-      let handled = 0
-      const worker = actor(
-        protocol<{ work: () => void; peek: () => void }>('worker'),
-        (ctx) => ({
-          work: () => {
-            handled++
-            return handler(() => ctx.sleep(1))
-          },
-          peek: () => {},
-        }),
-        { interleave: ['peek'] },
-      )
-      const ref = system.spawn(worker, { supervise: alwaysRestart })
-      for (let i = 0; i < queued; i++) ref.tell('work')
-      await runtime.advance(10)
-      const [before, beganMs] = [handled, performance.now()]
-      await runtime.advance(500)
-      const tookMs = performance.now() - beganMs
-      if (handled - before < 400) throw new Error(`only ${handled - before} messages were handled`)
-      return tookMs
-    }
-    await anyOf(t, async (t) => void t.true((await timeOf(200_000)) < 3 * (await timeOf(2_000))))
-  })
+  slowTest(
+    `${step} of an actor of a page takes as long with many queued messages as with few [real time]`,
+    async (t) => {
+      const timeOf = async (queued: number): Promise<number> => {
+        const runtime = manualRuntime()
+        const system = await createSystem({ name: 'page', runtime, log: false })
+        let handled = 0
+        const worker = actor(
+          protocol<{ work: () => void; peek: () => void }>('worker'),
+          (ctx) => ({
+            work: () => {
+              handled++
+              return handler(() => ctx.sleep(1))
+            },
+            peek: () => {},
+          }),
+          { interleave: ['peek'] },
+        )
+        const ref = system.spawn(worker, { supervise: alwaysRestart })
+        for (let i = 0; i < queued; i++) ref.tell('work')
+        await runtime.advance(10)
+        const [before, beganMs] = [handled, performance.now()]
+        await runtime.advance(500)
+        const tookMs = performance.now() - beganMs
+        if (handled - before < 400) throw new Error(`only ${handled - before} messages were handled`)
+        return tookMs
+      }
+      await anyOf(t, 3, async () => (await timeOf(200_000)) / (await timeOf(2_000)))
+    },
+  )
 
 test('an unhandled message is logged once', async (t) => {
   const lines: string[] = []

@@ -24,7 +24,7 @@ function never(): AbortSignal {
   return new AbortController().signal
 }
 
-test('dnsSeeds finds a node at each IPv4 and IPv6 address, and a later lookup finds changed records', async (t) => {
+test('dnsSeeds finds a node at each IPv4 and IPv6 address, and a later lookup finds changed records [real time]', async (t) => {
   const { server, resolver } = await served(t)
   const seeds = dnsSeeds({ host: HOST, port: 7_000, resolver })
   server.records.set(HOST, [
@@ -44,7 +44,7 @@ test('dnsSeeds finds a node at each IPv4 and IPv6 address, and a later lookup fi
 })
 
 for (const trouble of ['fails', 'silent'] as const) {
-  test(`dnsSeeds finds the addresses of one family if the question for the other ${trouble === 'fails' ? trouble : 'gets no answer'}`, async (t) => {
+  test(`dnsSeeds finds the addresses of one family if the question for the other ${trouble === 'fails' ? trouble : 'gets no answer'} [real time]`, async (t) => {
     const { server, resolver } = await served(t)
     const seeds = dnsSeeds({ host: HOST, port: 7_000, resolver })
     server.records.set(HOST, [
@@ -61,7 +61,7 @@ for (const trouble of ['fails', 'silent'] as const) {
   })
 }
 
-test('dnsSeeds rejects if one question fails and the other finds no address', async (t) => {
+test('dnsSeeds rejects if one question fails and the other finds no address [real time]', async (t) => {
   const { server, resolver } = await served(t)
   server.records.set(HOST, [{ type: 'A', name: HOST, data: '10.0.0.1', ttl: 0 }])
   server.fails = 'A'
@@ -69,7 +69,7 @@ test('dnsSeeds rejects if one question fails and the other finds no address', as
   await t.throwsAsync(dnsSeeds({ host: HOST, port: 7_000, resolver }).lookup(never()), { code: 'ESERVFAIL' })
 })
 
-test('dnsSeeds asks for one family only if told so', async (t) => {
+test('dnsSeeds asks for one family only if told so [real time]', async (t) => {
   const { server, resolver } = await served(t)
   server.records.set(HOST, [
     { type: 'A', name: HOST, data: '10.0.0.1', ttl: 0 },
@@ -82,7 +82,7 @@ test('dnsSeeds asks for one family only if told so', async (t) => {
   t.is(server.questions, 2)
 })
 
-test('srvSeeds takes host and port from the records of a service', async (t) => {
+test('srvSeeds takes host and port from the records of a service [real time]', async (t) => {
   const { server, resolver } = await served(t)
   const seeds = srvSeeds({ service: SERVICE, scheme: 'wss', path: '/troupe', resolver })
   server.records.set(SERVICE, [
@@ -96,7 +96,7 @@ test('srvSeeds takes host and port from the records of a service', async (t) => 
   ])
 })
 
-test('dnsSeeds and srvSeeds find no nodes if the name does not exist or has no such record', async (t) => {
+test('dnsSeeds and srvSeeds find no nodes if the name does not exist or has no such record [real time]', async (t) => {
   const { server, resolver } = await served(t)
   const nodes = dnsSeeds({ host: HOST, port: 7_000, resolver })
   const service = srvSeeds({ service: SERVICE, resolver })
@@ -110,14 +110,14 @@ test('dnsSeeds and srvSeeds find no nodes if the name does not exist or has no s
   t.is(server.questions, 6)
 })
 
-test('srvSeeds finds no nodes if the record says that the service is not available (RFC 2782)', async (t) => {
+test('srvSeeds finds no nodes if the record says that the service is not available (RFC 2782) [real time]', async (t) => {
   const { server, resolver } = await served(t)
   server.records.set(SERVICE, [{ type: 'SRV', name: SERVICE, data: { target: '.', port: 0 }, ttl: 0 }])
 
   t.deepEqual(await srvSeeds({ service: SERVICE, resolver }).lookup(never()), [])
 })
 
-test('a lookup rejects if the name server fails', async (t) => {
+test('a lookup rejects if the name server fails [real time]', async (t) => {
   const { server, resolver } = await served(t)
   server.fails = true
 
@@ -125,7 +125,7 @@ test('a lookup rejects if the name server fails', async (t) => {
   await t.throwsAsync(srvSeeds({ service: SERVICE, resolver }).lookup(never()), { code: 'ESERVFAIL' })
 })
 
-test('a lookup at a silent name server rejects when its signal aborts', async (t) => {
+test('a lookup at a silent name server rejects when its signal aborts [real time]', async (t) => {
   const { server } = await served(t)
   const resolver = new Resolver({ timeout: 60_000, tries: 1 })
   resolver.setServers([server.address])

@@ -244,7 +244,7 @@ test('a slice lasts 5 ms and two handlers if fast handlers have slow continuatio
   t.true(Math.max(...slices) <= 13, slices.join(', '))
 })
 
-test('an actor that floods itself, by tells or promises, delays a 5 ms timer by far less than a second', async (t) => {
+test('an actor that floods itself, by tells or promises, delays a 5 ms timer by far less than a second [real time]', async (t) => {
   const Flood: Protocol<{ sync: () => void; async: () => Promise<void> }> = protocol('flood')
   const delayedMs = async (how: 'sync' | 'async'): Promise<number> => {
     const system = await createSystem({ name: 'a', log: false })
@@ -270,11 +270,7 @@ test('an actor that floods itself, by tells or promises, delays a 5 ms timer by 
     return tookMs
   }
 
-  for (const how of ['sync', 'async'] as const)
-    await anyOf(t, async (t) => {
-      const tookMs = await delayedMs(how)
-      t.true(tookMs < 500, `${how}: ${tookMs} ms`)
-    })
+  for (const how of ['sync', 'async'] as const) await anyOf(t, 500, () => delayedMs(how))
 })
 
 // Queues, each against an array
@@ -465,7 +461,7 @@ function mostOfOne(names: readonly string[]): number {
 
 behaviourContract(
   test,
-  'one node, random dispatch',
+  'one node, random dispatch [real time]',
   async () => {
     const runtime = { ...realRuntime(), dispatch: randomDispatch(new SeededRandom(7)) }
     const system = await createSystem({ ...patient, name: 'one', runtime })

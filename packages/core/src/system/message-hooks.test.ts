@@ -16,7 +16,7 @@ import { checkSystemOptions } from './system-options.ts'
 
 behaviourContract(
   test,
-  'one node, intercepted',
+  'one node, intercepted [real time]',
   async () => {
     const nothing = { sent: () => {}, handling: () => {}, handled: () => {}, dropped: () => {} }
     const system = await createSystem({ ...patient, name: 'one', interceptors: [nothing] })
@@ -308,7 +308,7 @@ test('an interceptor can have any subset of its methods, and must be an object',
 for (const messages of ['encoded', 'frozen'] as const) {
   behaviourContract(
     test,
-    `one node, messages ${messages}`,
+    `one node, messages ${messages} [real time]`,
     async () => {
       const system = await createSystem({ ...patient, name: 'one', messages })
       return { here: system, there: system, encoded: messages === 'encoded', close: () => system.stop() }

@@ -316,7 +316,7 @@ async function startProcess(handlerMs: number | 'forever', stopTimeoutMs: number
   return { child, heard, exited }
 }
 
-test('SIGTERM lets the running handler end and clean-ups run, and the process ends with status 0', async (t) => {
+test('SIGTERM lets the running handler end and clean-ups run, and the process ends with status 0 [real time]', async (t) => {
   const { child, heard, exited } = await startProcess(50, LONG_MS)
 
   child.kill('SIGTERM')
@@ -325,7 +325,7 @@ test('SIGTERM lets the running handler end and clean-ups run, and the process en
   t.deepEqual(heard, ['handler began', 'handler ended', 'clean-up ran', 'stopped'])
 })
 
-test('SIGTERM kills a handler that hangs at its limit, and the process ends with status 1', async (t) => {
+test('SIGTERM kills a handler that hangs at its limit, and the process ends with status 1 [real time]', async (t) => {
   const { child, heard, exited } = await startProcess('forever', 300)
 
   child.kill('SIGTERM')

@@ -29,7 +29,7 @@ import { checkSystemOptions } from './system-options.ts'
 if (!isPage())
   behaviourContract(
     test,
-    'one node',
+    'one node [real time]',
     async () => {
       const system = await createSystem({ ...patient, name: 'one' })
       return { here: system, there: system, close: () => system.stop() }

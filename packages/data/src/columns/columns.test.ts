@@ -34,7 +34,7 @@ async function keys(rows: Keyspace<Guest>, options: ListOptions): Promise<string
   return found
 }
 
-test('rows are found by key, and listed by the value of their column', async (t) => {
+test('rows are found by key, and listed by the value of their column [real time]', async (t) => {
   const rows = await guests(t)
   const revision = await rows.put('ada', { city: 'London', name: 'Ada' }, { revision: 0 })
   t.deepEqual(await rows.get('ada'), { value: { city: 'London', name: 'Ada' }, revision })
@@ -59,7 +59,7 @@ test('rows are found by key, and listed by the value of their column', async (t)
   t.true((await rows.put('ada', { city: 'London', name: 'Ada' }, { revision: 0 })) > moved)
 })
 
-slowTest('long listings go on from page to page, in both directions', async (t) => {
+slowTest('long listings go on from page to page, in both directions [real time]', async (t) => {
   const rows = await guests(t)
   const all = Array.from({ length: 1_200 }, (_, i) => `guest/${String(i).padStart(4, '0')}`)
   await Promise.all(
@@ -76,7 +76,7 @@ slowTest('long listings go on from page to page, in both directions', async (t) 
   t.deepEqual(await keys(rows, { reverse: true, end: 'guest/0003' }), all.slice(0, 3).toReversed())
 })
 
-test('values of different types are different places, and a missing column is null', async (t) => {
+test('values of different types are different places, and a missing column is null [real time]', async (t) => {
   const rows = await guests(t)
   await rows.put('text', { city: '1', name: '' })
   await rows.put('number', { city: 1, name: '' })
@@ -87,7 +87,7 @@ test('values of different types are different places, and a missing column is nu
   t.deepEqual(await keys(rows, { column: null }), ['none', 'null'])
 })
 
-test('large rows are listed in pages that fit into a message', async (t) => {
+test('large rows are listed in pages that fit into a message [real time]', async (t) => {
   const rows = await guests(t)
   const name = 'n'.repeat(1_000_000)
   for (let i = 0; i < 20; i++) await rows.put(`${i + 10}`, { city: 'Rome', name })
@@ -95,7 +95,7 @@ test('large rows are listed in pages that fit into a message', async (t) => {
   t.is((await keys(rows, { column: 'Rome' })).length, 20)
 })
 
-test('a batch changes rows that keep their column, and refuses others', async (t) => {
+test('a batch changes rows that keep their column, and refuses others [real time]', async (t) => {
   const rows = await guests(t)
   for (const key of ['a', 'b', 'c']) await rows.put(key, { city: 'Rome', name: '' })
   const revision = await rows.batch([
@@ -115,7 +115,7 @@ test('a batch changes rows that keep their column, and refuses others', async (t
   t.is((await rows.get('a'))?.value.name, 'A')
 })
 
-test('a row without a usable column, or that is too large, is refused with a way out', async (t) => {
+test('a row without a usable column, or that is too large, is refused with a way out [real time]', async (t) => {
   const rows = await guests(t)
   await t.throwsAsync(rows.put('a', { city: {} as never, name: '' }), {
     message: '"a" has to be an object whose column "city" is a string, a number, a boolean or null',
@@ -142,7 +142,7 @@ async function users(t: ExecutionContext): Promise<Keyspace<User>> {
   return keyspace<User>(system, 'users', { partition: groups, shards: 6 })
 }
 
-test('groups of columns are written and read apart', async (t) => {
+test('groups of columns are written and read apart [real time]', async (t) => {
   const rows = await users(t)
   await rows.put('ada', { name: 'Ada', bio: 'Countess', visits: 1, note: 'first' })
   const revision = await rows.put('ada', { visits: 2 })
@@ -156,7 +156,7 @@ test('groups of columns are written and read apart', async (t) => {
   t.is(await rows.get('ada'), undefined)
 })
 
-test('updates of one group count exactly, and need no other', async (t) => {
+test('updates of one group count exactly, and need no other [real time]', async (t) => {
   const rows = await users(t)
   const options = { columns: ['visits'], timeoutMs: 30_000 }
   await rows.put('ada', { name: 'Ada' })
@@ -165,7 +165,7 @@ test('updates of one group count exactly, and need no other', async (t) => {
   t.deepEqual((await rows.get('ada'))?.value, { name: 'Ada', visits: 20 })
 })
 
-test('a change of several groups takes no revision, because each has its own', async (t) => {
+test('a change of several groups takes no revision, because each has its own [real time]', async (t) => {
   const rows = await users(t)
   const revision = await rows.put('ada', { name: 'Ada' }, { revision: 0 })
   const error = await t.throwsAsync(rows.put('ada', { name: 'Eve' }, { revision: revision + 1 }), {
@@ -180,7 +180,7 @@ test('a change of several groups takes no revision, because each has its own', a
   t.deepEqual((await rows.get('ada'))?.value, { name: 'Ada' })
 })
 
-slowTest('a listing joins the groups, or asks for some of them', async (t) => {
+slowTest('a listing joins the groups, or asks for some of them [real time]', async (t) => {
   const rows = await users(t)
   const keys = Array.from({ length: 1_100 }, (_, i) => `user/${String(i).padStart(4, '0')}`)
   const userAt = (i: number): User => ({ ...(i % 3 > 0 && { name: `${i}` }), ...(i % 3 < 2 && { visits: i }) })

@@ -501,7 +501,7 @@ const ALL: readonly Replication[] = [
   voting({ validate: () => true }),
 ]
 
-test('a group with a primary is settled although its first member has left it, and does not answer', async (t) => {
+test('a group with a primary is settled although its first member has left it, and does not answer [real time]', async (t) => {
   const system = await createSystem({ name: 'a', log: false })
   t.teardown(() => system.stop())
   const group = raftGroup('shard')

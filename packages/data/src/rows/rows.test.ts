@@ -251,7 +251,7 @@ test('changes are kept up to a limit, and their followers told when some are mis
   t.like(follow(revision - 6, 9), { next: revision - 5, isLast: false })
 })
 
-slowTest('a write takes as long with many rows as with few', async (t) => {
+slowTest('a write takes as long with many rows as with few [real time]', async (t) => {
   const machine = new RowsMachine(byHash(), all)
   const many = times(100_000, 200_000)
   const value = new Uint8Array(100)
@@ -265,10 +265,10 @@ slowTest('a write takes as long with many rows as with few', async (t) => {
   }
   write(many)
   // 100 µs each, 20 times what they take on two idle cores. Visiting 200,000 rows takes 1 ms.
-  await anyOf(t, (t) => {
+  await anyOf(t, 500, () => {
     const startMs = performance.now()
     write(5_000)
-    t.true(performance.now() - startMs < 500)
+    return performance.now() - startMs
   })
 })
 

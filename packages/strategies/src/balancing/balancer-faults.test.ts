@@ -580,7 +580,7 @@ test('a strategy that learns from reports gets the load of a node with each answ
   )
 })
 
-test('a balancer over WebSockets sends no job twice when a node is lost and another one joins', async (t) => {
+test('a balancer over WebSockets sends no job twice when a node is lost and another one joins [real time]', async (t) => {
   const done: string[] = []
   const worker = async (name: string, seeds: readonly string[]) => {
     const transport = webSocketTransport({ port: 0 })

@@ -170,7 +170,7 @@ test('a register works over links between nodes when any one of three acceptors 
   await agreeOverLinks(t, node, (work) => within(runtime, work))
 })
 
-slowTest('a register works over WebSockets', async (t) => {
+slowTest('a register works over WebSockets [real time]', async (t) => {
   const { webSocketTransport } = await import('@troupe/transport-ws')
   const node = (name: string, seeds: readonly string[]) =>
     createSystem({ name, askTimeoutMs: 60_000, seeds, log: false, transport: webSocketTransport({ port: 0 }) })
@@ -304,7 +304,7 @@ function byOthers(count: number, latest: Accepted): Accepted {
   return accepted
 }
 
-test('an acceptor refuses a message without a ballot, and keeps its promises', async (t) => {
+test('an acceptor refuses a message without a ballot, and keeps its promises [real time]', async (t) => {
   const system = await createSystem({ name: 'a', askTimeoutMs: 60_000, log: false })
   t.teardown(() => system.stop())
   const acceptor = system.spawn(paxosAcceptor({ id: 'a' }))
@@ -414,51 +414,60 @@ test('a client that finds no member logs it once', async (t) => {
 const PROGRAM = fileURLToPath(new URL('../testing/raft/member-process.ts', import.meta.url))
 const IDS = ['a', 'b', 'c']
 
-slowTest('three processes over WebSockets keep all acknowledged operations when the leader is killed', async (t) => {
-  const programs = await bundlePrograms([PROGRAM])
-  const folder = mkdtempSync(join(tmpdir(), 'troupe-raft-'))
-  const running = new Map<string, { readonly process: ChildProcess; readonly address: string }>()
-  t.teardown(() => {
-    for (const { process } of running.values()) process.kill('SIGKILL')
-    programs.remove()
-    rmSync(folder, { recursive: true, force: true })
-  })
-  const start = async (id: string, port = 0): Promise<void> => {
+slowTest(
+  'three processes over WebSockets keep all acknowledged operations when the leader is killed [real time]',
+  async (t) => {
+    const programs = await bundlePrograms([PROGRAM])
+    const folder = mkdtempSync(join(tmpdir(), 'troupe-raft-'))
+    const running = new Map<string, { readonly process: ChildProcess; readonly address: string }>()
+    t.teardown(() => {
+      for (const { process } of running.values()) process.kill('SIGKILL')
+      programs.remove()
+      rmSync(folder, { recursive: true, force: true })
+    })
+    const start = async (id: string, port = 0): Promise<void> => {
+      const seeds = Array.from(running.values(), ({ address }) => address)
+      const process = fork(programs.path('member-process.ts'), [
+        id,
+        join(folder, id),
+        IDS.join(),
+        String(port),
+        ...seeds,
+      ])
+      const [address] = await once(process, 'message')
+      running.set(id, { process, address })
+    }
+    for (const id of IDS) await start(id)
     const seeds = Array.from(running.values(), ({ address }) => address)
-    const process = fork(programs.path('member-process.ts'), [id, join(folder, id), IDS.join(), String(port), ...seeds])
-    const [address] = await once(process, 'message')
-    running.set(id, { process, address })
-  }
-  for (const id of IDS) await start(id)
-  const seeds = Array.from(running.values(), ({ address }) => address)
-  const system = await createSystem({
-    name: 'client',
-    askTimeoutMs: 60_000,
-    transport: webSocketTransport(),
-    seeds,
-    log: false,
-  })
-  t.teardown(() => system.stop())
-  const client = system.spawn(raftClient(List))
-  const write = (from: number, to: number): Promise<unknown> =>
-    Promise.all(Array.from({ length: to - from }, (_, i) => client.ask('write', from + i, { timeoutMs: 60_000 })))
+    const system = await createSystem({
+      name: 'client',
+      askTimeoutMs: 60_000,
+      transport: webSocketTransport(),
+      seeds,
+      log: false,
+    })
+    t.teardown(() => system.stop())
+    const client = system.spawn(raftClient(List))
+    const write = (from: number, to: number): Promise<unknown> =>
+      Promise.all(Array.from({ length: to - from }, (_, i) => client.ask('write', from + i, { timeoutMs: 60_000 })))
 
-  await write(0, 100)
-  const { leader } = await (await system.find(List)).ask('status')
-  const { process, address } = running.get(leader!)!
-  const writes = write(100, 200)
-  process.kill('SIGKILL')
-  await writes
-  running.delete(leader!)
-  await start(leader!, Number(new URL(address).port))
-  await write(200, 300)
+    await write(0, 100)
+    const { leader } = await (await system.find(List)).ask('status')
+    const { process, address } = running.get(leader!)!
+    const writes = write(100, 200)
+    process.kill('SIGKILL')
+    await writes
+    running.delete(leader!)
+    await start(leader!, Number(new URL(address).port))
+    await write(200, 300)
 
-  const list = await client.ask('read', null, { timeoutMs: 60_000 })
-  t.deepEqual(
-    [...list].sort((x, y) => x - y),
-    Array.from({ length: 300 }, (_, i) => i),
-  )
-})
+    const list = await client.ask('read', null, { timeoutMs: 60_000 })
+    t.deepEqual(
+      [...list].sort((x, y) => x - y),
+      Array.from({ length: 300 }, (_, i) => i),
+    )
+  },
+)
 
 type Things = RaftGroup<unknown, unknown, unknown, unknown>
 const Things = raftGroup<unknown, unknown, unknown, unknown>('things')
@@ -515,7 +524,7 @@ async function lone(t: ExecutionContext, options: Partial<RaftOptions> = {}): Pr
   return ref
 }
 
-test('a member survives malformed messages', async (t) => {
+test('a member survives malformed messages [real time]', async (t) => {
   const ref = await lone(t)
   const letter = { from: 'x', to: 'a', term: 1 }
   const snapshot = { term: 9, index: 99, configuration: { voters: ['x'] } }
@@ -553,7 +562,7 @@ test('a member begins an election although each of its timers is late', async (t
   t.like(await within(runtime, ref.ask('status')), { role: 'leader' })
 })
 
-test('an operation is refused when it would delay heartbeats for too long', async (t) => {
+test('an operation is refused when it would delay heartbeats for too long [real time]', async (t) => {
   const ref = await lone(t)
 
   const error = await t.throwsAsync(ref.ask('write', new Uint8Array(4 * 1024 * 1024)), { message: /4 MiB/ })
@@ -562,14 +571,14 @@ test('an operation is refused when it would delay heartbeats for too long', asyn
   t.is(await ref.ask('write', new Uint8Array(1024 * 1024)), 2)
 })
 
-test('a group goes on when its state cannot be encoded for a snapshot', async (t) => {
+test('a group goes on when its state cannot be encoded for a snapshot [real time]', async (t) => {
   const ref = await lone(t, { snapshotEvery: 2 })
 
   await ref.ask('write', 'a function')
   for (let i = 3; i < 10; i++) t.is(await ref.ask('write', i), i)
 })
 
-slowTest('a member that was away gets a snapshot of many pieces', async (t) => {
+slowTest('a member that was away gets a snapshot of many pieces [real time]', async (t) => {
   const systems = await nodes(t, MEMBERS)
   const [first] = [start(systems[0]!, { snapshotEvery: 2 }), start(systems[1]!, { snapshotEvery: 2 })]
   for (let i = 0; i < 8; i++) await first!.ask('write', 'x'.repeat(200_000))
@@ -584,25 +593,28 @@ slowTest('a member that was away gets a snapshot of many pieces', async (t) => {
   t.is(await systems[2]!.spawn(raftClient(Things)).ask('read', null), 9)
 })
 
-slowTest('all operations of a client are applied when there is a majority again, however many wait', async (t) => {
-  const systems = await nodes(t, MEMBERS)
-  const storages = MEMBERS.map(() => memoryRaftStorage())
-  const refs = systems.map((system, i) => start(system, { storage: storages[i]! }))
-  const client = systems[0]!.spawn(raftClient(Things))
-  await client.ask('write', 'first')
-  await Promise.all([systems[1]!.stop(refs[1]!), systems[2]!.stop(refs[2]!)])
-  while ((await refs[0]!.ask('status')).leader !== null) await refs[0]!.ask('$id')
+slowTest(
+  'all operations of a client are applied when there is a majority again, however many wait [real time]',
+  async (t) => {
+    const systems = await nodes(t, MEMBERS)
+    const storages = MEMBERS.map(() => memoryRaftStorage())
+    const refs = systems.map((system, i) => start(system, { storage: storages[i]! }))
+    const client = systems[0]!.spawn(raftClient(Things))
+    await client.ask('write', 'first')
+    await Promise.all([systems[1]!.stop(refs[1]!), systems[2]!.stop(refs[2]!)])
+    while ((await refs[0]!.ask('status')).leader !== null) await refs[0]!.ask('$id')
 
-  const writes = Array.from({ length: 11_000 }, (_, i) => client.ask('write', i, { timeoutMs: 120_000 }))
-  // Refused at least once: there is no room for so many.
-  await t.throwsAsync(refs[0]!.ask('read', null, { timeoutMs: 700 }))
-  start(systems[1]!, { storage: storages[1]! })
-  await Promise.all(writes)
+    const writes = Array.from({ length: 11_000 }, (_, i) => client.ask('write', i, { timeoutMs: 120_000 }))
+    // Refused at least once: there is no room for so many.
+    await t.throwsAsync(refs[0]!.ask('read', null, { timeoutMs: 700 }))
+    start(systems[1]!, { storage: storages[1]! })
+    await Promise.all(writes)
 
-  t.is(await client.ask('read', null), 11_001)
-})
+    t.is(await client.ask('read', null), 11_001)
+  },
+)
 
-test('a member that has lost its storage stops, and its error names the way out', async (t) => {
+test('a member that has lost its storage stops, and its error names the way out [real time]', async (t) => {
   const systems = await nodes(t, MEMBERS)
   const refs = systems.map((system) => start(system))
   await refs[0]!.ask('write', 'first')
@@ -617,7 +629,7 @@ test('a member that has lost its storage stops, and its error names the way out'
   t.is(await failed, 'RAFT_HISTORY_LOST')
 })
 
-test('a member is found again when another one with the same id has ended', async (t) => {
+test('a member is found again when another one with the same id has ended [real time]', async (t) => {
   const systems = await nodes(t, ['a', 'b', 'x'])
   const members = ['a', 'b']
   const refs = [start(systems[0]!, { members }), start(systems[1]!, { members })]
@@ -639,7 +651,7 @@ test('a member is found again when another one with the same id has ended', asyn
   t.is(await refs[0]!.ask('write', 'second'), 2)
 })
 
-test('a member is trusted after a second one was started under its id with an empty storage', async (t) => {
+test('a member is trusted after a second one was started under its id with an empty storage [real time]', async (t) => {
   const systems = await nodes(t, ['a', 'b', 'c', 'x'])
   const storage = memoryRaftStorage()
   const refs = [start(systems[0]!), start(systems[1]!), start(systems[2]!, { storage })]
@@ -665,7 +677,7 @@ test('a member is trusted after a second one was started under its id with an em
   t.is(await again.ask('write', 'second', { timeoutMs: 10_000 }), 2)
 })
 
-test('a member that has lost its storage cannot elect a leader that lacks acknowledged entries', async (t) => {
+test('a member that has lost its storage cannot elect a leader that lacks acknowledged entries [real time]', async (t) => {
   const network = memoryNetwork()
   const systems = await nodes(t, MEMBERS, network)
   const refs = systems.map((system) => start(system))
@@ -691,7 +703,7 @@ test('a member that has lost its storage cannot elect a leader that lacks acknow
   t.not((await refs[2]!.ask('status')).role, 'leader')
 })
 
-test('a member with other founders than the rest stops before it forms a group of its own', async (t) => {
+test('a member with other founders than the rest stops before it forms a group of its own [real time]', async (t) => {
   const systems = await nodes(t, ['a', 'b', 'c'])
   const ended = new Promise((resolve) =>
     systems[2]!.events.subscribe((event) => event.type === 'actor-failed' && resolve(event.error)),
@@ -716,7 +728,7 @@ test('raft rejects options that would make a group unsafe or useless', (t) => {
     t.throws(() => raft(Things, things, { id: 'a', ...options }), { instanceOf: InvalidOptionError })
 })
 
-test('a client whose session has expired gets one error, and continues with a new session', async (t) => {
+test('a client whose session has expired gets one error, and continues with a new session [real time]', async (t) => {
   const [system] = await nodes(t, ['a'])
   const ref = start(system!, { members: ['a'] })
   const client = system!.spawn(raftClient(Things))

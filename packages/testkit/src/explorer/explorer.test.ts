@@ -2,7 +2,6 @@ import { createContext, Script } from 'node:vm'
 import { actor, protocol, SeededRandom } from '@troupe/core'
 import test from 'ava'
 import fc from 'fast-check'
-import { anyOf } from '../../../../scripts/any-of.ts'
 import { slowTest } from '../../../../scripts/slow-suite.ts'
 import type { HistoryEvent } from '../checkers/history.ts'
 import { linearizable } from '../checkers/linearizability.ts'
@@ -564,7 +563,7 @@ test('shrink reports each step, and its results never grow', async (t) => {
   }
 })
 
-slowTest('shrink reduces a livelock like any other failure', async (t) => {
+slowTest('shrink reduces a livelock like any other failure [real time]', async (t) => {
   const Circle = protocol<{ go: () => void }>('circle')
   const circling: Scenario = {
     name: 'circling',
@@ -585,17 +584,14 @@ slowTest('shrink reduces a livelock like any other failure', async (t) => {
     { atMs: atMs + 400, op: 'resume', node: 'n2' },
   ])
 
-  // A busy machine may delay other turns for as long as the livelock takes.
-  await anyOf(t, async (t) => {
-    const repro = await shrink(await simulate({ scenario: circling, seed: 1, nemesis }), circling)
-    const again = await replay(repro, circling)
+  const repro = await shrink(await simulate({ scenario: circling, seed: 1, nemesis }), circling)
+  const again = await replay(repro, circling)
 
-    t.like(repro.violation, { kind: 'crash', name: 'livelock', node: 'n1' })
-    t.regex(repro.violation.message, /\/user\/one with "go"/)
-    t.true(repro.nemesis.length <= 2 && repro.nodes === 1 && repro.operations === 0, JSON.stringify(repro))
-    t.is(again.hash, repro.hash)
-    t.true(timeline(again).includes('VIOLATION crash livelock on n1'))
-  })
+  t.like(repro.violation, { kind: 'crash', name: 'livelock', node: 'n1' })
+  t.regex(repro.violation.message, /\/user\/one with "go"/)
+  t.true(repro.nemesis.length <= 2 && repro.nodes === 1 && repro.operations === 0, JSON.stringify(repro))
+  t.is(again.hash, repro.hash)
+  t.true(timeline(again).includes('VIOLATION crash livelock on n1'))
 })
 
 test('shrink rejects a run without violations, and unknown options', async (t) => {

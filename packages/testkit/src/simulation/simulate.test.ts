@@ -20,7 +20,6 @@ import {
   UnknownOptionError,
 } from '@troupe/core'
 import test from 'ava'
-import { anyOf } from '../../../../scripts/any-of.ts'
 import { slowTest, times } from '../../../../scripts/slow-suite.ts'
 import { registerModel } from '../checkers/models/register.ts'
 import { fuzzed } from '../fuzz/fuzz.ts'
@@ -137,7 +136,7 @@ test('a seed determines the run', async (t) => {
   t.is(new Set(hashes).size, SEEDS.length)
 })
 
-slowTest('a run is the same in a new process as in a worker thread', async (t) => {
+slowTest('a run is the same in a new process as in a worker thread [real time]', async (t) => {
   const here = await firstHashes()
   const runTypescript = new URL('../../../../scripts/run-typescript.mjs', import.meta.url)
   const { nodeOptions } = (await import(runTypescript.href)) as { readonly nodeOptions: readonly string[] }
@@ -421,52 +420,53 @@ test('a client may fail with errors of an unavailable cluster, and any other err
   t.regex(messageOf(thrown), /oops[\s\S]*a client may reject with an AskError/)
 })
 
-slowTest('an endless series of turns, or of messages in one turn, at one instant is a violation', async (t) => {
-  t.like(
-    await violationOf({
+slowTest(
+  'an endless series of turns, or of messages in one turn, at one instant is a violation [real time]',
+  async (t) => {
+    t.like(
+      await violationOf({
+        start({ runtime: { scheduler } }) {
+          const again = (): void => scheduler.yield(again)
+          again()
+        },
+      }),
+      { kind: 'crash', name: 'livelock', node: 'n1' },
+    )
+    t.like(
+      await violationOf({
+        start({ runtime: { scheduler } }) {
+          const again = (): void => scheduler.defer(again)
+          again()
+        },
+      }),
+      { kind: 'crash', name: 'livelock', node: 'n1' },
+    )
+    // With long turns a million of them would take minutes.
+    const heavy = alone({
       start({ runtime: { scheduler } }) {
-        const again = (): void => scheduler.yield(again)
+        const again = (): void => {
+          for (let i = 0; i < 1_000_000; i++);
+          scheduler.yield(again)
+        }
         again()
       },
-    }),
-    { kind: 'crash', name: 'livelock', node: 'n1' },
-  )
-  t.like(
-    await violationOf({
-      start({ runtime: { scheduler } }) {
-        const again = (): void => scheduler.defer(again)
-        again()
-      },
-    }),
-    { kind: 'crash', name: 'livelock', node: 'n1' },
-  )
-  // With long turns a million of them would take minutes.
-  const heavy = alone({
-    start({ runtime: { scheduler } }) {
-      const again = (): void => {
-        for (let i = 0; i < 1_000_000; i++);
-        scheduler.yield(again)
-      }
-      again()
-    },
-  })
-  await anyOf(t, async (t) => {
+    })
     const { violations } = await simulate({ scenario: heavy, seed: 1, turnLimitMs: 200 })
     t.like(violations, [{ kind: 'crash', name: 'livelock', node: 'n1' }])
     t.regex(violations[0]!.message, /turns at one instant without an end within 200 ms/)
-  })
-  t.like(
-    await violationOf({
-      start({ runtime: { clock } }) {
-        const startMs = clock.now()
-        while (clock.now() < startMs + 1) {}
-      },
-    }),
-    { kind: 'crash', name: 'livelock', node: 'n1' },
-  )
-})
+    t.like(
+      await violationOf({
+        start({ runtime: { clock } }) {
+          const startMs = clock.now()
+          while (clock.now() < startMs + 1) {}
+        },
+      }),
+      { kind: 'crash', name: 'livelock', node: 'n1' },
+    )
+  },
+)
 
-test('an endless loop, or an endless chain of promises, is aborted, with the same run each time', async (t) => {
+test('an endless loop, or an endless chain of promises, is aborted, with the same run each time [real time]', async (t) => {
   const Loop = protocol<{ sync: () => void; async: () => Promise<void> }>('loop')
   for (const how of ['sync', 'async'] as const) {
     const hanging = alone({
@@ -486,23 +486,20 @@ test('an endless loop, or an endless chain of promises, is aborted, with the sam
       },
     })
 
-    // A busy machine may delay another turn for as long.
-    await anyOf(t, async (t) => {
-      const run = await simulate({ scenario: hanging, seed: 1, turnLimitMs: 100 })
-      const again = await simulate({ scenario: hanging, seed: 1, turnLimitMs: 80 })
+    const run = await simulate({ scenario: hanging, seed: 1, turnLimitMs: 300 })
+    const again = await simulate({ scenario: hanging, seed: 1, turnLimitMs: 250 })
 
-      t.like(run.violations[0], { kind: 'crash', name: 'livelock', node: 'n1' })
-      t.regex(
-        run.violations[0]!.message,
-        /a turn without an end within 100 ms of real time, the last by \/user\/one with "a?sync"/,
-      )
-      t.deepEqual([again.hash, again.events, again.simulatedMs], [run.hash, run.events, run.simulatedMs])
-    })
+    t.like(run.violations[0], { kind: 'crash', name: 'livelock', node: 'n1' })
+    t.regex(
+      run.violations[0]!.message,
+      /a turn without an end within 300 ms of real time, the last by \/user\/one with "a?sync"/,
+    )
+    t.deepEqual([again.hash, again.events, again.simulatedMs], [run.hash, run.events, run.simulatedMs])
   }
 })
 
 slowTest(
-  'actors that send each other messages for ever at one instant are a violation that names the messages',
+  'actors that send each other messages for ever at one instant are a violation that names the messages [real time]',
   async (t) => {
     const Circle = protocol<{ tell: () => void; wait: () => Promise<void> }>('circle')
     // With promises in between, only the limit of a million turns ends it.
@@ -527,15 +524,13 @@ slowTest(
 
       t.like(violations[0], { kind: 'crash', name: 'livelock', node: 'n1' })
       t.regex(violations[0]!.message, new RegExp(`1,000,000 .*, the last by /user/one with "${how}"`))
-      await anyOf(t, async (t) => {
-        const cutOff = await simulate({ scenario: circling, seed: 1, turnLimitMs: 50 })
-        t.is(cutOff.hash, hash)
-      })
+      const cutOff = await simulate({ scenario: circling, seed: 1, turnLimitMs: 250 })
+      t.is(cutOff.hash, hash)
     }
   },
 )
 
-test('a run is aborted after its limit of real time, however short its turns are', async (t) => {
+test('a run is aborted after its limit of real time, however short its turns are [real time]', async (t) => {
   const busy = alone({
     durationMs: 1_000_000_000,
     start({ runtime: { scheduler } }) {

@@ -427,7 +427,7 @@ function* withoutEnd(ear: Ref<Ear>): Generator<Ref<Ear>> {
   for (;;);
 }
 
-slowTest('an encoding that was cut off does not affect later runs', async (t) => {
+slowTest('an encoding that was cut off does not affect later runs [real time]', async (t) => {
   const { hash } = await simulate({ scenario: counting, seed: 1 })
   const ways: Readonly<Record<string, (ear: Ref<Ear>) => void>> = {
     plain: (ear) => ear.tell('hear', endless),

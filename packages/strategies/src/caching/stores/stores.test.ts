@@ -611,7 +611,7 @@ lmdbTest('a damaged entry is a miss, is counted and is removed', async (t) => {
 
 for (const kind of isSlow ? (['on disk', 'tiered'] as const) : (['tiered'] as const)) {
   lmdbTest(
-    `${kind}: a process that is killed during writes loses no completed one, and leaves none half done`,
+    `${kind}: a process that is killed during writes loses no completed one, and leaves none half done [real time]`,
     async (t) => {
       const program = await programOf('disk-writer.ts')
       const path = mkdtempSync(join(tmpdir(), 'troupe-lmdb-'))
@@ -661,7 +661,7 @@ lmdbTest('a truncated or foreign file is replaced by an empty store', async (t) 
 })
 
 const slowLmdbTest = (missing === null ? slowTest : test.skip) as typeof slowTest
-slowLmdbTest('lmdb: a file whose second half is empty is replaced by an empty store', async (t) => {
+slowLmdbTest('lmdb: a file whose second half is empty is replaced by an empty store [real time]', async (t) => {
   const { store, path, close } = await disk()
   for (let i = 0; i < 50; i++) await store.set(`key-${i}`, 'v'.repeat(i * 100), NEVER)
   await store.close()
@@ -678,7 +678,7 @@ slowLmdbTest('lmdb: a file whose second half is empty is replaced by an empty st
 
 const posixTest = process.platform === 'win32' ? (test.skip as typeof lmdbTest) : lmdbTest
 posixTest(
-  'a full disk drops entries, also for the next start, and ends neither the cache nor the process',
+  'a full disk drops entries, also for the next start, and ends neither the cache nor the process [real time]',
   async (t) => {
     const { path, printed } = await onFullDisk(t, 'full-disk.ts')
     t.like(printed, { right: 200, isFull: true, keepsFirst: true, areRejected: true })
@@ -690,7 +690,7 @@ posixTest(
   },
 )
 
-posixTest('a store keeps new entries for the next start once a full disk has room again', async (t) => {
+posixTest('a store keeps new entries for the next start once a full disk has room again [real time]', async (t) => {
   const { path, printed } = await onFullDisk(t, 'recovering-disk.ts')
   t.deepEqual(printed, { rejected: 1_200, stale: 0, isStored: true, size: 1 })
   const { store, close } = await disk({ path })

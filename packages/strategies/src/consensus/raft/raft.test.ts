@@ -190,7 +190,7 @@ test('a follower answers followerRead with every operation acknowledged before',
   }
 })
 
-test('a question that the state machine rejects fails only its ask, whoever answers', async (t) => {
+test('a question that the state machine rejects fails only its ask, whoever answers [real time]', async (t) => {
   const { client, member, system } = await lone(t, 'a', memoryRaftStorage(), ['a'], () => ({
     ...listMachine(),
     query: () => {
@@ -260,7 +260,7 @@ function* inPieces(bytes: Uint8Array, size: number): Generator<Uint8Array> {
   for (let at = 0; at < bytes.length; at += size) yield bytes.subarray(at, at + size)
 }
 
-test('a backup of a running member has all acknowledged operations, and founds a group that goes on', async (t) => {
+test('a backup of a running member has all acknowledged operations, and founds a group that goes on [real time]', async (t) => {
   const storage = memoryRaftStorage()
   const old = await lone(t, 'a', storage, ['a'])
   for (let i = 0; i < 35; i++) await old.client.ask('write', i)
@@ -278,7 +278,7 @@ test('a backup of a running member has all acknowledged operations, and founds a
   }
 })
 
-test('a backup has all operations although the member compacts its log meanwhile', async (t) => {
+test('a backup has all operations although the member compacts its log meanwhile [real time]', async (t) => {
   const storage = memoryRaftStorage()
   const { client, member } = await lone(t, 'a', storage, ['a'])
   const write = async (count: number): Promise<void> => {
@@ -309,7 +309,7 @@ test('a backup has all operations although the member compacts its log meanwhile
   )
 })
 
-test('a backup that is given up keeps no old snapshot on the disk', async (t) => {
+test('a backup that is given up keeps no old snapshot on the disk [real time]', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'troupe-backup-'))
   t.teardown(() => rmSync(folder, { recursive: true, force: true }))
   const storage = diskRaftStorage(nodeDisk(folder), 'list')
@@ -325,7 +325,7 @@ test('a backup that is given up keeps no old snapshot on the disk', async (t) =>
   t.is(snapshots().length, 1)
 })
 
-test('restoreRaft refuses a damaged backup, a used storage and a former id, and restores nothing', async (t) => {
+test('restoreRaft refuses a damaged backup, a used storage and a former id, and restores nothing [real time]', async (t) => {
   const storage = memoryRaftStorage()
   const { client, member } = await lone(t, 'a', storage, ['a'])
   await client.ask('write', 1)
@@ -360,7 +360,7 @@ async function stopped(t: ExecutionContext, count: number): Promise<RaftStorage>
 }
 
 slowTest(
-  'a backup of a long log has records of about 1 MiB, and is restored from pieces of any size in linear time',
+  'a backup of a long log has records of about 1 MiB, and is restored from pieces of any size in linear time [real time]',
   async (t) => {
     const count = times(50_000, 150_000)
     const pieces: Uint8Array[] = []
@@ -376,16 +376,16 @@ slowTest(
       await restoreRaft(restored, inPieces(bytes, size), 'b')
       return performance.now() - startMs
     }
-    await anyOf(t, async (t) => {
+    await anyOf(t, 5, async () => {
       const wholeMs = await msOf(bytes.length)
-      t.true((await msOf(64)) < 5 * wholeMs)
+      return (await msOf(64)) / wholeMs
     })
     t.is((await restored.load())!.entries.filter(({ data }) => data.length > 0).length, count)
   },
 )
 
 slowTest(
-  'restoreRaft can be called again after the disk had no room for the log, also with an older backup',
+  'restoreRaft can be called again after the disk had no room for the log, also with an older backup [real time]',
   async (t) => {
     const older = await bytesOf(raftBackup(await stopped(t, 3)))
     const latest = await bytesOf(raftBackup(await stopped(t, 20_000)))

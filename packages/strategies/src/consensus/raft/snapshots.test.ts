@@ -159,7 +159,7 @@ slowTest('other work goes on after each 10,000 rows of a large state', async (t)
   t.true(most > 0 && most <= 10_000, `${most} rows without a pause`)
 })
 
-test('a member goes on when a row cannot be encoded', async (t) => {
+test('a member goes on when a row cannot be encoded [real time]', async (t) => {
   const Rows = raftGroup<readonly Row[], number, string, unknown>('rows')
   const logged: string[] = []
   const log: LogSink = (_level, _path, message) => void logged.push(message)
@@ -177,7 +177,7 @@ test('a member goes on when a row cannot be encoded', async (t) => {
   t.regex(logged.join(), /cannot encode a snapshot/)
 })
 
-test('a member whose machine finds no room on its disk starts again, and applies the operation', async (t) => {
+test('a member whose machine finds no room on its disk starts again, and applies the operation [real time]', async (t) => {
   const Rows = raftGroup<readonly Row[], number, string, unknown>('rows')
   const system = await createSystem({ name: 'a', askTimeoutMs: 60_000, log: false })
   t.teardown(() => system.stop())
@@ -198,7 +198,7 @@ test('a member whose machine finds no room on its disk starts again, and applies
   t.is(failures, 3)
 })
 
-test('a member stores the pieces of a snapshot as they arrive', async (t) => {
+test('a member stores the pieces of a snapshot as they arrive [real time]', async (t) => {
   const Rows = raftGroup<readonly Row[], number, string, unknown>('rows')
   const system = await createSystem({ name: 'a', askTimeoutMs: 60_000, log: false })
   t.teardown(() => system.stop())
@@ -250,7 +250,7 @@ test('a member stores the pieces of a snapshot as they arrive', async (t) => {
   t.true(sentBefore > 0 && sentBefore <= 3, `${sentBefore} pieces were sent before the first one was stored`)
 })
 
-test('a member saves its rows on disk, and starts again with them', async (t) => {
+test('a member saves its rows on disk, and starts again with them [real time]', async (t) => {
   const Rows = raftGroup<readonly Row[], number, string, unknown>('rows')
   const folder = await mkdtemp(join(tmpdir(), 'troupe-rows-'))
   const system = await createSystem({ name: 'a', askTimeoutMs: 60_000, log: false })
@@ -295,7 +295,7 @@ test('a member saves its rows on disk, and starts again with them', async (t) =>
   t.true(applied <= 100, `${applied} operations were applied again`)
 })
 
-slowTest('a member compacts its log by size, when large operations replace a small state', async (t) => {
+slowTest('a member compacts its log by size, when large operations replace a small state [real time]', async (t) => {
   const MIB = 1024 * 1024
   const Rows = raftGroup<readonly Row[], number, string, unknown>('rows')
   const system = await createSystem({ name: 'a', askTimeoutMs: 60_000, log: false })

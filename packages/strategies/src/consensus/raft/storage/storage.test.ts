@@ -193,7 +193,7 @@ test('a snapshot that does not fit on the disk leaves the log its space', async 
   await settle(storage.write(persist({ entries: entriesOf(1, 11, '.'.repeat(40_000)) })))
 })
 
-test('a second process is rejected by the storage while the first runs, and not after it was killed', async (t) => {
+test('a second process is rejected by the storage while the first runs, and not after it was killed [real time]', async (t) => {
   const programs = await bundlePrograms([
     fileURLToPath(new URL('../../../testing/raft/disk-writer.ts', import.meta.url)),
   ])
@@ -227,7 +227,7 @@ test('a second process is rejected by the storage while the first runs, and not 
 })
 
 const posixTest = process.platform === 'win32' ? test.skip : test
-posixTest('a file that has reached the limit of its size counts as a full disk', async (t) => {
+posixTest('a file that has reached the limit of its size counts as a full disk [real time]', async (t) => {
   const programs = await bundlePrograms([
     fileURLToPath(new URL('../../../testing/raft/disk-writer.ts', import.meta.url)),
   ])
@@ -242,7 +242,7 @@ posixTest('a file that has reached the limit of its size counts as a full disk',
   t.regex(stderr, /code: 'DISK_FULL'/)
 })
 
-slowTest('a member that is killed during a write keeps all durable writes as a whole', async (t) => {
+slowTest('a member that is killed during a write keeps all durable writes as a whole [real time]', async (t) => {
   const programs = await bundlePrograms([
     fileURLToPath(new URL('../../../testing/raft/disk-writer.ts', import.meta.url)),
   ])

@@ -1,0 +1,72 @@
+// [real time]
+import { execFile } from 'node:child_process'
+import { copyFileSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import test from 'ava'
+import { anyOf } from './any-of.ts'
+
+/** A test that fails in its first run only. */
+const flaky = (title) => `
+  import { existsSync, writeFileSync } from 'node:fs'
+  import test from 'ava'
+  test('${title}', (t) => {
+    const isRepeat = existsSync(import.meta.filename + '.ran')
+    writeFileSync(import.meta.filename + '.ran', '')
+    t.true(isRepeat)
+  })`
+const failing = (title) => `import test from 'ava'\ntest('${title}', (t) => t.fail())`
+
+test('--retry repeats tests that are marked in their title or their file, and counts them', async (t) => {
+  const { status, lines } = await run(t, { a: flaky('one [real time]'), b: `// [real time]\n${flaky('two')}` })
+
+  t.is(status, 0)
+  t.deepEqual(lines.filter((line) => line.startsWith('flaky: ')).sort(), [
+    'flaky: a › one [real time]',
+    'flaky: b › two',
+  ])
+  t.deepEqual(lines.slice(-2), ['real-time tests repeated: 2, of which 2 passed', '2 passed, 0 failed'])
+})
+
+test('--retry fails the run for an unmarked test that would pass at a repeat', async (t) => {
+  const { status, lines } = await run(t, { a: flaky('one [real time]'), b: flaky('two') })
+
+  t.is(status, 1)
+  t.true(lines.includes('not repeated, because it is not marked [real time]: b › two'))
+  t.deepEqual(lines.slice(-2), ['real-time tests repeated: 1, of which 1 passed', '1 passed, 1 failed'])
+})
+
+test('--retry fails the run for a marked test that fails again', async (t) => {
+  const { status, lines } = await run(t, { a: flaky('one [real time]'), b: failing('two [real time]') })
+
+  t.is(status, 1)
+  t.deepEqual(lines.slice(-2), ['real-time tests repeated: 2, of which 1 passed', '1 passed, 1 failed'])
+})
+
+test('anyOf passes at the first measurement below the limit, and fails after five', async (t) => {
+  const measurements = [9, 9, 1, 9]
+  await anyOf(t, 5, () => measurements.shift())
+  const attempt = await t.try((t) => anyOf(t, 5, () => 5))
+  attempt.discard()
+
+  t.deepEqual(measurements, [9])
+  t.is(attempt.errors[0].message, 'no measurement is below 5: 5, 5, 5, 5, 5')
+})
+
+/** Runs a copy of the runner with `--retry`, in a project that has these test files. */
+async function run(t, files) {
+  const root = mkdtempSync(join(tmpdir(), 'troupe-runner-'))
+  t.teardown(() => rmSync(root, { recursive: true }))
+  mkdirSync(join(root, 'scripts'))
+  for (const file of ['test.mjs', 'test-arguments.mjs'])
+    copyFileSync(new URL(file, import.meta.url), join(root, 'scripts', file))
+  symlinkSync(new URL('node_modules', import.meta.url), join(root, 'node_modules'), 'junction')
+  writeFileSync(join(root, 'package.json'), JSON.stringify({ ava: { files: ['*.test.mjs'] } }))
+  for (const [name, text] of Object.entries(files)) writeFileSync(join(root, `${name}.test.mjs`), text)
+
+  return new Promise((resolve) => {
+    execFile(process.execPath, [join(root, 'scripts/test.mjs'), '--retry'], (error, out) =>
+      resolve({ status: error?.code ?? 0, lines: out.trimEnd().split('\n') }),
+    )
+  })
+}
