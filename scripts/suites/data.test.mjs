@@ -1,5 +1,6 @@
 import '../../packages/data/src/columns/columns.test.ts'
 import '../../packages/data/src/control/leader-placement.test.ts'
+import '../../packages/data/src/control/rollout.test.ts'
 import '../../packages/data/src/entities/entities.test.ts'
 import '../../packages/data/src/host/host.test.ts'
 import '../../packages/data/src/keyspace.test.ts'

@@ -247,6 +247,30 @@ slowTest('ask reaches an entity by its path, and status names the node whose cop
   t.regex((await called(['status'], { env })).out, /^keyspace cart lacks 5 copies: c is away$/m)
 })
 
+slowTest('status ends with status 0 at each step of an update that adds a keyspace', async (t) => {
+  const network = memoryNetwork()
+  const start = async (name: string, appVersion: string) => {
+    const transport = memoryTransport({ network, address: `memory://${name}` })
+    const membership = { minMembers: 3, foundAfterMs: 100, appVersion }
+    const system = await createSystem({ name, transport, seeds: ['memory://a'], membership, log: false })
+    t.teardown(() => system.stop())
+    return { system, url: (await serveConsole(system)).url }
+  }
+  const nodes = await Promise.all([start('a', '2'), start('b', '2'), start('c', '1')])
+  const lines = [
+    /^keyspace seats: new, its requests wait until a majority .*; continue the rolling update with b, c$/m,
+    /^keyspace seats: 4 shards, .* one more lost node stops 4 shards; continue the rolling update with c$/m,
+    /^keyspace seats: 4 shards, .* one more node may be lost$/m,
+  ]
+  for (const [i, { system, url }] of nodes.entries()) {
+    keyspace(system, 'seats')
+    const status = () => called(['status'], { env: { TROUPE_CONSOLE: url } })
+    let shown = await status()
+    while (shown.status !== 0 || !lines[i]!.test(shown.out)) shown = await status()
+    t.is((await fetch(`${url}/readyz`)).status, 200)
+  }
+})
+
 test('node runs the actors of a file until it is drained', async (t) => {
   const folder = emptyFolder(t)
   writeFileSync(

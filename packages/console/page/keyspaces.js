@@ -24,8 +24,11 @@ export function keyspacesOf({ nodes }) {
   /** @type {Map<string, KeyspaceStatus>} */
   const keyspaces = new Map()
   for (const { kind, name, status } of nodes.flatMap(({ parts }) => parts))
-    if (kind === 'keyspace' && !keyspaces.get(name)?.isReady)
-      keyspaces.set(name, /** @type {KeyspaceStatus} */ (status))
+    if (kind === 'keyspace' && !keyspaces.get(name)?.isReady) {
+      const view = /** @type {KeyspaceStatus} */ (status)
+      // A node is ready while a rolling update adds a keyspace, which has no shards yet.
+      keyspaces.set(name, { ...view, isReady: view.isReady && view.shards.length > 0 })
+    }
   return keyspaces
 }
 

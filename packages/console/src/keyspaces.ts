@@ -3,11 +3,16 @@ import { statusParts } from '@troupe/core/internal'
 
 /** The report of a node about a keyspace. Older nodes leave out the optional fields. */
 export interface KeyspaceView {
-  /** Whether the keyspace has begun, and this node has read its disk. A later failure of the disk is a `problem`. */
+  /**
+   * Whether this node has read its disk, and the keyspace has shards or waits for a rolling update. A later failure of the disk is a
+   * `problem`.
+   */
   readonly isReady: boolean
   /** The problem that keeps this node from its part of the work; null for none. */
   readonly problem?: string | null
   readonly missing: number
+  /** Names of the nodes that a rolling update has yet to give the keyspace. */
+  readonly waitingFor?: readonly string[]
   readonly moving: number
   readonly shards: readonly unknown[]
   /** Shards that one more lost node would stop. */

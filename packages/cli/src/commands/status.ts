@@ -63,7 +63,9 @@ function rowOf({ name, state, report }: Node): readonly string[] {
 /** The keyspaces by name, as a node sees them that takes part. */
 function keyspaces({ nodes }: ClusterView): ReadonlyMap<string, KeyspaceView> {
   const found = new Map<string, KeyspaceView>()
-  for (const [name, view] of nodes.flatMap(keyspacesOn)) if (found.get(name)?.isReady !== true) found.set(name, view)
+  const rank = (view?: KeyspaceView): number => (view?.isReady ? 1 + Math.sign(view.shards.length) : 0)
+  for (const [name, view] of nodes.flatMap(keyspacesOn))
+    if (!found.has(name) || rank(view) > rank(found.get(name))) found.set(name, view)
   return found
 }
 
@@ -72,10 +74,15 @@ function keyspacesOn({ parts }: NodeReport): readonly (readonly [name: string, v
 }
 
 function linesOf(view: ClusterView): readonly string[] {
-  return [...keyspaces(view)].map(
-    ([name, status]) =>
-      `keyspace ${plain(name)}: ${shardsOf(status.shards.length)}, ${status.moving} copies on the move${riskOf(status)}`,
-  )
+  return [...keyspaces(view)].map(([name, status]) => `keyspace ${plain(name)}: ${summaryOf(status)}`)
+}
+
+function summaryOf(status: KeyspaceView): string {
+  const { shards, moving, waitingFor = [] } = status
+  const summary = `${shardsOf(shards.length)}, ${moving} copies on the move${riskOf(status)}`
+  if (waitingFor.length === 0) return summary
+  const next = `continue the rolling update with ${waitingFor.map(plain).join(', ')}`
+  return `${shards.length === 0 ? 'new, its requests wait until a majority of the nodes has it' : summary}; ${next}`
 }
 
 /** Says how the loss of one more node would end. */

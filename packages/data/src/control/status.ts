@@ -10,6 +10,11 @@ export interface KeyspaceStatus {
   readonly shards: number
   /** Number of copies that shards and the map of shards lack, because nodes are lost, disconnected, too few, or still starting, catching up or copying. */
   readonly missing: number
+  /**
+   * Names of the nodes that a rolling update has yet to give this keyspace, while it needs them for its first shards or for further
+   * replicas. Those replicas do not count as `missing`.
+   */
+  readonly waitingFor: readonly string[]
   /** Copies that are on the move to another node. With `multiWriter` also removed ones of this node that still hand over writes. */
   readonly moving: number
   /**
@@ -49,12 +54,14 @@ export interface PresentNode {
 /**
  * @param present the nodes that are there, by id
  * @param names of nodes that were there before, by id
+ * @param pending names of the members that a rolling update has yet to give the keyspace
  */
 export function statusOf(
   map: ShardMap | null,
   { copies: wanted, neededCopies }: Pick<Replication, 'copies' | 'neededCopies'>,
   present: ReadonlyMap<string, PresentNode>,
   names: ReadonlyMap<string, string> = new Map(),
+  pending: readonly string[] = [],
 ): KeyspaceStatus {
   const isPresent = (node: string): boolean => present.has(node)
   const isGood = ({ number }: Group, { node, isJoining, isLeaving }: Copy): boolean => {
@@ -76,16 +83,26 @@ export function statusOf(
   }))
   // The same nodes that the map itself is placed on.
   const usable = nodes.filter(({ id, isDraining }) => !isDraining && present.get(id)?.holdsCopies !== false)
-  const missing = map === null ? [] : [missingOf(map.control, controlCopies(usable.length))]
+  const wantedOf = (group: Group): number => (group === map?.control ? controlCopies(usable.length) : wanted)
+  const deferredOf = (group: Group): number => Math.min(pending.length, neverPlaced(group, wantedOf(group)))
+  const groups = map === null ? [] : groupsOf(map)
+  const isReady = map !== null && map.shards.length > 0
   return {
-    isReady: map !== null && map.shards.length > 0,
+    isReady,
     shards: map?.shards.length ?? 0,
-    missing: missing.concat(map?.shards.map((shard) => missingOf(shard, wanted)) ?? []).reduce((a, b) => a + b, 0),
+    missing: groups.reduce((sum, group) => sum + missingOf(group, wantedOf(group) - deferredOf(group)), 0),
+    waitingFor: !isReady || groups.some((group) => deferredOf(group) > 0) ? pending : [],
     moving: copies.filter(({ isLeaving }) => isLeaving).length,
     withoutMajority: map?.shards.filter((shard) => hasTooFew(shard, neededCopies, isPresent)).length ?? 0,
     atRisk: map?.shards.filter((shard) => isAtRisk(shard, neededCopies, isPresent)).length ?? 0,
     nodes: nodes.sort((a, b) => (a.id < b.id ? -1 : 1)),
   }
+}
+
+/** The number of replicas that a group has lacked since its bootstrap; 0 once it has lost an initial member. */
+function neverPlaced({ founders, copies }: Group, wanted: number): number {
+  const hasFounders = founders.every((founder) => copies.some(({ id }) => id === founder))
+  return hasFounders ? Math.max(0, wanted - copies.length) : 0
 }
 
 /** While copies move, either the old ones or the new ones may decide. @param needed undefined for a majority */

@@ -14,12 +14,13 @@ import {
 } from '@troupe/core'
 import { Conductor, type ConductorOptions, type Nodes } from '../control/conductor.ts'
 import { type ControlClient, ControlledViews, changeMap } from '../control/control-group.ts'
-import { foundersOf, isMajority, replaces } from '../control/founding.ts'
+import { type Candidate, foundersOf, isMajority, replaces } from '../control/founding.ts'
 import { type Holder, type LeaderOptions, LeaderPlacement } from '../control/leader-placement.ts'
 import type { LedShard } from '../control/leads.ts'
 import { NodeRecordFile } from '../control/node-record.ts'
 import type { ShardLoad } from '../control/resize.ts'
 import { Resizer, type ResizerOptions } from '../control/resizer.ts'
+import { Rollout } from '../control/rollout.ts'
 import {
   areSame,
   firstMap,
@@ -50,7 +51,7 @@ export interface Host extends HostMessages {
 }
 
 export interface HostHealth {
-  /** Whether the first shards exist, and this node has read its copies from its disk. */
+  /** Whether this node has read its copies from its disk, and the first shards exist or wait for a rolling update. */
   readonly isReady: boolean
   /** See `NodeStatus`. */
   readonly problem: string | null
@@ -161,6 +162,7 @@ class HostNode {
   readonly #conductor: Conductor
   readonly #resizer: Resizer
   readonly #leaders: LeaderPlacement
+  readonly #rollout: Rollout
   readonly #startedMs: number
   /** When all members took part in the keyspace last. */
   #completeMs: number
@@ -208,6 +210,7 @@ class HostNode {
     this.#conductor = new Conductor(system, CONTROL, options)
     this.#resizer = new Resizer(system, options)
     this.#leaders = new LeaderPlacement(system, options)
+    this.#rollout = new Rollout(system)
     const copies = `${ctx.self.path}/copy-`
     const unsubscribe = system.events.subscribe((event) => {
       if (event.type === 'actor-failed' && event.path.startsWith(copies)) this.#failed(event.error.message)
@@ -254,12 +257,14 @@ class HostNode {
     const { name } = this.#system
     const own = { name, isStarting: this.#isStarting, behind: this.#copies.behind, problem: this.#problem }
     present.set(this.#id, { ...own, holdsCopies: holdsCopies && this.#isLoaded })
-    const status = statusOf(this.map, replicate, present, this.#names)
+    const { pending, isDeferred } = this.#rollout
+    const status = statusOf(this.map, replicate, present, this.#names, this.#isFounded || isDeferred ? pending : [])
     return { ...status, moving: status.moving + this.#copies.leftBy(this.map) }
   }
 
   get health(): HostHealth {
-    return { isReady: this.#isLoaded && !this.#isStarting && this.#isFounded, problem: this.#problem }
+    const isReady = this.#isLoaded && !this.#isStarting && (this.#isFounded || this.#rollout.isDeferred)
+    return { isReady, problem: this.#problem }
   }
 
   /** Logs something once, as long as it stays the same. */
@@ -327,6 +332,7 @@ class HostNode {
         )
       return
     }
+    if (old === null) this.#rollout.firstMap(map)
     this.map = map
     this.#follow(map)
     this.#save()
@@ -437,7 +443,8 @@ class HostNode {
       this.#save()
       this.#replaceBroken()
     }
-    if (!isFounded) this.#tellWhoIsMissing(nowMs)
+    this.#observeRollout()
+    if (!isFounded && !this.#rollout.isDeferred) this.#tellWhoIsMissing(nowMs)
     if (!this.#isLoaded) return
     if (this.map !== null && this.#isAbandoned(this.map)) this.#forgetMap()
     if (this.map === null) return void this.#found()
@@ -463,9 +470,22 @@ class HostNode {
 
   #found(): void {
     const { uid, members } = this.#system
-    const hosts = [{ uid, node: this.#id, holdsCopies: this.#options.holdsCopies }, ...this.#others.known]
-    const nodes = foundersOf(uid, members, hosts, this.#hasWaited)
+    const nodes = foundersOf(uid, members, this.#hosts, this.#hasWaited)
     if (nodes !== null) this.adopt(firstMap(uid, this.#terms, nodes))
+  }
+
+  /** The nodes that have the keyspace, with this one. */
+  get #hosts(): readonly Candidate[] {
+    return [{ uid: this.#system.uid, node: this.#id, holdsCopies: this.#options.holdsCopies }, ...this.#others.known]
+  }
+
+  #observeRollout(): void {
+    const rollout = this.#rollout
+    const wasDeferred = rollout.isDeferred
+    rollout.observe(this.#hosts, this.#isFounded)
+    if (rollout.isDeferred === wasDeferred) return
+    const what = `keyspace "${this.#options.name}" is new, and its requests wait until a majority of the nodes has it`
+    this.#ctx.log.info(`${what}: continue the rolling update with ${rollout.pending.join(', ')}`)
   }
 
   /** Nodes that have not joined the cluster yet are missing there, and not here. */
