@@ -2,6 +2,7 @@ import type { ActorSystem } from '@troupe/core'
 import type { Partition } from '../partition/partition.ts'
 import type { Replication } from '../replication/replication.ts'
 import type { ControlClient } from './control-group.ts'
+import type { LeaderPlacement } from './leader-placement.ts'
 import { placed } from './plan.ts'
 import { type Copy, type Group, groupName, groupsOf, type Shard, type ShardMap } from './shard-map.ts'
 
@@ -30,10 +31,12 @@ export class Conductor {
   readonly #system: ActorSystem
   readonly #options: ConductorOptions
   readonly #control: Replication
+  readonly #leaders: LeaderPlacement
   /** The copies that each group is known to consist of, by its number. */
   readonly #settled = new Map<number, string>()
 
-  constructor(system: ActorSystem, control: Replication, options: ConductorOptions) {
+  constructor(system: ActorSystem, control: Replication, leaders: LeaderPlacement, options: ConductorOptions) {
+    this.#leaders = leaders
     this.#system = system
     this.#control = control
     this.#options = options
@@ -58,7 +61,8 @@ export class Conductor {
   #next(map: ShardMap, { present, lost, areReady }: Nodes): ShardMap {
     const { copies } = this.#options.replicate
     const options = { copies, present, lost }
-    return map.shards.length === 0 && areReady ? this.#withShards(map, options) : placed(map, options)
+    if (map.shards.length > 0 || !areReady) return placed(map, options)
+    return this.#leaders.withFirstLeaders(this.#withShards(map, options))
   }
 
   /** The first shards, spread over the present nodes. */

@@ -43,10 +43,11 @@ async function cluster(keyspaces: readonly string[], optionsOf: (node: string) =
   return { world, counts, changes }
 }
 
-test('leaders spread soon after the start and after a restart, and then stay', async (t) => {
+test('leaders are spread from the start and again after a restart, and then stay', async (t) => {
   const { world, counts, changes } = await cluster(['rows'], () => ({ leaders: 'spread', priority: 1 }))
   await world.advance(5_000)
   t.deepEqual(counts(), [2, 1, 1])
+  t.is(changes.length, 4)
 
   world.crash('a')
   await world.advance(10_000)
@@ -60,9 +61,10 @@ test('leaders spread soon after the start and after a restart, and then stay', a
 })
 
 test('keyspaces give their odd shards to different nodes', async (t) => {
-  const { world, counts } = await cluster(['x', 'y', 'z'], () => ({ leaders: 'spread', priority: 1 }))
+  const { world, counts, changes } = await cluster(['x', 'y', 'z'], () => ({ leaders: 'spread', priority: 1 }))
   await world.advance(5_000)
   t.deepEqual(counts(), [4, 4, 4])
+  t.is(changes.length, 12)
 })
 
 test('a node that keeps crashing gets no leaders', async (t) => {

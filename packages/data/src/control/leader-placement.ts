@@ -13,6 +13,13 @@ export interface LeaderOptions {
   readonly priority: number
 }
 
+interface PlacementOptions extends LeaderOptions {
+  readonly name: string
+  readonly replicate: Replication
+  /** The number of shards at the beginning. */
+  readonly shards: number
+}
+
 /** A node that holds replicas, as this one knows it. */
 export interface Holder {
   readonly node: string
@@ -32,45 +39,61 @@ const spreadShards: Extension<Map<string, number>> = /* @__PURE__ */ extension('
 /** Moves the leadership of shards between their replicas. */
 export class LeaderPlacement {
   readonly #system: ActorSystem
-  readonly #options: LeaderOptions & { readonly name: string; readonly replicate: Replication }
+  readonly #options: PlacementOptions
+  /** This node. */
+  #own = ''
   #holders: readonly Holder[] = []
   /** When nodes were last seen unhealthy, within `RECOVERY_MS`. */
   readonly #unhealthyMs = new Map<string, number>()
 
-  constructor(
-    system: ActorSystem,
-    options: LeaderOptions & { readonly name: string; readonly replicate: Replication },
-  ) {
+  constructor(system: ActorSystem, options: PlacementOptions) {
     this.#system = system
     this.#options = options
+    this.#count(options.shards)
   }
 
-  /** Call it every second on every node: any of them may become the controller. @param holders with this node */
-  observe(map: ShardMap, holders: readonly Holder[]): void {
-    const { name, leaders } = this.#options
-    if (leaders === 'spread') this.#system.extension(spreadShards).set(name, map.shards.length)
+  /** Call it before the other methods, and every second on every node: any of them may become the controller. */
+  observe(map: ShardMap, own: string, holders: readonly Holder[]): void {
+    const gone = this.#holders.filter(({ node }) => holders.every((holder) => holder.node !== node))
+    this.#own = own
+    this.#holders = holders
+    if (map.shards.length === 0) return
+    this.#count(map.shards.length)
     const nowMs = this.#system.clock.now()
-    const isGone = ({ node }: Holder): boolean => holders.every((holder) => holder.node !== node)
-    for (const { node } of [...this.#holders.filter(isGone), ...holders.filter(({ isHealthy }) => !isHealthy)])
+    for (const { node } of [...gone, ...holders.filter(({ isHealthy }) => !isHealthy)])
       this.#unhealthyMs.set(node, nowMs)
     for (const [node, atMs] of this.#unhealthyMs) if (nowMs - atMs >= RECOVERY_MS) this.#unhealthyMs.delete(node)
-    this.#holders = holders
   }
 
-  /** Makes the next moves. It runs on the controller. @param home the node of the controller */
-  rebalance(map: ShardMap, loads: readonly LedShard[], home: string): Promise<void> {
-    const targets = this.#targets(map)
-    const isSpread = this.#options.leaders === 'spread'
-    return this.#move(map, isSpread ? spreadMoves(map, loads, targets) : togetherMoves(map, loads, targets, home))
+  /** Orders the initial members of the first shards so that their first leaders need no moves, which would restart entities. */
+  withFirstLeaders(map: ShardMap): ShardMap {
+    if (this.#options.replicate.lead === undefined) return map
+    for (let shards = map.shards; ; ) {
+      const loads = shards.map(({ number, copies, founders }): LedShard => {
+        const leader = copies.find(({ id }) => id === founders[0])?.node ?? ''
+        return { shard: number, leader, rows: 0, bytes: 0, writesPerSecond: 0, readsPerSecond: 0 }
+      })
+      const leaders = new Map(this.#moves(map, loads).map(({ shard, copy }) => [shard, copy]))
+      if (leaders.size === 0) return { ...map, shards }
+      shards = shards.map((shard) => {
+        const first = leaders.get(shard.number)
+        return first === undefined ? shard : { ...shard, founders: [...new Set([first, ...shard.founders])] }
+      })
+    }
+  }
+
+  /** Makes the next moves. It runs on the controller. */
+  rebalance(map: ShardMap, loads: readonly LedShard[]): Promise<void> {
+    return this.#move(map, this.#moves(map, loads))
   }
 
   /**
    * Takes the leadership from nodes with a lower priority. It runs on every node, because the controller may be on such a node.
    *
-   * @param own this node
    * @param leaderOf the leader that the replica of a shard on this node follows; null without one, or until it has caught up
    */
-  takeOver(map: ShardMap, own: string, leaderOf: (shard: number) => string | null): Promise<void> {
+  takeOver(map: ShardMap, leaderOf: (shard: number) => string | null): Promise<void> {
+    const own = this.#own
     const lower = this.#holders.filter(({ priority }) => priority < this.#options.priority).map(({ node }) => node)
     const isHealthy = this.#holders.some(({ node, isHealthy }) => node === own && isHealthy)
     const shards = lower.length > 0 && isHealthy && !map.draining.includes(own) ? map.shards : []
@@ -80,6 +103,17 @@ export class LeaderPlacement {
       return copy !== undefined && isLedByLower ? [{ shard: number, copy: copy.id }] : []
     })
     return this.#move(map, moves)
+  }
+
+  #count(shards: number): void {
+    const { name, leaders } = this.#options
+    if (leaders === 'spread') this.#system.extension(spreadShards).set(name, shards)
+  }
+
+  #moves(map: ShardMap, loads: readonly LedShard[]): readonly LeadMove[] {
+    const targets = this.#targets(map)
+    if (this.#options.leaders === 'spread') return spreadMoves(map, loads, targets)
+    return togetherMoves(map, loads, targets, this.#own)
   }
 
   /**

@@ -7,6 +7,7 @@ import {
   type Deferred,
   type Forwarded,
   InvalidOptionError,
+  type Member,
   type Protocol,
   protocol,
   type Ref,
@@ -207,9 +208,9 @@ class HostNode {
       (shard) => this.feeds.changed(shard),
     )
     this.feeds = new Feeds(ctx, (shard) => this.#copies.get(shard))
-    this.#conductor = new Conductor(system, CONTROL, options)
     this.#resizer = new Resizer(system, options)
     this.#leaders = new LeaderPlacement(system, options)
+    this.#conductor = new Conductor(system, CONTROL, this.#leaders, options)
     this.#rollout = new Rollout(system)
     const copies = `${ctx.self.path}/copy-`
     const unsubscribe = system.events.subscribe((event) => {
@@ -383,9 +384,9 @@ class HostNode {
     this.feeds.look()
     if (!this.#isStarting) void this.#copies.checkBehind(this.#system)
     if (this.map === null) return
-    this.#leaders.observe(this.map, this.#holders)
+    this.#leaders.observe(this.map, this.#id, this.#holders)
     this.#leaders
-      .takeOver(this.map, this.#id, (shard) => this.#copies.leaderOf(shard))
+      .takeOver(this.map, (shard) => this.#copies.leaderOf(shard))
       .catch((error) => this.#ctx.log.debug('a transfer of leadership is tried again', error))
     if (!this.#leads || this.#isResizing || this.#control === null) return
     this.#isResizing = true
@@ -406,7 +407,7 @@ class HostNode {
     const others = this.#others.known.map(async ({ node, ref }) => ledBy(node, await ref.ask('$loads').catch(() => [])))
     const loads = [...ledBy(this.#id, this.loads), ...(await Promise.all(others)).flat()]
     await this.#resizer.step(control, map, loads)
-    await this.#leaders.rebalance(map, loads, this.#id)
+    await this.#leaders.rebalance(map, loads)
   }
 
   /** The nodes that hold copies, with this one. */
@@ -414,7 +415,7 @@ class HostNode {
     const { members } = this.#system
     const own = this.introduce(versionOf(this.map))
     const isAvailable = ({ uid }: Pick<Introduction, 'uid'>): boolean =>
-      members.some((member) => member.uid === uid && member.state === 'up' && member.reachable)
+      members.some((member) => member.uid === uid && isStaying(member) && member.reachable)
     const holder = (host: Omit<Introduction, 'map'>, isPresent: boolean): Holder => {
       const { node, name, priority = 0, isStarting, behind = [], problem } = host
       const isHealthy = isPresent && isAvailable(host) && !isStarting && behind.length === 0 && problem === null
@@ -450,6 +451,7 @@ class HostNode {
     if (this.map === null) return void this.#found()
     if (!this.#leads || this.#isBusy || this.#control === null) return
     this.#isBusy = true
+    this.#leaders.observe(this.map, this.#id, this.#holders)
     this.#conductor
       .step(this.#control.ref, this.map, this.#nodes(this.map))
       // The next tick tries again.
@@ -623,10 +625,13 @@ class HostNode {
   /** The other nodes that may get copies: one that is about to stop may not. */
   get #staying(): readonly KnownHost[] {
     const { members } = this.#system
-    const isStaying = (host: KnownHost): boolean =>
-      members.some(({ uid, state }) => uid === host.uid && (state === 'joining' || state === 'up'))
-    return this.#others.known.filter((host) => host.holdsCopies && isStaying(host))
+    const staying = members.filter(isStaying).map(({ uid }) => uid)
+    return this.#others.known.filter(({ holdsCopies, uid }) => holdsCopies && staying.includes(uid))
   }
+}
+
+function isStaying({ state }: Member): boolean {
+  return state === 'joining' || state === 'up'
 }
 
 /** Whether a group would lack a majority without a node, though one of the others could take its copy. */

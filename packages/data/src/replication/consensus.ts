@@ -64,6 +64,7 @@ export class Consensus implements Replication {
       id,
       members: founders,
       isNewId: true,
+      ...(founders[0] !== undefined && { firstLeader: founders[0] }),
       reads: this.#reads,
       ...(storage !== null && { storage }),
       onEvent: (event) => {

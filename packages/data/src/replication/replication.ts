@@ -19,7 +19,7 @@ export interface CopyOptions<O, R, Q, A> {
   readonly group: string
   /** The name of the copy, unique for good within the group. */
   readonly id: string
-  /** The copies that the group began with. */
+  /** The copies that the group began with. With `consensus` the first one is its first leader. */
   readonly founders: readonly string[]
   readonly machine: () => RaftMachine<O, R, Q, A>
   /** Null to keep the state in memory. */

@@ -52,6 +52,7 @@ export interface MemberParts {
   readonly arbiter: ArbiterOptions | null
   readonly electionMs: readonly [least: number, most: number]
   readonly isNewId: boolean
+  readonly firstLeader?: string
 }
 
 interface Proposed {
@@ -201,8 +202,8 @@ export class Member {
     this.#reporter = parts.reporter
     this.#clients = parts.clients
     for (const client of parts.clients.values()) ctx.watch(client, '$left', client)
-    const { core, arbiter, machine, electionMs, isNewId } = parts
-    this.#isFirst = isNewId && arbiter === null && core.term === 0 && core.configuration.voters[0] === core.id
+    const { core, arbiter, machine, electionMs, isNewId, firstLeader = core.configuration.voters[0] } = parts
+    this.#isFirst = isNewId && arbiter === null && core.term === 0 && firstLeader === core.id
     const wake = (): void => this.wake()
     this.#views = arbiter && new Views(ctx, core, peers, arbiter, machine.founders, electionMs[0], wake)
     this.#snapshots = new Snapshots(ctx, { ...parts, peers }, this.#codec, wake)

@@ -52,6 +52,8 @@ export interface RaftOptions {
    * of them know one another. Otherwise they wait for an election time: there may be a leader. Default false.
    */
   readonly isNewId?: boolean
+  /** With `isNewId`: the one of `members` that starts the first election. The same on all. Default: the first in sorted order. */
+  readonly firstLeader?: string
   /** Default: in memory, which is lost with the process and suits tests only. */
   readonly storage?: RaftStorage
   /**
@@ -142,6 +144,7 @@ export function raft(
     {
       members: isFounders(options?.id),
       isNewId: is.boolean,
+      firstLeader: is.string,
       storage: is.object,
       electionMs: isRange,
       heartbeatMs: is.number(1),
