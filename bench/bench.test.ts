@@ -328,6 +328,16 @@ slowTest('the bench of the keyspace compares it with etcd and Redis, where they 
   t.is(summary.readsVsEtcd > 0, !notes.some((note: string) => note.startsWith('etcd')))
 })
 
+slowTest('the bench of entities measures the chosen figures, also with spread: false', async (t) => {
+  const only = '--only=followers,hops,saved,transfers'
+  const { status, out, err } = await called('entities', '--quick', '--rounds=1', only, '--json')
+
+  t.is(status, 0, err)
+  const { followedBy50Vs1, laterWriteHops, savedCpuUs, transfersVsSaved, together, readsPerSecond } = JSON.parse(out)
+  for (const figure of [followedBy50Vs1, savedCpuUs, transfersVsSaved, together.savedSyncsPer1000]) t.true(figure > 0)
+  t.deepEqual([laterWriteHops, readsPerSecond], [4, undefined])
+})
+
 slowTest('the bench of the file system measures transfers, listings and a restart', async (t) => {
   const { status, out, err } = await called('file-system', '--quick', '--rounds=1', '--json')
 

@@ -1,95 +1,201 @@
-import type { ChildProcess } from 'node:child_process'
-import { mkdirSync } from 'node:fs'
-import { join } from 'node:path'
-import { freePort } from '../../scripts/free-port.ts'
-import { type Bench, median, type Report, type RunOptions } from '../bench.ts'
-import { bundle } from '../bundle.ts'
-import { answerOf, killAll, start } from '../replication/processes.ts'
-import type { NodeOptions, Work } from './node-main.ts'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { type Bench, chosen, listOf, median, type Report, type RunOptions, rotated } from '../bench.ts'
+import { type Bundle, bundle, COMMIT } from '../bundle.ts'
+import { Variant, type VariantName } from './variant.ts'
+import type { Request } from './work.ts'
 
-const NAMES = ['a', 'b', 'c']
+/** Figures by name. A list holds several samples of one round. */
+type Sample = Readonly<Record<string, number | readonly number[]>>
 
-type PerSecond = Readonly<Record<'actor' | 'entity' | 'leased' | 'add', number[]>>
+interface Measurement {
+  /** Whether it uses the processes of the cluster. */
+  readonly needsCluster: boolean
+  /** Whether it has one round, and no warm-up: its figures hardly vary. */
+  readonly isSteady?: boolean
+  /** Whether it is also made with `spread: false`. */
+  readonly comparesSpread?: boolean
+  run(variant: Variant, quick: boolean): Promise<Sample>
+}
 
-interface Activated {
-  readonly ms: number
-  readonly cpuMs: number
-  readonly bytes: number
+/** In the order in which they run. Those without a cluster come first, so that no idle process disturbs them. */
+const MEASUREMENTS: Readonly<Record<string, Measurement>> = {
+  memory: {
+    needsCluster: false,
+    isSteady: true,
+    async run(variant, quick) {
+      const count = quick ? 1_000 : 100_000
+      const activate = (message: 'get' | 'add') =>
+        variant.alone(() => variant.ask('alone', 'activate', { count, message }))
+      const [read, saved] = [await activate('get'), await activate('add')]
+      return {
+        activatedSeconds: read.ms / 1_000,
+        activatedCpuSeconds: read.cpuMs / 1_000,
+        activatedMiB: read.rssBytes / 2 ** 20,
+        idleBytes: read.bytesEach,
+        idleSavedBytes: saved.bytesEach,
+      }
+    },
+  },
+  followers: {
+    needsCluster: false,
+    isSteady: true,
+    run: (variant, quick) =>
+      variant.alone(async () => {
+        const changeMs = (followers: number): Promise<number> =>
+          variant.ask('alone', 'followed', { followers, changes: quick ? 1 : 4 })
+        await changeMs(1)
+        const [one, fifty]: [number[], number[]] = [[], []]
+        for (let i = 0; i < (quick ? 1 : 3); i++) {
+          one.push(await changeMs(1))
+          fifty.push(await changeMs(50))
+        }
+        return { followedBy1CpuMs: one, followedBy50CpuMs: fifty, followedBy50Vs1: median(fifty) / median(one) }
+      }),
+  },
+  hops: { needsCluster: false, isSteady: true, run: (variant) => variant.hops() },
+  saved: {
+    needsCluster: true,
+    comparesSpread: true,
+    async run(variant, quick) {
+      const { perSecond, cpuUs, syncs } = await load(variant, 'add', 256, quick)
+      return { savedPerSecond: perSecond, savedCpuUs: cpuUs, savedSyncsPer1000: 1_000 * syncs }
+    },
+  },
+  reads: {
+    needsCluster: true,
+    async run(variant, quick) {
+      const many = await load(variant, 'get', 256, quick)
+      const single = async (what: Request): Promise<number> => (await load(variant, what, 1, quick)).perSecond
+      const [actor, entity, leased] = [await single('actor'), await single('entity'), await single('leased')]
+      return {
+        readsPerSecond: many.perSecond,
+        readCpuUs: many.cpuUs,
+        singleReadsPerSecond: entity,
+        readVsAsk: actor / entity,
+        leasedReadVsAsk: actor / leased,
+      }
+    },
+  },
+  transfers: {
+    needsCluster: true,
+    async run(variant, quick) {
+      const saved = await load(variant, 'add', 256, quick)
+      const { perSecond, cpuUs } = await load(variant, 'transfer', 256, quick)
+      return { transfersPerSecond: perSecond, transferCpuUs: cpuUs, transfersVsSaved: perSecond / saved.perSecond }
+    },
+  },
+  'first-write': {
+    needsCluster: true,
+    async run(variant, quick) {
+      const { firstMs, laterMs } = await variant.ask('client', 'firstWrites', { count: quick ? 5 : 50 })
+      return { firstWriteMs: firstMs, laterWriteMs: laterMs }
+    },
+  },
+  outage: {
+    needsCluster: true,
+    async run(variant) {
+      await variant.kill(await variant.ask('client', 'outage'))
+      const outageMs = await variant.ask('client', 'outageOver')
+      await variant.cluster()
+      return { outageMs }
+    },
+  },
 }
 
 /** Measures entities on three processes with disks, used from a fourth one, and many entities in one process. */
 export const entities: Bench = {
   name: 'entities',
-  about: 'entities of three processes: first messages, reads beside those of actors, saved changes, a killed process',
+  about:
+    'entities: memory, followers, saved changes, reads, transfers, a killed process; [--only=NAME,...] [--before=COMMIT]',
   rounds: 5,
-  async run({ rounds, quick }: RunOptions): Promise<Report> {
-    const built = await bundle('entities/node-main.ts')
-    const program = join(built.dir, 'node-main.js')
-    const running = new Map<string, ChildProcess>()
-    const ports = await Promise.all(NAMES.map(() => freePort()))
-    const seeds = ports.map((port) => `ws://127.0.0.1:${port}`)
-    const boot = async (options: NodeOptions): Promise<ChildProcess> => {
-      if (options.folder !== null) mkdirSync(options.folder, { recursive: true })
-      const child = await start(program, JSON.stringify(options))
-      running.set(options.name, child)
-      return child
-    }
-    const member = (name: string): Promise<ChildProcess> =>
-      boot({ name, port: ports[NAMES.indexOf(name)]!, seeds, folder: join(built.dir, name) })
+  extra: { only: listOf(Object.keys(MEASUREMENTS)), before: COMMIT },
+  async run({ rounds, quick, extra }: RunOptions): Promise<Report> {
+    const bundles: Bundle[] = []
+    const variants: Variant[] = []
+    const samples: Samples = new Map()
     try {
-      const activated = await ask<Activated>(await boot({ name: 'alone', port: null, seeds: [], folder: null }), {
-        kind: 'activate',
-        count: quick ? 1_000 : 100_000,
-        message: 'get',
-      })
-      await killAll([running.get('alone')!])
-      await Promise.all(NAMES.map(member))
-      const client = await boot({ name: 'client', port: 0, seeds, folder: null })
-      await ask(client, { kind: 'begin', nodes: NAMES.length })
-      const forMs = quick ? 50 : 1_000
-      const perSecond: PerSecond = { actor: [], entity: [], leased: [], add: [] }
-      for (let round = -1; round < rounds; round++)
-        for (const what of ['actor', 'entity', 'leased', 'add'] as const) {
-          const inFlight = what === 'add' ? 256 : 1
-          const rate = await ask<number>(client, { kind: 'ask', what, forMs, inFlight })
-          if (round >= 0) perSecond[what].push(rate)
-        }
-      const outagesMs: number[] = []
-      for (let round = 0; round < (quick ? 1 : rounds); round++) {
-        const where = await ask<string>(client, { kind: 'outage' })
-        await killAll([running.get(where)!])
-        outagesMs.push(...(await ask<number[]>(client, { kind: 'outage-over' })))
-        await member(where)
-        await ask(client, { kind: 'begin', nodes: NAMES.length })
+      for (const name of ['now', 'together', 'before'] as const) {
+        if (name === 'before' && extra.before === undefined) continue
+        const commit = name === 'before' ? extra.before : undefined
+        const built = await bundle('entities/node-main.ts', commit)
+        bundles.push(built)
+        variants.push(new Variant(name, built.dir, commit))
       }
-      return report(activated, perSecond, outagesMs)
+      for (const name of chosen(Object.keys(MEASUREMENTS), extra.only)) {
+        const { needsCluster, isSteady, comparesSpread, run } = MEASUREMENTS[name]!
+        const compared = variants.filter(({ name }) => name !== 'together' || comparesSpread)
+        for (const variant of variants)
+          if (!compared.includes(variant)) await variant.kill()
+          else if (needsCluster) await variant.cluster()
+        // Round -1 warms up.
+        for (let round = isSteady || quick ? 0 : -1; round < (isSteady ? 1 : rounds); round++)
+          for (const variant of rotated(compared, round + 1)) {
+            const sample = await run(variant, quick)
+            if (round >= 0) record(samples, variant.name, sample)
+          }
+      }
+      return report(samples, variants)
     } finally {
-      await killAll([...running.values()])
-      built.remove()
+      await Promise.all(variants.map((variant) => variant.kill()))
+      for (const built of bundles) built.remove()
     }
   },
 }
 
-function ask<T>(child: ChildProcess, work: Work): Promise<T> {
-  const answer = answerOf<T>(child)
-  child.send(work)
-  return answer
+/** Sends requests from the client. A transfer counts when it has arrived. @returns the rate, and the costs of one request */
+async function load(
+  variant: Variant,
+  what: Request,
+  inFlight: number,
+  quick: boolean,
+): Promise<{ readonly perSecond: number; readonly cpuUs: number; readonly syncs: number }> {
+  const before = await variant.counters()
+  const startMs = performance.now()
+  const forMs = quick ? 50 : inFlight === 1 ? 400 : 1_500
+  const done = await variant.ask('client', 'ask', { what, forMs, inFlight })
+  let after = await variant.counters()
+  for (; what === 'transfer' && after.deposits - before.deposits < done; after = await variant.counters()) {
+    if (performance.now() - startMs > 60_000) throw new Error(`transfers of "${variant.name}" were lost`)
+    await sleep(10)
+  }
+  return {
+    perSecond: (1_000 * done) / (performance.now() - startMs),
+    cpuUs: (1_000 * (after.cpuMs - before.cpuMs)) / done,
+    syncs: (after.syncs - before.syncs) / done,
+  }
 }
 
-function report(activated: Activated, perSecond: PerSecond, outagesMs: readonly number[]): Report {
-  const sorted = outagesMs.toSorted((a, b) => a - b)
-  const json = {
-    activatedSeconds: activated.ms / 1_000,
-    activatedCpuSeconds: activated.cpuMs / 1_000,
-    activatedMiB: activated.bytes / 2 ** 20,
-    readVsAsk: median(perSecond.actor) / median(perSecond.entity),
-    leasedReadVsAsk: median(perSecond.actor) / median(perSecond.leased),
-    savedPerSecond: median(perSecond.add),
-    outageMedianMs: median(outagesMs),
-    outageMostMs: sorted.at(-1),
+/** The samples of each figure, by variant. */
+type Samples = Map<string, Partial<Record<VariantName, number[]>>>
+
+function record(samples: Samples, variant: VariantName, sample: Sample): void {
+  for (const [figure, values] of Object.entries(sample)) {
+    const known = samples.get(figure)
+    samples.set(figure, { ...known, [variant]: (known?.[variant] ?? []).concat(values) })
   }
-  const lines = Object.entries(json).map(
-    ([name, value]) => `${name.padEnd(22)}${Number(value).toFixed(2).padStart(12)}`,
-  )
-  return { json, text: lines.join('\n') }
+}
+
+/** The figures of this checkout are at the top level of the JSON, those of the other variants under their names. */
+function report(samples: Samples, variants: readonly Variant[]): Report {
+  const figuresOf = ({ name }: Variant): Readonly<Record<string, number>> =>
+    Object.fromEntries(
+      [...samples].flatMap(([figure, { [name]: values }]) => {
+        if (values === undefined) return []
+        if (figure !== 'outageMs') return [[figure, median(values)]]
+        return Object.entries({ outageMedianMs: median(values), outageMostMs: Math.max(...values) })
+      }),
+    )
+  const [now = {}, together = {}, before] = variants.map(figuresOf)
+  const line = (head: string, cells: readonly string[]): string =>
+    (head.padEnd(22) + cells.map((cell) => cell.padStart(15)).join('')).trimEnd()
+  const lines = Object.entries(now).map(([figure, value]) => {
+    const old = before?.[figure]
+    const cells = [value, together[figure], old, old === undefined ? undefined : value / old]
+    return line(
+      figure,
+      cells.map((cell) => cell?.toFixed(2) ?? ''),
+    )
+  })
+  const heads = ['now', 'spread: false', ...(before === undefined ? [] : ['before', 'now / before'])]
+  return { json: { ...now, together, before }, text: [line('', heads), ...lines].join('\n') }
 }

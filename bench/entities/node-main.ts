@@ -2,108 +2,130 @@
  * A node with entities: `node-main.js OPTIONS`. It does the work that its parent asks for, and returns the
  * measurements.
  */
-import { type ActorSystem, actor, createSystem, type Protocol, protocol, type Ref } from '@troupe/core'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
+import { type ActorSystem, actor, createSystem, type Disk, protocol, type Ref } from '@troupe/core'
 import { nodeDisk } from '@troupe/core/node-disk'
 import { type Entities, entities, entity } from '@troupe/data'
 import { webSocketTransport } from '@troupe/transport-ws'
+import { median } from '../bench.ts'
+import { Count, type NodeOptions, type Request, type Works } from './work.ts'
 
-export interface NodeOptions {
-  readonly name: string
-  /** Null for a node without a cluster, with all states in memory. */
-  readonly port: number | null
-  readonly seeds: readonly string[]
-  /** Null for a node without entities. */
-  readonly folder: string | null
-}
+const PATIENT = { timeoutMs: 60_000 } as const
+const KEYS = 1_000
 
-export type Work =
-  /** Waits until the entities of all nodes answer. */
-  | { readonly kind: 'begin'; readonly nodes: number }
-  /** Sends the first message to `count` entities. */
-  | { readonly kind: 'activate'; readonly count: number; readonly message: 'get' | 'add' }
-  /** Sends requests for `forMs`, with `inFlight` at a time. */
-  | {
-      readonly kind: 'ask'
-      readonly what: 'actor' | 'entity' | 'leased' | 'add'
-      readonly forMs: number
-      readonly inFlight: number
-    }
-  /**
-   * Sends requests to entities of one node, and returns its name. `outage-over` returns how long they had no answer.
-   */
-  | { readonly kind: 'outage' }
-  | { readonly kind: 'outage-over' }
-
-interface Count {
-  add: (n: number) => number
-  get: () => number
-  where: () => string
-}
-const Count: Protocol<Count> = protocol<Count>('count')
-
-const options = JSON.parse(process.argv[2]!) as NodeOptions
+const { name, port, seeds, folder, spread } = JSON.parse(process.argv[2]!) as NodeOptions
 for (const event of ['disconnect', 'SIGINT', 'SIGTERM']) process.on(event, () => process.exit(1))
-const { name, port, seeds, folder } = options
 const cluster = port === null ? {} : { transport: webSocketTransport({ port }), seeds, membership: { minMembers: 2 } }
 const system: ActorSystem = await createSystem({ name, log: false, ...cluster })
+const counted = { syncs: 0, deposits: 0, newKeys: 0 }
+
 const count = entity(Count, (ctx) => {
   const state = ctx.state({ n: 0 })
-  return { add: (n) => (state.n += n), get: () => state.n, where: () => name }
+  return {
+    add: (n) => (state.n += n),
+    get: () => state.n,
+    where: () => name,
+    transfer: (to) => {
+      state.n--
+      ctx.tell(all.get(to), 'deposit', 1)
+    },
+    deposit: (n) => {
+      state.n += n
+      counted.deposits++
+    },
+  }
 })
-const common = { maxActive: 1_000_000, runsEntities: port === null || folder !== null }
+const common = { maxActive: 1_000_000, runsEntities: port === null || folder !== null, ...(!spread && { spread }) }
 const all: Entities<Count> = entities(system, count, {
   ...common,
-  ...(folder !== null && { disk: nodeDisk(folder) }),
+  ...(folder !== null && { disk: countingSyncs(nodeDisk(folder)) }),
 })
 /** Entities with `reads: 'lease'`, and without a disk. */
 const leased: Entities<Count> = entities(system, count, { ...common, name: 'leased', reads: 'lease' })
 if (folder !== null) {
-  const plain = actor(Count, () => ({ add: (n) => n, get: () => 0, where: () => name }))
+  const plain = actor(Count, () => ({ add: (n) => n, get: () => 0, where: () => name, transfer() {}, deposit() {} }))
   system.register(Count, system.spawn(plain))
 }
 
-const PATIENT = { timeoutMs: 60_000 } as const
-const KEYS = 1_000
-let waiting: Promise<number[]> = Promise.resolve([])
+interface Board {
+  fill: () => void
+  touch: () => number
+  version: () => number
+}
+const board = entity(protocol<Board>('board'), (ctx) => {
+  const state = ctx.state({ version: 0, shapes: [] as readonly object[] })
+  return {
+    fill: () => {
+      state.shapes = Array.from({ length: 31_000 }, (_, i) => ({ x: i, y: i, colour: 'dark green' }))
+    },
+    touch: () => ++state.version,
+    version: () => state.version,
+  }
+})
+const boards = port === null ? entities(system, board) : null
 
-const works: { [K in Work['kind']]: (work: Extract<Work, { kind: K }>) => Promise<unknown> } = {
-  async begin({ nodes }) {
-    for (let isReady = false; !isReady; ) {
+let outages: Promise<readonly number[]> = Promise.resolve([])
+
+const works: Works = {
+  async begin({ nodes, running }) {
+    for (; ; await sleep(100)) {
       const status = await all.status()
-      isReady = status.isReady && status.missing === 0 && status.nodes.length >= nodes
-      await all.get('first').ask('get', undefined, PATIENT)
+      const places = await Promise.all(keys(100).map((key) => all.get(key).ask('where', undefined, PATIENT)))
+      if (status.missing === 0 && status.nodes.length >= nodes && new Set(places).size >= running) return
     }
   },
+  counters: async () => ({ ...counted, cpuMs: cpuMs() }),
   async activate({ count, message }) {
-    const [startMs, cpu] = [performance.now(), process.cpuUsage()]
+    await all.get('first').ask('get', undefined, PATIENT)
+    const [bytes, startMs, startCpuMs] = [liveBytes(), performance.now(), cpuMs()]
     for (let i = 0; i < count; i += 1_000)
-      await Promise.all(
-        Array.from({ length: 1_000 }, (_, j) => all.get(`${message} ${i + j}`).ask(message, 1 as never, PATIENT)),
-      )
-    const { user, system } = process.cpuUsage(cpu)
-    return { ms: performance.now() - startMs, cpuMs: (user + system) / 1_000, bytes: process.memoryUsage().rss }
+      await Promise.all(keys(1_000).map((key) => all.get(`${message} ${i} ${key}`).ask(message, 1 as never, PATIENT)))
+    const took = { ms: performance.now() - startMs, cpuMs: cpuMs() - startCpuMs, rssBytes: process.memoryUsage().rss }
+    return { ...took, bytesEach: (liveBytes() - bytes) / count }
   },
   async ask({ what, forMs, inFlight }) {
-    const asked = (what === 'leased' ? leased : all).get('0')
-    const there = await placeOf(await asked.ask('where', undefined, PATIENT))
+    const request = await requestOf(what)
     const endMs = performance.now() + forMs
     let done = 0
     const one = async (i: number): Promise<void> => {
-      for (let n = i; performance.now() < endMs; n += inFlight, done++)
-        if (what === 'actor') await there.ask('get')
-        else if (what !== 'add') await asked.ask('get')
-        else await all.get(`${n % KEYS}`).ask('add', 1, PATIENT)
+      for (let n = i; performance.now() < endMs; n += inFlight, done++) await request(n)
     }
     await Promise.all(Array.from({ length: inFlight }, (_, i) => one(i)))
-    return (1_000 * done) / forMs
+    return done
+  },
+  async firstWrites({ count }) {
+    const [first, later]: [number[], number[]] = [[], []]
+    for (let i = 0; i < count; i++) {
+      const ref = all.get(`new ${counted.newKeys++}`)
+      for (const times of [first, later]) {
+        const startMs = performance.now()
+        await ref.ask('add', 1, PATIENT)
+        times.push(performance.now() - startMs)
+      }
+    }
+    return { firstMs: median(first), laterMs: median(later) }
+  },
+  async followed({ followers, changes }) {
+    const ref = boards!.get(`board ${counted.newKeys++}`)
+    await ref.ask('fill', undefined, PATIENT)
+    const followed = Array.from({ length: followers }, () => ref.follow('version')[Symbol.asyncIterator]())
+    const seen = (): Promise<unknown> => Promise.all(followed.map((versions) => versions.next()))
+    await seen()
+    const startMs = cpuMs()
+    for (let i = 0; i < changes; i++) await Promise.all([seen(), ref.ask('touch', undefined, PATIENT)])
+    const eachMs = (cpuMs() - startMs) / changes
+    await Promise.all(followed.map((versions) => versions.return()))
+    return eachMs
   },
   async outage() {
     const where = await all.get('0').ask('where', undefined, PATIENT)
-    const keys: string[] = []
-    for (let i = 0; keys.length < 10; i++)
-      if ((await all.get(`${i}`).ask('where', undefined, PATIENT)) === where) keys.push(`${i}`)
-    waiting = Promise.all(
-      keys.map(async (key) => {
+    const there: string[] = []
+    for (let i = 0; there.length < 10; i++)
+      if ((await all.get(`${i}`).ask('where', undefined, PATIENT)) === where) there.push(`${i}`)
+    outages = Promise.all(
+      there.map(async (key) => {
         let lastMs = performance.now()
         // The time between the last answer from there and the first one from elsewhere.
         for (;;) {
@@ -116,17 +138,60 @@ const works: { [K in Work['kind']]: (work: Extract<Work, { kind: K }>) => Promis
     )
     return where
   },
-  'outage-over': () => waiting,
+  outageOver: () => outages,
 }
 
-/** Returns the plain actor of a node. */
-async function placeOf(where: string): Promise<Ref<Count>> {
-  for (const ref of system.findAll(Count)) if ((await ref.ask('where')) === where) return ref
-  throw new Error(`no actor of ${where} is registered`)
+/** Returns the function that makes request number `n`. */
+async function requestOf(what: Request): Promise<(n: number) => Promise<unknown>> {
+  if (what === 'get') return (n) => all.get(`${n % KEYS}`).ask('get', undefined, PATIENT)
+  if (what === 'add') return (n) => all.get(`${n % KEYS}`).ask('add', 1, PATIENT)
+  if (what === 'transfer') return (n) => all.get(`${n % KEYS}`).ask('transfer', `${(7 * n + 1) % KEYS}`, PATIENT)
+  const asked = (what === 'leased' ? leased : all).get('0')
+  const where = await asked.ask('where', undefined, PATIENT)
+  const ref = what === 'actor' ? await plainActorOf(where) : asked
+  return () => ref.ask('get')
 }
 
-process.on('message', async (work: Work) => {
-  const answer = await works[work.kind](work as never)
-  process.send!(answer ?? 'done')
+async function plainActorOf(node: string): Promise<Ref<Count>> {
+  for (const ref of system.findAll(Count)) if ((await ref.ask('where')) === node) return ref
+  throw new Error(`no actor of ${node} is registered`)
+}
+
+function keys(count: number): readonly string[] {
+  return Array.from({ length: count }, (_, i) => `${i}`)
+}
+
+function cpuMs(): number {
+  const { user, system } = process.cpuUsage()
+  return (user + system) / 1_000
+}
+
+/** The heap and the buffers after a garbage collection. */
+function liveBytes(): number {
+  setFlagsFromString('--expose-gc')
+  const collect = runInNewContext('gc') as () => void
+  // The second one frees the buffers that the first one has found.
+  collect()
+  collect()
+  const { heapUsed, arrayBuffers } = process.memoryUsage()
+  return heapUsed + arrayBuffers
+}
+
+function countingSyncs(disk: Disk): Disk {
+  const open = disk.open.bind(disk)
+  disk.open = async (name, options) => {
+    const file = await open(name, options)
+    const sync = file.sync.bind(file)
+    file.sync = () => {
+      counted.syncs++
+      return sync()
+    }
+    return file
+  }
+  return disk
+}
+
+process.on('message', async ([kind, work]: [keyof Works, never]) => {
+  process.send!((await works[kind](work)) ?? 'done')
 })
 process.send!('ready')

@@ -1,0 +1,94 @@
+import { type ChildProcess, execFile } from 'node:child_process'
+import { mkdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { freePort } from '../../scripts/free-port.ts'
+import { bundle } from '../bundle.ts'
+import { answerOf, killAll, start } from '../replication/processes.ts'
+import type { Counters, NodeOptions, Works } from './work.ts'
+
+const MEMBERS = ['a', 'b', 'c']
+
+/** `now`: this checkout. `together`: the same with `spread: false`. `before`: another commit. */
+export type VariantName = 'now' | 'together' | 'before'
+
+/** The processes of one column of the bench. */
+export class Variant {
+  readonly name: VariantName
+  readonly #dir: string
+  readonly #commit: string | undefined
+  readonly #running = new Map<string, ChildProcess>()
+  #ports: readonly number[] = []
+
+  /** @param dir has the bundled `node-main.js` @param commit that of the bundle, if it is not this checkout */
+  constructor(name: VariantName, dir: string, commit?: string) {
+    this.name = name
+    this.#dir = dir
+    this.#commit = commit
+  }
+
+  /** Has a process do some work. */
+  ask<K extends keyof Works>(process: string, kind: K, ...work: Parameters<Works[K]>): ReturnType<Works[K]> {
+    const child = this.#running.get(process)!
+    const answer = answerOf(child)
+    child.send([kind, ...work])
+    return answer as ReturnType<Works[K]>
+  }
+
+  /** Starts the process `alone`, which has no cluster and no disk, for some work. */
+  async alone<T>(work: () => Promise<T>): Promise<T> {
+    await this.#start({ name: 'alone', port: null, folder: null })
+    try {
+      return await work()
+    } finally {
+      await this.kill('alone')
+    }
+  }
+
+  /** Starts what is missing of three members with disks and the process `client`, and waits until the cluster has settled. */
+  async cluster(): Promise<void> {
+    if (this.#ports.length === 0) this.#ports = await Promise.all(MEMBERS.map(() => freePort()))
+    const members = MEMBERS.map((name, i) => ({
+      name,
+      port: this.#ports[i]!,
+      folder: join(this.#dir, this.name, name),
+    }))
+    const missing = [...members, { name: 'client', port: 0, folder: null }].filter(
+      ({ name }) => !this.#running.has(name),
+    )
+    if (missing.length === 0) return
+    await Promise.all(missing.map((options) => this.#start(options)))
+    await this.ask('client', 'begin', { nodes: MEMBERS.length, running: this.name === 'now' ? MEMBERS.length : 1 })
+  }
+
+  /** The sums over the processes of the cluster. */
+  async counters(): Promise<Counters> {
+    const all = await Promise.all([...MEMBERS, 'client'].map((name) => this.ask(name, 'counters')))
+    const sum = (name: keyof Counters): number => all.reduce((total, one) => total + one[name], 0)
+    return { cpuMs: sum('cpuMs'), syncs: sum('syncs'), deposits: sum('deposits') }
+  }
+
+  /** Runs `hops-main.ts`. */
+  async hops(): Promise<Readonly<Record<string, number>>> {
+    const built = await bundle('entities/hops-main.ts', this.#commit)
+    try {
+      return JSON.parse((await promisify(execFile)(process.execPath, [join(built.dir, 'hops-main.js')])).stdout)
+    } finally {
+      built.remove()
+    }
+  }
+
+  /** @param name default: all processes */
+  async kill(name?: string): Promise<void> {
+    const names = name === undefined ? [...this.#running.keys()] : [name]
+    await killAll(names.map((one) => this.#running.get(one)!))
+    for (const one of names) this.#running.delete(one)
+  }
+
+  async #start(own: Pick<NodeOptions, 'name' | 'port' | 'folder'>): Promise<void> {
+    if (own.folder !== null) mkdirSync(own.folder, { recursive: true })
+    const seeds = this.#ports.map((port) => `ws://127.0.0.1:${port}`)
+    const options: NodeOptions = { ...own, seeds, spread: this.name !== 'together' }
+    this.#running.set(own.name, await start(join(this.#dir, 'node-main.js'), JSON.stringify(options)))
+  }
+}
