@@ -4,6 +4,9 @@ import { type Bundle, bundle, COMMIT } from '../bundle.ts'
 import { Variant, type VariantName } from './variant.ts'
 import type { Request } from './work.ts'
 
+/** Changes before the first round. It is a number and not a time, so the code is as well compiled on a busy machine. */
+const WARM_UP = 50_000
+
 /** Figures by name. A list holds several samples of one round. */
 type Sample = Readonly<Record<string, number | readonly number[]>>
 
@@ -96,7 +99,7 @@ const MEASUREMENTS: Readonly<Record<string, Measurement>> = {
     async run(variant) {
       await variant.kill(await variant.ask('client', 'outage'))
       const outageMs = await variant.ask('client', 'outageOver')
-      await variant.cluster()
+      await variant.cluster(0)
       return { outageMs }
     },
   },
@@ -126,7 +129,7 @@ export const entities: Bench = {
         const compared = variants.filter(({ name }) => name !== 'together' || comparesSpread)
         for (const variant of variants)
           if (!compared.includes(variant)) await variant.kill()
-          else if (needsCluster) await variant.cluster()
+          else if (needsCluster) await variant.cluster(quick ? 0 : WARM_UP)
         // Round -1 warms up.
         for (let round = isSteady || quick ? 0 : -1; round < (isSteady ? 1 : rounds); round++)
           for (const variant of rotated(compared, round + 1)) {

@@ -45,8 +45,12 @@ export class Variant {
     }
   }
 
-  /** Starts what is missing of three members with disks and the process `client`, and waits until the cluster has settled. */
-  async cluster(): Promise<void> {
+  /**
+   * Starts what is missing of three members with disks and the process `client`, and waits until the cluster has settled.
+   *
+   * @param warmUp number of changes to make after a start
+   */
+  async cluster(warmUp: number): Promise<void> {
     if (this.#ports.length === 0) this.#ports = await Promise.all(MEMBERS.map(() => freePort()))
     const members = MEMBERS.map((name, i) => ({
       name,
@@ -59,6 +63,8 @@ export class Variant {
     if (missing.length === 0) return
     await Promise.all(missing.map((options) => this.#start(options)))
     await this.ask('client', 'begin', { nodes: MEMBERS.length, running: this.name === 'now' ? MEMBERS.length : 1 })
+    for (let done = 0; done < warmUp; )
+      done += await this.ask('client', 'ask', { what: 'add', forMs: 500, inFlight: 256 })
   }
 
   /** The sums over the processes of the cluster. */
