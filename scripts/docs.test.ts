@@ -1,8 +1,10 @@
 import { execFile, spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join, relative } from 'node:path'
 import { createInterface } from 'node:readline'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import test, { type ExecutionContext } from 'ava'
@@ -197,13 +199,34 @@ for (const [i, { title, code: whole, isLong }] of programs.entries()) {
     const file = join(root, 'examples', `.readme-${process.pid}-${i + 1}.ts`)
     const promised = [...code.matchAll(/\/\/ → (.*)$/gm)].map(([, text]) => text)
     t.teardown(() => rmSync(file, { force: true }))
-    writeFileSync(file, code)
+    writeFileSync(file, withDataIn(dataFolder(t), code))
 
     const text = await printed(file)
 
     t.true(promised.length > 0)
     t.deepEqual(text.trimEnd().split('\n'), promised)
   })
+}
+
+test('the first program of README.md continues from its disk in a second run [real time]', async (t) => {
+  const code = withDataIn(dataFolder(t), programs[0]!.code)
+  for (const run of [1, 2]) {
+    const file = join(root, 'examples', `.readme-${process.pid}-run-${run}.ts`)
+    t.teardown(() => rmSync(file, { force: true }))
+    writeFileSync(file, code)
+    t.is(await printed(file), `${run}\n`)
+  }
+})
+
+function dataFolder(t: ExecutionContext): string {
+  const folder = mkdtempSync(join(tmpdir(), 'troupe-docs-'))
+  t.teardown(() => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }))
+  return folder
+}
+
+/** Keeps the folder `data` of a program out of the repository. */
+function withDataIn(folder: string, code: string): string {
+  return code.replace(/(?<=nodeDisk\(['`])(?=data\b)/g, `${folder.replaceAll('\\', '/')}/`)
 }
 
 /**
@@ -225,32 +248,47 @@ async function startsOf(t: ExecutionContext, page: string, edited: (code: string
 }
 
 slowTest(
-  'the cluster of docs/getting-started.md still counts after the node of the counter is killed [real time]',
+  'the count of docs/getting-started.md survives kill -9 of its node, and of all nodes [real time]',
   async (t) => {
-    t.timeout(120_000)
+    t.timeout(170_000)
     const ports = await Promise.all([1, 2, 3].map(freePort))
+    const folder = dataFolder(t)
     const start = await startsOf(t, 'docs/getting-started.md', (code) =>
-      code.replace('7001, 7002, 7003', ports.join(', ')),
+      withDataIn(folder, code).replace('7001, 7002, 7003', ports.join(', ')),
     )
-    const nodes = ports.map(start)
-    /** The port of the node that counts, by the next count that this node prints. */
-    const countedBy = async (node: (typeof nodes)[number], isNew: (port: number) => boolean) => {
-      for await (const line of createInterface(node.stdout!)) {
-        const port = Number(/counted by node (\d+),/.exec(line)?.[1])
-        if (isNew(port)) return port
-      }
-      return t.fail('the node has ended')
+    const counts: number[] = []
+    const run = (port: number) => {
+      const child = start(port)
+      const node = { child, ended: once(child, 'close'), countedBy: 0 }
+      createInterface(child.stdout!).on('line', (line) => {
+        const [, count, by] = /^(\d+), counted by node (\d+),/.exec(line) ?? []
+        if (count === undefined) return
+        counts.push(Number(count))
+        node.countedBy = Number(by)
+      })
+      return node
+    }
+    const until = async (holds: () => boolean): Promise<void> => {
+      while (!holds()) await sleep(20)
     }
 
-    // Only the older of two members goes on without the other: wait until all three have joined.
-    const [first] = (await Promise.all(nodes.map((node) => countedBy(node, (port) => ports.includes(port))))) as [
-      number,
-    ]
-    nodes[ports.indexOf(first)]!.kill('SIGKILL')
-    const survivor = nodes[(ports.indexOf(first) + 1) % 3]!
-    const second = await countedBy(survivor, (port) => ports.includes(port) && port !== first)
+    let nodes = ports.map(run)
+    await until(() => nodes.every(({ countedBy }) => countedBy !== 0) && counts.length >= 9)
+    const first = nodes[0]!.countedBy
+    const [killed] = nodes.splice(ports.indexOf(first), 1)
+    killed!.child.kill('SIGKILL')
+    await until(() => nodes.every(({ countedBy }) => countedBy !== first))
 
-    t.not(second, first)
+    for (const { child } of nodes) child.kill('SIGKILL')
+    await Promise.all([killed!, ...nodes].map(({ ended }) => ended))
+    const before = counts.length
+    nodes = ports.map(run)
+    await until(() => nodes.every(({ countedBy }) => countedBy !== 0))
+    for (const { child } of nodes) child.kill('SIGKILL')
+    await Promise.all(nodes.map(({ ended }) => ended))
+
+    t.is(new Set(counts).size, counts.length)
+    t.true(Math.min(...counts.slice(before)) > Math.max(...counts.slice(0, before)))
   },
 )
 
