@@ -8,11 +8,12 @@ import { lineAt, type Source } from './source-scan.ts'
 
 /**
  * The host of a simulation, which may touch what code in it must not: it takes turns of the host's event loop and
- * looks at its clock between those of the run, and it replaces whatever no seed decides by something that fails.
+ * looks at its clock between those of the run, and it replaces whatever no seed decides by a stand-in or an error.
  */
 const SIMULATOR: ReadonlySet<string> = new Set([
   'packages/testkit/src/simulation/ambient-trap.ts',
   'packages/testkit/src/simulation/host.ts',
+  'packages/testkit/src/simulation/stand-ins.ts',
 ])
 
 /** Sources that share a file with other nodes by its path: a disk of the runtime belongs to one node alone. */

@@ -13,6 +13,7 @@ import timers from 'node:timers'
 import timersPromises from 'node:timers/promises'
 import tls from 'node:tls'
 import { AmbientCallError } from './simulation-error.ts'
+import { FIXED_KEY, type RunServices, STAND_INS, type StandIn } from './stand-ins.ts'
 
 /** Called for each ambient call, before that call throws. */
 export type OnAmbientCall = (error: AmbientCallError) => void
@@ -36,10 +37,7 @@ interface Ambient {
 }
 
 const HOST = 'the state of the host does not depend on the seed'
-const CHANCE_NAMES = [
-  ...['randomUUID', 'getRandomValues', 'randomBytes', 'randomFill', 'randomFillSync', 'randomInt'],
-  ...['generateKey', 'generateKeySync', 'generateKeyPair', 'generateKeyPairSync', 'generatePrime', 'generatePrimeSync'],
-]
+const KEY_NAMES = ['generateKey', 'generateKeyPair', 'generatePrime'].flatMap((name) => [name, `${name}Sync`])
 const TIMER_NAMES = ['setTimeout', 'setInterval', 'setImmediate']
 
 /**
@@ -64,10 +62,7 @@ const AMBIENT: readonly Ambient[] = [
   { owner: Atomics, prefix: 'Atomics.', names: ['wait', 'waitAsync'], wayOut: TIMER },
   { owner: globalThis, prefix: '', names: TIMER_NAMES, wayOut: TIMER },
   { owner: globalThis, prefix: '', names: ['fetch'], wayOut: OUTSIDE },
-  { owner: AbortSignal, prefix: 'AbortSignal.', names: ['timeout'], wayOut: TIMER },
-  { owner: globalThis.crypto, prefix: 'crypto.', names: ['randomUUID', 'getRandomValues'], wayOut: CHANCE },
-  { owner: globalThis.crypto.subtle, prefix: 'crypto.subtle.', names: ['generateKey'], wayOut: CHANCE },
-  { owner: nodeCrypto, prefix: 'crypto.', names: CHANCE_NAMES, wayOut: CHANCE },
+  { owner: nodeCrypto, prefix: 'crypto.', names: KEY_NAMES, wayOut: FIXED_KEY },
   { owner: timers, prefix: 'timers.', names: TIMER_NAMES, wayOut: TIMER },
   { owner: timersPromises, prefix: 'timers/promises.', names: TIMER_NAMES, wayOut: TIMER },
   { owner: timersPromises.scheduler, prefix: 'scheduler.', names: ['wait', 'yield'], wayOut: TIMER },
@@ -107,14 +102,16 @@ let active: AmbientTrap | null = null
 
 /**
  * Makes functions whose results do not depend on the seed throw, with the place of the call, when code of a run calls
- * them. Calls from other code, and from Node itself, work as usual.
+ * them, and replaces those that have a stand-in. Calls from other code, and from Node itself, work as usual.
  */
 export class AmbientTrap {
   readonly #onAmbientCall: OnAmbientCall
+  readonly #services: RunServices
   readonly #isInside: () => boolean
 
   /** @param isInside whether the code on the stack belongs to the run */
-  constructor(onAmbientCall: OnAmbientCall, isInside: () => boolean) {
+  constructor(onAmbientCall: OnAmbientCall, services: RunServices, isInside: () => boolean) {
+    this.#services = services
     this.#onAmbientCall = onAmbientCall
     this.#isInside = isInside
   }
@@ -138,6 +135,11 @@ export class AmbientTrap {
     syncBuiltinESMExports()
   }
 
+  /** Null unless code of the run is on the stack. */
+  get services(): RunServices | null {
+    return this.#isInside() ? this.#services : null
+  }
+
   /** @throws {AmbientCallError} if code of the run made the call, and not Node itself */
   check(call: string, wayOut: string, trap: Callable): void {
     if (!this.#isInside()) return
@@ -157,6 +159,7 @@ function replaceAll(): void {
       if (typeof original === 'function') replace(owner, name, trap(original as Callable, `${prefix}${name}()`, wayOut))
     }
   }
+  for (const standIn of STAND_INS) replace(standIn.owner, standIn.name, simulated(standIn))
   for (const [owner, name, call] of VALUES) trapValue(owner, name, call)
   trapFormats(Intl.DateTimeFormat.prototype)
   const date = trapDate(Date)
@@ -188,6 +191,18 @@ function trap(original: Callable, call: string, wayOut: string): Callable {
     if (descriptor !== undefined && key !== 'prototype') Object.defineProperty(trap, key, descriptor)
   }
   return trap
+}
+
+function simulated({ owner, prefix, name, call, refusal }: StandIn): Callable {
+  const original = (Reflect.get(owner, name) as Callable).bind(owner)
+  const standIn = (...args: unknown[]): unknown => {
+    const services = active?.services ?? null
+    if (services === null) return original(...args)
+    const wayOut = refusal?.(args) ?? null
+    if (wayOut !== null) active?.check(`${prefix}${name}()`, wayOut, standIn)
+    return call(services, original, args)
+  }
+  return standIn
 }
 
 /** Traps a property that is read and not called. */

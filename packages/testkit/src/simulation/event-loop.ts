@@ -55,6 +55,8 @@ export class EventLoop {
   #instantUs = -1
   #stepsPerCheck = 1
   #isRunning = false
+  /** Number of unsettled promises of {@link waitFor}. */
+  #awaited = 0
   readonly #turnLimitMs: number
   readonly #runLimitMs: number
   /** Time at which the limit is reached, on the host's clock. */
@@ -92,6 +94,13 @@ export class EventLoop {
   defer(process: Process, run: () => void): void {
     if (this.#host.isBetweenBursts) this.#intruded(process)
     this.#deferred.push(process, run)
+  }
+
+  /** Runs no further turn until `work` of the host has settled, so its real duration has no effect on the run. */
+  waitFor(work: Promise<unknown>): void {
+    const settled = (): void => void this.#awaited--
+    this.#awaited++
+    work.then(settled, settled)
   }
 
   /** Ends a pause. Overdue tasks run now, in order. */
@@ -146,6 +155,7 @@ export class EventLoop {
     let checkedMs = host.nowMs()
     const endMs = checkedMs + HOST_TURN_MS
     for (let steps = 1; ; steps++) {
+      if (this.#awaited > 0) return false
       if (this.#deferredAt < this.#deferred.length) this.#runDeferred()
       else if (isOver()) return true
       else if (this.queue.nextTime > untilUs) {

@@ -1,8 +1,17 @@
 import { AmbientTrap, entrySite, type OnAmbientCall } from './ambient-trap.ts'
 import { AmbientCallError } from './simulation-error.ts'
+import type { RunServices } from './stand-ins.ts'
 
 /** Called for each uncaught error of a run, and how it surfaced, such as `unhandled-rejection`. */
 export type Uncaught = (error: unknown, what: string) => void
+
+/** How a run treats calls whose results do not depend on the seed. */
+export interface Ambience {
+  /** Called for those that cannot be simulated. */
+  readonly onAmbientCall: OnAmbientCall
+  /** Simulate the others. */
+  readonly services: RunServices
+}
 
 type Listener = (...args: unknown[]) => void
 const UNCAUGHT = { unhandledRejection: 'unhandled-rejection', uncaughtException: 'uncaught-exception' } as const
@@ -42,13 +51,13 @@ export class Host {
   #uncaught: Uncaught = () => {}
 
   /**
-   * @param onAmbientCall called for ambient calls; null: they are allowed
+   * @param ambience null: ambient calls are allowed, and are those of the host
    * @param drainsJobs whether to run promise jobs synchronously if Node supports it
    */
-  constructor(onAmbientCall: OnAmbientCall | null, drainsJobs = true) {
+  constructor(ambience: Ambience | null, drainsJobs = true) {
     this.#drainsJobs = drainsJobs && tickCallback !== undefined
-    this.#onAmbientCall = onAmbientCall
-    this.#trap = onAmbientCall === null ? null : new AmbientTrap(onAmbientCall, () => this.#isInside)
+    this.#onAmbientCall = ambience?.onAmbientCall ?? null
+    this.#trap = ambience && new AmbientTrap(ambience.onAmbientCall, ambience.services, () => this.#isInside)
   }
 
   /** Time of the host's clock, in ms. */
@@ -63,9 +72,9 @@ export class Host {
 
   /** Reports a callback of the host that has called into the run. */
   intruded(): void {
-    this.#onAmbientCall?.(
-      new AmbientCallError('a callback of the host', entrySite(), 'wait only for events of the simulation'),
-    )
+    const wayOut =
+      'wait only for events of the simulation, or call the synchronous form, such as scryptSync or gzipSync'
+    this.#onAmbientCall?.(new AmbientCallError('a callback of the host', entrySite(), wayOut))
   }
 
   /** Runs all promise jobs. @returns false if that needs a turn of the host */

@@ -652,14 +652,14 @@ const AMBIENT: Record<string, () => unknown> = {
   'crypto.generateKeyPairSync()': () => generateKeyPairSync('ed25519'),
   'http.request()': () => http.request('http://localhost'),
   'Math.random()': () => Math.random(),
-  'crypto.randomUUID()': () => crypto.randomUUID(),
-  'crypto.getRandomValues()': () => crypto.getRandomValues(new Uint8Array(1)),
+  'crypto.subtle.generateKey()': () => crypto.subtle.generateKey('Ed25519', true, ['sign']),
+  'crypto.subtle.sign()': () => crypto.subtle.sign({ name: 'ECDSA', hash: 'SHA-256' }, null, new Uint8Array(1)),
+  'crypto.subtle.encrypt()': () => crypto.subtle.encrypt('RSA-OAEP', null, new Uint8Array(1)),
   'setTimeout()': () => setTimeout(() => {}, 1),
   'setInterval()': () => setInterval(() => {}, 1),
   'setImmediate()': () => setImmediate(() => {}),
   'timers.setTimeout()': () => timers.setTimeout(() => {}, 1),
   'process.nextTick()': () => process.nextTick(() => {}),
-  'AbortSignal.timeout()': () => AbortSignal.timeout(1),
   'fetch()': () => fetch('http://localhost'),
   'fs.existsSync()': () => existsSync('/'),
   'fs/promises.readFile()': () => readFile('/dev/null'),
@@ -692,7 +692,7 @@ test('an ambient API throws within a run, and the violation names the API and th
 })
 
 test('an ambient API that was imported by name throws too', async (t) => {
-  for (const call of [() => randomUUID(), () => promises.readFile('/dev/null')]) {
+  for (const call of [() => generateKeyPairSync('ed25519'), () => promises.readFile('/dev/null')]) {
     const { caught } = await callInRun(call)
 
     t.true(caught instanceof AmbientCallError)
@@ -720,10 +720,11 @@ test('dates with arguments and promise jobs are allowed', async (t) => {
 
 test('a host function taken before the run works, and its callback may not enter the run', async (t) => {
   const later = setImmediate
+  const digest = crypto.subtle.digest.bind(crypto.subtle)
   const bytes = new Uint8Array(1)
   const callbacks: Record<string, (back: () => void) => unknown> = {
     'a timer': (back) => later(back),
-    'a promise': (back) => crypto.subtle.digest('SHA-256', bytes).then(back),
+    'a promise': (back) => digest('SHA-256', bytes).then(back),
     'a compression': (back) => deflate(bytes, back),
   }
   for (const [name, call] of Object.entries(callbacks)) {

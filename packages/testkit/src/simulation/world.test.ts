@@ -511,7 +511,7 @@ interface Outcome {
 async function run(drainsJobs: boolean): Promise<Outcome> {
   const trace = new Trace(false)
   const faults: string[] = []
-  const host = new Host(() => {}, drainsJobs)
+  const host = new Host({ onAmbientCall: () => {}, services: null }, drainsJobs)
   const loop = new EventLoop(trace, (error, what) => faults.push(`${what} ${String(error)}`), host)
   const random = new SeededRandom(5)
   const process = new Process('a', 1, new VirtualClock(loop, 0), random.stream('ties'))

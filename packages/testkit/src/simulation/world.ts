@@ -11,6 +11,7 @@ import { Process } from './process.ts'
 import { seedOf } from './seed.ts'
 import type { SimulatedNode } from './simulated-node.ts'
 import { type AmbientCallError, NoNodeError, NotInTimeError } from './simulation-error.ts'
+import type { RunServices } from './stand-ins.ts'
 import { Trace } from './trace.ts'
 import type { Violation } from './violation.ts'
 import { VirtualClock } from './virtual-clock.ts'
@@ -63,7 +64,8 @@ export class World {
     this.trace = new Trace(record)
     const faulted = (error: unknown, what: string, process: Process | null): void =>
       this.#findings.faulted(error, what, process)
-    const host = new Host(trap ? (error) => this.#onAmbientCall(error) : null)
+    const onAmbientCall = (error: AmbientCallError): void => this.#onAmbientCall(error)
+    const host = new Host(trap ? { onAmbientCall, services: this.#newServices() } : null)
     this.#loop = new EventLoop(this.trace, faulted, host, options)
     this.#outsideProcess = new Process('world', 0, new VirtualClock(this.#loop, 0), null)
     this.network = this.#newNetwork()
@@ -256,6 +258,17 @@ export class World {
       ...(network === undefined ? {} : { model: network }),
       ...(messageFaults === undefined ? {} : { faults: messageFaults }),
     })
+  }
+
+  #newServices(): RunServices {
+    return {
+      random: this.random.stream('crypto'),
+      after: (delayMs, task) => {
+        const process = this.#loop.current ?? this.#outsideProcess
+        this.#loop.at(process, this.#loop.nowUs + process.clock.worldUs(Math.ceil(delayMs * 1000)), task)
+      },
+      waitFor: (work) => this.#loop.waitFor(work),
+    }
   }
 
   #newDisk(name: string, isClient: boolean): SimulatedDisk {
