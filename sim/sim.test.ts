@@ -115,7 +115,7 @@ test('sim rejects a file that cannot be built, or exports no scenario, with the 
   t.regex(wrong.err, /it cannot be loaded: UnknownOptionError: .*did you mean "durationMs"\?\n +at .*empty\.ts:2/)
 })
 
-slowTest('sim warns if a run without violations had no operations', async (t) => {
+slowTest('sim fails with status 6 if no operation was answered, and says why', async (t) => {
   const file = join(folder(t), 'broken.ts')
   writeFileSync(
     file,
@@ -141,7 +141,8 @@ slowTest('sim warns if a run without violations had no operations', async (t) =>
 
   const { status, out } = await sim(file, '--seeds', '2', '--jobs', '1')
 
-  t.is(status, 0)
+  t.is(status, 6)
+  t.regex(out, /^failed: 0 of 2 seeds passed, 2 unanswered$/m)
   t.regex(
     out,
     /^mind: none of \d+ operations of clients was answered, so nothing was tested; the first ended with: .*typo/m,

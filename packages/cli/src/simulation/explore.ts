@@ -1,6 +1,7 @@
 import { constants } from 'node:os'
 import { relative, resolve } from 'node:path'
 import {
+  type Caveat,
   caveatsOf,
   type Failure,
   NO_COVERAGE,
@@ -12,7 +13,7 @@ import {
 } from '@troupe/testkit'
 import { Worker, WorkerLostError } from './crew.ts'
 import type { SimulationOptions } from './options.ts'
-import { exitStatus, INTERRUPTED, type Printer, quoted } from './printer.ts'
+import { exitStatus, INTERRUPTED, NOTHING_TESTED, type Printer, quoted } from './printer.ts'
 import { Progress } from './progress.ts'
 import { writeFailure } from './replay.ts'
 import type { Program, ScenarioFile, Workplace } from './scenario-file.ts'
@@ -76,6 +77,10 @@ class Explorer {
     return this.#interruptedMs !== null
   }
 
+  get #isUntested(): boolean {
+    return this.#sweep.unanswered.length > this.#sweep.passed
+  }
+
   /** @returns the exit status */
   async run(): Promise<number> {
     const { seeds, from, jobs, json } = this.#options
@@ -93,6 +98,7 @@ class Explorer {
       if (json) this.#printJson(found)
       else this.#print(found)
       if (found.length === 0 && this.#isInterrupted) return INTERRUPTED
+      if (found.length === 0 && this.#isUntested) return NOTHING_TESTED
       return exitStatus(found.map(({ violation }) => violation))
     } finally {
       process.off('SIGINT', interrupt)
@@ -239,17 +245,22 @@ class Explorer {
     }
     if (found.length > 0) out('')
     if (this.#isInterrupted) out('interrupted')
-    for (const message of this.#caveats()) out(`mind: ${message}`)
+    for (const { message } of this.#caveats()) out(`mind: ${message}`)
+    const { passed, unanswered, progress } = this.#sweep
+    if (unanswered.length > 0)
+      out(
+        `${this.#isUntested ? 'failed: ' : ''}${passed} of ${progress.seeds} seeds passed, ${unanswered.length} unanswered`,
+      )
     out(this.#summary())
   }
 
   /** A run that ends early says little; one that was at work and never connected its nodes says much. */
-  #caveats(): string[] {
+  #caveats(): Caveat[] {
     const { coverage, progress } = this.#sweep
     if (this.#traits === null || progress.seeds === 0) return []
-    return caveatsOf(this.#traits, coverage)
-      .filter(({ name }) => progress.violations === 0 || (name === 'unlinked' && coverage.ok > 0))
-      .map(({ message }) => message)
+    return caveatsOf(this.#traits, coverage, this.#sweep).filter(
+      ({ name }) => progress.violations === 0 || (name === 'unlinked' && coverage.ok > 0),
+    )
   }
 
   #summary(): string {
@@ -268,9 +279,9 @@ class Explorer {
     const { mode, from } = this.#options
     const scenario = this.#scenario.name
     const wallMs = Math.round(this.#sweptMs)
-    const { coverage } = this.#sweep
-    const caveats = this.#caveats()
-    const rest = { coverage, caveats, isInterrupted: this.#isInterrupted, wallMs, failures }
+    const { passed, unanswered, coverage } = this.#sweep
+    const caveats = this.#caveats().map(({ message }) => message)
+    const rest = { passed, unanswered, coverage, caveats, isInterrupted: this.#isInterrupted, wallMs, failures }
     this.#printer.out(JSON.stringify({ scenario, mode, from, seeds, simulatedMs, events, violations, ...rest }))
   }
 }

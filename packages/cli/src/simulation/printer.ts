@@ -22,6 +22,8 @@ export function quoted(word: string): string {
 
 const STATUS: Readonly<Record<Violation['kind'], number>> = { safety: 1, liveness: 3, crash: 4, nondeterminism: 5 }
 
+/** There is no violation, but most seeds have tested nothing. */
+export const NOTHING_TESTED = 6
 /** The command itself has failed, and says nothing of the scenario. EX_SOFTWARE of sysexits.h. */
 export const BROKEN = 70
 export const INTERRUPTED = 130

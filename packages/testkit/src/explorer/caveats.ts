@@ -5,7 +5,7 @@ import type { Scenario } from '../simulation/scenario.ts'
 /** A reason why runs without a violation prove less than they seem to. */
 export interface Caveat {
   readonly name: 'unanswered' | 'unrecorded' | 'unjudged' | 'undecided' | 'unlinked' | 'uncrashed'
-  /** Nothing was tested. The other caveats may be intended. */
+  /** Nothing was tested, or most seeds tested nothing. The other caveats may be intended. */
   readonly isFatal: boolean
   /** Says what is missing and how to add it. */
   readonly message: string
@@ -42,8 +42,22 @@ function mayCrash({ kinds }: FaultOptions): boolean {
   return kinds === undefined || kinds.some((kind) => kind === 'crash' || kind === 'wipe' || kind === 'upgrade')
 }
 
-/** Caveats of runs that have shown no violation. Empty when the runs have tested something. */
-export function caveatsOf(traits: Traits, coverage: Coverage): Caveat[] {
+/** Maximum number of seeds that a message names. */
+const MAX_NAMED = 5
+
+/**
+ * Caveats of runs that have shown no violation. Empty when each run has tested something.
+ *
+ * @param seeds of a `Sweep`
+ */
+export function caveatsOf(
+  traits: Traits,
+  coverage: Coverage,
+  { passed, unanswered }: { readonly passed: number; readonly unanswered: readonly string[] } = {
+    passed: 0,
+    unanswered: [],
+  },
+): Caveat[] {
   const { hasClients, hasCheckers, hasOthers, isAlone, hasNoneToSpare } = traits
   const { ok, fail, info, notes, error, undecided, isLinked } = coverage
   const caveats: Caveat[] = []
@@ -53,6 +67,18 @@ export function caveatsOf(traits: Traits, coverage: Coverage): Caveat[] {
       name: 'unanswered',
       isFatal: true,
       message: `none of ${fail + info} operations of clients was answered, so nothing was tested; ${why}`,
+    })
+  } else if (unanswered.length > 0) {
+    const named = `${unanswered.slice(0, MAX_NAMED).join(', ')}${unanswered.length > MAX_NAMED ? ', ...' : ''}`
+    const cause =
+      passed === 0 && error !== null
+        ? `the first error was: ${error}`
+        : 'give the cluster time to form: raise durationMs, set faults.afterMs, or fix a faster network'
+    caveats.push({
+      name: 'unanswered',
+      // Faults may cut the clients off for a whole run, so a few such seeds are normal.
+      isFatal: unanswered.length > passed,
+      message: `no client got an answer in ${unanswered.length} of ${passed + unanswered.length} seeds (${named}), which do not count as passed; ${cause}`,
     })
   }
   if (ok + fail + info + notes === 0 && (hasClients || hasCheckers)) {

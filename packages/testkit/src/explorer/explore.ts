@@ -39,6 +39,10 @@ export interface Exploration {
   readonly mode: 'fifo' | 'explore'
   /** Seeds run. */
   readonly seeds: number
+  /** Number of seeds that have no violation and are not `unanswered`. */
+  readonly passed: number
+  /** Seeds without a violation in which no client got an answer. They do not count as passed. */
+  readonly unanswered: readonly string[]
   readonly simulatedMs: number
   readonly events: number
   /** In the order of the seeds: the first failure of each class, or all of them, as `stopAt` says. */
@@ -78,9 +82,21 @@ export async function explore(scenario: Scenario, options: ExploreOptions = {}):
   }
   const { seeds: run, simulatedMs, events } = sweep.progress
   const wallMs = clock.now() - startMs
-  const { failures, coverage } = sweep
-  const caveats = run === 0 ? [] : caveatsOf(traitsOf(scenario), coverage)
-  return { scenario: scenario.name, mode, seeds: run, simulatedMs, events, failures, coverage, caveats, wallMs }
+  const { passed, unanswered, failures, coverage } = sweep
+  const caveats = run === 0 ? [] : caveatsOf(traitsOf(scenario), coverage, sweep)
+  return {
+    scenario: scenario.name,
+    mode,
+    seeds: run,
+    passed,
+    unanswered,
+    simulatedMs,
+    events,
+    failures,
+    coverage,
+    caveats,
+    wallMs,
+  }
 }
 
 const EXPLORE_OPTIONS = {
@@ -150,7 +166,7 @@ export class NothingTestedError extends TroupeError {
  *
  * @throws {ExplorationError} whose message has the seeds, the violations, the events before them, and a line that
  *   replays each
- * @throws {NothingTestedError} when no operation of any client was answered, or there is a checker and no history
+ * @throws {NothingTestedError} when no client got an answer in most seeds, or there is a checker and no history
  */
 export function assertNoViolations(exploration: Exploration): void {
   if (exploration.failures.length > 0) throw new ExplorationError(exploration)

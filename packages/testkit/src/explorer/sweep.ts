@@ -45,6 +45,7 @@ export class Sweep<R extends Outcome> {
   readonly #from: number | string
   readonly #stopAt: StopAt
   readonly #failures: Failure<R>[] = []
+  readonly #unanswered: string[] = []
   readonly #classes = new Set<string>()
   /** Outcomes that arrived before those of earlier seeds. */
   readonly #outOfOrder = new Map<number, R>()
@@ -86,7 +87,10 @@ export class Sweep<R extends Outcome> {
     this.#events += run.events
     this.#simulatedMs += run.simulatedMs
     this.#coverage = joined(this.#coverage, run.coverage)
-    if (run.violations.length === 0) return
+    if (run.violations.length === 0) {
+      if (run.coverage.unanswered > 0) this.#unanswered.push(run.seed)
+      return
+    }
     this.#violations++
     const violation = run.violations.find((candidate) => !this.#classes.has(classOf(candidate)))
     if (violation === undefined) {
@@ -100,6 +104,16 @@ export class Sweep<R extends Outcome> {
 
   get failures(): readonly Failure<R>[] {
     return this.#failures
+  }
+
+  /** Seeds without a violation in which no client got an answer. */
+  get unanswered(): readonly string[] {
+    return this.#unanswered
+  }
+
+  /** Number of seeds that have no violation and are not {@link unanswered}. */
+  get passed(): number {
+    return this.#seeds - this.#violations - this.#unanswered.length
   }
 
   /** Coverage of all seeds run. */

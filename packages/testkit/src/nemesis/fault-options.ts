@@ -44,6 +44,8 @@ export interface FaultOptions {
   readonly maxDown?: number
   /** Mean time between two faults, in ms. Default: drawn for each run, 100 to 5,000. */
   readonly meanGapMs?: number
+  /** Time before the first fault, in ms, in which the cluster can form and the clients begin to work. Default 0. */
+  readonly afterMs?: number
   /** Versions to which a node may be upgraded. */
   readonly versions?: readonly string[]
   /** Names of messages that `fuzz` also sends, with any payload: those that untrusted programs may send. */

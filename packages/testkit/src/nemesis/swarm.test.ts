@@ -292,3 +292,12 @@ test('a partition of the leader isolates the node that leads at that time, and n
     other,
   )
 })
+
+test('no fault comes before afterMs', (t) => {
+  const targets = { nodes: ['a', 'b', 'c'], clients: [], durationMs: 10_000, hasLeader: false }
+  const times = [1, 2, 3].flatMap((seed) =>
+    drawNemesis(new SeededRandom(seed), targets, { afterMs: 4_000, meanGapMs: 100 }).map(({ atMs }) => atMs),
+  )
+
+  t.is(Math.floor(Math.min(...times) / 1_000), 4)
+})

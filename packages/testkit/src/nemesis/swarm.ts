@@ -65,7 +65,8 @@ class Swarm {
     const gapMs = this.#options.meanGapMs ?? MEAN_GAPS_MS[choice.below(MEAN_GAPS_MS.length)]!
     if (kinds.length === 0) return []
     const times = this.#random.stream('times')
-    for (let atMs = times.below(2 * gapMs); atMs < durationMs; atMs += 1 + times.below(2 * gapMs)) {
+    const { afterMs = 0 } = this.#options
+    for (let atMs = afterMs + times.below(2 * gapMs); atMs < durationMs; atMs += 1 + times.below(2 * gapMs)) {
       const kind = pickWeighted(times, kinds)
       this.#fault(kind, atMs, this.#random.stream(`${kind}:${atMs}`))
     }

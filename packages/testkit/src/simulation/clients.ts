@@ -1,4 +1,4 @@
-import { AskError, OfferError, ServiceNotFoundError } from '@troupe/core'
+import { type ActorSystem, AskError, OfferError, ServiceNotFoundError } from '@troupe/core'
 import { crashClass, stackOf } from './crash-class.ts'
 import { Operations } from './operations.ts'
 import type { Scenario } from './scenario.ts'
@@ -29,6 +29,12 @@ export class Clients {
   readonly #limits: ClientLimits
   readonly #violate: (violation: Omit<Violation, 'atMs'>) => void
   readonly #operations: Operations[] = []
+  /** The recorders of the clients, without that of `settle`. */
+  readonly #ofClients: Operations[] = []
+  /** Message of the first rejection of the scenario's `client`. */
+  rejection: string | null = null
+  /** Whether a call of the scenario's `client` has resolved. */
+  #hasResolved = false
   /** Whether new operations may begin. */
   #isOpen = true
   #begun = 0
@@ -52,6 +58,13 @@ export class Clients {
   /** Number of operations begun so far, including skipped ones. */
   get count(): number {
     return this.#operations.reduce((sum, { count }) => sum + count, 0)
+  }
+
+  /** Whether the clients have tried and got no answer. Without their operations, those of `settle` decide. */
+  get isUnanswered(): boolean {
+    if (this.#ofClients.some(({ count }) => count > 0)) return this.#ofClients.every(({ ok }) => ok === 0)
+    if (this.rejection !== null && !this.#hasResolved) return true
+    return this.count > 0 && this.#operations.every(({ ok }) => ok === 0)
   }
 
   /** Stops clients from beginning new operations. */
@@ -82,18 +95,27 @@ export class Clients {
 
   #add(name: string): void {
     const operations = this.recorder(name, () => this.#limits.leftOut.has(++this.#begun))
+    this.#ofClients.push(operations)
     const program = async (node: SimulatedNode): Promise<void> => {
-      const system = await node.createSystem({ seeds: node.others, disconnectGraceMs: CLIENT_GRACE_MS })
+      const system = await this.#createSystem(node)
       const end = system.events.subscribe((event) => {
         if (event.type !== 'link-refused' || event.code !== 'quarantined') return
         end()
         this.#restart(name)
       })
-      const client = new SimulatedClient(node, operations, () => this.unique())
+      const client = new SimulatedClient(node, system, operations, () => this.unique())
       // Not awaited, as the start of the client would otherwise never end.
       void this.#work(client)
     }
     this.#world.add(name, program, true)
+  }
+
+  async #createSystem(node: SimulatedNode): Promise<ActorSystem> {
+    const { realClients = false } = this.#scenario
+    const seeds = node.others
+    if (realClients === false) return node.createSystem({ seeds, disconnectGraceMs: CLIENT_GRACE_MS })
+    // `scenario` gives the `client` of such a scenario the narrower type.
+    return (await node.createClient({ seeds, ...(realClients === true ? {} : realClients) })) as ActorSystem
   }
 
   /** Restarts a client. A node that counts it as down refuses that process for good, so it needs a new one. */
@@ -113,8 +135,12 @@ export class Clients {
     for (await pause(); this.#isOpen && this.count < this.#limits.operations; await pause()) {
       try {
         await this.#scenario.client?.(client)
+        this.#hasResolved = true
       } catch (error) {
-        if (EXPECTED_ERRORS.some((ErrorClass) => error instanceof ErrorClass)) continue
+        if (EXPECTED_ERRORS.some((ErrorClass) => error instanceof ErrorClass)) {
+          this.rejection ??= (error as Error).message
+          continue
+        }
         const message = `${stackOf(error)}\na client may reject with an AskError, an OfferError or a ServiceNotFoundError only`
         this.#violate({ kind: 'crash', name: crashClass('client', error), message, node: client.name })
         return

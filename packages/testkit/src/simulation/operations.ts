@@ -28,6 +28,8 @@ export type Recorded = (event: HistoryEvent) => void
 export class Operations {
   /** Number of operations begun, including skipped ones. */
   count = 0
+  /** Number of operations that succeeded. */
+  ok = 0
   readonly #client: string
   readonly #nowMs: () => number
   readonly #record: Recorded
@@ -60,6 +62,7 @@ export class Operations {
     this.#add('invoke', process, f, key, value)
     try {
       const result = await run()
+      this.ok++
       this.#add('ok', process, f, key, result)
       this.#idle.push(process)
       return result

@@ -1,4 +1,5 @@
 import { checkOptions, InvalidOptionError, is } from '@troupe/core'
+import type { ClientOptions, ClientSystem } from '@troupe/core/client'
 import type { LinkModel } from '@troupe/transport-memory/simulated'
 import type { Checker } from '../checkers/checker.ts'
 import type { HistoryEvent } from '../checkers/history.ts'
@@ -32,6 +33,11 @@ export interface Scenario {
    */
   readonly clients?: number
   /**
+   * Runs the clients as web pages do, on the runtime of `troupe/client`: they reach only what the nodes have in `expose`.
+   * An object holds options of their `createSystem`, such as `secret`. Default false: each client is a node.
+   */
+  readonly realClients?: boolean | Partial<ClientOptions>
+  /**
    * One or a few operations of a client. Called in a loop with pauses, until the phase with faults ends. It may reject
    * with an `AskError`, an `OfferError` or a `ServiceNotFoundError`; any other error is a violation.
    */
@@ -62,6 +68,12 @@ export interface Scenario {
   settle?(cluster: SimulatedCluster): Promise<void>
 }
 
+/** A scenario whose clients have the system of a page. */
+interface WithRealClients extends Omit<Scenario, 'client'> {
+  readonly realClients: true | Partial<ClientOptions>
+  client?(client: SimulatedClient<ClientSystem>): Promise<void>
+}
+
 /** A violated invariant. */
 export interface Wrong {
   /** Description of the problem. */
@@ -81,6 +93,8 @@ export interface NodeRange {
  *
  * @throws {UnknownOptionError | InvalidOptionError}
  */
+export function scenario(options: WithRealClients): Scenario
+export function scenario(options: Scenario): Scenario
 export function scenario(options: Scenario): Scenario {
   for (const option of ['name', 'start'] as const) {
     if (options?.[option] === undefined) throw new InvalidOptionError('scenario', option, 'given', undefined)
@@ -92,6 +106,8 @@ export function scenario(options: Scenario): Scenario {
     convergeMs: is.integer(1),
     start: is.function,
     clients: is.integer(0),
+    realClients: (value) =>
+      typeof value === 'boolean' || is.object(value) === null ? null : 'true, false, or options of a client',
     client: is.function,
     thinkMs: is.integer(0),
     faults: (value) => (value === false ? null : is.object(value)),
@@ -108,6 +124,7 @@ export function scenario(options: Scenario): Scenario {
       kinds: kindsOf(FAULT_KINDS),
       maxDown: is.integer(0),
       meanGapMs: is.integer(1),
+      afterMs: is.integer(0),
       versions: is.array,
       messages: is.array,
     })

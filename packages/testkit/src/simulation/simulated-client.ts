@@ -1,12 +1,13 @@
 import type { ActorSystem, Clock, Random, Runtime } from '@troupe/core'
+import type { ClientSystem } from '@troupe/core/client'
 import type { OperationOptions, Operations } from './operations.ts'
 import type { SimulatedNode } from './simulated-node.ts'
 
 /** A client of a simulated cluster, on a machine of its own. */
-export class SimulatedClient {
+export class SimulatedClient<System extends ClientSystem = ActorSystem> {
   readonly name: string
-  /** A system that connects to all reachable nodes. */
-  readonly system: ActorSystem
+  /** A system that connects to all reachable nodes: that of a node, or with `realClients` that of a page. */
+  readonly system: System
   readonly random: Random
   readonly runtime: Runtime
   /** Addresses of the cluster's nodes. */
@@ -15,9 +16,9 @@ export class SimulatedClient {
   readonly #unique: () => number
   readonly #node: SimulatedNode
 
-  constructor(node: SimulatedNode, operations: Operations, unique: () => number) {
+  constructor(node: SimulatedNode, system: System, operations: Operations, unique: () => number) {
     this.name = node.name
-    this.system = node.system
+    this.system = system
     this.random = node.random
     this.runtime = node.runtime
     this.addresses = node.others

@@ -1,4 +1,5 @@
 import type { ActorSystem, Clock, CreateSystemOptions, Disk, LogSink, Random, Runtime, Transport } from '@troupe/core'
+import { type ClientOptions, type ClientSystem, createSystem as createClient } from '@troupe/core/client'
 import { createSystemSpeaking, DIALECT, type Dialect, type WorkAtHand, workAtHand } from '@troupe/core/testing'
 import { NoNodeError } from './simulation-error.ts'
 
@@ -75,6 +76,15 @@ export class SimulatedNode {
     }
     this.#system = await createSystemSpeaking(filled, dialect)
     return this.#system
+  }
+
+  /**
+   * Creates the system of a web page on this machine: `createSystem` of `troupe/client` with `name`, `runtime`,
+   * `transport` and `log` preset. It reaches only what nodes have in `expose`.
+   */
+  createClient(options: Partial<ClientOptions> = {}): Promise<ClientSystem> {
+    const { name, runtime, transport } = this
+    return createClient({ name, runtime, transport, log: this.#log, ...options })
   }
 
   /**

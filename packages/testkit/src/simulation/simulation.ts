@@ -222,7 +222,12 @@ export class Simulation {
       messageFaults: this.#messageFaults.list,
       nodes: this.#nodes,
       trace: trace.events,
-      coverage: coverageOf(history, { undecided: this.#judge.undecided, isLinked: this.#isLinked }),
+      coverage: coverageOf(history, {
+        unanswered: Number(this.#clients.isUnanswered),
+        error: this.#clients.rejection,
+        undecided: this.#judge.undecided,
+        isLinked: this.#isLinked,
+      }),
       draws: {
         nodes: this.#nodes.length,
         clients: this.#clients.names.length,
