@@ -13,6 +13,8 @@ export type { KeyChange } from './client/watch.ts'
 export { byColumn } from './columns/by-column.ts'
 export { columnGroups } from './columns/column-groups.ts'
 export type { KeyspaceStatus, NodeStatus } from './control/status.ts'
+export { type EntityGate, entitiesOf } from './entities/clients/gateway.ts'
+export { type FollowedRef, Live, type LiveObserver } from './entities/clients/live.ts'
 export { Entities, type EntitiesOptions, EntityRef, entities } from './entities/entities.ts'
 export {
   type AlarmTime,
@@ -25,8 +27,6 @@ export {
   type NumberedEvent,
   type StateOptions,
 } from './entities/entity.ts'
-export { type EntityGate, entitiesOf } from './entities/gate.ts'
-export { type FollowedRef, Live, type LiveObserver } from './entities/live.ts'
 export {
   KeyspaceLimitError,
   KeyspaceOptionsError,

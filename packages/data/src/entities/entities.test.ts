@@ -32,7 +32,7 @@ import {
   type Live,
 } from '../index.ts'
 import { simulatedEntities } from '../testing/simulated-entities.ts'
-import { entities as clientEntities } from './client.ts'
+import { entities as clientEntities } from './clients/client.ts'
 
 interface Cart {
   add: (tea: string) => number

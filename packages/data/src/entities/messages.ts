@@ -2,7 +2,7 @@ import { type Protocol, protocol, type Ref } from '@troupe/core'
 import type { Partition } from '../partition/partition.ts'
 import { evenStarts, hashOf } from '../partition/partition.ts'
 import { ordered } from '../rows/table.ts'
-import type { Seen, Shown } from './followers.ts'
+import type { Seen, Shown } from './region/followers.ts'
 
 /** Messages between the nodes of the same entities. */
 export interface Region {

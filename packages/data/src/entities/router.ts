@@ -17,8 +17,8 @@ import {
   type Watcher,
 } from '@troupe/core/internal'
 import { rangeAt, type ShardMap } from '../control/shard-map.ts'
-import type { Seen, Shown } from './followers.ts'
 import { type Claim, MOVED, pathOf, positionOf, type Region } from './messages.ts'
+import type { Seen, Shown } from './region/followers.ts'
 
 /** A request until it is answered. */
 interface Pending {

@@ -1,7 +1,7 @@
 import { type Actor, actor, alwaysResume, type Context, InvalidOptionError, type Protocol, relayed } from '@troupe/core'
-import { checkKey } from '../client/limits.ts'
-import type { Seen, Shown } from './followers.ts'
-import type { Router } from './router.ts'
+import { checkKey } from '../../client/limits.ts'
+import type { Seen, Shown } from '../region/followers.ts'
+import type { Router } from '../router.ts'
 
 /** Messages by which clients reach entities through a node. */
 export interface EntityGate {

@@ -14,13 +14,9 @@ import {
   type Supervision,
 } from '@troupe/core'
 import type { KeyedActor } from '@troupe/core/internal'
-import { groupName, rangeAt, type ShardMap } from '../control/shard-map.ts'
-import type { Replication } from '../replication/replication.ts'
-import { Activation, type ActivationHost, type EntityActor } from './activation.ts'
-import { ClaimedShard, type ShardClient, type ShardMessages, type ShardOwner } from './claimed-shard.ts'
-import type { Entity } from './entity.ts'
-import { entityActor } from './entity-actor.ts'
-import type { Shown } from './followers.ts'
+import { groupName, rangeAt, type ShardMap } from '../../control/shard-map.ts'
+import type { Replication } from '../../replication/replication.ts'
+import type { Entity } from '../entity.ts'
 import {
   type Claim,
   type EntityRequest,
@@ -30,8 +26,12 @@ import {
   positionOf,
   type Region,
   regionProtocol,
-} from './messages.ts'
-import type { Router } from './router.ts'
+} from '../messages.ts'
+import type { Router } from '../router.ts'
+import { entityActor } from '../turn/entity-actor.ts'
+import { Activation, type ActivationHost, type EntityActor } from './activation.ts'
+import { ClaimedShard, type ShardClient, type ShardMessages, type ShardOwner } from './claimed-shard.ts'
+import type { Shown } from './followers.ts'
 
 export interface RegionOptions {
   readonly name: string

@@ -1,5 +1,5 @@
 import type { Context, DataCodec, Ref } from '@troupe/core'
-import type { GroupClient } from '../replication/replication.ts'
+import type { GroupClient } from '../../replication/replication.ts'
 import type {
   BatchResult,
   Change,
@@ -9,12 +9,12 @@ import type {
   RowOperation,
   RowQuestion,
   RowResult,
-} from '../rows/operations.ts'
-import { numberAt } from '../rows/table.ts'
+} from '../../rows/operations.ts'
+import { numberAt } from '../../rows/table.ts'
+import type { NumberedEvent } from '../entity.ts'
+import { eventRow } from '../messages.ts'
+import { AlarmClock } from '../storage/alarms.ts'
 import type { Activation } from './activation.ts'
-import { AlarmClock } from './alarms.ts'
-import type { NumberedEvent } from './entity.ts'
-import { eventRow } from './messages.ts'
 
 export type ShardClient = Ref<GroupClient<RowOperation, RowResult, RowQuestion, RowAnswer>>
 

@@ -13,9 +13,6 @@ import {
   relayed,
 } from '@troupe/core'
 import { onAbort } from '@troupe/core/internal'
-import { type Activation, copyOf, type EntityActor, type HeldRequest } from './activation.ts'
-import { dueTime, nextTime } from './alarm-time.ts'
-import { type Alarm, withAlarm } from './alarms.ts'
 import type {
   AlarmTime,
   Entity,
@@ -24,8 +21,11 @@ import type {
   EventOptions,
   NumberedEvent,
   StateOptions,
-} from './entity.ts'
-import { EventLog } from './event-log.ts'
+} from '../entity.ts'
+import { type Activation, copyOf, type EntityActor, type HeldRequest } from '../region/activation.ts'
+import { type Alarm, withAlarm } from '../storage/alarms.ts'
+import { EventLog } from '../storage/event-log.ts'
+import { dueTime, nextTime } from './alarm-time.ts'
 
 type AnyProtocol = Record<string, (payload: unknown) => unknown>
 type Handler = (payload: unknown) => unknown

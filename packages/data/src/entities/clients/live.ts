@@ -1,6 +1,6 @@
 import type { Logger, MessageName, Payload, Ref, Reply } from '@troupe/core'
 import type { ClientSystem } from '@troupe/core/client'
-import type { Seen, Shown } from './followers.ts'
+import type { Seen, Shown } from '../region/followers.ts'
 
 /** A ref to an entity, on a node or in a page. */
 export interface FollowedRef<P> extends Ref<P> {

@@ -1,9 +1,9 @@
 import type { Cancellable } from '@troupe/core'
-import type { Change, Page } from '../rows/operations.ts'
-import { numberAt } from '../rows/table.ts'
-import type { Repetition } from './alarm-time.ts'
-import type { ShardClient } from './claimed-shard.ts'
-import { ALARM, alarmRow } from './messages.ts'
+import type { Change, Page } from '../../rows/operations.ts'
+import { numberAt } from '../../rows/table.ts'
+import { ALARM, alarmRow } from '../messages.ts'
+import type { ShardClient } from '../region/claimed-shard.ts'
+import type { Repetition } from '../turn/alarm-time.ts'
 
 /** A message that an entity gets at some time. It has at most one of each name. */
 export interface Alarm {

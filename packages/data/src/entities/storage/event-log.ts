@@ -1,5 +1,5 @@
-import type { Change } from '../rows/operations.ts'
-import { eventRow } from './messages.ts'
+import type { Change } from '../../rows/operations.ts'
+import { eventRow } from '../messages.ts'
 
 /** The events of an entity. Each one has a row of its own, saved together with the state that it leads to. */
 export class EventLog {

@@ -1,6 +1,6 @@
 import { type Clock, InvalidOptionError, is, requireOptions } from '@troupe/core'
 import { Cron } from 'croner'
-import type { AlarmTime } from './entity.ts'
+import type { AlarmTime } from '../entity.ts'
 
 /** When an alarm is repeated. */
 export type Repetition = readonly [pattern: string, timeZone: string]

@@ -1,13 +1,13 @@
 import { type AnyRef, type Clock, DataCodec, type Deferred, InvalidOptionError, type Ref } from '@troupe/core'
 import type { CarriedTraces, KeyedActor } from '@troupe/core/internal'
-import { KeyspaceLimitError } from '../errors.ts'
-import type { Change, StoredRow } from '../rows/operations.ts'
-import type { Repetition } from './alarm-time.ts'
-import { type Alarm, Alarms } from './alarms.ts'
+import { KeyspaceLimitError } from '../../errors.ts'
+import type { Change, StoredRow } from '../../rows/operations.ts'
+import { rowOf } from '../messages.ts'
+import { type Alarm, Alarms } from '../storage/alarms.ts'
+import { EventLog } from '../storage/event-log.ts'
+import type { Repetition } from '../turn/alarm-time.ts'
 import type { ClaimedShard } from './claimed-shard.ts'
-import { EventLog } from './event-log.ts'
 import { type Follower, Followers } from './followers.ts'
-import { rowOf } from './messages.ts'
 
 /** The messages that the actor of an entity gets from its node. */
 export interface EntityActor {

@@ -13,9 +13,9 @@ import {
   ServiceNotFoundError,
 } from '@troupe/core'
 import type { ClientSystem } from '@troupe/core/client'
-import { checkKey } from '../client/limits.ts'
-import type { Seen, Shown } from './followers.ts'
-import { type EntityGate, entitiesOf } from './gate.ts'
+import { checkKey } from '../../client/limits.ts'
+import type { Seen, Shown } from '../region/followers.ts'
+import { type EntityGate, entitiesOf } from './gateway.ts'
 import { type FollowedRef, Live } from './live.ts'
 
 export { type FollowedRef, Live, type LiveObserver } from './live.ts'
