@@ -21,7 +21,7 @@ import {
   measureLoad,
   statusParts,
 } from '@troupe/core/internal'
-import { type EntityQuery, entityOf, ownEntities } from './entities.ts'
+import { type EntityQuery, ownEntities } from './entities.ts'
 import { History } from './history.ts'
 import { Recorder, type Recording } from './recorder.ts'
 import type { ActorRow, NodeReport, ProcessFigures } from './report.ts'
@@ -135,8 +135,7 @@ export class NodeAgent {
     const found = [...loads.slice(0, ROWS).map(({ actor }) => actor), ...fullest, ...restarted]
     return Array.from(new Map(found.map((info) => [info.path, info])).values(), (info) => {
       const load = shares.get(info.path) ?? 0
-      const title = entityOf(this.#system, info.path) ?? info.path
-      return { ...info, title, load, isBackground: load < MUCH && OF_RUNTIME.test(info.kind) }
+      return { ...info, title: info.path, load, isBackground: load < MUCH && OF_RUNTIME.test(info.kind) }
     })
   }
 

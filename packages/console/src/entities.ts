@@ -1,5 +1,5 @@
 import type { ActorSystem, AnyRef, Ref } from '@troupe/core'
-import { actorAt, copyState, type KeyedActor, type StatusPart, statusParts } from '@troupe/core/internal'
+import { copyState, type KeyedActor, type StatusPart, statusParts } from '@troupe/core/internal'
 import type { ConsoleAgent } from './agent.ts'
 import { nodeOf } from './report.ts'
 
@@ -38,15 +38,6 @@ function partOf(system: ActorSystem, name: string): StatusPart | null {
 export function entityAt(system: ActorSystem, path: string): AnyRef | null {
   const [, name = '', key = ''] = /^\/entities\/([^/]+)\/(.*)$/s.exec(path) ?? []
   return partOf(system, name)?.keyed?.refOf(key) ?? null
-}
-
-/** The path of the entity that the actor at `path` runs, such as `/entities/carts/ada`; null for any other actor. */
-export function entityOf(system: ActorSystem, path: string): string | null {
-  const name = /^\/user\/entities-([^/]+)\/[^/]+$/.exec(path)?.[1]
-  const ref = name === undefined || partOf(system, name) === null ? null : actorAt(system, path)
-  if (ref === null) return null
-  const { key } = (system.snapshot(ref, { depth: 1 })?.state ?? {}) as { readonly key?: unknown }
-  return typeof key === 'string' ? `/entities/${name}/${key}` : null
 }
 
 /** The entities of this node that a query means. */

@@ -77,6 +77,7 @@ async function connect(system: LocalSystem, transport: Transport, settings: Sett
     },
     isReachable: (uid: string) => remoting.connectedPeer(uid) !== null && members?.misses(uid) !== true,
     stats: () => remoting.stats(),
+    refTo: remoting.refTo,
     connect: (to: string, timeoutMs: number) => remoting.connect(to, timeoutMs),
     close() {
       search?.stop()

@@ -4,25 +4,27 @@ export { hosted } from './actor/actor.ts'
 export { onAbort } from './actor/ask/abort-signals.ts'
 export { promiseAnswer } from './actor/ask/answer.ts'
 export { FOR_TELL } from './actor/ask/ask.ts'
-export { handOn } from './actor/ask/ask-failure.ts'
-export type { Origin } from './actor/ask/origin.ts'
+export { handOn, interruptionOf, refuse } from './actor/ask/ask-failure.ts'
+export type { AbandonReason, Origin } from './actor/ask/origin.ts'
+export type { PendingAsk } from './actor/ask/pending-ask.ts'
+export { isHandlers, promiseOf } from './actor/cell/promise-of.ts'
 export { isInternal, type TracedMessage, type Tracer } from './actor/cell/tracing.ts'
 export { ClusterRef, type WireRef } from './actor/cluster-ref.ts'
+export { Forwarded } from './actor/protocol.ts'
 export { isRestarting } from './actor/queued-for.ts'
-export type { ActorRef } from './actor/ref.ts'
+export { ActorRef } from './actor/ref.ts'
 export type { Watcher } from './actor/watcher.ts'
+export { isRetryable, textsOf, toError } from './errors.ts'
 export { defined } from './options.ts'
 export { whenSilent } from './remoting/peers/remote-ref.ts'
 export { checkFormat } from './runtime/disk.ts'
 export { warnLimited } from './system/actor-log.ts'
+export { Carrier, spawnedActor } from './system/carrier.ts'
 export { copyState } from './system/inspector.ts'
 export {
   type ActorLoad,
   actorAt,
   askTimeoutOf,
-  CarriedTraces,
-  clusterRefsOf,
-  codecFor,
   type KeyedActor,
   type KeyedPart,
   type LoadMeter,

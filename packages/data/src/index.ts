@@ -14,8 +14,8 @@ export { byColumn } from './columns/by-column.ts'
 export { columnGroups } from './columns/column-groups.ts'
 export type { KeyspaceStatus, NodeStatus } from './control/status.ts'
 export { type EntityGate, entitiesOf } from './entities/clients/gateway.ts'
-export { type FollowedRef, Live, type LiveObserver } from './entities/clients/live.ts'
-export { Entities, type EntitiesOptions, EntityRef, entities } from './entities/entities.ts'
+export { type EntityAskOptions, type FollowedRef, Live, type LiveObserver } from './entities/clients/live.ts'
+export { Entities, type EntitiesOptions, entities } from './entities/entities.ts'
 export {
   type AlarmTime,
   type Entity,
@@ -27,6 +27,7 @@ export {
   type NumberedEvent,
   type StateOptions,
 } from './entities/entity.ts'
+export { EntityRef } from './entities/entity-ref.ts'
 export {
   KeyspaceLimitError,
   KeyspaceOptionsError,

@@ -31,16 +31,33 @@ export abstract class ClusterRef<P> extends ActorRef<P> {
   abstract toClient(): WireRef
 }
 
+/** The cluster refs of one kind, as a node knows them. */
+export interface Family {
+  refTo(path: string): AnyRef
+  /** The actor that runs a path on this node now; null if there is none, and for a path of another family. */
+  actorAt(path: string): AnyRef | null
+}
+
 /** Makes the refs of each family that a node knows. */
 export class ClusterRefs {
-  readonly #families = new Map<string, (path: string) => AnyRef>()
+  readonly #families = new Map<string, Family>()
 
-  add(family: string, refTo: (path: string) => AnyRef): void {
-    this.#families.set(FAMILY + family, refTo)
+  /** @param name the part of a ref's `family` before the slash */
+  add(name: string, family: Family): void {
+    this.#families.set(FAMILY + name, family)
   }
 
   /** @returns null for a ref to an actor, and for a family that this node has not joined */
   find({ nodeUid, path }: { readonly nodeUid: string; readonly path: string }): AnyRef | null {
-    return this.#families.get(nodeUid)?.(path) ?? null
+    if (!nodeUid.startsWith(FAMILY)) return null
+    return this.#families.get(nodeUid.slice(0, nodeUid.indexOf('/')))?.refTo(path) ?? null
+  }
+
+  actorAt(path: string): AnyRef | null {
+    for (const family of this.#families.values()) {
+      const ref = family.actorAt(path)
+      if (ref !== null) return ref
+    }
+    return null
   }
 }

@@ -40,6 +40,8 @@ export interface AnyActor {
   readonly id: string
   setup(context: never, args: never): object
   readonly options?: AnyActorOptions
+  /** The path of an actor that users know by another name than its place, such as an entity. For the packages of Troupe. */
+  pathOf?(args: never): string
 }
 
 /** How a child is started. */

@@ -10,6 +10,8 @@ export type DeadLetterReason =
   | 'stopped'
   /** The behaviour has no handler of that name. */
   | 'unhandled'
+  /** An entity has refused a durable message, or its handler has kept failing. */
+  | 'rejected'
   /** The actor's mailbox is bounded, and was full. */
   | 'mailbox-full'
   /** The payload has no form on the wire. */

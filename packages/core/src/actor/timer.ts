@@ -93,6 +93,10 @@ export class ActorTimer extends Deadline implements Origin {
     this.#place = place
   }
 
+  get isPeriodic(): boolean {
+    return this.#periodMs > 0
+  }
+
   expire(): void {
     // Ticks do not pile up behind a slow actor.
     if (!this.#queued) {

@@ -61,18 +61,18 @@ const STATE_CHECKS = {
 
 /** Shows actors without sending them messages. */
 export class Inspector {
-  readonly #root: Cell
+  readonly #cellAt: (path: string) => Cell | null
   readonly #clock: Clock
 
-  constructor(root: Cell, clock: Clock) {
-    this.#root = root
+  constructor(cellAt: (path: string) => Cell | null, clock: Clock) {
+    this.#cellAt = cellAt
     this.#clock = clock
   }
 
   list(options: InspectOptions = {}): Inspection {
     checkOptions('system.inspect', options, CHECKS)
     const { below = '/', depth = DEFAULT_DEPTH, limit = DEFAULT_LIMIT, busiest = false } = options
-    const top = this.#root.descendant(below)
+    const top = this.#cellAt(below)
     if (top === null) return { actors: [], next: null, complete: true }
     const walk = new Walk(top, depth)
     return busiest ? fullest(walk, limit) : page(walk, limit, options.after)

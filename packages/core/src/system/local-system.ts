@@ -18,7 +18,7 @@ import { ActorRef, type AnyRef, type Ref } from '../actor/ref.ts'
 import { checkActor, checkSpawnOptions } from '../actor/spawn-options.ts'
 import { bindOnAccess } from '../bind-on-access.ts'
 import type { Member } from '../cluster/membership/member.ts'
-import { Cbor } from '../codec/cbor.ts'
+import { Cbor, type RefParts } from '../codec/cbor.ts'
 import { InvalidOptionError, SystemStoppedError, toError } from '../errors.ts'
 import { delayOf, timeoutOf } from '../options.ts'
 import { clientUid } from '../remoting/handshake/proofs.ts'
@@ -47,6 +47,7 @@ interface Remote {
   /** Whether the node `uid` is connected, and its members do not miss it. */
   isReachable(uid: string): boolean
   stats(): RemoteStats
+  refTo(parts: RefParts): AnyRef
   connect(address: string, timeoutMs: number): Promise<Peer>
   /** Says goodbye to every peer and closes the transport. */
   close(): Promise<void>
@@ -141,7 +142,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     const exposed = new Set(settings.expose.map(({ id }) => id))
     const sync = receptionistSync(this.registry, this.uid, { role: settings.role, exposed })
     this.receptionist = this.spawnInternal(sync, RECEPTIONIST_NAME)
-    this.#inspector = new Inspector(this.#root, this.clock)
+    this.#inspector = new Inspector((path) => this.cellAt(path), this.clock)
   }
 
   /** Connects the system with its transport. Called once, before users get the system. */
@@ -277,7 +278,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     const drain = drains('system.stop', options)
     const cell = this.#living('system.stop', ref)
     if (cell === null) return
-    if (!cell.path.startsWith(`${this.#user.path}/`)) {
+    if (!cell.place.startsWith(`${this.#user.path}/`)) {
       throw new InvalidOptionError('system.stop', 'ref', 'a ref to an actor below /user', ref.path)
     }
     await ended(cell, drain)
@@ -322,6 +323,12 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   }
 
   // Inspection
+
+  /** The actor at a path, which may be the path of a cluster ref that runs on this node. */
+  cellAt(path: string): Cell | null {
+    const ref = this.clusterRefs.actorAt(path)
+    return ref === null ? this.#root.descendant(path) : this.#living('system.inspect', ref)
+  }
 
   inspect(options?: InspectOptions): Inspection {
     return this.#inspector.list(options)
@@ -448,6 +455,13 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   /** The receiver of another node's message, by uid, or by path where only that is known. */
   local(to: number | string): LocalTarget | null {
     return typeof to === 'number' ? (this.#exported.get(to) ?? null) : this.#root.descendant(to)
+  }
+
+  /** Makes a ref that works on this node. Without a transport, actors of other nodes are gone. */
+  refTo(parts: RefParts): AnyRef {
+    if (parts.nodeUid === this.uid) return this.ownRef(parts.uid, parts.path)
+    const ref = this.clusterRefs.find(parts) ?? this.#remote?.refTo(parts)
+    return ref ?? new LocalRef<never>(new GoneTarget(this, parts.uid, parts.path))
   }
 
   /** A ref to an actor of this node that another node has sent back. */

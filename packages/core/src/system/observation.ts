@@ -1,10 +1,8 @@
 import { Cell } from '../actor/cell/cell.ts'
 import type { ActorInfo } from '../actor/cell/inspect.ts'
-import { TracedHead, type Tracer } from '../actor/cell/tracing.ts'
-import type { ClusterRefs } from '../actor/cluster-ref.ts'
+import type { Tracer } from '../actor/cell/tracing.ts'
 import type { AnyRef } from '../actor/ref.ts'
-import { DataCodec } from '../codec/cbor.ts'
-import { InvalidOptionError, MalformedFrameError } from '../errors.ts'
+import { InvalidOptionError } from '../errors.ts'
 import type { Dispatcher, Runnable } from '../runtime/dispatcher.ts'
 import type { ActorSystem, Extension } from './actor-system.ts'
 import { extension } from './extensions.ts'
@@ -61,44 +59,9 @@ export function traceMessages(system: ActorSystem, tracer: Tracer): () => void {
   return localOf(system).trace(tracer)
 }
 
-/**
- * Keeps traces whole where a message of the runtime carries one of a user, to an actor that only the runtime knows. While nobody
- * traces, each method costs a comparison.
- */
-export class CarriedTraces {
-  readonly #system: LocalSystem
-
-  constructor(system: ActorSystem) {
-    this.#system = localOf(system)
-  }
-
-  /** Whether anybody traces. */
-  get isOn(): boolean {
-    return this.#system.tracing !== null
-  }
-
-  /** The trace context to send with an ask to `path`; undefined without one. */
-  leaving(name: string, path: string): Uint8Array | undefined {
-    return this.#system.tracing?.leaving(name, 'ask', { path })?.bytes
-  }
-
-  /** Calls the handler of a message that has come with that. @throws what the handler throws */
-  call(name: string, path: string, trace: Uint8Array | undefined, handler: () => unknown): unknown {
-    const { tracing } = this.#system
-    if (trace === undefined || tracing === null) return handler()
-    const head = tracing.arrived(name, { path }, { bytes: trace, start: 0, end: trace.length })
-    return head instanceof TracedHead ? head.call(handler) : handler()
-  }
-
-  /** A task that belongs to the present trace, whenever it runs. */
-  bound(task: () => void): () => void {
-    return this.#system.tracing?.bound(task) ?? task
-  }
-}
-
 /** The actor of this node at a path; null if there is none. */
 export function actorAt(system: ActorSystem, path: string): AnyRef | null {
-  return localOf(system).local(path)?.ref ?? null
+  return localOf(system).cellAt(path)?.ref ?? null
 }
 
 /** The time limit of asks that name none, in ms. */
@@ -111,24 +74,9 @@ export function stopAsSignalled(system: ActorSystem): void {
   localOf(system).stopAsSignalled()
 }
 
-function localOf(system: ActorSystem): LocalSystem {
+export function localOf(system: ActorSystem): LocalSystem {
   if (system instanceof LocalSystem) return system
   throw new InvalidOptionError('console', 'system', 'a result of createSystem', system)
-}
-
-/** The refs that outlive the nodes of a cluster, as this one makes them. */
-export function clusterRefsOf(system: ActorSystem): ClusterRefs {
-  return localOf(system).clusterRefs
-}
-
-/** Encodes data of a system, which may have refs that outlive its nodes. */
-export function codecFor(system: ActorSystem): DataCodec {
-  const refs = clusterRefsOf(system)
-  return new DataCodec((parts) => {
-    const ref = refs.find(parts)
-    if (ref !== null) return ref
-    throw new MalformedFrameError(`a ref to ${parts.path}, which this node has not joined`)
-  })
 }
 
 /** A part of a program that describes itself to consoles, such as a keyspace. */

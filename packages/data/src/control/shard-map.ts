@@ -163,7 +163,7 @@ export function leaving(copy: Copy): Copy {
 }
 
 /** The index of the range with a position. -1 only while there are none. */
-export function rangeAt({ ranges }: ShardMap, position: string): number {
+export function rangeAt({ ranges }: Pick<ShardMap, 'ranges'>, position: string): number {
   let [low, high] = [0, ranges.length - 1]
   while (low < high) {
     const middle = (low + high + 1) >> 1

@@ -88,7 +88,7 @@ test('a handler that throws changes nothing, and its error reaches the asker', a
   await ada.ask('add', 'oolong', ASK)
   const failed = await t.throwsAsync(ada.ask('fail', 'coffee'))
   t.like(failed, { code: 'ASK_FAILED' })
-  t.regex(String((failed?.cause as Error).message), /no coffee/)
+  t.regex(String((failed.cause as Error).message), /no coffee/)
   t.deepEqual(await ada.ask('list'), ['oolong'])
   t.like(await t.throwsAsync(ada.ask('refuse', 'closed')), { outcome: 'failed', reason: 'refused' })
   t.like(await t.throwsAsync(ada.ask('toString' as 'list')), { outcome: 'not-sent', reason: 'unhandled' })
@@ -182,7 +182,12 @@ test('a newer version of a program migrates states, and an older one does not to
   const second = entity(Tally, (ctx) => {
     const migrate = (saved: unknown, version: number) => ({ marks: '|'.repeat((saved as { n: number }).n * version) })
     const state = ctx.state({ marks: '' }, { version: 2, migrate })
-    return { add: () => (state.marks += '|').length }
+    return {
+      add: () => {
+        state.marks += '|'
+        return state.marks.length
+      },
+    }
   })
   let definition = first
   const { world, on, during } = await simulatedEntities(['a'], () => definition)
@@ -209,7 +214,9 @@ test('an entity of events keeps the latest ones, saved with the state, until it 
   }
   const Account: Protocol<Account> = protocol<Account>('account')
   const account = entity(Account, (ctx) => {
-    const apply = (state: { sum: number }, amount: number): void => void (state.sum += amount)
+    const apply = (state: { sum: number }, amount: number): void => {
+      state.sum += amount
+    }
     const { state, add, read } = ctx.events({ sum: 0 }, apply, { keep: 3 })
     return {
       pay: (amount) => {
@@ -459,7 +466,12 @@ test('a read waits until it is known that no other node has the entity, also whi
   const { world, on, during } = await simulatedEntities(['a', 'b', 'c'], (where) =>
     entity(Place, (ctx) => {
       const state = ctx.state({ sum: 0 })
-      return { add: (n) => ({ where, sum: (state.sum += n) }) }
+      return {
+        add: (n) => {
+          state.sum += n
+          return { where, sum: state.sum }
+        },
+      }
     }),
   )
   const add = (from: string, n: number): Promise<ReturnType<Place['add']>> => on(from).get('x').ask('add', n, ASK)
@@ -484,7 +496,12 @@ slowTest('an entity answers elsewhere within a second, mostly, once its node has
   const place = (where: string) =>
     entity(Place, (ctx) => {
       const state = ctx.state({ sum: 0 })
-      return { add: (n) => ({ where, sum: (state.sum += n) }) }
+      return {
+        add: (n) => {
+          state.sum += n
+          return { where, sum: state.sum }
+        },
+      }
     })
   const names = ['a', 'b', 'c']
   const { world, on, during } = await simulatedEntities(names, place)
@@ -529,7 +546,9 @@ const board = entity(Board, (ctx) => {
     notes: () => state.notes,
     see: () => void state.seen++,
     clear: () => ctx.forget(),
-    befriend: (other) => void (state.friend = other),
+    befriend: (other) => {
+      state.friend = other
+    },
     friendsNotes: () => (state.friend === null ? [] : ctx.ask(state.friend, 'notes')),
   }
 })
@@ -558,7 +577,9 @@ class Diary<T> {
     for (;;) {
       const found = this.values.find(isThere)
       if (found !== undefined) return found
-      await new Promise<void>((resolve) => void (this.#wake = resolve))
+      await new Promise<void>((resolve) => {
+        this.#wake = resolve
+      })
     }
   }
 }

@@ -8,15 +8,18 @@ import {
   type Payload,
   type Protocol,
   type Ref,
+  type Reply,
 } from '@troupe/core'
+import type { EntityAskOptions } from './clients/live.ts'
+import type { EntityRef } from './entity-ref.ts'
 
-/** The functions that an entity may call: those of an actor, and its lasting state. */
+/** The functions that an entity may call: those of an actor, and its durable state. */
 export interface EntityContext<P> extends Context<P> {
   /** The key of this entity. */
   readonly key: string
   /**
    * Grows each time that the entity may have moved. Systems outside of the cluster that refuse a lower number than the last one
-   * are safe from a copy that was replaced.
+   * are safe from an entity that was replaced.
    */
   readonly fence: number
   /**
@@ -38,18 +41,37 @@ export interface EntityContext<P> extends Context<P> {
     apply: (state: S, event: E) => void,
     options?: EventOptions<S>,
   ): EntityEvents<S, E>
-  /** Sends a message when the present handler has ended and its changes are saved. Not at all if it fails. */
+  /**
+   * The entity of a protocol and a key, which may be of this type too.
+   *
+   * @param protocol that of entities which this node has joined; for entities with a `name` also `{ id: name }`
+   * @throws {InvalidOptionError | KeyspaceLimitError}
+   */
+  entity<Q>(protocol: Protocol<Q>, key: string): EntityRef<Q>
+  /** As for an actor. The ask leaves when earlier turns are saved. One to an entity may have an `id`. */
+  ask<Q, K extends MessageName<Q>>(
+    ref: Ref<Q>,
+    name: K,
+    ...payloadAndOptions: [...payload: Payload<Q, K>, options?: EntityAskOptions]
+  ): Promise<Reply<Q, K>>
+  /**
+   * Sends a message when the current turn is saved, and not at all if it fails. A message to an entity is saved with the turn, and
+   * arrives once and in order. One to an actor arrives at most once.
+   *
+   * @throws {NotSerializableError}
+   */
   tell<Q, K extends MessageName<Q>>(ref: Ref<Q>, name: K, ...payload: Payload<Q, K>): void
   /**
    * Sends this entity a message later, wherever it is then: at least once, and again each second until its handler ends well. An
-   * alarm replaces an earlier one with the same message. It is saved when the present handler ends.
+   * alarm replaces an earlier one with the same message. It is saved with the current turn. One in the set-up takes effect once,
+   * however often the entity starts.
    *
    * @throws {InvalidOptionError | UnknownOptionError}
    */
   alarm<K extends MessageName<P>>(name: K, time: AlarmTime, ...payload: Payload<P, K>): void
-  /** Deletes an alarm when the present handler ends. */
+  /** Deletes an alarm when the current handler ends. */
   alarm(name: MessageName<P>, time: null): void
-  /** Deletes the state and the alarms when the present handler has ended. The next message finds a new entity. */
+  /** Deletes the state and the alarms when the current handler has ended. The next message finds a new entity. */
   forget(): void
 }
 
@@ -70,7 +92,7 @@ export interface EventOptions<S> extends StateOptions<S> {
 export interface EntityEvents<S, E> {
   /** Made of all events. Change it by `add` only. */
   readonly state: Readonly<S>
-  /** Applies an event now, and saves it when the present handler ends. */
+  /** Applies an event now, and saves it when the current handler ends. */
   add(event: E): void
   /** The kept events after that number, at most 1,000. Default: from the first one. */
   read(after?: number): Promise<readonly NumberedEvent<E>[]>
@@ -105,7 +127,7 @@ export interface Entity<P> {
 export type EntityOptions<P> = Omit<ActorOptions<P>, 'interleave'>
 
 /**
- * Defines an actor of which each key has one in the cluster, with a state that lasts.
+ * Defines an actor of which each key has one in the cluster, with a durable state.
  *
  * @param setup runs when an entity starts on a node, and again at each restart
  * @throws {InvalidOptionError | UnknownOptionError}

@@ -1,18 +1,29 @@
 import { type Protocol, protocol, type Ref } from '@troupe/core'
-import type { Partition } from '../partition/partition.ts'
-import { evenStarts, hashOf } from '../partition/partition.ts'
-import { ordered } from '../rows/table.ts'
+import type { Span } from '../rows/operations.ts'
+import type { Need } from './region/abilities.ts'
+import type { Probe } from './region/cycles.ts'
 import type { Seen, Shown } from './region/followers.ts'
 
-/** Messages between the nodes of the same entities. */
+/** Messages between the nodes of the same entities. Nodes of the first release know the first four only. */
 export interface Region {
-  /** Answered with the answer of the entity, or refused with {@link MovedError}. */
+  /** Answered with the outcome of the entity's turn, or refused with {@link MovedError}. */
   $request: (request: EntityRequest) => unknown
   /** Answered when the entity has another answer to a message, or with null after a while. */
   $follow: (request: FollowRequest) => Shown | null
   $claimed: (claim: Claim) => void
   /** Has the asker told which shards are claimed there. */
   $claims: (asker: Ref<Region>) => void
+  /** Answered with those numbers of this node's requests that it may still repeat. */
+  $pending: (numbers: readonly number[]) => readonly number[]
+  /** Answered with the span around a position, if its outbox has no message for the entity at that path; otherwise with null. */
+  $delivered: (request: readonly [shard: number, position: string, receiver: string]) => Span | null
+  /** Whether the program of this node has what the entity of a key needs. */
+  $canRun: (request: readonly [key: string, need: Need]) => boolean
+  /** Has this node claim a shard that is assigned to another one. */
+  $borrow: (shard: number) => void
+  /** Whether this node has claimed a shard, or is claiming it. */
+  $runs: (shard: number) => boolean
+  $probe: (probe: Probe) => void
 }
 
 /** A node runs the entities of a shard from now on. */
@@ -21,9 +32,13 @@ export interface Claim {
   /** Higher than that of each earlier claim of the shard. */
   readonly fence: number
   readonly region: Ref<Region>
+  /** Absent for a node of the first release, which knows neither ids nor durable messages. */
+  readonly version?: 2
+  /** Whether the shard is assigned to another node, whose program lacks something. */
+  readonly isBorrowed?: boolean
 }
 
-/** An array, because there is one for each message. */
+/** An array, because there is one for each message. Nodes of the first release neither send nor read the last two fields. */
 export type EntityRequest = readonly [
   shard: number,
   fence: number,
@@ -34,16 +49,30 @@ export type EntityRequest = readonly [
   place: number,
   /** Names the request among those of the client, also when it is sent again. */
   number: number,
-  /** The client has the answers of all requests before this one. */
+  /** The client repeats no request to this key with a lower number. */
   answered: number,
-  /** Whether it may have been done before. */
+  /** Whether it may have been handled before. */
   isRepeated: boolean,
   key: string,
   name: string,
   payload: unknown,
   /** Contexts of traces. Most requests have none. */
-  trace?: Uint8Array,
+  trace?: Uint8Array | undefined,
+  /** The client repeats no request at all with a lower number. */
+  settled?: number,
+  mode?: Mode,
 ]
+
+/** Null for an ask, a string for an ask with that id, {@link TELL} for `ref.tell`, or the source of a message from an outbox. */
+export type Mode = null | string | typeof TELL | Source
+
+export const TELL = 1
+
+/** The place of a message among all that an entity ever saves in its outbox. Compared field by field. */
+export type Stamp = readonly [fence: number, shard: number, number: number]
+
+/** Where a durable message comes from. All messages of that span to the same receiver arrive in the order of their stamps. */
+export type Source = readonly [type: string, from: string, to: string | null, position: string, stamp: Stamp]
 
 export type FollowRequest = readonly [
   shard: number,
@@ -55,6 +84,11 @@ export type FollowRequest = readonly [
   seen: Seen | null,
 ]
 
+/** A router stops repeating a message without a deadline when its shard has been out of reach for so long. */
+export const REPEATED_MS: number = 10 * 60_000
+/** How long a receiver remembers such a message. */
+export const REMEMBERED_MS: number = 15 * 60_000
+
 /** The region does not run the entity, or lacks an earlier request. Nothing was done, or what was done is saved. */
 export class MovedError extends Error {
   override readonly name: string = MOVED
@@ -62,47 +96,17 @@ export class MovedError extends Error {
 
 export const MOVED = 'EntityMoved'
 
-/** The path of an entity in errors and traces. */
-export function pathOf(name: string, key: string): string {
-  return `/entities/${name}/${key}`
+/** The path of an entity in errors, logs and traces. */
+export function pathOf(type: string, key: string): string {
+  return `/entities/${type}/${key}`
 }
 
-export function regionProtocol(name: string): Protocol<Region> {
-  return protocol<Region>(`entities/${name}`)
+/** @returns null for a path that names no entity */
+export function entityAt(path: string): { readonly type: string; readonly key: string } | null {
+  const [, type, key] = /^\/entities\/([^/]+)\/(.*)$/s.exec(path) ?? []
+  return type === undefined || key === undefined ? null : { type, key }
 }
 
-/** The prefixes of the keys of rows. */
-const STATE = 'e'
-export const ALARM = 'a'
-const EVENT = 'v'
-
-/** All rows of an entity lie together. */
-export const byEntity: Partition = {
-  name: 'entities',
-  isOrdered: false,
-  positionOf: (row) => positionOf(keyOf(row)),
-  starts: evenStarts,
-}
-
-function keyOf(row: string): string {
-  if (row.startsWith(EVENT)) return row.slice(2, -4)
-  return row.slice(row.startsWith(ALARM) ? 5 : 1)
-}
-
-export function positionOf(key: string): string {
-  return hashOf(key)
-}
-
-export function rowOf(key: string): string {
-  return STATE + key
-}
-
-/** Its place among the alarms is that of the time. */
-export function alarmRow(atMs: number, key: string): string {
-  return ALARM + ordered(atMs) + key
-}
-
-/** The events of an entity lie in a row: the length of the key keeps those of other keys apart. */
-export function eventRow(key: string, number: number): string {
-  return EVENT + String.fromCharCode(key.length) + key + ordered(number)
+export function regionProtocol(type: string): Protocol<Region> {
+  return protocol<Region>(`entities/${type}`)
 }

@@ -1,26 +1,45 @@
+import { type Cancellable, type DeadLetterReason, type Ref, ReplyError, SystemStoppedError } from '@troupe/core'
 import {
-  type Actor,
-  type ActorSystem,
-  AskError,
-  type AskOptions,
-  type Cancellable,
-  type DataCodec,
-  type Ref,
-  ReplyError,
-} from '@troupe/core'
-import {
+  type AbandonReason,
   type ActorRef,
-  askTimeoutOf,
-  CarriedTraces,
-  codecFor,
-  promiseAnswer,
-  type Watcher,
+  type Origin,
+  type PendingAsk,
+  textsOf,
+  warnLimited,
 } from '@troupe/core/internal'
-import { rangeAt, type ShardMap } from '../control/shard-map.ts'
-import { type Claim, MOVED, pathOf, positionOf, type Region } from './messages.ts'
-import type { Seen, Shown } from './region/followers.ts'
+import { type Range, rangeAt } from '../control/shard-map.ts'
+import { Fronts } from './clients/gateway.ts'
+import { LongPolls } from './long-polls.ts'
+import {
+  type Claim,
+  type EntityRequest,
+  MOVED,
+  type Mode,
+  pathOf,
+  REPEATED_MS,
+  type Region,
+  type Source,
+  TELL,
+} from './messages.ts'
+import { positionOf } from './storage/row-keys.ts'
+import type { EntityTypes } from './types.ts'
+import { Copier } from './values.ts'
 
-/** A request until it is answered. */
+/** The entity that a message is for. */
+interface Target {
+  readonly key: string
+  readonly path: string
+}
+
+/** The outbox that waits for a durable message. */
+export interface Courier {
+  /** False once the message is to be sent no more. */
+  isWanted(): boolean
+  /** @param isDone false if the router has given up, after {@link REPEATED_MS} */
+  ended(isDone: boolean): void
+}
+
+/** A request until it is answered. It has an `ask`, a `courier`, or neither if it is a tell. */
 interface Pending {
   readonly key: string
   readonly position: string
@@ -28,278 +47,394 @@ interface Pending {
   readonly name: string
   readonly payload: unknown
   readonly trace: Uint8Array | undefined
-  /** In ms of the system's clock. */
-  readonly untilMs: number
-  readonly signal: AbortSignal | undefined
-  readonly resolve: (value: unknown) => void
-  readonly reject: (error: Error) => void
+  readonly mode: Mode
+  readonly ask: PendingAsk | null
+  readonly courier: Courier | null
+  /** The memory of a tell. */
+  readonly bytes: number
+  route: Route
   isSent: boolean
 }
 
 /** The way to the entities of a shard. */
-interface Route {
-  readonly shard: number
-  claim: Claim | null
+class Route {
+  claim: Claim | null = null
   /** Requests carry their place in a stream. One that is lost ends the stream, and all are sent again in order. */
-  stream: number
-  place: number
-  /** In the order in which they were made. */
-  readonly pending: Map<number, Pending>
+  stream = 0
+  place = 0
+  /** In the order of their numbers. */
+  pending: Map<number, Pending> = new Map()
   /** Runs while requests wait. */
-  retry: Cancellable | null
+  retry: Cancellable | null = null
+  /** Since when requests wait and none was answered; null while the route works. */
+  stalledMs: number | null = null
+  /** Keys whose requests wait behind one with an id, because the shard is on a node of the first release. */
+  readonly heldKeys: Set<string> = new Set()
+  isPolled = false
 }
 
 const RETRY_MS = 50
-const TELL_MS = 30_000
-/** Longer than a region has followers wait. */
-const FOLLOW_MS = 30_000
-/** As many refs as a node remembers to have given a client. */
-const MOST_FRONTS = 65_536
+/** The time of one attempt of an ask without a deadline. */
+const MAX_ASK_MS = 2 ** 31 - 1
+/** Memory of the tells of a node that are not handled yet. Further ones are dead letters. */
+const MAX_TELL_BYTES = 64 * 1024 * 1024
+const TELL_BYTES = 256
+/** A stop waits for tells so long at most, within the 5 s of its phase, and `STOP_IDLE_MS` while none is handled. */
+const STOP_MS = 4_500
+const STOP_IDLE_MS = 3_000
+/** A route that has stalled for so long is the cause of its time-outs. */
+const EXPLAIN_MS = 500
+const NO_NODE = 'no node could run the entity in time; its shard may lack a majority of its replicas'
 
-/** Sends requests to the nodes that run the entities, in order, until they are answered. */
+/** Sends the requests for one type of entities to the nodes that run them, in order, until they are answered. */
 export class Router {
-  readonly #system: ActorSystem
-  readonly #name: string
-  readonly #routes = new Map<number, Route>()
-  /** Requests made before the first shards exist. */
-  readonly #homeless: Route = newRoute(-1)
-  #map: ShardMap | null = null
-  #lastNumber = 0
+  readonly types: EntityTypes
+  readonly type: string
+  readonly polls: LongPolls = new LongPolls(this)
+  readonly fronts: Fronts = new Fronts(this)
   /** The regions of other nodes. */
   regions: readonly Ref<Region>[] = []
-  /** Actors that wait for the end of an entity, and what ends that. */
-  readonly watchers: Map<Watcher, AbortController> = new Map()
   /** That of this node. */
   self: Ref<Region> | null = null
+  isStopped = false
+  readonly #routes = new Map<number, Route>()
+  /** Requests made before the first shards exist. */
+  readonly #homeless = new Route()
+  #layout: { readonly ranges: readonly Range[] } = { ranges: [] }
+  /** In the order of their numbers. */
+  readonly #pending = new Map<number, Pending>()
+  #lastNumber = 0
+  #tellBytes = 0
+  /** The number of tells that have ended, and its value when a stop found no progress. */
+  #endedTells = 0
+  #stuckAt = -1
 
-  /** For what entities save: it may have refs to entities. */
-  readonly codec: DataCodec
-  readonly traces: CarriedTraces
-  readonly #fronts = new Map<string, ActorRef<never>>()
-  readonly #makeFront: (key: string) => Actor<object>
-
-  /** @param makeFront makes the actor that stands for an entity before clients */
-  constructor(system: ActorSystem, name: string, makeFront: (key: string) => Actor<object>) {
-    this.#system = system
-    this.#name = name
-    this.#makeFront = makeFront
-    this.codec = codecFor(system)
-    this.traces = new CarriedTraces(system)
+  constructor(types: EntityTypes, type: string) {
+    this.types = types
+    this.type = type
   }
 
-  ask(key: string, name: string, payload: unknown, options: AskOptions = {}): Promise<unknown> {
-    return promiseAnswer(undefined, this.#system, name, (resolve, reject) => {
-      const { timeoutMs = askTimeoutOf(this.#system), signal } = options
-      const number = ++this.#lastNumber
-      const untilMs = this.#system.clock.now() + timeoutMs
-      const position = positionOf(key)
-      const trace = this.traces.isOn ? this.traces.leaving(name, pathOf(this.#name, key)) : undefined
-      const pending = { key, position, number, name, payload, trace, untilMs, signal, resolve, reject, isSent: false }
-      const route = this.#routeOf(position)
-      route.pending.set(number, pending)
-      if (route.claim !== null && route.retry === null) this.#send(route, route.claim, pending)
-      else this.#wait(route)
-    })
+  /** @param payload a copy that nobody changes */
+  ask(to: Target, name: string, payload: unknown, ask: PendingAsk, id?: string): void {
+    const trace = this.types.carrier.traceOf(name, 'ask', to)
+    this.#add(to.key, name, payload, trace, id ?? null, ask, null, 0)
   }
 
-  /**
-   * Waits until the entity has another answer to a message than the one that was seen last.
-   *
-   * @param name null to wait until the entity has no state
-   * @returns null if there was none for a while
-   */
-  async next(
+  tell(to: Target, name: string, payload: unknown): void {
+    const copier = new Copier()
+    const copy = copier.copy(payload)
+    const bytes = TELL_BYTES + copier.bytes
+    if (this.#tellBytes > 0 && this.#tellBytes + bytes > MAX_TELL_BYTES)
+      this.#deadLetter(to.key, name, payload, 'outbound-full', '64 MiB of tells wait already; use offer or ask')
+    else this.#add(to.key, name, copy, this.types.carrier.traceOf(name, 'tell', to), TELL, null, null, bytes)
+  }
+
+  /** Sends a message of an outbox. */
+  deliver(
+    message: { readonly key: string; readonly name: string; readonly payload: Uint8Array },
+    trace: Uint8Array | undefined,
+    source: Source,
+    courier: Courier,
+  ): void {
+    this.#add(message.key, message.name, message.payload, trace, source, null, courier, 0)
+  }
+
+  #add(
     key: string,
-    name: string | null,
+    name: string,
     payload: unknown,
-    seen: Seen | null,
-    limitMs: number = FOLLOW_MS,
-    signal?: AbortSignal,
-  ): Promise<Shown | null> {
-    const { clock } = this.#system
-    const untilMs = clock.now() + limitMs
+    trace: Uint8Array | undefined,
+    mode: Mode,
+    ask: PendingAsk | null,
+    courier: Courier | null,
+    bytes: number,
+  ): void {
     const position = positionOf(key)
-    for (;;) {
-      const timeoutMs = untilMs - clock.now()
-      if (timeoutMs <= 0 || signal?.aborted === true) return null
-      const { claim } = this.#routeOf(position)
-      if (claim !== null) {
-        const request = [claim.shard, claim.fence, key, name, payload, seen] as const
-        try {
-          return await claim.region.ask(
-            '$follow',
-            request,
-            signal === undefined ? { timeoutMs } : { timeoutMs, signal },
-          )
-        } catch (thrown) {
-          const error = thrown as AskError
-          if (error.reason === 'timeout' || error.reason === 'aborted') return null
-          if (isFinal(error)) throw this.#errorFor(key, String(name), error)
-        }
-      }
-      this.#askForClaims()
-      await new Promise<void>((resolve) => void this.#system.after(RETRY_MS, resolve))
-    }
+    const route = this.#routeOf(position)
+    const number = ++this.#lastNumber
+    const pending = { key, position, number, name, payload, trace, mode, ask, courier, bytes, route, isSent: false }
+    route.pending.set(number, pending)
+    this.#pending.set(number, pending)
+    this.#tellBytes += bytes
+    ask?.atEnd(() => this.#remove(pending))
+    if (this.isStopped) this.#giveUp(pending, 'stopped')
+    else if (route.claim !== null && route.retry === null) this.#send(route, route.claim, pending)
+    else this.#wait(route)
   }
 
-  /** An actor of this node that passes messages on to an entity. Clients get it in place of a ref to the entity. */
-  frontOf(key: string): ActorRef<never> {
-    const front = this.#fronts.get(key) ?? (this.#system.spawn(this.#makeFront(key)) as unknown as ActorRef<never>)
-    // Maps keep the order of insertion, so a front that is given again becomes the youngest.
-    this.#fronts.delete(key)
-    this.#fronts.set(key, front)
-    const [oldest] = this.#fronts
-    if (this.#fronts.size > MOST_FRONTS && oldest !== undefined) {
-      this.#fronts.delete(oldest[0])
-      void this.#system.stop(oldest[1])
-    }
-    return front
+  /** @returns false if it has ended before */
+  #remove(pending: Pending): boolean {
+    const { route, number, bytes } = pending
+    if (!this.#pending.delete(number)) return false
+    route.pending.delete(number)
+    this.#tellBytes -= bytes
+    if (pending.mode === TELL) this.#endedTells++
+    if (typeof pending.mode === 'string' && route.heldKeys.has(pending.key)) this.#interrupt(route)
+    return true
   }
 
-  tell(key: string, name: string, payload: unknown): void {
-    this.ask(key, name, payload, { timeoutMs: TELL_MS }).catch((error) => {
-      if (!(error instanceof AskError && error.outcome === 'failed')) this.#system.log.warn('a message was lost', error)
-    })
+  /** Those of the numbers whose requests may be repeated. */
+  pendingOf(numbers: readonly number[]): readonly number[] {
+    return numbers.filter((number) => this.#pending.has(number))
+  }
+
+  /** The latest known claim of the shard with a position. */
+  claimAt(position: string): Claim | null {
+    return this.#routeOf(position).claim
   }
 
   #routeOf(position: string): Route {
-    const map = this.#map
-    const shard = map?.ranges[map === null ? -1 : rangeAt(map, position)]?.shard
-    if (shard === undefined) return this.#homeless
-    let route = this.#routes.get(shard)
-    if (route === undefined) {
-      route = newRoute(shard)
-      this.#routes.set(shard, route)
-    }
+    const shard = this.#layout.ranges[rangeAt(this.#layout, position)]?.shard
+    return shard === undefined ? this.#homeless : this.#route(shard)
+  }
+
+  #route(shard: number): Route {
+    const route = this.#routes.get(shard) ?? new Route()
+    if (route.claim === null) this.#routes.set(shard, route)
     return route
   }
 
-  #send(route: Route, { fence, region }: Claim, pending: Pending): void {
-    const { key, number, name, payload, signal, isSent } = pending
-    const timeoutMs = Math.max(0, pending.untilMs - this.#system.clock.now())
-    const { stream } = route
-    const answered = route.pending.keys().next().value ?? number
-    const place = route.place++
+  #send(route: Route, { shard, fence, region, version }: Claim, pending: Pending): void {
+    const { key, number, name, payload, trace, mode, isSent } = pending
+    if (version === undefined) {
+      if (typeof mode === 'string') route.heldKeys.add(key)
+      if (pending.courier !== null || route.heldKeys.has(key)) {
+        pending.ask?.explain('the entity is on a node of an older Troupe, which knows no ids')
+        this.#poll(route)
+        return
+      }
+    }
+    const [answered = number] = route.pending.keys()
+    const [settled = number] = this.#pending.keys()
     pending.isSent = true
-    const { uid } = this.#system
-    const request = [route.shard, fence, uid, stream, place, number, answered, isSent, key, name, payload] as const
-    region
-      .ask(
-        '$request',
-        pending.trace === undefined ? request : [...request, pending.trace],
-        signal === undefined ? { timeoutMs } : { timeoutMs, signal },
-      )
-      .then(
-        (value) => this.#end(pending, () => pending.resolve(value)),
-        (error: AskError) => {
-          if (isFinal(error)) this.#end(pending, () => pending.reject(this.#errorFor(pending.key, pending.name, error)))
-          else if (route.stream === stream) this.#interrupt(route)
-        },
-      )
+    pending.ask?.markSent()
+    const { stream } = route
+    const { uid } = this.types.system
+    const place = route.place++
+    // biome-ignore format: one line for each part
+    const request: EntityRequest = [
+      shard, fence, uid, stream, place, number, answered, isSent,
+      key, name, payload, trace, settled, mode,
+    ]
+    ;
+    ;(region as ActorRef<Region>).deliver('$request', request, new Attempt(this, pending, route, stream))
   }
 
-  #end(pending: Pending, settle: () => void): void {
-    // The map may have changed since it was sent.
-    if (!this.#routeOf(pending.position).pending.delete(pending.number)) return
-    settle()
+  /** The entity has handled a request. */
+  answered(pending: Pending, value: unknown): void {
+    pending.route.stalledMs = null
+    if (!this.#remove(pending)) return
+    pending.ask?.settle(value)
+    pending.courier?.ended(true)
   }
 
-  /** The same as the error of an ask to an actor. */
-  #errorFor(key: string, name: string, error: AskError): AskError {
-    const { outcome, reason, target, messageName, message, cause } = error
-    const prefix = `ask "${messageName}" to ${target}: `
-    const detail = message.startsWith(prefix) ? message.slice(prefix.length) : message
-    return new AskError(pathOf(this.#name, key), name, outcome, reason, detail, { cause })
+  /** An attempt has failed: on its way, which is no reason to end the request, or in the entity. */
+  failed({ pending, route, stream }: Attempt, failure: AttemptFailure): void {
+    const { ask, courier } = pending
+    const { outcome, reason, cause } = failure
+    // An ask has a deadline of its own.
+    if (ask !== null && reason === 'timeout' && cause === undefined) return
+    if (courier !== null || !isFinal(failure)) {
+      if (route.stream === stream) this.#interrupt(route)
+      return
+    }
+    route.stalledMs = null
+    if (!this.#remove(pending)) return
+    if (ask === null) {
+      if (outcome === 'not-sent')
+        this.#deadLetter(pending.key, pending.name, pending.payload, reason as DeadLetterReason, cause?.message)
+    } else if (outcome === 'failed') ask.fail(cause!, reason as 'handler' | 'refused')
+    else if (outcome === 'unknown') ask.abandoned(reason as AbandonReason, cause)
+    else ask.undelivered(reason as DeadLetterReason, cause)
+  }
+
+  #deadLetter(key: string, message: string, payload: unknown, reason: DeadLetterReason, why: string = reason): void {
+    const target = pathOf(this.type, key)
+    // The runtime logs messages without a handler.
+    if (reason !== 'unhandled')
+      warnLimited(this.types.system, `"${message}" to ${target} is a dead letter: ${why}`, undefined, reason)
+    this.types.carrier.deadLetter({ reason, target, message, payload })
   }
 
   // Changes
 
-  adopt(map: ShardMap): void {
-    this.#map = map
-    const moved: Pending[] = []
-    for (const route of [this.#homeless, ...this.#routes.values()])
-      for (const pending of route.pending.values()) {
-        if (this.#routeOf(pending.position) === route) continue
-        route.pending.delete(pending.number)
-        moved.push(pending)
-      }
+  adopt(ranges: readonly Range[]): void {
+    this.#layout = { ranges }
     const changed = new Set<Route>()
-    for (const pending of moved.sort((a, b) => a.number - b.number)) {
+    for (const pending of this.#pending.values()) {
       const route = this.#routeOf(pending.position)
-      route.pending.set(pending.number, pending)
+      if (route === pending.route) continue
+      pending.route.pending.delete(pending.number)
+      pending.route = route
       changed.add(route)
     }
-    for (const route of changed) this.#interrupt(route)
+    for (const route of changed) {
+      route.pending = new Map([...this.#pending].filter(([, pending]) => pending.route === route))
+      this.#restart(route)
+    }
   }
 
   follow(claim: Claim): void {
-    let route = this.#routes.get(claim.shard)
-    if (route === undefined) {
-      route = newRoute(claim.shard)
-      this.#routes.set(claim.shard, route)
-    }
+    const route = this.#route(claim.shard)
     if (route.claim !== null && route.claim.fence >= claim.fence) return
     route.claim = claim
     this.#restart(route)
   }
 
+  askForClaims(): void {
+    for (const region of this.regions) if (this.self !== null) region.tell('$claims', this.self)
+  }
+
+  /** Asks for a newer claim now and then, while requests wait for one. */
+  #poll(route: Route): void {
+    if (route.isPolled) return
+    route.isPolled = true
+    this.types.system.after(20 * RETRY_MS, () => {
+      route.isPolled = false
+      if (route.claim?.version !== undefined || route.pending.size === 0) return
+      this.askForClaims()
+      this.#poll(route)
+    })
+  }
+
   /** A request was lost or refused: those after it were refused too. */
   #interrupt(route: Route): void {
     route.stream++
-    route.place = 0
     this.#wait(route)
   }
 
   #wait(route: Route): void {
-    route.retry ??= this.#system.after(RETRY_MS, () => {
+    if (route.retry !== null || this.isStopped) return
+    const { system } = this.types
+    route.stalledMs ??= system.clock.now()
+    route.retry = system.after(RETRY_MS, () => {
       route.retry = null
-      const nowMs = this.#system.clock.now()
-      for (const pending of route.pending.values())
-        if (pending.untilMs <= nowMs || pending.signal?.aborted === true) this.#giveUp(route, pending)
-      if (route.pending.size === 0) return
-      this.#askForClaims()
+      if (route.pending.size > 0) this.askForClaims()
       this.#restart(route)
+      const isDown = system.clock.now() - (route.stalledMs ?? Infinity) > EXPLAIN_MS || route.claim === null
+      if (isDown) for (const { ask } of route.pending.values()) ask?.explain(NO_NODE)
     })
-  }
-
-  #askForClaims(): void {
-    for (const region of this.regions) if (this.self !== null) region.tell('$claims', this.self)
-  }
-
-  #giveUp(route: Route, pending: Pending): void {
-    route.pending.delete(pending.number)
-    const reason = pending.signal?.aborted === true ? 'aborted' : 'timeout'
-    const outcome = pending.isSent ? 'unknown' : 'not-sent'
-    const why = 'no node could run the entity in time; its shard may lack a majority of its copies'
-    pending.reject(new AskError(pathOf(this.#name, pending.key), pending.name, outcome, reason, why))
   }
 
   /** Sends all requests again. */
   #restart(route: Route): void {
+    const isOver = route.stalledMs !== null && this.types.system.clock.now() - route.stalledMs > REPEATED_MS
+    for (const pending of route.pending.values()) {
+      if (pending.courier?.isWanted() === false) this.#remove(pending)
+      // Its receiver may forget soon that it has handled it.
+      else if (isOver && (pending.courier !== null || (pending.ask === null && pending.isSent)))
+        this.#giveUp(pending, 'unreachable')
+    }
+    if (isOver || route.pending.size === 0) route.stalledMs = null
     const { claim } = route
-    if (claim === null) return this.#wait(route)
+    if (claim === null) {
+      if (route.pending.size > 0) this.#wait(route)
+      return
+    }
     route.retry?.cancel()
     route.retry = null
     route.stream++
     route.place = 0
-    for (const pending of route.pending.values()) this.#send(route, claim, pending)
+    route.heldKeys.clear()
+    for (const pending of route.pending.values()) {
+      if (route.retry !== null) return
+      this.#send(route, claim, pending)
+    }
+  }
+
+  #giveUp(pending: Pending, reason: 'stopped' | 'unreachable'): void {
+    const { key, name, payload, ask, courier, isSent } = pending
+    this.#remove(pending)
+    if (courier !== null) courier.ended(false)
+    else if (ask === null) {
+      const why = reason === 'stopped' ? 'this node stops' : 'its shard is out of reach'
+      this.#deadLetter(key, name, payload, reason, isSent ? `${why}; it may have been handled` : why)
+    } else {
+      const cause = new SystemStoppedError(this.types.system.name, `wait for "${name}"`)
+      if (isSent) ask.abandoned('stopped', cause)
+      else ask.undelivered('stopped', cause)
+    }
+  }
+
+  // The stop of the system
+
+  /** Resolves when the tells up to now are handled, or when that takes too long. */
+  async drain(): Promise<void> {
+    const { system } = this.types
+    const tells = [...this.#pending.values()].filter(({ mode }) => mode === TELL)
+    const startMs = system.clock.now()
+    let progress = { ended: this.#endedTells, atMs: startMs }
+    while (this.#stuckAt !== this.#endedTells) {
+      while (tells.length > 0 && !this.#pending.has(tells.at(-1)!.number)) tells.pop()
+      const nowMs = system.clock.now()
+      if (tells.length === 0 || nowMs - startMs > STOP_MS) return
+      if (progress.ended !== this.#endedTells) progress = { ended: this.#endedTells, atMs: nowMs }
+      if (nowMs - progress.atMs > STOP_IDLE_MS) this.#stuckAt = this.#endedTells
+      await new Promise<void>((resolve) => void system.after(10, resolve))
+    }
+  }
+
+  /** Ends all requests. */
+  stop(): void {
+    this.isStopped = true
+    this.polls.watchers.clear()
+    for (const pending of this.#pending.values()) this.#giveUp(pending, 'stopped')
   }
 }
 
-function newRoute(shard: number): Route {
-  return { shard, claim: null, stream: 0, place: 0, pending: new Map(), retry: null }
+interface AttemptFailure {
+  readonly outcome: string
+  readonly reason: string
+  readonly cause?: Error | undefined
 }
 
-/** Whether the entity has answered, or nobody waits any more. Otherwise the request is sent again. */
-function isFinal(error: AskError): boolean {
-  const { reason, cause } = error
-  if (reason === 'refused')
-    return !(cause instanceof ReplyError ? cause.causeName === MOVED : (cause as Error).name === MOVED)
-  return !REPEATED.has(reason)
+/** One sending of a request. It is no ask of the actor that is running, whose deadline and end would end it. */
+class Attempt implements Origin {
+  message = '$request'
+  readonly own = false
+  readonly pending: Pending
+  readonly route: Route
+  readonly stream: number
+  readonly #router: Router
+
+  constructor(router: Router, pending: Pending, route: Route, stream: number) {
+    this.#router = router
+    this.pending = pending
+    this.route = route
+    this.stream = stream
+  }
+
+  /** Also a request that is over takes its place in the stream. */
+  begin(): boolean {
+    return true
+  }
+
+  remainingMs(): number {
+    const { ask } = this.pending
+    return ask === null ? REPEATED_MS : Math.min(MAX_ASK_MS, ask.remainingMs() ?? 0)
+  }
+
+  settle(value: unknown): void {
+    this.#router.answered(this.pending, value)
+  }
+
+  fail(cause: Error, reason: 'handler' | 'refused'): void {
+    this.#router.failed(this, { outcome: 'failed', reason, cause })
+  }
+
+  abandoned(reason: AbandonReason, cause?: Error): void {
+    this.#router.failed(this, { outcome: 'unknown', reason, cause })
+  }
+
+  undelivered(reason: DeadLetterReason, cause?: Error): boolean {
+    this.#router.failed(this, { outcome: 'not-sent', reason, cause })
+    return false
+  }
 }
 
-/** Reasons that lie on the way to the node, or in its end. */
-const REPEATED: ReadonlySet<string> = new Set([
-  ...['not-found', 'stale-ref', 'stopping', 'stopped', 'mailbox-full', 'outbound-full', 'node-down', 'unreachable'],
-  'link-lost',
-])
+/** Whether a failure is the outcome of the entity, which always has a cause, or cannot pass. Otherwise it lies on the way. */
+export function isFinal({ reason, cause }: AttemptFailure): boolean {
+  if (cause === undefined) return reason === 'not-serializable'
+  const name = cause instanceof ReplyError ? cause.causeName : textsOf(cause).name
+  return reason === 'refused' ? name !== MOVED : name !== 'SystemStoppedError'
+}

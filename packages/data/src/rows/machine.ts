@@ -137,8 +137,10 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQues
         return this.#fence
       case 'middle':
         return this.#rows.middle()
-      case 'get':
-        return this.#get(question.keys, question.maxBytes ?? Infinity)
+      case 'get': {
+        const found = this.#get(question.keys, question.maxBytes ?? Infinity)
+        return question.withRevision === true ? { ...found, revision: this.#revision } : found
+      }
       case 'list':
         return this.#list(question)
       case 'changes':

@@ -68,6 +68,8 @@ export type RowQuestion =
       readonly keys: readonly string[]
       /** After rows of this size the answer ends, before the last keys. Default: never. */
       readonly maxBytes?: number
+      /** Whether the answer is to have the revision of the replica. Replicas of the first release leave it out. */
+      readonly withRevision?: boolean
     }
   /** Returns a {@link Page}. */
   | ({ readonly kind: 'list' } & Listing)
@@ -98,7 +100,9 @@ export interface Listing {
 }
 
 /** Rows in the order of the keys; null for one that does not exist. Fewer than keys if they exceed `maxBytes`, and at least one. */
-export type Found = { readonly rows: readonly (StoredRow | null)[] } | { readonly elsewhere: true }
+export type Found =
+  | { readonly rows: readonly (StoredRow | null)[]; readonly revision?: number }
+  | { readonly elsewhere: true }
 
 export interface Page {
   /** At most `limit`. Fewer, or none, if they are large or far apart. */

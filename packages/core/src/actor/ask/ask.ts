@@ -97,6 +97,7 @@ export const UNDELIVERED: Readonly<Record<DeadLetterReason, string>> = {
     'the actor has stopped before it got to the message; if it failed, in its set-up for example, the log and the ' +
     'event actor-failed say why',
   unhandled: 'the actor has no handler of that name',
+  rejected: 'the entity has refused it, or has kept failing',
   'mailbox-full': 'its mailbox is full; ask slower, or give it a larger one',
   'not-serializable': 'the message cannot be encoded',
   'outbound-full': 'too much is queued for that node; send slower or wait for replies',

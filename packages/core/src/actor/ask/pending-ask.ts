@@ -46,6 +46,8 @@ class More {
   /** Ends the asks that its handler has made for it. */
   onAborted: (() => void) | null = null
   endedMs = 0
+  /** The cause of a time-out, where the carrier of the ask knows it. */
+  whyLate: string | null = null
 }
 
 /** Ends an ask that was not over when its time began: most are. */
@@ -177,6 +179,11 @@ export class PendingAsk implements Origin, LazyTimeout {
     this.rare.onEnd = task
   }
 
+  /** Gives a time-out its cause. @param why null if it is not known any more */
+  explain(why: string | null): void {
+    this.rare.whyLate = why
+  }
+
   rename(name: string): void {
     this.rare.asked ??= this.message
     this.message = name
@@ -253,7 +260,8 @@ export class PendingAsk implements Origin, LazyTimeout {
     const within = limited
       ? 'in the time left to whoever waits for the asker'
       : `within ${Math.ceil(this.timeoutMs)} ms`
-    this.giveUp('timeout', `no reply ${within}; raise timeoutMs, or find what the actor is busy with`, undefined, dueMs)
+    const why = this.#more?.whyLate ?? 'raise timeoutMs, or find what the actor is busy with'
+    this.giveUp('timeout', `no reply ${within}; ${why}`, undefined, dueMs)
   }
 
   /** Ends it from the asking side. */

@@ -38,12 +38,19 @@ export class WaitGraph {
 
   #confirm(circle: readonly NestedAsk[]): void {
     if (!circle.every(isStuck)) return
-    const paths = circle.map((ask) => ask.asker.path)
+    this.found(
+      circle.map((ask) => ask.asker.path),
+      circle.map((ask) => ask.message),
+    )
+  }
+
+  /** Reports a circle, unless it was reported before. */
+  found(paths: readonly string[], messages: readonly string[]): void {
     const key = keyOf(paths)
     if (this.#reported.has(key)) return
     if (this.#reported.size >= MOST_REMEMBERED) this.#reported.clear()
     this.#reported.add(key)
-    this.#report({ type: 'ask-cycle', paths, messages: circle.map((ask) => ask.message) })
+    this.#report({ type: 'ask-cycle', paths, messages })
   }
 }
 

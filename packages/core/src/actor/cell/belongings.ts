@@ -63,6 +63,11 @@ export class Belongings {
     this.#abort?.abort()
   }
 
+  /** The timers and watches that may still send the actor a message. */
+  get senders(): readonly object[] {
+    return [...this.#timers, ...this.keyedTimers.values(), ...this.#watches.values()]
+  }
+
   startTimer(name: string, payload: unknown, delayMs: number, periodMs: number): Cancellable {
     const timer = new ActorTimer(this.#cell, name, payload, periodMs, this.#timers)
     this.#cell.host.timers.add(timer, delayMs)
@@ -136,8 +141,8 @@ export class Belongings {
 }
 
 /** A restart must not repeat what was drawn before. */
-function streamOf({ host, path, restarts }: Cell): Random {
-  return host.runtime.random.stream(restarts === 0 ? path : `${path}#${restarts}`)
+function streamOf({ host, place, restarts }: Cell): Random {
+  return host.runtime.random.stream(restarts === 0 ? place : `${place}#${restarts}`)
 }
 
 /** Something to do at the end of an incarnation. */

@@ -146,7 +146,12 @@ export class Cell extends Asker implements Runnable, LocalTarget {
   }
 
   get path(): string {
-    return this.parent === null ? this.name : `${this.parent.path}/${this.name}`
+    return this.actor.pathOf?.(this.options.args as never) ?? this.place
+  }
+
+  /** Where it stands in the tree. That is its path, unless its definition has `pathOf`. */
+  get place(): string {
+    return this.parent === null ? this.name : `${this.parent.place}/${this.name}`
   }
 
   // Sending
@@ -904,8 +909,11 @@ export class Cell extends Asker implements Runnable, LocalTarget {
   stopChild(ref: AnyRef, drain: boolean): boolean {
     if (!(ref instanceof ActorRef) || ref.nodeUid !== this.ref.nodeUid) return false
     const child = this.childOf(ref)
-    // It may have stopped by itself, unseen as yet: then there is nothing to do.
-    if (child === null) return ref.path.slice(0, ref.path.lastIndexOf('/')) === this.path
+    if (child === null) {
+      // It may have stopped by itself, unseen as yet: then there is nothing to do.
+      const place = ref instanceof LocalRef && ref.target instanceof Cell ? ref.target.place : ref.path
+      return place.slice(0, place.lastIndexOf('/')) === this.place
+    }
     if (drain) lifecycle.drainAndStop(child)
     else lifecycle.stop(child)
     return true

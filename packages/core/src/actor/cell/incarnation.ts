@@ -260,6 +260,10 @@ export class Incarnation implements Context<AnyProtocol> {
     return this.#live
   }
 
+  get senders(): readonly object[] {
+    return this.#belongings?.senders ?? []
+  }
+
   get ownSignal(): AbortSignal | null {
     return this.#belongings?.ownSignal ?? null
   }

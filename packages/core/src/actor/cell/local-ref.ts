@@ -9,7 +9,7 @@ import { ActorRef } from '../ref.ts'
 import type { Watcher } from '../watcher.ts'
 import type { CellHost, LocalTarget } from './cell-host.ts'
 
-const SELF_ASK =
+export const SELF_ASK =
   'an actor that waits for itself waits for ever; call a function of its own instead, or tell itself and go on'
 
 /** A ref to an actor on this node: a tell is a push into its mailbox. No `#methods`, as in cells: there are as many. */

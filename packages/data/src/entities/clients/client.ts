@@ -16,9 +16,9 @@ import type { ClientSystem } from '@troupe/core/client'
 import { checkKey } from '../../client/limits.ts'
 import type { Seen, Shown } from '../region/followers.ts'
 import { type EntityGate, entitiesOf } from './gateway.ts'
-import { type FollowedRef, Live } from './live.ts'
+import { type EntityAskOptions, type FollowedRef, Live, wrongId } from './live.ts'
 
-export { type FollowedRef, Live, type LiveObserver } from './live.ts'
+export { type EntityAskOptions, type FollowedRef, Live, type LiveObserver } from './live.ts'
 
 /** The entities of a cluster, as a client reaches them. */
 export interface ClientEntities<P> {
@@ -66,15 +66,18 @@ class Gates {
     this.name = name
   }
 
-  /** Asks a server, and again as long as no entity can have got the message. */
+  /** Asks a server, and again as long as no entity can have got the message. @param isRepeatable also when one may have */
   async ask<T>(
     ask: (gate: Ref<EntityGate>, options: AskOptions) => Promise<T>,
     key: string,
     name: string,
     { timeoutMs = DEFAULT_MS, ...options }: AskOptions = {},
+    isRepeatable = false,
   ): Promise<T> {
     const { clock } = this.system
     const untilMs = clock.now() + timeoutMs
+    /** The failure of an attempt that may have reached the entity. A later `not-sent` does not undo it. */
+    let unknown: AskError | null = null
     for (;;) {
       const leftMs = Math.max(1, untilMs - clock.now())
       try {
@@ -82,10 +85,15 @@ class Gates {
         return await ask(gate, { ...options, timeoutMs: Math.max(1, untilMs - clock.now()) })
       } catch (error) {
         if (error instanceof ServiceNotFoundError)
-          throw new AskError(`/entities/${this.name}/${key}`, name, 'not-sent', 'unreachable', HINT, { cause: error })
+          throw (
+            unknown ??
+            new AskError(`/entities/${this.name}/${key}`, name, 'not-sent', 'unreachable', HINT, { cause: error })
+          )
+        if (!(error instanceof AskError) || error.outcome === 'failed') throw error
+        if (error.outcome === 'unknown') unknown = error
         const isOver = clock.now() + RETRY_MS >= untilMs || options.signal?.aborted === true
-        if (isOver || !(error instanceof AskError) || error.outcome !== 'not-sent' || !ON_THE_WAY.has(error.reason))
-          throw error
+        const isOnTheWay = ON_THE_WAY.has(error.reason) || (isRepeatable && error.reason === 'link-lost')
+        if (isOver || !isOnTheWay || (unknown !== null && !isRepeatable)) throw unknown ?? error
       }
       await new Promise<void>((resolve) => void this.system.after(RETRY_MS, resolve))
     }
@@ -118,17 +126,19 @@ class ClientEntityRef<P> implements FollowedRef<P> {
     return this.path
   }
 
-  /** Waits for a server, too. @returns rejects with {@link AskError} */
+  /** Waits for a server, too. With an `id` it is sent again when its connection is lost. @returns rejects with {@link AskError} */
   ask<K extends MessageName<P>>(
     name: K,
-    ...[payload, options]: [...payload: Payload<P, K>, options?: AskOptions]
+    ...[payload, options]: [...payload: Payload<P, K>, options?: EntityAskOptions]
   ): Promise<Reply<P, K>> {
-    return this.#gates.ask(
-      (gate, waiting) => gate.ask('request', [this.key, name, payload], waiting) as Promise<Reply<P, K>>,
-      this.key,
-      name,
-      options as AskOptions | undefined,
-    )
+    const { id, ...waiting } = (options ?? {}) as EntityAskOptions
+    const wrong = wrongId(id)
+    if (wrong !== null) return Promise.reject(wrong)
+    const ask = (gate: Ref<EntityGate>, left: AskOptions): Promise<unknown> =>
+      id === undefined
+        ? gate.ask('request', [this.key, name, payload], left)
+        : gate.ask('requestOnce', [this.key, name, payload, id], left)
+    return this.#gates.ask(ask, this.key, name, waiting, id !== undefined) as Promise<Reply<P, K>>
   }
 
   /** Sends a message. It is lost if there is no server within 5 s. @returns true */

@@ -1,11 +1,15 @@
 import { type Actor, actor, alwaysResume, type Context, InvalidOptionError, type Protocol, relayed } from '@troupe/core'
+import type { ActorRef } from '@troupe/core/internal'
 import { checkKey } from '../../client/limits.ts'
 import type { Seen, Shown } from '../region/followers.ts'
 import type { Router } from '../router.ts'
+import type { FollowedRef } from './live.ts'
 
 /** Messages by which clients reach entities through a node. */
 export interface EntityGate {
   request: (request: readonly [key: string, name: string, payload: unknown]) => unknown
+  /** A message of its own, so that a server of the first release refuses it and does not ignore the id. */
+  requestOnce: (request: readonly [key: string, name: string, payload: unknown, id: string]) => unknown
   /** Answers with null after a while without a change. */
   follow: (request: readonly [key: string, name: string, payload: unknown, seen: Seen | null]) => Shown | null
 }
@@ -21,25 +25,29 @@ export function entitiesOf({ id }: { readonly id: string }): Protocol<EntityGate
 }
 
 /** Passes the messages of clients on. */
-export function gate(name: string, router: Router): Actor<EntityGate> {
+export function gateway(router: Router): Actor<EntityGate> {
+  const token = entitiesOf({ id: router.type })
   return actor(
-    entitiesOf({ id: name }),
+    token,
     (ctx) => {
-      ctx.register(entitiesOf({ id: name }))
-      const waits = new SharedWaits(router)
+      ctx.register(token)
+      // Actors of users end before this one, and their clean-ups may tell entities.
+      ctx.onStop(() => router.drain())
+      const request = (request: readonly [string, string, unknown, string?]): unknown => {
+        const wrong = problemOf(request)
+        if (wrong !== null) return ctx.replyError(wrong)
+        const [key, name, payload, id] = request
+        return pass(ctx, router.types.refTo(router.type, key), name, payload, id)
+      }
       return {
-        request: (request) => {
-          const wrong = problemOf(request)
-          if (wrong !== null) return ctx.replyError(wrong)
-          const [key, message, payload] = request
-          return pass(ctx, router, key, message, payload)
-        },
+        request,
+        requestOnce: request,
         follow: (request) => {
           const wrong = problemOf(request)
           if (wrong !== null) return ctx.replyError(wrong)
           const [key, message, payload, seen] = request
           const reply = ctx.reply<Shown | null>()
-          waits
+          router.polls
             .next(key, message, payload, checkedSeen(seen))
             .then(reply.resolve, (error) => reply.reject(relayed(error)))
           return reply
@@ -50,47 +58,54 @@ export function gate(name: string, router: Router): Actor<EntityGate> {
   )
 }
 
-/** Clients that follow the same, and have seen the same, wait together: a change costs the entity one answer for all of them. */
-class SharedWaits {
+/** As many refs as a node remembers to have given a client. */
+const MAX_FRONTS = 65_536
+
+/** Actors that pass messages on to one entity each. A client gets one in place of a ref to the entity. */
+export class Fronts {
   readonly #router: Router
-  readonly #waits = new Map<string, Promise<Shown | null>>()
+  readonly #fronts = new Map<string, ActorRef<never>>()
 
   constructor(router: Router) {
     this.#router = router
   }
 
-  next(key: string, name: string, payload: unknown, seen: Seen | null): Promise<Shown | null> {
-    // A new follower gets the present answer, and a wait that has begun may end with an earlier one.
-    const isShort = payload === undefined || payload === null || typeof payload === 'string'
-    if (seen === null || !isShort) return this.#router.next(key, name, payload, seen)
-    const id = JSON.stringify([key, name, typeof payload, payload, seen])
-    const wait =
-      this.#waits.get(id) ?? this.#router.next(key, name, payload, seen).finally(() => this.#waits.delete(id))
-    this.#waits.set(id, wait)
-    return wait
+  /** @throws {SystemStoppedError} */
+  of(entity: AnyEntityRef): ActorRef<never> {
+    const { type, types } = this.#router
+    const definition = actor<object>(
+      { id: `entities/${type}/front` },
+      (ctx) => ({ unhandled: (name: string, payload: unknown) => pass(ctx, entity, name, payload) }),
+      { supervise: alwaysResume },
+    )
+    const front = this.#fronts.get(entity.key) ?? (types.system.spawn(definition) as unknown as ActorRef<never>)
+    // Maps keep the order of insertion, so a front that is given again becomes the youngest.
+    this.#fronts.delete(entity.key)
+    this.#fronts.set(entity.key, front)
+    const [oldest] = this.#fronts
+    if (this.#fronts.size > MAX_FRONTS && oldest !== undefined) {
+      this.#fronts.delete(oldest[0])
+      void types.system.stop(oldest[1])
+    }
+    return front
   }
 }
 
-/** Stands for one entity before clients that were sent a ref to it. */
-export function front(name: string, key: string, router: Router): Actor<object> {
-  return actor<object>(
-    { id: `entities/${name}/front` },
-    (ctx) => ({ unhandled: (message: string, payload: unknown) => pass(ctx, router, key, message, payload) }),
-    { supervise: alwaysResume },
-  )
-}
+type AnyEntityRef = FollowedRef<Record<string, (payload: unknown) => unknown>>
 
 function pass(
   ctx: Pick<Context<object>, 'remainingMs' | 'reply'>,
-  router: Router,
-  key: string,
+  entity: AnyEntityRef,
   name: string,
   payload: unknown,
+  id?: string,
 ): unknown {
   const timeoutMs = ctx.remainingMs
-  if (timeoutMs === null) return router.tell(key, name, payload)
+  if (timeoutMs === null) return entity.tell(name, payload)
   const reply = ctx.reply<unknown>()
-  router.ask(key, name, payload, { timeoutMs }).then(reply.resolve, (error) => reply.reject(relayed(error)))
+  entity
+    .ask(name, payload, id === undefined ? { timeoutMs } : { timeoutMs, id })
+    .then(reply.resolve, (error) => reply.reject(relayed(error)))
   return reply
 }
 

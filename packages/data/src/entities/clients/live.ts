@@ -1,10 +1,38 @@
-import type { Logger, MessageName, Payload, Ref, Reply } from '@troupe/core'
+import {
+  type AskOptions,
+  InvalidOptionError,
+  type Logger,
+  type MessageName,
+  type Payload,
+  type Ref,
+  type Reply,
+} from '@troupe/core'
 import type { ClientSystem } from '@troupe/core/client'
 import type { Seen, Shown } from '../region/followers.ts'
+
+/** Options of an ask to an entity. */
+export interface EntityAskOptions extends AskOptions {
+  /**
+   * Makes the request safe to repeat, from any process or page: for 24 hours a request with this id to the same entity gets the
+   * first answer or refusal, and has no effect. 1 to 128 characters.
+   */
+  readonly id?: string
+}
+
+/** @returns null for a valid id, and for none */
+export function wrongId(id: unknown): Error | null {
+  const isValid = id === undefined || (typeof id === 'string' && id.length > 0 && id.length <= 128)
+  return isValid ? null : new InvalidOptionError('ask', 'id', 'a string of 1 to 128 characters', id)
+}
 
 /** A ref to an entity, on a node or in a page. */
 export interface FollowedRef<P> extends Ref<P> {
   readonly key: string
+  /** Sends a message and waits for the answer. @returns rejects with {@link AskError} */
+  ask<K extends MessageName<P>>(
+    name: K,
+    ...payloadAndOptions: [...payload: Payload<P, K>, options?: EntityAskOptions]
+  ): Promise<Reply<P, K>>
   /**
    * The answer to a message, and each later one that differs. The message must change nothing. The entity stays in memory meanwhile.
    *
@@ -96,7 +124,10 @@ export class Live<T> implements AsyncIterable<T> {
         const [given, over] = state()
         latest = null
         if (given !== null) yield given.value
-        else if (over === null) await new Promise<void>((resolve) => void (wake = resolve))
+        else if (over === null)
+          await new Promise<void>((resolve) => {
+            wake = resolve
+          })
         else if ('error' in over) throw over.error
         else return
       }

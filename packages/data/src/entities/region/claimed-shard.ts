@@ -1,230 +1,289 @@
-import type { Context, DataCodec, Ref } from '@troupe/core'
-import type { GroupClient } from '../../replication/replication.ts'
-import type {
-  BatchResult,
-  Change,
-  Found,
-  Page,
-  RowAnswer,
-  RowOperation,
-  RowQuestion,
-  RowResult,
-} from '../../rows/operations.ts'
-import { numberAt } from '../../rows/table.ts'
-import type { NumberedEvent } from '../entity.ts'
-import { eventRow } from '../messages.ts'
-import { AlarmClock } from '../storage/alarms.ts'
-import type { Activation } from './activation.ts'
+import type { Cancellable } from '@troupe/core'
+import type { Batch, BatchResult, Span, StoredRow } from '../../rows/operations.ts'
+import { isIn } from '../../rows/ownership.ts'
+import { MovedError } from '../messages.ts'
+import type { Deduplication } from '../storage/deduplication.ts'
+import { Outbox } from '../storage/outbox.ts'
+import type { OutputGate } from '../storage/output-gate.ts'
+import { bytesOfChange, OUTBOX, positionOf } from '../storage/row-keys.ts'
+import { Activation } from './activation.ts'
+import { AlarmClock } from './alarm-clock.ts'
+import { Stream } from './inbound.ts'
+import type { RegionNode } from './region.ts'
 
-export type ShardClient = Ref<GroupClient<RowOperation, RowResult, RowQuestion, RowAnswer>>
+type Row = readonly [key: string, row: StoredRow]
 
-/** Most that goes to the shard in one operation, and comes from it in one answer. */
-const MAX_BYTES = 2 * 1024 * 1024
-/** Rows that are read in one request. With keys of 512 characters it has 3 MiB at most. */
-const MAX_LOADS = 2_048
+/** Waits for a row. */
+interface Load {
+  readonly row: string
+  loaded(row: StoredRow | null): void
+}
+
+/** Waits for the result of its batch. */
+type Writer = Pick<OutputGate, 'batch' | 'saved' | 'conflicted'>
+
+/** Batches share an operation up to this size. */
+const OPERATION_BYTES = 2 * 1024 * 1024
+/** Rows that are read or deleted together. With keys of 512 characters these take 1.6 MiB at most. */
+const MAX_ROWS = 1_024
+const PAGE_ROWS = 1_000
 const RETRY_MS = 50
-const ALARM_RETRY_MS = 1_000
+/** Deletions wait so long for a write to share. */
+const DELETE_MS = 20
 
-/** The messages by which a shard comes back to its turn. */
-export interface ShardMessages {
-  $flush: (shard: number) => void
-  $ring: (shard: number) => void
-}
-
-/** The node that has claimed a shard. */
-export interface ShardOwner {
-  /** The claim has ended. */
-  over(shard: ClaimedShard): void
-  readonly codec: DataCodec
-  /** The entity of a key has an alarm that is due. */
-  ring(shard: ClaimedShard, key: string): void
-}
-
-/** The position of a client in its stream of requests. */
-interface Stream {
-  readonly number: number
-  next: number
-}
-
-/** A shard whose entities run on this node, until another claim. Requests of one turn go to its copies together. */
+/** A shard whose entities run on this node, until another claim. The storage gets the requests of one turn of the region together. */
 export class ClaimedShard {
+  readonly region: RegionNode
   readonly number: number
   readonly fence: number
+  /** The positions that it owns. They change only together with the fence. */
+  readonly spans: readonly Span[]
   /** By key. */
   readonly activations: Map<string, Activation> = new Map()
+  /** Records that no row has, of entities that have left memory. By key. */
+  readonly evicted: Map<string, Deduplication> = new Map()
+  /** By client. */
+  readonly streams: Map<string, Stream> = new Map()
+  readonly alarms: AlarmClock = new AlarmClock(this)
+  readonly outbox: Outbox
   /** Whether another node may run the entities. Nothing that was done here since the last confirmation may get out. */
   isOver = false
-  readonly alarms: AlarmClock
-  /** For all that entities save. */
-  readonly codec: DataCodec
-  readonly #ctx: Context<ShardMessages>
-  readonly #client: ShardClient
-  readonly #owner: ShardOwner
-  readonly #streams = new Map<string, Stream>()
-  #loads: Activation[] = []
-  #saves: Activation[] = []
+  /** That of the latest write that has succeeded. */
+  #revision: number
+  #loads: Load[] = []
+  #writers: Writer[] = []
+  #deletions: (readonly [row: string, done: () => void])[] = []
+  /** Outputs that wait for a confirmation of the fence: those for the next one, and those whose one is on its way. */
   #outputs: (() => void)[] = []
+  readonly #confirming: { readonly flush: number; readonly outputs: readonly (() => void)[] }[] = []
+  #flushes = 0
   #isAwake = false
   #versions = 0
 
-  constructor(ctx: Context<ShardMessages>, client: ShardClient, number: number, fence: number, owner: ShardOwner) {
-    this.#ctx = ctx
-    this.#client = client
+  /** Claims a shard, and reads its outbox. Rejects if the storage cannot be reached. */
+  static async claim(region: RegionNode, number: number): Promise<ClaimedShard> {
+    const fence = await region.shards.claim(number)
+    const rows: Row[] = []
+    for (let start = OUTBOX; ; ) {
+      const listing = { start, end: `${OUTBOX}${'\uffff'.repeat(520)}`, reverse: false, limit: PAGE_ROWS }
+      const page = await region.shards.list(number, listing)
+      rows.push(...page.rows)
+      if (page.next === null) return new ClaimedShard(region, number, fence, page.spans, rows)
+      start = page.next
+    }
+  }
+
+  private constructor(
+    region: RegionNode,
+    number: number,
+    fence: number,
+    spans: readonly Span[],
+    outbox: readonly Row[],
+  ) {
+    this.region = region
     this.number = number
     this.fence = fence
-    this.#owner = owner
-    this.codec = owner.codec
-    this.alarms = new AlarmClock(ctx, number, client, (key) => owner.ring(this, key))
+    this.spans = spans
+    this.#revision = fence
+    this.outbox = new Outbox(this, outbox)
   }
 
-  /** Whether a request is the next one of its client. If not, an earlier one was lost, and the client repeats them in order. */
-  accepts(client: string, stream: number, place: number): boolean {
-    let known = this.#streams.get(client)
-    if (known === undefined || known.number < stream) {
-      known = { number: stream, next: 0 }
-      this.#streams.set(client, known)
+  /** Begins to deliver messages and alarms. */
+  start(): void {
+    this.outbox.start()
+    this.alarms.set(0)
+  }
+
+  /** Drops the records and streams that nobody needs. */
+  tidy(wallMs: number): void {
+    for (const [key, requests] of this.evicted) {
+      requests.prune(wallMs, this.settledOf)
+      if (!requests.hasUnsaved) this.evicted.delete(key)
     }
-    if (known.number !== stream || known.next !== place) return false
-    known.next++
-    return true
+    const { regions, self } = this.region.router
+    if (this.streams.size <= regions.length + 1) return
+    for (const { client, held } of this.streams.values())
+      if (held.size === 0 && ![self!, ...regions].some(({ id }) => id.startsWith(`${client}/`)))
+        this.streams.delete(client)
   }
 
-  /** A text that no other activation of an entity has got, on any node. */
+  owns(key: string): boolean {
+    const position = positionOf(key)
+    for (const span of this.spans) if (isIn(span, position)) return true
+    return false
+  }
+
+  activationOf(key: string): Activation {
+    let activation = this.activations.get(key)
+    if (activation === undefined) {
+      activation = new Activation(this, key)
+      this.activations.set(key, activation)
+    }
+    return activation
+  }
+
+  streamOf(client: string): Stream {
+    let stream = this.streams.get(client)
+    if (stream === undefined) {
+      stream = new Stream(client)
+      this.streams.set(client, stream)
+    }
+    return stream
+  }
+
+  /** The number below which a client repeats no request. */
+  readonly settledOf = (client: string): number => this.streams.get(client)?.settled ?? 0
+
+  /** A string that no other activation of an entity has got, on any node. */
   nextVersion(): string {
     return `${this.fence}.${++this.#versions}`
   }
 
-  load(activation: Activation): void {
-    this.#loads.push(activation)
-    this.#wake()
-  }
-
-  save(activation: Activation): void {
-    this.#saves.push(activation)
-    this.#wake()
-  }
-
-  /** The events of an entity after that number. */
-  async events(key: string, after: number): Promise<readonly NumberedEvent<unknown>[]> {
-    const [start, end] = [eventRow(key, after + 1), eventRow(key, Number.MAX_SAFE_INTEGER)]
-    const page = (await this.#client.ask('read', { kind: 'list', start, end, reverse: false, limit: 1_000 })) as Page
-    return page.rows.map(([row, { value }]) => ({
-      number: numberAt(row, row.length - 4),
-      event: this.codec.decode(value),
-    }))
-  }
-
-  /** Calls `output` if the claim is still valid then. It must rest on saved state. */
-  confirm(output: () => void): void {
-    this.#outputs.push(output)
-    this.#wake()
+  /** Calls `task` later, unless the claim has ended. */
+  after(delayMs: number, task: () => void): Cancellable {
+    return this.region.types.system.after(delayMs, () => {
+      if (!this.isOver) task()
+    })
   }
 
   end(): void {
     if (this.isOver) return
     this.isOver = true
     this.alarms.end()
-    this.#owner.over(this)
+    const moved = new MovedError('another node may run the entity now')
+    for (const { held } of this.streams.values()) for (const request of held.values()) request.move(moved)
+    for (const activation of this.activations.values()) activation.end(moved)
+    this.activations.clear()
+    this.region.claims.ended(this)
+  }
+
+  // Storage
+
+  /** Reads a row as this claim has left it. Whatever rests on it is confirmed or fenced later. */
+  load(load: Load): void {
+    this.#loads.push(load)
+    this.#wake()
+  }
+
+  /** The rows from `start` up to before `end`. It ends early with the claim, and throws if the storage cannot be reached. */
+  async *rows(start: string, end: string): AsyncGenerator<Row, void, undefined> {
+    for (let next: string | null = start; next !== null; ) {
+      const page = await this.region.shards.list(this.number, { start: next, end, reverse: false, limit: PAGE_ROWS })
+      for (const row of page.rows) {
+        if (this.isOver) return
+        yield row
+      }
+      next = page.next
+    }
+  }
+
+  save(writer: Writer): void {
+    this.#writers.push(writer)
+    this.#wake()
+  }
+
+  /** Deletes a row soon. */
+  delete(row: string, done: () => void): void {
+    if (this.#deletions.push([row, done]) === 1) this.after(DELETE_MS, () => this.#wake())
+  }
+
+  /** Calls `output` if the claim is still valid at a moment after this call. Otherwise the claim ends. */
+  confirm(output: () => void = () => {}): void {
+    this.#outputs.push(output)
+    this.#wake()
   }
 
   #wake(): void {
     if (this.#isAwake || this.isOver) return
     this.#isAwake = true
-    this.#ctx.self.tell('$flush', this.number)
-  }
-
-  /** Looks for alarms. */
-  ring(): void {
-    if (this.isOver) return
-    this.alarms.ring().catch(() => {
-      if (!this.isOver && !this.#ctx.signal.aborted) this.alarms.set(this.#ctx.clock.wall() + ALARM_RETRY_MS)
-    })
+    this.region.flushSoon(this)
   }
 
   /** Sends what was asked for since the last time. */
   flush(): void {
     this.#isAwake = false
     if (this.isOver) return
-    const [loads, saves, outputs] = [this.#loads, this.#saves, this.#outputs]
-    this.#loads = []
-    this.#saves = []
-    this.#outputs = []
-    for (let first = 0; first < loads.length; first += MAX_LOADS) this.#load(loads.slice(first, first + MAX_LOADS))
-    if (saves.length > 0) this.#save(saves)
-    if (outputs.length > 0) this.#confirm(outputs)
-  }
-
-  #load(activations: readonly Activation[]): void {
-    const keys = activations.map(({ row }) => row)
-    this.#client.ask('read', { kind: 'get', keys, maxBytes: MAX_BYTES }).then(
-      (answer) => {
-        if (this.isOver) return
-        const found = answer as Found
-        // A transfer has ended the claim.
-        if ('elsewhere' in found) return this.end()
-        for (const [i, activation] of activations.entries())
-          if (i < found.rows.length) activation.loaded(found.rows[i]!)
-          else this.load(activation)
-      },
-      () => this.#later(() => this.#loads.push(...activations)),
-    )
-  }
-
-  #save(activations: readonly Activation[]): void {
-    let some: Activation[] = []
-    let batches: (readonly Change[])[] = []
+    const flush = ++this.#flushes
+    for (const loads of chunksOf(this.#loads.splice(0))) this.#load(loads)
+    if (this.#outputs.length > 0) {
+      this.#confirming.push({ flush, outputs: this.#outputs })
+      this.#outputs = []
+      this.#confirm(flush)
+    }
+    for (const deletions of chunksOf(this.#deletions.splice(0)))
+      this.#writers.push({
+        batch: () => deletions.map(([key]) => ({ key, value: null })),
+        saved: () => {
+          for (const [, done] of deletions) done()
+        },
+        conflicted: () => {},
+      })
+    let writers: Writer[] = []
+    let batches: Batch[] = []
     let bytes = 0
-    for (const activation of activations) {
-      const changes = activation.changes()
-      const size = changes.reduce((sum, { key, value }) => sum + key.length + (value?.length ?? 0), 0)
-      if (bytes > 0 && bytes + size > MAX_BYTES) {
-        this.#write(some, batches)
-        some = []
+    for (const writer of this.#writers.splice(0)) {
+      const batch = writer.batch()
+      let size = 0
+      for (const { key, value } of batch) size += bytesOfChange(key, value?.length ?? 0)
+      if (bytes > 0 && bytes + size > OPERATION_BYTES) {
+        this.#write(flush, writers, batches)
+        writers = []
         batches = []
         bytes = 0
       }
-      some.push(activation)
-      batches.push(changes)
+      writers.push(writer)
+      batches.push(batch)
       bytes += size
     }
-    this.#write(some, batches)
+    if (writers.length > 0) this.#write(flush, writers, batches)
   }
 
-  #write(activations: readonly Activation[], batches: readonly (readonly Change[])[]): void {
-    const operation: RowOperation = { kind: 'write', nowMs: this.#ctx.clock.wall(), batches, fence: this.fence }
-    this.#client.ask('write', operation).then(
-      (answer) => {
+  #load(loads: readonly Load[]): void {
+    const keys = loads.map(({ row }) => row)
+    this.region.shards.get(this.number, keys, this.#revision).then(
+      (found) => {
         if (this.isOver) return
-        const results = answer as readonly BatchResult[]
-        for (const [i, activation] of activations.entries()) {
-          const result = results[i]!
-          if ('revision' in result) activation.saved(result.revision)
-          // An earlier attempt without an answer has been done, or the row has expired: nobody else writes it.
-          else if ('conflict' in result) activation.saveAgain(result.conflict.revision)
-          else return this.end()
-        }
+        // A transfer has ended the claim.
+        if ('elsewhere' in found) return this.end()
+        for (const [i, load] of loads.entries())
+          if (i < found.rows.length) load.loaded(found.rows[i]!)
+          else this.load(load)
       },
-      () => this.#later(() => activations.forEach((activation) => void activation.saveAgain())),
+      () => this.after(RETRY_MS, () => this.#load(loads)),
     )
   }
 
-  #confirm(outputs: readonly (() => void)[]): void {
-    this.#client.ask('read', { kind: 'fence' }).then(
-      (fence) => {
-        if (this.isOver) return
-        if (fence !== this.fence) return this.end()
-        for (const output of outputs) output()
-      },
-      () => this.#later(() => outputs.forEach((output) => void this.#outputs.push(output))),
+  #write(flush: number, writers: readonly Writer[], batches: readonly Batch[]): void {
+    this.region.shards.write(this.number, this.fence, batches).then(
+      (results) => this.#written(flush, writers, results),
+      () => this.after(RETRY_MS, () => this.#write(flush, writers, batches)),
     )
   }
 
-  /** The shard lacks a majority of its copies now. */
-  #later(again: () => void): void {
-    if (this.isOver || this.#ctx.signal.aborted) return
-    again()
-    if (this.#isAwake) return
-    this.#isAwake = true
-    this.#ctx.after(RETRY_MS, '$flush', this.number)
+  #written(flush: number, writers: readonly Writer[], results: readonly BatchResult[]): void {
+    if (results.some((result) => !('revision' in result || 'conflict' in result))) this.end()
+    if (this.isOver) return
+    this.#confirmed(flush)
+    for (const result of results) if ('revision' in result) this.#revision = Math.max(this.#revision, result.revision)
+    for (const [i, result] of results.entries())
+      if ('revision' in result) writers[i]!.saved(result.revision)
+      else if ('conflict' in result) writers[i]!.conflicted(result.conflict.revision)
   }
+
+  #confirm(flush: number): void {
+    this.region.shards.fence(this.number).then(
+      (fence) => (fence === this.fence ? this.#confirmed(flush) : this.end()),
+      () => this.after(RETRY_MS, () => (this.#confirming[0]?.flush ?? Infinity) <= flush && this.#confirm(flush)),
+    )
+  }
+
+  /** The fence was valid after a flush, and so after all earlier ones. Releasing their outputs too keeps all in order. */
+  #confirmed(flush: number): void {
+    while (!this.isOver && this.#confirming.length > 0 && this.#confirming[0]!.flush <= flush)
+      for (const output of this.#confirming.shift()!.outputs) output()
+  }
+}
+
+function* chunksOf<T>(items: readonly T[]): Generator<readonly T[]> {
+  for (let first = 0; first < items.length; first += MAX_ROWS) yield items.slice(first, first + MAX_ROWS)
 }

@@ -1,7 +1,12 @@
-import type { DataCodec, Deferred, TerminationReason } from '@troupe/core'
-import type { HeldRequest } from './activation.ts'
+import type { TerminationReason } from '@troupe/core'
+import type { Origin } from '@troupe/core/internal'
+import { fail, type Outcome } from '../storage/outcome.ts'
+import type { EntityTypes } from '../types.ts'
+import { digestOf } from '../values.ts'
+import type { Activation } from './activation.ts'
+import { Inbound } from './inbound.ts'
 
-/** The last answer that a follower has seen: the version of the state, and a digest of the answer. */
+/** The last answer that a follower has seen: the version of the entity, and a digest of the answer. */
 export type Seen = readonly [version: string, digest: string | null]
 
 /** An answer that has changed. */
@@ -11,120 +16,123 @@ export type Shown = readonly [seen: Seen, answer: unknown]
 export interface Follower {
   /** Null to wait until the entity has no state. The answer is a {@link TerminationReason}. */
   readonly name: string | null
-  readonly payload: unknown
+  /** Encoded. */
+  readonly payload: Uint8Array
   /** Null for the first time. */
-  readonly seen: Seen | null
-  /** In ms of the system's clock. Then the answer is null, and the follower comes again. */
+  seen: Seen | null
+  /** In ms of the system's clock. If it still waits for a change then, its answer is null, and it comes again. */
   readonly untilMs: number
-  readonly reply: Deferred<Shown | null>
+  readonly origin: Origin
 }
 
-/** The entity that is followed. */
-interface Followed {
-  readonly isLoaded: boolean
-  readonly hasState: boolean
-  receive(request: HeldRequest, isRepeated: boolean): void
-  release(output: () => void): void
+/** One evaluation of a followed message, for all equal followers that come before its turn. */
+export class Query extends Inbound {
+  readonly id: string
+  readonly followers: Follower[] = []
+  /** That of the entity when the turn began. */
+  version = ''
+  readonly #all: Followers
+
+  constructor(all: Followers, id: string, name: string) {
+    super(name, id)
+    this.#all = all
+    this.id = id
+  }
+
+  payload(types: EntityTypes): unknown {
+    return types.decode(this.followers[0]!.payload)
+  }
+
+  override remainingMs(): number {
+    return this.followers.at(-1)!.origin.remainingMs() ?? 0
+  }
+
+  respond(outcome: Outcome | null, types: EntityTypes): void {
+    this.#all.evaluated(this, outcome, types)
+  }
 }
 
-/** The followers of an entity on the node that runs it. After each change of the state they ask again. */
+/** The followers of an entity on the node that runs it. Each committed change of its state or events has them evaluated again. */
 export class Followers {
-  readonly #entity: Followed
-  readonly #codec: DataCodec
+  readonly #entity: Activation
   /** Different for each activation of an entity. */
   readonly #prefix: string
   #changes = 0
+  /** Followers that have seen the current version. */
   #waiting: Follower[] = []
+  /** Evaluations whose turn has not begun, by id. */
+  readonly #queued = new Map<string, Query>()
+  readonly #open = new Set<Query>()
 
-  constructor(entity: Followed, codec: DataCodec, prefix: string) {
+  constructor(entity: Activation) {
     this.#entity = entity
-    this.#codec = codec
-    this.#prefix = prefix
+    this.#prefix = entity.shard.nextVersion()
   }
 
   get isEmpty(): boolean {
     return this.#waiting.length === 0
   }
 
-  add(follower: Follower): void {
-    if (!this.#entity.isLoaded || follower.seen?.[0] === this.#version) this.#waiting.push(follower)
-    else if (follower.name === null) this.#awaitEnd(follower, 'not-found')
-    else this.#ask(follower, follower.name)
-  }
-
-  loaded(): void {
-    for (const follower of this.#take()) this.add(follower)
-  }
-
-  /** The entity has changed its state. */
-  changed(): void {
-    this.#changes++
-    for (const follower of this.#take())
-      if (follower.name === null) this.#awaitEnd(follower, 'stopped')
-      else this.add(follower)
-  }
-
-  #take(): readonly Follower[] {
-    const waiting = this.#waiting
-    this.#waiting = []
-    return waiting
-  }
-
-  /** Answers long polls that have expired: their followers may have gone. */
-  look(nowMs: number): void {
-    if (!this.#waiting.some(({ untilMs }) => untilMs <= nowMs)) return
-    for (const follower of this.#take())
-      if (follower.untilMs > nowMs) this.#waiting.push(follower)
-      else follower.reply.resolve(null)
-  }
-
-  end(reason: Error): void {
-    for (const { reply } of this.#take()) reply.reject(reason)
-  }
-
   get #version(): string {
     return `${this.#prefix}.${this.#changes}`
   }
 
-  #awaitEnd(follower: Follower, reason: TerminationReason): void {
-    if (this.#entity.hasState) this.#waiting.push(follower)
-    else this.#entity.release(() => follower.reply.resolve([[this.#version, null], reason]))
-  }
-
-  #ask(follower: Follower, name: string): void {
-    const { payload, untilMs, reply } = follower
-    // The handler sees this state, or a later one: then the follower asks once more.
-    const version = this.#version
-    const answered = (answer: unknown): void => {
-      const digest = digestOf(answer, this.#codec)
-      const seen = [version, digest] as const
-      if (digest === null || digest !== follower.seen?.[1]) reply.resolve([seen, answer])
-      else this.add({ ...follower, seen })
+  /** @param reason the answer to a watcher if the entity has no state */
+  add(follower: Follower, reason: TerminationReason = 'not-found'): void {
+    const { row } = this.#entity
+    const { name, payload, seen, origin } = follower
+    if (row === null || seen?.[0] === this.#version || (name === null && row.state !== null))
+      this.#waiting.push(follower)
+    else if (name === null) this.#entity.release(() => origin.settle([[this.#version, null], reason]))
+    else {
+      const id = `${digestOf(payload)} ${name}`
+      const queued = this.#queued.get(id)
+      const query = queued ?? new Query(this, id, name)
+      query.followers.push(follower)
+      if (queued !== undefined) return
+      this.#queued.set(id, query)
+      this.#open.add(query)
+      // A change is shown before further messages are handled. A new follower comes after what its node has sent before.
+      this.#entity.enqueue(query, seen !== null)
     }
-    this.#entity.receive(
-      {
-        ...{ client: '', number: 0, answered: 0, name, payload, untilMs, isHandled: false, follower },
-        reply: { resolve: answered, reject: (error) => reply.reject(error) },
-      },
-      false,
-    )
   }
-}
 
-/** @returns null for a value without an encoding, such as a ref to an actor */
-function digestOf(answer: unknown, codec: DataCodec): string | null {
-  let bytes: Uint8Array
-  try {
-    bytes = codec.encode(answer)
-  } catch {
-    return null
+  /** The entity is loaded, or has changed. */
+  changed(reason: TerminationReason): void {
+    this.#changes++
+    for (const follower of this.#waiting.splice(0)) this.add(follower, reason)
   }
-  // FNV-1a twice: with 32 bits alone, one change in 4 billion would be missed.
-  let [a, b] = [0x811c9dc5, 0x2f0b4c47]
-  for (const byte of bytes) {
-    a = Math.imul(a ^ byte, 0x01000193)
-    b = Math.imul(b ^ byte, 0x5bd1e995)
-    b ^= b >>> 15
+
+  /** The turn of an evaluation begins. */
+  begin(query: Query): void {
+    if (this.#queued.get(query.id) === query) this.#queued.delete(query.id)
+    query.version = this.#version
   }
-  return `${bytes.length}.${a >>> 0}.${b >>> 0}`
+
+  evaluated(query: Query, outcome: Outcome | null, types: EntityTypes): void {
+    if (!this.#open.delete(query)) return
+    if (this.#queued.get(query.id) === query) this.#queued.delete(query.id)
+    const digest = outcome instanceof Uint8Array ? digestOf(outcome) : null
+    for (const follower of query.followers) {
+      const isSame = digest !== null && digest === follower.seen?.[1]
+      follower.seen = [query.version, digest]
+      if (isSame) this.add(follower)
+      else if (outcome === null) follower.origin.settle(null)
+      else if (outcome instanceof Uint8Array) follower.origin.settle([follower.seen, types.decode(outcome)])
+      else fail(follower.origin, outcome)
+    }
+  }
+
+  /** Answers long polls that have expired: their followers may have gone. */
+  expire(nowMs: number): void {
+    for (const follower of this.#waiting.splice(0))
+      if (follower.untilMs > nowMs) this.#waiting.push(follower)
+      else follower.origin.settle(null)
+  }
+
+  end(moved: Error): void {
+    const evaluated = [...this.#open].flatMap(({ followers }) => followers)
+    this.#open.clear()
+    for (const { origin } of [...this.#waiting.splice(0), ...evaluated]) origin.fail(moved, 'refused')
+  }
 }

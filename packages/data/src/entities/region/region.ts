@@ -2,322 +2,331 @@ import {
   type Actor,
   type AnyRef,
   actor,
-  alwaysRestart,
   alwaysResume,
   type ChildFailed,
+  type Clock,
   type Context,
-  type DataCodec,
-  type Deferred,
-  type Forwarded,
+  NotSerializableError,
   type Protocol,
   type Ref,
   type Supervision,
 } from '@troupe/core'
-import type { KeyedActor } from '@troupe/core/internal'
-import { groupName, rangeAt, type ShardMap } from '../../control/shard-map.ts'
-import type { Replication } from '../../replication/replication.ts'
+import { type KeyedActor, type Origin, spawnedActor, warnLimited } from '@troupe/core/internal'
+import type { Span } from '../../rows/operations.ts'
+import { isIn } from '../../rows/ownership.ts'
 import type { Entity } from '../entity.ts'
 import {
   type Claim,
   type EntityRequest,
+  entityAt,
   type FollowRequest,
   MovedError,
-  pathOf,
-  positionOf,
   type Region,
   regionProtocol,
+  TELL,
 } from '../messages.ts'
 import type { Router } from '../router.ts'
-import { entityActor } from '../turn/entity-actor.ts'
-import { Activation, type ActivationHost, type EntityActor } from './activation.ts'
-import { ClaimedShard, type ShardClient, type ShardMessages, type ShardOwner } from './claimed-shard.ts'
-import type { Shown } from './followers.ts'
+import type { Mark } from '../storage/inbox.ts'
+import type { Shards } from '../storage/shards.ts'
+import { entityActor, supervisionOf } from '../turn/entity-actor.ts'
+import type { Runner } from '../turn/runner.ts'
+import type { EntityTypes } from '../types.ts'
+import { copyOf } from '../values.ts'
+import { canRun, type Need } from './abilities.ts'
+import type { Activation } from './activation.ts'
+import type { ClaimedShard } from './claimed-shard.ts'
+import { Claims } from './claims.ts'
+import { chase } from './cycles.ts'
+import { Delivery, Request } from './inbound.ts'
 
 export interface RegionOptions {
-  readonly name: string
-  readonly replicate: Replication
+  readonly definition: Entity<never>
+  readonly shards: Shards
+  readonly router: Router
+  /** Whether this node runs entities. */
+  readonly runsEntities: boolean
   /** How long an entity without messages stays in memory. */
   readonly idleMs: number
   /** The number of entities above which the least recently used ones leave memory. */
   readonly maxActive: number
 }
 
-/** The messages of a region, with those of its own node. */
-export interface LocalRegion extends Region {
-  $map: (map: ShardMap) => void
-  /** This node leads a shard, or has ceased to do so. */
-  $leads: (shard: readonly [number: number, isLeading: boolean]) => void
-  /** The entities of this node whose keys begin so, for consoles. */
-  $find: (wanted: readonly [prefix: string, limit: number]) => readonly KeyedActor[]
-}
-
-interface Inner extends LocalRegion, ShardMessages {
-  $claim: (shard: number) => void
+interface Inner extends Region {
   $regions: (refs: readonly Ref<Region>[]) => void
+  $flush: (shard: number) => void
   $sweep: () => void
 }
 
 /** How long a follower waits for a change before it has to come again. */
 const FOLLOWED_MS = 10_000
-/** How long to wait before a shard is claimed again. */
-const RETRY_MS = 50
+/** How often expired requests and records are dropped. */
+const TIDY_MS = 1_000
+/** How long another region may take for a question. */
+const PEER = { timeoutMs: 1_000 } as const
 
-/** Runs the entities of the shards that a node leads, and finds those on other nodes. */
-export function region(entity: Entity<never>, options: RegionOptions, router: Router): Actor<LocalRegion> {
-  const token: Protocol<Inner> = { id: regionProtocol(options.name).id }
-  return actor(
-    token,
-    (ctx) => {
-      const node = new RegionNode(ctx, entity, options, router)
-      ctx.register(token)
-      ctx.subscribe<Region>(token, '$regions')
-      ctx.every(Math.min(options.idleMs / 4, 1_000), '$sweep')
-      return {
-        $request: (request) => node.request(request),
-        $follow: (request) => node.follow(request),
-        $claimed: (claim) => node.heard(claim),
-        $claims: (asker) => node.introduce(asker),
-        $map: (map) => node.adopt(map),
-        $leads: ([shard, isLeading]) => node.lead(shard, isLeading),
-        $find: ([prefix, limit]) => node.find(prefix, limit),
-        $flush: (shard) => node.claimed.get(shard)?.flush(),
-        $ring: (shard) => node.claimed.get(shard)?.ring(),
-        $claim: (shard) => node.claim(shard),
-        $regions: (refs) => node.meet(refs),
-        $sweep: () => node.sweep(),
-        childFailed: ({ ref }: ChildFailed) => node.ended(ref),
-      }
-    },
-    { supervise: alwaysResume },
-  )
-}
-
-class RegionNode implements ShardOwner {
-  readonly #ctx: Context<Inner>
+/** Runs the entities of one type that are in the shards which this node has claimed. */
+export class RegionNode {
+  readonly type: string
+  readonly types: EntityTypes
+  readonly definition: Entity<never>
+  readonly shards: Shards
+  readonly router: Router
+  readonly clock: Clock
+  readonly claims: Claims = new Claims(this)
   readonly #options: RegionOptions
-  readonly #router: Router
-  readonly #host: ActivationHost
-  #map: ShardMap | null = null
-  #regions: readonly Ref<Region>[] = []
-  readonly #led = new Set<number>()
-  readonly #claiming = new Set<number>()
-  readonly claimed: Map<number, ClaimedShard> = new Map()
-  readonly codec: DataCodec
-  readonly #clients = new Map<number, ShardClient>()
+  readonly #actor: Actor<object, Runner>
+  readonly #supervision: Supervision
+  #ctx: Context<Inner> | null = null
+  /** Aborted when the region is to stop. */
+  #signal: AbortSignal | null = null
+  #tidiedMs = 0
 
-  constructor(ctx: Context<Inner>, entity: Entity<never>, options: RegionOptions, router: Router) {
-    this.#ctx = ctx
+  constructor(options: RegionOptions) {
     this.#options = options
-    this.#router = router
-    this.codec = router.codec
-    const definition = entityActor(entity)
-    const supervise = withoutResume(entity.options?.supervise ?? alwaysRestart)
-    // Requests that an actor has not begun are given to the next one.
-    const onUndelivered = (): void => {}
-    this.#host = {
-      clock: ctx.clock,
-      traces: router.traces,
-      pathOf: (key) => pathOf(options.name, key),
-      start: (activation): Ref<EntityActor> => ctx.spawn(definition, { args: activation, supervise, onUndelivered }),
-      stop: (ref) => ctx.stop(ref),
+    this.definition = options.definition
+    this.shards = options.shards
+    this.router = options.router
+    this.type = options.router.type
+    this.types = options.router.types
+    this.clock = this.types.system.clock
+    this.#actor = entityActor(options.definition)
+    this.#supervision = supervisionOf(options.definition)
+  }
+
+  /** The actor of the region: the parent of the entities' actors, and the receiver of other nodes' messages. */
+  actor(): Actor<Region> {
+    const token: Protocol<Inner> = { id: regionProtocol(this.type).id }
+    const { claims, router } = this
+    return actor(
+      token,
+      (ctx) => {
+        this.#ctx = ctx
+        this.#signal = ctx.signal
+        ctx.register(token)
+        ctx.subscribe<Region>(token, '$regions')
+        ctx.every(Math.min(this.#options.idleMs / 4, TIDY_MS), '$sweep')
+        ctx.onStop(() => claims.endAll())
+        this.shards.start(claims)
+        // These answers outlive the handler, and cost less without a deferred reply.
+        const answered =
+          <T>(handle: (request: T, origin: Origin) => void) =>
+          (request: T): never => {
+            const origin = spawnedActor.takeOrigin(ctx.self)
+            if (origin !== null) handle(request, origin)
+            return undefined as never
+          }
+        return {
+          $request: answered((request: EntityRequest, origin) => this.#request(request, origin)),
+          $follow: answered((request: FollowRequest, origin) => this.#follow(request, origin)),
+          $delivered: answered(([shard, position, receiver], origin) =>
+            this.#delivered(shard, position, receiver, origin),
+          ),
+          $claimed: (claim) => claims.heard(claim),
+          $claims: (asker) => claims.introduce(asker),
+          $borrow: (shard) => claims.borrow(shard),
+          $runs: (shard) => claims.runs(shard),
+          $pending: (numbers) => router.pendingOf(numbers),
+          $canRun: ([key, need]) => this.#options.runsEntities && canRun(this.definition, this.types, key, need),
+          $probe: ([key, paths, messages]) => {
+            const activation = this.activationOf(key)
+            if (activation !== undefined) chase(activation, paths, messages)
+          },
+          $regions: (refs) => claims.meet(refs.filter(({ id }) => id !== ctx.self.id)),
+          $flush: (shard) => claims.claimed.get(shard)?.flush(),
+          $sweep: () => this.#sweep(),
+          // The supervision of an entity has stopped its actor.
+          childFailed: ({ ref }: ChildFailed) => {
+            const runner = this.activationOf(entityAt(ref.path)?.key ?? '')?.runner
+            if (runner?.actor === ref) runner.renew()
+          },
+        }
+      },
+      { supervise: alwaysResume },
+    )
+  }
+
+  get isStopping(): boolean {
+    return this.#signal?.aborted !== false
+  }
+
+  get hasPeers(): boolean {
+    return this.router.regions.length > 0
+  }
+
+  activationOf(key: string): Activation | undefined {
+    for (const { activations } of this.claims.claimed.values()) if (activations.has(key)) return activations.get(key)
+    return undefined
+  }
+
+  // Requests
+
+  /** The shard that a request is for; null if the sender has to look for it. */
+  #shardOf(number: number, fence: number, key: string): ClaimedShard | null {
+    const shard = this.claims.claimed.get(number)
+    if (shard === undefined || shard.fence !== fence) return null
+    if (shard.owns(key)) return shard
+    // The shard may have got that key, which has ended the claim.
+    shard.confirm()
+    return null
+  }
+
+  #request(request: EntityRequest, origin: Origin): void {
+    const [number, fence, client, streamNumber, place, id, answered, isRepeated, key, name, payload, trace] = request
+    const [settled = 0, mode = null] = [request[12], request[13]]
+    const shard = this.#shardOf(number, fence, key)
+    const stream = shard?.streamOf(client)
+    if (shard === null || stream?.accepts(streamNumber, place) !== true) {
+      origin.fail(new MovedError('the entity is on another node, or an earlier message was lost'), 'refused')
+      return
+    }
+    stream.settled = settled
+    const held = isRepeated ? stream.held.get(id)?.address : null
+    const address = { stream, number: id, origin }
+    if (held != null) held.origin = origin
+    else if (typeof mode === 'object' && mode !== null)
+      shard.activationOf(key).enqueue(new Delivery({ name, payload: payload as Uint8Array }, mode, trace, address))
+    else {
+      // The router of this node keeps the payload for another attempt.
+      const own = client === this.types.system.uid ? copyOf(payload) : payload
+      const message = new Request(name, own, trace, address, answered, mode === TELL)
+      shard.activationOf(key).request(message, isRepeated, typeof mode === 'string' ? mode : null)
     }
   }
 
-  // Shards
-
-  adopt(map: ShardMap): void {
-    this.#map = map
-    const numbers = new Set(map.shards.map(({ number }) => number))
-    for (const [number, client] of this.#clients) {
-      if (numbers.has(number)) continue
-      this.claimed.get(number)?.end()
-      this.#clients.delete(number)
-      this.#ctx.stop(client)
+  #follow([number, fence, key, name, payload, seen]: FollowRequest, origin: Origin): void {
+    const shard = this.#shardOf(number, fence, key)
+    if (shard === null) {
+      origin.fail(new MovedError('the entity is on another node'), 'refused')
+      return
     }
-    this.#router.adopt(map)
-    for (const number of this.#led) this.claim(number)
+    const untilMs = this.clock.now() + Math.min(FOLLOWED_MS, (origin.remainingMs() ?? 0) / 2)
+    try {
+      shard.activationOf(key).follow({ name, payload: this.types.encode(payload, String(name)), seen, untilMs, origin })
+    } catch (error) {
+      origin.fail(error as Error, 'refused')
+    }
   }
 
-  lead(shard: number, isLeading: boolean): void {
-    if (!isLeading) return void this.#led.delete(shard)
-    this.#led.add(shard)
-    this.claim(shard)
+  #delivered(number: number, position: string, receiver: string, origin: Origin): void {
+    const shard = this.claims.claimed.get(number)
+    const span = shard?.spans.find((one) => isIn(one, position))
+    if (span === undefined || shard?.outbox.has(receiver) !== false) origin.settle(null)
+    else shard.confirm(() => origin.settle(span))
   }
 
-  /** Makes this node run the entities of a shard that it leads. */
-  claim(number: number): void {
-    const isKnown = this.#map?.shards.some((shard) => shard.number === number) === true
-    if (!isKnown || !this.#led.has(number) || this.claimed.has(number) || this.#claiming.has(number)) return
-    this.#claiming.add(number)
-    const client = this.#clientOf(number)
-    client
-      .ask('write', { kind: 'claim' })
-      .then((fence) => {
-        const shard = new ClaimedShard(this.#ctx, client, number, fence as number, this)
-        this.claimed.set(number, shard)
-        shard.ring()
-        const claim: Claim = { shard: number, fence: fence as number, region: this.#ctx.self }
-        this.#router.follow(claim)
-        for (const region of this.#regions) region.tell('$claimed', claim)
-      })
-      .catch(() => this.#later(number))
-      .finally(() => this.#claiming.delete(number))
+  // For entities
+
+  spawn(runner: Runner): AnyRef {
+    return this.#ctx!.spawn(this.#actor, { args: runner, supervise: this.#supervision })
   }
 
-  #later(shard: number): void {
-    if (!this.#ctx.signal.aborted) this.#ctx.after(RETRY_MS, '$claim', shard)
+  stop(ref: AnyRef): void {
+    if (!this.isStopping) this.#ctx!.stop(ref)
   }
 
-  #clientOf(number: number): ShardClient {
-    const known = this.#clients.get(number)
-    if (known !== undefined) return known
-    const { name, replicate } = this.#options
-    const client: ShardClient = this.#ctx.spawn(replicate.client(groupName(name, this.#map!, number)))
-    this.#clients.set(number, client)
-    return client
+  flushSoon(shard: ClaimedShard): void {
+    if (!this.isStopping) this.#ctx!.self.tell('$flush', shard.number)
   }
 
-  over(shard: ClaimedShard): void {
-    this.claimed.delete(shard.number)
-    const moved = new MovedError('another node may run the entity now')
-    for (const activation of shard.activations.values()) activation.end(moved)
-    shard.activations.clear()
-    this.#later(shard.number)
+  /** Logs the 1st, 2nd, 4th line of a kind in a row, and so on. */
+  warn(line: string, kind: string): void {
+    warnLimited(this.types.system, line, undefined, `${this.type} ${kind}`)
+  }
+
+  /** The error of an encoder, with the entity and the value that it is about. */
+  named(error: unknown, what: string, path: string): unknown {
+    if (error instanceof NotSerializableError)
+      error.message = error.message.replace(
+        /^message ".*?" cannot be encoded: payload/s,
+        () => `${what} of ${path} cannot be encoded: value`,
+      )
+    return error
   }
 
   // Other nodes
 
-  meet(refs: readonly Ref<Region>[]): void {
-    const known = new Set(this.#regions.map(({ id }) => id))
-    this.#regions = refs.filter(({ id }) => id !== this.#ctx.self.id)
-    this.#router.regions = this.#regions
-    for (const region of this.#regions) if (!known.has(region.id)) this.introduce(region)
+  /** Has a node whose program has what this one lacks claim a shard. @returns false if there is none */
+  async lend(shard: ClaimedShard, key: string, need: Need): Promise<boolean> {
+    // The handlers may depend on the state. Two nodes with the same program would pass the shard back and forth.
+    if (!this.hasPeers || canRun(this.definition, this.types, key, need)) return false
+    // After an await no ask belongs to the entity.
+    await undefined
+    const offers = this.router.regions.map(async (region) => {
+      if (await region.ask('$canRun', [key, need], PEER)) return region
+      throw new Error('it cannot')
+    })
+    const region = await Promise.any(offers).catch(() => null)
+    if (region !== null && !shard.isOver) this.claims.lend(shard.number, region)
+    return region !== null
   }
 
-  introduce(asker: Ref<Region>): void {
-    for (const { number, fence } of this.claimed.values())
-      asker.tell('$claimed', { shard: number, fence, region: this.#ctx.self })
+  /** Those of the numbers whose requests a client may repeat; `gone` if it cannot be asked, `silent` if it does not answer. */
+  async pendingOf(
+    shard: ClaimedShard,
+    client: string,
+    numbers: readonly number[],
+  ): Promise<readonly number[] | 'gone' | 'silent'> {
+    const region = [this.router.self!, ...this.router.regions].find(({ id }) => id.startsWith(`${client}/`))
+    if (region === undefined || shard.streams.get(client)?.settled === 0) return 'gone'
+    return region.ask('$pending', numbers, PEER).catch(({ reason }) => (reason === 'unhandled' ? 'gone' : 'silent'))
   }
 
-  heard(claim: Claim): void {
-    const own = this.claimed.get(claim.shard)
-    if (own !== undefined && own.fence < claim.fence) own.end()
-    this.#router.follow(claim)
-  }
-
-  // Entities
-
-  request(request: EntityRequest): Deferred<unknown> | Forwarded {
-    const [number, fence, client, stream, place, id, answered, isRepeated, key, name, payload, trace] = request
-    const shard = this.claimed.get(number)
-    if (
-      shard === undefined ||
-      shard.fence !== fence ||
-      !this.#isIn(key, number) ||
-      !shard.accepts(client, stream, place)
-    )
-      return this.#ctx.replyError(new MovedError('the entity is on another node, or an earlier message was lost'))
-    const untilMs = this.#ctx.clock.now() + (this.#ctx.remainingMs ?? Number.POSITIVE_INFINITY)
-    const reply = this.#ctx.reply<unknown>()
-    this.#activation(shard, key).receive(
-      { client, number: id, answered, name, payload, untilMs, reply, isHandled: false, follower: null, trace },
-      isRepeated,
-    )
-    return reply
-  }
-
-  follow([number, fence, key, name, payload, seen]: FollowRequest): Deferred<Shown | null> | Forwarded {
-    const shard = this.claimed.get(number)
-    if (shard === undefined || shard.fence !== fence || !this.#isIn(key, number))
-      return this.#ctx.replyError(new MovedError('the entity is on another node'))
-    const untilMs = this.#ctx.clock.now() + Math.min(FOLLOWED_MS, (this.#ctx.remainingMs ?? 0) / 2)
-    const reply = this.#ctx.reply<Shown | null>()
-    this.#activation(shard, key).follow({ name, payload, seen, untilMs, reply })
-    return reply
-  }
-
-  #activation(shard: ClaimedShard, key: string): Activation {
-    let activation = shard.activations.get(key)
-    if (activation === undefined) {
-      activation = new Activation(this.#host, shard, key)
-      shard.activations.set(key, activation)
+  /** Whether no outbox of a mark's span has a message for the entity at a path. False if that is not known. */
+  async isDelivered({ type, from, to }: Mark, receiver: string): Promise<boolean> {
+    const router = this.types.joined.get(type)?.router
+    for (let position: string | null = from; position !== null && (to === null || position < to); ) {
+      const claim: Claim | null | undefined = router?.claimAt(position)
+      if (claim?.version === undefined) return false
+      const span: Span | null = await claim.region
+        .ask('$delivered', [claim.shard, position, receiver])
+        .catch(() => null)
+      if (span === null) return false
+      position = span.to
     }
-    return activation
+    return true
   }
 
-  ring(shard: ClaimedShard, key: string): void {
-    this.#activation(shard, key).ring()
-  }
+  // Memory
 
-  #isIn(key: string, shard: number): boolean {
-    const map = this.#map
-    return map !== null && map.ranges[rangeAt(map, positionOf(key))]?.shard === shard
-  }
-
-  /** Looks at each entity once, and keeps few: there may be 100,000. */
-  find(prefix: string, limit: number): readonly KeyedActor[] {
-    const found: Activation[] = []
-    let exact: Activation | null = null
-    for (const { activations } of this.claimed.values()) {
-      for (const activation of activations.values()) {
-        if (!activation.key.startsWith(prefix)) continue
-        if (activation.key === prefix) exact = activation
-        else if (found.length < limit || activation.usedMs > found.at(-1)!.usedMs) {
-          const at = found.findIndex(({ usedMs }) => usedMs < activation.usedMs)
-          found.splice(at < 0 ? found.length : at, 0, activation)
-          if (found.length > limit) found.pop()
-        }
-      }
-    }
-    const nowMs = this.#ctx.clock.now()
-    return [...(exact === null ? [] : [exact]), ...found].slice(0, limit).map((activation) => activation.seenAt(nowMs))
-  }
-
-  /** The supervision of an entity has stopped its actor. */
-  ended(ref: AnyRef): void {
-    for (const { activations } of this.claimed.values())
-      for (const activation of activations.values()) if (activation.isOf(ref)) return activation.renew()
+  *#activations(): Generator<Activation> {
+    for (const { activations } of this.claims.claimed.values()) yield* activations.values()
   }
 
   /** Takes idle entities out of memory, and those that were used least recently if there are too many. */
-  sweep(): void {
+  #sweep(): void {
     const { idleMs, maxActive } = this.#options
-    const nowMs = this.#ctx.clock.now()
-    const oldestMs = nowMs - idleMs
+    const [nowMs, wallMs] = [this.clock.now(), this.clock.wall()]
+    // The timer may be a little early.
+    const isTidying = nowMs - this.#tidiedMs >= TIDY_MS - 10
+    if (isTidying) this.#tidiedMs = nowMs
     let count = 0
-    for (const { activations } of this.claimed.values()) {
-      for (const activation of activations.values()) {
-        activation.lookAtFollowers(nowMs)
-        if (activation.usedMs <= oldestMs) this.#passivate(activation)
+    for (const shard of this.claims.claimed.values()) {
+      for (const activation of shard.activations.values()) {
+        if (isTidying) activation.tidy(nowMs, wallMs)
+        if (activation.usedMs <= nowMs - idleMs) activation.evict(false)
       }
-      count += activations.size
+      if (isTidying) shard.tidy(wallMs)
+      count += shard.activations.size
     }
     if (count <= maxActive) return
-    const all = [...this.claimed.values()].flatMap(({ activations }) => [...activations.values()])
-    all.sort((a, b) => a.usedMs - b.usedMs)
-    for (const activation of all.slice(0, count - maxActive)) this.#passivate(activation)
+    for (const activation of [...this.#activations()].sort((a, b) => a.usedMs - b.usedMs))
+      if (activation.evict(true) && --count <= maxActive) return
   }
 
-  #passivate(activation: Activation): void {
-    if (!activation.isIdle) return
-    activation.shard.activations.delete(activation.key)
-    activation.end(new MovedError('the entity is idle'))
-  }
-}
-
-/** Restarts an entity where `supervision` would resume it: the failed handler may have changed a part of its state. */
-function withoutResume(supervision: Supervision): Supervision {
-  return {
-    ...supervision,
-    supervise() {
-      const supervisor = supervision.supervise()
-      const restarts = alwaysRestart.supervise()
-      return {
-        decide(failure) {
-          const decision = supervisor.decide(failure)
-          return decision.directive === 'resume' && failure.inSetup !== true ? restarts.decide(failure) : decision
-        },
+  /** The entities of this node whose keys begin so, for consoles. It keeps few at a time: there may be 100,000. */
+  find(prefix: string, limit: number): readonly KeyedActor[] {
+    const found: Activation[] = []
+    let exact: Activation | null = null
+    for (const activation of this.#activations()) {
+      if (!activation.key.startsWith(prefix)) continue
+      if (activation.key === prefix) exact = activation
+      else if (found.length < limit || activation.usedMs > found.at(-1)!.usedMs) {
+        const at = found.findIndex(({ usedMs }) => usedMs < activation.usedMs)
+        found.splice(at < 0 ? found.length : at, 0, activation)
+        if (found.length > limit) found.pop()
       }
-    },
+    }
+    const nowMs = this.clock.now()
+    return [...(exact === null ? [] : [exact]), ...found].slice(0, limit).map((activation) => activation.seenAt(nowMs))
   }
 }

@@ -1,50 +1,72 @@
 import type { Change } from '../../rows/operations.ts'
-import { eventRow } from '../messages.ts'
+import { bytesOfChange, eventRow } from './row-keys.ts'
 
-/** The events of an entity. Each one has a row of its own, saved together with the state that it leads to. */
+/** Numbers of events, both included. */
+export type EventRange = readonly [first: number, last: number]
+
+/**
+ * The events of an entity. Each one has a row of its own, saved together with the state that it leads to.
+ *
+ * Invariant: each stored event is in `first..last`, or in `garbage`. Reads see `first..last` only.
+ */
 export class EventLog {
   /** The number of the last event; 0 without any. */
   last: number
   /** The number of the latest events that are kept. */
   kept: number
-  /** The first event that may have a row. */
-  #first: number
-  #unsaved: readonly (readonly [number: number, event: Uint8Array])[] = []
-  /** All events up to this one are deleted, whatever is kept. */
-  #cleared = 0
-  /** The last event that is being saved, and the last one that is being deleted. */
-  #saving = { last: 0, over: 0 }
+  /** Events whose rows are still to be deleted. There may be too many for one write. */
+  garbage: readonly EventRange[]
+  /** The latest events, which no write has taken yet. */
+  #unsaved: Uint8Array[] = []
 
-  constructor(last: number, kept: number) {
+  constructor(last: number, kept: number, garbage: readonly EventRange[] = []) {
     this.last = last
     this.kept = kept
-    this.#first = Math.max(1, last - kept + 1)
+    this.garbage = garbage
   }
 
-  add(events: readonly Uint8Array[]): void {
-    this.#unsaved = [...this.#unsaved, ...events.map((event) => [++this.last, event] as const)]
+  get first(): number {
+    return Math.max(1, this.last - this.kept + 1)
   }
 
-  /** Has all events deleted. */
+  add(events: readonly Uint8Array[], kept: number): void {
+    const { first } = this
+    for (const event of events) this.#unsaved.push(event)
+    this.last += events.length
+    this.kept = kept
+    this.#discard(first, this.first - 1)
+  }
+
+  /** Deletes all events. The next one has the number 1. */
   clear(): void {
+    this.#discard(this.first, this.last)
     this.#unsaved = []
-    this.#cleared = this.last
+    this.last = 0
   }
 
-  /** The changes of rows since the last save, for the entity with `key`. */
-  changes(key: string): readonly Change[] {
-    const over = Math.max(this.#cleared, this.last - this.kept)
-    this.#saving = { last: this.last, over }
-    const changes: Change[] = []
-    for (let number = this.#first; number <= over; number++) changes.push({ key: eventRow(key, number), value: null })
-    for (const [number, value] of this.#unsaved) if (number > over) changes.push({ key: eventRow(key, number), value })
-    return changes
+  #discard(first: number, last: number): void {
+    if (first > last) return
+    const latest = this.garbage.at(-1)
+    if (latest?.[1] === first - 1) this.garbage = [...this.garbage.slice(0, -1), [latest[0], last]]
+    else this.garbage = [...this.garbage, [first, last]]
   }
 
-  /** The latest changes are done. */
-  saved(): void {
-    const { last, over } = this.#saving
-    this.#unsaved = this.#unsaved.filter(([number]) => number > last)
-    this.#first = Math.max(this.#first, over + 1)
+  /** Adds the changes since the last call to a write, and as many deletions as fit `spareBytes`. */
+  takeChanges(key: string, changes: Change[], spareBytes: number): void {
+    const { first, last } = this
+    const unsavedFrom = last - this.#unsaved.length + 1
+    let left = Math.floor(spareBytes / bytesOfChange(eventRow(key, 0), 0))
+    const garbage: EventRange[] = []
+    for (const [from, to] of this.garbage) {
+      let number = from
+      for (; number <= to && left > 0; number++, left--)
+        // After `clear` a new event may have taken the number of an old one.
+        if (number < first || number > last) changes.push({ key: eventRow(key, number), value: null })
+      if (number <= to) garbage.push([number, to])
+    }
+    this.garbage = garbage
+    for (const [i, value] of this.#unsaved.entries())
+      if (unsavedFrom + i >= first) changes.push({ key: eventRow(key, unsavedFrom + i), value })
+    this.#unsaved = []
   }
 }

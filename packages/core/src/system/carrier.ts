@@ -1,0 +1,186 @@
+import type { UnawaitedAsks } from '../actor/ask/answer.ts'
+import { type AskOptions, wrongWaitOptions } from '../actor/ask/ask.ts'
+import { Asker, NestedAsk, NO_TURN, turnOf } from '../actor/ask/nested-ask.ts'
+import type { Origin } from '../actor/ask/origin.ts'
+import { type Asked, PendingAsk } from '../actor/ask/pending-ask.ts'
+import type { Cell } from '../actor/cell/cell.ts'
+import { type LocalRef, SELF_ASK } from '../actor/cell/local-ref.ts'
+import { TracedHead } from '../actor/cell/tracing.ts'
+import type { ClusterRefs } from '../actor/cluster-ref.ts'
+import type { DeadLetter } from '../actor/dead-letter.ts'
+import { wrongName } from '../actor/protocol.ts'
+import type { AnyRef } from '../actor/ref.ts'
+import { ActorTimer } from '../actor/timer.ts'
+import { DataCodec } from '../codec/cbor.ts'
+import { MalformedFrameError } from '../errors.ts'
+import type { ActorSystem } from './actor-system.ts'
+import type { LocalSystem } from './local-system.ts'
+import { localOf } from './observation.ts'
+
+/**
+ * For packages that carry the messages of users inside their own messages, as entities do. It gives those messages what others get
+ * from the runtime: deadlines, traces, dead letters and reports.
+ */
+export class Carrier {
+  readonly #system: LocalSystem
+  /** Encodes what outlives all nodes: data, and cluster refs. */
+  readonly storedCodec: DataCodec
+
+  constructor(system: ActorSystem) {
+    this.#system = localOf(system)
+    this.storedCodec = new DataCodec((parts) => {
+      const ref = this.clusterRefs.find(parts)
+      if (ref !== null) return ref
+      throw new MalformedFrameError(`a ref to ${parts.path}, which this node has not joined`)
+    })
+  }
+
+  get clusterRefs(): ClusterRefs {
+    return this.#system.clusterRefs
+  }
+
+  get unawaited(): UnawaitedAsks {
+    return this.#system.unawaited
+  }
+
+  /** Encodes a payload with any refs. @returns a part of a larger buffer @throws {NotSerializableError} */
+  encode(value: unknown, message: string): Uint8Array {
+    return this.#system.cbor.encode(value, message)
+  }
+
+  decode(bytes: Uint8Array): unknown {
+    return this.#system.cbor.decode(bytes, (parts) => this.#system.refTo(parts))
+  }
+
+  /**
+   * Begins an ask as `ref.ask` does: in a handler it inherits the deadline, and ends with the actor.
+   *
+   * @param send carries the message to its target. It is not called for an ask that has ended already
+   * @param isOwn false for an ask that belongs to no actor, wherever it is made
+   */
+  ask(
+    target: AnyRef,
+    name: string,
+    options: AskOptions,
+    send: (ask: PendingAsk) => void,
+    isOwn = true,
+  ): Promise<never> {
+    const { askTimeoutMs, dispatcher, timers } = this.#system
+    const asked = new CarriedTarget(this.#system, target)
+    const wrong = typeof name === 'string' ? wrongWaitOptions('ask', options) : wrongName('ask', name)
+    if (wrong !== null) return new PendingAsk(asked, String(name), 0).refused(wrong)
+    const { timeoutMs = askTimeoutMs, signal } = options
+    const { running, head } = dispatcher
+    const ask =
+      isOwn && running instanceof Asker
+        ? new NestedAsk(asked, name, timeoutMs, running, turnOf(running, dispatcher))
+        : new PendingAsk(asked, name, timeoutMs)
+    const answer = ask.answer()
+    if (ask instanceof NestedAsk ? ask.startLocally(timers, head) : timers.addLazy(ask, timeoutMs))
+      dispatcher.lookSoon()
+    if (signal !== undefined) ask.listen(signal)
+    if (ask.settled) return answer
+    if (!(ask instanceof NestedAsk) || ask.asker.path !== target.path) send(ask)
+    // Only a handler that goes on waits for itself: one that ends may have piped the answer.
+    else
+      timers.after(0, () => {
+        if (ask.asker.pendingTurn === ask.turn) ask.giveUp('self-ask', SELF_ASK)
+        else if (!ask.settled) send(ask)
+      })
+    return answer
+  }
+
+  deadLetter({ reason, target, message, payload }: DeadLetter): void {
+    this.#system.undelivered(reason, target, message, payload, null)
+  }
+
+  /** Reports the event `ask-cycle`. */
+  foundCycle(paths: readonly string[], messages: readonly string[]): void {
+    this.#system.waits?.found(paths, messages)
+  }
+
+  /** The trace context to send with a message; undefined without one. */
+  traceOf(name: string, kind: 'tell' | 'ask', to: { readonly path: string }): Uint8Array | undefined {
+    return this.#system.tracing?.leaving(name, kind, to)?.bytes
+  }
+
+  /** Calls the handler of a message that has come with a trace context. @throws what the handler throws */
+  callTraced(name: string, path: string, trace: Uint8Array, handler: () => unknown): unknown {
+    const head = this.#system.tracing?.arrived(name, { path }, { bytes: trace, start: 0, end: trace.length })
+    return head instanceof TracedHead ? head.call(handler) : handler()
+  }
+
+  /** A task that belongs to the current trace, whenever it runs. */
+  bound(task: () => void): () => void {
+    return this.#system.tracing?.bound(task) ?? task
+  }
+}
+
+class CarriedTarget implements Asked {
+  readonly #system: LocalSystem
+  readonly #ref: AnyRef
+
+  constructor(system: LocalSystem, ref: AnyRef) {
+    this.#system = system
+    this.#ref = ref
+  }
+
+  get path(): string {
+    return this.#ref.path
+  }
+
+  get unawaited(): UnawaitedAsks {
+    return this.#system.unawaited
+  }
+
+  toString(): string {
+    return String(this.#ref)
+  }
+
+  nowMs(): number {
+    return this.#system.timers.nowMs()
+  }
+
+  answeredLate(message: string, endedMs: number): void {
+    this.#system.answeredLate(this.toString(), message, endedMs)
+  }
+}
+
+/** What a package may know about an actor that it has spawned on this node. */
+export interface SpawnedActor {
+  /** Takes over the answer to the current message, like `ctx.reply`. The caller has to end the ask, also when the actor stops. */
+  takeOrigin(ref: AnyRef): Origin | null
+  /** Whether messages wait for it, or it waits for answers. */
+  isOccupied(ref: AnyRef): boolean
+  /** Whether it waits for answers. */
+  isAsking(ref: AnyRef): boolean
+  /** Its children, watches and timers; only periodic timers with `areLasting`. */
+  resourcesOf(ref: AnyRef, areLasting?: boolean): readonly object[]
+  /** The asks that its pending handler has made, and that are not over. */
+  awaitedBy(ref: AnyRef): readonly { readonly target: string; readonly message: string }[]
+}
+
+export const spawnedActor: SpawnedActor = {
+  takeOrigin: (ref) => cellOf(ref).takeOrigin(),
+  isOccupied(ref) {
+    const cell = cellOf(ref)
+    return cell.queued + cell.stashed > 0 || cell.newestAsk !== null
+  },
+  isAsking: (ref) => cellOf(ref).newestAsk !== null,
+  resourcesOf(ref, areLasting = false) {
+    const { incarnation, children } = cellOf(ref)
+    const all = [...children, ...(incarnation?.senders ?? [])]
+    return areLasting ? all.filter((one) => !(one instanceof ActorTimer) || one.isPeriodic) : all
+  },
+  awaitedBy(ref) {
+    const { pendingTurn, newestAsk } = cellOf(ref)
+    const asks: NestedAsk[] = []
+    for (let ask = newestAsk; ask !== null && pendingTurn !== NO_TURN; ask = ask.older)
+      if (ask.turn === pendingTurn) asks.push(ask)
+    return asks
+  },
+}
+
+function cellOf(ref: AnyRef): Cell {
+  return (ref as LocalRef<never>).target as Cell
+}

@@ -1,0 +1,170 @@
+import {
+  type AskError,
+  type AskOptions,
+  type MessageName,
+  type OfferOptions,
+  type Payload,
+  type Reply,
+  SystemStoppedError,
+  type TerminationReason,
+} from '@troupe/core'
+import {
+  type ActorRef,
+  ClusterRef,
+  handOn,
+  type Origin,
+  type PendingAsk,
+  type Watcher,
+  type WireRef,
+} from '@troupe/core/internal'
+import { type EntityAskOptions, type FollowedRef, Live, wrongId } from './clients/live.ts'
+import { pathOf } from './messages.ts'
+import type { Seen, Shown } from './region/followers.ts'
+import type { Router } from './router.ts'
+import type { EntityTypes } from './types.ts'
+import { copyOf } from './values.ts'
+
+/** The uid of no actor. */
+const NOBODY = -1
+
+/**
+ * Reaches one entity, wherever it runs. Balancers, caches and `ctx.ask` take it like the ref of an actor. It names the entity, not a
+ * node: send it to other nodes and to clients, and keep it in the states of entities.
+ *
+ * `ctx.watch` tells when the entity is forgotten; at once (`not-found`) if it has saved no state.
+ */
+export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
+  /** The `name` of its entities. */
+  readonly type: string
+  readonly key: string
+  readonly #types: EntityTypes
+
+  constructor(types: EntityTypes, type: string, key: string) {
+    super()
+    this.#types = types
+    this.type = type
+    this.key = key
+  }
+
+  get path(): string {
+    return pathOf(this.type, this.key)
+  }
+
+  get family(): string {
+    return `entities/${this.type}`
+  }
+
+  get unawaited(): ActorRef<never>['unawaited'] {
+    return this.#types.carrier.unawaited
+  }
+
+  /** Undefined if this node has not joined the type. */
+  get #router(): Router | undefined {
+    return this.#types.joined.get(this.type)?.router
+  }
+
+  /**
+   * Sends a message and waits for the answer. It is sent again if the entity moves, and handled once.
+   *
+   * @returns rejects with {@link AskError}
+   */
+  ask<K extends MessageName<P>>(
+    name: K,
+    ...[payload, options]: [...payload: Payload<P, K>, options?: EntityAskOptions]
+  ): Promise<Reply<P, K>> {
+    const copy = copyOf(payload)
+    const all = options as EntityAskOptions | undefined
+    return this.#types.carrier.ask(this, name, waitOptionsOf(all), (ask) => this.carry(name, copy, ask, all?.id))
+  }
+
+  /** Sends an ask that has begun. @internal */
+  carry(name: string, payload: unknown, ask: PendingAsk, id?: string): void {
+    const router = this.#router
+    const wrong = wrongId(id)
+    if (wrong !== null) ask.reject('not-sent', 'not-serializable', wrong.message, { cause: wrong })
+    else if (router === undefined) ask.reject('not-sent', 'not-found', this.#notJoined)
+    else router.ask(this, name, payload, ask, id)
+  }
+
+  get #notJoined(): string {
+    return `this node has not joined the entities "${this.type}": call entities() for them on every node`
+  }
+
+  /** Sends a message. It has no deadline, is sent again if the entity moves, and is handled once. @returns true */
+  tell<K extends MessageName<P>>(name: K, ...rest: Payload<P, K>): boolean {
+    const payload = rest[0]
+    const router = this.#router
+    if (router !== undefined) router.tell(this, name, payload)
+    else this.#types.carrier.deadLetter({ reason: 'not-found', target: this.path, message: name, payload })
+    return true
+  }
+
+  /** Sends a message, and waits until it is handled. @returns rejects with {@link AskError} */
+  async offer<K extends MessageName<P>>(
+    name: K,
+    ...[payload, options]: [...payload: Payload<P, K>, options?: OfferOptions]
+  ): Promise<void> {
+    await this.ask(name, ...([payload, options] as never))
+  }
+
+  follow<K extends MessageName<P>>(name: K, ...payload: Payload<P, K>): Live<Reply<P, K>> {
+    const copy = copyOf(payload[0])
+    // Equal followers share a wait, and so its answer.
+    return new Live(this.#types.system, async (seen) => copyOf(await this.#next(name, copy, seen)))
+  }
+
+  #next(name: string | null, payload: unknown, seen: Seen | null): Promise<Shown | null> {
+    return this.#router?.polls.next(this.key, name, payload, seen) ?? Promise.reject(new Error(this.#notJoined))
+  }
+
+  deliver(name: string, payload: unknown, origin: Origin | null): void {
+    const timeoutMs = origin?.remainingMs() ?? null
+    if (origin === null || timeoutMs === null) {
+      this.tell(name as never, ...([payload] as never))
+      return
+    }
+    const copy = copyOf(payload)
+    this.#types.carrier
+      .ask(this, name, { timeoutMs }, (ask) => this.carry(name, copy, ask), false)
+      .then(
+        (answer) => origin.settle(answer),
+        (error: AskError) => handOn(origin, error, error.cause as Error | undefined),
+      )
+  }
+
+  addWatcher(watcher: Watcher): void {
+    const router = this.#router
+    if (router === undefined) watcher.terminated('not-found')
+    else void this.#watch(watcher, router.polls.watchers.add(watcher))
+  }
+
+  removeWatcher(watcher: Watcher): void {
+    this.#router?.polls.watchers.delete(watcher)
+  }
+
+  async #watch(watcher: Watcher, watchers: Set<Watcher>): Promise<void> {
+    // It has had a state if it did not end during the first request.
+    for (let known: TerminationReason | null = null; watchers.has(watcher); known = 'stopped') {
+      const shown = await this.#next(null, undefined, null)
+      if (shown !== null && watchers.delete(watcher)) watcher.terminated(known ?? (shown[1] as TerminationReason))
+    }
+  }
+
+  toClient(): WireRef {
+    try {
+      const front = this.#router?.fronts.of(this as never)
+      if (front !== undefined) return front.toWire()
+    } catch (error) {
+      if (!(error instanceof SystemStoppedError)) throw error
+    }
+    // Nothing can be asked through a node that stops, or lacks the type: this ref leads nowhere.
+    return ['', this.#types.system.uid, this.path, NOBODY]
+  }
+}
+
+/** The options without `id`. */
+export function waitOptionsOf(options: EntityAskOptions | undefined): AskOptions {
+  return options === undefined ? DEFAULTS : ({ timeoutMs: options.timeoutMs, signal: options.signal } as AskOptions)
+}
+
+const DEFAULTS: AskOptions = {}

@@ -1,0 +1,65 @@
+import { AskError } from '@troupe/core'
+import type { Watcher } from '@troupe/core/internal'
+import { pathOf } from './messages.ts'
+import type { Seen, Shown } from './region/followers.ts'
+import { isFinal, type Router } from './router.ts'
+import { positionOf } from './storage/row-keys.ts'
+import { digestOf } from './values.ts'
+
+/** Longer than a region has followers wait. */
+const POLL_MS = 30_000
+const RETRY_MS = 50
+
+/** The followers and watchers on one node, for one type of entities. Equal followers that have seen the same wait together. */
+export class LongPolls {
+  /** Actors that wait for the end of an entity. */
+  readonly watchers: Set<Watcher> = new Set()
+  readonly #router: Router
+  readonly #shared = new Map<string, Promise<Shown | null>>()
+
+  constructor(router: Router) {
+    this.#router = router
+  }
+
+  /**
+   * Waits until an entity has another answer to a message than the one that was seen last.
+   *
+   * @param name null to wait until the entity has no state
+   * @returns null if there was none for a while. Other callers may get the same object
+   */
+  async next(key: string, name: string | null, payload: unknown, seen: Seen | null): Promise<Shown | null> {
+    // A new follower gets the current answer, and a wait that has begun may end with an earlier one.
+    if (seen === null) return this.#poll(key, name, payload, seen)
+    const digest = digestOf(this.#router.types.carrier.encode(payload, String(name)))
+    const id = JSON.stringify([key, name, digest, seen])
+    const wait = this.#shared.get(id) ?? this.#poll(key, name, payload, seen).finally(() => this.#shared.delete(id))
+    this.#shared.set(id, wait)
+    return wait
+  }
+
+  async #poll(key: string, name: string | null, payload: unknown, seen: Seen | null): Promise<Shown | null> {
+    const router = this.#router
+    const { system } = router.types
+    // After an await no ask belongs to the actor that has called.
+    await undefined
+    const untilMs = system.clock.now() + POLL_MS
+    for (let timeoutMs = POLL_MS; timeoutMs > 0; timeoutMs = untilMs - system.clock.now()) {
+      const claim = router.claimAt(positionOf(key))
+      try {
+        if (claim !== null)
+          return await claim.region.ask('$follow', [claim.shard, claim.fence, key, name, payload, seen], { timeoutMs })
+      } catch (thrown) {
+        const { outcome, reason, cause } = thrown as AskError & { readonly cause?: Error }
+        // An unknown outcome is no reason to stop following: the message changes nothing.
+        const isRefused = outcome !== 'unknown' && isFinal({ outcome, reason, cause })
+        if (isRefused)
+          throw new AskError(pathOf(router.type, key), String(name), outcome, reason, cause?.message ?? reason, {
+            cause,
+          })
+      }
+      if (!router.isStopped) router.askForClaims()
+      await new Promise<void>((resolve) => void system.after(RETRY_MS, resolve))
+    }
+    return null
+  }
+}

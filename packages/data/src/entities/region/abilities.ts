@@ -1,0 +1,52 @@
+import type { Clock } from '@troupe/core'
+import type { Entity, EntityContext, StateOptions } from '../entity.ts'
+import { handlerOf } from '../turn/life.ts'
+import type { EntityTypes } from '../types.ts'
+import { copyOf } from '../values.ts'
+
+/** What the program of a node lacks to run an entity: a handler, a version of the state, or another type of entities. */
+export type Need = { readonly handler: string } | { readonly stateVersion: number } | { readonly type: string }
+
+/** Whether the program of this node has what an entity needs. */
+export function canRun(definition: Entity<never>, types: EntityTypes, key: string, need: Need): boolean {
+  if ('type' in need) return types.joined.has(need.type)
+  const trial = new Trial(key, types.system.clock)
+  try {
+    const handlers = definition.setup(trial.context)
+    return 'handler' in need ? handlerOf(handlers, need.handler) !== undefined : trial.stateVersion >= need.stateVersion
+  } catch {
+    return false
+  } finally {
+    for (const cleanUp of trial.cleanUps.reverse()) (async () => cleanUp())().catch(() => {})
+  }
+}
+
+/** Takes any call, and does nothing. */
+const INERT: unknown = /* @__PURE__ */ new Proxy(() => {}, {
+  apply: () => INERT,
+  get: (_, name) => (name === Symbol.toPrimitive ? () => '' : typeof name === 'symbol' ? undefined : INERT),
+})
+
+/** A run of a set-up for a new entity, with a context that saves, sends and starts nothing. Only a set-up says what it handles. */
+class Trial {
+  stateVersion = 0
+  readonly cleanUps: (() => unknown)[] = []
+  readonly context: EntityContext<never>
+
+  constructor(key: string, clock: Clock) {
+    const state = (initial: object, options?: StateOptions<object>): object => {
+      this.stateVersion = options?.version ?? 1
+      return copyOf(initial)
+    }
+    const known: Record<string | symbol, unknown> = {
+      ...{ key, clock, fence: 0, children: [], state },
+      events: (initial: object, _: unknown, options?: StateOptions<object>) => ({
+        state: state(initial, options),
+        add: INERT,
+        read: INERT,
+      }),
+      onStop: (cleanUp: () => unknown) => this.cleanUps.push(cleanUp),
+    }
+    this.context = new Proxy(known, { get: (_, name) => known[name] ?? INERT }) as unknown as EntityContext<never>
+  }
+}

@@ -1,0 +1,52 @@
+import type { Cancellable } from '@troupe/core'
+import { numberAt } from '../../rows/table.ts'
+import { ALARMS, keyOf } from '../storage/row-keys.ts'
+import type { ClaimedShard } from './claimed-shard.ts'
+
+/** Time between two polls of a shard with alarms. The wall clock may be set meanwhile. */
+const MAX_WAIT_MS = 60_000
+/** How soon an alarm whose handler has failed comes again. */
+const RETRY_MS = 1_000
+
+/** Wakes the entities of a shard at the times in its index of alarms. It has one timer for all of them. */
+export class AlarmClock {
+  readonly #shard: ClaimedShard
+  #timer: Cancellable | null = null
+  /** When the timer ends, by the wall clock. */
+  #atMs = Number.POSITIVE_INFINITY
+
+  constructor(shard: ClaimedShard) {
+    this.#shard = shard
+  }
+
+  /** The index has a row for that time. */
+  set(atMs: number): void {
+    if (atMs >= this.#atMs) return
+    this.#timer?.cancel()
+    this.#atMs = atMs
+    const waitMs = Math.min(MAX_WAIT_MS, atMs - this.#wallMs)
+    this.#timer = this.#shard.after(Math.max(0, Math.ceil(waitMs)), () => {
+      this.#atMs = Number.POSITIVE_INFINITY
+      this.#ring().catch(() => this.set(this.#wallMs + RETRY_MS))
+    })
+  }
+
+  get #wallMs(): number {
+    return this.#shard.region.clock.wall()
+  }
+
+  /** Wakes the entities whose time has come, again until their rows are gone, and waits for the next one. */
+  async #ring(): Promise<void> {
+    const nowMs = this.#wallMs
+    for await (const [row] of this.#shard.rows(ALARMS, `${ALARMS}\uffff`)) {
+      const atMs = numberAt(row, 1)
+      if (atMs > nowMs) return this.set(atMs)
+      this.set(nowMs + RETRY_MS)
+      this.#shard.activationOf(keyOf(row)).ring(atMs)
+    }
+  }
+
+  end(): void {
+    this.#timer?.cancel()
+  }
+}

@@ -1,0 +1,189 @@
+import type { Ref } from '@troupe/core'
+import type { Range } from '../../control/shard-map.ts'
+import type { Span } from '../../rows/operations.ts'
+import type { Claim, Region } from '../messages.ts'
+import type { ShardListener } from '../storage/shards.ts'
+import { ClaimedShard } from './claimed-shard.ts'
+import type { RegionNode } from './region.ts'
+
+/** How long to wait before a shard is claimed again. */
+const RETRY_MS = 50
+/** How often a claim is checked that may have ended unnoticed, and a node that has borrowed a shard. */
+const CHECK_MS = 500
+
+/**
+ * Decides which shards this node claims: those that are assigned to it, unless it has lent them to a node with another program, and
+ * those that it has borrowed.
+ */
+export class Claims implements ShardListener {
+  readonly claimed: Map<number, ClaimedShard> = new Map()
+  readonly #region: RegionNode
+  /** The positions of each shard, as the layout has them. */
+  #spans = new Map<number, Span[]>()
+  readonly #assigned = new Set<number>()
+  readonly #claiming = new Set<number>()
+  /** Assigned shards that another node runs. */
+  readonly #lent = new Map<number, Ref<Region>>()
+  readonly #borrowed = new Set<number>()
+  /** The highest fence of other nodes, by shard. */
+  readonly #newest = new Map<number, number>()
+  /** Claims whose positions differ from the layout. */
+  readonly #checked = new Set<ClaimedShard>()
+
+  constructor(region: RegionNode) {
+    this.#region = region
+  }
+
+  layout(shards: readonly number[], ranges: readonly Range[]): void {
+    this.#spans = new Map(shards.map((shard) => [shard, []]))
+    for (const [i, { from, shard }] of ranges.entries()) {
+      const spans = this.#spans.get(shard) ?? []
+      const first = spans.at(-1)?.to === from ? spans.pop()!.from : from
+      spans.push({ from: first, to: ranges[i + 1]?.from ?? null })
+    }
+    this.#region.router.adopt(ranges)
+    for (const shard of this.claimed.values())
+      if (this.#spans.has(shard.number)) this.#checkSpans(shard)
+      else shard.end()
+    for (const number of this.#assigned) this.#claimSoon(number, 0)
+  }
+
+  /** A split or a merge ends a claim without a word. In a quiet shard nothing else would notice, and its alarms would not come. */
+  #checkSpans(shard: ClaimedShard): void {
+    if (this.#checked.has(shard) || textOf(shard.spans) === textOf(this.#spans.get(shard.number) ?? [])) return
+    this.#checked.add(shard)
+    shard.confirm(() =>
+      shard.after(CHECK_MS, () => {
+        this.#checked.delete(shard)
+        this.#checkSpans(shard)
+      }),
+    )
+  }
+
+  assigned(number: number, isAssigned: boolean): void {
+    if (isAssigned === this.#assigned.has(number)) return
+    this.#lent.delete(number)
+    if (!isAssigned) {
+      this.#assigned.delete(number)
+      return
+    }
+    this.#assigned.add(number)
+    // Another node may have had it meanwhile.
+    this.claimed.get(number)?.confirm()
+    this.#claimSoon(number, 0)
+  }
+
+  /** By a timer, so that the claim is no ask of the actor that is running. */
+  #claimSoon(number: number, delayMs: number): void {
+    if (this.claimed.has(number)) return
+    this.#region.types.system.after(delayMs, () => {
+      if (this.#assigned.has(number) && !this.#lent.has(number)) void this.#claim(number)
+    })
+  }
+
+  async #claim(number: number): Promise<void> {
+    const region = this.#region
+    if (region.isStopping || !this.#spans.has(number) || this.runs(number)) return
+    this.#claiming.add(number)
+    const shard = await ClaimedShard.claim(region, number).catch(() => null)
+    this.#claiming.delete(number)
+    if (shard === null) return this.#claimSoon(number, RETRY_MS)
+    this.claimed.set(number, shard)
+    const newest = this.#newest.get(number) ?? 0
+    if (region.isStopping || !this.#spans.has(number) || newest > shard.fence) return shard.end()
+    shard.start()
+    this.#checkSpans(shard)
+    const claim = this.#claimOf(shard)
+    region.router.follow(claim)
+    for (const other of region.router.regions) other.tell('$claimed', claim)
+  }
+
+  #claimOf({ number, fence }: ClaimedShard): Claim {
+    return {
+      shard: number,
+      fence,
+      region: this.#region.router.self!,
+      version: 2,
+      isBorrowed: this.#borrowed.has(number),
+    }
+  }
+
+  /** Whether this node has claimed a shard, or is claiming it. */
+  runs(number: number): boolean {
+    return this.claimed.has(number) || this.#claiming.has(number)
+  }
+
+  /** A claim of this node has ended. */
+  ended(shard: ClaimedShard): void {
+    this.claimed.delete(shard.number)
+    this.#borrowed.delete(shard.number)
+    this.#checked.delete(shard)
+    this.#claimSoon(shard.number, RETRY_MS)
+  }
+
+  endAll(): void {
+    for (const shard of this.claimed.values()) shard.end()
+  }
+
+  // Other nodes
+
+  /** @param regions those of the other nodes */
+  meet(regions: readonly Ref<Region>[]): void {
+    const { router } = this.#region
+    const known = new Set(router.regions.map(({ id }) => id))
+    router.regions = regions
+    for (const region of regions) if (!known.delete(region.id)) this.introduce(region)
+    // A node may have claimed a shard, and ended before it could say so.
+    if (known.size > 0) for (const shard of this.claimed.values()) shard.confirm()
+  }
+
+  introduce(asker: Ref<Region>): void {
+    for (const shard of this.claimed.values()) asker.tell('$claimed', this.#claimOf(shard))
+  }
+
+  heard(claim: Claim): void {
+    const { shard, fence, region, isBorrowed } = claim
+    const own = this.claimed.get(shard)
+    const isNew = fence > Math.max(own?.fence ?? 0, this.#newest.get(shard) ?? 0)
+    if (isNew) this.#newest.set(shard, fence)
+    if (isNew && isBorrowed === true) this.#keepLent(shard, region)
+    if (isNew) own?.end()
+    this.#region.router.follow(claim)
+  }
+
+  /** Has another node claim a shard. It keeps the shard until it ends, or until the shard is assigned to another node. */
+  lend(number: number, region: Ref<Region>): void {
+    this.#keepLent(number, region)
+    region.tell('$borrow', number)
+  }
+
+  borrow(number: number): void {
+    if (this.runs(number)) return
+    if (this.#assigned.has(number)) this.#lent.delete(number)
+    else this.#borrowed.add(number)
+    void this.#claim(number)
+  }
+
+  #keepLent(number: number, region: Ref<Region>): void {
+    if (!this.#assigned.has(number)) return
+    const isPolled = this.#lent.has(number)
+    this.#lent.set(number, region)
+    if (!isPolled) this.#pollBorrower(number)
+  }
+
+  #pollBorrower(number: number): void {
+    this.#region.types.system.after(CHECK_MS, async () => {
+      const region = this.#lent.get(number)
+      if (region === undefined || this.#region.isStopping) return
+      const runs = await region.ask('$runs', number, { timeoutMs: CHECK_MS * 2 }).catch(() => false)
+      if (runs || this.#lent.get(number) !== region) return this.#pollBorrower(number)
+      this.#lent.delete(number)
+      this.claimed.get(number)?.confirm()
+      this.#claimSoon(number, 0)
+    })
+  }
+}
+
+function textOf(spans: readonly Span[]): string {
+  return spans.map(({ from, to }) => `${from}-${to}`).join()
+}

@@ -1,0 +1,223 @@
+import type { Origin } from '@troupe/core/internal'
+import { REMEMBERED_MS, type Source } from '../messages.ts'
+import type { RequestRecord } from '../storage/deduplication.ts'
+import type { StashedMessage } from '../storage/inbox.ts'
+import { fail, type Outcome } from '../storage/outcome.ts'
+import type { RequestId } from '../storage/request-ids.ts'
+import type { EntityTypes } from '../types.ts'
+
+/** A message on its way through an entity: from its arrival until its outcome has left. */
+export abstract class Inbound {
+  readonly name: string
+  /** Messages with the same sender keep their order. */
+  readonly sender: string
+  /** Contexts of traces, if there are any. */
+  readonly trace: Uint8Array | undefined
+  /** Whether it has passed deduplication. It may have several turns: after a stash, or a failure. */
+  isAdmitted = false
+  /** Whether it has its outcome. It may still be queued. */
+  isDone = false
+  /** Whether it waits for a timer or another node, and with it the later messages of its sender. */
+  isHeld = false
+  /** The number of its turns that have failed, or found no handler. */
+  failures = 0
+  /** The next one in its queue. */
+  next: Inbound | null = null
+
+  constructor(name: string, sender: string, trace?: Uint8Array) {
+    this.name = name
+    this.sender = sender
+    this.trace = trace
+  }
+
+  abstract payload(types: EntityTypes): unknown
+
+  /** Time left for the answer in ms; null if nobody waits for one. */
+  remainingMs(): number | null {
+    return null
+  }
+
+  /** Ends it. @param outcome null if nobody waits any more */
+  abstract respond(outcome: Outcome | null, types: EntityTypes): void
+}
+
+/** The requests of one client to one shard. */
+export class Stream {
+  readonly client: string
+  /** The requests that have no outcome yet, by number. */
+  readonly held: Map<number, Routed> = new Map()
+  /** The client repeats no request with a lower number. 0 for a client of the first release, which does not say. */
+  settled = 0
+  #number = -1
+  #place = 0
+
+  constructor(client: string) {
+    this.client = client
+  }
+
+  /** Whether a request is the next one. If not, an earlier one was lost, and the client repeats them in order. */
+  accepts(number: number, place: number): boolean {
+    if (this.#number < number) {
+      this.#number = number
+      this.#place = 0
+    }
+    if (this.#number !== number || this.#place !== place) return false
+    this.#place++
+    return true
+  }
+}
+
+/** How a router's request is answered. */
+export interface ReturnAddress {
+  readonly stream: Stream
+  readonly number: number
+  /** That of the latest attempt. */
+  origin: Origin
+}
+
+/** A message from a router. */
+export abstract class Routed extends Inbound {
+  /** Null once it is answered. */
+  address: ReturnAddress | null
+
+  constructor(name: string, sender: string, trace: Uint8Array | undefined, address: ReturnAddress | null) {
+    super(name, sender, trace)
+    this.address = address
+    address?.stream.held.set(address.number, this)
+  }
+
+  respond(outcome: Outcome | null, types: EntityTypes): void {
+    const { address } = this
+    if (address === null) return
+    this.address = null
+    address.stream.held.delete(address.number)
+    if (outcome !== null) answer(address.origin, outcome, types)
+  }
+
+  /** Has the router send it to the next owner of the shard. */
+  move(moved: Error): void {
+    this.address?.origin.fail(moved, 'refused')
+    this.address = null
+  }
+}
+
+/** A request travels for less than this after its client has given up. */
+const IN_TRANSIT_MS = 60_000
+
+/** From `ref.ask` or `ref.tell`. */
+export class Request extends Routed {
+  readonly number: number
+  /** The sender repeats no request to this key with a lower number. */
+  readonly answered: number
+  readonly isTell: boolean
+  readonly #payload: unknown
+  id: RequestId | null = null
+  /** Later requests with the same id. They get the same outcome. */
+  twins: Request[] | null = null
+  /** Made by its first turn that counts. */
+  record: RequestRecord | null = null
+
+  constructor(
+    name: string,
+    payload: unknown,
+    trace: Uint8Array | undefined,
+    address: ReturnAddress,
+    answered: number,
+    isTell: boolean,
+  ) {
+    super(name, address.stream.client, trace, address)
+    this.number = address.number
+    this.answered = answered
+    this.isTell = isTell
+    this.#payload = payload
+  }
+
+  payload(): unknown {
+    return this.#payload
+  }
+
+  override remainingMs(): number | null {
+    if (this.isTell) return null
+    let leftMs = this.address?.origin.remainingMs() ?? 0
+    if (this.twins !== null) for (const twin of this.twins) leftMs = Math.max(leftMs, twin.remainingMs() ?? 0)
+    return leftMs
+  }
+
+  /** How long its sender may repeat it. */
+  get repeatedMs(): number {
+    return this.isTell ? REMEMBERED_MS : this.remainingMs()! + IN_TRANSIT_MS
+  }
+
+  override respond(outcome: Outcome | null, types: EntityTypes): void {
+    super.respond(outcome, types)
+    if (this.twins !== null) for (const twin of this.twins) twin.respond(outcome, types)
+  }
+}
+
+/** From an outbox. */
+export class Delivery extends Routed {
+  readonly message: StashedMessage
+  /** Null once the inbox has the message among its stashed ones. */
+  source: Source | null
+
+  constructor(
+    message: StashedMessage,
+    source: Source | null,
+    trace?: Uint8Array,
+    address: ReturnAddress | null = null,
+  ) {
+    // Its failures must hold up neither the asks of its node, nor the messages of other shards.
+    super(message.name, source === null ? '' : `${address?.stream.client}/${source[0]}/${source[1]}`, trace, address)
+    this.message = message
+    this.source = source
+  }
+
+  payload(types: EntityTypes): unknown {
+    return types.decode(this.message.payload)
+  }
+}
+
+/** An alarm that is due. */
+export class Ring extends Inbound {
+  /** That of the alarm when the turn begins. */
+  encoded: Uint8Array | null = null
+
+  constructor(name: string) {
+    super(name, `alarm/${name}`)
+  }
+
+  payload(types: EntityTypes): unknown {
+    return types.decode(this.encoded!)
+  }
+
+  respond(): void {}
+}
+
+/** An ask to `ctx.self`, which is the actor of the entity on this node. Nobody repeats it. */
+export class DirectAsk extends Inbound {
+  readonly #payload: unknown
+  readonly #origin: Origin
+
+  constructor(name: string, payload: unknown, origin: Origin) {
+    super(name, '')
+    this.#payload = payload
+    this.#origin = origin
+  }
+
+  payload(): unknown {
+    return this.#payload
+  }
+
+  override remainingMs(): number {
+    return this.#origin.remainingMs() ?? 0
+  }
+
+  respond(outcome: Outcome | null, types: EntityTypes): void {
+    if (outcome !== null) answer(this.#origin, outcome, types)
+  }
+}
+
+function answer(origin: Origin, outcome: Outcome, types: EntityTypes): void {
+  if (outcome instanceof Uint8Array) origin.settle(types.decode(outcome))
+  else fail(origin, outcome)
+}

@@ -1,0 +1,218 @@
+import type { Change, StoredRow } from '../../rows/operations.ts'
+import type { Stamp } from '../messages.ts'
+import type { Repetition } from '../turn/alarm-time.ts'
+import type { EntityTypes } from '../types.ts'
+import { Deduplication, RECORD_BYTES } from './deduplication.ts'
+import { EventLog, type EventRange } from './event-log.ts'
+import { Inbox, NEVER } from './inbox.ts'
+import { bytesOfOutcome, loadedFailure, type StoredFailure, storedFailure } from './outcome.ts'
+import { alarmRow, stateRow } from './row-keys.ts'
+
+/** A message that an entity gets at some time. It has at most one of each name. */
+export interface Alarm {
+  readonly name: string
+  /** Encoded. */
+  readonly payload: Uint8Array
+  /** By the wall clock. */
+  readonly atMs: number
+  /** Null for one that comes once. */
+  readonly repetition: Repetition | null
+}
+
+/*
+ * The stored form is version 1. Nodes of the first release read it during a rolling update, and write it back:
+ * - They ignore the fifth field of a record and keep it. So refusals, marks and stashed messages are records.
+ * - They ignore the fields after `keptEvents` and drop them. So nothing that was acknowledged stands there.
+ */
+type Stored = readonly [
+  version: 1,
+  /** Null after `forget`. */
+  state: Uint8Array | null,
+  records: readonly StoredRecord[],
+  alarms: readonly (readonly [name: string, atMs: number, payload: unknown, repetition?: Repetition])[],
+  stateVersion: number,
+  lastEvent: number,
+  keptEvents: number,
+  declared?: readonly string[],
+  garbage?: readonly EventRange[],
+]
+
+type StoredRecord = readonly [
+  client: string,
+  number: number,
+  keptUntilMs: number,
+  answer: Uint8Array | null,
+  more?:
+    | readonly ['failure', StoredFailure]
+    | readonly ['collapsed']
+    | readonly ['mark', type: string, from: string, to: string | null, stamp: Stamp]
+    | readonly ['stashed', name: string, payload: Uint8Array],
+]
+
+const NONE: readonly never[] = []
+const EMPTY = new Uint8Array()
+/** An entity that has something to clean up is woken after this time. */
+const CLEAN_UP_MS = 60_000
+
+/** The stored size of the parts of a row that are its user's, at most. */
+export function bytesOfRow(state: Uint8Array | null, alarms: readonly Alarm[], declared: readonly string[]): number {
+  let bytes = state?.length ?? 0
+  for (const { name, payload, repetition } of alarms)
+    bytes += 32 + payload.length + 3 * (name.length + (repetition?.join().length ?? 0))
+  for (const declaration of declared) bytes += 8 + 3 * declaration.length
+  return bytes
+}
+
+/** The encoded state in a decoded row; null if there is none. */
+export function savedState(row: unknown): Uint8Array | null {
+  return (row as Stored)[1]
+}
+
+/**
+ * The durable part of an entity after its last committed turn, and its stored form. Only `commit` changes it.
+ *
+ * Invariant: once all changes that `takeChanges` has returned are applied, the index of alarms has a row for each time in `#indexed`.
+ */
+export class EntityRow {
+  /** 0 while no row is stored. */
+  revision = 0
+  /** Encoded; null if the entity has none. */
+  state: Uint8Array | null = null
+  /** That of the program that saved the state. */
+  stateVersion = 1
+  /** The earliest one first. */
+  alarms: readonly Alarm[] = NONE
+  /** The declarations of alarms in the set-up that have taken effect. */
+  declared: readonly string[] = NONE
+  log: EventLog | null = null
+  requests: Deduplication | null = null
+  inbox: Inbox | null = null
+  #indexed: readonly number[] = NONE
+  /** When the entity is woken to clean up; null if it is not. */
+  #cleanUpMs: number | null = null
+
+  /** @param stored null for an entity without a row */
+  constructor(stored: StoredRow | null, types: EntityTypes) {
+    if (stored === null) return
+    const row = types.decode(stored.value) as Stored
+    const [, state, records, alarms, stateVersion, lastEvent, keptEvents, declared = NONE, garbage = NONE] = row
+    this.revision = stored.revision
+    this.state = state?.slice() ?? null
+    this.stateVersion = stateVersion
+    this.declared = declared
+    if (lastEvent > 0 || garbage.length > 0) this.log = new EventLog(lastEvent, keptEvents, garbage)
+    for (const record of records) this.#load(record)
+    if (alarms.length === 0) return
+    this.alarms = alarms.map(([name, atMs, payload, repetition = null]) => ({
+      name,
+      atMs,
+      payload: types.encodeStored(payload),
+      repetition,
+    }))
+    this.#indexed = [alarms[0]![1]]
+  }
+
+  #load([client, number, keptUntilMs, answer, more]: StoredRecord): void {
+    if (more?.[0] === 'mark' || more?.[0] === 'stashed') {
+      this.inbox ??= new Inbox()
+      if (more[0] === 'stashed') this.inbox.stashed.add({ name: more[1], payload: more[2].slice() })
+      else
+        this.inbox.marks = [
+          ...this.inbox.marks,
+          { type: more[1], from: more[2], to: more[3], stamp: more[4], keptUntilMs },
+        ]
+      return
+    }
+    this.requests ??= new Deduplication()
+    const session = this.requests.open(client)
+    if (more?.[0] === 'collapsed') {
+      session.collapsed = { number, keptUntilMs }
+      return
+    }
+    const outcome = more === undefined ? (answer?.slice() ?? null) : loadedFailure(more[1])
+    const bytes = RECORD_BYTES + (outcome === null ? 0 : bytesOfOutcome(outcome))
+    session.records.push({ number, keptUntilMs, outcome, bytes, isDurable: true })
+    session.bytes += bytes
+  }
+
+  /** Whether the entity has nothing of its user's: its row is kept only as long as somebody may repeat a message. */
+  get isEmpty(): boolean {
+    return this.state === null && this.alarms.length === 0 && (this.inbox?.stashed.size ?? 0) === 0
+  }
+
+  /** Its stored size, at most. */
+  get bytes(): number {
+    return bytesOfRow(this.state, this.alarms, this.declared) + (this.inbox?.bytes ?? 0) + (this.requests?.bytes ?? 0)
+  }
+
+  /** The index has a row for a time that is due. @returns whether that is no alarm: then the entity is to clean up, and to save */
+  indexedAt(atMs: number): boolean {
+    if (atMs === this.alarms[0]?.atMs) return false
+    if (!this.#indexed.includes(atMs)) this.#indexed = [...this.#indexed, atMs]
+    if (atMs === this.#cleanUpMs) this.#cleanUpMs = null
+    return true
+  }
+
+  /** When the shard has to wake the entity; undefined if never. */
+  get wakeMs(): number | undefined {
+    return this.#indexed.length === 0 ? undefined : Math.min(...this.#indexed)
+  }
+
+  /**
+   * The changes since the last call, which the caller has to apply in order. The first one is that of the row itself.
+   *
+   * @param spareBytes room for the deletion of old events
+   */
+  takeChanges(key: string, types: EntityTypes, spareBytes: number): Change[] {
+    const wallMs = types.system.clock.wall()
+    const changes: Change[] = [{ key: stateRow(key), value: null }]
+    this.log?.takeChanges(key, changes, spareBytes)
+    const garbage = this.log?.garbage ?? NONE
+    const records = this.#storedRecords(wallMs)
+    const isOver = this.isEmpty && garbage.length === 0
+    let keptUntilMs = isOver ? 0 : NEVER
+    if (isOver) for (const record of records) keptUntilMs = Math.max(keptUntilMs, record[2])
+    const mustCleanUp = garbage.length > 0 || (isOver && keptUntilMs === NEVER)
+    this.#cleanUpMs = mustCleanUp ? (this.#cleanUpMs ?? Math.ceil(wallMs) + CLEAN_UP_MS) : null
+    this.#index(key, changes)
+    if (keptUntilMs === 0) return changes
+    const alarms = this.alarms.map(({ name, atMs, payload, repetition }) =>
+      repetition === null ? [name, atMs, types.decode(payload)] : [name, atMs, types.decode(payload), repetition],
+    )
+    const row: unknown[] = [1, this.state, records, alarms, this.stateVersion, this.log?.last ?? 0, this.log?.kept ?? 0]
+    if (this.declared.length > 0 || garbage.length > 0) row.push(this.declared, garbage)
+    const value = types.encodeStored(row)
+    changes[0] =
+      keptUntilMs === NEVER ? { key: stateRow(key), value } : { key: stateRow(key), value, expiresAtMs: keptUntilMs }
+    return changes
+  }
+
+  #storedRecords(wallMs: number): StoredRecord[] {
+    const stored: StoredRecord[] = []
+    for (const { client, records, collapsed } of this.requests?.sessions ?? NONE) {
+      if (collapsed !== null) stored.push([client, collapsed.number, collapsed.keptUntilMs, null, ['collapsed']])
+      for (const { number, keptUntilMs, outcome, isDurable } of records) {
+        if (!isDurable) break
+        if (keptUntilMs <= wallMs) continue
+        if (outcome === null || outcome instanceof Uint8Array) stored.push([client, number, keptUntilMs, outcome])
+        else stored.push([client, number, keptUntilMs, null, ['failure', storedFailure(outcome)]])
+      }
+    }
+    if (this.inbox === null) return stored
+    for (const { type, from, to, stamp, keptUntilMs } of this.inbox.marks)
+      if (keptUntilMs > wallMs) stored.push(['', 0, keptUntilMs, null, ['mark', type, from, to, stamp]])
+    for (const { name, payload } of this.inbox.stashed) stored.push(['', 0, NEVER, null, ['stashed', name, payload]])
+    return stored
+  }
+
+  #index(key: string, changes: Change[]): void {
+    const firstMs = this.alarms[0]?.atMs ?? null
+    if (firstMs === null && this.#cleanUpMs === null && this.#indexed.length === 0) return
+    const wanted = [...new Set([firstMs, this.#cleanUpMs])].filter((atMs) => atMs !== null)
+    for (const atMs of this.#indexed)
+      if (!wanted.includes(atMs)) changes.push({ key: alarmRow(atMs, key), value: null })
+    for (const atMs of wanted)
+      if (!this.#indexed.includes(atMs)) changes.push({ key: alarmRow(atMs, key), value: EMPTY })
+    this.#indexed = wanted.length === 0 ? NONE : wanted
+  }
+}

@@ -1,0 +1,65 @@
+import { isIn } from '../../rows/ownership.ts'
+import type { Source, Stamp } from '../messages.ts'
+
+/** All messages to this entity from a span of one type of entities are handled, up to a stamp. */
+export interface Mark {
+  readonly type: string
+  readonly from: string
+  readonly to: string | null
+  readonly stamp: Stamp
+  /** By the wall clock. {@link NEVER} until the senders are known to have deleted those messages. */
+  keptUntilMs: number
+}
+
+/** A durable message that the entity has stashed. Its sender has deleted it. */
+export interface StashedMessage {
+  readonly name: string
+  readonly payload: Uint8Array
+}
+
+export const NEVER: number = Number.MAX_SAFE_INTEGER
+/** The stored size of a mark, or of a stashed message without its name and payload, at most. */
+const ENTRY_BYTES = 128
+
+/**
+ * What an entity knows of the durable messages to it. Its size depends on the number of shards that send, not on the number of
+ * senders or messages.
+ *
+ * Invariant: a message is handled, or in `stashed`, exactly if a mark covers its position and its stamp. That holds because a shard
+ * delivers its messages to one receiver in the order of their stamps, and later claims have higher stamps.
+ */
+export class Inbox {
+  marks: readonly Mark[] = []
+  /** In the order of their arrival. */
+  readonly stashed: Set<StashedMessage> = new Set()
+
+  has([type, , , position, stamp]: Source): boolean {
+    return this.marks.some(
+      (mark) => mark.type === type && isIn(mark, position) && compareStamps(stamp, mark.stamp) <= 0,
+    )
+  }
+
+  add([type, from, to, , stamp]: Source): void {
+    const isReplaced = (mark: Mark): boolean =>
+      mark.type === type &&
+      from <= mark.from &&
+      (to === null || (mark.to !== null && mark.to <= to)) &&
+      compareStamps(mark.stamp, stamp) <= 0
+    this.marks = [...this.marks.filter((mark) => !isReplaced(mark)), { type, from, to, stamp, keptUntilMs: NEVER }]
+  }
+
+  /** The stored size, at most. */
+  get bytes(): number {
+    let bytes = ENTRY_BYTES * this.marks.length
+    for (const message of this.stashed) bytes += bytesOfStashed(message)
+    return bytes
+  }
+}
+
+export function bytesOfStashed({ name, payload }: StashedMessage): number {
+  return ENTRY_BYTES + 3 * name.length + payload.length
+}
+
+export function compareStamps(a: Stamp, b: Stamp): number {
+  return a[0] - b[0] || a[1] - b[1] || a[2] - b[2]
+}

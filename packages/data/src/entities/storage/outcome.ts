@@ -1,0 +1,77 @@
+import { type DeadLetterReason, ReplyError } from '@troupe/core'
+import { type AbandonReason, isRetryable, type Origin, refuse, textsOf } from '@troupe/core/internal'
+
+/** How a request has ended: its encoded answer, or a failure. */
+export type Outcome = Uint8Array | Failure
+
+/** The parts of an `AskError`. The cause is never absent: by that a router tells it from a failure on the way. */
+export interface Failure {
+  readonly outcome: 'failed' | 'unknown' | 'not-sent'
+  readonly reason: string
+  readonly cause: Error
+}
+
+/** The answer `undefined`. */
+export const NO_ANSWER: Uint8Array = /* @__PURE__ */ Uint8Array.of(0xf7)
+
+/** The failure that `ctx.replyError(error)` gives an asker. */
+export function failureOf(error: unknown): Failure {
+  let failure: Failure | undefined
+  const noting = (outcome: Failure['outcome'], reason: string, cause: Error | undefined): boolean => {
+    failure = { outcome, reason, cause: cause ?? (error as Error) }
+    return false
+  }
+  const origin: Pick<Origin, 'fail' | 'abandoned' | 'undelivered'> = {
+    fail: (cause, reason) => noting('failed', reason, cause),
+    abandoned: (reason, cause) => noting('unknown', reason, cause),
+    undelivered: (reason, cause) => noting('not-sent', reason, cause),
+  }
+  refuse(origin as Origin, error)
+  return failure!
+}
+
+/** The request may have taken effect, and nobody has its outcome. */
+export function unknown(why: string, reason: AbandonReason = 'stopped'): Failure {
+  return { outcome: 'unknown', reason, cause: new Error(why) }
+}
+
+export function notKept(): Failure {
+  return unknown('the request was handled before, and its outcome was not kept', 'not-serializable')
+}
+
+export function fail(origin: Origin, { outcome, reason, cause }: Failure): void {
+  if (outcome === 'failed') origin.fail(cause, reason as 'handler' | 'refused')
+  else if (outcome === 'unknown') origin.abandoned(reason as AbandonReason, cause)
+  else origin.undelivered(reason as DeadLetterReason, cause)
+}
+
+export type StoredFailure = readonly [
+  outcome: Failure['outcome'],
+  reason: string,
+  message: string,
+  name: string,
+  code: string | null,
+  isRetryable: boolean,
+]
+
+/** A stored failure has so many characters of each text. */
+const MAX_TEXT = 1_000
+
+export function storedFailure({ outcome, reason, cause }: Failure): StoredFailure {
+  const { message, name, code } = textsOf(cause)
+  // An actor in between has wrapped the error, and the original one counts.
+  const { causeName = name, causeCode = code } = cause as Partial<ReplyError>
+  const cut = (text: string): string => String(text).slice(0, MAX_TEXT)
+  return [outcome, reason, cut(message), cut(causeName), causeCode === null ? null : cut(causeCode), isRetryable(cause)]
+}
+
+export function loadedFailure([outcome, reason, message, name, code, retryable]: StoredFailure): Failure {
+  return { outcome, reason, cause: new ReplyError(message, name, code, undefined, retryable) }
+}
+
+/** The stored size of an outcome, at most. */
+export function bytesOfOutcome(outcome: Outcome): number {
+  if (outcome instanceof Uint8Array) return outcome.length
+  const [, , message, name, code] = storedFailure(outcome)
+  return 32 + 3 * (message.length + name.length + (code?.length ?? 0))
+}

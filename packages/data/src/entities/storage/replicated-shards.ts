@@ -1,0 +1,125 @@
+import { type ActorSystem, actor, alwaysResume, type Context, type Ref } from '@troupe/core'
+import { raftClient, raftGroup } from '@troupe/strategies/consensus'
+import { groupName, rangeAt, type ShardMap } from '../../control/shard-map.ts'
+import { joinKeyspace, type Keyspace, type KeyspaceOptions } from '../../keyspace.ts'
+import { type ConsensusOptions, consensus } from '../../replication/consensus.ts'
+import type { RowsClient } from '../../replication/replication.ts'
+import type { Batch, BatchResult, Found, Listing, Page } from '../../rows/operations.ts'
+import { byEntity, positionOf, stateRow } from './row-keys.ts'
+import type { ShardListener, Shards } from './shards.ts'
+
+export interface ReplicatedShardsOptions extends ConsensusOptions {
+  readonly keyspace: Omit<KeyspaceOptions, 'partition' | 'replicate'>
+  /** Whether the leaders are spread over the nodes. */
+  readonly spread: boolean
+}
+
+/** The size of an answer to `get`. */
+const MAX_READ_BYTES = 2 * 1024 * 1024
+
+/** Shards as Raft groups on the nodes of the cluster. A shard is assigned to its leader. */
+export class ReplicatedShards implements Shards {
+  /** The same rows, for status and operations. */
+  readonly keyspace: Keyspace<unknown>
+  readonly #system: ActorSystem
+  readonly #name: string
+  /** The parent of the clients; null until it has started. */
+  #ctx: Context<object> | null = null
+  #listener: ShardListener | null = null
+  #map: ShardMap | null = null
+  readonly #led = new Set<number>()
+  /** By shard: a client whose `read` asks the leader, and one whose `read` asks the replica on this node. */
+  readonly #clients = new Map<number, readonly [leader: Ref<RowsClient>, nearest: Ref<RowsClient>]>()
+
+  constructor(system: ActorSystem, name: string, { keyspace, spread, ...replicas }: ReplicatedShardsOptions) {
+    this.#system = system
+    this.#name = name
+    this.keyspace = joinKeyspace(
+      system,
+      name,
+      { ...keyspace, partition: byEntity, replicate: consensus(replicas) },
+      {
+        follow: (map) => this.#apply(map),
+        lead: (shard, isLeading) => {
+          if (isLeading) this.#led.add(shard)
+          else this.#led.delete(shard)
+          this.#listener?.assigned(shard, isLeading)
+        },
+        leaders: spread ? 'spread' : 'together',
+        // Nodes of the first release, with priority 0, do not deliver durable messages.
+        priority: 1,
+      },
+    )
+    const parent = actor<object>({ id: `entities/${name}/shards` }, (ctx) => {
+      this.#ctx = ctx
+      return {}
+    })
+    system.spawn(parent, { name: `entities-${name}:shards`, supervise: alwaysResume })
+  }
+
+  start(listener: ShardListener): void {
+    this.#listener = listener
+    if (this.#map !== null) this.#apply(this.#map)
+    for (const shard of this.#led) listener.assigned(shard, true)
+  }
+
+  #apply(map: ShardMap): void {
+    this.#map = map
+    const numbers = map.shards.map(({ number }) => number)
+    for (const [number, clients] of this.#clients) {
+      if (numbers.includes(number)) continue
+      this.#clients.delete(number)
+      for (const client of clients) void this.#system.stop(client)
+    }
+    this.#listener?.layout(numbers, map.ranges)
+  }
+
+  #clientsOf(shard: number): readonly [leader: Ref<RowsClient>, nearest: Ref<RowsClient>] {
+    const known = this.#clients.get(shard)
+    if (known !== undefined) return known
+    const ctx = this.#ctx
+    if (ctx === null || this.#map?.shards.some(({ number }) => number === shard) !== true)
+      throw new Error(`the entities "${this.#name}" have no shard ${shard}`)
+    const group = raftGroup(groupName(this.#name, this.#map, shard))
+    const client = (reads: 'read' | 'staleRead'): Ref<RowsClient> =>
+      ctx.spawn(raftClient(group, { reads })) as unknown as Ref<RowsClient>
+    const clients = [client('read'), client('staleRead')] as const
+    this.#clients.set(shard, clients)
+    return clients
+  }
+
+  async claim(shard: number): Promise<number> {
+    return (await this.#clientsOf(shard)[0].ask('write', { kind: 'claim' })) as number
+  }
+
+  async fence(shard: number): Promise<number> {
+    return (await this.#clientsOf(shard)[0].ask('read', { kind: 'fence' })) as number
+  }
+
+  async write(shard: number, fence: number, batches: readonly Batch[]): Promise<readonly BatchResult[]> {
+    const operation = { kind: 'write', nowMs: this.#system.clock.wall(), batches, fence } as const
+    return (await this.#clientsOf(shard)[0].ask('write', operation)) as readonly BatchResult[]
+  }
+
+  async get(shard: number, keys: readonly string[], revision: number): Promise<Found> {
+    const [leader, nearest] = this.#clientsOf(shard)
+    const question = { kind: 'get', keys, maxBytes: MAX_READ_BYTES, withRevision: true } as const
+    if (this.#led.has(shard)) {
+      const found = (await nearest.ask('read', question)) as Found
+      if ('rows' in found && (found.revision ?? -1) >= revision) return found
+    }
+    return (await leader.ask('read', question)) as Found
+  }
+
+  /** The latest row of an entity, from any node; null if there is none. */
+  async read(key: string): Promise<Uint8Array | null> {
+    const shard = this.#map?.ranges[rangeAt(this.#map, positionOf(key))]?.shard
+    if (shard === undefined) return null
+    const found = await this.get(shard, [stateRow(key)], Number.POSITIVE_INFINITY)
+    return 'rows' in found ? (found.rows[0]?.value ?? null) : null
+  }
+
+  async list(shard: number, listing: Listing): Promise<Page> {
+    return (await this.#clientsOf(shard)[0].ask('read', { kind: 'list', ...listing })) as Page
+  }
+}

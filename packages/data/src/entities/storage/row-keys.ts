@@ -1,0 +1,62 @@
+/*
+ * The keys of the rows of entities. All rows of an entity have its position, so that one write changes them together.
+ *
+ * Replicas compute positions when they apply a write, and all have to agree. So each kind of row has one of the three forms that
+ * the first release places: `e` + key, `a` + 4 characters + key, or `v` + 1 character + key + 4 characters.
+ */
+import { hash32 } from '@troupe/core'
+import { evenStarts, hashOf, type Partition } from '../../partition/partition.ts'
+import { ordered } from '../../rows/table.ts'
+
+const STATE = 'e'
+/** The prefix of the index of alarms. */
+export const ALARMS = 'a'
+const BESIDE = 'v'
+/** The prefix of the outbox. An event has the length of its key as the second character, which is less. */
+export const OUTBOX: string = `${BESIDE}\u0400`
+const IDS = `${BESIDE}\u0401`
+
+export const byEntity: Partition = {
+  name: 'entities',
+  isOrdered: false,
+  positionOf: (row) => positionOf(keyOf(row)),
+  starts: evenStarts,
+}
+
+/** The key of the entity that a row belongs to. */
+export function keyOf(row: string): string {
+  if (row.startsWith(BESIDE)) return row.slice(2, -4)
+  return row.slice(row.startsWith(ALARMS) ? 5 : 1)
+}
+
+export function positionOf(key: string): string {
+  return hashOf(key)
+}
+
+export function stateRow(key: string): string {
+  return STATE + key
+}
+
+/** Its place in the index is that of the time. */
+export function alarmRow(atMs: number, key: string): string {
+  return ALARMS + ordered(atMs) + key
+}
+
+/** The events of an entity are adjacent: the length of the key keeps those of other keys apart. */
+export function eventRow(key: string, number: number): string {
+  return BESIDE + String.fromCharCode(key.length) + key + ordered(number)
+}
+
+export function outboxRow(key: string, number: number): string {
+  return OUTBOX + key + ordered(number)
+}
+
+/** Ids with the same hash of 53 bits share a row. */
+export function idRow(key: string, id: string): string {
+  return IDS + key + ordered(hash32(id) * 2 ** 21 + (hash32(id, 0x9e3779b9) >>> 11))
+}
+
+/** The size of a change in a write, at most. A character takes up to 3 bytes. */
+export function bytesOfChange(row: string, valueBytes: number): number {
+  return 3 * row.length + valueBytes + 64
+}

@@ -1,0 +1,360 @@
+import { type AnyRef, type AskError, checkOptions, type Deferred, InvalidOptionError, is, relayed } from '@troupe/core'
+import { ActorRef, Forwarded, onAbort, type PendingAsk } from '@troupe/core/internal'
+import { checkKey } from '../../client/limits.ts'
+import { numberAt } from '../../rows/table.ts'
+import type { EntityAskOptions } from '../clients/live.ts'
+import type { AlarmTime, EntityEvents, EventOptions, NumberedEvent, StateOptions } from '../entity.ts'
+import { EntityRef, waitOptionsOf } from '../entity-ref.ts'
+import type { Alarm } from '../storage/entity-row.ts'
+import { eventRow } from '../storage/row-keys.ts'
+import { copyOf } from '../values.ts'
+import { dueTime } from './alarm-time.ts'
+import { EntityState } from './entity-state.ts'
+import { isAwaited, type Life, refusalOf } from './life.ts'
+
+/** A ref of any protocol, also one that picks among others. */
+interface Target {
+  tell(name: string, payload?: unknown): unknown
+  ask(name: string, payload?: unknown, options?: object): Promise<unknown>
+}
+
+/** Members of the context that are those of the actor. */
+const OF_ACTOR = [
+  ...(['self', 'clock', 'random', 'log', 'signal', 'spawn', 'children', 'child', 'onStop'] as const),
+  ...(['watch', 'unwatch', 'link', 'unlink', 'after', 'every', 'timer', 'register', 'find', 'subscribe'] as const),
+]
+
+/** The most that `read` returns. */
+const READ_EVENTS = 1_000
+
+/** The context of the user's set-up: it adds effects to the current turn. Its methods can be taken apart, like those of an actor. */
+export class LifeContext {
+  readonly #life: Life
+  /** The alarms of the set-up, by name, with what tells one declaration from another. */
+  #declared: Map<string, readonly [alarm: Alarm, declaration: string]> | null = null
+
+  static {
+    for (const name of OF_ACTOR)
+      Object.defineProperty(LifeContext.prototype, name, {
+        get(this: LifeContext): unknown {
+          return this.#life.ctx[name]
+        },
+      })
+  }
+
+  constructor(life: Life) {
+    this.#life = life
+  }
+
+  /** Sets the alarms of a set-up that has ended. Each declaration takes effect once, however often the entity starts. */
+  static declareAlarms(context: LifeContext): void {
+    const life = context.#life
+    const row = life.activation.row!
+    if (context.#declared === null && row.declared.length === 0) return
+    const all = [...(context.#declared?.values() ?? [])]
+    context.#declared = null
+    const declarations = all.map(([, declaration]) => declaration)
+    if (declarations.join('\n') === row.declared.join('\n')) return
+    const turn = life.turnFor('ctx.alarm')
+    turn.declared = declarations
+    for (const [alarm, declaration] of all) {
+      const set = row.alarms.find(({ name }) => name === alarm.name)
+      const isSame = set !== undefined && String(set.repetition) === String(alarm.repetition)
+      if (row.declared.includes(declaration) || isSame) continue
+      turn.alarms ??= new Map()
+      // An alarm that is due comes first.
+      turn.alarms.set(
+        alarm.name,
+        set !== undefined && set.atMs <= life.ctx.clock.wall() ? { ...alarm, atMs: set.atMs } : alarm,
+      )
+    }
+  }
+
+  get key(): string {
+    return this.#life.activation.key
+  }
+
+  get fence(): number {
+    return this.#life.activation.shard.fence
+  }
+
+  get remainingMs(): number | null {
+    return this.#life.message?.remainingMs() ?? null
+  }
+
+  // State
+
+  get state() {
+    return <S extends object>(initial: S, options: StateOptions<S> = {}): S => {
+      const life = this.#life
+      if (life.state === null) life.state = new EntityState(life.activation, initial, options)
+      else life.state.extend(life.activation, initial, options, life.phase === 'set-up')
+      return life.state.value as S
+    }
+  }
+
+  get events() {
+    return <S extends object, E>(
+      initial: S,
+      apply: (state: S, event: E) => void,
+      { keep = 1_000, ...options }: EventOptions<S> = {},
+    ): EntityEvents<S, E> => {
+      checkOptions('ctx.events', { keep }, { keep: is.integer(1, 10_000) })
+      const life = this.#life
+      const { types } = life.activation.shard.region
+      const state = this.state(initial, options)
+      return {
+        state,
+        add: (event) => {
+          const bytes = life.encoded('an event', () => types.encodeStored(event))
+          const turn = life.turnFor('an event')
+          apply(state, event)
+          turn.events ??= []
+          turn.events.push(bytes)
+          turn.keptEvents = keep
+        },
+        read: (after = 0) => this.#read(after, keep) as Promise<NumberedEvent<E>[]>,
+      }
+    }
+  }
+
+  /** The events of earlier turns, read when those are saved. */
+  #read(after: number, keep: number): Promise<NumberedEvent<unknown>[]> {
+    const { key, row, shard } = this.#life.activation
+    const { first = 1, last = 0 } = row!.log ?? {}
+    const start = Math.max(first, last - keep + 1, Math.floor(after) + 1)
+    if (!(start <= last)) return Promise.resolve([])
+    return this.#released(async () => {
+      const events: NumberedEvent<unknown>[] = []
+      const end = eventRow(key, Math.min(last + 1, start + READ_EVENTS))
+      for await (const [row, { value }] of shard.rows(eventRow(key, start), end))
+        events.push({ number: numberAt(row, row.length - 4), event: shard.region.types.decode(value) })
+      return events
+    })
+  }
+
+  /** Does something that rests on earlier turns. Rejects when the actor is to end. */
+  #released<T>(work: () => Promise<T>): Promise<T> {
+    const life = this.#life
+    const { signal } = life.ctx
+    const result = new Promise<T>((resolve, reject) => {
+      const ignore = onAbort(signal, () => reject(signal.reason))
+      this.#release(() => void (async () => work())().then(resolve, reject).finally(ignore))
+    })
+    return life.track(result)
+  }
+
+  #release(output: () => void): void {
+    const { activation } = this.#life
+    activation.release(activation.shard.region.types.carrier.bound(output))
+  }
+
+  get alarm() {
+    return (name: string, time: AlarmTime | null, payload?: unknown): void => {
+      const life = this.#life
+      const { activation, ctx } = life
+      checkName('ctx.alarm', name)
+      const alarm = time && {
+        name,
+        ...dueTime(time, ctx.clock),
+        payload: life.encoded(`the alarm "${name}"`, () => activation.shard.region.types.encodeStored(payload)),
+      }
+      if (life.phase === 'set-up') this.#declared?.delete(name)
+      if (life.phase === 'set-up' && alarm !== null) {
+        this.#declared ??= new Map()
+        this.#declared.set(name, [
+          alarm,
+          JSON.stringify([name, alarm.repetition ?? ('at' in time! ? alarm.atMs : null)]),
+        ])
+        return
+      }
+      const isSet = activation.row!.alarms.some((other) => other.name === name)
+      const turn = life.turnFor('ctx.alarm')
+      if (alarm === null && !isSet && turn.alarms?.has(name) !== true) return
+      turn.alarms ??= new Map()
+      turn.alarms.set(name, alarm)
+    }
+  }
+
+  get forget() {
+    return (): void => {
+      this.#life.turnFor('ctx.forget').isForgotten = true
+    }
+  }
+
+  // Messages
+
+  get entity() {
+    return (protocol: { readonly id: string }, key: string): AnyRef => {
+      const { type, types, definition } = this.#life.activation.shard.region
+      const name = protocol?.id === definition.id ? type : types.nameOf(protocol?.id)
+      if (name === null)
+        throw new InvalidOptionError('ctx.entity', 'protocol', 'one that this node has joined by entities()', protocol)
+      checkKey(key)
+      return types.refTo(name, key)
+    }
+  }
+
+  get tell() {
+    return (ref: Target, name: string, payload?: unknown): void => {
+      const life = this.#life
+      const { activation, ctx } = life
+      const { types, type } = activation.shard.region
+      checkName('ctx.tell', name)
+      if (typeof ref?.tell !== 'function') throw new InvalidOptionError('ctx.tell', 'ref', 'a ref', ref)
+      const encode = (): Uint8Array => life.encoded(`the message "${name}"`, () => types.encode(payload, name))
+      const to =
+        ref instanceof EntityRef ? ref : ref === ctx.self && hasEncoding(encode) ? { type, key: activation.key } : null
+      if (to !== null) {
+        const trace = types.carrier.traceOf(name, 'tell', ref as ActorRef<never>)
+        const message = { type: to.type, key: to.key, name, payload: encode(), trace }
+        const turn = life.turnFor('ctx.tell')
+        turn.messages ??= []
+        turn.messages.push(message)
+        return
+      }
+      const isRemote = ref instanceof ActorRef && ref.nodeUid !== types.system.uid
+      const copy = isRemote ? types.decode(encode()) : copyOf(payload)
+      const send = (): void => {
+        try {
+          ref.tell(name, copy)
+        } catch (error) {
+          ctx.log.error(`"${name}" cannot be sent`, error)
+        }
+      }
+      const turn = life.turnFor('ctx.tell')
+      turn.tells ??= []
+      turn.tells.push(types.carrier.bound(send))
+    }
+  }
+
+  get ask() {
+    return (ref: Target, name: string, payload?: unknown, options?: EntityAskOptions): Promise<unknown> => {
+      const { ctx, activation } = this.#life
+      const copy = copyOf(payload)
+      const ask = ctx.ask as unknown as (ref: object, name: string, ...rest: unknown[]) => Promise<unknown>
+      if (!(ref instanceof ActorRef)) return this.#released(() => ask(ref, name, copy, options))
+      // The ask begins now, with the deadline of this turn. It leaves when earlier turns are saved.
+      const send = (pending: PendingAsk): void =>
+        this.#release(() => this.#send(ref as ActorRef<never>, name, copy, pending, options?.id))
+      const waiting = ref instanceof EntityRef ? waitOptionsOf(options) : (options ?? {})
+      return ask({ ask: () => activation.shard.region.types.carrier.ask(ref, name, waiting, send) }, name)
+    }
+  }
+
+  #send(ref: ActorRef<never>, name: string, payload: unknown, ask: PendingAsk, id?: string): void {
+    const { shard, key } = this.#life.activation
+    if (ask.settled) return
+    if (ref instanceof EntityRef) {
+      const own = shard.region.types.refTo(ref.type, ref.key)
+      shard.outbox.after(key, ref.path, () => ask.settled || own.carry(name, payload, ask, id))
+      return
+    }
+    ask.markSent()
+    ref.deliver(name, payload, ask)
+  }
+
+  get forward() {
+    return (to: Target, ...message: [] | [name: string | undefined, payload?: unknown]): Forwarded => {
+      const life = this.#life
+      const { activation, message: inbound } = life
+      const [name, payload] = message[0] === undefined ? life.currentMessage('forward') : [message[0], message[1]]
+      if (typeof to?.ask !== 'function') throw new InvalidOptionError('ctx.forward', 'to', 'a ref', to)
+      if (inbound === null || !isAwaited(inbound) || life.decide('forwarded') === null) {
+        this.tell(to, name, payload)
+        return Forwarded.instance
+      }
+      const copy = copyOf(payload)
+      const { carrier } = activation.shard.region.types
+      // The answer does not rest on the state, so it needs no turn of the actor, and outlives it.
+      const pass = async (): Promise<Uint8Array> => {
+        const options = { timeoutMs: inbound.remainingMs()! }
+        const send = (ask: PendingAsk): void => this.#send(to as ActorRef<never>, name, copy, ask)
+        const answer =
+          to instanceof ActorRef ? carrier.ask(to, name, options, send, false) : to.ask(name, copy, options)
+        return life.encodeAnswer(inbound, await answer)
+      }
+      life.turnFor('ctx.forward').forward = carrier.bound(() => {
+        void pass()
+          .catch((error: AskError) => refusalOf(inbound, relayed(error)))
+          .then((outcome) => activation.settle(inbound, outcome))
+      })
+      return Forwarded.instance
+    }
+  }
+
+  get reply() {
+    return (): Deferred<unknown> => this.#life.reply()
+  }
+
+  get replyError() {
+    return (error: unknown): Forwarded => {
+      const life = this.#life
+      if (life.message !== null) life.decide(refusalOf(life.message, error))
+      return Forwarded.instance
+    }
+  }
+
+  // The actor
+
+  get become() {
+    return (handlers: object): void => {
+      if (typeof handlers !== 'object' || handlers === null)
+        throw new InvalidOptionError('ctx.become', 'handlers', 'an object of handlers', handlers)
+      this.#life.become(handlers)
+    }
+  }
+
+  get stop() {
+    return (ref?: AnyRef, options?: { readonly drain?: boolean }): void => {
+      const { ctx } = this.#life
+      if (ref === undefined || ref.id === ctx.self.id) this.#life.turnFor('ctx.stop').isStopping = true
+      else ctx.stop(ref, options)
+    }
+  }
+
+  get stash() {
+    return (): Forwarded => {
+      this.#life.stash()
+      return Forwarded.instance
+    }
+  }
+
+  get unstash() {
+    return (): void => {
+      const { ctx, runner } = this.#life
+      ctx.unstash()
+      runner.mailbox.unstash()
+      runner.wake()
+    }
+  }
+
+  get sleep() {
+    return (delayMs: number): Promise<void> => this.#life.track(this.#life.ctx.sleep(delayMs))
+  }
+
+  get task() {
+    return (work: (signal: AbortSignal) => unknown): void =>
+      this.#life.ctx.task((signal) => this.#life.track((async () => work(signal))(), true))
+  }
+
+  get pipe() {
+    return (work: Promise<unknown>, name: string, onError?: string): void => {
+      const life = this.#life
+      life.ctx.pipe(typeof work?.then === 'function' ? life.track(work) : work, name, onError)
+    }
+  }
+}
+
+function checkName(where: string, name: unknown): void {
+  if (typeof name !== 'string') throw new InvalidOptionError(where, 'name', 'the name of a message', name)
+}
+
+function hasEncoding(encode: () => Uint8Array): boolean {
+  try {
+    encode()
+    return true
+  } catch {
+    return false
+  }
+}

@@ -1,0 +1,276 @@
+import { type AnyRef, NewerFormatError } from '@troupe/core'
+import { type ActorRef, type Origin, spawnedActor } from '@troupe/core/internal'
+import type { Activation } from '../region/activation.ts'
+import { chase, SUSPECT_MS } from '../region/cycles.ts'
+import { Delivery, type Inbound, Request, Ring } from '../region/inbound.ts'
+import { Mailbox } from '../region/mailbox.ts'
+import { type Failure, failureOf } from '../storage/outcome.ts'
+import type { Life } from './life.ts'
+
+/** A durable message is a dead letter after so many failures: about 13 s. */
+const MAX_FAILURES = 8
+/** The same if no node has its handler: about a minute, in which a node with a newer program may come back. */
+const MAX_UNHANDLED = 13
+const MIN_DELAY_MS = 100
+const MAX_DELAY_MS = 10_000
+const MAX_SET_UP_DELAY_MS = 2_000
+/** Time for another node to claim the shard. */
+const LENT_MS = 1_000
+
+/** A set-up that has failed. */
+interface Broken {
+  /** For askers; null if they wait, because a newer program can read the state. */
+  readonly failure: Failure | null
+  readonly delayMs: number
+  isWaiting: boolean
+}
+
+/**
+ * Runs the actor of one entity, and hands it one message at a time. The actor's own mailbox has only a ticket for the next message,
+ * so that a restart or a stop of the actor loses none.
+ */
+export class Runner {
+  readonly activation: Activation
+  readonly mailbox: Mailbox = new Mailbox()
+  /** Null until there is a message and the row is loaded. */
+  actor: AnyRef | null = null
+  /** The current incarnation of the actor. What an earlier one still does has no effect. */
+  life: Life | null = null
+  /** The ticket that has begun, until its handler is called. */
+  begun: Ticket | null = null
+  /** The ticket that is queued. */
+  #ticket: Ticket | null = null
+  #broken: Broken | null = null
+  #isSuspect = false
+
+  constructor(activation: Activation) {
+    this.activation = activation
+  }
+
+  receive(message: Inbound, isUrgent: boolean): void {
+    if (isUrgent) this.mailbox.pushFront(message)
+    else this.mailbox.push(message)
+    if (this.#broken?.isWaiting === true) this.#failAsk(message)
+    this.wake()
+    if (this.life?.isRunning === true && message instanceof Request) this.#suspectCycle()
+  }
+
+  /** Messages that had to wait may be able to run. */
+  resume(): void {
+    this.mailbox.resume()
+    this.wake()
+  }
+
+  /** Queues a ticket if there is work, and starts the actor for it. */
+  wake(): void {
+    if (this.#ticket !== null || !(this.mailbox.hasWork || this.life?.needsSmallTurn === true)) return
+    const { row, shard } = this.activation
+    if (row === null || shard.isOver || shard.region.isStopping || this.#broken?.isWaiting === true) return
+    this.actor ??= shard.region.spawn(this)
+    this.#ticket = new Ticket(this)
+    ;(this.actor as ActorRef<never>).deliver('$request', undefined, this.#ticket)
+  }
+
+  /** A ticket has reached the handler. @returns whether it has a turn */
+  begin(ticket: Ticket): boolean {
+    if (ticket !== this.#ticket || this.life === null) return false
+    this.#ticket = null
+    // The runtime has taken a failure for an interruption, and has not restarted the actor.
+    if (this.life.phase === 'over') {
+      this.renew()
+      return false
+    }
+    // What was done outside of handlers is committed by itself: it is no part of the next message.
+    if (!this.life.takeSmallTurn(this.mailbox.hasWork)) {
+      ticket.inbound = this.mailbox.take(this.activation)
+      if (ticket.inbound === null) return false
+      ticket.message = ticket.inbound.name
+    }
+    this.begun = ticket
+    if (this.mailbox.hasWork) this.wake()
+    return true
+  }
+
+  /** The actor has stopped before it got to a ticket. */
+  lost(ticket: Ticket): void {
+    if (ticket === this.#ticket) this.renew()
+  }
+
+  // The life of the actor
+
+  /** A set-up begins. */
+  starting(life: Life): void {
+    this.#endLife()
+    this.life = life
+  }
+
+  started(): void {
+    this.#broken = null
+    this.wake()
+  }
+
+  /** The set-up has thrown. Its actor stops, and the next one starts after a delay. */
+  failedToStart(error: unknown): void {
+    const { shard, key, row } = this.activation
+    const isNewer = error instanceof NewerFormatError
+    const delayMs = Math.min(MAX_SET_UP_DELAY_MS, 2 * (this.#broken?.delayMs ?? MIN_DELAY_MS / 2))
+    const broken: Broken = { failure: isNewer ? null : failureOf(error), delayMs, isWaiting: true }
+    this.#broken = broken
+    this.#endLife()
+    this.actor = null
+    this.#ticket = null
+    this.mailbox.removeAll((message) => this.#failAsk(message))
+    if (isNewer) void shard.region.lend(shard, key, { stateVersion: row!.stateVersion })
+    shard.after(delayMs, () => {
+      broken.isWaiting = false
+      this.wake()
+    })
+  }
+
+  /** Gives an asker the error of the set-up. Messages that nobody waits for stay queued. @returns whether it has ended */
+  #failAsk(message: Inbound): boolean {
+    const failure = this.#broken?.failure ?? null
+    if (message.isDone) return true
+    if (failure === null || message.remainingMs() === null) return false
+    // It may have been handled before.
+    if (message instanceof Request && message.id?.isLoaded === false) return false
+    this.activation.fail(message, failure)
+    return true
+  }
+
+  /** Replaces the actor. The next message starts another one. */
+  renew(): void {
+    this.stop()
+    this.wake()
+  }
+
+  stop(): void {
+    this.#endLife()
+    if (this.actor !== null) this.activation.shard.region.stop(this.actor)
+    this.actor = null
+    this.#ticket = null
+  }
+
+  #endLife(): void {
+    const { life } = this
+    this.life = null
+    life?.end()
+    this.mailbox.unstash()
+  }
+
+  // Failures
+
+  /** The turn of a message has failed. */
+  failed(message: Inbound, failure: Failure): void {
+    message.failures++
+    if (!(message instanceof Delivery)) this.activation.fail(message, failure)
+    else if (message.failures < MAX_FAILURES) this.#retry(message)
+    else this.activation.settle(message, failure)
+  }
+
+  /** The actor has no handler for a message. @param isKnown whether its set-up had one, which `ctx.become` has replaced */
+  unhandled(message: Inbound, isKnown: boolean): void {
+    const { activation } = this
+    const { shard, key, path } = activation
+    const failure: Failure = {
+      outcome: 'not-sent',
+      reason: 'unhandled',
+      cause: new Error('the entity has no handler of that name'),
+    }
+    const giveUp = (): void => {
+      message.failures++
+      if (message instanceof Ring) {
+        shard.region.warn(`the alarm "${message.name}" of ${path} waits: no node has its handler`, message.name)
+        this.#retry(message)
+      } else if (!(message instanceof Delivery)) activation.fail(message, failure)
+      else if (!isKnown && message.failures < MAX_UNHANDLED) this.#retry(message)
+      else activation.settle(message, failure)
+    }
+    if (isKnown || !shard.region.hasPeers) {
+      giveUp()
+      return
+    }
+    message.isHeld = true
+    this.mailbox.block(message)
+    void shard.region.lend(shard, key, { handler: message.name }).then((isLent) => {
+      if (shard.isOver || message.isDone) return
+      this.mailbox.unblock(message)
+      message.isHeld = false
+      if (isLent) this.#retry(message, LENT_MS)
+      else giveUp()
+      this.resume()
+    })
+  }
+
+  /** Gives a message another turn later. The next ones of its sender wait. */
+  #retry(message: Inbound, delayMs = Math.min(MAX_DELAY_MS, MIN_DELAY_MS * 2 ** (message.failures - 1))): void {
+    message.isHeld = true
+    this.mailbox.block(message)
+    this.activation.shard.after(delayMs, () => {
+      message.isHeld = false
+      this.resume()
+    })
+  }
+
+  #suspectCycle(): void {
+    if (this.#isSuspect || this.actor === null || spawnedActor.awaitedBy(this.actor).length === 0) return
+    this.#isSuspect = true
+    this.activation.shard.after(SUSPECT_MS, () => {
+      this.#isSuspect = false
+      if (this.mailbox.hasWork) chase(this.activation, [], [])
+    })
+  }
+
+  // Memory
+
+  /** Drops the asks whose time is over, and saves what tasks have changed. */
+  tidy(hasMessages: boolean): void {
+    if (hasMessages) this.dropExpired()
+    this.life?.tidy()
+  }
+
+  dropExpired(): void {
+    this.mailbox.removeAll((message) => {
+      if (message.isDone || message.remainingMs() !== 0) return message.isDone
+      this.activation.respond(message, null)
+      return true
+    })
+  }
+
+  /** Whether the actor has nothing that a stop would end. @param isForced as for `Activation.evict` */
+  mayStop(isForced: boolean): boolean {
+    if (this.#broken?.isWaiting === true) return false
+    return this.actor === null || (!spawnedActor.isOccupied(this.actor) && this.life?.mayEnd(isForced) !== false)
+  }
+}
+
+/** Stands in the actor's mailbox for the next message of the entity, and then gives the runtime that message's name and deadline. */
+export class Ticket implements Origin {
+  message = '$request'
+  readonly own = false
+  /** Null until it has begun, and for a small turn. */
+  inbound: Inbound | null = null
+  readonly #runner: Runner
+
+  constructor(runner: Runner) {
+    this.#runner = runner
+  }
+
+  begin(): boolean {
+    return this.#runner.begin(this)
+  }
+
+  remainingMs(): number | null {
+    return this.inbound?.remainingMs() ?? null
+  }
+
+  // The outcome leaves through the output gate instead.
+  settle(): void {}
+  fail(): void {}
+  abandoned(): void {}
+
+  undelivered(): boolean {
+    this.#runner.lost(this)
+    return false
+  }
+}

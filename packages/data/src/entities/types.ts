@@ -1,0 +1,69 @@
+import { type ActorSystem, type AnyRef, extension } from '@troupe/core'
+import { Carrier } from '@troupe/core/internal'
+import { EntityRef } from './entity-ref.ts'
+import { entityAt } from './messages.ts'
+import type { Router } from './router.ts'
+
+/** A type of entities that a node has joined. */
+export interface JoinedType {
+  /** The id of its protocol. */
+  readonly protocol: string
+  readonly router: Router
+  /** The actor of a key on this node; null if there is none. */
+  actorOf(key: string): AnyRef | null
+}
+
+/** The types of entities of one node, and their codecs. */
+export class EntityTypes {
+  readonly system: ActorSystem
+  readonly carrier: Carrier
+  /** By name. */
+  readonly joined: Map<string, JoinedType> = new Map()
+
+  constructor(system: ActorSystem) {
+    this.system = system
+    this.carrier = new Carrier(system)
+    // A ref to a type that this node has not joined is data all the same: a newer program may have saved it.
+    this.carrier.clusterRefs.add('entities', {
+      refTo: (path) => {
+        const { type = '', key = '' } = entityAt(path) ?? {}
+        return this.refTo(type, key)
+      },
+      actorAt: (path) => {
+        const { type = '', key = '' } = entityAt(path) ?? {}
+        return this.joined.get(type)?.actorOf(key) ?? null
+      },
+    })
+  }
+
+  refTo<P>(type: string, key: string): EntityRef<P> {
+    return new EntityRef<P>(this, type, key)
+  }
+
+  /** The name under which a protocol was joined; null if it was not. */
+  nameOf(protocol: string): string | null {
+    if (this.joined.has(protocol)) return protocol
+    return [...this.joined].find(([, type]) => type.protocol === protocol)?.[0] ?? null
+  }
+
+  /** Encodes a state, an event or the payload of an alarm: data and refs to entities. @throws {NotSerializableError} */
+  encodeStored(value: unknown): Uint8Array {
+    return this.carrier.storedCodec.encode(value).slice()
+  }
+
+  /** Encodes a payload or an answer, with any refs. @throws {NotSerializableError} */
+  encode(value: unknown, message: string): Uint8Array {
+    return this.carrier.encode(value, message).slice()
+  }
+
+  decode(bytes: Uint8Array): unknown {
+    // Byte strings of the value are views of what is decoded, and their user may change them.
+    return this.carrier.decode(bytes.slice())
+  }
+}
+
+const types = /* @__PURE__ */ extension('entities', (system) => new EntityTypes(system))
+
+export function entityTypesOf(system: ActorSystem): EntityTypes {
+  return system.extension(types)
+}

@@ -1,0 +1,92 @@
+import { ActorRef } from '@troupe/core/internal'
+
+/** That of the codec. A deeper value, or one with a cycle, has no encoding. */
+const MAX_DEPTH = 64
+/** Approximate memory of a value without its characters and bytes. */
+const VALUE_BYTES = 16
+
+/** Deep copies of plain data. Refs, functions and objects of users' classes stay the same objects: a copy could break them. */
+export class Copier {
+  /** Approximate memory of all copies so far. */
+  bytes = 0
+
+  copy<T>(value: T): T {
+    try {
+      return this.#copy(value, 0) as T
+    } catch {
+      // Too deep, or a getter has thrown. The codec reports that if the value leaves the node or is saved.
+      return value
+    }
+  }
+
+  #copy(value: unknown, depth: number): unknown {
+    this.bytes += VALUE_BYTES + (typeof value === 'string' ? value.length : 0)
+    if (typeof value !== 'object' || value === null) return value
+    if (depth > MAX_DEPTH) throw new RangeError('too deep')
+    const inner = (item: unknown): unknown => this.#copy(item, depth + 1)
+    const prototype: unknown = Object.getPrototypeOf(value)
+    if (prototype === Array.prototype) return (value as unknown[]).map(inner)
+    if (prototype === Object.prototype || prototype === null) {
+      // The spread makes `__proto__` a field of its own, so that setting it changes no prototype.
+      const copy: Record<string, unknown> =
+        prototype === null ? Object.assign(Object.create(null), value) : { ...value }
+      for (const key of Object.keys(copy)) copy[key] = inner(copy[key])
+      return copy
+    }
+    if (prototype === Date.prototype) return new Date(value as Date)
+    if (prototype === Set.prototype) return new Set([...(value as Set<unknown>)].map(inner))
+    if (prototype === Map.prototype)
+      return new Map([...(value as Map<unknown, unknown>)].map(([key, item]) => [inner(key), inner(item)]))
+    if (value instanceof ArrayBuffer) this.bytes += value.byteLength
+    if (value instanceof ArrayBuffer) return value.slice(0)
+    if (!ArrayBuffer.isView(value) || value instanceof DataView) return value
+    this.bytes += value.byteLength
+    // Not `value.slice`, which shares the memory of a Buffer.
+    return Uint8Array.prototype.slice.call(value)
+  }
+}
+
+export function copyOf<T>(value: T): T {
+  return typeof value === 'object' && value !== null ? new Copier().copy(value) : value
+}
+
+/** The name of a class whose object in a value would be decoded as another kind of object; null if there is none. */
+export function lostClassIn(value: unknown): string | null {
+  if (typeof value !== 'object' || value === null) return null
+  const prototype: unknown = Object.getPrototypeOf(value)
+  if (prototype === Object.prototype || prototype === null) {
+    for (const key in value) {
+      const name = lostClassIn((value as Record<string, unknown>)[key])
+      if (name !== null) return name
+    }
+    return null
+  }
+  if (prototype === Array.prototype || prototype === Set.prototype || prototype === Map.prototype) {
+    for (const item of value as Iterable<unknown>) {
+      const name = lostClassIn(item)
+      if (name !== null) return name
+    }
+    return null
+  }
+  if (value instanceof ActorRef || value instanceof Error) return null
+  const name = value.constructor?.name ?? 'without a name'
+  // Classes of another realm have other prototypes, and the same names.
+  return /^(Object|Array|Map|Set|Date|\w+\d+(Clamped)?Array)$/.test(name) ? null : name
+}
+
+export function areEqual(a: Uint8Array, b: Uint8Array): boolean {
+  if (a.length !== b.length) return false
+  for (let i = 0; i < a.length; i++) if (a[i] !== b[i]) return false
+  return true
+}
+
+/** Tells encoded values apart. FNV-1a twice: with 32 bits alone, one change in 4 billion would be missed. */
+export function digestOf(bytes: Uint8Array): string {
+  let [a, b] = [0x811c9dc5, 0x2f0b4c47]
+  for (let i = 0; i < bytes.length; i++) {
+    a = Math.imul(a ^ bytes[i]!, 0x01000193)
+    b = Math.imul(b ^ bytes[i]!, 0x5bd1e995)
+    b ^= b >>> 15
+  }
+  return `${bytes.length}.${a >>> 0}.${b >>> 0}`
+}
