@@ -188,7 +188,9 @@ class RelayedAsk extends PendingAsk {
   }
 
   protected override failWith(makeError: () => AskError): void {
-    handOn(this.#origin, makeError())
+    const error = makeError()
+    // As within a node, the asker learns what the other actor has said.
+    handOn(this.#origin, error, error.cause instanceof Error ? error.cause : undefined)
   }
 }
 
