@@ -141,10 +141,14 @@ class PassingMessage implements Origin {
   }
 
   begin(): boolean {
-    if (this.#inner !== null && !this.#inner.begin()) {
+    const inner = this.#inner
+    const name = inner?.message
+    if (inner !== null && !inner.begin()) {
       this.#journey?.drop('called-off')
       return false
     }
+    // An origin that stands for the next one of several messages has its name from now on.
+    if (inner !== null && inner.message !== name) this.message = inner.message
     this.#journey?.begin()
     return true
   }

@@ -7,10 +7,10 @@ import {
   InvalidOptionError,
   is,
 } from '@troupe/core'
-import { statusParts } from '@troupe/core/internal'
+import { defined, statusParts } from '@troupe/core/internal'
 import { checkKey } from '../client/limits.ts'
 import type { KeyspaceStatus } from '../control/status.ts'
-import type { Keyspace } from '../keyspace.ts'
+import type { Keyspace, KeyspaceOptions } from '../keyspace.ts'
 import { gateway } from './clients/gateway.ts'
 import type { Entity } from './entity.ts'
 import type { EntityRef } from './entity-ref.ts'
@@ -37,6 +37,8 @@ export interface EntitiesOptions {
   readonly runsEntities?: boolean
   /** Number of parts that move from node to node. Default 4. */
   readonly shards?: number
+  /** A shard with more bytes is split. Default 64 MiB. */
+  readonly maxShardBytes?: number
   /**
    * Whether the shards, and so the entities, are spread evenly over the nodes. Default true. With false one node runs them while it
    * has little to do, which batches their writes better.
@@ -68,6 +70,7 @@ export function entities<P>(system: ActorSystem, definition: Entity<P>, options:
     reads: is.oneOf('index', 'lease'),
     runsEntities: is.boolean,
     shards: is.integer(1, 4_096),
+    maxShardBytes: is.integer(1),
     spread: is.boolean,
     idleMs: is.number(1, Number.POSITIVE_INFINITY),
     maxActive: is.integer(1),
@@ -79,6 +82,7 @@ export function entities<P>(system: ActorSystem, definition: Entity<P>, options:
     reads = 'index',
     runsEntities = true,
     shards,
+    maxShardBytes,
     spread = true,
     idleMs = 60_000,
     maxActive = 100_000,
@@ -86,12 +90,8 @@ export function entities<P>(system: ActorSystem, definition: Entity<P>, options:
   if (!/^[\w-]{1,32}$/.test(name))
     throw new InvalidOptionError('entities', 'name', '1 to 32 characters of A-Z, a-z, 0-9, _ and -', name)
   const types = entityTypesOf(system)
+  const keyspace = defined({ holdsCopies: runsEntities, disk, shards, maxShardBytes }) as KeyspaceOptions
   // Actors stop in the reverse order of their start: the gateway, the region, the storage.
-  const keyspace = {
-    holdsCopies: runsEntities,
-    ...(disk !== undefined && { disk }),
-    ...(shards !== undefined && { shards }),
-  }
   const storage = new ReplicatedShards(system, name, { copies, reads, spread, keyspace })
   const router = new Router(types, name)
   const settings = { shards: storage, router, runsEntities, idleMs, maxActive }

@@ -1,8 +1,8 @@
 import { AskError } from '@troupe/core'
 import type { Watcher } from '@troupe/core/internal'
-import { pathOf } from './messages.ts'
+import { isFinal, pathOf } from './messages.ts'
 import type { Seen, Shown } from './region/followers.ts'
-import { isFinal, type Router } from './router.ts'
+import type { Router } from './router.ts'
 import { positionOf } from './storage/row-keys.ts'
 import { digestOf } from './values.ts'
 

@@ -1,4 +1,5 @@
-import { type Protocol, protocol, type Ref } from '@troupe/core'
+import { type Protocol, protocol, type Ref, ReplyError } from '@troupe/core'
+import { textsOf } from '@troupe/core/internal'
 import type { Span } from '../rows/operations.ts'
 import type { Need } from './region/abilities.ts'
 import type { Probe } from './region/cycles.ts'
@@ -95,6 +96,20 @@ export class MovedError extends Error {
 }
 
 export const MOVED = 'EntityMoved'
+
+/** The parts of an `AskError` that say what became of a request. */
+export interface AttemptFailure {
+  readonly outcome: string
+  readonly reason: string
+  readonly cause?: Error | undefined
+}
+
+/** Whether a failure is the outcome of the entity, which always has a cause, or cannot pass. Otherwise it lies on the way. */
+export function isFinal({ reason, cause }: AttemptFailure): boolean {
+  if (cause === undefined) return reason === 'not-serializable'
+  const name = cause instanceof ReplyError ? cause.causeName : textsOf(cause).name
+  return reason === 'refused' ? name !== MOVED : name !== 'SystemStoppedError'
+}
 
 /** The path of an entity in errors, logs and traces. */
 export function pathOf(type: string, key: string): string {

@@ -1,19 +1,13 @@
-import { type Cancellable, type DeadLetterReason, type Ref, ReplyError, SystemStoppedError } from '@troupe/core'
-import {
-  type AbandonReason,
-  type ActorRef,
-  type Origin,
-  type PendingAsk,
-  textsOf,
-  warnLimited,
-} from '@troupe/core/internal'
+import { type Cancellable, type DeadLetterReason, type Ref, SystemStoppedError } from '@troupe/core'
+import { type AbandonReason, type ActorRef, type Origin, type PendingAsk, warnLimited } from '@troupe/core/internal'
 import { type Range, rangeAt } from '../control/shard-map.ts'
 import { Fronts } from './clients/gateway.ts'
 import { LongPolls } from './long-polls.ts'
 import {
+  type AttemptFailure,
   type Claim,
   type EntityRequest,
-  MOVED,
+  isFinal,
   type Mode,
   pathOf,
   REPEATED_MS,
@@ -53,7 +47,10 @@ interface Pending {
   /** The memory of a tell. */
   readonly bytes: number
   route: Route
-  isSent: boolean
+  /** How often it was sent. */
+  attempts: number
+  /** The answer to the attempt before the latest one, if that has come too late. */
+  late: { readonly value: unknown } | null
 }
 
 /** The way to the entities of a shard. */
@@ -152,7 +149,21 @@ export class Router {
     const position = positionOf(key)
     const route = this.#routeOf(position)
     const number = ++this.#lastNumber
-    const pending = { key, position, number, name, payload, trace, mode, ask, courier, bytes, route, isSent: false }
+    const pending = {
+      key,
+      position,
+      number,
+      name,
+      payload,
+      trace,
+      mode,
+      ask,
+      courier,
+      bytes,
+      route,
+      attempts: 0,
+      late: null,
+    }
     route.pending.set(number, pending)
     this.#pending.set(number, pending)
     this.#tellBytes += bytes
@@ -195,7 +206,7 @@ export class Router {
   }
 
   #send(route: Route, { shard, fence, region, version }: Claim, pending: Pending): void {
-    const { key, number, name, payload, trace, mode, isSent } = pending
+    const { key, number, name, payload, trace, mode } = pending
     if (version === undefined) {
       if (typeof mode === 'string') route.heldKeys.add(key)
       if (pending.courier !== null || route.heldKeys.has(key)) {
@@ -206,22 +217,28 @@ export class Router {
     }
     const [answered = number] = route.pending.keys()
     const [settled = number] = this.#pending.keys()
-    pending.isSent = true
+    const isRepeated = pending.attempts++ > 0
+    pending.late = null
     pending.ask?.markSent()
     const { stream } = route
     const { uid } = this.types.system
     const place = route.place++
     // biome-ignore format: one line for each part
     const request: EntityRequest = [
-      shard, fence, uid, stream, place, number, answered, isSent,
+      shard, fence, uid, stream, place, number, answered, isRepeated,
       key, name, payload, trace, settled, mode,
     ]
     ;
     ;(region as ActorRef<Region>).deliver('$request', request, new Attempt(this, pending, route, stream))
   }
 
-  /** The entity has handled a request. */
-  answered(pending: Pending, value: unknown): void {
+  /**
+   * The entity has handled a request. Only the latest attempt counts: an earlier one may have changed nothing, and so left no
+   * record, and then the latest one runs the handler again.
+   */
+  answered({ pending, number }: Attempt, value: unknown): void {
+    if (number === pending.attempts - 1) pending.late = { value }
+    if (number !== pending.attempts) return
     pending.route.stalledMs = null
     if (!this.#remove(pending)) return
     pending.ask?.settle(value)
@@ -229,7 +246,9 @@ export class Router {
   }
 
   /** An attempt has failed: on its way, which is no reason to end the request, or in the entity. */
-  failed({ pending, route, stream }: Attempt, failure: AttemptFailure): void {
+  failed(attempt: Attempt, failure: AttemptFailure): void {
+    const { pending, route, stream, number } = attempt
+    if (number !== pending.attempts) return
     const { ask, courier } = pending
     const { outcome, reason, cause } = failure
     // An ask has a deadline of its own.
@@ -238,6 +257,8 @@ export class Router {
       if (route.stream === stream) this.#interrupt(route)
       return
     }
+    // The entity has not kept the answer that it has sent before.
+    if (reason === 'not-serializable' && pending.late !== null) this.answered(attempt, pending.late.value)
     route.stalledMs = null
     if (!this.#remove(pending)) return
     if (ask === null) {
@@ -322,7 +343,7 @@ export class Router {
     for (const pending of route.pending.values()) {
       if (pending.courier?.isWanted() === false) this.#remove(pending)
       // Its receiver may forget soon that it has handled it.
-      else if (isOver && (pending.courier !== null || (pending.ask === null && pending.isSent)))
+      else if (isOver && (pending.courier !== null || (pending.ask === null && pending.attempts > 0)))
         this.#giveUp(pending, 'unreachable')
     }
     if (isOver || route.pending.size === 0) route.stalledMs = null
@@ -343,7 +364,8 @@ export class Router {
   }
 
   #giveUp(pending: Pending, reason: 'stopped' | 'unreachable'): void {
-    const { key, name, payload, ask, courier, isSent } = pending
+    const { key, name, payload, ask, courier } = pending
+    const isSent = pending.attempts > 0
     this.#remove(pending)
     if (courier !== null) courier.ended(false)
     else if (ask === null) {
@@ -382,12 +404,6 @@ export class Router {
   }
 }
 
-interface AttemptFailure {
-  readonly outcome: string
-  readonly reason: string
-  readonly cause?: Error | undefined
-}
-
 /** One sending of a request. It is no ask of the actor that is running, whose deadline and end would end it. */
 class Attempt implements Origin {
   message = '$request'
@@ -395,6 +411,8 @@ class Attempt implements Origin {
   readonly pending: Pending
   readonly route: Route
   readonly stream: number
+  /** From 1 on. */
+  readonly number: number
   readonly #router: Router
 
   constructor(router: Router, pending: Pending, route: Route, stream: number) {
@@ -402,6 +420,7 @@ class Attempt implements Origin {
     this.pending = pending
     this.route = route
     this.stream = stream
+    this.number = pending.attempts
   }
 
   /** Also a request that is over takes its place in the stream. */
@@ -415,7 +434,7 @@ class Attempt implements Origin {
   }
 
   settle(value: unknown): void {
-    this.#router.answered(this.pending, value)
+    this.#router.answered(this, value)
   }
 
   fail(cause: Error, reason: 'handler' | 'refused'): void {
@@ -430,11 +449,4 @@ class Attempt implements Origin {
     this.#router.failed(this, { outcome: 'not-sent', reason, cause })
     return false
   }
-}
-
-/** Whether a failure is the outcome of the entity, which always has a cause, or cannot pass. Otherwise it lies on the way. */
-export function isFinal({ reason, cause }: AttemptFailure): boolean {
-  if (cause === undefined) return reason === 'not-serializable'
-  const name = cause instanceof ReplyError ? cause.causeName : textsOf(cause).name
-  return reason === 'refused' ? name !== MOVED : name !== 'SystemStoppedError'
 }

@@ -33,7 +33,7 @@ export class Copier {
       for (const key of Object.keys(copy)) copy[key] = inner(copy[key])
       return copy
     }
-    if (prototype === Date.prototype) return new Date(value as Date)
+    if (value instanceof Date) return new Date(value.getTime())
     if (prototype === Set.prototype) return new Set([...(value as Set<unknown>)].map(inner))
     if (prototype === Map.prototype)
       return new Map([...(value as Map<unknown, unknown>)].map(([key, item]) => [inner(key), inner(item)]))

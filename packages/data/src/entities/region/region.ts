@@ -309,8 +309,10 @@ export class RegionNode {
       count += shard.activations.size
     }
     if (count <= maxActive) return
-    for (const activation of [...this.#activations()].sort((a, b) => a.usedMs - b.usedMs))
-      if (activation.evict(true) && --count <= maxActive) return
+    const all = [...this.#activations()].sort((a, b) => a.usedMs - b.usedMs)
+    for (const isForced of [false, true])
+      for (const activation of all)
+        if (count > maxActive && activation.shard.activations.has(activation.key) && activation.evict(isForced)) count--
   }
 
   /** The entities of this node whose keys begin so, for consoles. It keeps few at a time: there may be 100,000. */

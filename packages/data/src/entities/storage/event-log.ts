@@ -33,7 +33,8 @@ export class EventLog {
     const { first } = this
     for (const event of events) this.#unsaved.push(event)
     this.last += events.length
-    this.kept = kept
+    // A higher limit brings no discarded event back.
+    this.kept = Math.min(kept, this.last - first + 1)
     this.#discard(first, this.first - 1)
   }
 

@@ -167,6 +167,8 @@ export class Life {
   }
 
   #run(message: Inbound | null, handler: Handler, payload: unknown, origin: Origin | null): unknown {
+    // A task may change the state while the handler waits. That is no fault of a followed message.
+    const isShared = this.#isUnchecked
     this.phase = 'running'
     this.message = message
     let promise: Promise<unknown> | null
@@ -177,10 +179,10 @@ export class Life {
     } catch (error) {
       return this.#abort(error, origin)
     }
-    return promise.then((result) => this.#commit(result, true)).catch((error) => this.#abort(error, origin))
+    return promise.then((result) => this.#commit(result, isShared)).catch((error) => this.#abort(error, origin))
   }
 
-  #commit(result: unknown, hasWaited = false): void {
+  #commit(result: unknown, isShared = false): void {
     // The actor was restarted or has stopped while the handler waited.
     if (this.phase === 'over') return
     const { message, activation, runner } = this
@@ -189,9 +191,7 @@ export class Life {
     if (turn.error !== null) throw turn.error
     if (message !== null && !turn.results.has(message)) turn.results.set(message, this.encodeAnswer(message, result))
     this.state?.addTo(turn, activation)
-    // A task may have run meanwhile.
-    const isOwnFault = !hasWaited || (this.#rare?.work ?? 0) === 0
-    if (message instanceof Query && turn.hasEffects && isOwnFault)
+    if (message instanceof Query && turn.hasEffects && !isShared)
       throw new InvalidOptionError('follow', 'name', 'a message that changes nothing', message.name)
     activation.commit(turn)
     this.state?.committed(turn)
@@ -351,13 +351,20 @@ export class Life {
     if (this.phase === 'over') return true
     const rare = this.#rare
     if (this.phase !== 'idle' || this.#turn !== null || (rare?.work ?? 0) > 0) return false
-    if (!isForced) {
-      if ((rare?.firstHandlers ?? this.handlers) !== this.handlers) return false
-      if (spawnedActor.resourcesOf(this.ctx.self).some((one) => rare?.lasting.includes(one) !== true)) return false
+    const isNoticed =
+      (rare?.firstHandlers ?? this.handlers) !== this.handlers ||
+      spawnedActor.resourcesOf(this.ctx.self).some((one) => rare?.lasting.includes(one) !== true)
+    if (isNoticed && !isForced) return false
+    if (this.#hasChanges()) {
+      this.turnFor('a change')
+      return false
     }
-    if (!this.#hasChanges()) return true
-    this.turnFor('a change')
-    return false
+    if (isNoticed) {
+      const { path, shard } = this.activation
+      const what = 'its timers, children, watches and ctx.become end; use ctx.alarm and the state, or raise maxActive'
+      shard.region.warn(`${path} leaves memory because of maxActive: ${what}`, 'maxActive')
+    }
+    return true
   }
 }
 

@@ -1,0 +1,469 @@
+// The laws of messages: E3 to E7 of docs/entities.md, and updates of the program.
+import { actor, protocol } from '@troupe/core'
+import test from 'ava'
+import { slowTest, times } from '../../../../../scripts/slow-suite.ts'
+import { EntityCluster } from '../../testing/entity-cluster.ts'
+
+const THREE = { nodes: ['a', 'b', 'c'] }
+const List = protocol('list')
+
+/** A list of items. `more` returns further handlers. */
+function list(more = () => ({})) {
+  return (ctx, node) => {
+    const state = ctx.state({ items: [] })
+    return {
+      where: () => node,
+      read: () => state.items,
+      push: (item) => state.items.push(item),
+      clear: () => void state.items.splice(0),
+      send: ([key, ...items]) => {
+        for (const item of items) ctx.tell(ctx.entity(List, key), 'push', item)
+      },
+      forget: () => ctx.forget(),
+      ...more(ctx, state, node),
+    }
+  }
+}
+
+const range = (length) => Array.from({ length }, (_, i) => i)
+
+for (const isKilled of [false, true]) {
+  const fault = isKilled ? 'a kill' : 'a lost connection'
+
+  test(`a repeated request gets its first outcome after ${fault}, in the order of its sender (E3, E4)`, async (t) => {
+    const cluster = await EntityCluster.start(
+      {
+        list: list((ctx, state) => ({
+          refuse: () => {
+            state.items.push('refused')
+            return ctx.replyError(Object.assign(new RangeError('too low'), { code: 'LOW' }))
+          },
+          failIfEmpty: () => {
+            if (state.items.length === 0) throw new Error('empty')
+            state.items.push('late')
+          },
+          friend: () => ({ length: state.items.push('friend'), ref: ctx.entity(List, 'y') }),
+          large: () => 'x'.repeat(20_000 + state.items.push('large')),
+        })),
+      },
+      { ...THREE, idleMs: 1 },
+    )
+    const names = ['clear', 'failIfEmpty', 'read', 'refuse', 'friend', 'large']
+    const send = async () => {
+      const outcomes = []
+      for (const name of names) {
+        outcomes.push(cluster.send('x', name))
+        // The entity leaves memory in between.
+        await cluster.world.sleep(30)
+      }
+      return Promise.all(outcomes)
+    }
+    const outcomes = await cluster.loseAnswers(await cluster.ask('x', 'where'), send, isKilled)
+    t.like(outcomes, [
+      undefined,
+      { outcome: 'failed', cause: { message: 'empty' } },
+      { length: 0 },
+      {
+        outcome: 'failed',
+        reason: 'refused',
+        cause: { message: 'too low', causeName: 'RangeError', causeCode: 'LOW' },
+      },
+      { length: 2, ref: { key: 'y' } },
+      { outcome: 'unknown' },
+    ])
+    t.deepEqual(await cluster.ask('x', 'read'), ['refused', 'friend', 'large'])
+  })
+
+  test(`a sender waits while its records are full, and each request counts once after ${fault} (E3)`, async (t) => {
+    const pad = 'x'.repeat(12_000)
+    const cluster = await EntityCluster.start(
+      { list: list((_, state) => ({ edit: (i) => [state.items.push(i), pad] })) },
+      THREE,
+    )
+    const send = () => Promise.all(range(80).map((i) => cluster.send('x', 'edit', i)))
+    const answers = await cluster.loseAnswers(await cluster.ask('x', 'where'), send, isKilled)
+    t.deepEqual(
+      answers.map(([length]) => length - 1),
+      range(80),
+    )
+  })
+}
+
+test('after a move a deferred reply is unknown if its turn was saved, and runs again if not (E3)', async (t) => {
+  const waiting = (ctx, state) => {
+    const replies = []
+    return {
+      wait: (item) => {
+        if (item !== undefined) state.items.push(item)
+        return replies[replies.push(ctx.reply()) - 1]
+      },
+      wake: () => replies.splice(0).map((reply) => reply.resolve('awake')).length,
+    }
+  }
+  const cluster = await EntityCluster.start({ list: list(waiting) }, THREE)
+  const node = await cluster.ask('x', 'where')
+  const waits = Promise.all([cluster.send('x', 'wait', 'saved'), cluster.send('x', 'wait')])
+  await cluster.world.advance(100)
+  cluster.world.crash(node)
+  t.is(await cluster.ask('x', 'wake'), 1)
+  t.like(await cluster.during(waits), [{ outcome: 'unknown' }, 'awake'])
+  t.regex((await waits)[0].message, /its outcome was not kept/)
+  t.deepEqual(await cluster.ask('x', 'read'), ['saved'])
+})
+
+test('thousands of deferred replies hold up no later request of their sender (E3)', async (t) => {
+  const waiting = (ctx, state) => {
+    const replies = []
+    return {
+      wait: () => {
+        state.count = replies.push(ctx.reply())
+        return replies.at(-1)
+      },
+      wake: () => replies.map((reply) => reply.resolve(1)).length,
+    }
+  }
+  const cluster = await EntityCluster.start({ list: list(waiting) })
+  const waits = range(4_000).map(() => cluster.send('x', 'wait'))
+  t.is(await cluster.ask('x', 'wake'), 4_000)
+  t.true((await cluster.during(Promise.all(waits))).every((answer) => answer === 1))
+})
+
+test('the row of an entity does not grow while an older request of the same sender waits (E3)', async (t) => {
+  const cluster = await EntityCluster.start({
+    list: list((ctx, state) => ({ wait: () => ctx.reply(), set: (n) => Object.assign(state, { n }).n })),
+  })
+  void cluster.send('x', 'wait')
+  for (const n of range(300)) await cluster.ask('x', 'set', n)
+  t.true((await cluster.bytes()) < 1_000)
+})
+
+test('a request with an id gets the first outcome from any node, after restarts and forget, for 24 hours (E3)', async (t) => {
+  let failures = 1
+  const more = (ctx, state) => ({
+    take: () => state.items.pop() ?? ctx.replyError(new Error('empty')),
+    flaky: () => {
+      if (failures-- > 0) throw new Error('try again')
+      return state.items.push('flaky')
+    },
+  })
+  const cluster = await EntityCluster.start({ list: list(more) }, THREE)
+  const ask = (node, name, payload, id) =>
+    cluster
+      .ref('x', node)
+      .ask(name, payload, { id, timeoutMs: 60_000 })
+      .catch((error) => error)
+  t.like(await cluster.during(ask('a', 'take', undefined, 'take')), { outcome: 'failed' })
+  const pushes = ['a', 'b', 'c', 'front'].map((node) => ask(node, 'push', 'tea', 'push'))
+  t.deepEqual(await cluster.during(Promise.all(pushes)), [1, 1, 1, 1])
+  t.like(await cluster.during(ask('b', 'take', undefined, 'take')), { outcome: 'failed', cause: { message: 'empty' } })
+  t.like(await cluster.during(ask('a', 'flaky', undefined, 'flaky')), { outcome: 'failed' })
+  t.is(await cluster.during(ask('b', 'flaky', undefined, 'flaky')), 2)
+  t.regex((await cluster.during(ask('c', 'clear', undefined, 'push'))).message, /belongs to a request "push"/)
+  t.like(await cluster.during(ask('c', 'clear', undefined, '')), { outcome: 'not-sent' })
+  await cluster.ask('x', 'forget')
+  await cluster.restart(['a', 'b', 'c', 'front'], 23 * 3_600_000)
+  t.is(await cluster.during(ask('c', 'flaky', undefined, 'flaky')), 2)
+  t.deepEqual(await cluster.ask('x', 'read'), [])
+  await cluster.restart(['a', 'b', 'c', 'front'], 2 * 3_600_000)
+  t.is(await cluster.during(ask('c', 'flaky', undefined, 'flaky')), 1)
+})
+
+slowTest(
+  'messages of ctx.tell arrive once and in order through kills, splits, merges and restarts of all (E5)',
+  async (t) => {
+    const more = (ctx, state) => ({
+      next: (to) => {
+        state.sent = (state.sent ?? 0) + 1
+        ctx.tell(ctx.entity(List, to), 'push', [ctx.key, state.sent])
+      },
+      sent: () => state.sent,
+      fill: (bytes) => Object.assign(state, { ballast: new Uint8Array(bytes) }) && undefined,
+    })
+    const cluster = await EntityCluster.start({ list: list(more) }, { ...THREE, maxShardBytes: 200_000 })
+    const senders = range(12).map((i) => `sender ${i}`)
+    const shards = new Set()
+    let isOver = false
+    const load = senders.map(async (key) => {
+      while (!isOver)
+        await Promise.all([cluster.ref(key).ask('next', 'sink', { timeoutMs: 60_000 }), cluster.world.sleep(150)])
+    })
+    for (const round of range(times(4, 12))) {
+      for (const key of senders) await cluster.ask(key, 'fill', round % 4 < 2 ? 50_000 : 0)
+      await cluster.world.advance(3_000 + 7 * round)
+      await cluster.restart(round % 4 === 3 ? THREE.nodes : [THREE.nodes[round % 3]], 500)
+      await cluster.world.advance(3_000)
+      shards.add((await cluster.during(cluster.entitiesOf().status())).shards)
+    }
+    isOver = true
+    await cluster.during(Promise.all(load))
+    await cluster.world.advance(5_000)
+    const items = await cluster.ask('sink', 'read')
+    for (const key of senders)
+      t.deepEqual(
+        items.filter(([from]) => from === key).map(([, n]) => n - 1),
+        range(await cluster.ask(key, 'sent')),
+      )
+    t.true(shards.size > 1, `${[...shards]}`)
+  },
+)
+
+test('a message of ctx.tell is handled once, though its acknowledgement is lost for a month (E5)', async (t) => {
+  const handled = []
+  const cluster = await EntityCluster.start({
+    from: (ctx) => ({ send: () => ctx.tell(ctx.entity(protocol('to'), 'y'), 'hear') }),
+    to: (ctx) => ({
+      hear: () => {
+        handled.push(cluster.world.nowMs)
+        ctx.forget()
+      },
+    }),
+  })
+  await cluster.ask('from/x', 'send')
+  await cluster.world.until('the message has not come', () => handled.length > 0)
+  // The receiver has saved its turn, and the sender has not deleted the message.
+  await cluster.world.advance(10)
+  t.is(await cluster.rows('from'), 2)
+  await cluster.restart(['a'], 30 * 86_400_000)
+  await cluster.world.advance(70_000)
+  t.is(handled.length, 1)
+  t.is(await cluster.rows('from'), 0)
+})
+
+test('the records of delivery do not grow with the senders, and go with a forgotten receiver (E5)', async (t) => {
+  const count = (_, state) => ({
+    push: () => Object.assign(state, { count: (state.count ?? 0) + 1 }).count,
+    count: () => state.count,
+  })
+  const cluster = await EntityCluster.start({
+    from: (ctx) => ({ send: () => ctx.tell(ctx.entity(List, 'sink'), 'push') }),
+    list: list(count),
+  })
+  await cluster.during(Promise.all(range(500).map((i) => cluster.send(`from/${i}`, 'send'))))
+  await cluster.world.advance(1_000)
+  t.is(await cluster.ask('list/sink', 'count'), 500)
+  t.true((await cluster.bytes('list')) < 200)
+  await cluster.ask('list/sink', 'forget')
+  await cluster.world.advance(65_000)
+  await cluster.restart(['a'], 16 * 60_000)
+  await cluster.world.advance(3_000)
+  t.deepEqual([await cluster.rows('from'), await cluster.rows('list')], [0, 0])
+})
+
+test('a refused message and one that keeps failing are dead letters, and later ones wait behind a failing one (E5)', async (t) => {
+  let failures = 3
+  const picky = (ctx, state) => ({
+    push: (item) => {
+      if (item === 'refused') return ctx.replyError(new Error('not that'))
+      if (item === 'poison' || (item === 'flaky' && failures-- > 0)) throw new Error(`no ${item}`)
+      return state.items.push(item)
+    },
+  })
+  const cluster = await EntityCluster.start({ list: list(picky) })
+  await cluster.ask('x', 'send', ['y', 'first', 'flaky', 'refused', 'poison', 'last'])
+  await cluster.world.advance(5_000)
+  t.deepEqual(await cluster.ask('y', 'read'), ['first', 'flaky'])
+  await cluster.world.advance(10_000)
+  t.deepEqual(await cluster.ask('y', 'read'), ['first', 'flaky', 'last'])
+  t.deepEqual(cluster.deadLetters, ['rejected push /entities/list/y', 'rejected push /entities/list/y'])
+  t.regex(cluster.log.join(), /"push" to \/entities\/list\/y is a dead letter after 8 attempts: no poison/)
+})
+
+test('a stashed message of ctx.tell outlives a restart (E5)', async (t) => {
+  const gated = (ctx, state) => ({
+    push: (item) => (state.isOpen ? state.items.push(item) : ctx.stash()),
+    open: () => {
+      state.isOpen = true
+      ctx.unstash()
+    },
+  })
+  const cluster = await EntityCluster.start({ list: list(gated) })
+  await cluster.ask('x', 'send', ['y', 1, 2, 3])
+  await cluster.world.advance(1_000)
+  await cluster.restart()
+  await cluster.ask('y', 'open')
+  await cluster.restart()
+  await cluster.ask('y', 'open')
+  t.deepEqual(await cluster.ask('y', 'read'), [1, 2, 3])
+})
+
+test('an ask of an entity does not overtake its earlier messages to the same receiver (E4, E5)', async (t) => {
+  const cluster = await EntityCluster.start({
+    list: list((ctx) => ({ check: () => ctx.ask(ctx.entity(List, 'y'), 'read') })),
+  })
+  const [, items] = await cluster.during(
+    Promise.all([cluster.send('x', 'send', ['y', ...range(600)]), cluster.send('x', 'check')]),
+  )
+  t.deepEqual(items, range(600))
+})
+
+test('tells outlive their sender and its deadline, and wait in a queue for hours (E6)', async (t) => {
+  const slow = (ctx, state) => ({ slow: (item) => ctx.sleep(400_000).then(() => state.items.push(item)) })
+  const cluster = await EntityCluster.start({ list: list(slow) })
+  const job = actor('job', (ctx) => ({
+    run: (item) => {
+      cluster.ref('x').tell('slow', item)
+      ctx.stop()
+    },
+  }))
+  for (const item of range(times(2, 20)))
+    await cluster.during(cluster.system.spawn(job).ask('run', item, { timeoutMs: 5 }))
+  await cluster.world.advance(times(2, 20) * 400_000)
+  t.deepEqual(await cluster.ask('x', 'read'), range(times(2, 20)))
+})
+
+test('a graceful stop delivers the tells of a node, also those of clean-ups (E6)', async (t) => {
+  const cluster = await EntityCluster.start({ list: list() })
+  const ref = cluster.ref('x')
+  cluster.system.spawn(actor('last', (ctx) => ctx.onStop(() => void ref.tell('push', 'last')) ?? {}))
+  for (const item of range(5_000)) ref.tell('push', item)
+  await cluster.during(cluster.system.stop())
+  await cluster.restart()
+  t.deepEqual(await cluster.ask('x', 'read'), [...range(5_000), 'last'])
+})
+
+test('tells beyond 64 MiB, and those without a handler, are dead letters (E6)', async (t) => {
+  const cluster = await EntityCluster.start({
+    list: list((_, state) => ({ size: ({ length }) => state.items.push(length) })),
+  })
+  for (const _ of range(8)) cluster.ref('x').tell('size', new Uint8Array(10_000_000))
+  cluster.ref('x').tell('nothing')
+  t.is((await cluster.ask('x', 'read')).length, 6)
+  t.deepEqual(
+    cluster.deadLetters.map((letter) => letter.split(' ')[0]),
+    ['outbound-full', 'outbound-full', 'unhandled'],
+  )
+})
+
+test('alarms of the set-up come, and are not set again at each start (E7)', async (t) => {
+  const alarms = (ctx) => {
+    ctx.alarm('once', { afterMs: 5_000 }, 'once')
+    ctx.alarm('often', { cron: '*/10 * * * * *' }, 'often')
+    ctx.alarm('rarely', { cron: '*/20 * * * * *' }, 'rarely')
+    return { stop: () => ctx.alarm('often', null) }
+  }
+  const setUp = (ctx, node) => {
+    const handlers = list(alarms)(ctx, node)
+    return { ...handlers, once: handlers.push, often: handlers.push, rarely: handlers.push }
+  }
+  const cluster = await EntityCluster.start({ list: setUp }, { idleMs: 100 })
+  const counts = async () => {
+    const items = await cluster.ask('x', 'read')
+    return ['once', 'often', 'rarely'].map((name) => items.filter((item) => item === name).length)
+  }
+  await counts()
+  await cluster.world.advance(40_000)
+  t.deepEqual(await counts(), [1, 4, 2])
+  await cluster.ask('x', 'stop')
+  await cluster.world.advance(40_000)
+  t.deepEqual(await counts(), [1, 4, 4])
+})
+
+test('alarms come after a split and after a merge, while nobody sends anything (E7)', async (t) => {
+  const rung = []
+  const setUp = (ctx) => {
+    const state = ctx.state({ ballast: null })
+    return {
+      fill: () => {
+        state.ballast = new Uint8Array(10_000)
+        ctx.alarm('empty', { afterMs: 20_000 })
+        ctx.alarm('ring', { afterMs: 60_000 })
+      },
+      empty: () => Object.assign(state, { ballast: null }) && rung.push('empty'),
+      ring: () => rung.push('ring'),
+    }
+  }
+  const cluster = await EntityCluster.start({ file: setUp }, { maxShardBytes: 100_000 })
+  const shards = async () => (await cluster.during(cluster.entitiesOf().status())).shards
+  await cluster.during(Promise.all(range(16).map((i) => cluster.send(`${i}`, 'fill'))))
+  await cluster.world.advance(19_000)
+  t.true((await shards()) > 1)
+  await cluster.world.advance(40_000)
+  t.deepEqual([rung.length, await shards()], [16, 1])
+  await cluster.world.advance(2_000)
+  t.is(rung.length, 32)
+})
+
+test('an alarm without a handler waits for a program that has one (E7)', async (t) => {
+  let isNew = true
+  const program = () => ({
+    list: list((ctx, state) => ({
+      plan: () => ctx.alarm('remind', { afterMs: 1_000 }),
+      ...(isNew && { remind: () => state.items.push('reminded') }),
+    })),
+  })
+  const cluster = await EntityCluster.start(program)
+  await cluster.ask('x', 'plan')
+  isNew = false
+  await cluster.restart()
+  await cluster.world.advance(10_000)
+  t.is(await cluster.ask('x', 'push', 'works'), 1)
+  t.regex(cluster.log.join(), /the alarm "remind" of \/entities\/list\/x waits/)
+  isNew = true
+  await cluster.restart()
+  await cluster.world.advance(3_000)
+  t.deepEqual(await cluster.ask('x', 'read'), ['works', 'reminded'])
+})
+
+for (const [what, use, expected] of [
+  ['message', (cluster) => cluster.ask('x', 'added', 'message'), ['message']],
+  ['alarm', (cluster) => cluster.ask('x', 'plan'), ['alarm']],
+  ['durable message', (cluster) => cluster.ask('y', 'relay'), ['durable message']],
+])
+  test(`a node that lacks the handler of a new ${what} lends its shard to an updated node, and takes it back`, async (t) => {
+    const updated = new Set()
+    const program = (node) => {
+      const isNew = updated.has(node)
+      return {
+        list: list((ctx, state) => ({
+          plan: () => ctx.alarm('added', { afterMs: 100 }, 'alarm'),
+          relay: () => ctx.tell(ctx.entity(List, 'x'), 'added', 'durable message'),
+          ...(isNew && { added: (item) => state.items.push(item) }),
+        })),
+      }
+    }
+    const cluster = await EntityCluster.start(program, { ...THREE, spread: false })
+    const first = await cluster.ask('x', 'where')
+    t.like(await cluster.ask('x', 'added'), { outcome: 'not-sent', reason: 'unhandled' })
+    const other = THREE.nodes.find((node) => node !== first)
+    updated.add(other)
+    await cluster.restart([other], 1_000)
+    await cluster.world.advance(3_000)
+    await use(cluster)
+    await cluster.world.advance(3_000)
+    t.deepEqual([await cluster.ask('x', 'read'), await cluster.ask('x', 'where')], [expected, other])
+    cluster.world.crash(other)
+    t.deepEqual(await cluster.ask('x', 'read', undefined, { timeoutMs: 3_000 }), expected)
+  })
+
+test('a newer state, a ref to a new type and a message to it pass through nodes with the older program', async (t) => {
+  const updated = new Set(['a', 'b', 'c', 'front'])
+  const program = (node) => {
+    const isNew = updated.has(node)
+    const setUp = (ctx) => {
+      const state = ctx.state({ n: 0 }, { version: isNew && ctx.key === 'newer' ? 2 : 1 })
+      return {
+        where: () => node,
+        add: () => ++state.n,
+        befriend: () => Object.assign(state, { friend: ctx.entity(List, 'x') }).n,
+        greet: () => ctx.tell(state.friend, 'push', 'hello'),
+      }
+    }
+    return isNew ? { cell: setUp, list: list() } : { cell: setUp }
+  }
+  const cluster = await EntityCluster.start(program, THREE)
+  await cluster.ask('newer', 'add')
+  await cluster.ask('other', 'befriend')
+  const [kept, ...others] = THREE.nodes
+  for (const node of others) updated.delete(node)
+  await cluster.restart(THREE.nodes)
+  cluster.world.crash(kept)
+  t.true(others.includes(await cluster.ask('other', 'where')))
+  await cluster.ask('other', 'greet')
+  t.like(await cluster.ask('newer', 'add', undefined, { timeoutMs: 2_000 }), { reason: 'timeout' })
+  await cluster.restart([kept])
+  t.is(await cluster.ask('newer', 'add'), 2)
+  updated.add(others[0])
+  await cluster.restart([others[0]])
+  await cluster.world.advance(10_000)
+  t.deepEqual(await cluster.ask('list/x', 'read'), ['hello'])
+})
