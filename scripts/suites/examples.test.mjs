@@ -1,4 +1,5 @@
 // [real time]
+import '../../examples/bank/bank.test.ts'
 import '../../examples/board/board.test.ts'
 import '../../examples/cache-server/cache-server.test.ts'
 import '../../examples/examples.test.ts'

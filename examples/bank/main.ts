@@ -1,0 +1,142 @@
+/** A client makes 2,000 transfers while two of three servers are killed in turn, and then all. Each transfer is made once. */
+import { type ChildProcess, fork } from 'node:child_process'
+import { on, once } from 'node:events'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { isDeepStrictEqual } from 'node:util'
+import { AskError } from '@troupe/core'
+import { createSystem } from '@troupe/core/client'
+import { entities } from '@troupe/data/client'
+import { webSocketTransport } from '@troupe/transport-ws'
+import { Account, OPENING_CENTS, type Statement } from './account.ts'
+import { type ServerOptions, serve } from './server.ts'
+
+const SERVERS = ['a', 'b', 'c']
+const ACCOUNTS = 20
+const TRANSFERS = 2_000
+/** Transfers in progress at a time. */
+const TELLERS = 16
+/** The servers to kill, by the number of the transfer at which that happens. */
+const KILLS = new Map([
+  [500, ['a']],
+  [1_000, ['b']],
+  [1_500, SERVERS],
+])
+
+/** The three processes. A restart keeps the port and the folder. */
+class Servers {
+  readonly folder = mkdtempSync(join(tmpdir(), 'troupe-bank-'))
+  readonly addresses = new Map<string, string>()
+  readonly #processes = new Map<string, ChildProcess>()
+
+  /** Resolves when all replicas have caught up. */
+  async start(names: readonly string[]): Promise<void> {
+    const ready: Promise<unknown>[] = []
+    for (const name of names) {
+      const port = Number(this.addresses.get(name)?.split(':').at(-1) ?? 0)
+      const options: ServerOptions = {
+        name,
+        port,
+        seeds: [...this.addresses.values()],
+        folder: join(this.folder, name),
+      }
+      const child = fork(new URL(import.meta.url), [JSON.stringify(options)])
+      this.#processes.set(name, child)
+      child.once('exit', () => {
+        if (!child.killed) throw new Error(`server ${name} has ended by itself`)
+      })
+      const messages = on(child, 'message')
+      this.addresses.set(name, (await messages.next()).value[0])
+      ready.push(messages.next())
+    }
+    await Promise.all(ready)
+  }
+
+  async kill(names: readonly string[]): Promise<void> {
+    const children = names.map((name) => this.#processes.get(name)!)
+    for (const child of children) child.kill('SIGKILL')
+    await Promise.all(children.map((child) => once(child, 'exit')))
+  }
+}
+
+async function main(): Promise<void> {
+  const servers = new Servers()
+  process.on('exit', () => rmSync(servers.folder, { recursive: true, force: true, maxRetries: 5 }))
+  await servers.start(SERVERS)
+  const seeds = [...servers.addresses.values()]
+  const client = await createSystem({ name: 'client', transport: webSocketTransport(), seeds, log: false })
+  const accounts = entities(client, Account)
+  /** The statements that the acknowledged transfers must lead to. */
+  const books = Array.from({ length: ACCOUNTS }, () => ({ cents: OPENING_CENTS, sent: 0, received: 0 }))
+  let repeats = 0
+
+  async function untilAnswered<T>(request: () => Promise<T>): Promise<T> {
+    for (; ; repeats++) {
+      try {
+        return await request()
+      } catch (error) {
+        if (!(error instanceof AskError) || error.outcome === 'failed') throw error
+        await sleep(50)
+      }
+    }
+  }
+
+  async function transfer(number: number): Promise<void> {
+    const from = number % ACCOUNTS
+    const to = (from + 1 + (number % (ACCOUNTS - 1))) % ACCOUNTS
+    const order = { to: `${to}`, cents: 1 + ((37 * number) % 97) }
+    // The id makes it safe to repeat a request whose outcome is unknown.
+    const options = { id: `transfer ${number}` }
+    if (!(await untilAnswered(() => accounts.get(`${from}`).ask('transfer', order, options)))) return
+    books[from]!.cents -= order.cents
+    books[from]!.sent++
+    books[to]!.cents += order.cents
+    books[to]!.received++
+  }
+
+  let next = 0
+  let restarted = Promise.resolve()
+  async function teller(): Promise<void> {
+    while (next < TRANSFERS) {
+      const names = KILLS.get(next)
+      // The next kill waits for the last restart, and the transfers wait with it.
+      if (names !== undefined) await restarted
+      if (names !== undefined && KILLS.delete(next)) {
+        console.log(`transfer ${next}: kill -9 of ${names.join(', ')}`)
+        restarted = sleep(20).then(async () => {
+          await servers.kill(names)
+          await servers.start(names)
+        })
+      }
+      await transfer(next++)
+    }
+  }
+  await Promise.all(Array.from({ length: TELLERS }, teller))
+  await restarted
+
+  const statements = (): Promise<Statement[]> =>
+    Promise.all(books.map((_, i) => untilAnswered(() => accounts.get(`${i}`).ask('statement'))))
+  let found = await statements()
+  // The last deposits may still be on their way.
+  for (let i = 0; i < 300 && sum(found, 'received') < sum(found, 'sent'); i++, found = await statements())
+    await sleep(100)
+
+  const isExact = isDeepStrictEqual(found, books)
+  console.log(`${sum(books, 'sent')} transfers acknowledged, ${repeats} requests repeated`)
+  console.log(`${sum(found, 'sent')} sent, ${sum(found, 'received')} received`)
+  console.log(`${sum(found, 'cents')} of ${ACCOUNTS * OPENING_CENTS} cents`)
+  console.log(isExact ? 'each transfer was made once' : 'WRONG')
+  process.exitCode = isExact ? 0 : 1
+  await client.stop()
+  await servers.kill(SERVERS)
+}
+
+function sum(statements: readonly Statement[], field: keyof Statement): number {
+  return statements.reduce((total, statement) => total + statement[field], 0)
+}
+
+const [serverOptions] = process.argv.slice(2)
+if (serverOptions === undefined) await main()
+else await serve(JSON.parse(serverOptions))

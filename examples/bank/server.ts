@@ -1,0 +1,35 @@
+import { createSystem } from '@troupe/core'
+import { nodeDisk } from '@troupe/core/node-disk'
+import { entities, entitiesOf } from '@troupe/data'
+import { webSocketTransport } from '@troupe/transport-ws'
+import { Account, account } from './account.ts'
+
+export interface ServerOptions {
+  readonly name: string
+  /** 0 for any free port. */
+  readonly port: number
+  readonly seeds: readonly string[]
+  readonly folder: string
+}
+
+/** Runs one server. It sends its parent its address, and then `ready` when all replicas of the accounts have caught up. */
+export async function serve({ name, port, seeds, folder }: ServerOptions): Promise<void> {
+  process.on('disconnect', () => process.exit())
+  const system = await createSystem({
+    name,
+    transport: webSocketTransport({ port }),
+    seeds,
+    membership: { minMembers: 2 },
+    expose: [entitiesOf(Account)],
+    exitWhenDown: true,
+    log: false,
+  })
+  const accounts = entities(system, account, { disk: nodeDisk(folder) })
+  process.send?.(system.address)
+  const polling = setInterval(async () => {
+    const status = await accounts.status().catch(() => null)
+    if (!status?.isReady || status.missing > 0) return
+    clearInterval(polling)
+    process.send?.('ready')
+  }, 100)
+}
