@@ -99,7 +99,7 @@ const MEASUREMENTS: Readonly<Record<string, Measurement>> = {
     async run(variant) {
       await variant.kill(await variant.ask('client', 'outage'))
       const outageMs = await variant.ask('client', 'outageOver')
-      await variant.cluster(0)
+      await variant.cluster()
       return { outageMs }
     },
   },
@@ -129,7 +129,8 @@ export const entities: Bench = {
         const compared = variants.filter(({ name }) => name !== 'together' || comparesSpread)
         for (const variant of variants)
           if (!compared.includes(variant)) await variant.kill()
-          else if (needsCluster) await variant.cluster(quick ? 0 : WARM_UP)
+          else if (needsCluster) await variant.cluster()
+        if (needsCluster && !quick) await warmUp(compared)
         // Round -1 warms up.
         for (let round = isSteady || quick ? 0 : -1; round < (isSteady ? 1 : rounds); round++)
           for (const variant of rotated(compared, round + 1)) {
@@ -143,6 +144,13 @@ export const entities: Bench = {
       for (const built of bundles) built.remove()
     }
   },
+}
+
+/** The variants take turns here too: a process that is idle for long loses its compiled code. */
+async function warmUp(variants: readonly Variant[]): Promise<void> {
+  while (variants.some(({ warmUps }) => warmUps < WARM_UP))
+    for (const variant of variants)
+      variant.warmUps += await variant.ask('client', 'ask', { what: 'add', forMs: 1_000, inFlight: 256 })
 }
 
 /** Sends requests from the client. A transfer counts when it has arrived. @returns the rate, and the costs of one request */

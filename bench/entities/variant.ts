@@ -15,6 +15,8 @@ export type VariantName = 'now' | 'together' | 'before'
 /** The processes of one column of the bench. */
 export class Variant {
   readonly name: VariantName
+  /** Number of changes that its cluster has made to warm up. */
+  warmUps = 0
   readonly #dir: string
   readonly #commit: string | undefined
   readonly #running = new Map<string, ChildProcess>()
@@ -45,12 +47,8 @@ export class Variant {
     }
   }
 
-  /**
-   * Starts what is missing of three members with disks and the process `client`, and waits until the cluster has settled.
-   *
-   * @param warmUp number of changes to make after a start
-   */
-  async cluster(warmUp: number): Promise<void> {
+  /** Starts what is missing of three members with disks and the process `client`, and waits until the cluster has settled. */
+  async cluster(): Promise<void> {
     if (this.#ports.length === 0) this.#ports = await Promise.all(MEMBERS.map(() => freePort()))
     const members = MEMBERS.map((name, i) => ({
       name,
@@ -63,8 +61,6 @@ export class Variant {
     if (missing.length === 0) return
     await Promise.all(missing.map((options) => this.#start(options)))
     await this.ask('client', 'begin', { nodes: MEMBERS.length, running: this.name === 'now' ? MEMBERS.length : 1 })
-    for (let done = 0; done < warmUp; )
-      done += await this.ask('client', 'ask', { what: 'add', forMs: 500, inFlight: 256 })
   }
 
   /** The sums over the processes of the cluster. */
