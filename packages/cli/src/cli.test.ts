@@ -323,18 +323,42 @@ test('create begins a project in a new folder, and rejects one that exists', asy
   t.like(JSON.parse(json.out), { template: 'actors', isInstalled: false })
 })
 
+async function createdProject(t: ExecutionContext, template: string): Promise<string> {
+  const folder = emptyFolder(t)
+  t.is((await called(['create', 'My Shop', '--template', template, '--no-install'], { folder })).status, 0)
+  return join(folder, 'My Shop')
+}
+
+function runTestsOf(project: string) {
+  const files = ['unit', 'simulation'].map((name) => `test/${name}.test.ts`)
+  const options = ['--conditions=@troupe/source', '--import=tsx', '--test', ...files]
+  return spawnSync(process.execPath, options, { cwd: project, encoding: 'utf8', env: {} })
+}
+
 for (const template of ['actors', 'cluster', 'entities', 'browser']) {
   slowTest(`create begins a project from the template ${template}, whose tests pass`, async (t) => {
-    const folder = emptyFolder(t)
-    t.is((await called(['create', 'My Shop', '--template', template, '--no-install'], { folder })).status, 0)
-    const project = join(folder, 'My Shop')
-    const files = ['unit', 'simulation'].map((name) => `test/${name}.test.ts`)
-    const options = ['--conditions=@troupe/source', '--import=tsx', '--test', ...files]
-    const tests = spawnSync(process.execPath, options, { cwd: project, encoding: 'utf8', env: {} })
+    const tests = runTestsOf(await createdProject(t, template))
+
     t.is(tests.status, 0, tests.stdout + tests.stderr)
     t.regex(tests.stdout, /^# pass 2$/m)
   })
 }
+
+slowTest('the default seeds of the template entities find a credit that is not saved with its debit', async (t) => {
+  const project = await createdProject(t, 'entities')
+  const file = join(project, 'src/account.ts')
+  const sound = readFileSync(file, 'utf8')
+  const planted = sound.replace("ctx.tell(ctx.entity(Account, to), 'credit',", "ctx.entity(Account, to).tell('credit',")
+  t.not(planted, sound)
+  writeFileSync(file, planted)
+
+  const { status, stdout } = runTestsOf(project)
+
+  t.is(status, 1)
+  // The unit test passes: only faults show this bug.
+  t.regex(stdout, /^# pass 1$/m)
+  t.regex(stdout, /safety violation money is conserved .*: the accounts hold \d+ cents of 60000/)
+})
 
 test('the page of the template browser loads nothing of Node', async (t) => {
   const page = fileURLToPath(new URL('../templates/browser/page/page.ts', import.meta.url))

@@ -1,9 +1,9 @@
 import { alwaysRestart, createSystem } from 'troupe'
 import { serveConsole } from 'troupe/console'
-import { entities } from 'troupe/data'
+import { entities, entitiesOf } from 'troupe/data'
 import { nodeDisk } from 'troupe/node-disk'
 import { webSocketTransport } from 'troupe/transport-ws'
-import { auction } from './auction.ts'
+import { Account, account } from './account.ts'
 
 const { PORT = '7001', SEEDS = 'ws://127.0.0.1:7001', CONSOLE_PORT = '0' } = process.env
 const seeds = SEEDS.split(',')
@@ -12,6 +12,7 @@ const system = await createSystem({
   transport: webSocketTransport({ port: Number(PORT) }),
   seeds,
   membership: { minMembers: Math.floor(seeds.length / 2) + 1 }, // so that nodes which start apart begin one cluster
+  expose: [entitiesOf(Account)], // clients may send any message of an account: admit only your own, by `clientSecret`
   supervise: alwaysRestart,
   stopOnSignals: true,
   exitWhenDown: true,
@@ -19,8 +20,6 @@ const system = await createSystem({
 const { url } = await serveConsole(system, { port: Number(CONSOLE_PORT) })
 console.log(`dashboard: ${url}`)
 
-const auctions = entities(system, auction, { disk: nodeDisk(`data/${PORT}`) })
-const vase = auctions.get('vase')
-const bid = { guest: system.name, amount: 1 + Math.floor(Math.random() * 1_000) }
-const isHighest = await vase.ask('bid', bid, { timeoutMs: 60_000 })
-console.log(`${bid.amount} for the vase: ${isHighest ? 'the highest bid' : 'too low'}`)
+const ada = entities(system, account, { disk: nodeDisk(`data/${PORT}`) }).get('ada')
+await ada.ask('transfer', { to: 'bob', cents: 250 }, { timeoutMs: 60_000 })
+console.log(`ada has paid bob 250 cents, and has ${await ada.ask('balance')} left`)

@@ -1,35 +1,77 @@
-import { entities } from 'troupe/data'
-import { entities as entitiesFrom } from 'troupe/data/client'
-import { operations, type Scenario, scenario } from 'troupe/testkit'
-import { Auction, auction, type Bid } from '../src/auction.ts'
+import { entities, entitiesOf } from 'troupe/data'
+import { entities as clientEntities } from 'troupe/data/client'
+import { type Checker, operations, type Scenario, scenario } from 'troupe/testkit'
+import { Account, account, OPENING_CENTS, type Transfer } from '../src/account.ts'
 
-/** Guests bid for the same things, while nodes crash and come back, and the network is partitioned. */
-export const saleroom: Scenario = scenario({
-  name: 'saleroom',
-  clients: 3,
-  durationMs: 10_000,
-  thinkMs: 500,
-  faults: { kinds: ['crash', 'partition'] },
+const OWNERS = ['ada', 'bob', 'cy', 'dee', 'eve', 'fay']
+const TOTAL_CENTS = OWNERS.length * OPENING_CENTS
+
+/** The final balances add up, and show each acknowledged transfer. A transfer without an answer may have happened. */
+const moneyIsConserved: Checker = {
+  name: 'money is conserved',
+  check(history) {
+    const all = operations(history)
+    const balances = all.findLast(({ f }) => f === 'audit')?.output as number[] | undefined
+    if (balances === undefined) return { verdict: 'unknown', message: 'the run ended before the audit' }
+    const illegal = (message: string) => ({ verdict: 'illegal', message, conflict: [] }) as const
+    if (sum(balances) !== TOTAL_CENTS) return illegal(`the accounts hold ${sum(balances)} cents of ${TOTAL_CENTS}`)
+
+    const transfers = all.filter(({ f, output }) => f === 'transfer' && output !== false)
+    for (const [i, owner] of OWNERS.entries()) {
+      let [least, most] = [OPENING_CENTS, OPENING_CENTS]
+      for (const { key, input, outcome } of transfers) {
+        const { to, cents } = input as Transfer
+        const change = (to === owner ? cents : 0) - (key === owner ? cents : 0)
+        least += outcome === 'ok' ? change : Math.min(0, change)
+        most += outcome === 'ok' ? change : Math.max(0, change)
+      }
+      if (balances[i]! < least || balances[i]! > most)
+        return illegal(`${owner} has ${balances[i]} cents, but the transfers leave ${least} to ${most}`)
+    }
+    return { verdict: 'ok' }
+  },
+}
+
+/** Clients pay between the same accounts, while nodes crash, deploys restart them, and the network is partitioned. */
+export const bank: Scenario = scenario({
+  name: 'bank',
+  clients: 4,
+  realClients: true, // as web pages, which reach only what is in `expose`
+  durationMs: 15_000,
+  // A crash shows a bug only if it hits a transfer. So clients hardly pause, and faults are frequent.
+  thinkMs: 10,
+  faults: { kinds: ['crash', 'upgrade', 'partition'], versions: ['2'], meanGapMs: 1_000, afterMs: 2_000 },
+  network: { minLatencyMs: 1, meanLatencyMs: 10 },
   async start(node) {
-    const system = await node.createSystem({ seeds: node.others, membership: { minMembers: 2 } })
-    entities(system, auction, { disk: node.disk })
+    const system = await node.createSystem({
+      seeds: node.others,
+      membership: { minMembers: 2 },
+      expose: [entitiesOf(Account)],
+      exitWhenDown: true,
+    })
+    entities(system, account, { disk: node.disk })
   },
   async client(client) {
-    const key = client.random.below(2) === 0 ? 'vase' : 'clock'
-    const bid = { guest: client.name, amount: 1 + client.random.below(30) }
-    const item = entitiesFrom(client.system, Auction).get(key)
-    await client.operation('bid', { key, value: bid }, () => item.ask('bid', bid, { timeoutMs: 2_000 }))
+    const anyOwner = (): string => OWNERS[client.random.below(OWNERS.length)]!
+    const [key, value] = [anyOwner(), { to: anyOwner(), cents: 1 + client.random.below(100) }]
+    const payer = clientEntities(client.system, Account).get(key)
+    await client.operation('transfer', { key, value }, () => payer.ask('transfer', value, { timeoutMs: 1_000 }))
   },
-  invariant({ history }) {
-    const accepted = operations(history)
-      .filter(({ output }) => output === true)
-      .map((operation) => ({ ...operation, amount: (operation.input as Bid).amount }))
-    for (const { key, amount, calledAt } of accepted) {
-      const higher = accepted.find(
-        (before) => before.key === key && before.returnedAt < calledAt && before.amount >= amount,
-      )
-      if (higher !== undefined) return `${amount} was accepted for the ${key} after ${higher.amount}`
+  async settle(cluster) {
+    // Credits may be on their way. Money that has not arrived after 20 s is lost.
+    let balances: number[] | undefined
+    for (const untilMs = cluster.nowMs + 20_000; cluster.nowMs < untilMs; ) {
+      await cluster.sleep(2_000)
+      const accounts = clientEntities([...cluster.nodes.values()][0]!.system, Account)
+      const audit = (): Promise<number[]> => Promise.all(OWNERS.map((owner) => accounts.get(owner).ask('balance')))
+      balances = await cluster.operation('audit', { read: true }, audit)
+      if (balances !== undefined && sum(balances) === TOTAL_CENTS) return
     }
-    return null
+    if (balances === undefined) throw new Error('the accounts do not answer')
   },
+  checkers: [moneyIsConserved],
 })
+
+function sum(numbers: readonly number[]): number {
+  return numbers.reduce((total, number) => total + number, 0)
+}

@@ -1,7 +1,7 @@
 import { test } from 'node:test'
 import { assertNoViolations, explore } from 'troupe/testkit'
-import { saleroom } from './scenario.ts'
+import { bank } from './scenario.ts'
 
-test('no accepted bid is forgotten, whatever happens to the cluster', async () => {
-  assertNoViolations(await explore(saleroom, { seeds: 5 }))
+test('no money is lost or created, whatever happens to the cluster', async () => {
+  assertNoViolations(await explore(bank, { seeds: 5 }))
 })

@@ -2,15 +2,16 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createSystem } from 'troupe'
 import { entities } from 'troupe/data'
-import { auction } from '../src/auction.ts'
+import { account, OPENING_CENTS } from '../src/account.ts'
 
-test('only a higher bid is accepted, until the auction is over', async () => {
+test('a transfer moves money, unless the balance is too low', async () => {
   const system = await createSystem({ name: 'test' })
-  const vase = entities(system, auction).get('vase')
-  assert.equal(await vase.ask('bid', { guest: 'ada', amount: 5 }), true)
-  assert.equal(await vase.ask('bid', { guest: 'bob', amount: 5 }), false)
-  await vase.ask('close')
-  assert.equal(await vase.ask('bid', { guest: 'bob', amount: 9 }), false)
-  assert.deepEqual(await vase.ask('highest'), { guest: 'ada', amount: 5 })
+  const accounts = entities(system, account)
+  const ada = accounts.get('ada')
+  assert.equal(await ada.ask('transfer', { to: 'bob', cents: 250 }), true)
+  assert.equal(await ada.ask('transfer', { to: 'bob', cents: OPENING_CENTS }), false)
+  assert.equal(await ada.ask('balance'), OPENING_CENTS - 250)
+  // The credit arrives after the answer.
+  for await (const cents of accounts.get('bob').follow('balance')) if (cents === OPENING_CENTS + 250) break
   await system.stop()
 })
