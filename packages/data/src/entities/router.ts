@@ -63,11 +63,15 @@ class Route {
   pending: Map<number, Pending> = new Map()
   /** Runs while requests wait. */
   retry: Cancellable | null = null
-  /** Since when requests wait and none was answered; null while the route works. */
-  stalledMs: number | null = null
+  /** The first and the latest failure of a series without an answer; null while the route works. */
+  stall: { readonly sinceMs: number; readonly untilMs: number } | null = null
   /** Keys whose requests wait behind one with an id, because the shard is on a node of the first release. */
   readonly heldKeys: Set<string> = new Set()
   isPolled = false
+
+  get stalledMs(): number {
+    return this.stall === null ? 0 : this.stall.untilMs - this.stall.sinceMs
+  }
 }
 
 const RETRY_MS = 50
@@ -81,6 +85,8 @@ const STOP_MS = 4_500
 const STOP_IDLE_MS = 3_000
 /** A route that has stalled for so long is the cause of its time-outs. */
 const EXPLAIN_MS = 500
+/** Failures that are further apart are no series: the requests have waited in their entities meanwhile. */
+const SERIES_MS = 60_000
 const NO_NODE = 'no node could run the entity in time; its shard may lack a majority of its replicas'
 
 /** Sends the requests for one type of entities to the nodes that run them, in order, until they are answered. */
@@ -239,7 +245,7 @@ export class Router {
   answered({ pending, number }: Attempt, value: unknown): void {
     if (number === pending.attempts - 1) pending.late = { value }
     if (number !== pending.attempts) return
-    pending.route.stalledMs = null
+    pending.route.stall = null
     if (!this.#remove(pending)) return
     pending.ask?.settle(value)
     pending.courier?.ended(true)
@@ -259,7 +265,7 @@ export class Router {
     }
     // The entity has not kept the answer that it has sent before.
     if (reason === 'not-serializable' && pending.late !== null) this.answered(attempt, pending.late.value)
-    route.stalledMs = null
+    route.stall = null
     if (!this.#remove(pending)) return
     if (ask === null) {
       if (outcome === 'not-sent')
@@ -327,26 +333,28 @@ export class Router {
   #wait(route: Route): void {
     if (route.retry !== null || this.isStopped) return
     const { system } = this.types
-    route.stalledMs ??= system.clock.now()
+    const nowMs = system.clock.now()
+    const isSeries = route.stall !== null && nowMs - route.stall.untilMs < SERIES_MS
+    route.stall = { sinceMs: isSeries ? route.stall!.sinceMs : nowMs, untilMs: nowMs }
     route.retry = system.after(RETRY_MS, () => {
       route.retry = null
       if (route.pending.size > 0) this.askForClaims()
       this.#restart(route)
-      const isDown = system.clock.now() - (route.stalledMs ?? Infinity) > EXPLAIN_MS || route.claim === null
+      const isDown = route.claim === null || route.stalledMs > EXPLAIN_MS
       if (isDown) for (const { ask } of route.pending.values()) ask?.explain(NO_NODE)
     })
   }
 
   /** Sends all requests again. */
   #restart(route: Route): void {
-    const isOver = route.stalledMs !== null && this.types.system.clock.now() - route.stalledMs > REPEATED_MS
+    const isOver = route.stalledMs > REPEATED_MS
     for (const pending of route.pending.values()) {
       if (pending.courier?.isWanted() === false) this.#remove(pending)
       // Its receiver may forget soon that it has handled it.
       else if (isOver && (pending.courier !== null || (pending.ask === null && pending.attempts > 0)))
         this.#giveUp(pending, 'unreachable')
     }
-    if (isOver || route.pending.size === 0) route.stalledMs = null
+    if (isOver || route.pending.size === 0) route.stall = null
     const { claim } = route
     if (claim === null) {
       if (route.pending.size > 0) this.#wait(route)

@@ -233,21 +233,18 @@ export class Activation {
   respond(message: Inbound, outcome: Outcome | null): void {
     message.isDone = true
     if (message instanceof Ring) this.#more.ringing.delete(message.name)
+    const isDeadLetter = message instanceof Delivery && outcome !== null && !(outcome instanceof Uint8Array)
+    // Before the save, so that a crash repeats the report and does not lose it.
+    if (isDeadLetter) this.#reportDeadLetter(message, outcome)
     this.release(() => {
       this.#open--
-      const { types } = this.shard.region
       if (message instanceof Request && message.id !== null) {
         this.#more.ids.delete(message.id.id)
         // They have come after the others had given up.
         if (outcome === null)
           for (const twin of message.twins?.splice(0) ?? []) this.request(twin, false, message.id.id)
       }
-      if (!(message instanceof Delivery) || outcome === null || outcome instanceof Uint8Array)
-        message.respond(outcome, types)
-      else {
-        this.#reportDeadLetter(message, outcome)
-        message.respond(NO_ANSWER, types)
-      }
+      message.respond(isDeadLetter ? NO_ANSWER : outcome, this.shard.region.types)
     })
   }
 

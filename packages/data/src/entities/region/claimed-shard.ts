@@ -5,7 +5,7 @@ import { MovedError } from '../messages.ts'
 import type { Deduplication } from '../storage/deduplication.ts'
 import { Outbox } from '../storage/outbox.ts'
 import type { OutputGate } from '../storage/output-gate.ts'
-import { bytesOfChange, OUTBOX, positionOf } from '../storage/row-keys.ts'
+import { bytesOfChange, IDS, OUTBOX, positionOf } from '../storage/row-keys.ts'
 import { Activation } from './activation.ts'
 import { AlarmClock } from './alarm-clock.ts'
 import { Stream } from './inbound.ts'
@@ -65,7 +65,7 @@ export class ClaimedShard {
     const fence = await region.shards.claim(number)
     const rows: Row[] = []
     for (let start = OUTBOX; ; ) {
-      const listing = { start, end: `${OUTBOX}${'\uffff'.repeat(520)}`, reverse: false, limit: PAGE_ROWS }
+      const listing = { start, end: IDS, reverse: false, limit: PAGE_ROWS }
       const page = await region.shards.list(number, listing)
       rows.push(...page.rows)
       if (page.next === null) return new ClaimedShard(region, number, fence, page.spans, rows)

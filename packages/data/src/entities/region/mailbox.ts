@@ -78,7 +78,10 @@ export class Mailbox {
     this.#blocked ??= new Map()
     const queue = this.#blocked.get(message.sender) ?? new Queue()
     this.#blocked.set(message.sender, queue)
-    queue.unshift(message)
+    // Unstashed messages of that sender come between it and the others.
+    const later: Inbound[] = []
+    this.#front?.remove((other) => other.sender === message.sender && later.push(other) > 0)
+    for (const other of [message, ...later].reverse()) queue.unshift(other)
   }
 
   /** Takes back the message that was blocked last of its sender. */

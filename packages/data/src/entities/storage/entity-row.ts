@@ -50,6 +50,8 @@ type StoredRecord = readonly [
 ]
 
 const NONE: readonly never[] = []
+/** Stands for the client in the records of the inbox. No node has that uid. */
+const INBOX = '@'
 const EMPTY = new Uint8Array()
 /** An entity that has something to clean up is woken after this time. */
 const CLEAN_UP_MS = 60_000
@@ -200,8 +202,8 @@ export class EntityRow {
     }
     if (this.inbox === null) return stored
     for (const { type, from, to, stamp, keptUntilMs } of this.inbox.marks)
-      if (keptUntilMs > wallMs) stored.push(['', 0, keptUntilMs, null, ['mark', type, from, to, stamp]])
-    for (const { name, payload } of this.inbox.stashed) stored.push(['', 0, NEVER, null, ['stashed', name, payload]])
+      if (keptUntilMs > wallMs) stored.push([INBOX, 0, keptUntilMs, null, ['mark', type, from, to, stamp]])
+    for (const { name, payload } of this.inbox.stashed) stored.push([INBOX, 0, NEVER, null, ['stashed', name, payload]])
     return stored
   }
 

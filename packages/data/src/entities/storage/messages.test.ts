@@ -286,6 +286,23 @@ test('a stashed message of ctx.tell outlives a restart (E5)', async (t) => {
   t.deepEqual(await cluster.ask('y', 'read'), [1, 2, 3])
 })
 
+test('unstashed messages of ctx.tell keep their order if one of them fails (E5)', async (t) => {
+  let failures = 2
+  const gated = (ctx, state) => ({
+    push: (item) => {
+      if (!state.isOpen) return ctx.stash()
+      if (item === 1 && failures-- > 0) throw new Error('not yet')
+      return state.items.push(item)
+    },
+    open: () => Object.assign(state, { isOpen: true }) && ctx.unstash(),
+  })
+  const cluster = await EntityCluster.start({ list: list(gated) })
+  await cluster.ask('x', 'send', ['y', 1, 2, 3])
+  await cluster.ask('y', 'open')
+  await cluster.world.advance(1_000)
+  t.deepEqual(await cluster.ask('y', 'read'), [1, 2, 3])
+})
+
 test('an ask of an entity does not overtake its earlier messages to the same receiver (E4, E5)', async (t) => {
   const cluster = await EntityCluster.start({
     list: list((ctx) => ({ check: () => ctx.ask(ctx.entity(List, 'y'), 'read') })),

@@ -14,7 +14,8 @@ export const ALARMS = 'a'
 const BESIDE = 'v'
 /** The prefix of the outbox. An event has the length of its key as the second character, which is less. */
 export const OUTBOX: string = `${BESIDE}\u0400`
-const IDS = `${BESIDE}\u0401`
+/** The prefix of ids, which follows that of the outbox. */
+export const IDS: string = `${BESIDE}\u0401`
 
 export const byEntity: Partition = {
   name: 'entities',
