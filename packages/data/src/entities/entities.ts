@@ -15,7 +15,7 @@ import { gateway } from './clients/gateway.ts'
 import type { Entity } from './entity.ts'
 import type { EntityRef } from './entity-ref.ts'
 import { RegionNode } from './region/region.ts'
-import { Router } from './router.ts'
+import { Router } from './routing/router.ts'
 import { savedState } from './storage/entity-row.ts'
 import { ReplicatedShards } from './storage/replicated-shards.ts'
 import { type EntityTypes, entityTypesOf } from './types.ts'
@@ -98,7 +98,7 @@ export function entities<P>(system: ActorSystem, definition: Entity<P>, options:
   const region = new RegionNode({ ...settings, definition: definition as unknown as Entity<never> })
   router.self = system.spawn(region.actor(), { name: `entities-${name}` })
   system.spawn(gateway(router), { name: `entities-${name}-gate` })
-  system.onStop('before-stop', `tells to ${name}`, () => router.drain())
+  system.onStop('before-stop', `tells to ${name}`, () => router.tells.drain(system))
   system.onStop('actors-stopped', `asks to ${name}`, () => router.stop())
   const actorOf = (key: string): AnyRef | null => region.activationOf(key)?.runner.actor ?? null
   types.joined.set(name, { protocol: definition.id, router, actorOf })

@@ -20,7 +20,7 @@ import {
 import { type EntityAskOptions, type FollowedRef, Live, wrongId } from './clients/live.ts'
 import { pathOf } from './messages.ts'
 import type { Seen, Shown } from './region/followers.ts'
-import type { Router } from './router.ts'
+import type { Router } from './routing/router.ts'
 import type { EntityTypes } from './types.ts'
 import { copyOf } from './values.ts'
 

@@ -2,7 +2,7 @@ import { type ActorSystem, type AnyRef, extension } from '@troupe/core'
 import { Carrier } from '@troupe/core/internal'
 import { EntityRef } from './entity-ref.ts'
 import { entityAt } from './messages.ts'
-import type { Router } from './router.ts'
+import type { Router } from './routing/router.ts'
 
 /** A type of entities that a node has joined. */
 export interface JoinedType {

@@ -2,7 +2,7 @@ import { type Actor, actor, alwaysResume, type Context, InvalidOptionError, type
 import type { ActorRef } from '@troupe/core/internal'
 import { checkKey } from '../../client/limits.ts'
 import type { Seen, Shown } from '../region/followers.ts'
-import type { Router } from '../router.ts'
+import type { Router } from '../routing/router.ts'
 import type { FollowedRef } from './live.ts'
 
 /** Messages by which clients reach entities through a node. */
@@ -32,7 +32,7 @@ export function gateway(router: Router): Actor<EntityGate> {
     (ctx) => {
       ctx.register(token)
       // Actors of users end before this one, and their clean-ups may tell entities.
-      ctx.onStop(() => router.drain())
+      ctx.onStop(() => router.tells.drain(router.types.system))
       const request = (request: readonly [string, string, unknown, string?]): unknown => {
         const wrong = problemOf(request)
         if (wrong !== null) return ctx.replyError(wrong)

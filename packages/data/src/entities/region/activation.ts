@@ -1,24 +1,21 @@
 import { type DeadLetterReason, InvalidOptionError } from '@troupe/core'
 import type { KeyedActor } from '@troupe/core/internal'
 import type { StoredRow } from '../../rows/operations.ts'
-import { pathOf, REMEMBERED_MS } from '../messages.ts'
-import { Deduplication, type Session } from '../storage/deduplication.ts'
+import { pathOf } from '../messages.ts'
+import type { Deduplication } from '../storage/deduplication.ts'
 import { EntityRow } from '../storage/entity-row.ts'
-import { type Mark, NEVER } from '../storage/inbox.ts'
 import { type Failure, failureOf, NO_ANSWER, notKept, type Outcome } from '../storage/outcome.ts'
 import { OutputGate, type Write } from '../storage/output-gate.ts'
 import { RequestId } from '../storage/request-ids.ts'
 import { stateRow } from '../storage/row-keys.ts'
-import { commit } from '../turn/commit.ts'
+import { commit, recordOutcome } from '../turn/commit.ts'
 import { Runner } from '../turn/runner.ts'
 import { Turn } from '../turn/turn.ts'
 import type { ClaimedShard } from './claimed-shard.ts'
+import { pollSender, releaseMarks } from './clean-up.ts'
 import { type Follower, Followers, Query } from './followers.ts'
 import { Delivery, type Inbound, Request, Ring } from './inbound.ts'
 import type { Admission } from './mailbox.ts'
-
-/** How soon a sender whose records are full is asked again. */
-const POLL_MS = 20
 
 /** State that few entities need. */
 class Rare {
@@ -102,7 +99,8 @@ export class Activation {
     const twin = ids.get(id)
     if (twin !== undefined) {
       if (twin.name !== request.name) request.respond(reused(id, twin.name), types)
-      else twin.twins = [...(twin.twins ?? []), request]
+      else if (twin.twins === null) twin.twins = [request]
+      else twin.twins.push(request)
       return false
     }
     ids.set(id, request)
@@ -135,14 +133,18 @@ export class Activation {
     this.#more.followers.add(follower)
   }
 
-  /** The index of alarms has a row of this entity whose time has come. */
-  ring(atMs: number): void {
-    if (this.row === null) this.#more.early.push(() => this.ring(atMs))
-    else {
-      this.#ringDue()
-      // A write under way may be deleting that row.
-      if (this.#gate?.isOpen !== false && this.row.indexedAt(atMs)) this.#cleanUp(this.row)
+  /** The index of alarms has a row of this entity whose time has come. @returns whether it has to be called again */
+  ring(atMs: number): boolean {
+    const { row } = this
+    if (row === null) {
+      this.#more.early.push(() => this.ring(atMs))
+      return true
     }
+    this.#ringDue()
+    // A write under way may be deleting that row.
+    if (this.#gate?.isOpen === false) return true
+    if (row.indexedAt(atMs)) void this.#cleanUp(row)
+    return atMs === row.alarms[0]?.atMs
   }
 
   #ringDue(): void {
@@ -165,7 +167,7 @@ export class Activation {
     if (message instanceof Request) {
       if (message.isAdmitted) return 'run'
       if (message.id?.isLoaded === false) return 'wait'
-      row.requests?.acknowledge(message.sender, message.answered)
+      row.requests?.sessionOf(message.sender)?.acknowledge(message.answered)
       if (row.requests?.isFull(message.sender) === true && !this.#makeRoom(row.requests, message.sender)) return 'wait'
       message.isAdmitted = true
     } else if (message instanceof Delivery) {
@@ -206,13 +208,7 @@ export class Activation {
 
   /** Ends a message whose turn was not committed. A request with an id can be made again, and so can an alarm. */
   fail(message: Inbound, failure: Failure): void {
-    if (message instanceof Request) {
-      const row = this.row!
-      const keptUntilMs = Math.ceil(this.shard.region.clock.wall() + message.repeatedMs)
-      row.requests ??= new Deduplication()
-      message.record ??= row.requests.add(message.sender, message.number, keptUntilMs)
-      row.requests.settle(message.sender, message.record, failure, false)
-    }
+    if (message instanceof Request) recordOutcome(this, message, failure, false)
     this.respond(message, failure)
   }
 
@@ -264,53 +260,22 @@ export class Activation {
 
   // Records
 
-  /** A session has got another record. */
-  recorded(session: Session | undefined): void {
-    if (session !== undefined && session.records.length >= session.pollAt) this.#poll(session, false)
-  }
-
   /** Drops the records that nobody needs, and asks their senders about the others. @returns whether a sender can go on now */
   #makeRoom(requests: Deduplication, sender: string): boolean {
     requests.prune(this.shard.region.clock.wall(), this.shard.settledOf)
     if (!requests.isFull(sender)) return true
-    for (const session of requests.sessions) this.#poll(session, true)
+    for (const session of requests.sessions) pollSender(this, session, true)
     return false
   }
 
-  /** Asks a sender which requests it may still repeat, when it has had the outcomes up to now. */
-  #poll(session: Session, isFull: boolean): void {
-    if (session.isPolling && !isFull) return
-    session.isWanted ||= isFull
-    if (session.isPolling) return
-    session.isPolling = true
-    const asked = session.records.map(({ number }) => number)
-    const polled = (pending: readonly number[] | 'gone' | 'silent'): void => {
-      const count = session.records.length
-      if (pending === 'gone' && session.isWanted) session.collapse()
-      session.polled(typeof pending === 'string' ? [] : asked, typeof pending === 'string' ? [] : pending)
-      this.shard.after(session.records.length < count ? 0 : POLL_MS, () => {
-        session.isPolling = false
-        if (session.isWanted) this.runner.resume()
-        session.isWanted = false
-      })
-    }
-    this.release(() => void this.shard.region.pendingOf(this.shard, session.client, asked).then(polled))
-  }
-
-  /** Saves the row again, which deletes old events and rows of the index. An empty entity also asks whether it needs its marks. */
-  #cleanUp(row: EntityRow): void {
-    const save = (): unknown => this.writeFor(row.bytes, 0)
-    save()
+  /** Saves the row again, which deletes old events and rows of the index. An entity without a state may not need its marks. */
+  async #cleanUp(row: EntityRow): Promise<void> {
+    this.writeFor(row.bytes, 0)
     if (!row.isEmpty) return
-    const release = async (mark: Mark): Promise<void> => {
-      this.#open++
-      const isDelivered = await this.shard.region.isDelivered(mark, this.path)
-      this.#open--
-      if (!isDelivered || this.shard.isOver) return
-      mark.keptUntilMs = Math.ceil(this.shard.region.clock.wall()) + REMEMBERED_MS
-      save()
-    }
-    for (const mark of row.inbox?.marks ?? []) if (mark.keptUntilMs === NEVER) void release(mark)
+    this.#open++
+    const isChanged = await releaseMarks(this)
+    this.#open--
+    if (isChanged && !this.shard.isOver) this.writeFor(row.bytes, 0)
   }
 
   // Memory

@@ -41,8 +41,7 @@ export class AlarmClock {
     for await (const [row] of this.#shard.rows(ALARMS, `${ALARMS}\uffff`)) {
       const atMs = numberAt(row, 1)
       if (atMs > nowMs) return this.set(atMs)
-      this.set(nowMs + RETRY_MS)
-      this.#shard.activationOf(keyOf(row)).ring(atMs)
+      if (this.#shard.activationOf(keyOf(row)).ring(atMs)) this.set(nowMs + RETRY_MS)
     }
   }
 

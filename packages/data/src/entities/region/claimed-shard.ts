@@ -100,11 +100,8 @@ export class ClaimedShard {
       requests.prune(wallMs, this.settledOf)
       if (!requests.hasUnsaved) this.evicted.delete(key)
     }
-    const { regions, self } = this.region.router
-    if (this.streams.size <= regions.length + 1) return
     for (const { client, held } of this.streams.values())
-      if (held.size === 0 && ![self!, ...regions].some(({ id }) => id.startsWith(`${client}/`)))
-        this.streams.delete(client)
+      if (held.size === 0 && this.region.router.regionOf(client) === undefined) this.streams.delete(client)
   }
 
   owns(key: string): boolean {

@@ -12,11 +12,9 @@ import {
   type Supervision,
 } from '@troupe/core'
 import { type KeyedActor, type Origin, spawnedActor, warnLimited } from '@troupe/core/internal'
-import type { Span } from '../../rows/operations.ts'
 import { isIn } from '../../rows/ownership.ts'
 import type { Entity } from '../entity.ts'
 import {
-  type Claim,
   type EntityRequest,
   entityAt,
   type FollowRequest,
@@ -25,8 +23,7 @@ import {
   regionProtocol,
   TELL,
 } from '../messages.ts'
-import type { Router } from '../router.ts'
-import type { Mark } from '../storage/inbox.ts'
+import type { Router } from '../routing/router.ts'
 import type { Shards } from '../storage/shards.ts'
 import { entityActor, supervisionOf } from '../turn/entity-actor.ts'
 import type { Runner } from '../turn/runner.ts'
@@ -258,32 +255,6 @@ export class RegionNode {
     const region = await Promise.any(offers).catch(() => null)
     if (region !== null && !shard.isOver) this.claims.lend(shard.number, region)
     return region !== null
-  }
-
-  /** Those of the numbers whose requests a client may repeat; `gone` if it cannot be asked, `silent` if it does not answer. */
-  async pendingOf(
-    shard: ClaimedShard,
-    client: string,
-    numbers: readonly number[],
-  ): Promise<readonly number[] | 'gone' | 'silent'> {
-    const region = [this.router.self!, ...this.router.regions].find(({ id }) => id.startsWith(`${client}/`))
-    if (region === undefined || shard.streams.get(client)?.settled === 0) return 'gone'
-    return region.ask('$pending', numbers, PEER).catch(({ reason }) => (reason === 'unhandled' ? 'gone' : 'silent'))
-  }
-
-  /** Whether no outbox of a mark's span has a message for the entity at a path. False if that is not known. */
-  async isDelivered({ type, from, to }: Mark, receiver: string): Promise<boolean> {
-    const router = this.types.joined.get(type)?.router
-    for (let position: string | null = from; position !== null && (to === null || position < to); ) {
-      const claim: Claim | null | undefined = router?.claimAt(position)
-      if (claim?.version === undefined) return false
-      const span: Span | null = await claim.region
-        .ask('$delivered', [claim.shard, position, receiver])
-        .catch(() => null)
-      if (span === null) return false
-      position = span.to
-    }
-    return true
   }
 
   // Memory

@@ -1,3 +1,4 @@
+import { assert } from './assert.ts'
 import { bytesOfOutcome, type Outcome } from './outcome.ts'
 
 /** What an entity remembers of a request that its sender may repeat. */
@@ -5,36 +6,89 @@ export interface RequestRecord {
   readonly number: number
   /** By the wall clock. The sender has given up before. */
   readonly keptUntilMs: number
-  /** Null if it was not kept, or is not known yet. */
+  phase: 'deferred' | 'settled' | 'dropped'
+  /** Null while the reply is deferred, and if it was not kept. */
   outcome: Outcome | null
-  /** Its share of the limits. 0 while its reply is deferred: that may need the sender's next request. */
+  /** Its stored size, once it is settled. */
   bytes: number
   /** Whether it is part of the row. */
   isDurable: boolean
 }
+
+/** The stored size of a record without its outcome, at most. */
+const RECORD_BYTES = 56
+/** A larger outcome is not kept. */
+const MAX_OUTCOME_BYTES = 16 * 1024
+/** With so much in settled records a sender waits, and with `MAX_BYTES` all do. */
+const MAX_SESSION_BYTES = 128 * 1024
+const MAX_BYTES = 512 * 1024
+/** From this number of records on, a sender is asked which ones it needs. */
+const POLL_RECORDS = 16
 
 /** The records of one sending node. */
 export class Session {
   readonly client: string
   /** In the order of their turns. */
   records: RequestRecord[] = []
+  /** The size of the settled records. Deferred ones make no sender wait: they may need its next request. */
   bytes = 0
+  deferred = 0
   /** All requests up to this number count as handled, with an outcome that was not kept. */
   collapsed: { readonly number: number; readonly keptUntilMs: number } | null = null
-  /** From this number of records on, the sender is asked which ones it needs. */
+  /** The number of records at which the sender is polled next. */
   pollAt: number = POLL_RECORDS
-  isPolling = false
-  /** Whether requests wait until the poll has ended. */
-  isWanted = false
+  /** `awaited` while requests wait for the poll to make room. */
+  poll: 'none' | 'running' | 'awaited' = 'none'
 
   constructor(client: string) {
     this.client = client
   }
 
+  /** Makes the record of a request that has had its turn. Its reply counts as deferred until `settle`. */
+  add(number: number, keptUntilMs: number): RequestRecord {
+    const record: RequestRecord = { number, keptUntilMs, phase: 'deferred', outcome: null, bytes: 0, isDurable: false }
+    // An empty array would grow to 17 places.
+    if (this.records.length === 0) this.records = [record]
+    else this.records.push(record)
+    this.deferred++
+    return record
+  }
+
+  /** @param roomBytes a larger outcome is not kept */
+  settle(record: RequestRecord, outcome: Outcome | null, roomBytes: number = MAX_OUTCOME_BYTES): void {
+    assert(record.phase === 'deferred', 'a request has one outcome')
+    const bytes = outcome === null ? 0 : bytesOfOutcome(outcome)
+    record.phase = 'settled'
+    record.outcome = bytes <= roomBytes ? outcome : null
+    record.bytes = RECORD_BYTES + (bytes <= roomBytes ? bytes : 0)
+    this.bytes += record.bytes
+    this.deferred--
+  }
+
+  /** Makes all records part of the row. */
+  persist(): void {
+    const { records } = this
+    for (let i = records.length - 1; i >= 0 && !records[i]!.isDurable; i--) records[i]!.isDurable = true
+  }
+
   retain(isNeeded: (record: RequestRecord) => boolean): void {
-    if (this.records.every(isNeeded)) return
-    this.records = this.records.filter(isNeeded)
-    this.bytes = this.records.reduce((sum, { bytes }) => sum + bytes, 0)
+    if (!this.records.every(isNeeded)) this.records = this.records.filter((one) => isNeeded(one) || this.#drop(one))
+  }
+
+  /** The sender repeats no request to this entity with a number below `answered`. */
+  acknowledge(answered: number): void {
+    const { records } = this
+    let count = 0
+    while (count < records.length && records[count]!.number < answered) this.#drop(records[count++]!)
+    if (count > 0) this.records = records.slice(count)
+    if (this.collapsed !== null && this.collapsed.number < answered) this.collapsed = null
+  }
+
+  #drop(record: RequestRecord): false {
+    if (record.phase === 'deferred') this.deferred--
+    this.bytes -= record.bytes
+    record.phase = 'dropped'
+    return false
   }
 
   /** The sender has said which of some requests it may still repeat. */
@@ -45,33 +99,25 @@ export class Session {
     this.pollAt = Math.max(POLL_RECORDS, 2 * this.records.length)
   }
 
-  /** Replaces the records of a sender that cannot be asked by one number. */
+  /** Replaces the settled records of a sender that cannot be asked by one number. */
   collapse(): void {
     for (const { number, keptUntilMs } of this.records)
       this.collapsed = {
         number: Math.max(number, this.collapsed?.number ?? 0),
         keptUntilMs: Math.max(keptUntilMs, this.collapsed?.keptUntilMs ?? 0),
       }
-    this.retain(({ bytes }) => bytes === 0)
+    this.retain(({ phase }) => phase === 'deferred')
   }
 }
-
-/** The stored size of a record without its outcome, at most. */
-export const RECORD_BYTES = 56
-/** A larger answer is not kept. */
-const MAX_ANSWER_BYTES = 16 * 1024
-/** With so much in records a sender waits, and with `MAX_BYTES` all do. */
-const MAX_SESSION_BYTES = 128 * 1024
-const MAX_BYTES = 512 * 1024
-const POLL_RECORDS = 16
 
 /**
  * The outcomes of the requests to one entity, until their senders have them.
  *
  * Invariants:
- * - Each request that has had its turn, and that its sender may repeat, has a record or is collapsed.
- * - The durable records of a session come first. A turn that is saved makes all earlier records of its sender durable: a repeated
- *   request that changed nothing must not run after a later one that did.
+ * - Each request that has had its turn, and that its sender may repeat, has a record or is collapsed. Stashed ones have not had theirs.
+ * - The durable records of a session come first. A saved turn makes all earlier records of its sender durable: a repeated request that
+ *   changed nothing must not run after a later one that did.
+ * - A saved turn also makes the records of deferred replies durable: it may be a part of their work.
  */
 export class Deduplication {
   sessions: Session[] = []
@@ -85,7 +131,7 @@ export class Deduplication {
     const known = this.sessionOf(client)
     if (known !== undefined) return known
     const session = new Session(client)
-    this.sessions = [...this.sessions, session]
+    this.sessions = this.sessions.concat(session)
     return session
   }
 
@@ -101,48 +147,17 @@ export class Deduplication {
     return undefined
   }
 
-  /** Makes the record of a request that has had its turn. Its outcome follows by `settle`. */
-  add(client: string, number: number, keptUntilMs: number): RequestRecord {
-    const record = { number, keptUntilMs, outcome: null, bytes: 0, isDurable: false }
-    const session = this.open(client)
-    // An empty array would grow to 17 places.
-    if (session.records.length === 0) session.records = [record]
-    else session.records.push(record)
-    return record
+  /** Gives a record its outcome, unless its sender has given up. @param isSaved whether the turn is saved */
+  settle(session: Session, record: RequestRecord, outcome: Outcome, isSaved: boolean): void {
+    if (record.phase === 'dropped') return
+    // One turn may settle more replies than fit. The answers of reads must not make their sender wait.
+    const roomBytes = isSaved ? (this.isFull(session.client) ? 0 : Infinity) : MAX_SESSION_BYTES / 2 - session.bytes
+    session.settle(record, outcome, Math.min(MAX_OUTCOME_BYTES, roomBytes))
   }
 
-  /** @param isSaved whether the turn is saved */
-  settle(client: string, record: RequestRecord, outcome: Outcome | null, isSaved: boolean): void {
-    const session = this.sessionOf(client)
-    // Its sender has given up meanwhile.
-    if (session === undefined || session.records.lastIndexOf(record) < 0) return
-    const bytes = outcome === null ? 0 : bytesOfOutcome(outcome)
-    // Reads must not make their sender wait. One turn may settle more replies than fit.
-    const hasRoom = isSaved ? !this.isFull(client) : session.bytes + bytes <= MAX_SESSION_BYTES / 2
-    const isKept = hasRoom && bytes <= MAX_ANSWER_BYTES
-    record.outcome = isKept ? outcome : null
-    record.bytes = RECORD_BYTES + (isKept ? bytes : 0)
-    session.bytes += record.bytes
-  }
-
-  /** Makes all records of a sender part of the row. */
-  persist(client: string): void {
-    const records = this.sessionOf(client)?.records ?? []
-    for (let i = records.length - 1; i >= 0 && !records[i]!.isDurable; i--) records[i]!.isDurable = true
-  }
-
-  /** A sender repeats no request to this entity with a number below `answered`. */
-  acknowledge(client: string, answered: number): void {
-    const session = this.sessionOf(client)
-    if (session === undefined) return
-    let count = 0
-    for (const record of session.records) {
-      if (record.number >= answered) break
-      session.bytes -= record.bytes
-      count++
-    }
-    if (count > 0) session.records = session.records.slice(count)
-    if (session.collapsed !== null && session.collapsed.number < answered) session.collapsed = null
+  /** A turn is saved. */
+  persistDeferred(): void {
+    for (const session of this.sessions) if (session.deferred > 0) session.persist()
   }
 
   /** Whether the next request of a sender has to wait until records are dropped. */
@@ -162,7 +177,9 @@ export class Deduplication {
 
   /** The stored size of all records, at most. */
   get bytes(): number {
-    return this.sessions.reduce((sum, { bytes, records }) => sum + bytes + RECORD_BYTES * (records.length + 1), 0)
+    let bytes = 0
+    for (const session of this.sessions) bytes += session.bytes + RECORD_BYTES * (session.deferred + 1)
+    return bytes
   }
 
   /**
@@ -179,4 +196,9 @@ export class Deduplication {
     const isUsed = ({ records, collapsed }: Session): boolean => records.length > 0 || collapsed !== null
     if (!this.sessions.every(isUsed)) this.sessions = this.sessions.filter(isUsed)
   }
+}
+
+/** The most that the records of an entity grow by one turn with so many outcomes, of that size together. */
+export function growthOfRecords(outcomes: number, bytes: number): number {
+  return 2 * RECORD_BYTES * outcomes + Math.min(bytes, MAX_OUTCOME_BYTES * outcomes, MAX_BYTES + MAX_OUTCOME_BYTES)
 }

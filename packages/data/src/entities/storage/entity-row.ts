@@ -2,10 +2,10 @@ import type { Change, StoredRow } from '../../rows/operations.ts'
 import type { Stamp } from '../messages.ts'
 import type { Repetition } from '../turn/alarm-time.ts'
 import type { EntityTypes } from '../types.ts'
-import { Deduplication, RECORD_BYTES } from './deduplication.ts'
+import { Deduplication } from './deduplication.ts'
 import { EventLog, type EventRange } from './event-log.ts'
 import { Inbox, NEVER } from './inbox.ts'
-import { bytesOfOutcome, loadedFailure, type StoredFailure, storedFailure } from './outcome.ts'
+import { loadedFailure, type StoredFailure, storedFailure } from './outcome.ts'
 import { alarmRow, stateRow } from './row-keys.ts'
 
 /** A message that an entity gets at some time. It has at most one of each name. */
@@ -53,6 +53,8 @@ const NONE: readonly never[] = []
 /** Stands for the client in the records of the inbox. No node has that uid. */
 const INBOX = '@'
 const EMPTY = new Uint8Array()
+/** The time in the index of an entity with stashed messages, which wakes it at each claim. */
+const AT_CLAIM = 0
 /** An entity that has something to clean up is woken after this time. */
 const CLEAN_UP_MS = 60_000
 
@@ -71,7 +73,7 @@ export function savedState(row: unknown): Uint8Array | null {
 }
 
 /**
- * The durable part of an entity after its last committed turn, and its stored form. Only `commit` changes it.
+ * The durable part of an entity after its last committed turn, and its stored form. Only `commit` changes what is its user's.
  *
  * Invariant: once all changes that `takeChanges` has returned are applied, the index of alarms has a row for each time in `#indexed`.
  */
@@ -104,14 +106,14 @@ export class EntityRow {
     this.declared = declared
     if (lastEvent > 0 || garbage.length > 0) this.log = new EventLog(lastEvent, keptEvents, garbage)
     for (const record of records) this.#load(record)
-    if (alarms.length === 0) return
-    this.alarms = alarms.map(([name, atMs, payload, repetition = null]) => ({
-      name,
-      atMs,
-      payload: types.encodeStored(payload),
-      repetition,
-    }))
-    this.#indexed = [alarms[0]![1]]
+    if (alarms.length > 0)
+      this.alarms = alarms.map(([name, atMs, payload, repetition = null]) => ({
+        name,
+        atMs,
+        payload: types.encodeStored(payload),
+        repetition,
+      }))
+    this.#indexed = this.#wakeTimes
   }
 
   #load([client, number, keptUntilMs, answer, more]: StoredRecord): void {
@@ -132,14 +134,24 @@ export class EntityRow {
       return
     }
     const outcome = more === undefined ? (answer?.slice() ?? null) : loadedFailure(more[1])
-    const bytes = RECORD_BYTES + (outcome === null ? 0 : bytesOfOutcome(outcome))
-    session.records.push({ number, keptUntilMs, outcome, bytes, isDurable: true })
-    session.bytes += bytes
+    session.settle(session.add(number, keptUntilMs), outcome)
+    session.persist()
   }
 
   /** Whether the entity has nothing of its user's: its row is kept only as long as somebody may repeat a message. */
   get isEmpty(): boolean {
-    return this.state === null && this.alarms.length === 0 && (this.inbox?.stashed.size ?? 0) === 0
+    return this.state === null && this.alarms.length === 0 && !this.#hasStash
+  }
+
+  get #hasStash(): boolean {
+    return this.inbox !== null && this.inbox.stashed.size > 0
+  }
+
+  /** The times that the index is to have. */
+  get #wakeTimes(): readonly number[] {
+    if (this.alarms.length === 0 && this.#cleanUpMs === null && !this.#hasStash) return NONE
+    const times = [this.alarms[0]?.atMs ?? null, this.#cleanUpMs, this.#hasStash ? AT_CLAIM : null]
+    return [...new Set(times)].filter((atMs) => atMs !== null)
   }
 
   /** Its stored size, at most. */
@@ -149,15 +161,16 @@ export class EntityRow {
 
   /** The index has a row for a time that is due. @returns whether that is no alarm: then the entity is to clean up, and to save */
   indexedAt(atMs: number): boolean {
-    if (atMs === this.alarms[0]?.atMs) return false
+    if (atMs === this.alarms[0]?.atMs || (atMs === AT_CLAIM && this.#hasStash)) return false
     if (!this.#indexed.includes(atMs)) this.#indexed = [...this.#indexed, atMs]
     if (atMs === this.#cleanUpMs) this.#cleanUpMs = null
     return true
   }
 
-  /** When the shard has to wake the entity; undefined if never. */
+  /** When the current claim has to wake the entity; undefined if never. */
   get wakeMs(): number | undefined {
-    return this.#indexed.length === 0 ? undefined : Math.min(...this.#indexed)
+    const firstMs = this.alarms[0]?.atMs
+    return this.#cleanUpMs === null ? firstMs : Math.min(this.#cleanUpMs, firstMs ?? NEVER)
   }
 
   /**
@@ -208,13 +221,11 @@ export class EntityRow {
   }
 
   #index(key: string, changes: Change[]): void {
-    const firstMs = this.alarms[0]?.atMs ?? null
-    if (firstMs === null && this.#cleanUpMs === null && this.#indexed.length === 0) return
-    const wanted = [...new Set([firstMs, this.#cleanUpMs])].filter((atMs) => atMs !== null)
+    const wanted = this.#wakeTimes
     for (const atMs of this.#indexed)
       if (!wanted.includes(atMs)) changes.push({ key: alarmRow(atMs, key), value: null })
     for (const atMs of wanted)
       if (!this.#indexed.includes(atMs)) changes.push({ key: alarmRow(atMs, key), value: EMPTY })
-    this.#indexed = wanted.length === 0 ? NONE : wanted
+    this.#indexed = wanted
   }
 }

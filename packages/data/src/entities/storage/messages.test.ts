@@ -111,6 +111,28 @@ test('after a move a deferred reply is unknown if its turn was saved, and runs a
   t.deepEqual(await cluster.ask('x', 'read'), ['saved'])
 })
 
+test('a request whose task has saved a change does not run again after a move (E3)', async (t) => {
+  const later = (ctx, state) => ({
+    later: () => {
+      const reply = ctx.reply()
+      ctx.task(async () => {
+        await ctx.sleep(10)
+        state.items.push('once')
+        await ctx.sleep(10_000)
+        reply.resolve()
+      })
+      return reply
+    },
+  })
+  const cluster = await EntityCluster.start({ list: list(later) }, THREE)
+  const node = await cluster.ask('x', 'where')
+  const outcome = cluster.send('x', 'later')
+  await cluster.world.advance(2_000)
+  cluster.world.crash(node)
+  t.like(await cluster.during(outcome), { outcome: 'unknown' })
+  t.deepEqual(await cluster.ask('x', 'read'), ['once'])
+})
+
 test('thousands of deferred replies hold up no later request of their sender (E3)', async (t) => {
   const waiting = (ctx, state) => {
     const replies = []
@@ -284,6 +306,20 @@ test('a stashed message of ctx.tell outlives a restart (E5)', async (t) => {
   await cluster.restart()
   await cluster.ask('y', 'open')
   t.deepEqual(await cluster.ask('y', 'read'), [1, 2, 3])
+})
+
+test('a stashed message of ctx.tell is handled again after a restart, though nobody sends anything (E5)', async (t) => {
+  let isBusy = true
+  const handled = []
+  const cluster = await EntityCluster.start({
+    list: list((ctx) => ({ push: (item) => (isBusy ? ctx.stash() : handled.push(item)) })),
+  })
+  await cluster.ask('x', 'send', ['y', 1, 2])
+  await cluster.world.advance(1_000)
+  isBusy = false
+  await cluster.restart()
+  await cluster.world.advance(3_000)
+  t.deepEqual(handled, [1, 2])
 })
 
 test('unstashed messages of ctx.tell keep their order if one of them fails (E5)', async (t) => {

@@ -1,28 +1,19 @@
-import { KeyspaceLimitError } from '../../errors.ts'
 import type { Activation } from '../region/activation.ts'
+import { pollSender } from '../region/clean-up.ts'
 import { Delivery, type Inbound, Request, Ring } from '../region/inbound.ts'
-import { Deduplication, RECORD_BYTES } from '../storage/deduplication.ts'
-import { type Alarm, bytesOfRow, type EntityRow } from '../storage/entity-row.ts'
+import { Deduplication } from '../storage/deduplication.ts'
+import type { Alarm, EntityRow } from '../storage/entity-row.ts'
 import { EventLog } from '../storage/event-log.ts'
-import { bytesOfStashed, Inbox } from '../storage/inbox.ts'
-import { bytesOfMessage } from '../storage/outbox.ts'
+import { Inbox } from '../storage/inbox.ts'
 import { bytesOfOutcome, NO_ANSWER, type Outcome } from '../storage/outcome.ts'
 import { RESERVED_BYTES, type Write } from '../storage/output-gate.ts'
 import { MAX_ID_ANSWER_BYTES } from '../storage/request-ids.ts'
-import { bytesOfChange, eventRow } from '../storage/row-keys.ts'
 import { MAX_WRITE_BYTES } from '../storage/shards.ts'
 import { nextTime } from './alarm-time.ts'
+import { measure } from './limits.ts'
 import type { Result, Turn } from './turn.ts'
 
 const NONE: readonly never[] = []
-const MIB = 1024 * 1024
-const MAX_STATE_BYTES = MIB
-/** The state, the alarms and the stash of an entity, with the events and messages of one turn. */
-const MAX_TURN_BYTES = 3 * MIB
-/** The messages of an entity that are not delivered. */
-const MAX_OUTBOX_BYTES = 64 * MIB
-/** Room for the record of one more request, with its answer and a mark. */
-const RESULT_BYTES = 17 * 1024
 
 /**
  * Commits a turn: the one place where an entity changes. It checks the limits first, so that a turn fails alone and whole. Then it
@@ -37,9 +28,12 @@ export function commit(activation: Activation, turn: Turn): void {
   for (const [message, result] of turn.results) isSaved ||= mustSave(message, result)
   const write = isSaved ? apply(activation, row, turn, wallMs) : null
   for (const [message, result] of turn.results) {
-    if (message instanceof Request) record(activation, row, message, result, write, wallMs)
-    else if (message instanceof Delivery) markDelivered(activation, row, message, result)
+    if (message instanceof Delivery) markDelivered(activation, row, message, result)
+    if (!(message instanceof Request)) continue
+    recordOutcome(activation, message, result, isSaved)
+    if (write !== null) saveId(message, result, write, wallMs)
   }
+  if (isSaved) row.requests?.persistDeferred()
   if (turn.tells !== null) for (const tell of turn.tells) activation.release(tell)
   if (turn.forward !== null) activation.release(turn.forward)
   for (const [message, result] of turn.results) {
@@ -56,40 +50,14 @@ function mustSave(message: Inbound, result: Result): boolean {
 }
 
 function apply(activation: Activation, row: EntityRow, turn: Turn, wallMs: number): Write {
-  const { key, shard } = activation
   const alarms = turn.isForgotten ? NONE : alarmsAfter(row.alarms, turn, wallMs)
   // An entity that has only heard of messages has no state yet.
   const hasState = turn.state !== null && turn.hasEffects
   const state = turn.isForgotten ? null : hasState ? turn.state : row.state
   const events = turn.isForgotten ? null : turn.events
 
-  const stateBytes = state?.length ?? 0
-  if (stateBytes > MAX_STATE_BYTES) throw tooLarge(activation, 'the state', stateBytes, '1 MiB')
-  let rowBytes = bytesOfRow(state, alarms, turn.declared ?? row.declared) + (row.inbox?.bytes ?? 0)
-  let recordBytes = (row.requests?.bytes ?? 0) + RESULT_BYTES
-  let idBytes = 0
-  for (const [message, result] of turn.results) {
-    if (message instanceof Delivery && result === 'stashed') rowBytes += bytesOfStashed(message.message)
-    if (!(message instanceof Request)) continue
-    recordBytes += RECORD_BYTES + (typeof result === 'string' ? 0 : Math.min(RESULT_BYTES, bytesOfOutcome(result)))
-    if (message.id !== null) idBytes += bytesOfChange(message.id.row, 3 * (message.id.id.length + message.name.length))
-  }
-  let messageBytes = 0
-  if (turn.messages !== null) for (const message of turn.messages) messageBytes += bytesOfMessage(key, message)
-  let otherBytes = messageBytes
-  if (events !== null)
-    for (const event of events.slice(-turn.keptEvents)) otherBytes += bytesOfChange(eventRow(key, 0), event.length)
-  if (rowBytes + otherBytes > MAX_TURN_BYTES)
-    throw tooLarge(activation, 'the state, alarms, events and messages of a turn', rowBytes + otherBytes, '3 MiB')
-  if (messageBytes > 0 && shard.outbox.bytesOf(key) + messageBytes > MAX_OUTBOX_BYTES)
-    throw tooLarge(activation, 'the undelivered messages', shard.outbox.bytesOf(key) + messageBytes, '64 MiB')
-  // Outcomes that do not fit are not kept, so only the records themselves count.
-  const leastBytes = (row.requests?.bytes ?? 0) + RECORD_BYTES * turn.results.size + RESULT_BYTES
-  recordBytes = Math.min(recordBytes, leastBytes + MAX_ID_ANSWER_BYTES * 2)
-  const allBytes = rowBytes + recordBytes + otherBytes + idBytes + RESERVED_BYTES
-  if (allBytes > MAX_WRITE_BYTES) throw tooLarge(activation, 'a turn and the requests that wait', allBytes, '4 MiB')
-
-  const write = activation.writeFor(rowBytes + recordBytes, otherBytes + idBytes)
+  const { rowBytes, otherBytes } = measure(activation, turn, state, alarms)
+  const write = activation.writeFor(rowBytes, otherBytes)
   if (turn.messages !== null) for (const message of turn.messages) write.messages.push(message)
   row.state = state
   if (hasState) row.stateVersion = turn.stateVersion
@@ -101,10 +69,6 @@ function apply(activation: Activation, row: EntityRow, turn: Turn, wallMs: numbe
     row.log.add(events, turn.keptEvents)
   }
   return write
-}
-
-function tooLarge({ path }: Activation, what: string, bytes: number, limit: string): KeyspaceLimitError {
-  return new KeyspaceLimitError('value', `${what} of ${path} would have ${bytes} bytes; at most ${limit} is allowed`)
 }
 
 /** The turn of an alarm deletes it, or sets its next time, unless the handler has replaced it. */
@@ -121,30 +85,23 @@ function alarmsAfter(alarms: readonly Alarm[], turn: Turn, wallMs: number): read
   return [...kept, ...[...changes.values()].filter((alarm) => alarm !== null)].sort((a, b) => a.atMs - b.atMs)
 }
 
-/** @param write null if the turn is not saved */
-function record(
-  activation: Activation,
-  row: EntityRow,
-  request: Request,
-  result: Result,
-  write: Write | null,
-  wallMs: number,
-): void {
-  const { sender, id } = request
+/** Remembers what became of a request, for the case that its sender repeats it. @param isSaved whether its turn is saved */
+export function recordOutcome(activation: Activation, request: Request, result: Result, isSaved: boolean): void {
+  const row = activation.row!
   row.requests ??= new Deduplication()
-  const { requests } = row
-  // Such a request runs again after a move: nothing would answer it otherwise.
-  const isOpen = result === 'stashed' || (result === 'deferred' && write === null)
-  if (!isOpen) {
-    request.record ??= requests.add(sender, request.number, Math.ceil(wallMs + request.repeatedMs))
-    if (typeof result !== 'string') requests.settle(sender, request.record, result, write !== null)
-    activation.recorded(requests.sessionOf(sender))
+  const session = row.requests.open(request.sender)
+  // A stashed request runs again after a move.
+  if (result !== 'stashed') {
+    request.record ??= session.add(request.number, Math.ceil(activation.shard.region.clock.wall() + request.repeatedMs))
+    if (typeof result !== 'string') row.requests.settle(session, request.record, result, isSaved)
   }
-  if (write === null) return
-  requests.persist(sender)
-  if (id === null || isOpen) return
-  const outcome = typeof result === 'string' ? null : keptForId(result, write)
-  write.changes.push(id.change(request.name, outcome, wallMs))
+  if (isSaved) session.persist()
+  if (session.records.length >= session.pollAt) pollSender(activation, session, false)
+}
+
+function saveId({ id, name }: Request, result: Result, write: Write, wallMs: number): void {
+  if (id === null || result === 'stashed') return
+  write.changes.push(id.change(name, typeof result === 'string' ? null : keptForId(result, write), wallMs))
 }
 
 function keptForId(outcome: Outcome, write: Write): Outcome | null {

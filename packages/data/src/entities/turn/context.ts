@@ -258,7 +258,7 @@ export class LifeContext {
     return (to: Target, ...message: [] | [name: string | undefined, payload?: unknown]): Forwarded => {
       const life = this.#life
       const { activation, message: inbound } = life
-      const [name, payload] = message[0] === undefined ? life.currentMessage('forward') : [message[0], message[1]]
+      const [name, payload] = message[0] === undefined ? life.currentMessage() : [message[0], message[1]]
       if (typeof to?.ask !== 'function') throw new InvalidOptionError('ctx.forward', 'to', 'a ref', to)
       if (inbound === null || !isAwaited(inbound) || life.decide('forwarded') === null) {
         this.tell(to, name, payload)

@@ -1,19 +1,17 @@
 import { type Context, type Deferred, InvalidOptionError, NoMessageError, StashFullError } from '@troupe/core'
 import { interruptionOf, type Origin, promiseOf, spawnedActor, toError } from '@troupe/core/internal'
-import { KeyspaceLimitError } from '../../errors.ts'
 import type { Activation } from '../region/activation.ts'
 import { Query } from '../region/followers.ts'
 import { DirectAsk, type Inbound, Request } from '../region/inbound.ts'
 import { type Failure, failureOf, NO_ANSWER, type Outcome, unknown } from '../storage/outcome.ts'
 import type { EntityState } from './entity-state.ts'
+import { checkAnswer } from './limits.ts'
 import type { Runner } from './runner.ts'
 import { type Result, Turn } from './turn.ts'
 
 export type AnyProtocol = Record<string, (payload: unknown) => unknown>
 type Handler = (payload: unknown) => unknown
 
-/** Nodes accept messages of 16 MiB by default. */
-const MAX_ANSWER_BYTES = 15 * 1024 * 1024
 const INHERITED = Object.prototype as object as Partial<AnyProtocol>
 
 /** The function that handles a message; undefined if there is none. */
@@ -33,6 +31,8 @@ class Rare {
   work = 0
   /** The timers, children and watches that the next set-up would make again. */
   lasting: readonly object[] = []
+  /** What the set-up has asked for, which happens at the end of the first message. */
+  ending: 'isForgotten' | 'isStopping' | null = null
 }
 
 /** One incarnation of an entity's actor. It runs the handlers, and collects the effects of each into a turn. */
@@ -72,13 +72,21 @@ export class Life {
     return this.phase === 'running'
   }
 
-  /** The set-up has returned its handlers. */
+  /** The set-up has returned its handlers. Its effects are a turn. @throws {KeyspaceLimitError | NotSerializableError} */
   start(handlers: object): void {
     this.handlers = handlers
     this.phase = 'idle'
     const lasting = spawnedActor.resourcesOf(this.ctx.self, true)
     if (lasting.length > 0) this.#more.lasting = lasting
-    if (this.#isWorking) this.#isUnchecked = true
+    this.#isUnchecked = this.#isWorking
+    const turn = this.#turn
+    if (turn !== null && (turn.isForgotten || turn.isStopping)) {
+      // An entity that ends in each set-up would never handle a message.
+      this.#more.ending = turn.isForgotten ? 'isForgotten' : 'isStopping'
+      turn.isForgotten = false
+      turn.isStopping = false
+    }
+    if (turn !== null || this.#hasChanges()) this.#commit(undefined)
   }
 
   become(handlers: object): void {
@@ -106,7 +114,7 @@ export class Life {
   }
 
   /** Whether the next turn is a small one: one without a handler. @param isBeforeMessage whether a message waits */
-  takeSmallTurn(isBeforeMessage: boolean): boolean {
+  isSmallTurnDue(isBeforeMessage: boolean): boolean {
     return this.#turn !== null || (isBeforeMessage && this.#isUnchecked && this.#hasChanges())
   }
 
@@ -145,7 +153,7 @@ export class Life {
       if (name !== 'childFailed') activation.shard.region.types.carrier.deadLetter(letter)
       return undefined
     }
-    if (this.takeSmallTurn(true)) this.#run(null, noop, undefined, null)
+    if (this.isSmallTurnDue(true)) this.#run(null, noop, undefined, null)
     if (this.phase === 'over') return origin?.abandoned('stopped')
     if (origin !== null) activation.opened()
     this.#ownMessage = [name, payload]
@@ -153,10 +161,10 @@ export class Life {
   }
 
   /** @throws {NoMessageError} */
-  currentMessage(action: 'forward'): readonly [name: string, payload: unknown] {
+  currentMessage(): readonly [name: string, payload: unknown] {
     const { message, activation } = this
     if (message !== null) return [message.name, message.payload(activation.shard.region.types)]
-    if (this.#ownMessage === null) throw new NoMessageError(activation.path, action)
+    if (this.#ownMessage === null) throw new NoMessageError(activation.path, 'forward')
     return this.#ownMessage
   }
 
@@ -190,6 +198,8 @@ export class Life {
     const turn = this.#turn
     if (turn.error !== null) throw turn.error
     if (message !== null && !turn.results.has(message)) turn.results.set(message, this.encodeAnswer(message, result))
+    const ending = this.#rare?.ending ?? null
+    if (ending !== null && message !== null && !(message instanceof Query)) turn[ending] = true
     this.state?.addTo(turn, activation)
     if (message instanceof Query && turn.hasEffects && !isShared)
       throw new InvalidOptionError('follow', 'name', 'a message that changes nothing', message.name)
@@ -251,10 +261,9 @@ export class Life {
   /** @throws {NotSerializableError | KeyspaceLimitError} */
   encodeAnswer(message: Inbound, answer: unknown): Uint8Array {
     if (answer === undefined || !isAwaited(message)) return NO_ANSWER
-    const { path, shard } = this.activation
-    const bytes = this.encoded('the answer', () => shard.region.types.encode(answer, message.name))
-    if (bytes.length <= MAX_ANSWER_BYTES) return bytes
-    throw new KeyspaceLimitError('value', `the answer of ${path} has ${bytes.length} bytes; at most 15 MiB is allowed`)
+    const bytes = this.encoded('the answer', () => this.activation.shard.region.types.encode(answer, message.name))
+    checkAnswer(this.activation, bytes)
+    return bytes
   }
 
   /** Names the entity in the error of an encoder. @throws {NotSerializableError} */

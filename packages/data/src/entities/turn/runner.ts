@@ -81,7 +81,8 @@ export class Runner {
       return false
     }
     // What was done outside of handlers is committed by itself: it is no part of the next message.
-    if (!this.life.takeSmallTurn(this.mailbox.hasWork)) {
+    ticket.own = this.life.isSmallTurnDue(this.mailbox.hasWork)
+    if (!ticket.own) {
       ticket.inbound = this.mailbox.take(this.activation)
       if (ticket.inbound === null) return false
       ticket.message = ticket.inbound.name
@@ -247,7 +248,8 @@ export class Runner {
 /** Stands in the actor's mailbox for the next message of the entity, and then gives the runtime that message's name and deadline. */
 export class Ticket implements Origin {
   message = '$request'
-  readonly own = false
+  /** Whether it has begun a small turn. */
+  own = false
   /** Null until it has begun, and for a small turn. */
   inbound: Inbound | null = null
   readonly #runner: Runner

@@ -303,6 +303,18 @@ for (const supervise of [undefined, stopOnFailure, oneForOne({ decide: () => 'es
     t.is(await cluster.ask('bad', 'add'), 2)
   })
 
+test('a set-up whose effects are too large fails like one that throws, and one that forgets handles a message first (E9)', async (t) => {
+  const setUp = (ctx) => {
+    const handlers = running({}).cell(ctx)
+    if (ctx.key === 'large') ctx.alarm('add', { afterMs: 1 }, new Uint8Array(4 * MIB))
+    else ctx.forget()
+    return handlers
+  }
+  const cluster = await EntityCluster.start({ cell: setUp })
+  t.regex((await cluster.ask('large', 'add')).message, /at most 3 MiB/)
+  t.deepEqual([await cluster.ask('x', 'add'), await cluster.ask('x', 'add')], [1, 1])
+})
+
 for (const idleMs of [1, 3_600_000])
   test(`work that an entity has begun ends the same with an idleMs of ${idleMs} (E10)`, async (t) => {
     const cluster = await EntityCluster.start(

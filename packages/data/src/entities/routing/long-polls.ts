@@ -1,10 +1,10 @@
 import { AskError } from '@troupe/core'
 import type { Watcher } from '@troupe/core/internal'
-import { isFinal, pathOf } from './messages.ts'
-import type { Seen, Shown } from './region/followers.ts'
+import { isFinal, pathOf } from '../messages.ts'
+import type { Seen, Shown } from '../region/followers.ts'
+import { positionOf } from '../storage/row-keys.ts'
+import { digestOf } from '../values.ts'
 import type { Router } from './router.ts'
-import { positionOf } from './storage/row-keys.ts'
-import { digestOf } from './values.ts'
 
 /** Longer than a region has followers wait. */
 const POLL_MS = 30_000

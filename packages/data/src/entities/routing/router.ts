@@ -1,8 +1,7 @@
-import { type Cancellable, type DeadLetterReason, type Ref, SystemStoppedError } from '@troupe/core'
-import { type AbandonReason, type ActorRef, type Origin, type PendingAsk, warnLimited } from '@troupe/core/internal'
-import { type Range, rangeAt } from '../control/shard-map.ts'
-import { Fronts } from './clients/gateway.ts'
-import { LongPolls } from './long-polls.ts'
+import { type DeadLetterReason, type Ref, SystemStoppedError } from '@troupe/core'
+import { type AbandonReason, type ActorRef, type PendingAsk, warnLimited } from '@troupe/core/internal'
+import { type Range, rangeAt } from '../../control/shard-map.ts'
+import { Fronts } from '../clients/gateway.ts'
 import {
   type AttemptFailure,
   type Claim,
@@ -14,10 +13,13 @@ import {
   type Region,
   type Source,
   TELL,
-} from './messages.ts'
-import { positionOf } from './storage/row-keys.ts'
-import type { EntityTypes } from './types.ts'
-import { Copier } from './values.ts'
+} from '../messages.ts'
+import { positionOf } from '../storage/row-keys.ts'
+import type { EntityTypes } from '../types.ts'
+import { Copier } from '../values.ts'
+import { LongPolls } from './long-polls.ts'
+import { Attempt, type Courier, type Pending, Route } from './route.ts'
+import { Tells } from './tells.ts'
 
 /** The entity that a message is for. */
 interface Target {
@@ -25,64 +27,7 @@ interface Target {
   readonly path: string
 }
 
-/** The outbox that waits for a durable message. */
-export interface Courier {
-  /** False once the message is to be sent no more. */
-  isWanted(): boolean
-  /** @param isDone false if the router has given up, after {@link REPEATED_MS} */
-  ended(isDone: boolean): void
-}
-
-/** A request until it is answered. It has an `ask`, a `courier`, or neither if it is a tell. */
-interface Pending {
-  readonly key: string
-  readonly position: string
-  readonly number: number
-  readonly name: string
-  readonly payload: unknown
-  readonly trace: Uint8Array | undefined
-  readonly mode: Mode
-  readonly ask: PendingAsk | null
-  readonly courier: Courier | null
-  /** The memory of a tell. */
-  readonly bytes: number
-  route: Route
-  /** How often it was sent. */
-  attempts: number
-  /** The answer to the attempt before the latest one, if that has come too late. */
-  late: { readonly value: unknown } | null
-}
-
-/** The way to the entities of a shard. */
-class Route {
-  claim: Claim | null = null
-  /** Requests carry their place in a stream. One that is lost ends the stream, and all are sent again in order. */
-  stream = 0
-  place = 0
-  /** In the order of their numbers. */
-  pending: Map<number, Pending> = new Map()
-  /** Runs while requests wait. */
-  retry: Cancellable | null = null
-  /** The first and the latest failure of a series without an answer; null while the route works. */
-  stall: { readonly sinceMs: number; readonly untilMs: number } | null = null
-  /** Keys whose requests wait behind one with an id, because the shard is on a node of the first release. */
-  readonly heldKeys: Set<string> = new Set()
-  isPolled = false
-
-  get stalledMs(): number {
-    return this.stall === null ? 0 : this.stall.untilMs - this.stall.sinceMs
-  }
-}
-
 const RETRY_MS = 50
-/** The time of one attempt of an ask without a deadline. */
-const MAX_ASK_MS = 2 ** 31 - 1
-/** Memory of the tells of a node that are not handled yet. Further ones are dead letters. */
-const MAX_TELL_BYTES = 64 * 1024 * 1024
-const TELL_BYTES = 256
-/** A stop waits for tells so long at most, within the 5 s of its phase, and `STOP_IDLE_MS` while none is handled. */
-const STOP_MS = 4_500
-const STOP_IDLE_MS = 3_000
 /** A route that has stalled for so long is the cause of its time-outs. */
 const EXPLAIN_MS = 500
 /** Failures that are further apart are no series: the requests have waited in their entities meanwhile. */
@@ -94,6 +39,7 @@ export class Router {
   readonly types: EntityTypes
   readonly type: string
   readonly polls: LongPolls = new LongPolls(this)
+  readonly tells: Tells = new Tells()
   readonly fronts: Fronts = new Fronts(this)
   /** The regions of other nodes. */
   regions: readonly Ref<Region>[] = []
@@ -107,10 +53,6 @@ export class Router {
   /** In the order of their numbers. */
   readonly #pending = new Map<number, Pending>()
   #lastNumber = 0
-  #tellBytes = 0
-  /** The number of tells that have ended, and its value when a stop found no progress. */
-  #endedTells = 0
-  #stuckAt = -1
 
   constructor(types: EntityTypes, type: string) {
     this.types = types
@@ -126,8 +68,8 @@ export class Router {
   tell(to: Target, name: string, payload: unknown): void {
     const copier = new Copier()
     const copy = copier.copy(payload)
-    const bytes = TELL_BYTES + copier.bytes
-    if (this.#tellBytes > 0 && this.#tellBytes + bytes > MAX_TELL_BYTES)
+    const { bytes } = copier
+    if (!this.tells.hasRoom(bytes))
       this.#deadLetter(to.key, name, payload, 'outbound-full', '64 MiB of tells wait already; use offer or ask')
     else this.#add(to.key, name, copy, this.types.carrier.traceOf(name, 'tell', to), TELL, null, null, bytes)
   }
@@ -165,14 +107,13 @@ export class Router {
       mode,
       ask,
       courier,
-      bytes,
       route,
       attempts: 0,
       late: null,
     }
     route.pending.set(number, pending)
     this.#pending.set(number, pending)
-    this.#tellBytes += bytes
+    if (mode === TELL) this.tells.add(number, bytes)
     ask?.atEnd(() => this.#remove(pending))
     if (this.isStopped) this.#giveUp(pending, 'stopped')
     else if (route.claim !== null && route.retry === null) this.#send(route, route.claim, pending)
@@ -181,11 +122,10 @@ export class Router {
 
   /** @returns false if it has ended before */
   #remove(pending: Pending): boolean {
-    const { route, number, bytes } = pending
+    const { route, number } = pending
     if (!this.#pending.delete(number)) return false
     route.pending.delete(number)
-    this.#tellBytes -= bytes
-    if (pending.mode === TELL) this.#endedTells++
+    if (pending.mode === TELL) this.tells.ended(number)
     if (typeof pending.mode === 'string' && route.heldKeys.has(pending.key)) this.#interrupt(route)
     return true
   }
@@ -193,6 +133,11 @@ export class Router {
   /** Those of the numbers whose requests may be repeated. */
   pendingOf(numbers: readonly number[]): readonly number[] {
     return numbers.filter((number) => this.#pending.has(number))
+  }
+
+  /** The region of the node with a uid; undefined if it has none. */
+  regionOf(uid: string): Ref<Region> | undefined {
+    return [this.self!, ...this.regions].find(({ id }) => id.startsWith(`${uid}/`))
   }
 
   /** The latest known claim of the shard with a position. */
@@ -386,75 +331,10 @@ export class Router {
     }
   }
 
-  // The stop of the system
-
-  /** Resolves when the tells up to now are handled, or when that takes too long. */
-  async drain(): Promise<void> {
-    const { system } = this.types
-    const tells = [...this.#pending.values()].filter(({ mode }) => mode === TELL)
-    const startMs = system.clock.now()
-    let progress = { ended: this.#endedTells, atMs: startMs }
-    while (this.#stuckAt !== this.#endedTells) {
-      while (tells.length > 0 && !this.#pending.has(tells.at(-1)!.number)) tells.pop()
-      const nowMs = system.clock.now()
-      if (tells.length === 0 || nowMs - startMs > STOP_MS) return
-      if (progress.ended !== this.#endedTells) progress = { ended: this.#endedTells, atMs: nowMs }
-      if (nowMs - progress.atMs > STOP_IDLE_MS) this.#stuckAt = this.#endedTells
-      await new Promise<void>((resolve) => void system.after(10, resolve))
-    }
-  }
-
   /** Ends all requests. */
   stop(): void {
     this.isStopped = true
     this.polls.watchers.clear()
     for (const pending of this.#pending.values()) this.#giveUp(pending, 'stopped')
-  }
-}
-
-/** One sending of a request. It is no ask of the actor that is running, whose deadline and end would end it. */
-class Attempt implements Origin {
-  message = '$request'
-  readonly own = false
-  readonly pending: Pending
-  readonly route: Route
-  readonly stream: number
-  /** From 1 on. */
-  readonly number: number
-  readonly #router: Router
-
-  constructor(router: Router, pending: Pending, route: Route, stream: number) {
-    this.#router = router
-    this.pending = pending
-    this.route = route
-    this.stream = stream
-    this.number = pending.attempts
-  }
-
-  /** Also a request that is over takes its place in the stream. */
-  begin(): boolean {
-    return true
-  }
-
-  remainingMs(): number {
-    const { ask } = this.pending
-    return ask === null ? REPEATED_MS : Math.min(MAX_ASK_MS, ask.remainingMs() ?? 0)
-  }
-
-  settle(value: unknown): void {
-    this.#router.answered(this, value)
-  }
-
-  fail(cause: Error, reason: 'handler' | 'refused'): void {
-    this.#router.failed(this, { outcome: 'failed', reason, cause })
-  }
-
-  abandoned(reason: AbandonReason, cause?: Error): void {
-    this.#router.failed(this, { outcome: 'unknown', reason, cause })
-  }
-
-  undelivered(reason: DeadLetterReason, cause?: Error): boolean {
-    this.#router.failed(this, { outcome: 'not-sent', reason, cause })
-    return false
   }
 }

@@ -1,0 +1,51 @@
+import type { ActorSystem } from '@troupe/core'
+
+/** Memory of the tells that are not handled yet. Further ones are dead letters. */
+const MAX_BYTES = 64 * 1024 * 1024
+/** That of one without its payload. */
+const TELL_BYTES = 256
+/** A stop waits so long at most, within the 5 s of its phase, and `IDLE_MS` while no tell is handled. */
+const DRAIN_MS = 4_500
+const IDLE_MS = 3_000
+const POLL_MS = 10
+
+/** The messages of `ref.tell` that a router has not delivered yet. They exist only in the memory of its node. */
+export class Tells {
+  /** Their sizes, in the order of their numbers. */
+  readonly #pending = new Map<number, number>()
+  #bytes = 0
+  #lastNumber = 0
+  /** Whether a stop has waited in vain, and none has ended since. */
+  #isStuck = false
+
+  hasRoom(payloadBytes: number): boolean {
+    return this.#bytes === 0 || this.#bytes + TELL_BYTES + payloadBytes <= MAX_BYTES
+  }
+
+  add(number: number, payloadBytes: number): void {
+    this.#pending.set(number, TELL_BYTES + payloadBytes)
+    this.#bytes += TELL_BYTES + payloadBytes
+    this.#lastNumber = number
+  }
+
+  ended(number: number): void {
+    this.#bytes -= this.#pending.get(number)!
+    this.#pending.delete(number)
+    this.#isStuck = false
+  }
+
+  /** Resolves when the tells up to now have ended, or when that takes too long. */
+  async drain(system: ActorSystem): Promise<void> {
+    const lastNumber = this.#lastNumber
+    const startMs = system.clock.now()
+    let progress = { bytes: this.#bytes, atMs: startMs }
+    while (!this.#isStuck) {
+      const [oldest = Infinity] = this.#pending.keys()
+      const nowMs = system.clock.now()
+      if (oldest > lastNumber || nowMs - startMs > DRAIN_MS) return
+      if (progress.bytes !== this.#bytes) progress = { bytes: this.#bytes, atMs: nowMs }
+      this.#isStuck = nowMs - progress.atMs > IDLE_MS
+      await new Promise<void>((resolve) => void system.after(POLL_MS, resolve))
+    }
+  }
+}

@@ -1,0 +1,78 @@
+import { KeyspaceLimitError } from '../../errors.ts'
+import type { Activation } from '../region/activation.ts'
+import { Delivery, Request } from '../region/inbound.ts'
+import { growthOfRecords } from '../storage/deduplication.ts'
+import { type Alarm, bytesOfRow } from '../storage/entity-row.ts'
+import { bytesOfStashed } from '../storage/inbox.ts'
+import { bytesOfMessage } from '../storage/outbox.ts'
+import { bytesOfOutcome } from '../storage/outcome.ts'
+import { RESERVED_BYTES } from '../storage/output-gate.ts'
+import { bytesOfChange, eventRow } from '../storage/row-keys.ts'
+import { MAX_WRITE_BYTES } from '../storage/shards.ts'
+import type { Turn } from './turn.ts'
+
+const MIB = 1024 * 1024
+
+/** In MiB. */
+const MAX_STATE = 1
+/** It leaves room in a write for the records of requests. */
+const MAX_TURN = 3
+const MAX_OUTBOX = 64
+/** Nodes accept messages of 16 MiB by default. */
+const MAX_ANSWER = 15
+
+/** The stored size of an entity's row after a turn, and that of the other rows which the turn changes. Both at most. */
+export interface TurnSize {
+  readonly rowBytes: number
+  readonly otherBytes: number
+}
+
+/**
+ * Checks a turn against the limits, so that its write cannot be refused.
+ *
+ * @param state and `alarms`: those of the entity after the turn
+ * @throws {KeyspaceLimitError}
+ */
+export function measure(
+  activation: Activation,
+  turn: Turn,
+  state: Uint8Array | null,
+  alarms: readonly Alarm[],
+): TurnSize {
+  const { key, shard } = activation
+  const row = activation.row!
+  check(activation, 'the state', state?.length ?? 0, MAX_STATE)
+
+  let rowBytes = bytesOfRow(state, alarms, turn.declared ?? row.declared) + (row.inbox?.bytes ?? 0)
+  let outcomeBytes = 0
+  let idBytes = 0
+  for (const [message, result] of turn.results) {
+    if (message instanceof Delivery && result === 'stashed') rowBytes += bytesOfStashed(message.message)
+    if (!(message instanceof Request)) continue
+    if (typeof result !== 'string') outcomeBytes += bytesOfOutcome(result)
+    if (message.id !== null) idBytes += bytesOfChange(message.id.row, 3 * (message.id.id.length + message.name.length))
+  }
+  let otherBytes = 0
+  if (turn.messages !== null) for (const message of turn.messages) otherBytes += bytesOfMessage(key, message)
+  const outboxBytes = otherBytes === 0 ? 0 : shard.outbox.bytesOf(key) + otherBytes
+  if (turn.events !== null && !turn.isForgotten)
+    for (const event of turn.events.slice(-turn.keptEvents)) otherBytes += bytesOfChange(eventRow(key, 0), event.length)
+  check(activation, 'the state, alarms, events and messages of a turn', rowBytes + otherBytes, MAX_TURN)
+  check(activation, 'the undelivered messages', outboxBytes, MAX_OUTBOX)
+
+  rowBytes += (row.requests?.bytes ?? 0) + growthOfRecords(turn.results.size, outcomeBytes)
+  otherBytes += idBytes
+  check(activation, 'a turn and the records of requests', rowBytes + otherBytes + RESERVED_BYTES, MAX_WRITE_BYTES / MIB)
+  return { rowBytes, otherBytes }
+}
+
+/** @throws {KeyspaceLimitError} */
+export function checkAnswer(activation: Activation, answer: Uint8Array): void {
+  check(activation, 'the answer', answer.length, MAX_ANSWER)
+}
+
+function check(activation: Activation, what: string, bytes: number, mostMiB: number): void {
+  if (bytes <= mostMiB * MIB) return
+  const limit = `at most ${Math.round(mostMiB)} MiB is allowed, so spread the data over several turns or keys`
+  throw new KeyspaceLimitError('value', `${what} of ${activation.path} would have ${bytes} bytes; ${limit}`)
+}
