@@ -73,7 +73,7 @@ async function alone(t: ExecutionContext, options?: EntitiesOptions): Promise<En
 
 const ASK = { timeoutMs: 60_000 } as const
 
-test('the first message starts the entity of a key, and each key has a state of its own', async (t) => {
+test('the first message starts the entity of a key, and each key has a state of its own [real time]', async (t) => {
   const carts = await alone(t)
   const ada = carts.get('ada')
   t.is(await ada.ask('add', 'oolong', ASK), 1)
@@ -83,7 +83,7 @@ test('the first message starts the entity of a key, and each key has a state of 
   t.is(await carts.get('bob').ask('key'), 'bob')
 })
 
-test('a handler that throws changes nothing, and its error reaches the asker', async (t) => {
+test('a handler that throws changes nothing, and its error reaches the asker [real time]', async (t) => {
   const ada = (await alone(t)).get('ada')
   await ada.ask('add', 'oolong', ASK)
   const failed = await t.throwsAsync(ada.ask('fail', 'coffee'))
@@ -94,7 +94,7 @@ test('a handler that throws changes nothing, and its error reaches the asker', a
   t.like(await t.throwsAsync(ada.ask('toString' as 'list')), { outcome: 'not-sent', reason: 'unhandled' })
 })
 
-test('after forget the next message finds a new entity', async (t) => {
+test('after forget the next message finds a new entity [real time]', async (t) => {
   const ada = (await alone(t)).get('ada')
   await ada.ask('add', 'oolong', ASK)
   const [, list] = await Promise.all([ada.ask('empty'), ada.ask('list')])
@@ -102,7 +102,7 @@ test('after forget the next message finds a new entity', async (t) => {
   t.is(await ada.ask('add', 'sencha'), 1)
 })
 
-test('messages of one sender are handled in order, also those that wait for the first start', async (t) => {
+test('messages of one sender are handled in order, also those that wait for the first start [real time]', async (t) => {
   const ada = (await alone(t)).get('ada')
   const teas = Array.from({ length: 100 }, (_, i) => `${i}`)
   const sizes = await Promise.all(teas.map((tea) => ada.ask(tea === '50' ? 'addLater' : 'add', tea, ASK)))
@@ -114,7 +114,7 @@ test('messages of one sender are handled in order, also those that wait for the 
   t.deepEqual(await ada.ask('list'), [...teas, 'last'])
 })
 
-test('with a disk states outlive a restart of all nodes', async (t) => {
+test('with a disk states outlive a restart of all nodes [real time]', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'troupe-entities-'))
   t.teardown(() => rmSync(folder, { recursive: true }))
   for (const start of [1, 2, 3]) {
@@ -125,7 +125,7 @@ test('with a disk states outlive a restart of all nodes', async (t) => {
   }
 })
 
-test('an entity asks, tells and forwards to actors, and answers later', async (t) => {
+test('an entity asks, tells and forwards to actors, and answers later [real time]', async (t) => {
   interface Stock {
     take: (tea: string) => string
     note: (tea: string) => void
@@ -584,7 +584,7 @@ class Diary<T> {
   }
 }
 
-test('a follower gets the present answer, and each later one that differs', async (t) => {
+test('a follower gets the present answer, and each later one that differs [real time]', async (t) => {
   const [, boards] = await aloneWithBoards(t)
   const ada = boards.get('ada')
   await ada.ask('write', 'one', ASK)
@@ -599,7 +599,7 @@ test('a follower gets the present answer, and each later one that differs', asyn
   t.deepEqual(diary.values, [['one'], ['one', 'two']])
 })
 
-test('rxjs and for await take what a follower gets', async (t) => {
+test('rxjs and for await take what a follower gets [real time]', async (t) => {
   const [system, boards] = await aloneWithBoards(t)
   const ada = boards.get('ada')
   const lengths = new Promise<readonly number[]>((resolve) => {
@@ -619,7 +619,7 @@ test('rxjs and for await take what a follower gets', async (t) => {
   t.deepEqual(seen, [1, 2])
 })
 
-test('a message that changes the state cannot be followed', async (t) => {
+test('a message that changes the state cannot be followed [real time]', async (t) => {
   const [, boards] = await aloneWithBoards(t)
   const ada = boards.get('ada')
   const error = await new Promise<unknown>((resolve) => {
@@ -636,7 +636,7 @@ interface Guard {
 }
 const Guard: Protocol<Guard> = protocol<Guard>('guard')
 
-test('ctx.watch tells when an entity is forgotten, and at once if it has no state', async (t) => {
+test('ctx.watch tells when an entity is forgotten, and at once if it has no state [real time]', async (t) => {
   const [system, boards] = await aloneWithBoards(t)
   const told: ((reason: string) => void)[] = []
   const guard = system.spawn(
@@ -658,7 +658,7 @@ test('ctx.watch tells when an entity is forgotten, and at once if it has no stat
   t.is(await second, '/entities/board/ada stopped')
 })
 
-test('a state may hold refs to entities, which outlive a restart', async (t) => {
+test('a state may hold refs to entities, which outlive a restart [real time]', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'troupe-refs-'))
   t.teardown(() => rmSync(folder, { recursive: true }))
   const start = async (): Promise<readonly [ActorSystem, Entities<Board>]> => {
@@ -674,7 +674,7 @@ test('a state may hold refs to entities, which outlive a restart', async (t) => 
   await after.stop()
 })
 
-test('a ref to an entity can be sent to a client while the node stops', async (t) => {
+test('a ref to an entity can be sent to a client while the node stops [real time]', async (t) => {
   const [system, boards] = await aloneWithBoards(t)
   const ada = boards.get('ada')
   const [, , , there] = ada.toClient()
@@ -685,7 +685,7 @@ test('a ref to an entity can be sent to a client while the node stops', async (t
   await stopped
 })
 
-test('clients that have seen the same cost an entity one answer for each change', async (t) => {
+test('clients that have seen the same cost an entity one answer for each change [real time]', async (t) => {
   const system = await createSystem({ name: 'alone', log: false })
   t.teardown(() => system.stop())
   let answers = 0
@@ -716,7 +716,7 @@ interface Desk {
 }
 const Desk: Protocol<Desk> = protocol<Desk>('desk')
 
-test('over WebSockets: refs travel to nodes and clients, and a client follows over the loss of its server', async (t) => {
+test('over WebSockets: refs travel to nodes and clients, and a client follows over the loss of its server [real time]', async (t) => {
   const seeds: string[] = []
   const start = async (name: string): Promise<readonly [ActorSystem, Entities<Board>]> => {
     const system = await createSystem({
