@@ -764,4 +764,10 @@ test('over WebSockets: refs travel to nodes and clients, and a client follows ov
   t.is(await ada.ask('write', 'three', ASK), 3)
   t.deepEqual(await diary.until((notes) => notes.length === 3), ['one', 'two', 'three'])
   t.like(await t.throwsAsync(ada.ask('$request' as 'notes')), { outcome: 'failed', reason: 'refused' })
+  t.like(await t.throwsAsync(ada.ask('lacking')), {
+    reason: 'unhandled',
+    target: '/entities/board/ada',
+    messageName: 'lacking',
+  })
+  for (const _ of [1, 2]) t.is(await ada.ask('write', 'four', { id: 'four' }), 4)
 })

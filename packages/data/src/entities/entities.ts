@@ -6,6 +6,7 @@ import {
   type Disk,
   InvalidOptionError,
   is,
+  NameTakenError,
 } from '@troupe/core'
 import { defined, statusParts } from '@troupe/core/internal'
 import { checkKey } from '../client/limits.ts'
@@ -90,6 +91,7 @@ export function entities<P>(system: ActorSystem, definition: Entity<P>, options:
   if (!/^[\w-]{1,32}$/.test(name))
     throw new InvalidOptionError('entities', 'name', '1 to 32 characters of A-Z, a-z, 0-9, _ and -', name)
   const types = entityTypesOf(system)
+  if (types.joined.has(name)) throw new NameTakenError(`the entity type "${name}"`)
   const keyspace = defined({ holdsCopies: runsEntities, disk, shards, maxShardBytes }) as KeyspaceOptions
   // Actors stop in the reverse order of their start: the gateway, the region, the storage.
   const storage = new ReplicatedShards(system, name, { copies, reads, spread, keyspace })

@@ -16,6 +16,7 @@ import {
   type PendingAsk,
   type Watcher,
   type WireRef,
+  warnLimited,
 } from '@troupe/core/internal'
 import { type EntityAskOptions, type FollowedRef, Live, wrongId } from './clients/live.ts'
 import { pathOf } from './messages.ts'
@@ -26,6 +27,7 @@ import { copyOf } from './values.ts'
 
 /** The uid of no actor. */
 const NOBODY = -1
+const DEFAULTS: AskOptions = {}
 
 /**
  * Reaches one entity, wherever it runs. Balancers, caches and `ctx.ask` take it like the ref of an actor. It names the entity, not a
@@ -74,7 +76,21 @@ export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
   ): Promise<Reply<P, K>> {
     const copy = copyOf(payload)
     const all = options as EntityAskOptions | undefined
-    return this.#types.carrier.ask(this, name, waitOptionsOf(all), (ask) => this.carry(name, copy, ask, all?.id))
+    return this.#types.carrier.ask(this, name, this.waitOptionsOf(all), (ask) => this.carry(name, copy, ask, all?.id))
+  }
+
+  /** The options of an ask without `id`. The first release ignored unknown ones, so they are a warning and no error. @internal */
+  waitOptionsOf(options: EntityAskOptions | undefined): AskOptions {
+    if (options === undefined) return DEFAULTS
+    for (const name in options)
+      if (name !== 'timeoutMs' && name !== 'signal' && name !== 'id')
+        warnLimited(
+          this.#types.system,
+          `an ask to ${this.path} ignores the option "${name}": use timeoutMs, signal or id`,
+          undefined,
+          name,
+        )
+    return { timeoutMs: options.timeoutMs, signal: options.signal } as AskOptions
   }
 
   /** Sends an ask that has begun. @internal */
@@ -161,10 +177,3 @@ export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
     return ['', this.#types.system.uid, this.path, NOBODY]
   }
 }
-
-/** The options without `id`. */
-export function waitOptionsOf(options: EntityAskOptions | undefined): AskOptions {
-  return options === undefined ? DEFAULTS : ({ timeoutMs: options.timeoutMs, signal: options.signal } as AskOptions)
-}
-
-const DEFAULTS: AskOptions = {}

@@ -83,7 +83,8 @@ class Gates {
       try {
         const gate = await this.system.find(entitiesOf({ id: this.name }), { timeoutMs: leftMs })
         return await ask(gate, { ...options, timeoutMs: Math.max(1, untilMs - clock.now()) })
-      } catch (error) {
+      } catch (thrown) {
+        const error = thrown instanceof AskError ? ofEntity(thrown, `/entities/${this.name}/${key}`, name) : thrown
         if (error instanceof ServiceNotFoundError)
           throw (
             unknown ??
@@ -98,6 +99,19 @@ class Gates {
       await new Promise<void>((resolve) => void this.system.after(RETRY_MS, resolve))
     }
   }
+}
+
+/** The error of an ask to a server, as that of the ask to an entity. */
+function ofEntity(
+  { outcome, reason, target, messageName, message, cause }: AskError,
+  path: string,
+  name: string,
+): AskError {
+  const detail = [`ask "${messageName}" to ${target}: `, `ask "${name}" to ${path}: `].reduce(
+    (text, prefix) => (text.startsWith(prefix) ? text.slice(prefix.length) : text),
+    message,
+  )
+  return new AskError(path, name, outcome, reason, detail, { cause })
 }
 
 const HINT = 'no server in reach lets clients use them: see whether one is connected, and has them in `expose`'

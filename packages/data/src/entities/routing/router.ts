@@ -171,6 +171,7 @@ export class Router {
     const isRepeated = pending.attempts++ > 0
     pending.late = null
     pending.ask?.markSent()
+    pending.ask?.explain(null)
     const { stream } = route
     const { uid } = this.types.system
     const place = route.place++

@@ -16,6 +16,8 @@ const MAX_MS = Number.MAX_SAFE_INTEGER
 
 /** @throws {InvalidOptionError | UnknownOptionError} */
 export function dueTime(time: AlarmTime, clock: Clock): Due {
+  if (typeof time !== 'object')
+    throw new InvalidOptionError('ctx.alarm', 'time', '{ afterMs }, { at }, { cron } or null', time)
   if ('cron' in time) {
     requireOptions('ctx.alarm', time, { cron: is.string }, { timeZone: is.string })
     const repetition: Repetition = [time.cron, time.timeZone ?? 'UTC']

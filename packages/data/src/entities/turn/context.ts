@@ -4,7 +4,7 @@ import { checkKey } from '../../client/limits.ts'
 import { numberAt } from '../../rows/table.ts'
 import type { EntityAskOptions } from '../clients/live.ts'
 import type { AlarmTime, EntityEvents, EventOptions, NumberedEvent, StateOptions } from '../entity.ts'
-import { EntityRef, waitOptionsOf } from '../entity-ref.ts'
+import { EntityRef } from '../entity-ref.ts'
 import type { Alarm } from '../storage/entity-row.ts'
 import { eventRow } from '../storage/row-keys.ts'
 import { copyOf } from '../values.ts'
@@ -154,11 +154,14 @@ export class LifeContext {
       const life = this.#life
       const { activation, ctx } = life
       checkName('ctx.alarm', name)
-      const alarm = time && {
-        name,
-        ...dueTime(time, ctx.clock),
-        payload: life.encoded(`the alarm "${name}"`, () => activation.shard.region.types.encodeStored(payload)),
-      }
+      const alarm =
+        time === null
+          ? null
+          : {
+              name,
+              ...dueTime(time, ctx.clock),
+              payload: life.encoded(`the alarm "${name}"`, () => activation.shard.region.types.encodeStored(payload)),
+            }
       if (life.phase === 'set-up') this.#declared?.delete(name)
       if (life.phase === 'set-up' && alarm !== null) {
         this.#declared ??= new Map()
@@ -189,7 +192,12 @@ export class LifeContext {
       const { type, types, definition } = this.#life.activation.shard.region
       const name = protocol?.id === definition.id ? type : types.nameOf(protocol?.id)
       if (name === null)
-        throw new InvalidOptionError('ctx.entity', 'protocol', 'one that this node has joined by entities()', protocol)
+        throw new InvalidOptionError(
+          'ctx.entity',
+          'protocol',
+          'one that this node has joined by entities()',
+          protocol?.id,
+        )
       checkKey(key)
       return types.refTo(name, key)
     }
@@ -237,7 +245,7 @@ export class LifeContext {
       // The ask begins now, with the deadline of this turn. It leaves when earlier turns are saved.
       const send = (pending: PendingAsk): void =>
         this.#release(() => this.#send(ref as ActorRef<never>, name, copy, pending, options?.id))
-      const waiting = ref instanceof EntityRef ? waitOptionsOf(options) : (options ?? {})
+      const waiting = ref instanceof EntityRef ? ref.waitOptionsOf(options) : (options ?? {})
       return ask({ ask: () => activation.shard.region.types.carrier.ask(ref, name, waiting, send) }, name)
     }
   }

@@ -248,7 +248,7 @@ export class Life {
     if (message !== null)
       runner.failed(message, failure ?? unknown('the entity has restarted before its handler ended'))
     for (const deferred of this.#rare?.deferred ?? []) {
-      const cause = failure?.cause.message ?? 'it was stopped or forgotten'
+      const cause = failure?.cause.message ?? 'it was stopped or forgotten, or a task has failed, which the log says'
       activation.fail(deferred, unknown(`the entity has restarted before it answered: ${cause}`))
     }
     // Stashed messages are handled by the next incarnation.
