@@ -150,8 +150,10 @@ class CarriedTarget implements Asked {
 export interface SpawnedActor {
   /** Takes over the answer to the current message, like `ctx.reply`. The caller has to end the ask, also when the actor stops. */
   takeOrigin(ref: AnyRef): Origin | null
-  /** Whether messages wait for it, or it waits for answers. */
+  /** Whether it, or an actor below it, has messages, a pending handler or asks; also a one-time timer below it. */
   isOccupied(ref: AnyRef): boolean
+  /** Whether a value is the result of `ctx.after` or `ctx.every`. */
+  isTimer(value: unknown): boolean
   /** Whether it waits for answers. */
   isAsking(ref: AnyRef): boolean
   /** Its children, watches and timers; only periodic timers with `areLasting`. */
@@ -162,15 +164,13 @@ export interface SpawnedActor {
 
 export const spawnedActor: SpawnedActor = {
   takeOrigin: (ref) => cellOf(ref).takeOrigin(),
-  isOccupied(ref) {
-    const cell = cellOf(ref)
-    return cell.queued + cell.stashed > 0 || cell.newestAsk !== null
-  },
+  isOccupied: (ref) => isOccupied(cellOf(ref)),
+  isTimer: (value) => value instanceof ActorTimer,
   isAsking: (ref) => cellOf(ref).newestAsk !== null,
   resourcesOf(ref, areLasting = false) {
     const { incarnation, children } = cellOf(ref)
     const all = [...children, ...(incarnation?.senders ?? [])]
-    return areLasting ? all.filter((one) => !(one instanceof ActorTimer) || one.isPeriodic) : all
+    return areLasting ? all.filter((one) => !isOneTime(one)) : all
   },
   awaitedBy(ref) {
     const { pendingTurn, newestAsk } = cellOf(ref)
@@ -179,6 +179,15 @@ export const spawnedActor: SpawnedActor = {
       if (ask.turn === pendingTurn) asks.push(ask)
     return asks
   },
+}
+
+function isOccupied(cell: Cell): boolean {
+  if (cell.queued + cell.stashed > 0 || cell.busy || cell.newestAsk !== null) return true
+  return cell.children.some((child) => isOccupied(child) || child.incarnation?.senders.some(isOneTime))
+}
+
+function isOneTime(sender: object): boolean {
+  return sender instanceof ActorTimer && !sender.isPeriodic
 }
 
 function cellOf(ref: AnyRef): Cell {

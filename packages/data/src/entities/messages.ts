@@ -73,7 +73,15 @@ export const TELL = 1
 export type Stamp = readonly [fence: number, shard: number, number: number]
 
 /** Where a durable message comes from. All messages of that span to the same receiver arrive in the order of their stamps. */
-export type Source = readonly [type: string, from: string, to: string | null, position: string, stamp: Stamp]
+export type Source = readonly [
+  type: string,
+  /** Stamps begin again with each storage of the type: after a restart without a disk, say. */
+  storage: string,
+  from: string,
+  to: string | null,
+  position: string,
+  stamp: Stamp,
+]
 
 export type FollowRequest = readonly [
   shard: number,

@@ -9,6 +9,12 @@ const VALUE_BYTES = 16
 export class Copier {
   /** Approximate memory of all copies so far. */
   bytes = 0
+  readonly #copiesInstances: boolean
+
+  /** @param copiesInstances whether objects of classes are copied too, unless they have private fields */
+  constructor(copiesInstances = false) {
+    this.#copiesInstances = copiesInstances
+  }
 
   copy<T>(value: T): T {
     try {
@@ -39,11 +45,21 @@ export class Copier {
       return new Map([...(value as Map<unknown, unknown>)].map(([key, item]) => [inner(key), inner(item)]))
     if (value instanceof ArrayBuffer) this.bytes += value.byteLength
     if (value instanceof ArrayBuffer) return value.slice(0)
+    if (this.#copiesInstances && hasOnlyPublicFields(value))
+      return Object.setPrototypeOf(inner({ ...value }), prototype as object)
     if (!ArrayBuffer.isView(value) || value instanceof DataView) return value
     this.bytes += value.byteLength
     // Not `value.slice`, which shares the memory of a Buffer.
     return Uint8Array.prototype.slice.call(value)
   }
+}
+
+/** Only the source of a class shows whether it has private fields, also after a compiler has rewritten them. */
+function hasOnlyPublicFields(value: object): boolean {
+  if (Object.prototype.toString.call(value) !== '[object Object]') return false
+  for (let type = value.constructor; typeof type === 'function'; type = Object.getPrototypeOf(type))
+    if (/\.#|[pP]rivate(Field)?(Get|Add)/.test(Function.prototype.toString.call(type))) return false
+  return true
 }
 
 export function copyOf<T>(value: T): T {

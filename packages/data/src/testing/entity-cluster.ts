@@ -22,6 +22,8 @@ const PATIENT = { timeoutMs: 60_000 } as const
 export interface ClusterOptions extends EntitiesOptions {
   /** The nodes that run entities. Default: one, which is alone. */
   readonly nodes?: readonly string[]
+  /** The types without a disk. */
+  readonly inMemory?: readonly string[]
   readonly actor?: EntityOptions<AnyProtocol>
 }
 
@@ -38,7 +40,7 @@ export class EntityCluster {
   /** @param program the set-ups by type; a function is called at each start of a node */
   static async start(
     program: Record<string, SetUp> | ((node: string) => Record<string, SetUp>),
-    { nodes = ['a'], actor, ...options }: ClusterOptions = {},
+    { nodes = ['a'], actor, inMemory = [], ...options }: ClusterOptions = {},
   ): Promise<EntityCluster> {
     const cluster = new EntityCluster()
     if (nodes.length > 1) cluster.#sender = FRONT
@@ -50,10 +52,10 @@ export class EntityCluster {
         log: (level, path, line) => void (['warn', 'error'].includes(level) && cluster.log.push(`${path} ${line}`)),
       })
       system.events.subscribe((event) => void cluster.events.push(event))
-      const own = node.name === FRONT ? { runsEntities: false } : { disk: node.disk }
       const types = Object.entries(typeof program === 'function' ? program(node.name) : program).map(
         ([type, setUp]) => {
           const definition = entity(protocol<AnyProtocol>(type), (ctx) => setUp(ctx, node.name) as never, actor)
+          const own = node.name === FRONT ? { runsEntities: false } : inMemory.includes(type) ? {} : { disk: node.disk }
           return [type, entities(system, definition, { shards: 1, ...own, ...options })] as const
         },
       )

@@ -1,7 +1,7 @@
 import { type DeadLetterReason, InvalidOptionError } from '@troupe/core'
 import type { KeyedActor } from '@troupe/core/internal'
 import type { StoredRow } from '../../rows/operations.ts'
-import { pathOf } from '../messages.ts'
+import { pathOf, REMEMBERED_MS } from '../messages.ts'
 import type { Deduplication } from '../storage/deduplication.ts'
 import { EntityRow } from '../storage/entity-row.ts'
 import { type Failure, failureOf, NO_ANSWER, notKept, type Outcome } from '../storage/outcome.ts'
@@ -106,6 +106,7 @@ export class Activation {
     ids.set(id, request)
     const row = new RequestId(this.key, id)
     request.id = row
+    request.idKeptUntilMs = clock.now() + REMEMBERED_MS
     const loaded = (stored: StoredRow | null): void => {
       const first = row.loaded(stored, clock.wall())
       if (first !== null && !request.isDone)
@@ -117,7 +118,6 @@ export class Activation {
   }
 
   enqueue(message: Inbound, isUrgent = false): void {
-    this.usedMs = this.shard.region.clock.now()
     this.#open++
     this.runner.receive(message, isUrgent)
   }
@@ -206,7 +206,7 @@ export class Activation {
     }
   }
 
-  /** Ends a message whose turn was not committed. A request with an id can be made again, and so can an alarm. */
+  /** Ends a message whose turn was not committed. A request with an id can be made again. */
   fail(message: Inbound, failure: Failure): void {
     if (message instanceof Request) recordOutcome(this, message, failure, false)
     this.respond(message, failure)
@@ -234,6 +234,7 @@ export class Activation {
     if (isDeadLetter) this.#reportDeadLetter(message, outcome)
     this.release(() => {
       this.#open--
+      this.usedMs = this.shard.confirmedMs
       if (message instanceof Request && message.id !== null) {
         this.#more.ids.delete(message.id.id)
         // They have come after the others had given up.

@@ -5,7 +5,7 @@ import type { ClaimedShard } from './claimed-shard.ts'
 
 /** Time between two polls of a shard with alarms. The wall clock may be set meanwhile. */
 const MAX_WAIT_MS = 60_000
-/** How soon an alarm whose handler has failed comes again. */
+/** How soon the index is read again, while it has rows that are due. */
 const RETRY_MS = 1_000
 
 /** Wakes the entities of a shard at the times in its index of alarms. It has one timer for all of them. */

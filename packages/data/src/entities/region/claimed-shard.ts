@@ -24,6 +24,8 @@ type Writer = Pick<OutputGate, 'batch' | 'saved' | 'conflicted'>
 
 /** Batches share an operation up to this size. */
 const OPERATION_BYTES = 2 * 1024 * 1024
+/** The revision and the expiry of a row. */
+const BATCH_BYTES = 48
 /** Rows that are read or deleted together. With keys of 512 characters these take 1.6 MiB at most. */
 const MAX_ROWS = 1_024
 const PAGE_ROWS = 1_000
@@ -48,6 +50,8 @@ export class ClaimedShard {
   readonly outbox: Outbox
   /** Whether another node may run the entities. Nothing that was done here since the last confirmation may get out. */
   isOver = false
+  /** When the fence was last found valid, in ms of the system's clock. */
+  confirmedMs = 0
   /** That of the latest write that has succeeded. */
   #revision: number
   #loads: Load[] = []
@@ -220,7 +224,7 @@ export class ClaimedShard {
     let bytes = 0
     for (const writer of this.#writers.splice(0)) {
       const batch = writer.batch()
-      let size = 0
+      let size = BATCH_BYTES
       for (const { key, value } of batch) size += bytesOfChange(key, value?.length ?? 0)
       if (bytes > 0 && bytes + size > OPERATION_BYTES) {
         this.#write(flush, writers, batches)
@@ -276,6 +280,7 @@ export class ClaimedShard {
 
   /** The fence was valid after a flush, and so after all earlier ones. Releasing their outputs too keeps all in order. */
   #confirmed(flush: number): void {
+    this.confirmedMs = this.region.clock.now()
     while (!this.isOver && this.#confirming.length > 0 && this.#confirming[0]!.flush <= flush)
       for (const output of this.#confirming.shift()!.outputs) output()
   }

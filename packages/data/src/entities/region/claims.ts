@@ -17,6 +17,8 @@ const CHECK_MS = 500
  */
 export class Claims implements ShardListener {
   readonly claimed: Map<number, ClaimedShard> = new Map()
+  /** The name of the storage. */
+  storage = ''
   readonly #region: RegionNode
   /** The positions of each shard, as the layout has them. */
   #spans = new Map<number, Span[]>()
@@ -34,7 +36,8 @@ export class Claims implements ShardListener {
     this.#region = region
   }
 
-  layout(shards: readonly number[], ranges: readonly Range[]): void {
+  layout(storage: string, shards: readonly number[], ranges: readonly Range[]): void {
+    this.storage = storage
     this.#spans = new Map(shards.map((shard) => [shard, []]))
     for (const [i, { from, shard }] of ranges.entries()) {
       const spans = this.#spans.get(shard) ?? []

@@ -112,6 +112,8 @@ export class Request extends Routed {
   readonly isTell: boolean
   readonly #payload: unknown
   id: RequestId | null = null
+  /** With an id, a deferred reply can be settled until then, though nobody waits. In ms of the system's clock. */
+  idKeptUntilMs = 0
   /** Later requests with the same id. They get the same outcome. */
   twins: Request[] | null = null
   /** Made by its first turn that counts. */
@@ -167,7 +169,7 @@ export class Delivery extends Routed {
     address: ReturnAddress | null = null,
   ) {
     // Its failures must hold up neither the asks of its node, nor the messages of other shards.
-    super(message.name, source === null ? '' : `${address?.stream.client}/${source[0]}/${source[1]}`, trace, address)
+    super(message.name, source === null ? '' : `${address?.stream.client}/${source[0]}/${source[2]}`, trace, address)
     this.message = message
     this.source = source
   }

@@ -24,6 +24,7 @@ class Queue {
   shift(): Inbound | null {
     const message = this.first
     this.first = message?.next ?? null
+    if (message !== null) message.next = null
     if (this.first === null) this.#last = null
     return message
   }

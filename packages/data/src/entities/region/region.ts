@@ -6,7 +6,6 @@ import {
   type ChildFailed,
   type Clock,
   type Context,
-  NotSerializableError,
   type Protocol,
   type Ref,
   type Supervision,
@@ -228,16 +227,6 @@ export class RegionNode {
   /** Logs the 1st, 2nd, 4th line of a kind in a row, and so on. */
   warn(line: string, kind: string): void {
     warnLimited(this.types.system, line, undefined, `${this.type} ${kind}`)
-  }
-
-  /** The error of an encoder, with the entity and the value that it is about. */
-  named(error: unknown, what: string, path: string): unknown {
-    if (error instanceof NotSerializableError)
-      error.message = error.message.replace(
-        /^message ".*?" cannot be encoded: payload/s,
-        () => `${what} of ${path} cannot be encoded: value`,
-      )
-    return error
   }
 
   // Other nodes

@@ -33,6 +33,8 @@ export class Session {
   /** The size of the settled records. Deferred ones make no sender wait: they may need its next request. */
   bytes = 0
   deferred = 0
+  /** Whether it has records or outcomes that no write has. */
+  isAhead = false
   /** All requests up to this number count as handled, with an outcome that was not kept. */
   collapsed: { readonly number: number; readonly keptUntilMs: number } | null = null
   /** The number of records at which the sender is polled next. */
@@ -51,6 +53,7 @@ export class Session {
     if (this.records.length === 0) this.records = [record]
     else this.records.push(record)
     this.deferred++
+    this.isAhead = true
     return record
   }
 
@@ -63,11 +66,13 @@ export class Session {
     record.bytes = RECORD_BYTES + (bytes <= roomBytes ? bytes : 0)
     this.bytes += record.bytes
     this.deferred--
+    this.isAhead = true
   }
 
   /** Makes all records part of the row. */
   persist(): void {
     const { records } = this
+    this.isAhead = false
     for (let i = records.length - 1; i >= 0 && !records[i]!.isDurable; i--) records[i]!.isDurable = true
   }
 
@@ -170,9 +175,9 @@ export class Deduplication {
     return bytes >= MAX_BYTES
   }
 
-  /** Whether some records are in no row. */
+  /** Whether some records or outcomes are in no row. */
   get hasUnsaved(): boolean {
-    return this.sessions.some(({ records }) => records.at(-1)?.isDurable === false)
+    return this.sessions.some(({ records, isAhead }) => isAhead && records.length > 0)
   }
 
   /** The stored size of all records, at most. */

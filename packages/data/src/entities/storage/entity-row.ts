@@ -45,7 +45,7 @@ type StoredRecord = readonly [
   more?:
     | readonly ['failure', StoredFailure]
     | readonly ['collapsed']
-    | readonly ['mark', type: string, from: string, to: string | null, stamp: Stamp]
+    | readonly ['mark', type: string, storage: string, from: string, to: string | null, stamp: Stamp]
     | readonly ['stashed', name: string, payload: Uint8Array],
 ]
 
@@ -65,6 +65,13 @@ export function bytesOfRow(state: Uint8Array | null, alarms: readonly Alarm[], d
     bytes += 32 + payload.length + 3 * (name.length + (repetition?.join().length ?? 0))
   for (const declaration of declared) bytes += 8 + 3 * declaration.length
   return bytes
+}
+
+/** The alarms as a row has them, one level below its top. */
+export function storedAlarms(alarms: readonly Alarm[], types: EntityTypes): Stored[3] {
+  return alarms.map(({ name, atMs, payload, repetition }) =>
+    repetition === null ? [name, atMs, types.decode(payload)] : [name, atMs, types.decode(payload), repetition],
+  )
 }
 
 /** The encoded state in a decoded row; null if there is none. */
@@ -123,7 +130,7 @@ export class EntityRow {
       else
         this.inbox.marks = [
           ...this.inbox.marks,
-          { type: more[1], from: more[2], to: more[3], stamp: more[4], keptUntilMs },
+          { type: more[1], storage: more[2], from: more[3], to: more[4], stamp: more[5], keptUntilMs },
         ]
       return
     }
@@ -191,9 +198,7 @@ export class EntityRow {
     this.#cleanUpMs = mustCleanUp ? (this.#cleanUpMs ?? Math.ceil(wallMs) + CLEAN_UP_MS) : null
     this.#index(key, changes)
     if (keptUntilMs === 0) return changes
-    const alarms = this.alarms.map(({ name, atMs, payload, repetition }) =>
-      repetition === null ? [name, atMs, types.decode(payload)] : [name, atMs, types.decode(payload), repetition],
-    )
+    const alarms = storedAlarms(this.alarms, types)
     const row: unknown[] = [1, this.state, records, alarms, this.stateVersion, this.log?.last ?? 0, this.log?.kept ?? 0]
     if (this.declared.length > 0 || garbage.length > 0) row.push(this.declared, garbage)
     const value = types.encodeStored(row)
@@ -214,8 +219,8 @@ export class EntityRow {
       }
     }
     if (this.inbox === null) return stored
-    for (const { type, from, to, stamp, keptUntilMs } of this.inbox.marks)
-      if (keptUntilMs > wallMs) stored.push([INBOX, 0, keptUntilMs, null, ['mark', type, from, to, stamp]])
+    for (const { type, storage, from, to, stamp, keptUntilMs } of this.inbox.marks)
+      if (keptUntilMs > wallMs) stored.push([INBOX, 0, keptUntilMs, null, ['mark', type, storage, from, to, stamp]])
     for (const { name, payload } of this.inbox.stashed) stored.push([INBOX, 0, NEVER, null, ['stashed', name, payload]])
     return stored
   }

@@ -4,6 +4,7 @@ import type { Source, Stamp } from '../messages.ts'
 /** All messages to this entity from a span of one type of entities are handled, up to a stamp. */
 export interface Mark {
   readonly type: string
+  readonly storage: string
   readonly from: string
   readonly to: string | null
   readonly stamp: Stamp
@@ -19,7 +20,7 @@ export interface StashedMessage {
 
 export const NEVER: number = Number.MAX_SAFE_INTEGER
 /** The stored size of a mark, or of a stashed message without its name and payload, at most. */
-const ENTRY_BYTES = 128
+const ENTRY_BYTES = 160
 
 /**
  * What an entity knows of the durable messages to it. Its size depends on the number of shards that send, not on the number of
@@ -33,19 +34,20 @@ export class Inbox {
   /** In the order of their arrival. */
   readonly stashed: Set<StashedMessage> = new Set()
 
-  has([type, , , position, stamp]: Source): boolean {
-    return this.marks.some(
-      (mark) => mark.type === type && isIn(mark, position) && compareStamps(stamp, mark.stamp) <= 0,
-    )
+  has([type, storage, , , position, stamp]: Source): boolean {
+    const covers = (mark: Mark): boolean =>
+      mark.type === type && mark.storage === storage && isIn(mark, position) && compareStamps(stamp, mark.stamp) <= 0
+    return this.marks.some(covers)
   }
 
-  add([type, from, to, , stamp]: Source): void {
+  add([type, storage, from, to, , stamp]: Source): void {
+    const isWithin = (mark: Mark): boolean => from <= mark.from && (to === null || (mark.to !== null && mark.to <= to))
     const isReplaced = (mark: Mark): boolean =>
-      mark.type === type &&
-      from <= mark.from &&
-      (to === null || (mark.to !== null && mark.to <= to)) &&
-      compareStamps(mark.stamp, stamp) <= 0
-    this.marks = [...this.marks.filter((mark) => !isReplaced(mark)), { type, from, to, stamp, keptUntilMs: NEVER }]
+      mark.type === type && (mark.storage !== storage || (isWithin(mark) && compareStamps(mark.stamp, stamp) <= 0))
+    this.marks = [
+      ...this.marks.filter((mark) => !isReplaced(mark)),
+      { type, storage, from, to, stamp, keptUntilMs: NEVER },
+    ]
   }
 
   /** The stored size, at most. */

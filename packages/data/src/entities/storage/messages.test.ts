@@ -349,6 +349,86 @@ test('an ask of an entity does not overtake its earlier messages to the same rec
   t.deepEqual(items, range(600))
 })
 
+test('tells, forwards and asks of one entity to another keep their order (E4, E5)', async (t) => {
+  const cluster = await EntityCluster.start({
+    list: list((ctx) => ({
+      pass: (item) => ctx.forward(ctx.entity(List, 'y'), 'push', item),
+      pipe: (item) => ctx.pipe(ctx.ask(ctx.entity(List, 'y'), 'push', item), 'where'),
+    })),
+  })
+  const names = ['pass', 'send', 'pass', 'send', 'pipe', 'send', 'send', 'pipe', 'pass', 'send']
+  await cluster.during(Promise.all(names.map((name, i) => cluster.send('x', name, name === 'send' ? ['y', i] : i))))
+  await cluster.world.advance(1_000)
+  t.deepEqual(await cluster.ask('y', 'read'), range(names.length))
+})
+
+test('entities without a disk reach one with a disk after each restart (E5)', async (t) => {
+  const cluster = await EntityCluster.start(
+    { list: list(), memory: (ctx) => ({ send: (item) => ctx.tell(ctx.entity(List, 'y'), 'push', item) }) },
+    { inMemory: ['memory'] },
+  )
+  for (const item of range(6)) {
+    await cluster.ask('memory/x', 'send', item)
+    await cluster.world.advance(100)
+    if (item === 3) await cluster.restart()
+  }
+  t.deepEqual(await cluster.ask('list/y', 'read'), range(6))
+})
+
+test('a repeated id gets a deferred answer that came after its first asker had given up (E3)', async (t) => {
+  const slow = (ctx, state) => ({
+    slow: () => {
+      const reply = ctx.reply()
+      ctx.task(() => ctx.sleep(4_000).then(() => reply.resolve(state.items.push('done'))))
+      return reply
+    },
+  })
+  const cluster = await EntityCluster.start({ list: list(slow) })
+  t.like(await cluster.ask('x', 'slow', undefined, { id: 'a', timeoutMs: 500 }), { reason: 'timeout' })
+  await cluster.world.advance(2_000)
+  for (const _ of range(2)) t.is(await cluster.ask('x', 'slow', undefined, { id: 'a' }), 1)
+})
+
+test('a durable message whose turn is beyond a limit is a dead letter after one attempt (E9)', async (t) => {
+  const cluster = await EntityCluster.start({
+    list: list((_, state) => ({ push: (bytes) => state.items.push('x'.repeat(bytes)) })),
+  })
+  await cluster.ask('x', 'send', ['y', 2_000_000, 1])
+  await cluster.world.advance(50)
+  t.deepEqual([await cluster.ask('y', 'read'), cluster.deadLetters], [['x'], ['rejected push /entities/list/y']])
+})
+
+test('an alarm that fails comes again each second, however often other alarms of its shard come (E7)', async (t) => {
+  let runs = 0
+  const alarms = (ctx) => ({
+    tick: () => ctx.alarm('tick', { afterMs: 50 }),
+    plan: () => ctx.alarm('fail', { afterMs: 0 }),
+    fail: () => {
+      throw new Error(`run ${++runs}`)
+    },
+  })
+  const cluster = await EntityCluster.start({ list: list(alarms) })
+  await cluster.during(Promise.all([cluster.send('x', 'tick'), cluster.send('y', 'plan')]))
+  await cluster.world.advance(2_500)
+  t.is(runs, 3)
+})
+
+test('an update changes the time and the payload of alarms in the set-up (E7)', async (t) => {
+  let version = 1
+  const rung = []
+  const setUp = (ctx) => {
+    ctx.alarm('once', { at: version === 1 ? 8e15 : 1 }, `once ${version}`)
+    ctx.alarm('often', { cron: '*/10 * * * * *' }, `often ${version}`)
+    return { start: () => {}, once: (text) => rung.push(text), often: (text) => rung.push(text) }
+  }
+  const cluster = await EntityCluster.start({ list: setUp })
+  await cluster.ask('x', 'start')
+  version = 2
+  await cluster.restart()
+  await cluster.world.advance(11_000)
+  t.deepEqual([...new Set(rung)].sort(), ['often 2', 'once 2'])
+})
+
 test('tells outlive their sender and its deadline, and wait in a queue for hours (E6)', async (t) => {
   const slow = (ctx, state) => ({ slow: (item) => ctx.sleep(400_000).then(() => state.items.push(item)) })
   const cluster = await EntityCluster.start({ list: list(slow) })

@@ -29,8 +29,10 @@ export interface OutboxEntry {
   readonly channel: Channel
   phase: 'unsaved' | 'saved' | 'delivered'
   next: OutboxEntry | null
-  /** Run when it is delivered. */
-  followers: (() => void)[] | null
+  /** Send the asks that its sender has made after it, when it is delivered. */
+  asks: (() => void)[] | null
+  /** An earlier message of its sender whose asks it must not overtake. */
+  behind: OutboxEntry | null
 }
 
 /** The messages of a shard to one receiver, in the order of their stamps. */
@@ -48,7 +50,7 @@ class Channel {
   isPaused = false
   /** Messages that have a row, or will have one. */
   stored = 0
-  /** The latest message of each sender, until it is delivered. */
+  /** The latest saved message of each sender, until it is delivered. */
   readonly latest: Map<string, OutboxEntry> = new Map()
 
   constructor(receiver: string) {
@@ -66,7 +68,7 @@ const codec = /* @__PURE__ */ new DataCodec()
 
 /** The size of a message in a write and in the outbox, at most. */
 export function bytesOfMessage(sender: string, { type, key, name, payload }: DurableMessage): number {
-  return bytesOfChange(OUTBOX + sender, 64 + type.length + 3 * (key.length + name.length) + payload.length)
+  return bytesOfChange(OUTBOX + sender, 52 + type.length + 3 * (key.length + name.length) + payload.length)
 }
 
 /**
@@ -128,19 +130,33 @@ export class Outbox {
     const receiver = pathOf(message.type, message.key)
     const channel = this.#channels.get(receiver) ?? new Channel(receiver)
     if (channel.stored++ === 0) this.#channels.set(receiver, channel)
-    const entry: OutboxEntry = { sender, message, stamp, channel, phase: 'unsaved', next: null, followers: null }
+    const entry: OutboxEntry = {
+      sender,
+      message,
+      stamp,
+      channel,
+      phase: 'unsaved',
+      next: null,
+      asks: null,
+      behind: null,
+    }
     assert(channel.last === null || compareStamps(channel.last.stamp, stamp) < 0, 'the stamps of an outbox grow')
     if (channel.last !== null) channel.last.next = entry
     channel.last = entry
     channel.first ??= entry
     channel.unsent ??= entry
-    channel.latest.set(sender, entry)
     this.#bytes.set(sender, this.bytesOf(sender) + bytesOfMessage(sender, message))
     return entry
   }
 
   saved(entries: readonly OutboxEntry[]): void {
-    for (const entry of entries) entry.phase = 'saved'
+    for (const entry of entries) {
+      const { latest } = entry.channel
+      const previous = latest.get(entry.sender)
+      entry.phase = 'saved'
+      if (previous?.asks != null) entry.behind = previous
+      latest.set(entry.sender, entry)
+    }
     for (const { channel } of entries) this.#send(channel)
   }
 
@@ -148,8 +164,8 @@ export class Outbox {
   after(sender: string, receiver: string, task: () => void): void {
     const entry = this.#channels.get(receiver)?.latest.get(sender)
     if (entry === undefined) task()
-    else if (entry.followers === null) entry.followers = [task]
-    else entry.followers.push(task)
+    else if (entry.asks === null) entry.asks = [task]
+    else entry.asks.push(task)
   }
 
   #send(channel: Channel): void {
@@ -157,7 +173,7 @@ export class Outbox {
     const { types, type } = shard.region
     while (!shard.isOver && !channel.isPaused && channel.sent < WINDOW && channel.sentBytes < WINDOW_BYTES) {
       const entry = channel.unsent
-      if (entry === null || entry.phase === 'unsaved') return
+      if (entry === null || entry.phase === 'unsaved' || entry.behind?.phase === 'saved') return
       const { message, sender, stamp } = entry
       const router = types.joined.get(message.type)?.router
       if (router === undefined) this.#awaitType(channel, sender, message.type)
@@ -168,7 +184,7 @@ export class Outbox {
       channel.sentBytes += message.payload.length
       const position = positionOf(sender)
       const { from, to } = shard.spans.find((span) => isIn(span, position)) as Span
-      const source: Source = [type, from, to, position, stamp]
+      const source: Source = [type, shard.region.claims.storage, from, to, position, stamp]
       router.deliver(message, message.trace, source, this.#courierOf(entry))
     }
   }
@@ -217,6 +233,7 @@ export class Outbox {
     const { channel, sender, message, stamp } = entry
     assert(entry.phase === 'saved', 'a message is delivered once, and after it is saved')
     entry.phase = 'delivered'
+    entry.behind = null
     channel.sent--
     channel.sentBytes -= message.payload.length
     while (channel.first?.phase === 'delivered') channel.first = channel.first.next
@@ -228,7 +245,7 @@ export class Outbox {
     this.#shard.delete(outboxRow(sender, stamp[2]), () => {
       if (--channel.stored === 0) this.#channels.delete(channel.receiver)
     })
-    for (const task of entry.followers ?? []) task()
+    for (const task of entry.asks ?? []) task()
     this.#send(channel)
   }
 }

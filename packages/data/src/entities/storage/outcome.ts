@@ -1,5 +1,5 @@
 import { type DeadLetterReason, ReplyError } from '@troupe/core'
-import { type AbandonReason, isRetryable, type Origin, refuse, textsOf } from '@troupe/core/internal'
+import { type AbandonReason, failFor, isRetryable, type Origin, refuse, textsOf, toError } from '@troupe/core/internal'
 
 /** How a request has ended: its encoded answer, or a failure. */
 export type Outcome = Uint8Array | Failure
@@ -15,7 +15,7 @@ export interface Failure {
 export const NO_ANSWER: Uint8Array = /* @__PURE__ */ Uint8Array.of(0xf7)
 
 /** The failure that `ctx.replyError(error)` gives an asker. */
-export function failureOf(error: unknown): Failure {
+export function failureOf(error: unknown, end: (origin: Origin, error: Error) => void = refuse): Failure {
   let failure: Failure | undefined
   const noting = (outcome: Failure['outcome'], reason: string, cause: Error | undefined): boolean => {
     failure = { outcome, reason, cause: cause ?? (error as Error) }
@@ -26,8 +26,14 @@ export function failureOf(error: unknown): Failure {
     abandoned: (reason, cause) => noting('unknown', reason, cause),
     undelivered: (reason, cause) => noting('not-sent', reason, cause),
   }
-  refuse(origin as Origin, error)
+  end(origin as Origin, error as Error)
   return failure!
+}
+
+/** That of a handler which throws: the same, but `unknown` if an ask with that outcome is among the causes. */
+export function thrown(error: unknown): Failure {
+  const failure = failureOf(toError(error), failFor)
+  return failure.outcome === 'unknown' ? failure : failureOf(error)
 }
 
 /** The request may have taken effect, and nobody has its outcome. */

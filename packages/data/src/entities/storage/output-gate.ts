@@ -20,7 +20,7 @@ export class Write {
   next: Write | null = null
 }
 
-/** Room in each write for the index of alarms, and for the deletion of some old events. */
+/** Room in each write for the key and the fields of the row, the index of alarms, and for the deletion of some old events. */
 export const RESERVED_BYTES: number = 64 * 1024
 
 /**
@@ -109,8 +109,6 @@ export class OutputGate {
     if (this.#first === null) this.#last = null
     else this.#shard.save(this)
     if (write.wakeMs !== undefined) this.#shard.alarms.set(write.wakeMs)
-    // Messages first: on one node an asker then finds them handled with its next request.
-    this.#shard.outbox.saved(write.entries)
     for (const output of write.outputs) output()
     if (this.#first === null && (this.#row.log?.garbage.length ?? 0) > 0) this.writeFor(write.rowBytes, 0)
   }

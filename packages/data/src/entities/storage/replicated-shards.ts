@@ -71,7 +71,7 @@ export class ReplicatedShards implements Shards {
       this.#clients.delete(number)
       for (const client of clients) void this.#system.stop(client)
     }
-    this.#listener?.layout(numbers, map.ranges)
+    this.#listener?.layout(map.id, numbers, map.ranges)
   }
 
   #clientsOf(shard: number): readonly [leader: Ref<RowsClient>, nearest: Ref<RowsClient>] {

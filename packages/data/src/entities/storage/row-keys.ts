@@ -57,7 +57,7 @@ export function idRow(key: string, id: string): string {
   return IDS + key + ordered(hash32(id) * 2 ** 21 + (hash32(id, 0x9e3779b9) >>> 11))
 }
 
-/** The size of a change in a write, at most. A character takes up to 3 bytes. */
+/** The size of a change in a write, at most, without a revision and an expiry. A character takes up to 3 bytes. */
 export function bytesOfChange(row: string, valueBytes: number): number {
-  return 3 * row.length + valueBytes + 64
+  return 3 * row.length + valueBytes + 24
 }

@@ -8,11 +8,13 @@ import { MAX_WRITE_BYTES, type ShardListener, type Shards } from './shards.ts'
 
 /** Remembers the notices of a node. */
 export class Notices implements ShardListener {
+  storage = ''
   shards: readonly number[] = []
   ranges: readonly Range[] = []
   readonly own: Set<number> = new Set()
 
-  layout(shards: readonly number[], ranges: readonly Range[]): void {
+  layout(storage: string, shards: readonly number[], ranges: readonly Range[]): void {
+    this.storage = storage
     this.shards = shards
     this.ranges = ranges
   }
@@ -104,7 +106,9 @@ export function shardsContract(
     ]
     const revision = revisionOf(await writer.write('a', fence, both(1, 0)))
     t.deepEqual(await writer.write('a', fence, both(2, 0)), { conflict: { key: row, revision } })
+    const { storage } = writer.cluster.on('a').notices
     await writer.restartAll()
+    t.is(writer.cluster.on('c').notices.storage, storage)
     const next = await writer.claim('c')
     t.deepEqual(
       [(await writer.get('c', row, next))?.value, (await writer.get('c', event, next))?.value],

@@ -36,8 +36,12 @@ export interface Shards {
 }
 
 export interface ShardListener {
-  /** The shards, and the positions that each owns or is about to own. */
-  layout(shards: readonly number[], ranges: readonly Range[]): void
+  /**
+   * The shards, and the positions that each owns or is about to own.
+   *
+   * @param storage names the storage. Fences may begin again only under another name
+   */
+  layout(storage: string, shards: readonly number[], ranges: readonly Range[]): void
   /** This node is to claim a shard, or no longer is. A shard is assigned to one node most of the time; safety rests on fences. */
   assigned(shard: number, isAssigned: boolean): void
 }

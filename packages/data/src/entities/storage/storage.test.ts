@@ -69,16 +69,17 @@ test('the rows of an event log are its kept events, however few deletions fit a 
 
 test('an inbox knows the messages of a span that was split and merged again, by one mark', (t) => {
   const inbox = new Inbox()
-  const source = (from, to, position, stamp) => ['cart', from, to, position, stamp]
+  const source = (from, to, position, stamp) => ['cart', 'first', from, to, position, stamp]
   inbox.add(source('', null, '2', [1, 1, 5]))
   // After the split the upper half is ahead.
   inbox.add(source('8', null, '9', [1, 1, 9]))
   t.true(inbox.has(source('', '8', '3', [1, 1, 4])))
   t.false(inbox.has(source('', '8', '3', [1, 1, 6])))
   t.true(inbox.has(source('', null, 'a', [1, 1, 8])))
-  t.false(inbox.has(['order', '', null, 'a', [1, 1, 1]]))
+  t.false(inbox.has(['order', 'first', '', null, 'a', [1, 1, 1]]))
   inbox.add(source('', null, '3', [1, 1, 6]))
   t.true(inbox.has(source('', null, '9', [1, 1, 9])))
   inbox.add(source('', null, '3', [20, 1, 1]))
   t.is(inbox.marks.length, 1)
+  t.false(inbox.has(['cart', 'second', '', null, 'a', [1, 1, 1]]))
 })

@@ -58,7 +58,12 @@ function apply(activation: Activation, row: EntityRow, turn: Turn, wallMs: numbe
 
   const { rowBytes, otherBytes } = measure(activation, turn, state, alarms)
   const write = activation.writeFor(rowBytes, otherBytes)
-  if (turn.messages !== null) for (const message of turn.messages) write.messages.push(message)
+  if (turn.messages !== null) {
+    const [from, count] = [write.messages.length, turn.messages.length]
+    for (const message of turn.messages) write.messages.push(message)
+    // The first output of the turn: on one node an asker then finds the messages handled with its next request.
+    write.outputs.push(() => activation.shard.outbox.saved(write.entries!.slice(from, from + count)))
+  }
   row.state = state
   if (hasState) row.stateVersion = turn.stateVersion
   row.alarms = alarms

@@ -5,12 +5,13 @@ import { numberAt } from '../../rows/table.ts'
 import type { EntityAskOptions } from '../clients/live.ts'
 import type { AlarmTime, EntityEvents, EventOptions, NumberedEvent, StateOptions } from '../entity.ts'
 import { EntityRef } from '../entity-ref.ts'
-import type { Alarm } from '../storage/entity-row.ts'
 import { eventRow } from '../storage/row-keys.ts'
 import { copyOf } from '../values.ts'
 import { dueTime } from './alarm-time.ts'
+import { type Declaration, declareAlarms } from './declared-alarms.ts'
 import { EntityState } from './entity-state.ts'
 import { isAwaited, type Life, refusalOf } from './life.ts'
+import { encoded } from './limits.ts'
 
 /** A ref of any protocol, also one that picks among others. */
 interface Target {
@@ -20,7 +21,7 @@ interface Target {
 
 /** Members of the context that are those of the actor. */
 const OF_ACTOR = [
-  ...(['self', 'clock', 'random', 'log', 'signal', 'spawn', 'children', 'child', 'onStop'] as const),
+  ...(['self', 'clock', 'random', 'log', 'signal', 'spawn', 'children', 'child'] as const),
   ...(['watch', 'unwatch', 'link', 'unlink', 'after', 'every', 'timer', 'register', 'find', 'subscribe'] as const),
 ]
 
@@ -30,8 +31,8 @@ const READ_EVENTS = 1_000
 /** The context of the user's set-up: it adds effects to the current turn. Its methods can be taken apart, like those of an actor. */
 export class LifeContext {
   readonly #life: Life
-  /** The alarms of the set-up, by name, with what tells one declaration from another. */
-  #declared: Map<string, readonly [alarm: Alarm, declaration: string]> | null = null
+  /** The alarms of the set-up, by name. */
+  #declared: Map<string, Declaration> | null = null
 
   static {
     for (const name of OF_ACTOR)
@@ -46,28 +47,10 @@ export class LifeContext {
     this.#life = life
   }
 
-  /** Sets the alarms of a set-up that has ended. Each declaration takes effect once, however often the entity starts. */
+  /** Sets the alarms of a set-up that has ended. */
   static declareAlarms(context: LifeContext): void {
-    const life = context.#life
-    const row = life.activation.row!
-    if (context.#declared === null && row.declared.length === 0) return
-    const all = [...(context.#declared?.values() ?? [])]
+    declareAlarms(context.#life, [...(context.#declared?.values() ?? [])])
     context.#declared = null
-    const declarations = all.map(([, declaration]) => declaration)
-    if (declarations.join('\n') === row.declared.join('\n')) return
-    const turn = life.turnFor('ctx.alarm')
-    turn.declared = declarations
-    for (const [alarm, declaration] of all) {
-      const set = row.alarms.find(({ name }) => name === alarm.name)
-      const isSame = set !== undefined && String(set.repetition) === String(alarm.repetition)
-      if (row.declared.includes(declaration) || isSame) continue
-      turn.alarms ??= new Map()
-      // An alarm that is due comes first.
-      turn.alarms.set(
-        alarm.name,
-        set !== undefined && set.atMs <= life.ctx.clock.wall() ? { ...alarm, atMs: set.atMs } : alarm,
-      )
-    }
   }
 
   get key(): string {
@@ -106,7 +89,7 @@ export class LifeContext {
       return {
         state,
         add: (event) => {
-          const bytes = life.encoded('an event', () => types.encodeStored(event))
+          const bytes = encoded(life.activation, 'an event', () => types.encodeStored(event))
           const turn = life.turnFor('an event')
           apply(state, event)
           turn.events ??= []
@@ -160,15 +143,14 @@ export class LifeContext {
           : {
               name,
               ...dueTime(time, ctx.clock),
-              payload: life.encoded(`the alarm "${name}"`, () => activation.shard.region.types.encodeStored(payload)),
+              payload: encoded(life.activation, `the alarm "${name}"`, () =>
+                activation.shard.region.types.encodeStored(payload),
+              ),
             }
       if (life.phase === 'set-up') this.#declared?.delete(name)
       if (life.phase === 'set-up' && alarm !== null) {
         this.#declared ??= new Map()
-        this.#declared.set(name, [
-          alarm,
-          JSON.stringify([name, alarm.repetition ?? ('at' in time! ? alarm.atMs : null)]),
-        ])
+        this.#declared.set(name, { alarm, isFixed: 'at' in time! })
         return
       }
       const isSet = activation.row!.alarms.some((other) => other.name === name)
@@ -210,9 +192,11 @@ export class LifeContext {
       const { types, type } = activation.shard.region
       checkName('ctx.tell', name)
       if (typeof ref?.tell !== 'function') throw new InvalidOptionError('ctx.tell', 'ref', 'a ref', ref)
-      const encode = (): Uint8Array => life.encoded(`the message "${name}"`, () => types.encode(payload, name))
-      const to =
-        ref instanceof EntityRef ? ref : ref === ctx.self && hasEncoding(encode) ? { type, key: activation.key } : null
+      const encode = (): Uint8Array =>
+        encoded(life.activation, `the message "${name}"`, () => types.encode(payload, name))
+      // Each restart runs the set-up: its durable messages to itself would multiply with each one that fails.
+      const isSelf = ref === ctx.self && life.phase !== 'set-up' && hasEncoding(encode)
+      const to = ref instanceof EntityRef ? ref : isSelf ? { type, key: activation.key } : null
       if (to !== null) {
         const trace = types.carrier.traceOf(name, 'tell', ref as ActorRef<never>)
         const message = { type: to.type, key: to.key, name, payload: encode(), trace }
@@ -304,6 +288,10 @@ export class LifeContext {
   }
 
   // The actor
+
+  get onStop() {
+    return (cleanUp: () => unknown): void => this.#life.ctx.onStop(() => this.#life.cleanUp(cleanUp))
+  }
 
   get become() {
     return (handlers: object): void => {

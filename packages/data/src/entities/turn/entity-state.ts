@@ -1,7 +1,8 @@
 import { checkOptions, InvalidOptionError, is, NewerFormatError } from '@troupe/core'
 import type { StateOptions } from '../entity.ts'
 import type { Activation } from '../region/activation.ts'
-import { areEqual, copyOf, lostClassIn } from '../values.ts'
+import { areEqual, Copier, copyOf, lostClassIn } from '../values.ts'
+import { encoded } from './limits.ts'
 import type { Turn } from './turn.ts'
 
 const CHECKS = { version: is.integer(1), migrate: is.function } as const
@@ -28,7 +29,7 @@ export class EntityState {
         'a function that returns the new state',
         current,
       )
-    this.value = { ...copyOf({ ...initial }), ...(current as object | null) }
+    this.value = { ...new Copier(true).copy({ ...initial }), ...(current as object | null) }
     this.#version = version
     const bytes = this.#encode(activation).slice()
     this.#committed = state !== null && areEqual(bytes, state) ? state : bytes
@@ -41,7 +42,7 @@ export class EntityState {
     if (version !== this.#version)
       throw new InvalidOptionError(`ctx.state of ${activation.path}`, 'version', 'that of the first call', version)
     const wasChanged = this.isChanged(activation)
-    Object.assign(this.value, { ...copyOf({ ...initial }), ...this.value })
+    Object.assign(this.value, { ...new Copier(true).copy({ ...initial }), ...this.value })
     if (!wasChanged) this.#committed = this.#encode(activation).slice()
     if (!isInSetUp) return
     const line = `${activation.path} calls ctx.state or ctx.events twice: both return one object with all fields, so call it once`
@@ -72,18 +73,14 @@ export class EntityState {
 
   /** @returns a part of a larger buffer */
   #encode(activation: Activation): Uint8Array {
-    const { shard } = activation
-    try {
-      return shard.region.types.carrier.storedCodec.encode(this.value)
-    } catch (error) {
-      throw shard.region.named(error, 'the state', activation.path)
-    }
+    return encoded(activation, 'the state', () => activation.shard.region.types.carrier.storedCodec.encode(this.value))
   }
 
   #warnOfClasses(activation: Activation): void {
     const name = lostClassIn(this.value)
     if (name === null) return
-    const why = 'it comes back without its class and methods after a restart, so keep plain data there'
+    const why =
+      'it comes back without its class and methods after a restart, and keys may share it, so keep plain data there'
     activation.shard.region.warn(`the state of ${activation.path} has an object of the class ${name}: ${why}`, name)
   }
 }

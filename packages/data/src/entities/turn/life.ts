@@ -3,9 +3,9 @@ import { interruptionOf, type Origin, promiseOf, spawnedActor, toError } from '@
 import type { Activation } from '../region/activation.ts'
 import { Query } from '../region/followers.ts'
 import { DirectAsk, type Inbound, Request } from '../region/inbound.ts'
-import { type Failure, failureOf, NO_ANSWER, type Outcome, unknown } from '../storage/outcome.ts'
+import { type Failure, failureOf, NO_ANSWER, type Outcome, thrown, unknown } from '../storage/outcome.ts'
 import type { EntityState } from './entity-state.ts'
-import { checkAnswer } from './limits.ts'
+import { checkAnswer, encoded } from './limits.ts'
 import type { Runner } from './runner.ts'
 import { type Result, Turn } from './turn.ts'
 
@@ -132,6 +132,11 @@ export class Life {
     if (ticket === null) return this.#handleOwn(name, payload)
     const message = ticket.inbound
     if (message === null) return this.#run(null, noop, undefined, ticket)
+    if (message instanceof Query && this.#hasChanges()) {
+      // Code outside of handlers and tasks has changed the state, and the followed message would be blamed.
+      runner.receive(message, true)
+      return this.#run(null, noop, undefined, null)
+    }
     const handler = this.#handlerOf(message.name)
     if (handler === undefined || message.name === 'childFailed')
       return runner.unhandled(message, handlerOf(this.#rare?.firstHandlers ?? {}, message.name) !== undefined)
@@ -208,43 +213,59 @@ export class Life {
     for (const [each, how] of turn.results)
       if (how === 'deferred') this.#more.deferred.add(each)
       else this.#rare?.deferred.delete(each)
-    this.#turn = null
-    this.phase = 'idle'
-    this.message = null
-    this.#ownMessage = null
-    this.#isUnchecked = this.#isWorking
-    if (message !== null || this.#isUnchecked) activation.usedMs = this.ctx.clock.now()
+    this.#idle()
     if (turn.isForgotten || turn.isStopping) runner.renew()
   }
 
-  /** Drops the turn. The state in memory may be half changed, so this incarnation ends. @throws `error`, for the supervision */
+  /** Drops the turn. The state in memory may be half changed: then this incarnation ends. @throws `error`, for the supervision */
   #abort(error: unknown, origin: Origin | null): never {
     if (this.phase === 'over') throw error
     const { activation, runner } = this
     const { region } = activation.shard
     // The runtime restarts no actor whose handler was interrupted by its asker's deadline.
     const interruption = interruptionOf(error, origin, this.ctx.signal)
+    const failure: Failure =
+      interruption === null ? thrown(error) : { outcome: 'unknown', reason: interruption, cause: toError(error) }
+    const { message } = this
+    if (interruption === 'timeout' && this.#turn === null && !this.#hasChanges()) {
+      this.#idle()
+      if (message !== null) runner.failed(message, failure)
+      throw error
+    }
     if ((this.#rare?.work ?? 0) > 0)
       region.warn(
         `a handler of ${activation.path} has failed: its tasks end, and their latest changes are dropped`,
         'tasks',
       )
-    this.end(
-      interruption === null ? failureOf(error) : { outcome: 'unknown', reason: interruption, cause: toError(error) },
-    )
+    this.end(failure)
     if (interruption === 'timeout') runner.renew()
     throw error
+  }
+
+  #idle(): void {
+    this.#turn = null
+    this.phase = 'idle'
+    this.message = null
+    this.#ownMessage = null
+    this.#isUnchecked = this.#isWorking
   }
 
   /** Ends the incarnation. @param failure that of the running handler */
   end(failure: Failure | null = null): void {
     if (this.phase === 'over') return
     const { message, activation, runner } = this
+    const { region, isOver } = activation.shard
+    if (this.phase === 'idle' && (this.#turn?.hasEffects === true || (this.#isUnchecked && this.#hasChanges())))
+      region.warn(`${activation.path} has stopped or moved before the latest changes of a task were saved`, 'task')
     this.phase = 'over'
     this.message = null
     this.#turn = null
-    // Another node handles these messages, or has their records.
-    if (activation.shard.isOver || activation.shard.region.isStopping) return
+    if (isOver || region.isStopping) {
+      // Routers repeat their requests to another node. Nobody repeats an ask to `ctx.self`.
+      for (const open of [message, ...(this.#rare?.deferred ?? [])])
+        if (open instanceof DirectAsk) open.respond(unknown('the entity has stopped or moved'), region.types)
+      return
+    }
     if (message !== null)
       runner.failed(message, failure ?? unknown('the entity has restarted before its handler ended'))
     for (const deferred of this.#rare?.deferred ?? []) {
@@ -260,19 +281,13 @@ export class Life {
 
   /** @throws {NotSerializableError | KeyspaceLimitError} */
   encodeAnswer(message: Inbound, answer: unknown): Uint8Array {
-    if (answer === undefined || !isAwaited(message)) return NO_ANSWER
-    const bytes = this.encoded('the answer', () => this.activation.shard.region.types.encode(answer, message.name))
+    // `() => ctx.after(...)` returns a timer without meaning to.
+    if (answer === undefined || !isAwaited(message) || spawnedActor.isTimer(answer)) return NO_ANSWER
+    const bytes = encoded(this.activation, 'the answer', () =>
+      this.activation.shard.region.types.encode(answer, message.name),
+    )
     checkAnswer(this.activation, bytes)
     return bytes
-  }
-
-  /** Names the entity in the error of an encoder. @throws {NotSerializableError} */
-  encoded(what: string, encode: () => Uint8Array): Uint8Array {
-    try {
-      return encode()
-    } catch (error) {
-      throw this.activation.shard.region.named(error, what, this.activation.path)
-    }
   }
 
   /** Decides how the turn leaves its message, unless that is decided. @returns the message; null if there is none */
@@ -321,6 +336,18 @@ export class Life {
 
   // Work beside the handlers
 
+  /** A clean-up runs after the last turn. */
+  async cleanUp(run: () => unknown): Promise<void> {
+    const wasChanged = this.#hasChanges()
+    await run()
+    const { path, shard } = this.activation
+    if (!wasChanged && this.#hasChanges())
+      shard.region.warn(
+        `what ctx.onStop has changed in the state of ${path} is not saved: change it in a handler`,
+        'onStop',
+      )
+  }
+
   get #isWorking(): boolean {
     return (this.#rare?.work ?? 0) > 0 || spawnedActor.isAsking(this.ctx.self)
   }
@@ -346,6 +373,8 @@ export class Life {
   tidy(): void {
     if (this.phase !== 'idle') return
     for (const message of this.#rare?.deferred ?? []) {
+      // The outcome of a request with an id is for those that repeat it, too.
+      if (message instanceof Request && message.idKeptUntilMs > this.ctx.clock.now()) continue
       if (message.remainingMs() !== 0 || this.#turn?.results.has(message) === true) continue
       this.#more.deferred.delete(message)
       this.activation.respond(message, null)

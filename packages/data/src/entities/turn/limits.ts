@@ -1,8 +1,9 @@
+import { NotSerializableError } from '@troupe/core'
 import { KeyspaceLimitError } from '../../errors.ts'
 import type { Activation } from '../region/activation.ts'
 import { Delivery, Request } from '../region/inbound.ts'
 import { growthOfRecords } from '../storage/deduplication.ts'
-import { type Alarm, bytesOfRow } from '../storage/entity-row.ts'
+import { type Alarm, bytesOfRow, storedAlarms } from '../storage/entity-row.ts'
 import { bytesOfStashed } from '../storage/inbox.ts'
 import { bytesOfMessage } from '../storage/outbox.ts'
 import { bytesOfOutcome } from '../storage/outcome.ts'
@@ -43,6 +44,12 @@ export function measure(
   const row = activation.row!
   check(activation, 'the state', state?.length ?? 0, MAX_STATE)
 
+  // A row has the payloads of alarms deeper than they were encoded alone.
+  if (turn.alarms !== null) {
+    const { types } = shard.region
+    encoded(activation, 'the alarms', () => types.carrier.storedCodec.encode([storedAlarms(alarms, types)]))
+  }
+
   let rowBytes = bytesOfRow(state, alarms, turn.declared ?? row.declared) + (row.inbox?.bytes ?? 0)
   let outcomeBytes = 0
   let idBytes = 0
@@ -50,7 +57,8 @@ export function measure(
     if (message instanceof Delivery && result === 'stashed') rowBytes += bytesOfStashed(message.message)
     if (!(message instanceof Request)) continue
     if (typeof result !== 'string') outcomeBytes += bytesOfOutcome(result)
-    if (message.id !== null) idBytes += bytesOfChange(message.id.row, 3 * (message.id.id.length + message.name.length))
+    if (message.id !== null)
+      idBytes += bytesOfChange(message.id.row, 64 + 3 * (message.id.id.length + message.name.length))
   }
   let otherBytes = 0
   if (turn.messages !== null) for (const message of turn.messages) otherBytes += bytesOfMessage(key, message)
@@ -58,11 +66,17 @@ export function measure(
   if (turn.events !== null && !turn.isForgotten)
     for (const event of turn.events.slice(-turn.keptEvents)) otherBytes += bytesOfChange(eventRow(key, 0), event.length)
   check(activation, 'the state, alarms, events and messages of a turn', rowBytes + otherBytes, MAX_TURN)
-  check(activation, 'the undelivered messages', outboxBytes, MAX_OUTBOX)
+  check(activation, 'the undelivered messages', outboxBytes, MAX_OUTBOX, 'batch')
 
   rowBytes += (row.requests?.bytes ?? 0) + growthOfRecords(turn.results.size, outcomeBytes)
   otherBytes += idBytes
-  check(activation, 'a turn and the records of requests', rowBytes + otherBytes + RESERVED_BYTES, MAX_WRITE_BYTES / MIB)
+  check(
+    activation,
+    'a turn and the records of requests',
+    rowBytes + otherBytes + RESERVED_BYTES,
+    MAX_WRITE_BYTES / MIB,
+    'batch',
+  )
   return { rowBytes, otherBytes }
 }
 
@@ -71,8 +85,32 @@ export function checkAnswer(activation: Activation, answer: Uint8Array): void {
   check(activation, 'the answer', answer.length, MAX_ANSWER)
 }
 
-function check(activation: Activation, what: string, bytes: number, mostMiB: number): void {
+/** Whether a turn has failed for a value that it would make again. */
+export function isPermanent(error: Error): boolean {
+  return error instanceof NotSerializableError || (error instanceof KeyspaceLimitError && error.reason === 'value')
+}
+
+/** Calls an encoder, and names the entity and the value in its error. @throws {NotSerializableError} */
+export function encoded(activation: Activation, what: string, encode: () => Uint8Array): Uint8Array {
+  try {
+    return encode()
+  } catch (error) {
+    const subject = `${what} of ${activation.path} cannot be encoded: value`
+    if (error instanceof NotSerializableError)
+      error.message = error.message.replace(/^message ".*?" cannot be encoded: payload/s, () => subject)
+    throw error
+  }
+}
+
+/** @param reason `batch` if the same turn may fit later */
+function check(
+  activation: Activation,
+  what: string,
+  bytes: number,
+  mostMiB: number,
+  reason: 'value' | 'batch' = 'value',
+): void {
   if (bytes <= mostMiB * MIB) return
   const limit = `at most ${Math.round(mostMiB)} MiB is allowed, so spread the data over several turns or keys`
-  throw new KeyspaceLimitError('value', `${what} of ${activation.path} would have ${bytes} bytes; ${limit}`)
+  throw new KeyspaceLimitError(reason, `${what} of ${activation.path} would have ${bytes} bytes; ${limit}`)
 }

@@ -6,6 +6,7 @@ import { Delivery, type Inbound, Request, Ring } from '../region/inbound.ts'
 import { Mailbox } from '../region/mailbox.ts'
 import { type Failure, failureOf } from '../storage/outcome.ts'
 import type { Life } from './life.ts'
+import { isPermanent } from './limits.ts'
 
 /** A durable message is a dead letter after so many failures: about 13 s. */
 const MAX_FAILURES = 8
@@ -13,6 +14,7 @@ const MAX_FAILURES = 8
 const MAX_UNHANDLED = 13
 const MIN_DELAY_MS = 100
 const MAX_DELAY_MS = 10_000
+const ALARM_DELAY_MS = 1_000
 const MAX_SET_UP_DELAY_MS = 2_000
 /** Time for another node to claim the shard. */
 const LENT_MS = 1_000
@@ -164,8 +166,9 @@ export class Runner {
   /** The turn of a message has failed. */
   failed(message: Inbound, failure: Failure): void {
     message.failures++
-    if (!(message instanceof Delivery)) this.activation.fail(message, failure)
-    else if (message.failures < MAX_FAILURES) this.#retry(message)
+    if (message instanceof Ring) this.#retry(message, ALARM_DELAY_MS)
+    else if (!(message instanceof Delivery)) this.activation.fail(message, failure)
+    else if (message.failures < MAX_FAILURES && !isPermanent(failure.cause)) this.#retry(message)
     else this.activation.settle(message, failure)
   }
 

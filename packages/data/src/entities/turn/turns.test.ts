@@ -32,6 +32,19 @@ test('keys share nothing of an initial state that is a constant (E1)', async (t)
   t.deepEqual(initial, before)
 })
 
+test('keys share no object of a class in their initial state (E1)', async (t) => {
+  class Basket {
+    items = []
+    add(item) {
+      return this.items.push(item)
+    }
+  }
+  const cluster = await EntityCluster.start(
+    running({ put: (_, state) => state.basket.add(1) }, { basket: new Basket() }),
+  )
+  t.deepEqual([await cluster.ask('x', 'put'), await cluster.ask('y', 'put')], [1, 1])
+})
+
 test('payloads and answers are copies, also with refs and bytes in them (E1)', async (t) => {
   const keep = (ctx, state, value) => {
     state.kept = { value, friend: ctx.entity(protocol('cell'), 'y') }
@@ -102,6 +115,63 @@ test('a handler that its deadline interrupts leaves no half of its change (E2)',
   const slow = cluster.system.spawn(actor('slow', (ctx) => ({ never: () => ctx.reply() })))
   t.like(await cluster.ask('x', 'half', slow, { timeoutMs: 200 }), { reason: 'timeout' })
   t.is(await cluster.ask('x', 'add'), 1)
+})
+
+test('an impatient asker of a handler that has changed nothing restarts no entity (E12)', async (t) => {
+  const cluster = await EntityCluster.start(
+    running({ plan: (ctx) => ctx.after(1_000, 'add'), look: (ctx, _, slow) => ctx.ask(slow, 'never') }),
+  )
+  const slow = cluster.system.spawn(actor('slow', (ctx) => ({ never: () => ctx.reply() })))
+  t.is(await cluster.ask('x', 'plan'), undefined)
+  t.like(await cluster.ask('x', 'look', slow, { timeoutMs: 100 }), { reason: 'timeout' })
+  await cluster.world.advance(1_000)
+  t.deepEqual(await cluster.ask('x', 'read'), { n: 1 })
+})
+
+test('an error whose cause is an ask with an unknown outcome is unknown too (E12)', async (t) => {
+  const pay = (ctx, _, slow) =>
+    ctx
+      .ask(slow, 'never', undefined, { timeoutMs: 100 })
+      .catch((cause) => Promise.reject(new Error('payment', { cause })))
+  const cluster = await EntityCluster.start(running({ pay }))
+  const slow = cluster.system.spawn(actor('slow', (ctx) => ({ never: () => ctx.reply() })))
+  t.like(await cluster.ask('x', 'pay', slow), { outcome: 'unknown', reason: 'timeout' })
+})
+
+test('a change in a clean-up, and one of a task that a stop ends, are warnings (E8)', async (t) => {
+  const cluster = await EntityCluster.start(
+    running({
+      clean: (ctx, state) => ctx.onStop(() => void state.n++),
+      task: (ctx, state) => ctx.task(() => ctx.sleep(1).then(() => ++state.n && ctx.sleep(60_000))),
+    }),
+  )
+  await cluster.ask('x', 'clean')
+  await cluster.ask('y', 'task')
+  await cluster.world.advance(5)
+  await cluster.during(cluster.system.stop())
+  t.regex(cluster.log.join(), /ctx.onStop has changed in the state of \/entities\/cell\/x/)
+  t.regex(cluster.log.join(), /\/entities\/cell\/y has stopped or moved before/)
+})
+
+test('an alarm that is too deep for its row fails its own turn (E9)', async (t) => {
+  const nested = (depth) => (depth === 0 ? 1 : [nested(depth - 1)])
+  const cluster = await EntityCluster.start(running({ plan: (ctx) => ctx.alarm('add', { afterMs: 1 }, nested(63)) }))
+  t.like(await cluster.during(Promise.all([cluster.send('x', 'plan'), cluster.send('y', 'add')])), [
+    { outcome: 'failed' },
+    1,
+  ])
+})
+
+test('a busy child of the set-up keeps its entity in memory (E10)', async (t) => {
+  const setUp = (ctx) => {
+    const { self } = ctx
+    const child = ctx.spawn(actor('child', (own) => ({ work: () => own.sleep(500).then(() => self.tell('add')) })))
+    return running({ work: () => ctx.tell(child, 'work') }).cell(ctx)
+  }
+  const cluster = await EntityCluster.start({ cell: setUp }, { idleMs: 10 })
+  await cluster.ask('x', 'work')
+  await cluster.world.advance(1_000)
+  t.deepEqual(await cluster.ask('x', 'read'), { n: 1 })
 })
 
 test('a reply that is settled during a handler commits neither that handler, nor its events twice (E2)', async (t) => {
