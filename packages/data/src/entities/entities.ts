@@ -26,10 +26,10 @@ export interface EntitiesOptions {
   readonly name?: string
   /** `nodeDisk(folder)` of `troupe/node-disk`. Default: states are in the memory of the nodes. */
   readonly disk?: Disk
-  /** Number of copies of each state. Default 3, which survives the loss of any one. */
+  /** Number of replicas of each state. Default 3, which survives the loss of any one. */
   readonly copies?: number
   /**
-   * `index`: a majority of the copies confirms that the entity is still here before an answer that changes nothing. `lease`: that is
+   * `index`: a majority of the replicas confirms that the entity is still here before an answer that changes nothing. `lease`: that is
    * confirmed in advance. It is faster, but such answers may be stale if the clocks of two nodes differ by more than a tenth in speed.
    * Default `index`.
    */
@@ -145,7 +145,7 @@ export class Entities<P> {
     return this.#types.refTo<P>(this.name, key)
   }
 
-  /** The nodes, and how many copies of the states are missing or on the move. */
+  /** The nodes, and how many replicas are missing or rebalancing. */
   status(options: AskOptions = {}): Promise<KeyspaceStatus> {
     return this.#states.status(options)
   }

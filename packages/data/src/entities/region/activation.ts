@@ -18,7 +18,7 @@ import { Delivery, type Inbound, Request, Ring } from './inbound.ts'
 import type { Admission } from './mailbox.ts'
 
 /** State that few entities need. */
-class Rare {
+class Extras {
   followers: Followers | null = null
   /** Requests and times of the index of alarms that have come before the row. */
   early: (() => void)[] = []
@@ -44,7 +44,7 @@ export class Activation {
   #open = 0
   /** Null before the first write. */
   #gate: OutputGate | null = null
-  #rare: Rare | null = null
+  #extras: Extras | null = null
 
   constructor(shard: ClaimedShard, key: string) {
     this.shard = shard
@@ -57,9 +57,9 @@ export class Activation {
     return pathOf(this.shard.region.type, this.key)
   }
 
-  get #more(): Rare {
-    this.#rare ??= new Rare()
-    return this.#rare
+  get #ownExtras(): Extras {
+    this.#extras ??= new Extras()
+    return this.#extras
   }
 
   #loaded(stored: StoredRow | null): void {
@@ -69,8 +69,8 @@ export class Activation {
     evicted.delete(this.key)
     this.row = row
     for (const message of [...(row.inbox?.stashed ?? [])].reverse()) this.enqueue(new Delivery(message, null), true)
-    for (const task of this.#rare?.early.splice(0) ?? []) task()
-    this.#rare?.followers?.changed('not-found')
+    for (const task of this.#extras?.early.splice(0) ?? []) task()
+    this.#extras?.followers?.changed('not-found')
     this.#ringDue()
     this.runner.wake()
   }
@@ -81,8 +81,8 @@ export class Activation {
   request(request: Request, isRepeated: boolean, id: string | null): void {
     const { row } = this
     // The mailbox keeps the order of all others. These have to be compared with the row first.
-    if (row === null && (isRepeated || id !== null || (this.#rare?.early.length ?? 0) > 0)) {
-      this.#more.early.push(() => this.request(request, isRepeated, id))
+    if (row === null && (isRepeated || id !== null || (this.#extras?.early.length ?? 0) > 0)) {
+      this.#ownExtras.early.push(() => this.request(request, isRepeated, id))
       return
     }
     const first = isRepeated ? row?.requests?.outcomeOf(request.sender, request.number) : undefined
@@ -94,7 +94,7 @@ export class Activation {
 
   /** Looks up the id of a request. @returns false if another request with that id is under way */
   #identify(request: Request, id: string): boolean {
-    const { ids } = this.#more
+    const { ids } = this.#ownExtras
     const { clock, types } = this.shard.region
     const twin = ids.get(id)
     if (twin !== undefined) {
@@ -129,15 +129,15 @@ export class Activation {
 
   follow(follower: Follower): void {
     this.usedMs = this.shard.region.clock.now()
-    this.#more.followers ??= new Followers(this)
-    this.#more.followers.add(follower)
+    this.#ownExtras.followers ??= new Followers(this)
+    this.#ownExtras.followers.add(follower)
   }
 
   /** The index of alarms has a row of this entity whose time has come. @returns whether it has to be called again */
   ring(atMs: number): boolean {
     const { row } = this
     if (row === null) {
-      this.#more.early.push(() => this.ring(atMs))
+      this.#ownExtras.early.push(() => this.ring(atMs))
       return true
     }
     this.#ringDue()
@@ -150,8 +150,8 @@ export class Activation {
   #ringDue(): void {
     for (const { name, atMs } of this.row!.alarms) {
       if (atMs > this.shard.region.clock.wall()) return
-      if (this.#more.ringing.has(name)) continue
-      this.#more.ringing.add(name)
+      if (this.#ownExtras.ringing.has(name)) continue
+      this.#ownExtras.ringing.add(name)
       this.enqueue(new Ring(name))
     }
   }
@@ -177,7 +177,7 @@ export class Activation {
       const alarm = row.alarms.find(({ name }) => name === message.name)
       if (alarm === undefined || alarm.atMs > this.shard.region.clock.wall()) return this.#skip(message, null)
       message.encoded = alarm.payload
-    } else if (message instanceof Query) this.#more.followers!.begin(message)
+    } else if (message instanceof Query) this.#ownExtras.followers!.begin(message)
     return 'run'
   }
 
@@ -191,7 +191,7 @@ export class Activation {
     const hadState = this.row!.state !== null
     commit(this, turn)
     const isChanged = turn.isStateChanged || turn.isForgotten || turn.events !== null
-    if (isChanged || hadState !== (this.row!.state !== null)) this.#rare?.followers?.changed('stopped')
+    if (isChanged || hadState !== (this.row!.state !== null)) this.#extras?.followers?.changed('stopped')
   }
 
   /** Gives a message its outcome by a turn without other effects. */
@@ -228,7 +228,7 @@ export class Activation {
   /** Ends a message when all turns up to now are saved. @param outcome null if nobody waits any more */
   respond(message: Inbound, outcome: Outcome | null): void {
     message.isDone = true
-    if (message instanceof Ring) this.#more.ringing.delete(message.name)
+    if (message instanceof Ring) this.#ownExtras.ringing.delete(message.name)
     const isDeadLetter = message instanceof Delivery && outcome !== null && !(outcome instanceof Uint8Array)
     // Before the save, so that a crash repeats the report and does not lose it.
     if (isDeadLetter) this.#reportDeadLetter(message, outcome)
@@ -236,7 +236,7 @@ export class Activation {
       this.#open--
       this.usedMs = this.shard.confirmedMs
       if (message instanceof Request && message.id !== null) {
-        this.#more.ids.delete(message.id.id)
+        this.#ownExtras.ids.delete(message.id.id)
         // They have come after the others had given up.
         if (outcome === null)
           for (const twin of message.twins?.splice(0) ?? []) this.request(twin, false, message.id.id)
@@ -286,9 +286,9 @@ export class Activation {
     const { row } = this
     if (row === null) return
     row.requests?.prune(wallMs, this.shard.settledOf)
-    if (row.requests?.sessions.length === 0) row.requests = null
+    if (row.requests?.sessions.length === 0 && this.#open === 0) row.requests = null
     if (this.#gate?.isOpen === true) this.#gate = null
-    this.#rare?.followers?.expire(nowMs)
+    this.#extras?.followers?.expire(nowMs)
     this.runner.tidy(this.#open > 0)
   }
 
@@ -299,7 +299,7 @@ export class Activation {
    */
   evict(isForced: boolean): boolean {
     const { row, shard } = this
-    const isQuiet = this.#open === 0 && this.#gate?.isOpen !== false && this.#rare?.followers?.isEmpty !== false
+    const isQuiet = this.#open === 0 && this.#gate?.isOpen !== false && this.#extras?.followers?.isEmpty !== false
     if (row === null || !isQuiet || !this.runner.mayStop(isForced)) return false
     shard.activations.delete(this.key)
     if (row.requests?.hasUnsaved === true) shard.evicted.set(this.key, row.requests)
@@ -309,7 +309,7 @@ export class Activation {
 
   /** The claim has ended. */
   end(moved: Error): void {
-    this.#rare?.followers?.end(moved)
+    this.#extras?.followers?.end(moved)
     this.runner.stop()
   }
 

@@ -44,14 +44,14 @@ export class Claims implements ShardListener {
       const first = spans.at(-1)?.to === from ? spans.pop()!.from : from
       spans.push({ from: first, to: ranges[i + 1]?.from ?? null })
     }
-    this.#region.router.adopt(ranges)
+    this.#region.router.applyLayout(ranges)
     for (const shard of this.claimed.values())
       if (this.#spans.has(shard.number)) this.#checkSpans(shard)
       else shard.end()
     for (const number of this.#assigned) this.#claimSoon(number, 0)
   }
 
-  /** A split or a merge ends a claim without a word. In a quiet shard nothing else would notice, and its alarms would not come. */
+  /** A split or a merge ends a claim silently. In a quiet shard nothing else would notice, and its alarms would not come. */
   #checkSpans(shard: ClaimedShard): void {
     if (this.#checked.has(shard) || textOf(shard.spans) === textOf(this.#spans.get(shard.number) ?? [])) return
     this.#checked.add(shard)
@@ -97,7 +97,7 @@ export class Claims implements ShardListener {
     shard.start()
     this.#checkSpans(shard)
     const claim = this.#claimOf(shard)
-    region.router.follow(claim)
+    region.router.applyClaim(claim)
     for (const other of region.router.regions) other.tell('$claimed', claim)
   }
 
@@ -131,27 +131,27 @@ export class Claims implements ShardListener {
   // Other nodes
 
   /** @param regions those of the other nodes */
-  meet(regions: readonly Ref<Region>[]): void {
+  setRegions(regions: readonly Ref<Region>[]): void {
     const { router } = this.#region
     const known = new Set(router.regions.map(({ id }) => id))
     router.regions = regions
-    for (const region of regions) if (!known.delete(region.id)) this.introduce(region)
+    for (const region of regions) if (!known.delete(region.id)) this.announce(region)
     // A node may have claimed a shard, and ended before it could say so.
     if (known.size > 0) for (const shard of this.claimed.values()) shard.confirm()
   }
 
-  introduce(asker: Ref<Region>): void {
+  announce(asker: Ref<Region>): void {
     for (const shard of this.claimed.values()) asker.tell('$claimed', this.#claimOf(shard))
   }
 
-  heard(claim: Claim): void {
+  applyClaim(claim: Claim): void {
     const { shard, fence, region, isBorrowed } = claim
     const own = this.claimed.get(shard)
     const isNew = fence > Math.max(own?.fence ?? 0, this.#newest.get(shard) ?? 0)
     if (isNew) this.#newest.set(shard, fence)
     if (isNew && isBorrowed === true) this.#keepLent(shard, region)
     if (isNew) own?.end()
-    this.#region.router.follow(claim)
+    this.#region.router.applyClaim(claim)
   }
 
   /** Has another node claim a shard. It keeps the shard until it ends, or until the shard is assigned to another node. */

@@ -8,7 +8,7 @@ import type { ClaimedShard } from './claimed-shard.ts'
 
 /** How soon a sender is asked again whose records are full, and all needed. */
 const POLL_MS = 20
-const PATIENCE = { timeoutMs: 1_000 } as const
+const POLL = { timeoutMs: 1_000 } as const
 
 /**
  * Asks a sender which requests it may still repeat, once it has had the outcomes up to now.
@@ -42,7 +42,7 @@ async function pendingOf(
 ): Promise<readonly number[] | null> {
   const region = shard.region.router.regionOf(client)
   if (region === undefined || shard.streams.get(client)?.settled === 0) return null
-  return region.ask('$pending', numbers, PATIENCE).catch(({ reason }) => (reason === 'unhandled' ? null : numbers))
+  return region.ask('$pending', numbers, POLL).catch(({ reason }) => (reason === 'unhandled' ? null : numbers))
 }
 
 /**

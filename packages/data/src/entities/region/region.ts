@@ -10,7 +10,7 @@ import {
   type Ref,
   type Supervision,
 } from '@troupe/core'
-import { type KeyedActor, type Origin, spawnedActor, warnLimited } from '@troupe/core/internal'
+import { type ActorRef, type KeyedActor, type Origin, spawnedActor, warnLimited } from '@troupe/core/internal'
 import { isIn } from '../../rows/ownership.ts'
 import type { Entity } from '../entity.ts'
 import {
@@ -57,7 +57,7 @@ interface Inner extends Region {
 const FOLLOWED_MS = 10_000
 /** How often expired requests and records are dropped. */
 const TIDY_MS = 1_000
-/** How long another region may take for a question. */
+/** How long another region may take for an answer. */
 const PEER = { timeoutMs: 1_000 } as const
 
 /** Runs the entities of one type that are in the shards which this node has claimed. */
@@ -117,8 +117,8 @@ export class RegionNode {
           $delivered: answered(([shard, position, receiver], origin) =>
             this.#delivered(shard, position, receiver, origin),
           ),
-          $claimed: (claim) => claims.heard(claim),
-          $claims: (asker) => claims.introduce(asker),
+          $claimed: (claim) => claims.applyClaim(claim),
+          $claims: (asker) => claims.announce(asker),
           $borrow: (shard) => claims.borrow(shard),
           $runs: (shard) => claims.runs(shard),
           $pending: (numbers) => router.pendingOf(numbers),
@@ -127,7 +127,7 @@ export class RegionNode {
             const activation = this.activationOf(key)
             if (activation !== undefined) chase(activation, paths, messages)
           },
-          $regions: (refs) => claims.meet(refs.filter(({ id }) => id !== ctx.self.id)),
+          $regions: (refs) => claims.setRegions(refs.filter(({ id }) => id !== ctx.self.id)),
           $flush: (shard) => claims.claimed.get(shard)?.flush(),
           $sweep: () => this.#sweep(),
           // The supervision of an entity has stopped its actor.
@@ -212,8 +212,8 @@ export class RegionNode {
 
   // For entities
 
-  spawn(runner: Runner): AnyRef {
-    return this.#ctx!.spawn(this.#actor, { args: runner, supervise: this.#supervision })
+  spawn(runner: Runner): ActorRef<never> {
+    return this.#ctx!.spawn(this.#actor, { args: runner, supervise: this.#supervision }) as unknown as ActorRef<never>
   }
 
   stop(ref: AnyRef): void {

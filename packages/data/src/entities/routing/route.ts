@@ -29,14 +29,26 @@ export interface Pending {
   late: { readonly value: unknown } | null
 }
 
+/** Requests in the order of their numbers. */
+export class PendingRequests extends Map<number, Pending> {
+  /** It is kept: a new iterator would pass over all entries that were deleted before it. */
+  readonly #numbers = this.keys()
+  #oldest = 0
+
+  /** The lowest number. There must be one. */
+  get oldest(): number {
+    while (!this.has(this.#oldest)) this.#oldest = this.#numbers.next().value!
+    return this.#oldest
+  }
+}
+
 /** The way to the entities of a shard. */
 export class Route {
   claim: Claim | null = null
   /** Requests carry their place in a stream. One that is lost ends the stream, and all are sent again in order. */
   stream = 0
   place = 0
-  /** In the order of their numbers. */
-  pending: Map<number, Pending> = new Map()
+  pending: PendingRequests = new PendingRequests()
   /** Runs while requests wait. */
   retry: Cancellable | null = null
   /** The first and the latest failure of a series without an answer; null while the route works. */

@@ -18,7 +18,7 @@ import { positionOf } from '../storage/row-keys.ts'
 import type { EntityTypes } from '../types.ts'
 import { Copier } from '../values.ts'
 import { LongPolls } from './long-polls.ts'
-import { Attempt, type Courier, type Pending, Route } from './route.ts'
+import { Attempt, type Courier, type Pending, PendingRequests, Route } from './route.ts'
 import { Tells } from './tells.ts'
 
 /** The entity that a message is for. */
@@ -48,10 +48,9 @@ export class Router {
   isStopped = false
   readonly #routes = new Map<number, Route>()
   /** Requests made before the first shards exist. */
-  readonly #homeless = new Route()
+  readonly #unrouted = new Route()
   #layout: { readonly ranges: readonly Range[] } = { ranges: [] }
-  /** In the order of their numbers. */
-  readonly #pending = new Map<number, Pending>()
+  readonly #pending = new PendingRequests()
   #lastNumber = 0
 
   constructor(types: EntityTypes, type: string) {
@@ -147,7 +146,7 @@ export class Router {
 
   #routeOf(position: string): Route {
     const shard = this.#layout.ranges[rangeAt(this.#layout, position)]?.shard
-    return shard === undefined ? this.#homeless : this.#route(shard)
+    return shard === undefined ? this.#unrouted : this.#route(shard)
   }
 
   #route(shard: number): Route {
@@ -166,8 +165,7 @@ export class Router {
         return
       }
     }
-    const [answered = number] = route.pending.keys()
-    const [settled = number] = this.#pending.keys()
+    const [answered, settled] = [route.pending.oldest, this.#pending.oldest]
     const isRepeated = pending.attempts++ > 0
     pending.late = null
     pending.ask?.markSent()
@@ -181,7 +179,8 @@ export class Router {
       key, name, payload, trace, settled, mode,
     ]
     ;
-    ;(region as ActorRef<Region>).deliver('$request', request, new Attempt(this, pending, route, stream))
+    const receiver = region as ActorRef<Region>
+    receiver.deliver('$request', request, new Attempt(this, pending, route, stream))
   }
 
   /**
@@ -231,7 +230,7 @@ export class Router {
 
   // Changes
 
-  adopt(ranges: readonly Range[]): void {
+  applyLayout(ranges: readonly Range[]): void {
     this.#layout = { ranges }
     const changed = new Set<Route>()
     for (const pending of this.#pending.values()) {
@@ -242,12 +241,12 @@ export class Router {
       changed.add(route)
     }
     for (const route of changed) {
-      route.pending = new Map([...this.#pending].filter(([, pending]) => pending.route === route))
+      route.pending = new PendingRequests([...this.#pending].filter(([, pending]) => pending.route === route))
       this.#restart(route)
     }
   }
 
-  follow(claim: Claim): void {
+  applyClaim(claim: Claim): void {
     const route = this.#route(claim.shard)
     if (route.claim !== null && route.claim.fence >= claim.fence) return
     route.claim = claim

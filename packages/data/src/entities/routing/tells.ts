@@ -4,7 +4,7 @@ import type { ActorSystem } from '@troupe/core'
 const MAX_BYTES = 64 * 1024 * 1024
 /** That of one without its payload. */
 const TELL_BYTES = 256
-/** A stop waits so long at most, within the 5 s of its phase, and `IDLE_MS` while no tell is handled. */
+/** A stop drains twice: before the actors end, and after. Each takes at most this part of its 5 s, and `IDLE_MS` without progress. */
 const DRAIN_MS = 4_500
 const IDLE_MS = 3_000
 const POLL_MS = 10

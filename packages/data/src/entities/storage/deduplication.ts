@@ -126,6 +126,8 @@ export class Session {
  */
 export class Deduplication {
   sessions: Session[] = []
+  /** Whether a request was stashed. It has no record, and must not count as collapsed. */
+  hasStashed = false
 
   sessionOf(client: string): Session | undefined {
     for (const session of this.sessions) if (session.client === client) return session

@@ -52,6 +52,7 @@ type StoredRecord = readonly [
 const NONE: readonly never[] = []
 /** Stands for the client in the records of the inbox. No node has that uid. */
 const INBOX = '@'
+const MAX_DEFERRED = 8
 const EMPTY = new Uint8Array()
 /** The time in the index of an entity with stashed messages, which wakes it at each claim. */
 const AT_CLAIM = 0
@@ -209,14 +210,21 @@ export class EntityRow {
 
   #storedRecords(wallMs: number): StoredRecord[] {
     const stored: StoredRecord[] = []
-    for (const { client, records, collapsed } of this.requests?.sessions ?? NONE) {
-      if (collapsed !== null) stored.push([client, collapsed.number, collapsed.keptUntilMs, null, ['collapsed']])
-      for (const { number, keptUntilMs, outcome, isDurable } of records) {
+    for (const { client, records, collapsed, deferred } of this.requests?.sessions ?? NONE) {
+      // Many deferred replies would make each write large. One number says the same: their outcomes are unknown.
+      const collapses = deferred > MAX_DEFERRED && !this.requests!.hasStashed
+      let [upTo, untilMs] = [collapsed?.number ?? 0, collapsed?.keptUntilMs ?? 0]
+      for (const { number, keptUntilMs, phase, outcome, isDurable } of records) {
         if (!isDurable) break
         if (keptUntilMs <= wallMs) continue
-        if (outcome === null || outcome instanceof Uint8Array) stored.push([client, number, keptUntilMs, outcome])
+        if (collapses && phase === 'deferred') {
+          upTo = Math.max(upTo, number)
+          untilMs = Math.max(untilMs, keptUntilMs)
+        } else if (outcome === null || outcome instanceof Uint8Array)
+          stored.push([client, number, keptUntilMs, outcome])
         else stored.push([client, number, keptUntilMs, null, ['failure', storedFailure(outcome)]])
       }
+      if (upTo > 0) stored.push([client, upTo, untilMs, null, ['collapsed']])
     }
     if (this.inbox === null) return stored
     for (const { type, storage, from, to, stamp, keptUntilMs } of this.inbox.marks)

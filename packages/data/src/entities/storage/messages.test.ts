@@ -133,7 +133,7 @@ test('a request whose task has saved a change does not run again after a move (E
   t.deepEqual(await cluster.ask('x', 'read'), ['once'])
 })
 
-test('thousands of deferred replies hold up no later request of their sender (E3)', async (t) => {
+test('thousands of deferred replies neither hold up later requests of their sender, nor make writes large (E3)', async (t) => {
   const waiting = (ctx, state) => {
     const replies = []
     return {
@@ -146,6 +146,8 @@ test('thousands of deferred replies hold up no later request of their sender (E3
   }
   const cluster = await EntityCluster.start({ list: list(waiting) })
   const waits = range(4_000).map(() => cluster.send('x', 'wait'))
+  await cluster.ask('x', 'push', 1)
+  t.true((await cluster.bytes()) < 500)
   t.is(await cluster.ask('x', 'wake'), 4_000)
   t.true((await cluster.during(Promise.all(waits))).every((answer) => answer === 1))
 })

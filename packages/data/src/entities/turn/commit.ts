@@ -16,7 +16,7 @@ import type { Result, Turn } from './turn.ts'
 const NONE: readonly never[] = []
 
 /**
- * Commits a turn: the one place where an entity changes. It checks the limits first, so that a turn fails alone and whole. Then it
+ * Commits a turn: the one place where the state, events, alarms and outbox of an entity change. It checks the limits first, so that a turn fails alone and whole. Then it
  * applies the effects to the row in memory, adds them to the entity's next write, and queues the outputs behind that write.
  *
  * @throws {KeyspaceLimitError} nothing has changed then
@@ -96,7 +96,8 @@ export function recordOutcome(activation: Activation, request: Request, result: 
   row.requests ??= new Deduplication()
   const session = row.requests.open(request.sender)
   // A stashed request runs again after a move.
-  if (result !== 'stashed') {
+  if (result === 'stashed') row.requests.hasStashed = true
+  else {
     request.record ??= session.add(request.number, Math.ceil(activation.shard.region.clock.wall() + request.repeatedMs))
     if (typeof result !== 'string') row.requests.settle(session, request.record, result, isSaved)
   }

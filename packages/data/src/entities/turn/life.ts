@@ -21,8 +21,8 @@ export function handlerOf(handlers: object, name: string): Handler | undefined {
   return typeof handler === 'function' && isMessage ? (handler as Handler) : undefined
 }
 
-/** State that few incarnations need. */
-class Rare {
+/** What outlasts a turn. Few incarnations have any of it. */
+class Background {
   /** The handlers of the set-up, once `ctx.become` has replaced them. */
   firstHandlers: object | null = null
   /** Messages whose reply is deferred, and is not settled by a committed turn. */
@@ -52,7 +52,7 @@ export class Life {
   #turn: Turn | null = null
   /** Whether code outside of handlers may have changed the state since the last commit. */
   #isUnchecked = false
-  #rare: Rare | null = null
+  #background: Background | null = null
 
   constructor(ctx: Context<AnyProtocol>, runner: Runner) {
     this.ctx = ctx
@@ -63,9 +63,9 @@ export class Life {
     return this.runner.activation
   }
 
-  get #more(): Rare {
-    this.#rare ??= new Rare()
-    return this.#rare
+  get #ownBackground(): Background {
+    this.#background ??= new Background()
+    return this.#background
   }
 
   get isRunning(): boolean {
@@ -77,12 +77,12 @@ export class Life {
     this.handlers = handlers
     this.phase = 'idle'
     const lasting = spawnedActor.resourcesOf(this.ctx.self, true)
-    if (lasting.length > 0) this.#more.lasting = lasting
+    if (lasting.length > 0) this.#ownBackground.lasting = lasting
     this.#isUnchecked = this.#isWorking
     const turn = this.#turn
     if (turn !== null && (turn.isForgotten || turn.isStopping)) {
       // An entity that ends in each set-up would never handle a message.
-      this.#more.ending = turn.isForgotten ? 'isForgotten' : 'isStopping'
+      this.#ownBackground.ending = turn.isForgotten ? 'isForgotten' : 'isStopping'
       turn.isForgotten = false
       turn.isStopping = false
     }
@@ -90,7 +90,7 @@ export class Life {
   }
 
   become(handlers: object): void {
-    this.#more.firstHandlers ??= this.handlers
+    this.#ownBackground.firstHandlers ??= this.handlers
     this.handlers = handlers
   }
 
@@ -139,7 +139,7 @@ export class Life {
     }
     const handler = this.#handlerOf(message.name)
     if (handler === undefined || message.name === 'childFailed')
-      return runner.unhandled(message, handlerOf(this.#rare?.firstHandlers ?? {}, message.name) !== undefined)
+      return runner.unhandled(message, handlerOf(this.#background?.firstHandlers ?? {}, message.name) !== undefined)
     const { types } = activation.shard.region
     const run = (): unknown => this.#run(message, handler, message.payload(types), ticket)
     return message.trace === undefined
@@ -203,7 +203,7 @@ export class Life {
     const turn = this.#turn
     if (turn.error !== null) throw turn.error
     if (message !== null && !turn.results.has(message)) turn.results.set(message, this.encodeAnswer(message, result))
-    const ending = this.#rare?.ending ?? null
+    const ending = this.#background?.ending ?? null
     if (ending !== null && message !== null && !(message instanceof Query)) turn[ending] = true
     this.state?.addTo(turn, activation)
     if (message instanceof Query && turn.hasEffects && !isShared)
@@ -211,8 +211,8 @@ export class Life {
     activation.commit(turn)
     this.state?.committed(turn)
     for (const [each, how] of turn.results)
-      if (how === 'deferred') this.#more.deferred.add(each)
-      else this.#rare?.deferred.delete(each)
+      if (how === 'deferred') this.#ownBackground.deferred.add(each)
+      else this.#background?.deferred.delete(each)
     this.#idle()
     if (turn.isForgotten || turn.isStopping) runner.renew()
   }
@@ -232,7 +232,7 @@ export class Life {
       if (message !== null) runner.failed(message, failure)
       throw error
     }
-    if ((this.#rare?.work ?? 0) > 0)
+    if ((this.#background?.work ?? 0) > 0)
       region.warn(
         `a handler of ${activation.path} has failed: its tasks end, and their latest changes are dropped`,
         'tasks',
@@ -262,13 +262,13 @@ export class Life {
     this.#turn = null
     if (isOver || region.isStopping) {
       // Routers repeat their requests to another node. Nobody repeats an ask to `ctx.self`.
-      for (const open of [message, ...(this.#rare?.deferred ?? [])])
+      for (const open of [message, ...(this.#background?.deferred ?? [])])
         if (open instanceof DirectAsk) open.respond(unknown('the entity has stopped or moved'), region.types)
       return
     }
     if (message !== null)
       runner.failed(message, failure ?? unknown('the entity has restarted before its handler ended'))
-    for (const deferred of this.#rare?.deferred ?? []) {
+    for (const deferred of this.#background?.deferred ?? []) {
       const cause = failure?.cause.message ?? 'it was stopped or forgotten, or a task has failed, which the log says'
       activation.fail(deferred, unknown(`the entity has restarted before it answered: ${cause}`))
     }
@@ -320,7 +320,7 @@ export class Life {
       const settled = message
       message = null
       if (settled === null || this.phase === 'over') return
-      if (settled !== this.message && this.#rare?.deferred.has(settled) !== true) return
+      if (settled !== this.message && this.#background?.deferred.has(settled) !== true) return
       const turn = this.turnFor('a reply')
       try {
         turn.results.set(settled, outcomeOf(settled))
@@ -349,17 +349,17 @@ export class Life {
   }
 
   get #isWorking(): boolean {
-    return (this.#rare?.work ?? 0) > 0 || spawnedActor.isAsking(this.ctx.self)
+    return (this.#background?.work ?? 0) > 0 || spawnedActor.isAsking(this.ctx.self)
   }
 
   /** Keeps the entity in memory while `work` runs. @param isTask whether what it has changed is saved as soon as it ends */
   track<T>(work: PromiseLike<T>, isTask = false): Promise<T> {
-    const rare = this.#more
-    rare.work++
+    const background = this.#ownBackground
+    background.work++
     // One call of `then`: some objects begin their work at each.
     const promise = Promise.resolve(work)
     const ended = (): void => {
-      rare.work--
+      background.work--
       this.#isUnchecked = true
     }
     promise.then(() => {
@@ -372,11 +372,11 @@ export class Life {
   /** Drops deferred replies that nobody waits for, and saves what was changed outside of handlers. */
   tidy(): void {
     if (this.phase !== 'idle') return
-    for (const message of this.#rare?.deferred ?? []) {
+    for (const message of this.#background?.deferred ?? []) {
       // The outcome of a request with an id is for those that repeat it, too.
       if (message instanceof Request && message.idKeptUntilMs > this.ctx.clock.now()) continue
       if (message.remainingMs() !== 0 || this.#turn?.results.has(message) === true) continue
-      this.#more.deferred.delete(message)
+      this.#ownBackground.deferred.delete(message)
       this.activation.respond(message, null)
     }
     if (!this.#isUnchecked) return
@@ -387,11 +387,11 @@ export class Life {
   /** Whether an eviction would go unnoticed. @param isForced as for `Activation.evict` */
   mayEnd(isForced: boolean): boolean {
     if (this.phase === 'over') return true
-    const rare = this.#rare
-    if (this.phase !== 'idle' || this.#turn !== null || (rare?.work ?? 0) > 0) return false
+    const background = this.#background
+    if (this.phase !== 'idle' || this.#turn !== null || (background?.work ?? 0) > 0) return false
     const isNoticed =
-      (rare?.firstHandlers ?? this.handlers) !== this.handlers ||
-      spawnedActor.resourcesOf(this.ctx.self).some((one) => rare?.lasting.includes(one) !== true)
+      (background?.firstHandlers ?? this.handlers) !== this.handlers ||
+      spawnedActor.resourcesOf(this.ctx.self).some((one) => background?.lasting.includes(one) !== true)
     if (isNoticed && !isForced) return false
     if (this.#hasChanges()) {
       this.turnFor('a change')

@@ -21,6 +21,8 @@ const MAX_TURN = 3
 const MAX_OUTBOX = 64
 /** Nodes accept messages of 16 MiB by default. */
 const MAX_ANSWER = 15
+/** They take about 13 s. */
+const MAX_ATTEMPTS = 8
 
 /** The stored size of an entity's row after a turn, and that of the other rows which the turn changes. Both at most. */
 export interface TurnSize {
@@ -85,9 +87,11 @@ export function checkAnswer(activation: Activation, answer: Uint8Array): void {
   check(activation, 'the answer', answer.length, MAX_ANSWER)
 }
 
-/** Whether a turn has failed for a value that it would make again. */
-export function isPermanent(error: Error): boolean {
-  return error instanceof NotSerializableError || (error instanceof KeyspaceLimitError && error.reason === 'value')
+/** The attempts of a durable message whose turn fails with an error. */
+export function attemptsAfter(error: Error): number {
+  // A full outbox is backpressure. A value that is too large would be so again.
+  if (error instanceof KeyspaceLimitError) return error.reason === 'batch' ? Infinity : 1
+  return error instanceof NotSerializableError ? 1 : MAX_ATTEMPTS
 }
 
 /** Calls an encoder, and names the entity and the value in its error. @throws {NotSerializableError} */
@@ -107,10 +111,10 @@ function check(
   activation: Activation,
   what: string,
   bytes: number,
-  mostMiB: number,
+  maxMiB: number,
   reason: 'value' | 'batch' = 'value',
 ): void {
-  if (bytes <= mostMiB * MIB) return
-  const limit = `at most ${Math.round(mostMiB)} MiB is allowed, so spread the data over several turns or keys`
+  if (bytes <= maxMiB * MIB) return
+  const limit = `at most ${Math.round(maxMiB)} MiB is allowed, so spread the data over several turns or keys`
   throw new KeyspaceLimitError(reason, `${what} of ${activation.path} would have ${bytes} bytes; ${limit}`)
 }

@@ -1,4 +1,4 @@
-import { type AnyRef, NewerFormatError } from '@troupe/core'
+import { NewerFormatError } from '@troupe/core'
 import { type ActorRef, type Origin, spawnedActor } from '@troupe/core/internal'
 import type { Activation } from '../region/activation.ts'
 import { chase, SUSPECT_MS } from '../region/cycles.ts'
@@ -6,11 +6,9 @@ import { Delivery, type Inbound, Request, Ring } from '../region/inbound.ts'
 import { Mailbox } from '../region/mailbox.ts'
 import { type Failure, failureOf } from '../storage/outcome.ts'
 import type { Life } from './life.ts'
-import { isPermanent } from './limits.ts'
+import { attemptsAfter } from './limits.ts'
 
-/** A durable message is a dead letter after so many failures: about 13 s. */
-const MAX_FAILURES = 8
-/** The same if no node has its handler: about a minute, in which a node with a newer program may come back. */
+/** Attempts of a durable message for which no node has a handler: about a minute, in which a node with a newer program may come back. */
 const MAX_UNHANDLED = 13
 const MIN_DELAY_MS = 100
 const MAX_DELAY_MS = 10_000
@@ -35,7 +33,7 @@ export class Runner {
   readonly activation: Activation
   readonly mailbox: Mailbox = new Mailbox()
   /** Null until there is a message and the row is loaded. */
-  actor: AnyRef | null = null
+  actor: ActorRef<never> | null = null
   /** The current incarnation of the actor. What an earlier one still does has no effect. */
   life: Life | null = null
   /** The ticket that has begun, until its handler is called. */
@@ -70,7 +68,7 @@ export class Runner {
     if (row === null || shard.isOver || shard.region.isStopping || this.#broken?.isWaiting === true) return
     this.actor ??= shard.region.spawn(this)
     this.#ticket = new Ticket(this)
-    ;(this.actor as ActorRef<never>).deliver('$request', undefined, this.#ticket)
+    this.actor.deliver('$request', undefined, this.#ticket)
   }
 
   /** A ticket has reached the handler. @returns whether it has a turn */
@@ -168,7 +166,7 @@ export class Runner {
     message.failures++
     if (message instanceof Ring) this.#retry(message, ALARM_DELAY_MS)
     else if (!(message instanceof Delivery)) this.activation.fail(message, failure)
-    else if (message.failures < MAX_FAILURES && !isPermanent(failure.cause)) this.#retry(message)
+    else if (message.failures < attemptsAfter(failure.cause)) this.#retry(message)
     else this.activation.settle(message, failure)
   }
 
