@@ -79,7 +79,8 @@ export type Source = readonly [
   storage: string,
   from: string,
   to: string | null,
-  position: string,
+  /** The key of the sender. */
+  key: string,
   stamp: Stamp,
 ]
 

@@ -250,7 +250,10 @@ export class Activation {
     const { name: message, failures } = delivery
     const why: DeadLetterReason = reason === 'unhandled' ? reason : 'rejected'
     const after = failures > 1 ? ` after ${failures} attempts` : ''
-    region.warn(`"${message}" to ${this.path} is a dead letter${after}: ${cause.message}`, `rejected ${message}`)
+    region.warn(
+      `"${message}" from ${delivery.from ?? 'the stash'} to ${this.path} is a dead letter${after}: ${cause.message}`,
+      `rejected ${message}`,
+    )
     region.types.carrier.deadLetter({
       reason: why,
       target: this.path,

@@ -1,5 +1,5 @@
 import type { Origin } from '@troupe/core/internal'
-import { REMEMBERED_MS, type Source } from '../messages.ts'
+import { pathOf, REMEMBERED_MS, type Source } from '../messages.ts'
 import type { RequestRecord } from '../storage/deduplication.ts'
 import type { StashedMessage } from '../storage/inbox.ts'
 import { fail, type Outcome } from '../storage/outcome.ts'
@@ -161,6 +161,8 @@ export class Delivery extends Routed {
   readonly message: StashedMessage
   /** Null once the inbox has the message among its stashed ones. */
   source: Source | null
+  /** The path of its sender, for reports. Null for a stashed message from the row. */
+  readonly from: string | null
 
   constructor(
     message: StashedMessage,
@@ -172,6 +174,7 @@ export class Delivery extends Routed {
     super(message.name, source === null ? '' : `${address?.stream.client}/${source[0]}/${source[2]}`, trace, address)
     this.message = message
     this.source = source
+    this.from = source && pathOf(source[0], source[4])
   }
 
   payload(types: EntityTypes): unknown {

@@ -1,5 +1,6 @@
 import { isIn } from '../../rows/ownership.ts'
 import type { Source, Stamp } from '../messages.ts'
+import { positionOf } from './row-keys.ts'
 
 /** All messages to this entity from a span of one type of entities are handled, up to a stamp. */
 export interface Mark {
@@ -34,7 +35,8 @@ export class Inbox {
   /** In the order of their arrival. */
   readonly stashed: Set<StashedMessage> = new Set()
 
-  has([type, storage, , , position, stamp]: Source): boolean {
+  has([type, storage, , , key, stamp]: Source): boolean {
+    const position = positionOf(key)
     const covers = (mark: Mark): boolean =>
       mark.type === type && mark.storage === storage && isIn(mark, position) && compareStamps(stamp, mark.stamp) <= 0
     return this.marks.some(covers)

@@ -289,7 +289,10 @@ test('a refused message and one that keeps failing are dead letters, and later o
   await cluster.world.advance(10_000)
   t.deepEqual(await cluster.ask('y', 'read'), ['first', 'flaky', 'last'])
   t.deepEqual(cluster.deadLetters, ['rejected push /entities/list/y', 'rejected push /entities/list/y'])
-  t.regex(cluster.log.join(), /"push" to \/entities\/list\/y is a dead letter after 8 attempts: no poison/)
+  t.regex(
+    cluster.log.join(),
+    /"push" from \/entities\/list\/x to \/entities\/list\/y is a dead letter after 8 attempts: no poison/,
+  )
 })
 
 test('a stashed message of ctx.tell outlives a restart (E5)', async (t) => {
@@ -595,6 +598,7 @@ test('a newer state, a ref to a new type and a message to it pass through nodes 
   t.true(others.includes(await cluster.ask('other', 'where')))
   await cluster.ask('other', 'greet')
   t.like(await cluster.ask('newer', 'add', undefined, { timeoutMs: 2_000 }), { reason: 'timeout' })
+  t.regex(cluster.log.join(), /\/entities\/cell\/newer has version 2.*start that program again/)
   await cluster.restart([kept])
   t.is(await cluster.ask('newer', 'add'), 2)
   updated.add(others[0])

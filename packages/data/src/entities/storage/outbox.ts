@@ -184,7 +184,7 @@ export class Outbox {
       channel.sentBytes += message.payload.length
       const position = positionOf(sender)
       const { from, to } = shard.spans.find((span) => isIn(span, position)) as Span
-      const source: Source = [type, shard.region.claims.storage, from, to, position, stamp]
+      const source: Source = [type, shard.region.claims.storage, from, to, sender, stamp]
       router.deliver(message, message.trace, source, this.#courierOf(entry))
     }
   }
@@ -211,7 +211,10 @@ export class Outbox {
     this.#pause(channel)
     void region.lend(this.#shard, sender, { type }).then((isLent) => {
       if (!isLent)
-        region.warn(`messages to ${channel.receiver} wait: no node has joined "${type}" and "${region.type}"`, type)
+        region.warn(
+          `messages to ${channel.receiver} wait: no node that runs "${region.type}" has joined "${type}"`,
+          type,
+        )
       this.#shard.after(UNJOINED_MS, () => this.#resume(channel))
     })
   }

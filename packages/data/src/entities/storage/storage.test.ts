@@ -69,7 +69,9 @@ test('the rows of an event log are its kept events, however few deletions fit a 
 
 test('an inbox knows the messages of a span that was split and merged again, by one mark', (t) => {
   const inbox = new Inbox()
-  const source = (from, to, position, stamp) => ['cart', 'first', from, to, position, stamp]
+  const keyAt = (digit) =>
+    Array.from({ length: 200 }, (_, i) => `${i}`).find((key) => positionOf(key).startsWith(digit))
+  const source = (from, to, digit, stamp) => ['cart', 'first', from, to, keyAt(digit), stamp]
   inbox.add(source('', null, '2', [1, 1, 5]))
   // After the split the upper half is ahead.
   inbox.add(source('8', null, '9', [1, 1, 9]))

@@ -1,4 +1,12 @@
-import { type Actor, alwaysRestart, type Context, inspect, NoHandlersError, type Supervision } from '@troupe/core'
+import {
+  type Actor,
+  alwaysRestart,
+  type Context,
+  inspect,
+  NewerFormatError,
+  NoHandlersError,
+  type Supervision,
+} from '@troupe/core'
 import { isHandlers } from '@troupe/core/internal'
 import type { Entity, EntityContext } from '../entity.ts'
 import { LifeContext } from './context.ts'
@@ -22,7 +30,10 @@ export function entityActor({ id, setup, options }: Entity<never>): Actor<object
         life.start(handlers)
       } catch (error) {
         runner.failedToStart(error)
-        throw error
+        // In a rolling update that is no failure.
+        if (!(error instanceof NewerFormatError)) throw error
+        ctx.stop()
+        return {}
       }
       runner.started()
       return new Behaviour(life)

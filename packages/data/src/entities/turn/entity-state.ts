@@ -21,7 +21,7 @@ export class EntityState {
     if (state !== null && stateVersion > version) throw newerState(activation, stateVersion, version)
     const saved = state === null ? null : (activation.shard.region.types.decode(state) as object)
     const isOld = saved !== null && stateVersion < version && migrate !== undefined
-    const current: unknown = isOld ? copyOf(migrate(saved, stateVersion)) : saved
+    const current: unknown = isOld ? migrated(activation, () => migrate(saved, stateVersion), version) : saved
     if (isOld && !isFields(current))
       throw new InvalidOptionError(
         `ctx.state of ${activation.path}`,
@@ -85,6 +85,17 @@ export class EntityState {
   }
 }
 
+function migrated(activation: Activation, migrate: () => unknown, version: number): unknown {
+  try {
+    return copyOf(migrate())
+  } catch (error) {
+    const { path, row, shard } = activation
+    const what = `migrate has thrown for ${path}, from version ${row!.stateVersion} to ${version}`
+    shard.region.warn(`${what}: the state is unchanged, and the key fails until a program can migrate it`, 'migrate')
+    throw error
+  }
+}
+
 function check(activation: Activation, initial: object, options: StateOptions<object>): StateOptions<object> {
   checkOptions('ctx.state', options, CHECKS)
   if (!isFields(initial))
@@ -109,6 +120,6 @@ function isFields(value: unknown): value is object {
 
 function newerState({ path }: Activation, saved: number, known: number): NewerFormatError {
   const error = new NewerFormatError(`the state of ${path}`, saved, known)
-  error.message = `the state of ${path} has version ${saved}, and this program knows versions up to ${known}; its messages wait for a node with the newer program`
+  error.message = `the state of ${path} has version ${saved}, and this program knows versions up to ${known}; no node has the newer program, so its messages wait: start that program again`
   return error
 }

@@ -121,7 +121,10 @@ export class Runner {
     this.actor = null
     this.#ticket = null
     this.mailbox.removeAll((message) => this.#failAsk(message))
-    if (isNewer) void shard.region.lend(shard, key, { stateVersion: row!.stateVersion })
+    if (isNewer)
+      void shard.region.lend(shard, key, { stateVersion: row!.stateVersion }).then((isLent) => {
+        if (!isLent) shard.region.warn(error.message, 'newer state')
+      })
     shard.after(delayMs, () => {
       broken.isWaiting = false
       this.wake()
