@@ -38,6 +38,7 @@ export class Clients {
   /** Whether new operations may begin. */
   #isOpen = true
   #begun = 0
+  #parts = 0
   #unique = 0
 
   constructor(
@@ -57,7 +58,7 @@ export class Clients {
 
   /** Number of operations begun so far, including skipped ones. */
   get count(): number {
-    return this.#operations.reduce((sum, { count }) => sum + count, 0)
+    return this.#operations.reduce((sum, { count }) => sum + count, this.#parts)
   }
 
   /** Whether the clients have tried and got no answer. Without their operations, those of `settle` decide. */
@@ -75,6 +76,12 @@ export class Clients {
   /** Returns a number that is unique in the run. */
   unique(): number {
     return ++this.#unique
+  }
+
+  /** Counts a part of a generated input as an operation. @returns whether the limits keep it */
+  keepsPart(): boolean {
+    this.#parts++
+    return ++this.#begun <= this.#limits.operations && !this.#limits.leftOut.has(this.#begun)
   }
 
   /** Creates a recorder of operations under the given process name. */

@@ -1,5 +1,6 @@
 import type { SimulatedNetwork } from '@troupe/transport-memory/simulated'
 import type { HistoryEvent } from '../checkers/history.ts'
+import type { Clients } from './clients.ts'
 import type { OperationOptions, Operations } from './operations.ts'
 import type { SimulatedNode } from './simulated-node.ts'
 import type { World } from './world.ts'
@@ -8,12 +9,12 @@ import type { World } from './world.ts'
 export class SimulatedCluster {
   readonly world: World
   readonly #operations: Operations
-  readonly #unique: () => number
+  readonly #clients: Clients
 
-  constructor(world: World, operations: Operations, unique: () => number) {
+  constructor(world: World, operations: Operations, clients: Clients) {
     this.world = world
     this.#operations = operations
-    this.#unique = unique
+    this.#clients = clients
   }
 
   /** The nodes that are up and have started. */
@@ -41,7 +42,15 @@ export class SimulatedCluster {
 
   /** Returns a number that is unique in the run. */
   unique(): number {
-    return this.#unique()
+    return this.#clients.unique()
+  }
+
+  /**
+   * Returns the parts of a generated input that this run uses: all of them, unless a failure is being shrunk. Each part
+   * counts as an operation, so the shrinker leaves out those that the violation does not need.
+   */
+  shrinkable<T>(parts: readonly T[]): T[] {
+    return parts.filter(() => this.#clients.keepsPart())
   }
 
   /** Resolves when `ms` of virtual time have passed. */

@@ -81,7 +81,7 @@ export class Simulation {
     const clients = numbered('c', options.clients ?? scenario.clients ?? 0)
     this.#clients = new Clients(this.#world, scenario, clients, { operations, leftOut: new Set(leftOut) }, violate)
     const final = this.#clients.recorder('final')
-    this.#cluster = new SimulatedCluster(this.#world, final, () => this.#clients.unique())
+    this.#cluster = new SimulatedCluster(this.#world, final, this.#clients)
     this.#judge = new Judge(scenario, this.#cluster, violate)
   }
 

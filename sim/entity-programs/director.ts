@@ -1,0 +1,242 @@
+import { type ActorSystem, actor } from '@troupe/core'
+import { type Entities, type EntityRef, entities } from '@troupe/data'
+import type { SimulatedCluster, SimulatedNode, World } from '@troupe/testkit'
+import { join } from '../checks/members.ts'
+import { type Interpreted, interpreter, type Payload, PROTOCOLS, withPayload } from './interpreter.ts'
+import { type Follower, type Journal, journalOf } from './journal.ts'
+import { judge } from './judge.ts'
+import type { Complaint } from './model.ts'
+import { FAULTS, has, keysOf, type Part, type Program, settingOf } from './program.ts'
+
+/** Long enough for all faults of a program, in ms. */
+const PATIENT_MS = 30_000
+/** After this time without a turn, what has not happened counts as lost, in ms. */
+const SILENCE_MS = PATIENT_MS + 2_000
+const POLL_MS = 250
+/** Together they exceed the size at which a shard is split. */
+const BALLAST = { keys: 68, bytes: 1_000_000 }
+
+/** The entities of each node, by type. */
+const joinedOf = (): Map<SimulatedNode, ReadonlyMap<string, Entities<Interpreted>>> => new Map()
+
+/** Starts a node. At its first start the program is not drawn yet. */
+export async function startNode(node: SimulatedNode): Promise<void> {
+  await join(node, { foundAfterMs: 100 })
+  joinEntities(node)
+}
+
+function joinEntities(node: SimulatedNode): void {
+  const { system } = node
+  const journal = node.outside(journalOf)
+  const { program, messages } = journal
+  const receiver = actor(PROTOCOLS.cell!, () => ({ run: ({ id }: Payload) => messages[id]!.received++ }) as never)
+  const [plain, stopped] = [system.spawn(receiver), system.spawn(receiver)]
+  void system.stop(stopped)
+  system.events.subscribe((event) => {
+    const message = event.type === 'dead-letter' ? messages[(event.payload as Payload | undefined)?.id ?? -1] : null
+    if (message) message.isDeadLetter = true
+  })
+  const surroundings = {
+    journal,
+    version: Number(node.version),
+    plain,
+    stopped,
+    refOf: (key: string) => refOf(node, key),
+  }
+  const options = {
+    shards: settingOf(program, 'shards') ?? 1,
+    idleMs: settingOf(program, 'idleMs') ?? 3_600_000,
+    maxActive: settingOf(program, 'maxActive') ?? 1_000,
+    ...(program.some(({ op, node }) => node !== undefined && has([{ op }], ...FAULTS)) && { disk: node.disk }),
+  }
+  const types = [...new Set(keysOf(program).map(typeOf))]
+  const joined = types.map((type) => [type, entities(system, interpreter(type, surroundings), options)] as const)
+  node.outside(joinedOf).set(node, new Map(joined))
+}
+
+const typeOf = (key: string): string => key.split('/')[0]!
+
+function refOf(node: SimulatedNode, key: string): EntityRef<Interpreted> {
+  const all = node.outside(joinedOf).get(node)!.get(typeOf(key))!
+  return all.get(key.slice(key.indexOf('/') + 1))
+}
+
+/** Runs the lines of a program on a cluster, and has the run judged. */
+export class Director {
+  readonly #cluster: SimulatedCluster
+  readonly #world: World
+  readonly #journal: Journal
+  readonly #names: readonly string[]
+  /** All systems that have sent something. */
+  readonly #senders = new Set<ActorSystem>()
+  /** Nodes that a fault affects now. */
+  readonly #faulty = new Set<string>()
+
+  constructor(cluster: SimulatedCluster, program: Program) {
+    this.#cluster = cluster
+    this.#world = cluster.world
+    this.#names = [...cluster.nodes.keys()]
+    this.#journal = this.#anyNode().outside(journalOf)
+    this.#journal.program = program
+  }
+
+  /** @returns the broken rules */
+  async run(): Promise<readonly Complaint[]> {
+    const { program } = this.#journal
+    for (const node of this.#cluster.nodes.values()) joinEntities(node)
+    for (const type of new Set(keysOf(program).map(typeOf))) {
+      const ref = refOf(this.#anyNode(), `${type}/ballast`)
+      await this.#cluster.operation('start', { key: type }, () => ref.ask('view', undefined, { timeoutMs: PATIENT_MS }))
+    }
+    const faults: Promise<void>[] = []
+    for (const line of program) {
+      if (line.op === 'wait') await this.#world.sleep(line.n!)
+      else if (has([line], ...FAULTS)) faults.push(this.#fault(line))
+      else if (line.to !== undefined) this.#call(line, line.to)
+    }
+    await Promise.all(faults)
+    this.#journal.healedMs = this.#world.nowMs
+    return this.#finish()
+  }
+
+  /** Waits for outstanding work, then reads all entities. An earlier read would wake them, and so hide lost work. */
+  async #finish(): Promise<readonly Complaint[]> {
+    const { program, turns, healedMs } = this.#journal
+    const reads: Part = { op: 'ask', body: [{ op: 'read events' }] }
+    const lastTurn = () =>
+      turns.findLast(
+        ({ message }) => !['cron', 'schedules'].includes(message?.part.op ?? '') && message?.part !== reads,
+      )
+    for (let readAfter = -2; ; await this.#world.sleep(POLL_MS)) {
+      const running = [...this.#cluster.nodes.values()].map(({ system }) => system)
+      const { ended } = this.#journal
+      for (const system of this.#senders)
+        if (!running.includes(system) && !ended.has(system.uid)) ended.set(system.uid, 'crashed')
+      const complaints = judge(this.#journal)
+      const certain = complaints.filter(({ isPending }) => !isPending)
+      if (certain.length > 0) return certain
+      const { id = -1, atMs = 0 } = lastTurn() ?? {}
+      if (complaints.length > 0) {
+        if (this.#world.nowMs > Math.max(healedMs, atMs) + SILENCE_MS) return complaints
+      } else if (running.length === this.#names.length) {
+        const isRead = this.#journal.messages.every(({ part, outcome }) => part !== reads || outcome !== null)
+        if (readAfter === id && isRead) return []
+        readAfter = id
+        for (const key of keysOf(program)) this.#call(reads, key)
+      }
+    }
+  }
+
+  #anyNode(): SimulatedNode {
+    return this.#cluster.nodes.values().next().value!
+  }
+
+  #nameOf({ node = 0 }: Part): string {
+    return this.#names[node % this.#names.length]!
+  }
+
+  #call(line: Part, key: string): void {
+    const node = this.#cluster.nodes.get(this.#nameOf(line))
+    if (node === undefined || this.#journal.ended.has(node.system.uid)) return
+    const journal = this.#journal
+    const { system } = node
+    const { op, n = 1 } = line
+    const ref = refOf(node, key)
+    const name = node.version === '1' ? 'run' : 'runNew'
+    const tell = (): boolean =>
+      withPayload(journal, journal.send(line, key, system.uid), (sent) => ref.tell(name, sent))
+    this.#senders.add(system)
+    if (op === 'tell') tell()
+    else if (op === 'tell and stop') {
+      const once = actor(PROTOCOLS.cell!, (ctx) => ({ view: () => tell() && ctx.stop() }) as never)
+      system.spawn(once).tell('view')
+    } else if (op === 'follow') {
+      const follower: Follower = { key, from: system.uid, atMs: journal.clock.now(), views: [], error: null }
+      journal.followers.push(follower)
+      ref.follow('view').subscribe({
+        next: (view) => follower.views.push({ view: [...view], atMs: journal.clock.now() }),
+        error: (error) => Object.assign(follower, { error }),
+      })
+    } else {
+      const options = { timeoutMs: op === 'hasty ask' ? n : PATIENT_MS }
+      for (let i = 0; i < (op === 'burst' ? n : 1); i++) {
+        const message = journal.send(line, key, system.uid, options.timeoutMs)
+        void journal.await(
+          message,
+          withPayload(journal, message, (sent) => ref.ask(name, sent, options)),
+        )
+      }
+    }
+  }
+
+  async #fault(line: Part): Promise<void> {
+    const { op, n = 0, to = '' } = line
+    const world = this.#world
+    const name = this.#nameOf(line)
+    const node = this.#cluster.nodes.get(name)
+    const others = this.#names.filter((other) => other !== name)
+    if (node === undefined || this.#faulty.has(name)) return
+    const during = async (begin: () => unknown, end: () => unknown): Promise<void> => {
+      this.#faulty.add(name)
+      await begin()
+      await world.sleep(n)
+      end()
+      this.#faulty.delete(name)
+    }
+    const each = (names: readonly string[], act: (name: string) => unknown) => (): void => names.forEach(act)
+    const stop = async (): Promise<void> => {
+      const { ended } = this.#journal
+      ended.set(node.system.uid, 'stopped')
+      // The stop of a node that crashes meanwhile never ends.
+      let isStopped = false
+      void node.system.stop().then(() => (isStopped = true))
+      while (!isStopped && world.nodes.get(name) === node) await world.sleep(20)
+      if (!isStopped) ended.set(node.system.uid, 'crashed')
+      world.crash(name)
+    }
+    const { network } = world
+    switch (op) {
+      case 'lose answers':
+        return during(
+          each(others, (other) => network.hold(other, name)),
+          each(others, (other) => [network.reset(other, name), network.release(other, name)]),
+        )
+      case 'isolate':
+        return during(
+          () => network.partition([[name], others]),
+          () => network.heal(),
+        )
+      case 'pause':
+        return during(
+          () => world.pause(name),
+          () => world.resume(name),
+        )
+      case 'crash':
+      case 'crash all': {
+        const names = op === 'crash' ? [name] : this.#names
+        return during(
+          each(names, (one) => world.crash(one)),
+          each(names, (one) => world.boot(one)),
+        )
+      }
+      case 'stop node':
+        return during(stop, () => world.boot(name))
+      case 'update':
+        return during(stop, () => [world.crash(name), world.boot(name, '2')])
+      case 'break set-up':
+        this.#journal.brokenUntilMs.set(to, world.nowMs + n)
+        return world.sleep(n)
+      case 'drain':
+        for (const all of node.outside(joinedOf).get(node)!.values()) void drain(all, name).catch(() => {})
+        return world.sleep(1_000)
+      case 'split':
+        for (let i = 0; i < BALLAST.keys; i++) refOf(node, `${typeOf(to)}/ballast ${i}`).tell('ballast', BALLAST.bytes)
+        return world.sleep(5_000)
+    }
+  }
+}
+
+async function drain(all: Entities<Interpreted>, name: string): Promise<void> {
+  const { nodes } = await all.status()
+  await all.drain(nodes.find((node) => node.name === name)!.id)
+}

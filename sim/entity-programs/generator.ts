@@ -1,0 +1,154 @@
+import type { Random } from '@troupe/core'
+import { FAILURES, type Op, type Part, type Program } from './program.ts'
+
+/** An operation, the percentage of programs that use it, and the values of its `n`. */
+type Feature = readonly [op: Op, percent: number, values?: readonly number[]]
+
+const DELAYS = [0, 5, 60, 400]
+const OUTAGES = [50, 400, 1_500]
+
+const SETTINGS: readonly Feature[] = [
+  ['idleMs', 50, [1, 1, 100]],
+  ['maxActive', 10, [1]],
+  ['shards', 25, [2]],
+  ['keep', 30, [1, 3]],
+  ['schedules', 12],
+  ['constant initial', 15],
+  ['reuse payloads', 15],
+]
+
+const CALLS: readonly Feature[] = [
+  ['ask', 100],
+  ['hasty ask', 15, [20, 300]],
+  ['burst', 12, [8, 8, 70]],
+  ['tell', 40],
+  ['tell and stop', 15],
+  ['follow', 25],
+]
+
+const FAULTS: readonly Feature[] = [
+  ['lose answers', 45, [60, 200]],
+  ['crash', 25, OUTAGES],
+  ['crash all', 8, OUTAGES],
+  ['stop node', 15, OUTAGES],
+  ['pause', 10, [400, 1_500]],
+  ['isolate', 10, [400, 1_500]],
+  ['drain', 20],
+  ['update', 15, [50]],
+  ['break set-up', 8, [600]],
+]
+
+const STEPS: readonly Feature[] = [
+  ['write', 100],
+  ['silent event', 30],
+  ['read events', 40],
+  ['forget', 25],
+  ['stop', 15],
+  ['become', 15],
+  ['sleep', 40, [1, 30, 200]],
+  ['settle', 30],
+  ['unstash', 20],
+  ['ctx.tell', 50],
+  ['ctx.ask', 25],
+  ['tell plain', 20],
+  ['alarm', 35, DELAYS],
+  ['new alarm', 30, [60, 1_500]],
+  ['cron', 8],
+  ['delete alarms', 15],
+  ['task', 20, DELAYS],
+  ['self', 15],
+  ['after', 15, DELAYS],
+  ['timer', 10, DELAYS],
+  ['every', 10, [5, 60]],
+  ['pipe', 15, DELAYS],
+  ['ref in answer', 15],
+  ['pad answer', 20, [10_000, 20_000]],
+  ['pad', 3, [5_000, 400_000, 1_040_000]],
+]
+
+const ENDINGS: readonly Feature[] = [
+  ['refuse', 35],
+  ['forward', 25],
+  ['forward to stopped', 8],
+  ['reply by timer', 25, DELAYS],
+  ['reply by task', 20, DELAYS],
+  ['stash', 20, DELAYS],
+  // A message of `ctx.tell` is given up before its 99th failure.
+  ['throw', 40, [1, 1, 1, 1, 2, 2, 99]],
+  ...FAILURES.slice(1).map((op): Feature => [op, op.startsWith('huge') ? 2 : 5, [1]]),
+]
+
+const KEYS = [['cell/a'], ['log/a'], ['cell/a', 'cell/b'], ['log/a', 'log/b', 'log/c'], ['cell/a', 'cell/b', 'log/a']]
+const ADDRESSED: readonly Op[] = ['ctx.tell', 'ctx.ask', 'forward', 'break set-up']
+const WITH_BODY: readonly Op[] = [
+  ...(['ctx.tell', 'ctx.ask', 'forward', 'alarm', 'new alarm'] as const),
+  ...(['self', 'after', 'timer', 'every', 'pipe'] as const),
+]
+const IN_TASKS: readonly Op[] = ['write', 'silent event', 'ctx.tell', 'alarm']
+const IN_BURSTS: readonly Op[] = ['write', 'pad answer', 'ctx.tell']
+const MAX_DEPTH = 2
+const MAX_FAULTS = 3
+
+/**
+ * Draws a program. Each program uses its own subset of the features, so that one frequent bug does not hide the others.
+ *
+ * @see Groce et al. 2012, "Swarm Testing"
+ */
+export function drawProgram(random: Random, nodes: number): Program {
+  const pick = <T>(items: readonly T[]): T => items[random.below(items.length)]!
+  const chance = (percent: number): boolean => random.below(100) < percent
+  const some = (features: readonly Feature[]): Feature[] => features.filter(([, percent]) => chance(percent))
+  const only = (ops: readonly Op[]): Feature[] => steps.filter(([op]) => ops.includes(op))
+  // Independent of `nodes`, so that a failure can shrink to fewer nodes.
+  const anyNode = (): number => random.below(12)
+  const [keys, calls, steps, endings] = [pick(KEYS), some(CALLS), some(STEPS), some(ENDINGS)]
+  // A drained node needs a successor. It could also be the only updated node.
+  const drawn = some(FAULTS).filter(([op]) => op !== 'drain' || nodes > 3)
+  const faults = drawn.filter(([op]) => op !== 'update' || !drawn.some(([other]) => other === 'drain'))
+
+  const partOf = ([op, , values]: Feature, depth: number): Part => ({
+    op,
+    ...(values !== undefined && { n: pick(values) }),
+    ...(ADDRESSED.includes(op) && { to: pick(keys) }),
+    ...(WITH_BODY.includes(op) && { body: handler(depth + 1, op.endsWith('alarm')) }),
+    ...(op === 'task' && { body: stepsOf(only(IN_TASKS), depth + 1) }),
+  })
+
+  const stepsOf = (features: readonly Feature[], depth: number): Part[] => {
+    const count = depth > MAX_DEPTH ? 0 : random.below(4 - depth)
+    const first: Part[] = chance(70) ? [{ op: 'write' }] : []
+    return [...first, ...Array.from({ length: count }, () => partOf(pick(features), depth))]
+  }
+
+  const handler = (depth: number, isAlarm = false): Part[] => {
+    const body = stepsOf(steps, depth)
+    if (endings.length === 0 || depth > MAX_DEPTH || !chance(35)) return body
+    const ending = partOf(pick(endings), depth)
+    // An alarm is never given up.
+    return [...body, isAlarm && ending.n === 99 ? { ...ending, n: 1 } : ending]
+  }
+
+  const call = (node: number): Part => {
+    const part = { ...partOf(pick(chance(40) ? CALLS.slice(0, 1) : calls), 0), node, to: pick(keys) }
+    if (part.op === 'follow') return part
+    return { ...part, body: part.op === 'burst' ? stepsOf(only(IN_BURSTS), 1) : handler(0) }
+  }
+
+  const program = some(SETTINGS).map((feature) => partOf(feature, 0))
+  let faultsLeft = faults.length === 0 ? 0 : MAX_FAULTS
+  for (let rounds = 2 + random.below(6); rounds > 0; rounds--) {
+    const node = anyNode()
+    const round = Array.from({ length: 1 + random.below(4) }, () => call(chance(75) ? node : anyNode()))
+    if (chance(50) && faultsLeft-- > 0) {
+      const fault = partOf(pick(faults), 0)
+      // A fault does most harm while requests are in flight.
+      if (fault.op === 'lose answers') round.unshift({ ...fault, node })
+      else if (chance(30)) round.unshift({ ...fault, node: anyNode() })
+      else round.push({ op: 'wait', n: pick([1, 4, 8, 15, 40]) }, { ...fault, node: anyNode() })
+    }
+    program.push(...round, { op: 'wait', n: chance(3) && nodes === 1 ? 20_000 : pick([2, 20, 100, 100, 600]) })
+  }
+  // A split takes 64 MiB, so it is rare, and only on a single node.
+  if (chance(2) && nodes === 1) program.splice(random.below(program.length), 0, { op: 'split', to: pick(keys) })
+  return program
+}

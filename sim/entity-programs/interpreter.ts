@@ -1,0 +1,348 @@
+import { type Deferred, type Handlers, type Protocol, protocol, type Ref } from '@troupe/core'
+import { type Entity, type EntityContext, type EntityEvents, entity } from '@troupe/data'
+import type { Answer, Journal, Message, Turn } from './journal.ts'
+import { FAILURES, has, type Part, settingOf } from './program.ts'
+
+/** Names a message of the journal, which has the steps to run. */
+export interface Payload {
+  readonly id: number
+  /** The sender sets it after the call. The receiver has a copy, and so never sees it. */
+  isReused?: boolean
+  readonly extra?: unknown
+}
+
+export interface Interpreted {
+  run: (payload: Payload) => Answer
+  /** Only version 2 of the program has this handler. */
+  runNew: (payload: Payload) => Answer
+  cron: (payload: Payload) => Answer
+  everySecond: () => Answer
+  everyOtherSecond: () => Answer
+  /** For followers: the turns of the writes of a `cell`, or of the events of a `log`. */
+  view: () => readonly number[]
+  /** Stores bytes without a turn in the journal. */
+  ballast: (bytes: number) => void
+}
+
+export const PROTOCOLS: Readonly<Record<string, Protocol<Interpreted>>> = {
+  cell: protocol<Interpreted>('cell'),
+  log: protocol<Interpreted>('log'),
+}
+
+/** The parts of a node that its entities use. */
+export interface Surroundings {
+  readonly journal: Journal
+  /** Version 2 adds the message and alarm `runNew`, and stores the ids of turns negated. */
+  readonly version: number
+  readonly plain: Ref<Interpreted>
+  readonly stopped: Ref<Interpreted>
+  refOf(key: string): Ref<Interpreted>
+}
+
+interface State {
+  writes: number[]
+  pad: Uint8Array | (() => void) | null
+}
+
+interface Event {
+  readonly turn: number
+  readonly isSilent?: boolean
+  readonly pad?: State['pad']
+}
+
+/** Periods of the cron alarms, in ms. */
+export const PERIODS = { cron: 1_000, everySecond: 1_000, everyOtherSecond: 2_000 } as const
+export const BROKEN_SET_UP = 'the set-up is broken'
+const NESTED_ASK_MS = 1_000
+const HUGE_BYTES = 4_200_000
+const WRITE: readonly Part[] = [{ op: 'write' }]
+
+/** An entity that runs the steps of each message on its real context, and records them in the journal. */
+export function interpreter(type: string, node: Surroundings): Entity<Interpreted> {
+  const { journal } = node
+  const constant: State = { writes: [], pad: null }
+  return entity(PROTOCOLS[type]!, (ctx) => {
+    const key = `${type}/${ctx.key}`
+    if (journal.clock.now() < (journal.brokenUntilMs.get(key) ?? 0)) {
+      journal.failedSetUps.push({ key, atMs: journal.clock.now() })
+      throw new Error(BROKEN_SET_UP)
+    }
+    const initial = has(journal.program, 'constant initial') ? constant : { writes: [], pad: null }
+    return new Life(ctx, node, key, initial).handlers()
+  })
+}
+
+/** Sends a message, and then changes its payload if the program reuses payloads. */
+export function withPayload<T>({ program }: Journal, { id }: Message, send: (payload: Payload) => T): T {
+  const payload: Payload = { id }
+  const result = send(payload)
+  if (has(program, 'reuse payloads')) payload.isReused = true
+  return result
+}
+
+/** One run of the set-up of an entity. */
+class Life {
+  readonly #ctx: EntityContext<Interpreted>
+  readonly #node: Surroundings
+  readonly #journal: Journal
+  readonly #key: string
+  readonly #number: number
+  readonly #state: State
+  readonly #events: EntityEvents<State, Event> | null = null
+  /** Sign of the stored ids. A migration that is skipped or repeated leaves the wrong one. */
+  readonly #sign: number
+  readonly #deferred = new Map<Message, Deferred<Answer>>()
+  readonly #intervals = new Map<Message, { cancel(): void }>()
+  #running: Turn | null = null
+  /** Number of calls of `ctx.become`. */
+  #behaviour = 0
+  /** Whether a turn has failed, or called `forget` or `stop`. */
+  #isOver = false
+
+  constructor(ctx: EntityContext<Interpreted>, node: Surroundings, key: string, initial: State) {
+    const { journal, version } = node
+    this.#ctx = ctx
+    this.#node = node
+    this.#journal = journal
+    this.#key = key
+    this.#number = ++journal.lives
+    this.#sign = version === 1 ? 1 : -1
+    const migrate = (old: unknown): State => ({ ...(old as State), writes: (old as State).writes.map((id) => -id) })
+    const keep = settingOf(journal.program, 'keep') ?? 1_000
+    if (key.startsWith('log')) this.#events = ctx.events(initial, this.#apply, { version, migrate, keep })
+    this.#state = this.#events?.state ?? ctx.state(initial, { version, migrate })
+    if (!has(journal.program, 'schedules') || ctx.key.startsWith('ballast')) return
+    ctx.alarm('everySecond', { cron: '* * * * * *' })
+    ctx.alarm('everyOtherSecond', { cron: '*/2 * * * * *' })
+  }
+
+  handlers(): Handlers<Interpreted> {
+    const behaviour = this.#behaviour
+    const run = ({ id, isReused }: Payload): Promise<Answer> | Answer => {
+      const turn = this.#begin(this.#journal.messages[id]!)
+      const notice = (rule: string): unknown => this.#journal.noticed.push([rule, turn])
+      if (isReused) notice('E1 Isolation: a payload is not a copy')
+      if (behaviour !== this.#behaviour) notice('E12 An entity is an actor: become has no effect')
+      if (this.#running !== null) notice('E12 An entity is an actor: handlers overlap')
+      if (this.#isOver) notice('E2 Atomic: a set-up outlives a failure, forget or stop')
+      return this.#handle(turn)
+    }
+    const tick = (name: keyof typeof PERIODS) => () =>
+      run(this.#journal.send({ op: 'schedules', n: PERIODS[name], body: WRITE }, this.#key, 'set-up'))
+    const handlers = {
+      run,
+      ...(this.#node.version > 1 && { runNew: run }),
+      cron: run,
+      everySecond: tick('everySecond'),
+      everyOtherSecond: tick('everyOtherSecond'),
+      view: () => this.#events?.read().then((all) => all.map(({ event }) => event.turn)) ?? this.#writes(),
+      ballast: (bytes: number) => this.#change({ turn: 0, isSilent: true, pad: new Uint8Array(bytes) }),
+    }
+    return handlers as Handlers<Interpreted>
+  }
+
+  readonly #apply = (state: State, { turn, isSilent, pad }: Event): void => {
+    if (pad !== undefined) state.pad = pad
+    if (!isSilent) state.writes.push(turn * this.#sign)
+  }
+
+  #change(event: Event): void {
+    if (this.#events === null) this.#apply(this.#state, event)
+    else this.#events.add(event)
+  }
+
+  /** Version 1 returns a part of the state itself, which the entity has to copy. */
+  #writes(): readonly number[] {
+    return this.#sign === 1 ? this.#state.writes : this.#state.writes.map((id) => -id)
+  }
+
+  #begin(message: Message | null): Turn {
+    const { turns, clock } = this.#journal
+    const remainingMs = message === null ? null : this.#ctx.remainingMs
+    const turn: Turn = {
+      id: turns.length,
+      key: this.#key,
+      fence: this.#ctx.fence,
+      life: this.#number,
+      message,
+      atMs: clock.now(),
+      deadlineMs: remainingMs === null ? null : clock.now() + remainingMs,
+      seen: { writes: [...this.#writes()], padBytes: this.#state.pad?.length ?? 0 },
+      steps: [],
+      settled: [],
+      end: 'running',
+    }
+    turns.push(turn)
+    message?.turns.push(turn)
+    return turn
+  }
+
+  /** Stays synchronous until a step waits, because an entity treats the two kinds of handlers differently. */
+  #handle(turn: Turn, from = 0, answer: Answer = { turn: turn.id }): Promise<Answer> | Answer {
+    const message = turn.message!
+    const steps = message.part.body ?? []
+    this.#running = turn
+    this.#intervals.get(message)?.cancel()
+    for (let i = from; i < steps.length; i++) {
+      const waiting = this.#step(turn, steps[i]!, answer)
+      if (waiting instanceof Promise) return waiting.then(() => this.#handle(turn, i + 1, answer))
+    }
+    this.#running = null
+    this.#isOver ||= has(steps, 'forget', 'stop')
+    turn.end = 'answer'
+    return (this.#end(turn, message, steps.at(-1)) ?? { ...answer, writes: this.#writes() }) as Answer
+  }
+
+  /** @returns a promise if the handler has to wait */
+  #step(turn: Turn, part: Part, answer: Answer): unknown {
+    const ctx = this.#ctx
+    const { op, n = 0, to = this.#key } = part
+    const isSending =
+      op === 'tell plain' || op === 'cron' || (part.body !== undefined && !['task', 'forward'].includes(op))
+    const timeoutMs = op === 'ctx.ask' ? Math.min(NESTED_ASK_MS, ctx.remainingMs ?? NESTED_ASK_MS) : null
+    const sent = isSending ? this.#journal.send(op === 'cron' ? { op, body: WRITE } : part, to, turn, timeoutMs) : null
+    const send = <T>(call: (payload: Payload) => T): T => withPayload(this.#journal, sent!, call)
+    const own = { id: sent?.id ?? -1 }
+    const name = this.#node.version > 1 ? 'runNew' : 'run'
+    turn.steps.push({ part, sent })
+    switch (op) {
+      case 'write':
+        return this.#change({ turn: turn.id })
+      case 'silent event':
+        return this.#change({ turn: turn.id, isSilent: true })
+      case 'pad':
+        return this.#change({ turn: turn.id, isSilent: true, pad: new Uint8Array(n) })
+      case 'read events':
+        return this.#events
+          ?.read()
+          .then((all) => Object.assign(answer, { events: all.map(({ number, event }) => [number, event.turn]) }))
+      case 'pad answer':
+        return Object.assign(answer, { pad: new Uint8Array(n) })
+      case 'ref in answer':
+        return Object.assign(answer, { ref: this.#node.refOf(this.#key) })
+      case 'forget':
+      case 'stop':
+      case 'unstash':
+        return ctx[op]()
+      case 'become':
+        this.#behaviour++
+        return ctx.become(this.handlers())
+      case 'sleep':
+        return ctx.sleep(n)
+      case 'settle':
+        for (const message of this.#deferred.keys()) this.#settle(message, turn)
+        return
+      case 'ctx.tell':
+        return send((payload) => ctx.tell(this.#node.refOf(to), name, payload))
+      case 'tell plain':
+        return send((payload) => ctx.tell(this.#node.plain, 'run', payload))
+      case 'ctx.ask':
+        return this.#journal.await(sent!, ctx.ask(this.#node.refOf(to), 'run', own, { timeoutMs: NESTED_ASK_MS }))
+      case 'alarm':
+        return send((payload) => ctx.alarm('run', { afterMs: n }, payload))
+      case 'new alarm':
+        if (name === 'run') return turn.steps.pop()
+        return ctx.alarm(name, { at: ctx.clock.wall() + n }, own)
+      case 'cron':
+        return ctx.alarm('cron', { cron: '* * * * * *' }, own)
+      case 'delete alarms':
+        for (const alarm of ['run', 'runNew', 'cron'] as const) ctx.alarm(alarm, null)
+        return
+      case 'self':
+        return ctx.self.tell('run', own)
+      case 'after':
+        return ctx.after(n, 'run', own)
+      case 'timer':
+        return ctx.timer(`timer ${own.id}`).after(n, 'run', own)
+      case 'every':
+        return this.#intervals.set(sent!, ctx.every(n, 'run', own))
+      case 'pipe':
+        return ctx.pipe(
+          ctx.sleep(n).then(() => own),
+          'run',
+        )
+      case 'task':
+        return this.#later(turn, n, () => this.#task(part))
+      default:
+        return
+    }
+  }
+
+  #later(turn: Turn, delayMs: number, work: () => void): void {
+    const task = { turn, hasRun: false }
+    this.#journal.tasks.push(task)
+    this.#ctx.task(async () => {
+      await this.#ctx.sleep(delayMs)
+      task.hasRun = true
+      if (!this.#isOver) work()
+    })
+  }
+
+  /** The steps of a task belong to the handler that is waiting meanwhile, or else to a turn of their own. */
+  #task({ body = [] }: Part): void {
+    const turn = this.#running ?? Object.assign(this.#begin(null), { end: 'answer' })
+    for (const step of body) this.#step(turn, step, { turn: turn.id })
+  }
+
+  #settle(message: Message, turn: Turn): void {
+    const reply = this.#deferred.get(message)
+    if (reply === undefined) return
+    this.#deferred.delete(message)
+    turn.settled.push(message)
+    reply.resolve({ turn: turn.id })
+  }
+
+  /** Runs the last step if it ends the handler. @returns the result of the handler; undefined for the usual answer */
+  #end(turn: Turn, message: Message, part: Part | undefined): unknown {
+    if (part === undefined) return
+    const ctx = this.#ctx
+    const { op, n = 0 } = part
+    const count = (end: Turn['end']): number => message.turns.filter((other) => other.end === end).length
+    const after = (step: 'settle' | 'unstash'): unknown =>
+      ctx.after(n, 'run', { id: this.#journal.send({ op: 'after', body: [{ op: step }] }, this.#key, turn).id })
+    if (has([part], ...FAILURES)) return count('failure') < n ? this.#fail(turn, part) : undefined
+    switch (op) {
+      case 'refuse':
+        turn.end = 'refusal'
+        return ctx.replyError(new Error(`refused in turn ${turn.id}`))
+      case 'stash':
+        if (count('stash') > 0) return
+        turn.end = 'stash'
+        after('unstash')
+        return ctx.stash()
+      case 'forward':
+      case 'forward to stopped': {
+        turn.end = 'later'
+        if (part.to === undefined) return ctx.forward(this.#node.stopped)
+        const sent = this.#journal.send(part, part.to, turn, ctx.remainingMs)
+        turn.steps.push({ part, sent })
+        return ctx.forward(this.#node.refOf(part.to), 'run', { id: sent.id })
+      }
+      case 'reply by timer':
+      case 'reply by task': {
+        turn.end = 'later'
+        const reply = ctx.reply<Answer>()
+        this.#deferred.set(message, reply)
+        if (op === 'reply by timer') after('settle')
+        else this.#later(turn, n, () => this.#settle(message, turn))
+        return reply
+      }
+      default:
+        return
+    }
+  }
+
+  /** Throws, or has an effect that the entity cannot save. */
+  #fail(turn: Turn, { op }: Part): void {
+    const ctx = this.#ctx
+    const bad = op.startsWith('huge') ? new Uint8Array(HUGE_BYTES) : (): void => {}
+    const id = turn.message!.id
+    turn.end = 'failure'
+    this.#isOver = true
+    // After `forget` there is nothing to save.
+    if (op === 'throw' || has(turn.message!.part.body!, 'forget')) throw new Error(`thrown in turn ${turn.id}`)
+    if (op.endsWith('state')) this.#change({ turn: turn.id, pad: bad })
+    else if (op.endsWith('alarm')) ctx.alarm('run', { afterMs: 60_000 }, { id, extra: bad })
+    else ctx.tell(this.#node.refOf(this.#key), 'run', { id, extra: this.#node.plain })
+  }
+}

@@ -1,0 +1,124 @@
+import { AskError, type Clock } from '@troupe/core'
+import type { Part, Program } from './program.ts'
+
+/** One message to an entity. A step that runs twice sends two messages. */
+export interface Message {
+  /** Grows with the time of sending. */
+  readonly id: number
+  /** The call or step that sent it. */
+  readonly part: Part
+  readonly to: string
+  /** The turn that sent it, or the uid of the system. */
+  readonly from: Turn | string
+  readonly atMs: number
+  /** When its asker gives up; null if nobody waits. */
+  readonly deadlineMs: number | null
+  /** The runs of its handler, committed or not. */
+  readonly turns: Turn[]
+  /** How often a plain actor has received it. */
+  received: number
+  isDeadLetter: boolean
+  outcome: Outcome | null
+}
+
+/** One run of a handler, or of a task between two handlers. */
+export interface Turn {
+  /** Grows with the time of the start. */
+  readonly id: number
+  readonly key: string
+  readonly fence: number
+  /** Identifies the run of the set-up. */
+  readonly life: number
+  /** Null for a task. */
+  readonly message: Message | null
+  readonly atMs: number
+  /** By `ctx.remainingMs`. */
+  readonly deadlineMs: number | null
+  /** The state at its start. */
+  readonly seen: Seen
+  /** The steps so far, including those of tasks that ran meanwhile. */
+  readonly steps: { readonly part: Part; readonly sent: Message | null }[]
+  /** The deferred replies that it has settled. */
+  readonly settled: Message[]
+  end: 'running' | 'answer' | 'refusal' | 'later' | 'stash' | 'failure'
+}
+
+export interface Seen {
+  /** For each `write`, the id of its turn. */
+  readonly writes: readonly number[]
+  readonly padBytes: number
+}
+
+/** The answer of a handler. A deferred reply has only `turn`. */
+export interface Answer {
+  readonly turn: number
+  readonly writes?: readonly number[]
+  readonly events?: readonly (readonly [number: number, turn: number])[]
+}
+
+/** The result of an ask. */
+export interface Outcome {
+  readonly kind: 'answer' | AskError['outcome']
+  /** The turn that the answer or the error names. */
+  readonly turn: Turn | undefined
+  readonly answer?: Answer
+  readonly error?: AskError
+  readonly atMs: number
+}
+
+export interface Follower {
+  readonly key: string
+  /** The uid of its system. */
+  readonly from: string
+  readonly atMs: number
+  readonly views: { readonly view: readonly number[]; readonly atMs: number }[]
+  error: unknown
+}
+
+/** Records a run for the judge. It lives outside of all nodes, so it survives their crashes. */
+export class Journal {
+  readonly clock: Clock
+  program: Program = []
+  readonly messages: Message[] = []
+  readonly turns: Turn[] = []
+  readonly followers: Follower[] = []
+  readonly tasks: { readonly turn: Turn; hasRun: boolean }[] = []
+  /** The systems that have ended, by uid. */
+  readonly ended: Map<string, 'crashed' | 'stopped'> = new Map()
+  /** Until when the set-up of an entity throws. */
+  readonly brokenUntilMs: Map<string, number> = new Map()
+  readonly failedSetUps: { readonly key: string; readonly atMs: number }[] = []
+  /** Violations that a handler can see by itself. */
+  readonly noticed: (readonly [rule: string, turn: Turn])[] = []
+  lives = 0
+  /** When the last line had run and the last fault had healed. */
+  healedMs: number = Number.POSITIVE_INFINITY
+
+  constructor(clock: Clock) {
+    this.clock = clock
+  }
+
+  send(part: Part, to: string, from: Turn | string, timeoutMs: number | null = null): Message {
+    const atMs = this.clock.now()
+    const deadlineMs = timeoutMs === null ? null : atMs + timeoutMs
+    const fate = { turns: [], received: 0, isDeadLetter: false, outcome: null }
+    const message = { id: this.messages.length, part, to, from, atMs, deadlineMs, ...fate }
+    this.messages.push(message)
+    return message
+  }
+
+  /** Records the outcome of an ask. */
+  async await(message: Message, asked: Promise<Answer>): Promise<void> {
+    try {
+      const answer = structuredClone({ ...(await asked), pad: null, ref: null })
+      message.outcome = { kind: 'answer', turn: this.turns[answer.turn], answer, atMs: this.clock.now() }
+    } catch (error) {
+      if (!(error instanceof AskError)) throw error
+      const turn = this.turns[Number(/in turn (\d+)/.exec(error.message)?.[1])]
+      message.outcome = { kind: error.outcome, turn, error, atMs: this.clock.now() }
+    }
+  }
+}
+
+/** For `node.outside`. */
+export const journalOf = (clock: Clock): Journal => new Journal(clock)

@@ -1,0 +1,111 @@
+/** Options that hold for a whole run. */
+export type Setting = 'idleMs' | 'maxActive' | 'shards' | 'keep' | 'schedules' | 'constant initial' | 'reuse payloads'
+
+/** Calls of a node. `n` is the timeout of a hasty ask, the id of an ask, or the size of a burst. */
+export type Call = 'ask' | 'hasty ask' | 'ask with id' | 'burst' | 'tell' | 'tell and stop' | 'follow'
+
+/** Each fault heals after `n` ms, while the next lines run. */
+export const FAULTS = [
+  'lose answers',
+  'crash',
+  'crash all',
+  'stop node',
+  'pause',
+  'isolate',
+  'drain',
+  'update',
+  'split',
+  'break set-up',
+] as const
+export type Fault = (typeof FAULTS)[number]
+
+/** Steps that a turn commits. `n` is a size in bytes or a delay in ms. */
+export const DURABLE = [
+  'write',
+  'silent event',
+  'pad',
+  'forget',
+  'ctx.tell',
+  'tell plain',
+  'alarm',
+  'new alarm',
+  'cron',
+  'delete alarms',
+] as const
+
+/** Steps that make the first `n` turns of their message fail. */
+export const FAILURES = [
+  'throw',
+  'function in state',
+  'huge state',
+  'function in alarm',
+  'huge alarm',
+  'plain ref in message',
+] as const
+
+/** Steps that send their body to the entity itself after `n` ms. */
+export type Local = 'self' | 'after' | 'timer' | 'every' | 'pipe'
+
+/** Steps that end a handler. Without one, the handler answers with its state. */
+export type Ending = 'refuse' | 'forward' | 'forward to stopped' | 'reply by timer' | 'reply by task' | 'stash'
+
+export type Step =
+  | (typeof DURABLE)[number]
+  | (typeof FAILURES)[number]
+  | Local
+  | Ending
+  | ('sleep' | 'task' | 'ctx.ask' | 'become' | 'stop' | 'settle' | 'unstash')
+  | ('read events' | 'pad answer' | 'ref in answer')
+
+export type Op = Setting | Call | Fault | Step | 'wait'
+
+/** A line of a program, or a step of a handler. A program stays valid without any of its parts. */
+export interface Part {
+  readonly op: Op
+  /** Index of the node that acts or fails, modulo the number of nodes. */
+  readonly node?: number
+  /** `TYPE/KEY` of an entity. The type `cell` uses `ctx.state`, and `log` uses `ctx.events`. */
+  readonly to?: string
+  readonly n?: number
+  /** The steps that the receiver of the message runs. */
+  readonly body?: Program
+}
+
+export type Program = readonly Part[]
+
+/** Whether one of the parts, without their bodies, has one of the operations. */
+export function has(parts: Program, ...ops: readonly Op[]): boolean {
+  return parts.some(({ op }) => ops.includes(op))
+}
+
+export function settingOf(program: Program, setting: Setting): number | undefined {
+  return program.find(({ op }) => op === setting)?.n
+}
+
+/** All parts, each before those of its body. */
+export function partsOf(program: Program): Part[] {
+  return program.flatMap((part) => [part, ...partsOf(part.body ?? [])])
+}
+
+/** The entities that a program names. */
+export function keysOf(program: Program): string[] {
+  return [...new Set(partsOf(program).flatMap(({ to }) => to ?? []))].sort()
+}
+
+/** The program with only the kept parts. */
+export function pruned(program: Program, kept: ReadonlySet<Part>): Program {
+  return program
+    .filter((part) => kept.has(part))
+    .map((part) => (part.body === undefined ? part : { ...part, body: pruned(part.body, kept) }))
+}
+
+/** For example `n2: ask cell/a { write; alarm(300) { throw(1) } }`. */
+export function printed({ op, node, to, n, body }: Part, nodes: number): string {
+  const words = [
+    node === undefined ? '' : `n${(node % nodes) + 1}:`,
+    n === undefined ? op : `${op}(${n})`,
+    to ?? '',
+    body === undefined ? '' : `{ ${body.map((step) => printed(step, nodes)).join('; ')} }`,
+  ]
+  return words.filter((word) => word !== '').join(' ')
+}
