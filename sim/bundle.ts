@@ -1,4 +1,4 @@
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, realpathSync, rmSync } from 'node:fs'
 import { basename, dirname, extname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { UsageError } from '../packages/cli/src/simulation/printer.ts'
@@ -6,6 +6,8 @@ import { constantName, type Program, type ScenarioFile } from '../packages/cli/s
 import { cachedBuild } from '../scripts/cached-build.ts'
 
 const here = fileURLToPath(new URL('.', import.meta.url))
+/** Stays outside of the bundle: the simulator allows its unused reads of the time by the path of its file. */
+const CRONER = realpathSync(join(here, '../packages/data/node_modules/croner/dist/croner.js'))
 
 /** Entry functions that a bundle can run with a scenario. */
 const PROGRAMS = {
@@ -50,6 +52,8 @@ ${start}(() => import(${JSON.stringify(path)}), ${JSON.stringify(constant)})`,
       conditions: ['@troupe/source'],
       // A scenario outside of this repository also imports its packages.
       nodePaths: [join(here, 'node_modules'), join(dirname(here), 'node_modules')],
+      alias: { croner: CRONER },
+      external: [CRONER],
       logLevel: 'silent',
     })
   } catch (error) {
