@@ -6,15 +6,13 @@ import { type Interpreted, interpreter, type Payload, PROTOCOLS, withPayload } f
 import { type Follower, type Journal, journalOf } from './journal.ts'
 import { judge } from './judge.ts'
 import type { Complaint } from './model.ts'
-import { FAULTS, has, keysOf, type Part, type Program, settingOf } from './program.ts'
+import { FAULTS, has, keysOf, keysOfPart, type Part, type Program, settingOf } from './program.ts'
 
 /** Long enough for all faults of a program, in ms. */
 const PATIENT_MS = 30_000
 /** After this time without a turn, what has not happened counts as lost, in ms. */
 const SILENCE_MS = PATIENT_MS + 2_000
 const POLL_MS = 250
-/** Together they exceed the size at which a shard is split. */
-const BALLAST = { keys: 68, bytes: 1_000_000 }
 
 /** The entities of each node, by type. */
 const joinedOf = (): Map<SimulatedNode, ReadonlyMap<string, Entities<Interpreted>>> => new Map()
@@ -85,7 +83,7 @@ export class Director {
     const { program } = this.#journal
     for (const node of this.#cluster.nodes.values()) joinEntities(node)
     for (const type of new Set(keysOf(program).map(typeOf))) {
-      const ref = refOf(this.#anyNode(), `${type}/ballast`)
+      const ref = refOf(this.#anyNode(), `${type}/first`)
       await this.#cluster.operation('start', { key: type }, () => ref.ask('view', undefined, { timeoutMs: PATIENT_MS }))
     }
     const faults: Promise<void>[] = []
@@ -230,8 +228,7 @@ export class Director {
         for (const all of node.outside(joinedOf).get(node)!.values()) void drain(all, name).catch(() => {})
         return world.sleep(1_000)
       case 'split':
-        for (let i = 0; i < BALLAST.keys; i++) refOf(node, `${typeOf(to)}/ballast ${i}`).tell('ballast', BALLAST.bytes)
-        return world.sleep(5_000)
+        for (const key of keysOfPart(line)) this.#call({ ...line, op: 'ask' }, key)
     }
   }
 }

@@ -149,6 +149,12 @@ export function drawProgram(random: Random, nodes: number): Program {
     program.push(...round, { op: 'wait', n: chance(3) && nodes === 1 ? 20_000 : pick([2, 20, 100, 100, 600]) })
   }
   // A split takes 64 MiB, so it is rare, and only on a single node.
-  if (chance(2) && nodes === 1) program.splice(random.below(program.length), 0, { op: 'split', to: pick(keys) })
+  if (chance(3) && nodes === 1) {
+    const alarm: Part = { op: 'alarm', n: pick([1_000, 8_000]), body: [{ op: pick(['write', 'forget'] as const) }] }
+    const body: Part[] = [{ op: 'pad', n: 1_000_000 }, ...stepsOf(only(IN_BURSTS), 1), alarm]
+    // The next lines run at about the time of the split.
+    const pause: Part = { op: 'wait', n: 200 * random.below(15) }
+    program.splice(random.below(program.length), 0, { op: 'split', to: pick(keys), body }, pause)
+  }
   return program
 }

@@ -20,8 +20,6 @@ export interface Interpreted {
   everyOtherSecond: () => Answer
   /** For followers: the turns of the writes of a `cell`, or of the events of a `log`. */
   view: () => readonly number[]
-  /** Stores bytes without a turn in the journal. */
-  ballast: (bytes: number) => void
 }
 
 export const PROTOCOLS: Readonly<Record<string, Protocol<Interpreted>>> = {
@@ -111,7 +109,8 @@ class Life {
     const keep = settingOf(journal.program, 'keep') ?? 1_000
     if (key.startsWith('log')) this.#events = ctx.events(initial, this.#apply, { version, migrate, keep })
     this.#state = this.#events?.state ?? ctx.state(initial, { version, migrate })
-    if (!has(journal.program, 'schedules') || ctx.key.startsWith('ballast')) return
+    // The many keys of a split would make a run slow.
+    if (!has(journal.program, 'schedules') || ctx.key.length > 1) return
     ctx.alarm('everySecond', { cron: '* * * * * *' })
     ctx.alarm('everyOtherSecond', { cron: '*/2 * * * * *' })
   }
@@ -136,7 +135,6 @@ class Life {
       everySecond: tick('everySecond'),
       everyOtherSecond: tick('everyOtherSecond'),
       view: () => this.#events?.read().then((all) => all.map(({ event }) => event.turn)) ?? this.#writes(),
-      ballast: (bytes: number) => this.#change({ turn: 0, isSilent: true, pad: new Uint8Array(bytes) }),
     }
     return handlers as Handlers<Interpreted>
   }

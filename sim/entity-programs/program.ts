@@ -89,7 +89,13 @@ export function partsOf(program: Program): Part[] {
 
 /** The entities that a program names. */
 export function keysOf(program: Program): string[] {
-  return [...new Set(partsOf(program).flatMap(({ to }) => to ?? []))].sort()
+  return [...new Set(partsOf(program).flatMap(keysOfPart))].sort()
+}
+
+/** A split asks enough keys for their states of 1 MB to exceed the size of a shard. */
+export function keysOfPart({ op, to }: Part): string[] {
+  if (to === undefined) return []
+  return op === 'split' ? Array.from({ length: 70 }, (_, i) => `${to}${i}`) : [to]
 }
 
 /** The program with only the kept parts. */
