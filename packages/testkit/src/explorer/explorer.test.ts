@@ -499,6 +499,26 @@ test('shrink removes the faults of a node together with the node', async (t) => 
   }
 })
 
+test('shrink leaves out the parts of a generated input that the violation does not need', async (t) => {
+  const generated = scenario({
+    name: 'generated',
+    faults: false,
+    durationMs: 1,
+    start: () => {},
+    async settle(cluster) {
+      const letters = cluster.shrinkable([...'abcdefgh']).join('')
+      if (/c.*f/.test(letters)) throw new Error(`fails with "${letters}"`)
+    },
+  })
+  const run = await simulate({ scenario: generated, seed: 1 })
+
+  const repro = await shrink(run, generated)
+
+  t.regex(run.violations[0]!.message, /fails with "abcdefgh"/)
+  t.regex(repro.violation.message, /fails with "cf"/)
+  t.is((await replay(repro, generated)).hash, repro.hash)
+})
+
 test('shrink returns its best result when its budget of real time is spent or its signal aborts', async (t) => {
   for (const limit of [0, 3, 40]) {
     let nowMs = 0
