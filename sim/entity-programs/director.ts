@@ -34,13 +34,7 @@ function joinEntities(node: SimulatedNode): void {
     const message = event.type === 'dead-letter' ? messages[(event.payload as Payload | undefined)?.id ?? -1] : null
     if (message) message.isDeadLetter = true
   })
-  const surroundings = {
-    journal,
-    version: Number(node.version),
-    plain,
-    stopped,
-    refOf: (key: string) => refOf(node, key),
-  }
+  const surroundings = { journal, version: Number(node.version), plain, stopped }
   const options = {
     shards: settingOf(program, 'shards') ?? 1,
     idleMs: settingOf(program, 'idleMs') ?? 3_600_000,
@@ -140,7 +134,8 @@ export class Director {
     const { system } = node
     const { op, n = 1 } = line
     const ref = refOf(node, key)
-    const name = node.version === '1' ? 'run' : 'runNew'
+    // An id belongs to one name of a message.
+    const name = node.version === '1' || op === 'ask with id' ? 'run' : 'runNew'
     const tell = (): boolean =>
       withPayload(journal, journal.send(line, key, system.uid), (sent) => ref.tell(name, sent))
     this.#senders.add(system)
@@ -156,7 +151,7 @@ export class Director {
         error: (error) => Object.assign(follower, { error }),
       })
     } else {
-      const options = { timeoutMs: op === 'hasty ask' ? n : PATIENT_MS }
+      const options = { timeoutMs: op === 'hasty ask' ? n : PATIENT_MS, ...(op === 'ask with id' && { id: `id ${n}` }) }
       for (let i = 0; i < (op === 'burst' ? n : 1); i++) {
         const message = journal.send(line, key, system.uid, options.timeoutMs)
         void journal.await(
@@ -228,7 +223,10 @@ export class Director {
         for (const all of node.outside(joinedOf).get(node)!.values()) void drain(all, name).catch(() => {})
         return world.sleep(1_000)
       case 'split':
-        for (const key of keysOfPart(line)) this.#call({ ...line, op: 'ask' }, key)
+        for (const key of keysOfPart(line)) {
+          this.#call({ ...line, op: 'ask' }, key)
+          await world.sleep(1)
+        }
     }
   }
 }

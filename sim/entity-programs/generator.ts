@@ -20,6 +20,7 @@ const SETTINGS: readonly Feature[] = [
 const CALLS: readonly Feature[] = [
   ['ask', 100],
   ['hasty ask', 15, [20, 300]],
+  ['ask with id', 30, [1, 2]],
   ['burst', 12, [8, 8, 70]],
   ['tell', 40],
   ['tell and stop', 15],
@@ -149,7 +150,7 @@ export function drawProgram(random: Random, nodes: number): Program {
     program.push(...round, { op: 'wait', n: chance(3) && nodes === 1 ? 20_000 : pick([2, 20, 100, 100, 600]) })
   }
   // A split takes 64 MiB, so it is rare, and only on a single node.
-  if (chance(3) && nodes === 1) {
+  if (chance(2) && nodes === 1) {
     const alarm: Part = { op: 'alarm', n: pick([1_000, 8_000]), body: [{ op: pick(['write', 'forget'] as const) }] }
     const body: Part[] = [{ op: 'pad', n: 1_000_000 }, ...stepsOf(only(IN_BURSTS), 1), alarm]
     // The next lines run at about the time of the split.

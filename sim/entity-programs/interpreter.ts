@@ -1,7 +1,7 @@
 import { type Deferred, type Handlers, type Protocol, protocol, type Ref } from '@troupe/core'
 import { type Entity, type EntityContext, type EntityEvents, entity } from '@troupe/data'
 import type { Answer, Journal, Message, Turn } from './journal.ts'
-import { FAILURES, has, type Part, settingOf } from './program.ts'
+import { FAILURES, has, hasSchedules, type Part, settingOf } from './program.ts'
 
 /** Names a message of the journal, which has the steps to run. */
 export interface Payload {
@@ -34,7 +34,6 @@ export interface Surroundings {
   readonly version: number
   readonly plain: Ref<Interpreted>
   readonly stopped: Ref<Interpreted>
-  refOf(key: string): Ref<Interpreted>
 }
 
 interface State {
@@ -109,8 +108,7 @@ class Life {
     const keep = settingOf(journal.program, 'keep') ?? 1_000
     if (key.startsWith('log')) this.#events = ctx.events(initial, this.#apply, { version, migrate, keep })
     this.#state = this.#events?.state ?? ctx.state(initial, { version, migrate })
-    // The many keys of a split would make a run slow.
-    if (!has(journal.program, 'schedules') || ctx.key.length > 1) return
+    if (!hasSchedules(journal.program, key)) return
     ctx.alarm('everySecond', { cron: '* * * * * *' })
     ctx.alarm('everyOtherSecond', { cron: '*/2 * * * * *' })
   }
@@ -142,6 +140,11 @@ class Life {
   readonly #apply = (state: State, { turn, isSilent, pad }: Event): void => {
     if (pad !== undefined) state.pad = pad
     if (!isSilent) state.writes.push(turn * this.#sign)
+  }
+
+  #refOf(path: string): Ref<Interpreted> {
+    const [type, key] = path.split('/')
+    return this.#ctx.entity(PROTOCOLS[type!]!, key!)
   }
 
   #change(event: Event): void {
@@ -217,7 +220,7 @@ class Life {
       case 'pad answer':
         return Object.assign(answer, { pad: new Uint8Array(n) })
       case 'ref in answer':
-        return Object.assign(answer, { ref: this.#node.refOf(this.#key) })
+        return Object.assign(answer, { ref: this.#refOf(this.#key) })
       case 'forget':
       case 'stop':
       case 'unstash':
@@ -231,11 +234,11 @@ class Life {
         for (const message of this.#deferred.keys()) this.#settle(message, turn)
         return
       case 'ctx.tell':
-        return send((payload) => ctx.tell(this.#node.refOf(to), name, payload))
+        return send((payload) => ctx.tell(this.#refOf(to), name, payload))
       case 'tell plain':
         return send((payload) => ctx.tell(this.#node.plain, 'run', payload))
       case 'ctx.ask':
-        return this.#journal.await(sent!, ctx.ask(this.#node.refOf(to), 'run', own, { timeoutMs: NESTED_ASK_MS }))
+        return this.#journal.await(sent!, ctx.ask(this.#refOf(to), 'run', own, { timeoutMs: NESTED_ASK_MS }))
       case 'alarm':
         return send((payload) => ctx.alarm('run', { afterMs: n }, payload))
       case 'new alarm':
@@ -314,7 +317,7 @@ class Life {
         if (part.to === undefined) return ctx.forward(this.#node.stopped)
         const sent = this.#journal.send(part, part.to, turn, ctx.remainingMs)
         turn.steps.push({ part, sent })
-        return ctx.forward(this.#node.refOf(part.to), 'run', { id: sent.id })
+        return ctx.forward(this.#refOf(part.to), 'run', { id: sent.id })
       }
       case 'reply by timer':
       case 'reply by task': {
@@ -341,6 +344,6 @@ class Life {
     if (op === 'throw' || has(turn.message!.part.body!, 'forget')) throw new Error(`thrown in turn ${turn.id}`)
     if (op.endsWith('state')) this.#change({ turn: turn.id, pad: bad })
     else if (op.endsWith('alarm')) ctx.alarm('run', { afterMs: 60_000 }, { id, extra: bad })
-    else ctx.tell(this.#node.refOf(this.#key), 'run', { id, extra: this.#node.plain })
+    else ctx.tell(this.#refOf(this.#key), 'run', { id, extra: op === 'huge message' ? bad : this.#node.plain })
   }
 }

@@ -114,7 +114,8 @@ export class Journal {
       message.outcome = { kind: 'answer', turn: this.turns[answer.turn], answer, atMs: this.clock.now() }
     } catch (error) {
       if (!(error instanceof AskError)) throw error
-      const turn = this.turns[Number(/in turn (\d+)/.exec(error.message)?.[1])]
+      const named = error.outcome === 'failed' ? /in turn (\d+)/.exec(error.message) : null
+      const turn = this.turns[Number(named?.[1])]
       message.outcome = { kind: error.outcome, turn, error, atMs: this.clock.now() }
     }
   }

@@ -1,7 +1,7 @@
 import { BROKEN_SET_UP } from './interpreter.ts'
 import type { Follower, Journal, Message, Outcome, Turn } from './journal.ts'
 import { type Complaint, hasEffects, historyOf, replay, type Snapshot, viewOf } from './model.ts'
-import { DURABLE, FAULTS, has, keysOf, type Op } from './program.ts'
+import { FAULTS, has, keysOf, type Op } from './program.ts'
 
 /** Calls of a node that take effect in their order. */
 const CALLS: readonly Op[] = ['ask', 'hasty ask', 'ask with id', 'burst', 'tell', 'tell and stop']
@@ -9,6 +9,8 @@ const CALLS: readonly Op[] = ['ask', 'hasty ask', 'ask with id', 'burst', 'tell'
 const GATED: readonly Op[] = ['ctx.tell', 'tell plain', 'forward']
 /** Steps that keep an entity in memory until they have run. */
 const KEEPING: readonly Op[] = ['self', 'after', 'timer', 'pipe']
+/** Steps that change something each time. The others may find nothing to do, and then may run again. */
+const CHANGING: readonly Op[] = ['write', 'ctx.tell', 'tell plain', 'alarm']
 const MAX_KEPT_ANSWER_BYTES = 16 * 1024
 /** Longer than a message travels on a healthy network, in ms. */
 const TRAVEL_MS = 250
@@ -80,7 +82,7 @@ class Judge {
 
   /** The turns in which a message took effect. A turn that changes nothing counts if the asker got its outcome. */
   #effective({ turns, part }: Message): Turn[] {
-    const changes = has(part.body ?? [], ...DURABLE)
+    const changes = has(part.body ?? [], ...CHANGING)
     return turns.filter((turn) => {
       if (turn.end === 'stash' || turn.end === 'failure') return false
       return (changes && this.#committed.has(turn)) || (this.#seen.has(turn) && turn.end !== 'later')
@@ -148,8 +150,6 @@ class Judge {
       const ends =
         kind === 'answer' ? (isSettled ? ['answer', 'refusal', 'later'] : ['answer']) : ['refusal', 'failure']
       if (
-        kind === 'unknown' ||
-        kind === 'not-sent' ||
         !(ends.includes(turn.end) || (isSettled && turn.end === 'stash'))
       )
         return 'E2 Atomic: an outcome differs from the end of its turn'
@@ -163,6 +163,7 @@ class Judge {
     if (isToStopped || (kind === 'failed' && hasFailed) || error!.message.includes(BROKEN_SET_UP)) return null
     // These askers do not wait long enough for every fault and every slow handler.
     if (part.op === 'hasty ask' || typeof from !== 'string' || this.#journal.ended.has(from)) return null
+    if (atMs >= message.deadlineMs!) return 'E12 An entity is an actor: an ask waits until its time is over'
     if (kind === 'unknown' && turns.some((each) => this.#mayLoseOutcome(each))) return null
     if (error!.reason === 'unhandled' && this.#faults > 1) return null
     if (turns.at(-1)?.end === 'failure') return 'E9 One key’s fault: the asker does not learn of a failure'
@@ -191,7 +192,9 @@ class Judge {
       const isExcused = this.#journal.failedSetUps.some(({ key }) => key === to) || (end && this.#faults > 1)
       return isHandled || isExcused ? null : 'E6 Tells: a tell is lost'
     }
-    if (KEEPING.includes(part.op) && !isHandled && !this.#isInterrupted(from))
+    // An entity leaves memory in spite of its timers when the node has too many.
+    const isDisplaced = has([part], 'after', 'timer') && has(this.#journal.program, 'maxActive')
+    if (KEEPING.includes(part.op) && !isHandled && !isDisplaced && !this.#isInterrupted(from))
       return 'E10 Invisible eviction: a message of an entity to itself is lost'
     if (!this.#committed.has(from)) return null
     if (part.op === 'tell plain')

@@ -1,6 +1,6 @@
 import { PERIODS } from './interpreter.ts'
 import type { Journal, Message, Seen, Turn } from './journal.ts'
-import { DURABLE, has, settingOf } from './program.ts'
+import { DURABLE, has, hasSchedules, settingOf } from './program.ts'
 
 /** The reference model of one entity after a committed turn. It has no storage and no network. */
 export interface Snapshot extends Seen {
@@ -104,7 +104,7 @@ function applied({ program }: Journal, before: Snapshot, turn: Turn): Snapshot {
     periodMs,
     dueMs: (Math.floor(afterMs / periodMs) + 1) * periodMs,
   })
-  if (has(program, 'schedules'))
+  if (hasSchedules(program, turn.key))
     for (const name of ['everySecond', 'everyOtherSecond'] as const) alarms[name] ??= repeated(null, PERIODS[name], 0)
   const rung = alarmOf(turn.message)
   const alarm = alarms[rung ?? '']

@@ -41,6 +41,7 @@ export const FAILURES = [
   'function in alarm',
   'huge alarm',
   'plain ref in message',
+  'huge message',
 ] as const
 
 /** Steps that send their body to the entity itself after `n` ms. */
@@ -96,6 +97,11 @@ export function keysOf(program: Program): string[] {
 export function keysOfPart({ op, to }: Part): string[] {
   if (to === undefined) return []
   return op === 'split' ? Array.from({ length: 70 }, (_, i) => `${to}${i}`) : [to]
+}
+
+/** Whether the set-up of an entity declares cron alarms. With the many keys of a split, they would make a run slow. */
+export function hasSchedules(program: Program, key: string): boolean {
+  return has(program, 'schedules') && !/\d$/.test(key)
 }
 
 /** The program with only the kept parts. */
