@@ -3,7 +3,7 @@ import { type Entities, type EntityRef, entities } from '@troupe/data'
 import type { SimulatedCluster, SimulatedNode, World } from '@troupe/testkit'
 import { join } from '../checks/members.ts'
 import { type Interpreted, interpreter, type Payload, PROTOCOLS, withPayload } from './interpreter.ts'
-import { type Follower, type Journal, journalOf } from './journal.ts'
+import { type Follower, type Journal, journalOf, type Turn } from './journal.ts'
 import { judge } from './judge.ts'
 import type { Complaint } from './model.ts'
 import { FAULTS, has, keysOf, keysOfPart, type Part, type Program, settingOf } from './program.ts'
@@ -13,6 +13,7 @@ const PATIENT_MS = 30_000
 /** After this time without a turn, what has not happened counts as lost, in ms. */
 const SILENCE_MS = PATIENT_MS + 2_000
 const POLL_MS = 250
+const LAST_READ: Part = { op: 'ask', body: [{ op: 'read events' }] }
 
 /** The entities of each node, by type. */
 const joinedOf = (): Map<SimulatedNode, ReadonlyMap<string, Entities<Interpreted>>> => new Map()
@@ -34,12 +35,12 @@ function joinEntities(node: SimulatedNode): void {
     const message = event.type === 'dead-letter' ? messages[(event.payload as Payload | undefined)?.id ?? -1] : null
     if (message) message.isDeadLetter = true
   })
-  const surroundings = { journal, version: Number(node.version), plain, stopped }
+  const surroundings = { name: node.name, journal, version: Number(node.version), plain, stopped }
   const options = {
     shards: settingOf(program, 'shards') ?? 1,
     idleMs: settingOf(program, 'idleMs') ?? 3_600_000,
     maxActive: settingOf(program, 'maxActive') ?? 1_000,
-    ...(program.some(({ op, node }) => node !== undefined && has([{ op }], ...FAULTS)) && { disk: node.disk }),
+    ...(program.some((line) => line.op !== 'split' && has([line], ...FAULTS)) && { disk: node.disk }),
   }
   const types = [...new Set(keysOf(program).map(typeOf))]
   const joined = types.map((type) => [type, entities(system, interpreter(type, surroundings), options)] as const)
@@ -80,41 +81,38 @@ export class Director {
       const ref = refOf(this.#anyNode(), `${type}/first`)
       await this.#cluster.operation('start', { key: type }, () => ref.ask('view', undefined, { timeoutMs: PATIENT_MS }))
     }
-    const faults: Promise<void>[] = []
+    const running: Promise<void>[] = []
     for (const line of program) {
       if (line.op === 'wait') await this.#world.sleep(line.n!)
-      else if (has([line], ...FAULTS)) faults.push(this.#fault(line))
+      else if (line.op === 'stream' || line.op === 'split') running.push(this.#series(line))
+      else if (has([line], ...FAULTS)) running.push(this.#fault(line))
       else if (line.to !== undefined) this.#call(line, line.to)
     }
-    await Promise.all(faults)
+    await Promise.all(running)
     this.#journal.healedMs = this.#world.nowMs
     return this.#finish()
   }
 
   /** Waits for outstanding work, then reads all entities. An earlier read would wake them, and so hide lost work. */
   async #finish(): Promise<readonly Complaint[]> {
-    const { program, turns, healedMs } = this.#journal
-    const reads: Part = { op: 'ask', body: [{ op: 'read events' }] }
-    const lastTurn = () =>
-      turns.findLast(
-        ({ message }) => !['cron', 'schedules'].includes(message?.part.op ?? '') && message?.part !== reads,
-      )
-    for (let readAfter = -2; ; await this.#world.sleep(POLL_MS)) {
+    const { program, messages, turns, healedMs, ended } = this.#journal
+    const keys = keysOf(program)
+    for (; ; await this.#world.sleep(POLL_MS)) {
       const running = [...this.#cluster.nodes.values()].map(({ system }) => system)
-      const { ended } = this.#journal
       for (const system of this.#senders)
         if (!running.includes(system) && !ended.has(system.uid)) ended.set(system.uid, 'crashed')
       const complaints = judge(this.#journal)
       const certain = complaints.filter(({ isPending }) => !isPending)
       if (certain.length > 0) return certain
-      const { id = -1, atMs = 0 } = lastTurn() ?? {}
+      const last = turns.findLast(isWork)
       if (complaints.length > 0) {
-        if (this.#world.nowMs > Math.max(healedMs, atMs) + SILENCE_MS) return complaints
+        if (this.#world.nowMs > Math.max(healedMs, last?.atMs ?? 0) + SILENCE_MS) return complaints
       } else if (running.length === this.#names.length) {
-        const isRead = this.#journal.messages.every(({ part, outcome }) => part !== reads || outcome !== null)
-        if (readAfter === id && isRead) return []
-        readAfter = id
-        for (const key of keysOf(program)) this.#call(reads, key)
+        const reads = messages.filter(({ part, outcome }) => part === LAST_READ && outcome?.kind === 'answer')
+        const read = reads.filter(({ outcome }) => outcome!.turn!.id > (last?.id ?? -1)).map(({ to }) => to)
+        const unread = keys.filter((key) => !read.includes(key))
+        if (unread.length === 0) return []
+        for (const key of unread) this.#call(LAST_READ, key)
       }
     }
   }
@@ -123,8 +121,8 @@ export class Director {
     return this.#cluster.nodes.values().next().value!
   }
 
-  #nameOf({ node = 0 }: Part): string {
-    return this.#names[node % this.#names.length]!
+  #nameOf({ node, to = '' }: Part): string {
+    return this.#names[(node ?? -1) % this.#names.length] ?? this.#journal.owners.get(to) ?? this.#names[0]!
   }
 
   #call(line: Part, key: string): void {
@@ -159,6 +157,15 @@ export class Director {
           withPayload(journal, message, (sent) => ref.ask(name, sent, options)),
         )
       }
+    }
+  }
+
+  /** Asks again and again, whether or not answers arrive. The gaps grow, so that few asks span a whole outage. */
+  async #series(line: Part): Promise<void> {
+    const keys = line.op === 'split' ? keysOfPart(line) : Array.from({ length: line.n! }, () => line.to!)
+    for (const [i, key] of keys.entries()) {
+      this.#call({ ...line, op: 'stream' }, key)
+      await this.#world.sleep(line.op === 'split' ? 1 : 1 + i * i)
     }
   }
 
@@ -222,13 +229,13 @@ export class Director {
       case 'drain':
         for (const all of node.outside(joinedOf).get(node)!.values()) void drain(all, name).catch(() => {})
         return world.sleep(1_000)
-      case 'split':
-        for (const key of keysOfPart(line)) {
-          this.#call({ ...line, op: 'ask' }, key)
-          await world.sleep(1)
-        }
     }
   }
+}
+
+/** Whether a turn belongs to work that ends, unlike cron alarms. */
+function isWork({ message }: Turn): boolean {
+  return message === null || (message.part !== LAST_READ && !has([message.part], 'cron', 'schedules'))
 }
 
 async function drain(all: Entities<Interpreted>, name: string): Promise<void> {

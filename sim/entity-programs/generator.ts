@@ -1,16 +1,18 @@
 import type { Random } from '@troupe/core'
-import { FAILURES, type Op, type Part, type Program } from './program.ts'
+import { FAILURES, has, type Op, type Part, type Program } from './program.ts'
 
 /** An operation, the percentage of programs that use it, and the values of its `n`. */
 type Feature = readonly [op: Op, percent: number, values?: readonly number[]]
 
 const DELAYS = [0, 5, 60, 400]
+/** More failures than a message of `ctx.tell` is tried. */
+const ALWAYS = 99
 const OUTAGES = [50, 400, 1_500]
 
 const SETTINGS: readonly Feature[] = [
   ['idleMs', 50, [1, 1, 100]],
   ['maxActive', 10, [1]],
-  ['shards', 25, [2]],
+  ['shards', 40, [2]],
   ['keep', 30, [1, 3]],
   ['schedules', 12],
   ['constant initial', 15],
@@ -22,6 +24,7 @@ const CALLS: readonly Feature[] = [
   ['hasty ask', 15, [20, 300]],
   ['ask with id', 30, [1, 2]],
   ['burst', 12, [8, 8, 70]],
+  ['stream', 50, [8, 20]],
   ['tell', 40],
   ['tell and stop', 15],
   ['follow', 25],
@@ -32,8 +35,8 @@ const FAULTS: readonly Feature[] = [
   ['crash', 25, OUTAGES],
   ['crash all', 8, OUTAGES],
   ['stop node', 15, OUTAGES],
-  ['pause', 10, [400, 1_500]],
-  ['isolate', 10, [400, 1_500]],
+  ['pause', 20, [400, 1_500]],
+  ['isolate', 20, [400, 1_500]],
   ['drain', 20],
   ['update', 15, [50]],
   ['break set-up', 8, [600]],
@@ -49,7 +52,7 @@ const STEPS: readonly Feature[] = [
   ['sleep', 40, [1, 30, 200]],
   ['settle', 30],
   ['unstash', 20],
-  ['ctx.tell', 50],
+  ['ctx.tell', 60],
   ['ctx.ask', 25],
   ['tell plain', 20],
   ['alarm', 35, DELAYS],
@@ -74,8 +77,7 @@ const ENDINGS: readonly Feature[] = [
   ['reply by timer', 25, DELAYS],
   ['reply by task', 20, DELAYS],
   ['stash', 20, DELAYS],
-  // A message of `ctx.tell` is given up before its 99th failure.
-  ['throw', 40, [1, 1, 1, 1, 2, 2, 99]],
+  ['throw', 40, [1, 1, 1, 1, 2, 2, ALWAYS]],
   ...FAILURES.slice(1).map((op): Feature => [op, op.startsWith('huge') ? 2 : 5, [1]]),
 ]
 
@@ -107,32 +109,34 @@ export function drawProgram(random: Random, nodes: number): Program {
   const drawn = some(FAULTS).filter(([op]) => op !== 'drain' || nodes > 3)
   const faults = drawn.filter(([op]) => op !== 'update' || !drawn.some(([other]) => other === 'drain'))
 
-  const partOf = ([op, , values]: Feature, depth: number): Part => ({
+  const partOf = ([op, , values]: Feature, depth: number, mayAlwaysFail = false): Part => ({
     op,
     ...(values !== undefined && { n: pick(values) }),
     ...(ADDRESSED.includes(op) && { to: pick(keys) }),
-    ...(WITH_BODY.includes(op) && { body: handler(depth + 1, op.endsWith('alarm')) }),
+    ...(WITH_BODY.includes(op) && { body: handler(depth + 1, mayAlwaysFail && !op.endsWith('alarm')) }),
     ...(op === 'task' && { body: stepsOf(only(IN_TASKS), depth + 1) }),
   })
 
-  const stepsOf = (features: readonly Feature[], depth: number): Part[] => {
+  const stepsOf = (features: readonly Feature[], depth: number, mayAlwaysFail = false): Part[] => {
     const count = depth > MAX_DEPTH ? 0 : random.below(4 - depth)
     const first: Part[] = chance(70) ? [{ op: 'write' }] : []
-    return [...first, ...Array.from({ length: count }, () => partOf(pick(features), depth))]
+    const tells = features.filter(([op]) => op === 'ctx.tell')
+    const step = (): Part => partOf(pick(tells.length > 0 && chance(25) ? tells : features), depth, mayAlwaysFail)
+    return [...first, ...Array.from({ length: count }, step)]
   }
 
-  const handler = (depth: number, isAlarm = false): Part[] => {
-    const body = stepsOf(steps, depth)
+  /** @param mayAlwaysFail false for an alarm, which is never given up, and for a series, which would take minutes */
+  const handler = (depth: number, mayAlwaysFail: boolean): Part[] => {
+    const body = stepsOf(steps, depth, mayAlwaysFail)
     if (endings.length === 0 || depth > MAX_DEPTH || !chance(35)) return body
-    const ending = partOf(pick(endings), depth)
-    // An alarm is never given up.
-    return [...body, isAlarm && ending.n === 99 ? { ...ending, n: 1 } : ending]
+    const ending = partOf(pick(endings), depth, mayAlwaysFail)
+    return [...body, !mayAlwaysFail && ending.n === ALWAYS ? { ...ending, n: 1 } : ending]
   }
 
   const call = (node: number): Part => {
     const part = { ...partOf(pick(chance(40) ? CALLS.slice(0, 1) : calls), 0), node, to: pick(keys) }
     if (part.op === 'follow') return part
-    return { ...part, body: part.op === 'burst' ? stepsOf(only(IN_BURSTS), 1) : handler(0) }
+    return { ...part, body: has([part], 'burst', 'stream') ? stepsOf(only(IN_BURSTS), 1) : handler(0, true) }
   }
 
   const program = some(SETTINGS).map((feature) => partOf(feature, 0))
@@ -142,10 +146,11 @@ export function drawProgram(random: Random, nodes: number): Program {
     const round = Array.from({ length: 1 + random.below(4) }, () => call(chance(75) ? node : anyNode()))
     if (chance(50) && faultsLeft-- > 0) {
       const fault = partOf(pick(faults), 0)
+      const aimed = { ...fault, ...(chance(60) ? { to: pick(round).to! } : { node: anyNode() }) }
       // A fault does most harm while requests are in flight.
-      if (fault.op === 'lose answers') round.unshift({ ...fault, node })
-      else if (chance(30)) round.unshift({ ...fault, node: anyNode() })
-      else round.push({ op: 'wait', n: pick([1, 4, 8, 15, 40]) }, { ...fault, node: anyNode() })
+      if (fault.op === 'lose answers' && chance(60)) round.unshift({ ...fault, node })
+      else if (chance(30)) round.unshift(aimed)
+      else round.push({ op: 'wait', n: pick([1, 4, 8, 15, 40]) }, aimed)
     }
     program.push(...round, { op: 'wait', n: chance(3) && nodes === 1 ? 20_000 : pick([2, 20, 100, 100, 600]) })
   }

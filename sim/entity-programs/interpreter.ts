@@ -29,6 +29,7 @@ export const PROTOCOLS: Readonly<Record<string, Protocol<Interpreted>>> = {
 
 /** The parts of a node that its entities use. */
 export interface Surroundings {
+  readonly name: string
   readonly journal: Journal
   /** Version 2 adds the message and alarm `runNew`, and stores the ids of turns negated. */
   readonly version: number
@@ -64,6 +65,7 @@ export function interpreter(type: string, node: Surroundings): Entity<Interprete
       journal.failedSetUps.push({ key, atMs: journal.clock.now() })
       throw new Error(BROKEN_SET_UP)
     }
+    journal.owners.set(key, node.name)
     const initial = has(journal.program, 'constant initial') ? constant : { writes: [], pad: null }
     return new Life(ctx, node, key, initial).handlers()
   })
@@ -334,16 +336,19 @@ class Life {
   }
 
   /** Throws, or has an effect that the entity cannot save. */
-  #fail(turn: Turn, { op }: Part): void {
+  #fail(turn: Turn, { op }: Part): unknown {
     const ctx = this.#ctx
     const bad = op.startsWith('huge') ? new Uint8Array(HUGE_BYTES) : (): void => {}
     const id = turn.message!.id
     turn.end = 'failure'
     this.#isOver = true
-    // After `forget` there is nothing to save.
-    if (op === 'throw' || has(turn.message!.part.body!, 'forget')) throw new Error(`thrown in turn ${turn.id}`)
+    // After `forget` there is nothing to save, and an answer without an asker is not encoded.
+    const isHarmless = op.endsWith('answer') ? ctx.remainingMs === null : has(turn.message!.part.body!, 'forget')
+    if (op === 'throw' || isHarmless) throw new Error(`thrown in turn ${turn.id}`)
+    if (op.endsWith('answer')) return { turn: turn.id, bad }
     if (op.endsWith('state')) this.#change({ turn: turn.id, pad: bad })
     else if (op.endsWith('alarm')) ctx.alarm('run', { afterMs: 60_000 }, { id, extra: bad })
     else ctx.tell(this.#refOf(this.#key), 'run', { id, extra: op === 'huge message' ? bad : this.#node.plain })
+    return undefined
   }
 }

@@ -4,7 +4,7 @@ import { type Complaint, hasEffects, historyOf, replay, type Snapshot, viewOf } 
 import { FAULTS, has, keysOf, type Op } from './program.ts'
 
 /** Calls of a node that take effect in their order. */
-const CALLS: readonly Op[] = ['ask', 'hasty ask', 'ask with id', 'burst', 'tell', 'tell and stop']
+const CALLS: readonly Op[] = ['ask', 'hasty ask', 'ask with id', 'burst', 'stream', 'tell', 'tell and stop']
 /** Messages that leave only after the commit of their turn. */
 const GATED: readonly Op[] = ['ctx.tell', 'tell plain', 'forward']
 /** Steps that keep an entity in memory until they have run. */
@@ -141,7 +141,7 @@ class Judge {
     const { kind, turn, error, atMs } = outcome
     const { part, from, to } = message
     if (typeof from !== 'string' && from.key === to)
-      return kind === 'answer' || atMs > message.atMs + TRAVEL_MS ? 'E12 An entity is an actor: a self-ask waits' : null
+      return kind === 'not-sent' ? null : 'E12 An entity is an actor: a self-ask is sent'
     const chain = this.#repetitions(message).flatMap(forwardsOf)
     const turns = chain.flatMap((each) => each.turns)
     if (turn !== undefined) {
@@ -149,9 +149,7 @@ class Judge {
       if (!isSettled && !turns.includes(turn)) return 'E3 Once: an asker gets the outcome of another request'
       const ends =
         kind === 'answer' ? (isSettled ? ['answer', 'refusal', 'later'] : ['answer']) : ['refusal', 'failure']
-      if (
-        !(ends.includes(turn.end) || (isSettled && turn.end === 'stash'))
-      )
+      if (!(ends.includes(turn.end) || (isSettled && turn.end === 'stash')))
         return 'E2 Atomic: an outcome differs from the end of its turn'
       if (turn.end !== 'failure' || turn.message !== message) return null
     } else if (kind === 'answer') return 'E3 Once: an asker gets an answer that no turn gave'

@@ -1,10 +1,10 @@
 /** Options that hold for a whole run. */
 export type Setting = 'idleMs' | 'maxActive' | 'shards' | 'keep' | 'schedules' | 'constant initial' | 'reuse payloads'
 
-/** Calls of a node. `n` is the timeout of a hasty ask, the id of an ask, or the size of a burst. */
-export type Call = 'ask' | 'hasty ask' | 'ask with id' | 'burst' | 'tell' | 'tell and stop' | 'follow'
+/** Calls of a node. `n` is the timeout of a hasty ask, the id of an ask, or the number of asks in a burst or stream. */
+export type Call = 'ask' | 'hasty ask' | 'ask with id' | 'burst' | 'stream' | 'tell' | 'tell and stop' | 'follow'
 
-/** Each fault heals after `n` ms, while the next lines run. */
+/** A fault hits a node, or else the owner of an entity. It heals after `n` ms, while the next lines run. */
 export const FAULTS = [
   'lose answers',
   'crash',
@@ -42,6 +42,7 @@ export const FAILURES = [
   'huge alarm',
   'plain ref in message',
   'huge message',
+  'function in answer',
 ] as const
 
 /** Steps that send their body to the entity itself after `n` ms. */
