@@ -10,6 +10,7 @@ import { delivery } from '../scenarios/delivery.ts'
 import { discovery } from '../scenarios/discovery.ts'
 import { distributedCaches } from '../scenarios/distributed-caches.ts'
 import { endings } from '../scenarios/endings.ts'
+import { entityPrograms } from '../scenarios/entity-programs.ts'
 import { hostileFrames } from '../scenarios/hostile-frames.ts'
 import { keyspaceMemory } from '../scenarios/keyspace-memory.ts'
 import { mailboxes } from '../scenarios/mailboxes.ts'
@@ -32,6 +33,7 @@ import { systemMessages } from '../scenarios/system-messages.ts'
 import { startDesk } from '../workloads/keyspace-desk.ts'
 import { paxosRegisters } from '../workloads/paxos-registers.ts'
 import { replicatedList } from '../workloads/replicated-list.ts'
+import { earlyAcknowledgements, ignoredFences, restampedMessages } from './faulty-entities.ts'
 import {
   faultyClock,
   faultyHandlers,
@@ -292,6 +294,12 @@ export const catalogue: readonly Mutant[] = [
     scenario: keyspaceMemory.name,
     planted: { ...keyspaceMemory, start: (node) => startDesk(node, null, hasty) },
   },
+  // Entities: an answer leaves only after the save of its turn.
+  mutant('reply-before-the-save', entityPrograms, earlyAcknowledgements),
+  // Entities: only the latest owner of a shard can save.
+  mutant('old-fence', entityPrograms, ignoredFences),
+  // Entities: a message of `ctx.tell` takes effect once.
+  mutant('outbox-delivers-twice', entityPrograms, restampedMessages),
   // Paxos: an acceptor remembers its promises after a crash.
   {
     name: 'acceptors-forget',

@@ -1,4 +1,5 @@
 import {
+  type Context,
   type Disk,
   type DiskFile,
   keepMajority,
@@ -131,14 +132,16 @@ export function faultySupervision(change: (supervision: Supervision) => () => Su
 }
 
 /** Replaces some message handlers. @param change returns replacements for the handlers of each incarnation */
-export function faultyHandlers(change: (handlers: AnyProtocol) => Partial<AnyProtocol>): FaultyParts {
+export function faultyHandlers(
+  change: (handlers: AnyProtocol, context: Context<AnyProtocol>) => Partial<AnyProtocol>,
+): FaultyParts {
   return {
     actor: (actor): AnyActor => ({
       ...actor,
       setup(context, args) {
         const handlers = actor.setup(context, args) as AnyProtocol
         // In place, because the handlers may be an instance of a class.
-        return Object.assign(handlers, change(handlers))
+        return Object.assign(handlers, change(handlers, context))
       },
     }),
   }

@@ -1,0 +1,46 @@
+import type { Context } from '@troupe/core'
+import type { EntityRequest } from '../../packages/data/src/entities/messages.ts'
+import type { RowOperation } from '../../packages/data/src/rows/operations.ts'
+import { faultyHandlers } from './faulty-parts.ts'
+import type { AnyProtocol, FaultyParts } from './planting.ts'
+
+type Write = Extract<RowOperation, { readonly kind: 'write' }>
+
+/** Replaces the fenced writes of Raft clients. @param change gets the correct handler as `write` */
+function faultyWrites(
+  change: (operation: Write, write: (operation: Write) => unknown, ctx: Context<AnyProtocol>) => unknown,
+): FaultyParts {
+  return faultyHandlers(({ write, staleRead }, ctx) => {
+    if (write === undefined || staleRead === undefined) return {}
+    const isFenced = (operation: unknown): operation is Write => (operation as Write).fence !== undefined
+    return { write: (operation) => (isFenced(operation) ? change(operation, write, ctx) : write(operation)) }
+  })
+}
+
+/** Shards acknowledge a write when it begins. */
+export const earlyAcknowledgements: FaultyParts = faultyWrites((operation, write, ctx) => {
+  ctx.reply().resolve(operation.batches.map(() => ({ revision: 1 })))
+  return write(withoutRevisions(operation))
+})
+
+/** Shards accept a write with any fence. The revision of a row would stop most of these, so they ignore that too. */
+export const ignoredFences: FaultyParts = faultyWrites(({ fence: _, ...operation }, write) =>
+  write(withoutRevisions(operation)),
+)
+
+/** A message of an outbox gets a new stamp each time it is sent, so its receiver does not recognize a repetition. */
+export const restampedMessages: FaultyParts = faultyHandlers(({ $request, $claims }, ctx) => {
+  if ($request === undefined || $claims === undefined) return {}
+  let count = 0
+  return {
+    $request: (request) => {
+      const source = (request as EntityRequest)[13]
+      if (!Array.isArray(source)) return $request(request)
+      return $request((request as unknown[]).with(13, source.with(4, [ctx.clock.wall(), 0, ++count])))
+    },
+  }
+})
+
+function withoutRevisions(write: Write): Write {
+  return { ...write, batches: write.batches.map((batch) => batch.map(({ revision: _, ...row }) => row)) }
+}
