@@ -339,6 +339,7 @@ class Life {
   #fail(turn: Turn, { op }: Part): unknown {
     const ctx = this.#ctx
     const bad = op.startsWith('huge') ? new Uint8Array(HUGE_BYTES) : (): void => {}
+    const extra = op.startsWith('plain ref') ? this.#node.plain : bad
     const id = turn.message!.id
     turn.end = 'failure'
     this.#isOver = true
@@ -347,8 +348,8 @@ class Life {
     if (op === 'throw' || isHarmless) throw new Error(`thrown in turn ${turn.id}`)
     if (op.endsWith('answer')) return { turn: turn.id, bad }
     if (op.endsWith('state')) this.#change({ turn: turn.id, pad: bad })
-    else if (op.endsWith('alarm')) ctx.alarm('run', { afterMs: 60_000 }, { id, extra: bad })
-    else ctx.tell(this.#refOf(this.#key), 'run', { id, extra: op === 'huge message' ? bad : this.#node.plain })
+    else if (op.endsWith('alarm')) ctx.alarm('run', { afterMs: 60_000 }, { id, extra })
+    else ctx.tell(this.#refOf(this.#key), 'run', { id, extra })
     return undefined
   }
 }

@@ -40,7 +40,7 @@ export const FAILURES = [
   'huge state',
   'function in alarm',
   'huge alarm',
-  'plain ref in message',
+  'plain ref in alarm',
   'huge message',
   'function in answer',
 ] as const
