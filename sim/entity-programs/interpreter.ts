@@ -93,6 +93,8 @@ class Life {
   readonly #deferred = new Map<Message, Deferred<Answer>>()
   readonly #intervals = new Map<Message, { cancel(): void }>()
   #running: Turn | null = null
+  /** When an asynchronous handler last returned. Its turn ends a few promise jobs later. */
+  #returnedMs = -1
   /** Number of calls of `ctx.become`. */
   #behaviour = 0
   /** Whether a turn has failed, or called `forget` or `stop`. */
@@ -191,6 +193,7 @@ class Life {
       if (waiting instanceof Promise) return waiting.then(() => this.#handle(turn, i + 1, answer))
     }
     this.#running = null
+    if (from > 0) this.#returnedMs = this.#journal.clock.now()
     this.#isOver ||= has(steps, 'forget', 'stop')
     turn.end = 'answer'
     return (this.#end(turn, message, steps.at(-1)) ?? { ...answer, writes: this.#writes() }) as Answer
@@ -276,6 +279,8 @@ class Life {
     this.#journal.tasks.push(task)
     this.#ctx.task(async () => {
       await this.#ctx.sleep(delayMs)
+      // In that gap the journal could not tell which turn the work belongs to.
+      while (this.#returnedMs === this.#journal.clock.now()) await this.#ctx.sleep(1)
       task.hasRun = true
       if (!this.#isOver) work()
     })
