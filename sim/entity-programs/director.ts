@@ -6,7 +6,7 @@ import { type Interpreted, interpreter, type Payload, PROTOCOLS, withPayload } f
 import { type Follower, type Journal, journalOf, type Turn } from './journal.ts'
 import { judge } from './judge.ts'
 import type { Complaint } from './model.ts'
-import { FAULTS, has, keysOf, keysOfPart, type Part, type Program, settingOf } from './program.ts'
+import { FAULTS, has, keysOf, keysOfPart, type Part, type Program, SPLIT_BYTES, settingOf } from './program.ts'
 
 /** Long enough for all faults of a program, in ms. */
 const PATIENT_MS = 30_000
@@ -40,6 +40,7 @@ function joinEntities(node: SimulatedNode): void {
     shards: settingOf(program, 'shards') ?? 1,
     idleMs: settingOf(program, 'idleMs') ?? 3_600_000,
     maxActive: settingOf(program, 'maxActive') ?? 1_000,
+    ...(has(program, 'split') && { maxShardBytes: SPLIT_BYTES }),
     ...(program.some((line) => line.op !== 'split' && has([line], ...FAULTS)) && { disk: node.disk }),
   }
   const types = [...new Set(keysOf(program).map(typeOf))]

@@ -1,5 +1,5 @@
 import type { Random } from '@troupe/core'
-import { FAILURES, has, type Op, type Part, type Program } from './program.ts'
+import { FAILURES, has, type Op, type Part, type Program, SPLIT_BYTES } from './program.ts'
 
 /** An operation, the percentage of programs that use it, and the values of its `n`. */
 type Feature = readonly [op: Op, percent: number, values?: readonly number[]]
@@ -154,10 +154,9 @@ export function drawProgram(random: Random, nodes: number): Program {
     }
     program.push(...round, { op: 'wait', n: chance(3) && nodes === 1 ? 20_000 : pick([2, 20, 100, 100, 600]) })
   }
-  // A split takes 64 MiB, so it is rare, and only on a single node.
-  if (chance(2) && nodes === 1) {
+  if (chance(10)) {
     const alarm: Part = { op: 'alarm', n: pick([1_000, 8_000]), body: [{ op: pick(['write', 'forget'] as const) }] }
-    const body: Part[] = [{ op: 'pad', n: 1_000_000 }, ...stepsOf(only(IN_BURSTS), 1), alarm]
+    const body: Part[] = [{ op: 'pad', n: SPLIT_BYTES / 8 }, ...stepsOf(only(IN_BURSTS), 1), alarm]
     // The next lines run at about the time of the split.
     const pause: Part = { op: 'wait', n: 200 * random.below(15) }
     program.splice(random.below(program.length), 0, { op: 'split', to: pick(keys), body }, pause)

@@ -1,7 +1,7 @@
 import { BROKEN_SET_UP } from './interpreter.ts'
 import type { Follower, Journal, Message, Outcome, Turn } from './journal.ts'
 import { type Complaint, hasEffects, historyOf, replay, type Snapshot, viewOf } from './model.ts'
-import { FAULTS, has, keysOf, type Op } from './program.ts'
+import { FAILURES, FAULTS, has, keysOf, type Op } from './program.ts'
 
 /** Calls of a node that take effect in their order. */
 const CALLS: readonly Op[] = ['ask', 'hasty ask', 'ask with id', 'burst', 'stream', 'tell', 'tell and stop']
@@ -198,7 +198,9 @@ class Judge {
     if (part.op === 'tell plain')
       return message.received === 0 && this.#isCalm(to) ? 'E5 Outbox: a message to a plain actor is lost' : null
     if (part.op !== 'ctx.tell') return null
-    const isGivenUp = turns.filter(({ end }) => end === 'failure').length >= 8
+    // A value that is too large or has no encoding is not tried again.
+    const hasBadValue = part.body?.some(({ op }) => op !== 'throw' && FAILURES.some((failure) => failure === op))
+    const isGivenUp = turns.filter(({ end }) => end === 'failure').length >= (hasBadValue === true ? 1 : 8)
     if (!isHandled && !isGivenUp) return 'E5 Outbox: a message is lost'
     const isUndelivered = !isHandled || turns.at(-1)?.end === 'refusal'
     return isUndelivered && !isDeadLetter && this.#isCalm(to) ? 'E5 Outbox: a dead letter is not reported' : null

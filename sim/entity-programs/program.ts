@@ -94,10 +94,13 @@ export function keysOf(program: Program): string[] {
   return [...new Set(partsOf(program).flatMap(keysOfPart))].sort()
 }
 
-/** A split asks enough keys for their states of 1 MB to exceed the size of a shard. */
+/** The size of a shard in a program with a split. */
+export const SPLIT_BYTES = 40_000
+
+/** A split asks enough keys for their states to exceed the size of a shard. Shards merge again when those are forgotten. */
 export function keysOfPart({ op, to }: Part): string[] {
   if (to === undefined) return []
-  return op === 'split' ? Array.from({ length: 70 }, (_, i) => `${to}${i}`) : [to]
+  return op === 'split' ? Array.from({ length: 12 }, (_, i) => `${to}${i}`) : [to]
 }
 
 /** Whether the set-up of an entity declares cron alarms. With the many keys of a split, they would make a run slow. */

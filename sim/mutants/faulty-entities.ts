@@ -36,7 +36,7 @@ export const restampedMessages: FaultyParts = faultyHandlers(({ $request, $claim
     $request: (request) => {
       const source = (request as EntityRequest)[13]
       if (!Array.isArray(source)) return $request(request)
-      return $request((request as unknown[]).with(13, source.with(4, [ctx.clock.wall(), 0, ++count])))
+      return $request((request as unknown[]).with(13, source.with(5, [ctx.clock.wall(), 0, ++count])))
     },
   }
 })
