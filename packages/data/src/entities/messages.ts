@@ -82,6 +82,8 @@ export type Source = readonly [
   /** The key of the sender. */
   key: string,
   stamp: Stamp,
+  /** Whether an earlier claim has saved it, perhaps with another program. */
+  isInherited: boolean,
 ]
 
 export type FollowRequest = readonly [

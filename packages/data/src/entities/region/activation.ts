@@ -250,10 +250,10 @@ export class Activation {
     const { name: message, failures } = delivery
     const why: DeadLetterReason = reason === 'unhandled' ? reason : 'rejected'
     const after = failures > 1 ? ` after ${failures} attempts` : ''
-    region.warn(
-      `"${message}" from ${delivery.from ?? 'the stash'} to ${this.path} is a dead letter${after}: ${cause.message}`,
-      `rejected ${message}`,
-    )
+    const line = `"${message}" from ${delivery.from ?? 'the stash'} to ${this.path} is a dead letter${after}: ${cause.message}`
+    // A program may refuse many on purpose. Each of the others is a loss.
+    if (failures === 0) region.warn(line, `rejected ${message}`)
+    else region.types.system.log.warn(line)
     region.types.carrier.deadLetter({
       reason: why,
       target: this.path,

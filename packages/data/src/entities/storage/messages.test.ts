@@ -295,6 +295,27 @@ test('a refused message and one that keeps failing are dead letters, and later o
   )
 })
 
+test('a durable message without a handler is a dead letter, unless its program was rolled back (E5)', async (t) => {
+  let isNew = true
+  const more = (ctx, state) => ({
+    relay: (name) => ctx.tell(ctx.entity(List, 'y'), name, name),
+    ...(isNew && { added: (item) => ctx.sleep(1_000).then(() => state.items.push(item)) }),
+  })
+  const cluster = await EntityCluster.start({ list: list(more) })
+  for (const name of ['mistyped', 'push']) await cluster.ask('x', 'relay', name)
+  await cluster.world.advance(70_000)
+  await cluster.ask('x', 'relay', 'added')
+  isNew = false
+  await cluster.restart()
+  await cluster.world.advance(100_000)
+  t.regex(cluster.log.join(), /the message "added" of \/entities\/list\/y waits/)
+  isNew = true
+  await cluster.restart()
+  await cluster.world.advance(3_000)
+  t.deepEqual(await cluster.ask('y', 'read'), ['push', 'added'])
+  t.deepEqual(cluster.deadLetters, ['unhandled mistyped /entities/list/y'])
+})
+
 test('a stashed message of ctx.tell outlives a restart (E5)', async (t) => {
   const gated = (ctx, state) => ({
     push: (item) => (state.isOpen ? state.items.push(item) : ctx.stash()),

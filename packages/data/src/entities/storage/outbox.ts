@@ -184,7 +184,7 @@ export class Outbox {
       channel.sentBytes += message.payload.length
       const position = positionOf(sender)
       const { from, to } = shard.spans.find((span) => isIn(span, position)) as Span
-      const source: Source = [type, shard.region.claims.storage, from, to, sender, stamp]
+      const source: Source = [type, shard.region.claims.storage, from, to, sender, stamp, stamp[0] !== shard.fence]
       router.deliver(message, message.trace, source, this.#courierOf(entry))
     }
   }

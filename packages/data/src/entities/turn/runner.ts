@@ -8,7 +8,7 @@ import { type Failure, failureOf } from '../storage/outcome.ts'
 import type { Life } from './life.ts'
 import { attemptsAfter } from './limits.ts'
 
-/** Attempts of a durable message for which no node has a handler: about a minute, in which a node with a newer program may come back. */
+/** Attempts of a durable message for which no node has a handler: about a minute. */
 const MAX_UNHANDLED = 13
 const MIN_DELAY_MS = 100
 const MAX_DELAY_MS = 10_000
@@ -184,12 +184,14 @@ export class Runner {
     }
     const giveUp = (): void => {
       message.failures++
-      if (message instanceof Ring) {
-        shard.region.warn(`the alarm "${message.name}" of ${path} waits: no node has its handler`, message.name)
+      const isDurable = message instanceof Ring || message instanceof Delivery
+      if (!isDurable) activation.fail(message, failure)
+      else if (message instanceof Delivery && (isKnown || this.#isMistake(message))) activation.settle(message, failure)
+      else {
+        const what = `the ${message instanceof Ring ? 'alarm' : 'message'} "${message.name}" of ${path}`
+        shard.region.warn(`${what} waits: no node has its handler, so deploy a program that has one`, message.name)
         this.#retry(message)
-      } else if (!(message instanceof Delivery)) activation.fail(message, failure)
-      else if (!isKnown && message.failures < MAX_UNHANDLED) this.#retry(message)
-      else activation.settle(message, failure)
+      }
     }
     if (isKnown || !shard.region.hasPeers) {
       giveUp()
@@ -205,6 +207,13 @@ export class Runner {
       else giveUp()
       this.resume()
     })
+  }
+
+  /** Whether a message has long had no handler, although the program that has sent it still runs. Otherwise it may come back. */
+  #isMistake({ failures, source, address }: Delivery): boolean {
+    if (failures < MAX_UNHANDLED || source === null || address === null) return false
+    const [, , , , , , isInherited] = source
+    return !isInherited && this.activation.shard.region.router.regionOf(address.stream.client) !== undefined
   }
 
   /** Gives a message another turn later. The next ones of its sender wait. */
