@@ -11,7 +11,7 @@ import type { DeadLetter } from '../actor/dead-letter.ts'
 import { wrongName } from '../actor/protocol.ts'
 import type { AnyRef } from '../actor/ref.ts'
 import { ActorTimer } from '../actor/timer.ts'
-import { DataCodec } from '../codec/cbor.ts'
+import { DataCodec, type ResolveRef } from '../codec/cbor.ts'
 import { MalformedFrameError } from '../errors.ts'
 import type { ActorSystem } from './actor-system.ts'
 import type { LocalSystem } from './local-system.ts'
@@ -23,6 +23,7 @@ import { localOf } from './observation.ts'
  */
 export class Carrier {
   readonly #system: LocalSystem
+  readonly #refTo: ResolveRef = (parts) => this.#system.refTo(parts)
   /** Encodes what outlives all nodes: data, and cluster refs. */
   readonly storedCodec: DataCodec
 
@@ -49,7 +50,7 @@ export class Carrier {
   }
 
   decode(bytes: Uint8Array): unknown {
-    return this.#system.cbor.decode(bytes, (parts) => this.#system.refTo(parts))
+    return this.#system.cbor.decode(bytes, this.#refTo)
   }
 
   /**

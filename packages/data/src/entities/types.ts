@@ -57,8 +57,8 @@ export class EntityTypes {
   }
 
   decode(bytes: Uint8Array): unknown {
-    // Byte strings of the value are views of what is decoded, and their user may change them.
-    return this.carrier.decode(bytes.slice())
+    // Byte strings of the value are views of what is decoded, and their user may change them. CBOR's integers begin below 0x40.
+    return this.carrier.decode(bytes[0]! < 0x40 ? bytes : bytes.slice())
   }
 }
 

@@ -97,8 +97,11 @@ export class OutputGate {
     const write = this.#first
     assert(write !== null, 'only an entity with a write is saved')
     if (write.entries === null) this.#seal(write)
-    write.changes[0] = { ...write.changes[0]!, revision: this.#row.revision }
-    return write.changes.slice()
+    const { key, value, expiresAtMs } = write.changes[0]!
+    const { revision } = this.#row
+    const batch = write.changes.slice()
+    batch[0] = expiresAtMs === undefined ? { key, value, revision } : { key, value, revision, expiresAtMs }
+    return batch
   }
 
   saved(revision: number): void {
