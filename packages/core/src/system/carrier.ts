@@ -82,7 +82,7 @@ export class Carrier {
     if (signal !== undefined) ask.listen(signal)
     if (ask.settled) return answer
     if (!(ask instanceof NestedAsk) || ask.asker.path !== target.path) send(ask)
-    // Only a handler that goes on waits for itself: one that ends may have piped the answer.
+    // Only a pending handler waits for itself: one that has ended may have piped the answer.
     else
       timers.after(0, () => {
         if (ask.asker.pendingTurn === ask.turn) ask.giveUp('self-ask', SELF_ASK)
@@ -147,7 +147,7 @@ class CarriedTarget implements Asked {
   }
 }
 
-/** What a package may know about an actor that it has spawned on this node. */
+/** The internal state of a local actor, for the package that has spawned it. */
 export interface SpawnedActor {
   /** Takes over the answer to the current message, like `ctx.reply`. The caller has to end the ask, also when the actor stops. */
   takeOrigin(ref: AnyRef): Origin | null

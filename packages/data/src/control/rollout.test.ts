@@ -7,7 +7,7 @@ import type { HostHealth } from '../host/host.ts'
 import { type Keyspace, type KeyspaceOptions, KeyspaceUnavailableError, keyspace } from '../index.ts'
 import type { KeyspaceStatus } from './status.ts'
 
-/** What a node runs. */
+/** The program of a node. */
 interface Release {
   readonly keyspaces: readonly string[]
   readonly appVersion?: string

@@ -72,7 +72,7 @@ export const TELL = 1
 /** The place of a message among all that an entity ever saves in its outbox. Compared field by field. */
 export type Stamp = readonly [fence: number, shard: number, number: number]
 
-/** Where a durable message comes from. All messages of that span to the same receiver arrive in the order of their stamps. */
+/** The origin of a durable message. All messages of that span to the same receiver arrive in the order of their stamps. */
 export type Source = readonly [
   type: string,
   /** Stamps begin again with each storage of the type: after a restart without a disk, say. */

@@ -149,7 +149,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     return this.actor.pathOf?.(this.options.args as never) ?? this.place
   }
 
-  /** Where it stands in the tree. That is its path, unless its definition has `pathOf`. */
+  /** The position of the actor in the tree. It equals the path, unless its definition has `pathOf`. */
   get place(): string {
     return this.parent === null ? this.name : `${this.parent.place}/${this.name}`
   }

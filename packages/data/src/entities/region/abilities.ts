@@ -4,7 +4,7 @@ import { handlerOf } from '../turn/life.ts'
 import type { EntityTypes } from '../types.ts'
 import { copyOf } from '../values.ts'
 
-/** What the program of a node lacks to run an entity: a handler, a version of the state, or another type of entities. */
+/** A requirement of an entity that the program of a node lacks: a handler, a version of the state, or another type of entities. */
 export type Need = { readonly handler: string } | { readonly stateVersion: number } | { readonly type: string }
 
 /** Whether the program of this node has what an entity needs. */
@@ -17,7 +17,8 @@ export function canRun(definition: Entity<never>, types: EntityTypes, key: strin
   } catch {
     return false
   } finally {
-    for (const cleanUp of trial.cleanUps.reverse()) (async () => cleanUp())().catch(() => {})
+    const report = (error: unknown): void => types.system.log.error(`a clean-up of the entity "${key}" failed`, error)
+    for (const cleanUp of trial.cleanUps.reverse()) (async () => cleanUp())().catch(report)
   }
 }
 

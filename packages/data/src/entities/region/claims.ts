@@ -88,6 +88,7 @@ export class Claims implements ShardListener {
     const region = this.#region
     if (region.isStopping || !this.#spans.has(number) || this.runs(number)) return
     this.#claiming.add(number)
+    // The client of the storage logs an outage, and the claim is repeated.
     const shard = await ClaimedShard.claim(region, number).catch(() => null)
     this.#claiming.delete(number)
     if (shard === null) return this.#claimSoon(number, RETRY_MS)

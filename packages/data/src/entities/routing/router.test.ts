@@ -1,4 +1,4 @@
-// What a rolling update from the first release needs. Its nodes are played by actors that know its messages only.
+// Tests of a rolling update from the first release. Actors that know only its messages stand in for its nodes.
 import { actor, DataCodec } from '@troupe/core'
 import test from 'ava'
 import { EntityCluster } from '../../testing/entity-cluster.ts'
