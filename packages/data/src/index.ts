@@ -45,14 +45,14 @@ export {
   type PutOptions,
   type WatchOptions,
 } from './keyspace.ts'
-export { byHash, byRange, type Partition } from './partition/partition.ts'
 export { type ConsensusOptions, consensus } from './replication/consensus.ts'
 export type { MergeConflict } from './replication/multi-writer/machine.ts'
 export { counters, lastWriter, type MergeRule, sets, type Written } from './replication/multi-writer/merge.ts'
 export { type MultiWriterOptions, multiWriter } from './replication/multi-writer.ts'
 export { asynchronous, type PrimaryBackupOptions, primaryBackup, synchronous } from './replication/primary-backup.ts'
 export type { CopyOptions, GroupClient, Replication, RowsClient, RowsCopyOptions } from './replication/replication.ts'
-export type { Ballot, Validator } from './replication/voting/copy.ts'
+export type { Ballot, Validator } from './replication/voting/replica.ts'
 export { type VotingReplicationOptions, voting } from './replication/voting.ts'
 export type { Listing, Span } from './rows/operations.ts'
+export { byHash, byRange, type Partition } from './rows/partition.ts'
 export type { RowStore, RowTables, Table } from './rows/table.ts'

@@ -13,7 +13,7 @@ import Keyv from 'keyv'
 import { isSlow, slowTest } from '../../../scripts/slow-suite.ts'
 import { hasSmallDisks, withSmallDisk } from '../../../scripts/small-disk.ts'
 import { type LedShard, togetherMoves } from './control/leads.ts'
-import { type PlanOptions, placed } from './control/plan.ts'
+import { type PlanOptions, placed } from './control/placement.ts'
 import { type Copy, firstMap, type Group, type ShardMap } from './control/shard-map.ts'
 import { statusOf } from './control/status.ts'
 import {

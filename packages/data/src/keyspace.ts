@@ -9,6 +9,7 @@ import {
 } from '@troupe/core'
 import { promiseAnswer, statusParts } from '@troupe/core/internal'
 import { keyspaceClient } from './client/client.ts'
+import { Turns } from './client/key-lock.ts'
 import type {
   ColumnValue,
   DeleteRequest,
@@ -19,16 +20,15 @@ import type {
   Row,
   Versioned,
 } from './client/protocol.ts'
-import { Turns } from './client/turns.ts'
 import { type KeyChange, type WatchRequest, watcher } from './client/watch.ts'
 import type { LeaderOptions } from './control/leader-placement.ts'
 import type { ShardMap } from './control/shard-map.ts'
 import type { KeyspaceStatus } from './control/status.ts'
 import { isTimeout, noAnswer, RevisionConflictError, reasonOf, told } from './errors.ts'
 import { type DrainRequest, type Host, host } from './host/host.ts'
-import { byHash, type Partition } from './partition/partition.ts'
 import { consensus } from './replication/consensus.ts'
 import type { Replication } from './replication/replication.ts'
+import { byHash, type Partition } from './rows/partition.ts'
 import type { RowStore } from './rows/table.ts'
 
 export interface KeyspaceOptions {

@@ -23,7 +23,6 @@ import {
   RevisionConflictError,
   WriteRejectedError,
 } from '../errors.ts'
-import type { Partition } from '../partition/partition.ts'
 import type { GroupClient, Replication } from '../replication/replication.ts'
 import { isExpired } from '../rows/machine.ts'
 import type {
@@ -39,6 +38,7 @@ import type {
   RowResult,
   StoredRow,
 } from '../rows/operations.ts'
+import type { Partition } from '../rows/partition.ts'
 import { checkKey, encodedValue, FRONT_SPARE } from './limits.ts'
 import { ALL_POSITIONS, firstShardOf, type MergedPage, mergedPage, orderedPage, shardsIn } from './pages.ts'
 import type {

@@ -10,7 +10,7 @@ import {
 } from '@troupe/core'
 import type { ShardMap } from '../control/shard-map.ts'
 import { type Host, hostProtocol } from '../host/host.ts'
-import { type HostMessages, type Met, Others } from '../host/others.ts'
+import { type HostMessages, type Met, Others } from '../host/peers.ts'
 import type { ChangeRecord, Listing, Page, StoredRow } from '../rows/operations.ts'
 
 /** A change of a key. */

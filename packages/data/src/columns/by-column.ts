@@ -12,8 +12,8 @@ import type {
   Versioned,
 } from '../client/protocol.ts'
 import { KeyspaceLimitError } from '../errors.ts'
-import { evenStarts, hashOf, type Partition } from '../partition/partition.ts'
 import type { Listing } from '../rows/operations.ts'
+import { evenStarts, hashOf, type Partition } from '../rows/partition.ts'
 import { type Cell, cellKey, cellPosition, isCellKey, type Place, placeKey, rowKeyOf } from './cells.ts'
 import { type Front, frontActor } from './front.ts'
 import { type BatchedChange, isSettled, MovingRows, type NewRow, rowOf } from './moving-rows.ts'

@@ -11,7 +11,7 @@ import type {
   Versioned,
 } from '../client/protocol.ts'
 import { KeyspaceLimitError, RevisionConflictError } from '../errors.ts'
-import { evenStarts, hashOf, type Partition } from '../partition/partition.ts'
+import { evenStarts, hashOf, type Partition } from '../rows/partition.ts'
 import { type Front, frontActor } from './front.ts'
 import { behind, restOf, StoredValues, storedListing } from './stored-values.ts'
 

@@ -1,5 +1,5 @@
 import { type ActorSystem, type Extension, extension, type Member } from '@troupe/core'
-import { type Candidate, isMajority } from './founding.ts'
+import { type Candidate, isMajority } from './bootstrap.ts'
 import type { ShardMap } from './shard-map.ts'
 
 /*

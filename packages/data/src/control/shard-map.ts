@@ -1,7 +1,7 @@
 import type { GroupView, RaftMachine } from '@troupe/strategies/consensus'
-import type { Partition } from '../partition/partition.ts'
 import type { Replication } from '../replication/replication.ts'
 import type { Span } from '../rows/operations.ts'
+import type { Partition } from '../rows/partition.ts'
 
 /** Where everything lies: an immutable value that the control group replicates. */
 export interface ShardMap {

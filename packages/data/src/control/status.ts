@@ -1,5 +1,5 @@
 import type { Replication } from '../replication/replication.ts'
-import { controlCopies } from './plan.ts'
+import { controlCopies } from './placement.ts'
 import { type Copy, type Group, groupsOf, type ShardMap } from './shard-map.ts'
 
 /** A keyspace as one node sees it. */

@@ -13,14 +13,12 @@ import {
   type Ref,
   relayed,
 } from '@troupe/core'
-import { Conductor, type ConductorOptions, type Nodes } from '../control/conductor.ts'
+import { type Candidate, foundersOf, isMajority, replaces } from '../control/bootstrap.ts'
 import { type ControlClient, ControlledViews, changeMap } from '../control/control-group.ts'
-import { type Candidate, foundersOf, isMajority, replaces } from '../control/founding.ts'
+import { Conductor, type ConductorOptions, type Nodes } from '../control/controller.ts'
 import { type Holder, type LeaderOptions, LeaderPlacement } from '../control/leader-placement.ts'
 import type { LedShard } from '../control/leads.ts'
-import { NodeRecordFile } from '../control/node-record.ts'
 import type { ShardLoad } from '../control/resize.ts'
-import { Resizer, type ResizerOptions } from '../control/resizer.ts'
 import { Rollout } from '../control/rollout.ts'
 import {
   areSame,
@@ -33,12 +31,14 @@ import {
   type Terms,
   termsOf,
 } from '../control/shard-map.ts'
+import { Resizer, type ResizerOptions } from '../control/split-merge.ts'
 import { type KeyspaceStatus, type PresentNode, statusOf } from '../control/status.ts'
 import { notBegun } from '../errors.ts'
 import { Consensus } from '../replication/consensus.ts'
-import { Copies, type CopiesOptions, type EndedCopy } from './copies.ts'
 import { Feeds } from './feeds.ts'
-import { type HostMessages, type Introduction, type KnownHost, type MapVersion, type Met, Others } from './others.ts'
+import { NodeRecordFile } from './node-record.ts'
+import { type HostMessages, type Introduction, type KnownHost, type MapVersion, type Met, Others } from './peers.ts'
+import { Copies, type CopiesOptions, type EndedCopy } from './replicas.ts'
 
 /** The messages of the actor that holds the copies of one node. */
 export interface Host extends HostMessages {

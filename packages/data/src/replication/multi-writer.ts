@@ -1,9 +1,9 @@
 import { type Actor, type ActorSystem, checkOptions, is } from '@troupe/core'
 import type { Guarantee } from '@troupe/strategies/replication'
 import { writerClient } from './multi-writer/client.ts'
-import { handOver, writer, writerProtocol } from './multi-writer/copy.ts'
 import type { MergeConflict } from './multi-writer/machine.ts'
 import { lastWriter, type MergeRule, mergedBy } from './multi-writer/merge.ts'
+import { handOver, writer, writerProtocol } from './multi-writer/replica.ts'
 import type { Replication, RowsClient, RowsCopyOptions } from './replication.ts'
 
 /** Number of changes that a copy may lack when others go. Those send it the rest. */

@@ -16,8 +16,8 @@ import type { Guarantee } from '@troupe/strategies/replication'
 import type { BatchResult, RowOperation, RowResult } from '../rows/operations.ts'
 import { Consensus } from './consensus.ts'
 import type { Replication, RowsClient, RowsCopyOptions } from './replication.ts'
-import { type Validator, type Voter, type VotingClient, voter, voterProtocol } from './voting/copy.ts'
 import type { Proposed, VotingOptions } from './voting/machine.ts'
+import { type Validator, type Voter, type VotingClient, voter, voterProtocol } from './voting/replica.ts'
 
 export interface VotingReplicationOptions<V> {
   /** Number of copies of each row. Default 3. */

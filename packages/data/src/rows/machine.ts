@@ -1,6 +1,5 @@
 import { NewerFormatError } from '@troupe/core'
 import type { RaftMachine } from '@troupe/strategies/consensus'
-import type { Partition } from '../partition/partition.ts'
 import { History } from './history.ts'
 import type {
   Batch,
@@ -17,6 +16,7 @@ import type {
   StoredRow,
 } from './operations.ts'
 import { Ownership, type Piece } from './ownership.ts'
+import type { Partition } from './partition.ts'
 import { StoredRows } from './stored-rows.ts'
 import { memoryTables, type RowTables } from './table.ts'
 import { type Incoming, type Outgoing, Transfers } from './transfers.ts'

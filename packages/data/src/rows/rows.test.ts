@@ -9,7 +9,7 @@ import fc from 'fast-check'
 import { anyCharacter } from '../../../../scripts/any-character.ts'
 import { anyOf } from '../../../../scripts/any-of.ts'
 import { slowTest, times } from '../../../../scripts/slow-suite.ts'
-import { byHash, byRange, type Partition } from '../partition/partition.ts'
+import { cancelTransfer, type ShardClient, transferSpan } from '../control/span-transfer.ts'
 import { MultiWriterRows } from '../replication/multi-writer/machine.ts'
 import { lastWriter } from '../replication/multi-writer/merge.ts'
 import { lmdbRows } from './lmdb.ts'
@@ -26,8 +26,8 @@ import type {
   Span,
   StoredRow,
 } from './operations.ts'
+import { byHash, byRange, type Partition } from './partition.ts'
 import { memoryTables, numberAt, ordered, type RowStore } from './table.ts'
-import { cancelTransfer, type ShardClient, transferSpan } from './transfer.ts'
 
 const all: readonly Span[] = [{ from: '', to: null }]
 const anyBytes = fc.uint8Array({ maxLength: 5 })

@@ -1,6 +1,6 @@
-import type { Partition } from '../partition/partition.ts'
 import type { Span, StoredRow } from './operations.ts'
 import { isIn, type Ownership } from './ownership.ts'
+import type { Partition } from './partition.ts'
 import { numberAt, ordered, type RowTables, type Table } from './table.ts'
 
 /** The rows of a shard with the times at which they expire, and their size. Some rows may belong to another shard. */

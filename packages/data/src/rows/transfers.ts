@@ -1,4 +1,3 @@
-import type { Partition } from '../partition/partition.ts'
 import type {
   ExportedRow,
   ExportPage,
@@ -12,6 +11,7 @@ import type {
   TransferOperation,
 } from './operations.ts'
 import { isIn, type Ownership, overlap, type Piece } from './ownership.ts'
+import type { Partition } from './partition.ts'
 import type { StoredRows } from './stored-rows.ts'
 import { numberAt, ordered, type Table } from './table.ts'
 

@@ -5,7 +5,7 @@
  * the first release places: `e` + key, `a` + 4 characters + key, or `v` + 1 character + key + 4 characters.
  */
 import { hash32 } from '@troupe/core'
-import { evenStarts, hashOf, type Partition } from '../../partition/partition.ts'
+import { evenStarts, hashOf, type Partition } from '../../rows/partition.ts'
 import { ordered } from '../../rows/table.ts'
 
 const STATE = 'e'

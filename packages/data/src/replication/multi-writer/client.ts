@@ -11,7 +11,7 @@ import {
   relayed,
 } from '@troupe/core'
 import type { RowsClient } from '../replication.ts'
-import { type Writer, writerProtocol } from './copy.ts'
+import { type Writer, writerProtocol } from './replica.ts'
 
 type Kind = 'write' | 'read' | 'staleRead'
 

@@ -2,11 +2,11 @@ import { type ActorSystem, type Context, type Disk, hash32, type Ref } from '@tr
 import { type SharedRaftLog, sharedRaftLog, type ViewStore } from '@troupe/strategies/consensus'
 import type { ShardLoad } from '../control/resize.ts'
 import { type Copy, type Group, groupName, groupsOf, MapMachine, type ShardMap } from '../control/shard-map.ts'
-import type { Partition } from '../partition/partition.ts'
 import type { Consensus } from '../replication/consensus.ts'
 import type { Replication, RowsClient, RowsCopyOptions } from '../replication/replication.ts'
 import { RowsMachine } from '../rows/machine.ts'
 import type { Load } from '../rows/operations.ts'
+import type { Partition } from '../rows/partition.ts'
 import type { RowStore } from '../rows/table.ts'
 
 export interface CopiesOptions {

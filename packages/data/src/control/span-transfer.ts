@@ -1,4 +1,4 @@
-import type { ExportPage, RowOperation, RowQuestion, SourceState, TargetState, Transfer } from './operations.ts'
+import type { ExportPage, RowOperation, RowQuestion, SourceState, TargetState, Transfer } from '../rows/operations.ts'
 
 /** Requests to a shard. Writes and reads must be linearizable. A rejection leaves the transfer where it is. */
 export interface ShardClient {

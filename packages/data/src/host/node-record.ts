@@ -1,5 +1,5 @@
 import { checksum, DataCodec, type Disk, type DiskLock, NewerFormatError } from '@troupe/core'
-import type { ShardMap } from './shard-map.ts'
+import type { ShardMap } from '../control/shard-map.ts'
 
 /** The facts that a node needs when it starts again, before it has reached any other. */
 export interface NodeRecord {

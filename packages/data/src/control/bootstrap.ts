@@ -1,5 +1,5 @@
 import type { Member } from '@troupe/core'
-import { controlCopies } from './plan.ts'
+import { controlCopies } from './placement.ts'
 import type { ShardMap } from './shard-map.ts'
 
 /*

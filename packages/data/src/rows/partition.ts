@@ -1,6 +1,6 @@
 import { type Actor, hash32, type Ref } from '@troupe/core'
 import type { KeyspaceMessages } from '../client/protocol.ts'
-import type { Listing, Span } from '../rows/operations.ts'
+import type { Listing, Span } from './operations.ts'
 
 /** Decides which keys lie together. Positions are compared as strings, by UTF-16 code units. */
 export interface Partition {

@@ -1,6 +1,5 @@
 import type { ActorSystem, Ref } from '@troupe/core'
 import type { Replication, RowsClient } from '../replication/replication.ts'
-import { cancelTransfer, type ShardClient, transferSpan } from '../rows/transfer.ts'
 import { type ControlClient, changeMap } from './control-group.ts'
 import {
   mergeBegun,
@@ -13,6 +12,7 @@ import {
   transferEnded,
 } from './resize.ts'
 import { groupName, type ShardMap, type SpanTransfer } from './shard-map.ts'
+import { cancelTransfer, type ShardClient, transferSpan } from './span-transfer.ts'
 
 export interface ResizerOptions extends ResizeLimits {
   readonly name: string

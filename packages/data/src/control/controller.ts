@@ -1,9 +1,9 @@
 import type { ActorSystem } from '@troupe/core'
-import type { Partition } from '../partition/partition.ts'
 import type { Replication } from '../replication/replication.ts'
+import type { Partition } from '../rows/partition.ts'
 import type { ControlClient } from './control-group.ts'
 import type { LeaderPlacement } from './leader-placement.ts'
-import { placed } from './plan.ts'
+import { placed } from './placement.ts'
 import { type Copy, type Group, groupName, groupsOf, type Shard, type ShardMap } from './shard-map.ts'
 
 export interface ConductorOptions {
