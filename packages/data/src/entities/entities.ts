@@ -108,7 +108,7 @@ export function entities<P>(system: ActorSystem, definition: Entity<P>, options:
   system.extension(statusParts).add({
     kind: 'entities',
     name,
-    read: () => ({}),
+    read: () => region.counts(),
     keyed: {
       find: async (prefix, limit) => region.find(prefix, limit),
       refOf: (key) => all.get(key),

@@ -47,6 +47,18 @@ export interface RegionOptions {
   readonly maxActive: number
 }
 
+/** The entities of one type on one node, for metrics. */
+export interface EntityCounts {
+  /** Entities in memory. */
+  readonly active: number
+  /** Alarms that have been due for more than 5 s. */
+  readonly overdueAlarms: number
+  /** Durable messages that these entities have sent, and that are not delivered. */
+  readonly undelivered: number
+  /** Entities in memory whose latest start has failed: by a newer state, `migrate` or the set-up. */
+  readonly failing: number
+}
+
 interface Inner extends Region {
   $regions: (refs: readonly Ref<Region>[]) => void
   $flush: (shard: number) => void
@@ -57,6 +69,7 @@ interface Inner extends Region {
 const FOLLOWED_MS = 10_000
 /** How often expired requests and records are dropped. */
 const TIDY_MS = 1_000
+const OVERDUE_MS = 5_000
 /** How long another region may take for an answer. */
 const PEER = { timeoutMs: 1_000 } as const
 
@@ -273,6 +286,19 @@ export class RegionNode {
     for (const isForced of [false, true])
       for (const activation of all)
         if (count > maxActive && activation.shard.activations.has(activation.key) && activation.evict(isForced)) count--
+  }
+
+  counts(): EntityCounts {
+    const counts = { active: 0, overdueAlarms: 0, undelivered: 0, failing: 0 }
+    const overdueMs = this.clock.wall() - OVERDUE_MS
+    for (const { outbox } of this.claims.claimed.values()) counts.undelivered += outbox.size
+    // An entity with a due alarm is in memory.
+    for (const { row, runner } of this.#activations()) {
+      counts.active++
+      if (runner.isFailing) counts.failing++
+      for (const { atMs } of row?.alarms ?? []) if (atMs < overdueMs) counts.overdueAlarms++
+    }
+    return counts
   }
 
   /** The entities of this node whose keys begin so, for consoles. It keeps few at a time: there may be 100,000. */

@@ -1,5 +1,6 @@
 // The laws of messages: E3 to E7 of docs/entities.md, and updates of the program.
 import { actor, protocol } from '@troupe/core'
+import { statusParts } from '@troupe/core/internal'
 import test from 'ava'
 import { slowTest, times } from '../../../../../scripts/slow-suite.ts'
 import { EntityCluster } from '../../testing/entity-cluster.ts'
@@ -626,4 +627,30 @@ test('a newer state, a ref to a new type and a message to it pass through nodes 
   await cluster.restart([others[0]])
   await cluster.world.advance(10_000)
   t.deepEqual(await cluster.ask('list/x', 'read'), ['hello'])
+})
+
+test('the status counts active and failing entities, overdue alarms and undelivered messages', async (t) => {
+  let isBroken = true
+  const cluster = await EntityCluster.start({
+    cell: (ctx) => {
+      if (ctx.key === 'broken' && isBroken) throw new Error('no start')
+      return {
+        send: () => {
+          ctx.tell(ctx.entity({ id: 'cell' }, 'broken'), 'ring')
+          ctx.tell(ctx.entity({ id: 'cell' }, 'broken'), 'ring')
+          ctx.alarm('ring', { afterMs: 0 })
+        },
+        ring: () => {
+          if (isBroken) throw new Error('not now')
+        },
+      }
+    },
+  })
+  const counts = () => [...cluster.system.extension(statusParts)].find(({ kind }) => kind === 'entities').read()
+  await cluster.ask('x', 'send')
+  await cluster.world.advance(6_000)
+  t.deepEqual(counts(), { active: 2, overdueAlarms: 1, undelivered: 2, failing: 1 })
+  isBroken = false
+  await cluster.world.advance(6_000)
+  t.deepEqual(counts(), { active: 2, overdueAlarms: 0, undelivered: 0, failing: 0 })
 })

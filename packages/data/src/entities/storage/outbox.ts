@@ -81,6 +81,8 @@ export function bytesOfMessage(sender: string, { type, key, name, payload }: Dur
  *   relies on that.
  */
 export class Outbox {
+  /** The number of messages that are not delivered. */
+  size = 0
   readonly #shard: ClaimedShard
   /** By the path of the receiver. */
   readonly #channels = new Map<string, Channel>()
@@ -143,6 +145,7 @@ export class Outbox {
     assert(channel.last === null || compareStamps(channel.last.stamp, stamp) < 0, 'the stamps of an outbox grow')
     if (channel.last !== null) channel.last.next = entry
     channel.last = entry
+    this.size++
     channel.first ??= entry
     channel.unsent ??= entry
     this.#bytes.set(sender, this.bytesOf(sender) + bytesOfMessage(sender, message))
@@ -237,6 +240,7 @@ export class Outbox {
     assert(entry.phase === 'saved', 'a message is delivered once, and after it is saved')
     entry.phase = 'delivered'
     entry.behind = null
+    this.size--
     channel.sent--
     channel.sentBytes -= message.payload.length
     while (channel.first?.phase === 'delivered') channel.first = channel.first.next

@@ -99,6 +99,11 @@ export class Runner {
 
   // The life of the actor
 
+  /** Whether the latest set-up has thrown. */
+  get isFailing(): boolean {
+    return this.#broken !== null
+  }
+
   /** A set-up begins. */
   starting(life: Life): void {
     this.#endLife()
