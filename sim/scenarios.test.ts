@@ -100,10 +100,7 @@ async function passes(t: ExecutionContext, name: string, from: string, recheckOn
   const scenario: Scenario | undefined = (await import(`./scenarios/${name}.ts`))[constantName(name)]
   if (scenario === undefined) return t.fail(`sim/scenarios/${name}.ts must export a scenario as ${constantName(name)}`)
 
-  let exploration = await explore(scenario, { seeds: SEEDS, from, recheckOneIn })
-  // Faults cut all clients off in some seeds. Among so few seeds those may be the majority, so judge by more.
-  if (exploration.failures.length === 0 && exploration.unanswered.length > exploration.passed)
-    exploration = await explore(scenario, { seeds: SEEDS + 6, from, recheckOneIn })
+  const exploration = await explore(scenario, { seeds: SEEDS, from, recheckOneIn })
 
   t.notThrows(() => assertNoViolations(exploration))
 }

@@ -142,7 +142,7 @@ slowTest('sim fails with status 6 if no operation was answered, and says why', a
   const { status, out } = await sim(file, '--seeds', '2', '--jobs', '1')
 
   t.is(status, 6)
-  t.regex(out, /^failed: 0 of 2 seeds passed, 2 unanswered$/m)
+  t.regex(out, /^failed: 0 of 2 seeds passed, 12 unanswered$/m)
   t.regex(
     out,
     /^mind: none of \d+ operations of clients was answered, so nothing was tested; the first ended with: .*typo/m,

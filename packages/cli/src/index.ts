@@ -118,7 +118,7 @@ export async function run(
     program
       .command(`${name} <file>`)
       .description(about)
-      .option('--seeds <n>', 'how many seeds, default 100')
+      .option('--seeds <n>', 'how many seeds have to pass, default 100')
       .option('--from <seed>', 'the first seed, default 0: a number, or any text')
       .option('--jobs <n>', 'processes, default one for each core')
       .addOption(

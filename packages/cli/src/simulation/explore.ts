@@ -78,7 +78,7 @@ class Explorer {
   }
 
   get #isUntested(): boolean {
-    return this.#sweep.unanswered.length > this.#sweep.passed
+    return this.#sweep.lacking > 0
   }
 
   /** @returns the exit status */
@@ -247,10 +247,9 @@ class Explorer {
     if (this.#isInterrupted) out('interrupted')
     for (const { message } of this.#caveats()) out(`mind: ${message}`)
     const { passed, unanswered, progress } = this.#sweep
-    if (unanswered.length > 0)
-      out(
-        `${this.#isUntested ? 'failed: ' : ''}${passed} of ${progress.seeds} seeds passed, ${unanswered.length} unanswered`,
-      )
+    const counts = `${passed} of ${progress.seeds} seeds passed, ${unanswered.length} unanswered`
+    if (this.#isUntested) out(`failed: ${counts}`)
+    else if (unanswered.length > 0 && found.length === 0) out(this.#isInterrupted ? counts : `${counts} and replaced`)
     out(this.#summary())
   }
 

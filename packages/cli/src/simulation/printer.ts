@@ -22,7 +22,7 @@ export function quoted(word: string): string {
 
 const STATUS: Readonly<Record<Violation['kind'], number>> = { safety: 1, liveness: 3, crash: 4, nondeterminism: 5 }
 
-/** There is no violation, but most seeds have tested nothing. */
+/** There is no violation, but too few seeds have tested something. */
 export const NOTHING_TESTED = 6
 /** The command itself has failed, and says nothing of the scenario. EX_SOFTWARE of sysexits.h. */
 export const BROKEN = 70

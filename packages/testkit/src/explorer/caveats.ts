@@ -1,11 +1,12 @@
 import type { FaultOptions } from '../nemesis/fault-options.ts'
 import type { Coverage } from '../simulation/coverage.ts'
 import type { Scenario } from '../simulation/scenario.ts'
+import type { Outcome, Sweep } from './sweep.ts'
 
 /** A reason why runs without a violation prove less than they seem to. */
 export interface Caveat {
   readonly name: 'unanswered' | 'unrecorded' | 'unjudged' | 'undecided' | 'unlinked' | 'uncrashed'
-  /** Nothing was tested, or most seeds tested nothing. The other caveats may be intended. */
+  /** Nothing was tested, or fewer seeds passed than were asked for. The other caveats may be intended. */
   readonly isFatal: boolean
   /** Says what is missing and how to add it. */
   readonly message: string
@@ -53,13 +54,11 @@ const MAX_NAMED = 5
 export function caveatsOf(
   traits: Traits,
   coverage: Coverage,
-  { passed, unanswered }: { readonly passed: number; readonly unanswered: readonly string[] } = {
-    passed: 0,
-    unanswered: [],
-  },
+  seeds: Pick<Sweep<Outcome>, 'passed' | 'unanswered' | 'lacking'> = { passed: 0, unanswered: [], lacking: 0 },
 ): Caveat[] {
   const { hasClients, hasCheckers, hasOthers, isAlone, hasNoneToSpare } = traits
   const { ok, fail, info, notes, error, undecided, isLinked } = coverage
+  const { passed, unanswered, lacking } = seeds
   const caveats: Caveat[] = []
   if (ok === 0 && fail + info > 0) {
     const why = error === null ? 'they never ended' : `the first ended with: ${error}`
@@ -74,11 +73,14 @@ export function caveatsOf(
       passed === 0 && error !== null
         ? `the first error was: ${error}`
         : 'give the cluster time to form: raise durationMs, set faults.afterMs, or fix a faster network'
+    const result =
+      lacking > 0
+        ? `so ${passed} of the ${passed + lacking} seeds asked for passed`
+        : 'which do not count as passed and are replaced by further seeds'
     caveats.push({
       name: 'unanswered',
-      // Faults may cut the clients off for a whole run, so a few such seeds are normal.
-      isFatal: unanswered.length > passed,
-      message: `no client got an answer in ${unanswered.length} of ${passed + unanswered.length} seeds (${named}), which do not count as passed; ${cause}`,
+      isFatal: lacking > 0,
+      message: `no client got an answer in ${unanswered.length} of ${passed + unanswered.length} seeds (${named}), ${result}; ${cause}`,
     })
   }
   if (ok + fail + info + notes === 0 && (hasClients || hasCheckers)) {

@@ -11,7 +11,7 @@ import { timeline } from './timeline.ts'
 
 /** Which seeds to run, and how. */
 export interface ExploreOptions {
-  /** How many seeds to run. Default 100. */
+  /** How many seeds have to pass. A further seed replaces one in which no client got an answer. Default 100. */
   readonly seeds?: number
   /**
    * The first seed: a number, which is counted up, or any text, such as a commit hash, to which numbers are appended.
@@ -37,11 +37,11 @@ export interface ExploreOptions {
 export interface Exploration {
   readonly scenario: string
   readonly mode: 'fifo' | 'explore'
-  /** Seeds run. */
+  /** Seeds run, without the further ones that replace `unanswered` seeds. */
   readonly seeds: number
   /** Number of seeds that have no violation and are not `unanswered`. */
   readonly passed: number
-  /** Seeds without a violation in which no client got an answer. They do not count as passed. */
+  /** Seeds without a violation in which no client got an answer. They do not count as passed, and are replaced. */
   readonly unanswered: readonly string[]
   readonly simulatedMs: number
   readonly events: number
@@ -166,7 +166,7 @@ export class NothingTestedError extends TroupeError {
  *
  * @throws {ExplorationError} whose message has the seeds, the violations, the events before them, and a line that
  *   replays each
- * @throws {NothingTestedError} when no client got an answer in most seeds, or there is a checker and no history
+ * @throws {NothingTestedError} when fewer seeds than asked for passed with answers, or there is a checker and no history
  */
 export function assertNoViolations(exploration: Exploration): void {
   if (exploration.failures.length > 0) throw new ExplorationError(exploration)

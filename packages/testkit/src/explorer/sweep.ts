@@ -20,7 +20,7 @@ export interface Failure<R extends Outcome> {
 
 /** Progress of a sweep. */
 export interface SweepProgress {
-  /** Seeds run, and seeds to run. */
+  /** Seeds run, and seeds to run. Neither counts the further seeds that replace unanswered ones. */
   readonly seeds: number
   readonly of: number
   readonly events: number
@@ -36,9 +36,13 @@ export interface SweepProgress {
  */
 export type StopAt = 'first-of-each-kind' | 'never'
 
+/** A sweep replaces this many unanswered seeds, and some more for each passed one. */
+const SPARE_SEEDS = 10
+const SPARE_SEEDS_PER_PASSED = 3
+
 /**
  * Distributes the seeds of an exploration to one or many workers, and collects the outcomes. The result does not depend
- * on the number of workers.
+ * on the number of workers. A further seed replaces each unanswered one, until the first violation.
  */
 export class Sweep<R extends Outcome> {
   readonly #count: number
@@ -55,6 +59,8 @@ export class Sweep<R extends Outcome> {
   #simulatedMs = 0
   #violations = 0
   #coverage = NO_COVERAGE
+  /** Number of further seeds. */
+  #replacements = 0
   #end: number
 
   constructor(count: number, from: number | string, stopAt: StopAt) {
@@ -89,6 +95,9 @@ export class Sweep<R extends Outcome> {
     this.#coverage = joined(this.#coverage, run.coverage)
     if (run.violations.length === 0) {
       if (run.coverage.unanswered > 0) this.#unanswered.push(run.seed)
+      if (this.#violations > 0) return
+      this.#replacements = Math.min(this.#unanswered.length, SPARE_SEEDS + SPARE_SEEDS_PER_PASSED * this.passed)
+      this.#end = this.#count + this.#replacements
       return
     }
     this.#violations++
@@ -99,7 +108,7 @@ export class Sweep<R extends Outcome> {
     }
     for (const each of run.violations) this.#classes.add(classOf(each))
     this.#failures.push({ seed: run.seed, violation, run })
-    if (this.#stopAt === 'first-of-each-kind') this.#end = Math.min(this.#count, this.#seeds * 2)
+    if (this.#stopAt === 'first-of-each-kind') this.#end = Math.min(this.#count + this.#replacements, this.#seeds * 2)
   }
 
   get failures(): readonly Failure<R>[] {
@@ -116,6 +125,11 @@ export class Sweep<R extends Outcome> {
     return this.#seeds - this.#violations - this.#unanswered.length
   }
 
+  /** Number of passed seeds that are lacking at the end of a sweep without a violation. Above 0 the sweep has failed. */
+  get lacking(): number {
+    return this.isDone && this.#violations === 0 ? this.#count - this.passed : 0
+  }
+
   /** Coverage of all seeds run. */
   get coverage(): Coverage {
     return this.#coverage
@@ -128,8 +142,8 @@ export class Sweep<R extends Outcome> {
 
   get progress(): SweepProgress {
     return {
-      seeds: this.#seeds,
-      of: this.#end,
+      seeds: Math.min(this.#seeds, this.#count),
+      of: Math.min(this.#end, this.#count),
       events: this.#events,
       simulatedMs: this.#simulatedMs,
       violations: this.#violations,

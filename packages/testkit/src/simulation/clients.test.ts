@@ -29,13 +29,13 @@ function knocking(parts = {}, ofNode = {}) {
   })
 }
 
-/** Explores four seeds, of which the first `cutOff` have their node down until the faults end. */
-function withNodeDown(cutOff, parts = {}) {
+/** Explores four seeds. Those for which `isCutOff` holds have their node down until the faults end. */
+function withNodeDown(isCutOff, parts = {}) {
   const nemesis = [{ atMs: 51, op: 'crash', node: 'n1' }]
   return explore(knocking({ network: { minLatencyMs: 60, meanLatencyMs: 60 }, ...parts }), {
     seeds: 4,
     recheckOneIn: 0,
-    simulate: (options) => simulate(options.seed < cutOff ? { ...options, nemesis } : options),
+    simulate: (options) => simulate(isCutOff(options.seed) ? { ...options, nemesis } : options),
   })
 }
 
@@ -47,7 +47,7 @@ test('real clients reach what a node exposes, and nothing else', async (t) => {
   t.deepEqual([exposed.passed, hidden.passed, nodes.passed], [2, 0, 2])
   t.throws(() => assertNoViolations(hidden), {
     code: 'NOTHING_TESTED',
-    message: /no client got an answer in 2 of 2 seeds \(0, 1\).*the first error was: .*door/,
+    message: /no client got an answer in 12 of 12 seeds \(0, 1, .*the first error was: .*door/,
   })
 })
 
@@ -75,28 +75,38 @@ test('real clients run the same for a seed under all faults, and find a restarte
   t.true(history.some(({ type, at }) => type === 'ok' && at > 1_000))
 })
 
-test('a seed in which no client got an answer does not count as passed', async (t) => {
-  const exploration = await withNodeDown(1)
+test('a seed in which no client got an answer is reported, and replaced by a further seed', async (t) => {
+  const exploration = await withNodeDown((seed) => [0, 1, 2, 4].includes(seed))
 
-  t.like(exploration, { seeds: 4, passed: 3, unanswered: ['0'], failures: [] })
+  t.like(exploration, { seeds: 4, passed: 4, unanswered: ['0', '1', '2', '4'], failures: [] })
   t.like(exploration.caveats, [{ name: 'unanswered', isFatal: false }])
-  t.regex(exploration.caveats[0].message, /in 1 of 4 seeds \(0\), which do not count as passed/)
+  t.regex(exploration.caveats[0].message, /in 4 of 8 seeds \(0, 1, 2, 4\), which do not count as passed/)
   t.notThrows(() => assertNoViolations(exploration))
 })
 
-test('an exploration fails if most seeds were unanswered, even if settle got answers', async (t) => {
+test('an exploration fails if further seeds are unanswered too, even if settle got answers', async (t) => {
   const settle = (cluster) => cluster.operation('read', {}, async () => 1)
 
-  const exploration = await withNodeDown(3, { settle })
+  const exploration = await withNodeDown((seed) => seed > 2, { settle })
 
-  t.like(exploration, { passed: 1, unanswered: ['0', '1', '2'] })
-  t.throws(() => assertNoViolations(exploration), { code: 'NOTHING_TESTED', message: /in 3 of 4 seeds/ })
+  const message = /in 20 of 23 seeds .* so 3 of the 4 seeds asked for passed/
+  t.throws(() => assertNoViolations(exploration), { code: 'NOTHING_TESTED', message })
+})
+
+test('a violation in a further seed fails the exploration', async (t) => {
+  const invariant = ({ history }) => (history.some(({ type }) => type === 'ok') ? 'the door is open' : null)
+
+  const { failures, passed } = await withNodeDown((seed) => seed < 5, { invariant })
+
+  t.deepEqual([failures.map(({ seed }) => seed), passed], [['5'], 0])
 })
 
 test('a seed without clients is unanswered if no operation of settle succeeds', async (t) => {
   const settle = (cluster) => cluster.operation('read', {}, () => Promise.reject(new Error('no luck')))
 
-  t.like(await explore(knocking({ clients: 0, settle }), { seeds: 1 }), { passed: 0, unanswered: ['0'] })
+  const { passed, unanswered } = await explore(knocking({ clients: 0, settle }), { seeds: 1 })
+
+  t.deepEqual([passed, unanswered.length], [0, 11])
 })
 
 test('seeds pass without clients, and with clients that record no operation', async (t) => {
