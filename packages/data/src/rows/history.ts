@@ -18,6 +18,11 @@ export class History {
     return this.#since
   }
 
+  /** The size of the keys and values. */
+  get bytes(): number {
+    return this.#bytes
+  }
+
   get records(): readonly ChangeRecord[] {
     return this.#records.slice(this.#first) as ChangeRecord[]
   }

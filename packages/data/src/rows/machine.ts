@@ -46,6 +46,8 @@ type Saved =
   | readonly [kind: 1, changed: string]
 
 const VERSION = 1
+/** The approximate size of a saved row without its key and value. */
+const ROW_BYTES = 12
 /** More rows of one operation would hold up the other work of the node for more than a few milliseconds. */
 const EXPIRED_ROWS = 10_000
 /** Rows that are restored in one change of the tables. */
@@ -102,6 +104,11 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQues
   /** Number of rows, and the sum of the characters of their keys and the bytes of their values. Includes rows on the move. */
   get size(): { readonly rows: number; readonly bytes: number } {
     return this.#rows.size
+  }
+
+  sizeBytes(): number {
+    const { rows, bytes } = this.size
+    return bytes + ROW_BYTES * rows + this.#history.bytes
   }
 
   apply(operation: RowOperation): RowResult {

@@ -262,6 +262,10 @@ export class MultiWriterRows
 
   // Snapshots
 
+  sizeBytes(): number {
+    return this.#rows.sizeBytes?.() ?? 0
+  }
+
   rows(): Iterable<unknown> {
     const entries = this.#entries.clone()
     const header: Header = {

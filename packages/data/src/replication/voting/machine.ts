@@ -139,6 +139,10 @@ export class VotingRows
 
   // Snapshots
 
+  sizeBytes(): number {
+    return this.#rows.sizeBytes?.() ?? 0
+  }
+
   rows(): Iterable<unknown> {
     const open = [...this.#open.values()]
     const header: Header = { version: VERSION, lastId: this.#lastId, open, outcomes: [...this.#outcomes] }

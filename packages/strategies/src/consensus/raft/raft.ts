@@ -37,6 +37,8 @@ export interface RaftMachine<O, R, Q, A> extends StateMachine<O, R> {
   rows?(): Iterable<unknown>
   /** Puts these rows into this machine, which is new. Resolves when all are in. */
   restoreRows?(rows: AsyncIterable<unknown>): Promise<void>
+  /** The approximate size of a snapshot. With it, deleted data frees its room in the storage within seconds, without further writes. */
+  sizeBytes?(): number
 }
 
 export interface RaftOptions {

@@ -69,6 +69,10 @@ export class SessionMachine {
     return this.#founders
   }
 
+  get sizeBytes(): number | undefined {
+    return this.#machine.sizeBytes?.()
+  }
+
   /** Whether any operation was ever applied. */
   get isUsed(): boolean {
     return this.#isUsed
@@ -84,8 +88,8 @@ export class SessionMachine {
     if (session === undefined || sequence <= session.answered) return { error: new SessionExpiredError(id) }
     this.#sessions.delete(id)
     this.#sessions.set(id, session)
-    const before = session.outcomes.get(sequence)
-    if (before !== undefined) return 'result' in before ? before : { error: new Error(before.message) }
+    const before = this.outcomeOf(id, sequence)
+    if (before !== undefined) return before
     const outcome = this.#do(operation)
     session.outcomes.set(
       sequence,
@@ -96,6 +100,12 @@ export class SessionMachine {
     for (const old of session.outcomes.keys()) if (old <= answered) session.outcomes.delete(old)
     session.answered = Math.max(session.answered, answered)
     return outcome
+  }
+
+  /** The outcome of an operation that was applied, until its client has confirmed it. */
+  outcomeOf(session: number, sequence: number): Outcome | undefined {
+    const kept = this.#sessions.get(session)?.outcomes.get(sequence)
+    return kept === undefined || 'result' in kept ? kept : { error: new Error(kept.message) }
   }
 
   #do(operation: unknown): Outcome {

@@ -1,7 +1,7 @@
 import { AskError, type Context, type DataCodec, DiskFullError, type Forwarded } from '@troupe/core'
 import type { InstallRequest, SnapshotId } from './core/message.ts'
 import type { RaftCore } from './core/raft-core.ts'
-import type { Entry } from './core/raft-log.ts'
+import { bytesOf, type Entry } from './core/raft-log.ts'
 import type { Inner, SnapshotPiece } from './group.ts'
 import type { Peers } from './peers.ts'
 import type { SessionMachine } from './sessions.ts'
@@ -33,6 +33,9 @@ export class Snapshots {
   readonly #schedule: SnapshotSchedule
   /** Size of the state in the last snapshot. */
   #stateBytes: number
+  /** The machine's own estimate of that size; undefined if it gives none. */
+  #savedSize: number | undefined
+  #isWatchingSize = false
   #encodingError: unknown
   #isSaving = false
   /** The entry of the last snapshot that could not be read. */
@@ -48,6 +51,7 @@ export class Snapshots {
     this.#name = parts.core.snapshot.storage ?? ctx.self.id
     this.#stateBytes = parts.stateBytes
     this.#machine = parts.machine
+    this.#savedSize = parts.machine.sizeBytes
     this.#codec = codec
     this.#wake = wake
     this.#pause = () => ctx.sleep(0)
@@ -61,24 +65,53 @@ export class Snapshots {
   /** These entries were applied. */
   applied(entries: readonly Entry[]): void {
     const { log, configuration } = this.#core
+    const isDue = this.#schedule.isDue(entries, log.applied, configuration, this.#stateBytes)
+    if (isDue && !this.#isSaving) this.#ctx.task(() => this.#take(false))
+    if (this.#isWatchingSize || this.#savedSize === undefined) return
+    this.#isWatchingSize = true
+    this.#ctx.task(() => this.#watchSize())
+  }
+
+  /** Saves the current state, and compacts the log. @param isComplete whether no entries stay for members that are slightly behind */
+  async #take(isComplete: boolean): Promise<void> {
+    const { log, configuration } = this.#core
     const index = log.applied
-    const isDue = this.#schedule.isDue(entries, index, configuration, this.#stateBytes)
-    if (!isDue || this.#isSaving) return
     const snapshot = { term: log.termAt(index)!, index, configuration, storage: this.#name }
+    const size = this.#machine.sizeBytes
     const state = this.#encoded()
     if (state === null) return
     this.#isSaving = true
-    this.#ctx.task(async () => {
-      const isSaved = await this.#save(snapshot, state)
-      if (this.#ctx.signal.aborted) return
-      this.#isSaving = false
-      if (!isSaved) return
-      this.#core.saved(snapshot)
-      const to = this.#schedule.compactable(log, index, this.#stateBytes)
-      if (to <= 0) return
-      this.#core.compact(to)
-      await this.#storage.compact(to)
-    })
+    const isSaved = await this.#save(snapshot, state)
+    if (this.#ctx.signal.aborted) return
+    this.#isSaving = false
+    if (!isSaved) return
+    this.#savedSize = size
+    this.#core.saved(snapshot)
+    const to = isComplete ? index : this.#schedule.compactable(log, index, this.#stateBytes)
+    if (to <= 0) return
+    this.#core.compact(to)
+    await this.#storage.compact(to)
+  }
+
+  /**
+   * Frees the room of deleted data, which the schedule would do only after further writes. A snapshot is taken when it would save more
+   * than it costs. The log counts only once the group is quiet, and then this ends.
+   */
+  async #watchSize(): Promise<void> {
+    const { log } = this.#core
+    for (let checked = -1; checked !== log.applied || this.#isSaving || log.isInstalling; ) {
+      const before = log.applied
+      await this.#ctx.sleep(QUIET_MS)
+      if (this.#isSaving || log.isInstalling) continue
+      const isQuiet = log.applied === before
+      if (isQuiet) checked = before
+      const size = this.#machine.sizeBytes ?? 0
+      const logBytes = isQuiet ? bytesOf(log.from(log.firstIndex, Infinity) ?? []) : 0
+      if ((this.#savedSize ?? 0) + logBytes - size <= Math.max(MIN_GARBAGE_BYTES, size)) continue
+      await this.#take(isQuiet)
+      if (!this.#ctx.signal.aborted) await this.#storage.reclaim?.()
+    }
+    this.#isWatchingSize = false
   }
 
   /** A failure is logged only: the log grows, but the group works. If it failed the member, it would fail all at one entry. */
@@ -143,6 +176,7 @@ export class Snapshots {
     return () => {
       install()
       this.#stateBytes = stateBytes
+      this.#savedSize = this.#machine.sizeBytes
       this.#schedule.restart(index)
     }
   }
@@ -294,5 +328,9 @@ class Incoming {
   }
 }
 
+/** A group is quiet after this time without an entry. */
+const QUIET_MS = 4_000
+/** Less is not worth a snapshot. */
+const MIN_GARBAGE_BYTES = 1024 * 1024
 /** Enough for a slow disk. */
 const PIECE_MS = 10_000

@@ -28,6 +28,8 @@ export interface RaftStorage {
   readSnapshot(): Promise<StoredSnapshot | null>
   /** Removes entries up to `index`, all of which are in the latest snapshot. */
   compact(index: number): Promise<void>
+  /** Frees the room of compacted entries now, where that otherwise waits for further writes. */
+  reclaim?(): Promise<void>
   close(): Promise<void>
 }
 

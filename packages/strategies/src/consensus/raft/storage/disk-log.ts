@@ -121,6 +121,11 @@ export class DiskStorage implements RaftStorage {
     await this.#opened.compact(this.#group, index)
   }
 
+  async reclaim(): Promise<void> {
+    // The log of a single member has no idle groups that keep old segments, and its format has no copies.
+    if (this.#group !== '') await this.#opened.reclaim()
+  }
+
   get #opened(): OpenLog {
     if (this.#open === null) throw new FileClosedError(this.#names.log, 'write to')
     return this.#open
@@ -240,6 +245,8 @@ const BATCH_BYTES = 16 * 1024 * 1024
 const COPY_BYTES = 256 * 1024
 /** The files may have twice the size of what the groups need, and this many more. */
 const SPARE_SEGMENTS = 4
+/** `reclaim` leaves this much instead. */
+const SPARE_BYTES = 1024 * 1024
 
 /**
  * A log from its opening to its end or first failure, in files that are each whole and durable before the next one begins. Writes that
@@ -493,10 +500,26 @@ class OpenLog {
 
   get #isWasteful(): boolean {
     if (this.#failure !== null || this.#groups.size < 2 || this.#segments.length <= SPARE_SEGMENTS) return false
-    let unusedBytes = -SPARE_SEGMENTS * this.#segmentBytes
-    for (const { sizeBytes } of this.#segments) unusedBytes += sizeBytes
-    for (const { sizeBytes } of this.#groups.values()) unusedBytes -= 2 * sizeBytes
-    return unusedBytes > 0
+    return this.#excessBytes > SPARE_SEGMENTS * this.#segmentBytes
+  }
+
+  /** The size of the segments before the last one, beyond twice what the groups need. */
+  get #excessBytes(): number {
+    let bytes = 0
+    for (const { sizeBytes } of this.#segments.slice(0, -1)) bytes += sizeBytes
+    for (const { sizeBytes } of this.#groups.values()) bytes -= 2 * sizeBytes
+    return bytes
+  }
+
+  /** Copies what the groups need to a new segment, and removes all others, if more than half of the log is unused. */
+  async reclaim(): Promise<void> {
+    const last = await this.#run(async () => {
+      if (this.#file === null || this.#excessBytes + this.#file.sizeBytes <= SPARE_BYTES) return 0
+      await this.#beginSegment()
+      return this.#segments.at(-2)!.number
+    })
+    const isDone = (): boolean => (this.#segments[0]?.number ?? Infinity) > last
+    while (!isDone()) await this.#run(() => (isDone() ? undefined : this.#copyOldest()))
   }
 
   async #copyOldest(): Promise<void> {

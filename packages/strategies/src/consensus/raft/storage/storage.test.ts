@@ -490,3 +490,22 @@ test('sharedRaftLog rejects names that no file can have', (t) => {
     t.throws(() => log.storage(group), { code: 'INVALID_OPTION', message: /1 to 50/ })
   t.is(log.storage('a'), log.storage('a'))
 })
+
+test('reclaim frees the room of compacted entries without further writes, and keeps the others through a crash', async (t) => {
+  const { open, begin, settle, mount, crash } = groupsOn(2, { segmentBytes: 2_000_000 })
+  const log = open()
+  const quiet = await settle(begin(log, 'quiet'))
+  const busy = await settle(begin(log, 'busy'))
+  await settle(quiet.write(oneEntry(1)))
+  for (let index = 1; index <= 7; index++) await settle(busy.write(oneEntry(index, '.'.repeat(500_000))))
+  await settle(busy.writeSnapshot(snapshotAt(1, 7), []))
+  await settle(busy.compact(7))
+
+  await settle(busy.reclaim!())
+  const files = (await settle(mount().list())).filter((file) => file.startsWith('node.groups.'))
+  t.deepEqual(files, ['node.groups.3'])
+  crash()
+  const next = open()
+  t.deepEqual((await settle(next.storage('quiet').load()))!.entries, entriesOf(1, 1, 'x'))
+  t.is((await settle(next.storage('busy').load()))!.snapshot.index, 7)
+})
