@@ -53,10 +53,14 @@ interface Request {
   isForNearest: boolean
   /** The latest attempt; null while the request waits for a session, or for its next attempt. */
   attempt: Attempt | null
+  /** Attempts that have timed out. */
+  timeouts: number
 }
 
 /** After this time without an answer, another member is asked. */
 const ATTEMPT_MS = 1_000
+/** A query starts anew with each attempt, so later ones wait longer, up to this time: it may wait for a slow disk. */
+const MAX_ATTEMPT_MS = 4_000
 const PAUSE_MS = 50
 /** Longer than it usually takes to forward a request to the leader, and to answer it. */
 const FORWARDED_MS = 100
@@ -64,6 +68,8 @@ const FORWARDED_MS = 100
 const AVOID_MS = 30_000
 /** Longer than an election. The caller only gets a time-out, so the cause is logged. */
 const SILENCE_MS = 2_000
+/** A group with slow disks is silent before each answer. That is logged once in this time. */
+const LOG_EVERY_MS = 60_000
 /** The default timeout of an ask. */
 const DEFAULT_MS = 5_000
 
@@ -133,6 +139,8 @@ class Client {
   readonly #requests = new Map<number, Request>()
   #lastNumber = 0
   #session: number | null = null
+  /** Names the request for a session, so that its repetitions wait for the same one; null while there is none. */
+  #openingName: string | null = null
   /** The attempt to open a session. */
   #opening: Attempt | null = null
   #lastSequence = 0
@@ -140,6 +148,7 @@ class Client {
   readonly #unanswered = new Set<number>()
   /** Since when no member has answered, in ms; null after an answer, Infinity after the log message. */
   #silentSinceMs: number | null = null
+  #loggedMs = Number.NEGATIVE_INFINITY
 
   constructor(ctx: Context<Inner>, group: string) {
     this.#ctx = ctx
@@ -177,7 +186,8 @@ class Client {
     const { remainingMs, clock } = this.#ctx
     const reply = this.#ctx.reply<unknown>()
     const untilMs = clock.now() + (remainingMs ?? DEFAULT_MS)
-    this.#requests.set(++this.#lastNumber, { reply, untilMs, kind, payload, place: null, isForNearest, attempt: null })
+    const request = { reply, untilMs, kind, payload, place: null, isForNearest, attempt: null, timeouts: 0 }
+    this.#requests.set(++this.#lastNumber, request)
     this.send(this.#lastNumber)
     return reply
   }
@@ -204,7 +214,8 @@ class Client {
       this.#noAnswer('this node knows of no member; start some, and connect it with their nodes')
       return void this.#later(number)
     }
-    const options = { timeoutMs: Math.min(ATTEMPT_MS, leftMs) }
+    const attemptMs = kind === 'write' ? ATTEMPT_MS : Math.max(1, request.timeouts) * ATTEMPT_MS
+    const options = { timeoutMs: Math.min(attemptMs, MAX_ATTEMPT_MS, leftMs) }
     if (kind !== 'write') return void this.#attempt(number, request, member, member.ask(kind, payload, options))
     if (request.place === null) {
       if (this.#session === null) return void this.#open(member)
@@ -239,11 +250,13 @@ class Client {
     if (this.#opening !== null) return
     const attempt: Attempt = { member, sinceMs: this.#ctx.clock.now() }
     this.#opening = attempt
-    member.ask('$open', undefined, { timeoutMs: ATTEMPT_MS }).then(
+    this.#openingName ??= `${this.#ctx.self.id} ${attempt.sinceMs}`
+    member.ask('$open', this.#openingName, { timeoutMs: ATTEMPT_MS }).then(
       (session) => {
         // An earlier attempt may have been answered meanwhile.
         if (this.#session !== null) return
         this.#session = session
+        this.#openingName = null
         this.#opening = null
         this.#eachWaiting((number) => this.send(number))
       },
@@ -285,6 +298,7 @@ class Client {
         // The request was sent to a new leader meanwhile.
         if (request.attempt !== attempt) return
         request.attempt = null
+        if (error instanceof AskError && error.reason === 'timeout') request.timeouts++
         this.#noAnswer(error instanceof Error ? error.message : String(error))
         // The request had little time left. This says nothing about a member that has just answered others.
         const nowMs = this.#ctx.clock.now()
@@ -316,7 +330,8 @@ class Client {
   #noAnswer(why: string): void {
     const nowMs = this.#ctx.clock.now()
     this.#silentSinceMs ??= nowMs
-    if (nowMs - this.#silentSinceMs < SILENCE_MS) return
+    if (nowMs - this.#silentSinceMs < SILENCE_MS || nowMs - this.#loggedMs < LOG_EVERY_MS) return
+    this.#loggedMs = nowMs
     this.#silentSinceMs = Infinity
     this.#ctx.log.warn(`${this.#group} does not answer, tried again: ${why}`)
   }

@@ -35,8 +35,8 @@ export interface RaftGroup<O, R, Q, A> {
    */
   settle: (members: readonly string[]) => boolean
 
-  /** Opens a session for a {@link RaftClient}. Returns its number. */
-  $open: () => number
+  /** Opens a session for a {@link RaftClient}. Returns its number. Repetitions of a request have the same name. */
+  $open: (request?: string) => number
   /** An operation of a session. It is applied once, however often it is sent. */
   $write: (request: SessionWrite<O>) => R
   /** Tells a client whenever this member begins to lead, and at once if it leads now. */

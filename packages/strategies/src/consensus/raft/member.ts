@@ -14,7 +14,7 @@ import type { Proposal } from './core/leadership.ts'
 import type { RaftMessage } from './core/message.ts'
 import type { RaftCore } from './core/raft-core.ts'
 import type { Entry, EntryId } from './core/raft-log.ts'
-import type { Persist, PersistToken, Ready } from './core/ready.ts'
+import type { Persist, Ready } from './core/ready.ts'
 import { HistoryLostError, LeaderLostError, RaftRefusedError } from './errors.ts'
 import type { EventReporter } from './events.ts'
 import type {
@@ -28,6 +28,7 @@ import type {
   SnapshotPiece,
 } from './group.ts'
 import { ConnectionWatch, checkFounders, Peers } from './peers.ts'
+import { OPENING, Proposals, settle } from './proposals.ts'
 import { Queries } from './queries.ts'
 import { type Command, ONCE, OPEN, type Outcome, PLAIN, type SessionMachine } from './sessions.ts'
 import { Snapshots } from './snapshots.ts'
@@ -35,6 +36,7 @@ import { type RaftStatus, statusOf } from './status.ts'
 import type { RaftStorage } from './storage.ts'
 import { type ArbiterOptions, type GroupView, Views } from './views.ts'
 import { isChange, isMemberList, isMessageTo, isPiece, isSessionWrite, isView } from './well-formed.ts'
+import { Writes } from './writes.ts'
 
 /** The parts of a member, once its storage is loaded. */
 export interface MemberParts {
@@ -53,11 +55,6 @@ export interface MemberParts {
   readonly electionMs: readonly [least: number, most: number]
   readonly isNewId: boolean
   readonly firstLeader?: string
-}
-
-interface Proposed {
-  readonly term: number
-  readonly reply: Deferred<unknown>
 }
 
 /**
@@ -96,7 +93,7 @@ export function memberHandlers(
   })
   return {
     write: (operation) => whenLoaded((member) => member.write([PLAIN, operation])),
-    $open: () => whenLoaded((member) => member.write([OPEN])),
+    $open: (request) => whenLoaded((member) => member.open(request)),
     $write: (request) => whenLoaded((member) => member.writeOnce(request)),
     read: (question) => whenLoaded(({ queries }) => queries.read(question)),
     followerRead: (question) => whenLoaded(({ queries }) => queries.followerRead(question)),
@@ -174,9 +171,8 @@ export class Member {
   readonly #electionMs: readonly [least: number, most: number]
   readonly #reporter: EventReporter | null
   readonly #views: Views | null
-  readonly #writes = new Writes()
-  /** Asks that wait for an entry to be applied, by its index. */
-  readonly #proposed = new Map<number, Proposed>()
+  readonly #writes: Writes
+  readonly #proposals: Proposals
   readonly #clients: Map<string, Ref<LeaderListener>>
   #isAwake = false
   /** A new commit index. It is written with the next entries, or at the next tick. */
@@ -204,6 +200,8 @@ export class Member {
     for (const client of parts.clients.values()) ctx.watch(client, '$left', client)
     const { core, arbiter, machine, electionMs, isNewId, firstLeader = core.configuration.voters[0] } = parts
     this.#isFirst = isNewId && arbiter === null && core.term === 0 && firstLeader === core.id
+    this.#writes = new Writes(core, ctx.random, parts.heartbeatMs)
+    this.#proposals = new Proposals(core.id)
     const wake = (): void => this.wake()
     this.#views = arbiter && new Views(ctx, core, peers, arbiter, machine.founders, electionMs[0], wake)
     this.#snapshots = new Snapshots(ctx, { ...parts, peers }, this.#codec, wake)
@@ -215,8 +213,14 @@ export class Member {
 
   // Requests
 
-  write(command: Command): Deferred<unknown> | Forwarded {
+  /** @param request names the command across the attempts of its client */
+  write(command: Command, request: string | null = null): Deferred<unknown> | Forwarded {
     if (this.#core.role !== 'leader') return this.elsewhere()
+    const waiting = request === null ? undefined : this.#proposals.repliesOf(request, this.#core.term)
+    if (waiting !== undefined) {
+      waiting.push(this.#ctx.reply())
+      return waiting.at(-1)!
+    }
     let data: Uint8Array
     try {
       data = this.#codec.encode(command)
@@ -224,12 +228,22 @@ export class Member {
       return this.#ctx.replyError(error)
     }
     if (data.length > MAX_OPERATION_BYTES) return this.refuse('too-large')
-    return this.#proposal(this.#core.propose(data.slice()))
+    return this.#proposal(this.#core.propose(data.slice()), request)
+  }
+
+  /** @param name of the request; clients of the first release send none */
+  open(name: string | undefined): Deferred<unknown> | Forwarded {
+    if (typeof name !== 'string') return this.write([OPEN])
+    const opened = this.#proposals.openedBy(OPENING + name)
+    return opened === undefined ? this.write([OPEN], OPENING + name) : settle(this.#ctx.reply(), opened)
   }
 
   writeOnce(request: SessionWrite<unknown>): Deferred<unknown> | Forwarded {
     if (!isSessionWrite(request)) return this.refuse('malformed')
-    return this.write([ONCE, request.session, request.sequence, request.answered, request.operation])
+    const { session, sequence, answered, operation } = request
+    const outcome = this.#machine.outcomeOf(session, sequence)
+    if (outcome !== undefined) return settle(this.#ctx.reply(), outcome)
+    return this.write([ONCE, session, sequence, answered, operation], `${session} ${sequence}`)
   }
 
   change(change: ConfigurationChange): Deferred<unknown> | Forwarded {
@@ -277,18 +291,18 @@ export class Member {
     return this.#core.role === 'leader' ? this.#views.settle(members) : this.elsewhere()
   }
 
-  #proposal(proposal: Proposal): Deferred<unknown> | Forwarded {
+  #proposal(proposal: Proposal, request: string | null = null): Deferred<unknown> | Forwarded {
     if ('dropped' in proposal) {
       if (proposal.dropped === 'no-leader') return this.elsewhere()
       return this.refuse(proposal.dropped)
     }
     const reply = this.#ctx.reply<unknown>()
-    this.#await(proposal.accepted, reply)
+    this.#await(proposal.accepted, reply, request)
     return reply
   }
 
-  #await({ term, index }: EntryId, reply: Deferred<unknown>): void {
-    this.#proposed.set(index, { term, reply })
+  #await(entry: EntryId, reply: Deferred<unknown>, request: string | null = null): void {
+    this.#proposals.add(entry, reply, request)
     this.wake()
   }
 
@@ -363,8 +377,12 @@ export class Member {
     const { id } = this.#core
     if (!isMessageTo(id, message))
       return void this.#ctx.log.warn('ignored a malformed message, or one for another member')
+    const nowMs = this.#clock.now()
+    // The answer would come late, and could depose a leader that was elected meanwhile. The candidate asks again.
+    if (message.kind === 'vote' && message.isPre && this.#writes.isSlow(nowMs)) return
+    if (message.kind === 'vote-reply' && message.isGranted && !message.isPre) this.#writes.gotVote(message.term, nowMs)
     try {
-      this.#core.step(message, this.#clock.now())
+      this.#core.step(message, nowMs)
     } catch (cause) {
       throw cause instanceof RangeError ? new HistoryLostError(id, { cause }) : cause
     }
@@ -415,7 +433,7 @@ export class Member {
     }
     this.queries.answerApplied()
     this.#reporter?.look(nowMs)
-    this.#views?.look(nowMs)
+    if (this.#core.leader !== null || this.#writes.mayCampaign(nowMs)) this.#views?.look(nowMs)
     this.watchOthers()
     // A later deadline needs no new timer: `tick` sets the next one. Each message of the leader moves the deadline.
     const { deadline } = this.#core
@@ -468,16 +486,35 @@ export class Member {
     // This process was paused: messages of the leader may wait in the mailbox. One delay is enough to handle them, and a process
     // whose timers are always late has to begin elections too.
     this.#isDelayed = isLate && !this.#isDelayed && this.#core.role !== 'leader'
-    if (this.#isDelayed) {
-      this.#tickAtMs = nowMs + this.#heartbeatMs
-      this.#ctx.timer('tick').after(this.#heartbeatMs, '$tick')
-      return
-    }
+    if (this.#isDelayed) return void this.#tickAfter(this.#heartbeatMs, nowMs)
     this.#saveCommit()
+    const { leadership, deadline } = this.#core
+    if (leadership === null && nowMs >= deadline && !this.#writes.mayCampaign(nowMs)) {
+      const [least, most] = this.#electionMs
+      this.#tickAfter(this.#heartbeatMs + this.#ctx.random.below(most - least), nowMs)
+      return void this.#ctx.unstash()
+    }
     this.#core.advance(nowMs)
+    this.#resignIfStalled(nowMs)
     // Drops stashed asks that are past their deadline, and stashes the others again. They would fill the stash otherwise.
     if (this.#core.leader === null) this.#ctx.unstash()
     this.turn()
+  }
+
+  #tickAfter(ms: number, nowMs: number): void {
+    this.#tickAtMs = nowMs + ms
+    this.#ctx.timer('tick').after(ms, '$tick')
+  }
+
+  /** A leader applies and acknowledges only entries that are in its own storage, so a stalled one would stop its group. */
+  #resignIfStalled(nowMs: number): void {
+    const { leadership, log } = this.#core
+    if (leadership === null || !this.#writes.isSlow(nowMs)) return
+    const { heir, progress } = leadership
+    if (heir === null) return
+    // A group that waits for all voters commits nothing without this one, until the heir has dropped it.
+    const replicated = this.#views?.waitsForAll === true ? progress.get(heir)!.match : log.committed
+    if (this.#writes.isBottleneck(replicated, nowMs)) this.#core.transfer(heir, nowMs)
   }
 
   #do({ now, persist, afterPersist, committed, reads, lostReads, role }: Ready): void {
@@ -488,13 +525,14 @@ export class Member {
     if (persist?.sync === true) this.#persist(persist, afterPersist)
     else {
       if (persist !== null) this.#unsaved = persist
-      if (afterPersist.length > 0) this.#writes.add(null, afterPersist)
+      if (afterPersist.length > 0) this.#writes.add(null, afterPersist, this.#clock.now())
       this.#keepPromises()
     }
     if (committed.length > 0) this.#apply(committed)
     for (const { tag } of reads) this.queries.confirmed(tag)
     for (const tag of lostReads) this.queries.lost(tag)
     if (role === null) return
+    this.#writes.roleChanged(this.#clock.now())
     this.#ctx.log.info(`${role.role} in term ${this.#core.term}, led by ${role.leader ?? 'nobody'}`)
     if (role.role === 'leader') for (const client of this.#clients.values()) this.#announce(client)
     if (role.leader !== null) this.#ctx.unstash()
@@ -512,7 +550,7 @@ export class Member {
   }
 
   #persist(persist: Persist, promises: Ready['afterPersist']): void {
-    const write = this.#writes.add(persist.token, promises)
+    const write = this.#writes.add(persist.token, promises, this.#clock.now())
     const unsaved = this.#unsaved
     this.#unsaved = null
     const whole = persist.hard === null && unsaved !== null ? { ...persist, hard: unsaved.hard } : persist
@@ -525,12 +563,10 @@ export class Member {
   }
 
   #keepPromises(): void {
-    for (const { token, promises, install } of this.#writes.takeDone()) {
+    for (const { token, promises, install } of this.#writes.takeDone(this.#clock)) {
       install?.()
       if (token !== null) this.#core.persisted(token)
-      // A snapshot does not tell whether it includes these entries: their asks time out, with an unknown outcome.
-      if (install !== null)
-        for (const index of this.#proposed.keys()) if (index <= this.#core.log.applied) this.#proposed.delete(index)
+      if (install !== null) this.#proposals.forgetUpTo(this.#core.log.applied)
       for (const message of promises) {
         if (message.to === this.#core.id) this.#core.step(message, this.#clock.now())
         else this.#send(message)
@@ -539,16 +575,7 @@ export class Member {
   }
 
   #apply(entries: readonly Entry[]): void {
-    for (const entry of entries) {
-      const outcome = this.#outcomeOf(entry)
-      const proposed = this.#proposed.get(entry.index)
-      if (proposed === undefined) continue
-      this.#proposed.delete(entry.index)
-      // The entry of another leader has taken its place, so this one will never be applied.
-      if (proposed.term !== entry.term) proposed.reply.reject(new LeaderLostError(this.#core.id, 'this was done'))
-      else if ('result' in outcome) proposed.reply.resolve(outcome.result)
-      else proposed.reply.reject(outcome.error)
-    }
+    for (const entry of entries) this.#proposals.applied(entry, this.#outcomeOf(entry))
     this.#core.applied(entries)
     this.#snapshots.applied(entries)
   }
@@ -561,32 +588,5 @@ export class Member {
     // The first entry of a leader is empty.
     if (entry.data.length === 0) return { result: undefined }
     return this.#machine.apply(this.#codec.decode(entry.data) as Command, entry.index)
-  }
-}
-
-/** One write to the storage, and the promises that rest on it. */
-interface Write {
-  readonly token: PersistToken | null
-  readonly promises: readonly RaftMessage[]
-  /** Puts the state of its snapshot in the place of the present one; null without a snapshot. */
-  install: (() => void) | null
-  isDone: boolean
-}
-
-/** Writes in progress, in order. A promise is sent when its write and all earlier ones are on disk. */
-class Writes {
-  readonly #queue: Write[] = []
-
-  /** @param token null when nothing is written, and the promises rest on earlier writes */
-  add(token: PersistToken | null, promises: readonly RaftMessage[]): Write {
-    const write = { token, promises, install: null, isDone: token === null }
-    this.#queue.push(write)
-    return write
-  }
-
-  /** @returns the completed writes before the first one in progress */
-  takeDone(): readonly Write[] {
-    const end = this.#queue.findIndex(({ isDone }) => !isDone)
-    return this.#queue.splice(0, end === -1 ? this.#queue.length : end)
   }
 }

@@ -781,3 +781,74 @@ test('a group with an arbiter rejects a change of its members, and one without r
   const change = member!.ask('change', { steps: [{ to: 'removed', id: 'b' }], transition: 'auto' })
   await t.throwsAsync(world.during(change), { message: /use settle/ })
 })
+
+// Slow storages
+
+const syncsOf = (ms: number) => ({ minSyncMs: ms, meanSyncMs: ms })
+const HANGS = syncsOf(1_000_000)
+const PATIENT = { timeoutMs: 60_000 } as const
+
+for (const syncMs of [1_000, 1_200, 5_000])
+  test(`a commit of ${syncMs} ms is acknowledged, is in the log once, and keeps the leader`, async (t) => {
+    const { world, client, systems } = await group()
+    const before = await world.during(client.ask('status'))
+    for (const id of MEMBERS) world.setDisk(id, syncsOf(syncMs))
+    const withoutSession = systems.get('n1')!.spawn(raftClient(List))
+
+    await world.during(withoutSession.ask('write', 1, PATIENT))
+    const writes = Array.from({ length: 20 }, (_, i) =>
+      world.sleep(370 * i).then(() => client.ask('write', 2, PATIENT)),
+    )
+    await world.during(Promise.all(writes))
+
+    t.is((await world.during(client.ask('read', null, PATIENT))).length, 22)
+    const after = await world.during(client.ask('status'))
+    t.deepEqual([after.term, after.commit - before.commit], [before.term, 22])
+  })
+
+test('a leader whose storage hangs or is much slower than the others resigns, and catches up later', async (t) => {
+  const { world, client, leader } = await group()
+  for (const [i, model] of [syncsOf(1_500), syncsOf(30_000), HANGS].entries()) {
+    const slow = await leader()
+    world.setDisk(slow, model)
+    await world.during(client.ask('write', i), 1_500)
+    t.not(await leader(), slow)
+    if (model === HANGS) return
+    world.setDisk(slow, syncsOf(1))
+    await world.advance(35_000)
+    t.true((await world.during(client.ask('status'))).members.every(({ lag }) => lag === 0))
+  }
+})
+
+for (const slowMembers of [1, 2])
+  test(`two members elect a leader when ${slowMembers} of them need longer for a vote than an election takes`, async (t) => {
+    const { world, client, leader } = await group()
+    const lost = await leader()
+    for (const id of MEMBERS.filter((id) => id !== lost).slice(0, slowMembers)) world.setDisk(id, syncsOf(2_000))
+    world.crash(lost)
+
+    t.is(await world.during(client.ask('write', 1, PATIENT), 20_000), 2)
+  })
+
+for (const acks of ['all', 1] as const)
+  for (const role of ['leader', 'follower'])
+    test(`a group with an arbiter and acks ${acks} continues when the storage of its ${role} hangs`, async (t) => {
+      const { world, views, client } = await arbitrated(['a', 'b', 'c'], acks)
+      await world.advance(1_000)
+      const { leader, voters } = views.view!
+      world.setDisk(role === 'leader' ? leader! : voters.find((id) => id !== leader)!, HANGS)
+
+      for (const i of [1, 2]) await world.during(client.ask('write', i, ASK))
+      t.deepEqual(await world.during(client.ask('read', null, ASK)), [0, 1, 2])
+    })
+
+test('a group with an arbiter keeps its leader and its voters when all storages are slow', async (t) => {
+  const { world, views, client } = await arbitrated(['a', 'b'], 'all')
+  await world.advance(1_000)
+  const before = views.view
+  for (const id of ['a', 'b']) world.setDisk(id, syncsOf(2_000))
+
+  const writes = Array.from({ length: 20 }, (_, i) => world.sleep(370 * i).then(() => client.ask('write', i, PATIENT)))
+  await world.during(Promise.all(writes))
+  t.deepEqual(views.view, before)
+})

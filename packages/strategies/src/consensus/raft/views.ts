@@ -5,6 +5,7 @@ import type { EntryId } from './core/raft-log.ts'
 import type { Inner } from './group.ts'
 import type { Peers } from './peers.ts'
 import type { RaftStatus } from './status.ts'
+import { isStalled } from './writes.ts'
 
 /** The leader and the voters of a group, as its arbiter knows them. Plain data that is replaced as a whole. */
 export interface GroupView {
@@ -111,6 +112,10 @@ export class Views {
   #told = new Set<string>()
   /** When the leader has checked the members last, and what was so then. */
   #last = { atMs: 0, round: 0, commit: 0 }
+  /** An entry by which the leader times the storages: when it was appended, and how long the own one took; Infinity until it is done. */
+  #timed = { index: 0, sinceMs: 0, ownMs: Infinity }
+  /** A member without this entry has a stalled storage. */
+  #overdue = 0
 
   /** @param founders the first voters @param checkMs a member that does not answer for this time is silent */
   constructor(
@@ -131,6 +136,10 @@ export class Views {
     const writes = this.#writesFor(founders.length, founders.length)
     const first = { version: 0, term: 1, leader: null, since: 1, voters: founders, writes, wanted: founders }
     this.#first = founders.length === 0 ? null : first
+  }
+
+  get waitsForAll(): boolean {
+    return this.#arbiter.acks === 'all'
   }
 
   /** Call it after each turn. */
@@ -221,6 +230,8 @@ export class Views {
     this.#isSent = false
     this.#told.clear()
     this.#last = { atMs: this.#ctx.clock.now(), round: 0, commit: this.#core.log.committed }
+    this.#timed = { index: 0, sinceMs: this.#last.atMs, ownMs: 0 }
+    this.#overdue = 0
     const checked = (member: string): Checked => {
       const isActive = answers.some((answer) => answer.id === member)
       return { isSilent: !isActive, isCurrent: isActive }
@@ -304,16 +315,29 @@ export class Views {
   #check(nowMs: number, view: GroupView): void {
     const { id, log, leadership } = this.#core
     this.#members = new Map()
-    const { round, commit } = this.#last
+    this.#timeStorages(nowMs)
+    const { round } = this.#last
+    const needed = Math.max(this.#last.commit, this.#overdue)
     for (const [member, progress] of leadership!.progress) {
       if (member === id) continue
       const isSilent = progress.round < Math.max(1, round)
-      this.#members.set(member, { isSilent, isCurrent: !isSilent && progress.match >= commit })
+      this.#members.set(member, { isSilent, isCurrent: !isSilent && progress.match >= needed })
       // A member that was silent may have missed the view.
       if (isSilent) this.#told.delete(member)
       else if (!this.#told.has(member)) this.#tell(member, view)
     }
     this.#last = { atMs: nowMs, round: leadership!.round, commit: log.committed }
+  }
+
+  /** A member with a stalled storage answers heartbeats. If commits wait for it, the commit index does not show that it is behind. */
+  #timeStorages(nowMs: number): void {
+    const { log } = this.#core
+    const timed = this.#timed
+    const waitedMs = nowMs - timed.sinceMs
+    if (log.persisted >= timed.index) timed.ownMs = Math.min(timed.ownMs, waitedMs)
+    if (isStalled(waitedMs, timed.ownMs)) this.#overdue = timed.index
+    else if (log.committed < timed.index) return
+    this.#timed = { index: log.lastIndex, sinceMs: nowMs, ownMs: Infinity }
   }
 
   /** Whether a member may stay a voter, or become one. */
