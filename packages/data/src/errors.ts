@@ -107,3 +107,8 @@ export class WriteRejectedError extends TroupeError {
     this.key = key
   }
 }
+
+/** Checks an invariant. @throws {Error} which is a bug of Troupe */
+export function assert(holds: boolean, invariant: string): asserts holds {
+  if (!holds) throw new Error(`an invariant of Troupe is broken: ${invariant}`)
+}

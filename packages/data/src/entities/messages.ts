@@ -2,7 +2,6 @@ import { type Protocol, protocol, type Ref, ReplyError } from '@troupe/core'
 import { textsOf } from '@troupe/core/internal'
 import type { Span } from '../rows/operations.ts'
 import type { Need } from './region/abilities.ts'
-import type { Probe } from './region/cycles.ts'
 import type { Seen, Shown } from './region/followers.ts'
 
 /** Messages between the nodes of the same entities. Nodes of the first release know the first four only. */
@@ -26,6 +25,9 @@ export interface Region {
   $runs: (shard: number) => boolean
   $probe: (probe: Probe) => void
 }
+
+/** Follows the asks of pending handlers from entity to entity. It has found a cycle when it returns to the first one. */
+export type Probe = readonly [key: string, paths: readonly string[], messages: readonly string[]]
 
 /** A node runs the entities of a shard from now on. */
 export interface Claim {

@@ -4,12 +4,8 @@ import {
   type AskOptions,
   checkOptions,
   is,
-  type MessageName,
-  type OfferOptions,
-  type Payload,
   type Protocol,
   type Ref,
-  type Reply,
   ServiceNotFoundError,
 } from '@troupe/core'
 import type { ClientSystem } from '@troupe/core/client'
@@ -121,6 +117,7 @@ const ON_THE_WAY: ReadonlySet<string> = new Set([
   ...['unreachable', 'node-down', 'stale-ref', 'stopping', 'stopped', 'not-found', 'outbound-full'],
 ])
 
+/** `FollowedRef` has the types of its messages. */
 class ClientEntityRef<P> implements FollowedRef<P> {
   declare readonly shape?: NonNullable<Ref<P>['shape']>
   readonly key: string
@@ -141,10 +138,7 @@ class ClientEntityRef<P> implements FollowedRef<P> {
   }
 
   /** Waits for a server, too. With an `id` it is sent again when its connection is lost. @returns rejects with {@link AskError} */
-  ask<K extends MessageName<P>>(
-    name: K,
-    ...[payload, options]: [...payload: Payload<P, K>, options?: EntityAskOptions]
-  ): Promise<Reply<P, K>> {
+  ask(name: string, ...[payload, options]: readonly unknown[]): Promise<never> {
     const { id, ...waiting } = (options ?? {}) as EntityAskOptions
     const wrong = wrongId(id)
     if (wrong !== null) return Promise.reject(wrong)
@@ -152,26 +146,22 @@ class ClientEntityRef<P> implements FollowedRef<P> {
       id === undefined
         ? gate.ask('request', [this.key, name, payload], left)
         : gate.ask('requestOnce', [this.key, name, payload, id], left)
-    return this.#gates.ask(ask, this.key, name, waiting, id !== undefined) as Promise<Reply<P, K>>
+    return this.#gates.ask(ask, this.key, name, waiting, id !== undefined) as Promise<never>
   }
 
   /** Sends a message. It is lost if there is no server within 5 s. @returns true */
-  tell<K extends MessageName<P>>(name: K, ...payload: Payload<P, K>): boolean {
-    const request = async (gate: Ref<EntityGate>): Promise<void> =>
-      void gate.tell('request', [this.key, name, payload[0]])
+  tell(name: string, ...[payload]: readonly unknown[]): boolean {
+    const request = async (gate: Ref<EntityGate>): Promise<void> => void gate.tell('request', [this.key, name, payload])
     this.#gates.ask(request, this.key, name).catch((error) => this.#gates.system.log.warn('a message was lost', error))
     return true
   }
 
-  async offer<K extends MessageName<P>>(
-    name: K,
-    ...[payload, options]: [...payload: Payload<P, K>, options?: OfferOptions]
-  ): Promise<void> {
-    await this.ask(name, ...([payload, options] as never))
+  async offer(name: string, ...rest: readonly unknown[]): Promise<void> {
+    await this.ask(name, ...rest)
   }
 
-  follow<K extends MessageName<P>>(name: K, ...payload: Payload<P, K>): Live<Reply<P, K>> {
-    return new Live(this.#gates.system, (seen, signal) => this.#next(name, payload[0], seen, signal))
+  follow<T>(name: string, ...[payload]: readonly unknown[]): Live<T> {
+    return new Live(this.#gates.system, (seen, signal) => this.#next(name, payload, seen, signal))
   }
 
   async #next(name: string, payload: unknown, seen: Seen | null, signal: AbortSignal): Promise<Shown | null> {

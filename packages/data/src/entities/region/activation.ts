@@ -2,8 +2,9 @@ import { type DeadLetterReason, InvalidOptionError } from '@troupe/core'
 import type { KeyedActor } from '@troupe/core/internal'
 import type { StoredRow } from '../../rows/operations.ts'
 import { pathOf, REMEMBERED_MS } from '../messages.ts'
-import type { Deduplication } from '../storage/deduplication.ts'
+import { type Deduplication, pollSender } from '../storage/deduplication.ts'
 import { EntityRow } from '../storage/entity-row.ts'
+import { releaseMarks } from '../storage/inbox.ts'
 import { type Failure, failureOf, NO_ANSWER, notKept, type Outcome } from '../storage/outcome.ts'
 import { OutputGate, type Write } from '../storage/output-gate.ts'
 import { RequestId } from '../storage/request-ids.ts'
@@ -12,7 +13,6 @@ import { commit, recordOutcome } from '../turn/commit.ts'
 import { Runner } from '../turn/runner.ts'
 import { Turn } from '../turn/turn.ts'
 import type { ClaimedShard } from './claimed-shard.ts'
-import { pollSender, releaseMarks } from './clean-up.ts'
 import { type Follower, Followers, Query } from './followers.ts'
 import { Delivery, type Inbound, Request, Ring } from './inbound.ts'
 import type { Admission } from './mailbox.ts'
@@ -55,6 +55,11 @@ export class Activation {
 
   get path(): string {
     return pathOf(this.shard.region.type, this.key)
+  }
+
+  /** False after its eviction, and after the end of its claim. */
+  get isActive(): boolean {
+    return this.shard.activations.get(this.key) === this
   }
 
   get #ownExtras(): Extras {
@@ -295,15 +300,11 @@ export class Activation {
     this.runner.tidy(this.#open > 0)
   }
 
-  /**
-   * Takes the entity out of memory, if nobody can notice.
-   *
-   * @param isForced whether its timers, children, watches and behaviour may end too
-   */
-  evict(isForced: boolean): boolean {
+  /** Takes the entity out of memory, if nobody can notice. */
+  evict(): boolean {
     const { row, shard } = this
     const isQuiet = this.#open === 0 && this.#gate?.isOpen !== false && this.#extras?.followers?.isEmpty !== false
-    if (row === null || !isQuiet || !this.runner.mayStop(isForced)) return false
+    if (row === null || !isQuiet || !this.runner.mayStop()) return false
     shard.activations.delete(this.key)
     if (row.requests?.hasUnsaved === true) shard.evicted.set(this.key, row.requests)
     this.runner.stop()

@@ -27,7 +27,10 @@ export class AlarmClock {
     const waitMs = Math.min(MAX_WAIT_MS, atMs - this.#wallMs)
     this.#timer = this.#shard.after(Math.max(0, Math.ceil(waitMs)), () => {
       this.#atMs = Number.POSITIVE_INFINITY
-      this.#ring().catch(() => this.set(this.#wallMs + RETRY_MS))
+      this.#ring().catch((error) => {
+        this.#shard.region.retries(`read the alarms of shard ${this.#shard.number}`, error)
+        this.set(this.#wallMs + RETRY_MS)
+      })
     })
   }
 

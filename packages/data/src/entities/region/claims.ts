@@ -88,8 +88,9 @@ export class Claims implements ShardListener {
     const region = this.#region
     if (region.isStopping || !this.#spans.has(number) || this.runs(number)) return
     this.#claiming.add(number)
-    // The client of the storage logs an outage, and the claim is repeated.
-    const shard = await ClaimedShard.claim(region, number).catch(() => null)
+    const shard = await ClaimedShard.claim(region, number).catch((error) =>
+      region.retries(`claim shard ${number}`, error),
+    )
     this.#claiming.delete(number)
     if (shard === null) return this.#claimSoon(number, RETRY_MS)
     this.claimed.set(number, shard)
@@ -179,7 +180,9 @@ export class Claims implements ShardListener {
     this.#region.types.system.after(CHECK_MS, async () => {
       const region = this.#lent.get(number)
       if (region === undefined || this.#region.isStopping) return
-      const runs = await region.ask('$runs', number, { timeoutMs: CHECK_MS * 2 }).catch(() => false)
+      const runs = await region
+        .ask('$runs', number, { timeoutMs: CHECK_MS * 2 })
+        .catch((error) => this.#region.retries(`reach the node that has borrowed shard ${number}`, error))
       if (runs || this.#lent.get(number) !== region) return this.#pollBorrower(number)
       this.#lent.delete(number)
       this.claimed.get(number)?.confirm()

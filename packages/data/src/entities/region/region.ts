@@ -1,6 +1,7 @@
 import {
   type Actor,
   type AnyRef,
+  AskError,
   actor,
   alwaysResume,
   type ChildFailed,
@@ -32,7 +33,6 @@ import { canRun, type Need } from './abilities.ts'
 import type { Activation } from './activation.ts'
 import type { ClaimedShard } from './claimed-shard.ts'
 import { Claims } from './claims.ts'
-import { chase } from './cycles.ts'
 import { Delivery, Request } from './inbound.ts'
 
 export interface RegionOptions {
@@ -69,6 +69,8 @@ interface Inner extends Region {
 const FOLLOWED_MS = 10_000
 /** How often expired requests and records are dropped. */
 const TIDY_MS = 1_000
+/** Entities that cannot leave memory for so long after their last message are reported. */
+const HELD_MS = 1_000
 const OVERDUE_MS = 5_000
 /** How long another region may take for an answer. */
 const PEER = { timeoutMs: 1_000 } as const
@@ -136,10 +138,7 @@ export class RegionNode {
           $runs: (shard) => claims.runs(shard),
           $pending: (numbers) => router.pendingOf(numbers),
           $canRun: ([key, need]) => this.#options.runsEntities && canRun(this.definition, this.types, key, need),
-          $probe: ([key, paths, messages]) => {
-            const activation = this.activationOf(key)
-            if (activation !== undefined) chase(activation, paths, messages)
-          },
+          $probe: ([key, paths, messages]) => this.activationOf(key)?.runner.chase(paths, messages),
           $regions: (refs) => claims.setRegions(refs.filter(({ id }) => id !== ctx.self.id)),
           $flush: (shard) => claims.claimed.get(shard)?.flush(),
           $sweep: () => this.#sweep(),
@@ -242,6 +241,15 @@ export class RegionNode {
     warnLimited(this.types.system, line, undefined, `${this.type} ${kind}`)
   }
 
+  /** Logs a failure that the caller recovers from. Failed asks are usual in a failover; any other error is a warning. */
+  retries(what: string, error: unknown): null {
+    const { system } = this.types
+    const line = `the entities "${this.type}" could not ${what}, and try again`
+    if (error instanceof AskError || this.isStopping) system.log.debug(line, error)
+    else warnLimited(system, line, error, `${this.type} retry`)
+    return null
+  }
+
   // Other nodes
 
   /** Has a node whose program has what this one lacks claim a shard. @returns false if there is none */
@@ -250,11 +258,16 @@ export class RegionNode {
     if (!this.hasPeers || canRun(this.definition, this.types, key, need)) return false
     // After an await no ask belongs to the entity.
     await undefined
-    const offers = this.router.regions.map(async (region) => {
-      if (await region.ask('$canRun', [key, need], PEER)) return region
-      throw new Error('it cannot')
+    const { regions } = this.router
+    const region = await new Promise<Ref<Region> | null>((resolve) => {
+      const offers = regions.map(async (other) => {
+        const isAble = await other
+          .ask('$canRun', [key, need], PEER)
+          .catch((error) => this.retries(`ask ${other.address} about its program`, error))
+        if (isAble) resolve(other)
+      })
+      void Promise.all(offers).then(() => resolve(null))
     })
-    const region = await Promise.any(offers).catch(() => null)
     if (region !== null && !shard.isOver) this.claims.lend(shard.number, region)
     return region !== null
   }
@@ -276,16 +289,20 @@ export class RegionNode {
     for (const shard of this.claims.claimed.values()) {
       for (const activation of shard.activations.values()) {
         if (isTidying) activation.tidy(nowMs, wallMs)
-        if (activation.usedMs <= nowMs - idleMs) activation.evict(false)
+        if (activation.usedMs <= nowMs - idleMs) activation.evict()
       }
       if (isTidying) shard.tidy(wallMs)
       count += shard.activations.size
     }
     if (count <= maxActive) return
     const all = [...this.#activations()].sort((a, b) => a.usedMs - b.usedMs)
-    for (const isForced of [false, true])
-      for (const activation of all)
-        if (count > maxActive && activation.shard.activations.has(activation.key) && activation.evict(isForced)) count--
+    for (const activation of all) if (count > maxActive && activation.evict()) count--
+    // An entity that is busy with messages can leave soon.
+    const held = count > maxActive ? all.filter((one) => one.usedMs <= nowMs - HELD_MS && one.isActive) : []
+    if (held.length <= maxActive) return
+    const why = 'tasks, followers, timers, children, watches or ctx.become keep them in memory'
+    const way = 'end these, use ctx.alarm and the state, or raise maxActive'
+    this.warn(`${held.length} idle entities such as ${held[0]!.path} exceed maxActive: ${why}; ${way}`, 'maxActive')
   }
 
   counts(): EntityCounts {

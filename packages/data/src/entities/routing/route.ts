@@ -11,17 +11,21 @@ export interface Courier {
   ended(isDone: boolean): void
 }
 
-/** A request until it is answered. It has an `ask`, a `courier`, or neither if it is a tell. */
-export interface Pending {
+/** A message to an entity. It has an `ask`, a `courier`, or neither if it is a tell. */
+export interface Outgoing {
   readonly key: string
-  readonly position: string
-  readonly number: number
   readonly name: string
   readonly payload: unknown
   readonly trace: Uint8Array | undefined
   readonly mode: Mode
   readonly ask: PendingAsk | null
   readonly courier: Courier | null
+}
+
+/** A message until it is answered. */
+export interface Pending extends Outgoing {
+  readonly position: string
+  readonly number: number
   route: Route
   /** How often it was sent. */
   attempts: number

@@ -7,7 +7,6 @@ import {
   type Claim,
   type EntityRequest,
   isFinal,
-  type Mode,
   pathOf,
   REPEATED_MS,
   type Region,
@@ -18,7 +17,7 @@ import { positionOf } from '../storage/row-keys.ts'
 import type { EntityTypes } from '../types.ts'
 import { Copier } from '../values.ts'
 import { LongPolls } from './long-polls.ts'
-import { Attempt, type Courier, type Pending, PendingRequests, Route } from './route.ts'
+import { Attempt, type Courier, type Outgoing, type Pending, PendingRequests, Route } from './route.ts'
 import { Tells } from './tells.ts'
 
 /** The entity that a message is for. */
@@ -61,38 +60,33 @@ export class Router {
   /** @param payload a copy that nobody changes */
   ask(to: Target, name: string, payload: unknown, ask: PendingAsk, id?: string): void {
     const trace = this.types.carrier.traceOf(name, 'ask', to)
-    this.#add(to.key, name, payload, trace, id ?? null, ask, null, 0)
+    this.#add({ key: to.key, name, payload, trace, mode: id ?? null, ask, courier: null })
   }
 
   tell(to: Target, name: string, payload: unknown): void {
     const copier = new Copier()
     const copy = copier.copy(payload)
     const { bytes } = copier
-    if (!this.tells.hasRoom(bytes))
+    if (!this.tells.hasRoom(bytes)) {
       this.#deadLetter(to.key, name, payload, 'outbound-full', '64 MiB of tells wait already; use offer or ask')
-    else this.#add(to.key, name, copy, this.types.carrier.traceOf(name, 'tell', to), TELL, null, null, bytes)
+      return
+    }
+    const trace = this.types.carrier.traceOf(name, 'tell', to)
+    this.#add({ key: to.key, name, payload: copy, trace, mode: TELL, ask: null, courier: null }, bytes)
   }
 
   /** Sends a message of an outbox. */
   deliver(
-    message: { readonly key: string; readonly name: string; readonly payload: Uint8Array },
+    { key, name, payload }: { readonly key: string; readonly name: string; readonly payload: Uint8Array },
     trace: Uint8Array | undefined,
     source: Source,
     courier: Courier,
   ): void {
-    this.#add(message.key, message.name, message.payload, trace, source, null, courier, 0)
+    this.#add({ key, name, payload, trace, mode: source, ask: null, courier })
   }
 
-  #add(
-    key: string,
-    name: string,
-    payload: unknown,
-    trace: Uint8Array | undefined,
-    mode: Mode,
-    ask: PendingAsk | null,
-    courier: Courier | null,
-    bytes: number,
-  ): void {
+  /** @param bytes the memory of a tell's payload */
+  #add({ key, name, payload, trace, mode, ask, courier }: Outgoing, bytes = 0): void {
     const position = positionOf(key)
     const route = this.#routeOf(position)
     const number = ++this.#lastNumber

@@ -1,4 +1,6 @@
-import { assert } from './assert.ts'
+import { assert } from '../../errors.ts'
+import type { Activation } from '../region/activation.ts'
+import type { ClaimedShard } from '../region/claimed-shard.ts'
 import { bytesOfOutcome, type Outcome } from './outcome.ts'
 
 /** What an entity remembers of a request that its sender may repeat. */
@@ -208,4 +210,43 @@ export class Deduplication {
 /** The most that the records of an entity grow by one turn with so many outcomes, of that size together. */
 export function growthOfRecords(outcomes: number, bytes: number): number {
   return 2 * RECORD_BYTES * outcomes + Math.min(bytes, MAX_OUTCOME_BYTES * outcomes, MAX_BYTES + MAX_OUTCOME_BYTES)
+}
+
+/** How soon a sender is asked again whose records are full, and all needed. */
+const POLL_MS = 20
+const POLL = { timeoutMs: 1_000 } as const
+
+/**
+ * Asks a sender which requests it may still repeat, once it has had the outcomes up to now.
+ *
+ * @param isAwaited whether requests wait for room. Then the records of a sender that cannot be asked are collapsed
+ */
+export function pollSender(activation: Activation, session: Session, isAwaited: boolean): void {
+  const { shard, runner } = activation
+  const isRunning = session.poll !== 'none'
+  if (isAwaited || !isRunning) session.poll = isAwaited ? 'awaited' : 'running'
+  if (isRunning) return
+  const asked = session.records.map(({ number }) => number)
+  const poll = async (): Promise<void> => {
+    const pending = await pendingOf(shard, session.client, asked)
+    const count = session.records.length
+    if (pending === null && session.poll === 'awaited') session.collapse()
+    session.polled(asked, pending ?? asked)
+    shard.after(session.records.length < count ? 0 : POLL_MS, () => {
+      session.poll = 'none'
+      runner.resume()
+    })
+  }
+  activation.release(() => void poll())
+}
+
+/** @returns null for a client that has ended, or is of the first release; all numbers if it does not answer */
+async function pendingOf(
+  shard: ClaimedShard,
+  client: string,
+  numbers: readonly number[],
+): Promise<readonly number[] | null> {
+  const region = shard.region.router.regionOf(client)
+  if (region === undefined || shard.streams.get(client)?.settled === 0) return null
+  return region.ask('$pending', numbers, POLL).catch(({ reason }) => (reason === 'unhandled' ? null : numbers))
 }

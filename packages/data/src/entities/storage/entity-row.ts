@@ -1,6 +1,6 @@
 import type { Change, StoredRow } from '../../rows/operations.ts'
 import type { Stamp } from '../messages.ts'
-import type { Repetition } from '../turn/alarm-time.ts'
+import type { Repetition } from '../turn/alarms.ts'
 import type { EntityTypes } from '../types.ts'
 import { Deduplication } from './deduplication.ts'
 import { EventLog, type EventRange } from './event-log.ts'

@@ -1,5 +1,8 @@
+import type { Span } from '../../rows/operations.ts'
 import { isIn } from '../../rows/ownership.ts'
-import type { Source, Stamp } from '../messages.ts'
+import { type Claim, REMEMBERED_MS, type Source, type Stamp } from '../messages.ts'
+import type { Activation } from '../region/activation.ts'
+import type { ClaimedShard } from '../region/claimed-shard.ts'
 import { positionOf } from './row-keys.ts'
 
 /** All messages to this entity from a span of one type of entities are handled, up to a stamp. */
@@ -66,4 +69,34 @@ export function bytesOfStashed({ name, payload }: StashedMessage): number {
 
 export function compareStamps(a: Stamp, b: Stamp): number {
   return a[0] - b[0] || a[1] - b[1] || a[2] - b[2]
+}
+
+/**
+ * Lets the marks of an entity without a state expire, if their senders have deleted the messages. So its row can go.
+ *
+ * @returns whether a mark has changed
+ */
+export async function releaseMarks({ shard, path, row }: Activation): Promise<boolean> {
+  const marks = row!.inbox?.marks.filter(({ keptUntilMs }) => keptUntilMs === NEVER) ?? []
+  const areDelivered = await Promise.all(marks.map((mark) => isDelivered(shard, mark, path)))
+  // A sender that was replaced may repeat a message for some time.
+  for (const [i, mark] of marks.entries())
+    if (areDelivered[i]) mark.keptUntilMs = Math.ceil(shard.region.clock.wall()) + REMEMBERED_MS
+  return areDelivered.includes(true)
+}
+
+/** Whether no outbox of a mark's span has a message for the entity at a path. False if that is not known. */
+async function isDelivered(shard: ClaimedShard, { type, from, to }: Mark, receiver: string): Promise<boolean> {
+  const router = shard.region.types.joined.get(type)?.router
+  for (let position: string | null = from; position !== null && (to === null || position < to); ) {
+    const claim: Claim | null | undefined = router?.claimAt(position)
+    if (claim?.version === undefined) return false
+    const { region } = shard
+    const span: Span | null = await claim.region
+      .ask('$delivered', [claim.shard, position, receiver])
+      .catch((error) => region.retries(`ask whether ${receiver} still needs its records of delivery`, error))
+    if (span === null) return false
+    position = span.to
+  }
+  return true
 }

@@ -1,10 +1,10 @@
 import { DataCodec } from '@troupe/core'
+import { assert } from '../../errors.ts'
 import type { Change, Span, StoredRow } from '../../rows/operations.ts'
 import { isIn } from '../../rows/ownership.ts'
 import { pathOf, type Source, type Stamp } from '../messages.ts'
 import type { ClaimedShard } from '../region/claimed-shard.ts'
 import type { Courier } from '../routing/route.ts'
-import { assert } from './assert.ts'
 import { compareStamps } from './inbox.ts'
 import { bytesOfChange, keyOf, OUTBOX, outboxRow, positionOf } from './row-keys.ts'
 

@@ -1,6 +1,6 @@
+import { assert } from '../../errors.ts'
 import type { Batch, Change } from '../../rows/operations.ts'
 import type { ClaimedShard } from '../region/claimed-shard.ts'
-import { assert } from './assert.ts'
 import type { EntityRow } from './entity-row.ts'
 import type { DurableMessage, OutboxEntry } from './outbox.ts'
 import { MAX_WRITE_BYTES } from './shards.ts'

@@ -1,15 +1,14 @@
 import type { Activation } from '../region/activation.ts'
-import { pollSender } from '../region/clean-up.ts'
 import { Delivery, type Inbound, Request, Ring } from '../region/inbound.ts'
-import { Deduplication } from '../storage/deduplication.ts'
-import type { Alarm, EntityRow } from '../storage/entity-row.ts'
+import { Deduplication, pollSender } from '../storage/deduplication.ts'
+import type { EntityRow } from '../storage/entity-row.ts'
 import { EventLog } from '../storage/event-log.ts'
 import { Inbox } from '../storage/inbox.ts'
 import { bytesOfOutcome, NO_ANSWER, type Outcome } from '../storage/outcome.ts'
 import { RESERVED_BYTES, type Write } from '../storage/output-gate.ts'
 import { MAX_ID_ANSWER_BYTES } from '../storage/request-ids.ts'
 import { MAX_WRITE_BYTES } from '../storage/shards.ts'
-import { nextTime } from './alarm-time.ts'
+import { alarmsAfter } from './alarms.ts'
 import { measure } from './limits.ts'
 import type { Result, Turn } from './turn.ts'
 
@@ -74,20 +73,6 @@ function apply(activation: Activation, row: EntityRow, turn: Turn, wallMs: numbe
     row.log.add(events, turn.keptEvents)
   }
   return write
-}
-
-/** The turn of an alarm deletes it, or sets its next time, unless the handler has replaced it. */
-function alarmsAfter(alarms: readonly Alarm[], turn: Turn, wallMs: number): readonly Alarm[] {
-  let changes = turn.alarms
-  for (const [message, result] of turn.results) {
-    if (!(message instanceof Ring) || result === 'stashed' || changes?.has(message.name) === true) continue
-    const alarm = alarms.find(({ name }) => name === message.name)
-    const atMs = alarm?.repetition == null ? null : nextTime(alarm.repetition, Math.max(wallMs, alarm.atMs))
-    changes = new Map(changes).set(message.name, atMs === null ? null : { ...alarm!, atMs })
-  }
-  if (changes === null) return alarms
-  const kept = alarms.filter(({ name }) => !changes.has(name))
-  return [...kept, ...[...changes.values()].filter((alarm) => alarm !== null)].sort((a, b) => a.atMs - b.atMs)
 }
 
 /** Remembers what became of a request, for the case that its sender repeats it. @param isSaved whether its turn is saved */

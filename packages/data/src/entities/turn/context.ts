@@ -7,11 +7,12 @@ import type { AlarmTime, EntityEvents, EventOptions, NumberedEvent, StateOptions
 import { EntityRef } from '../entity-ref.ts'
 import { eventRow } from '../storage/row-keys.ts'
 import { copyOf } from '../values.ts'
-import { dueTime } from './alarm-time.ts'
-import { type Declaration, declareAlarms } from './declared-alarms.ts'
+import { type Declaration, declareAlarms, dueTime } from './alarms.ts'
+import { cleanUp } from './background.ts'
 import { EntityState } from './entity-state.ts'
-import { isAwaited, type Life, refusalOf } from './life.ts'
+import type { Life } from './life.ts'
 import { encoded } from './limits.ts'
+import { encodeAnswer, isAwaited, refusalOf } from './replies.ts'
 
 /** A ref of any protocol, also one that picks among others. */
 interface Target {
@@ -124,7 +125,7 @@ export class LifeContext {
       const ignore = onAbort(signal, () => reject(signal.reason))
       this.#release(() => void (async () => work())().then(resolve, reject).finally(ignore))
     })
-    return life.track(result)
+    return life.background.track(result)
   }
 
   #release(output: () => void): void {
@@ -264,7 +265,7 @@ export class LifeContext {
         const send = (ask: PendingAsk): void => this.#send(to as ActorRef<never>, name, copy, ask)
         const answer =
           to instanceof ActorRef ? carrier.ask(to, name, options, send, false) : to.ask(name, copy, options)
-        return life.encodeAnswer(inbound, await answer)
+        return encodeAnswer(activation, inbound, await answer)
       }
       life.turnFor('ctx.forward').forward = carrier.bound(() => {
         void pass()
@@ -276,7 +277,7 @@ export class LifeContext {
   }
 
   get reply() {
-    return (): Deferred<unknown> => this.#life.reply()
+    return (): Deferred<unknown> => this.#life.replies.defer()
   }
 
   get replyError() {
@@ -290,7 +291,7 @@ export class LifeContext {
   // The actor
 
   get onStop() {
-    return (cleanUp: () => unknown): void => this.#life.ctx.onStop(() => this.#life.cleanUp(cleanUp))
+    return (run: () => unknown): void => this.#life.ctx.onStop(() => cleanUp(this.#life, run))
   }
 
   get become() {
@@ -326,18 +327,18 @@ export class LifeContext {
   }
 
   get sleep() {
-    return (delayMs: number): Promise<void> => this.#life.track(this.#life.ctx.sleep(delayMs))
+    return (delayMs: number): Promise<void> => this.#life.background.track(this.#life.ctx.sleep(delayMs))
   }
 
   get task() {
     return (work: (signal: AbortSignal) => unknown): void =>
-      this.#life.ctx.task((signal) => this.#life.track((async () => work(signal))(), true))
+      this.#life.ctx.task((signal) => this.#life.background.track((async () => work(signal))(), true))
   }
 
   get pipe() {
     return (work: Promise<unknown>, name: string, onError?: string): void => {
       const life = this.#life
-      life.ctx.pipe(typeof work?.then === 'function' ? life.track(work) : work, name, onError)
+      life.ctx.pipe(typeof work?.then === 'function' ? life.background.track(work) : work, name, onError)
     }
   }
 }

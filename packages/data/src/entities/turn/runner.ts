@@ -1,10 +1,12 @@
 import { NewerFormatError } from '@troupe/core'
 import { type ActorRef, type Origin, spawnedActor } from '@troupe/core/internal'
+import { entityAt } from '../messages.ts'
 import type { Activation } from '../region/activation.ts'
-import { chase, SUSPECT_MS } from '../region/cycles.ts'
 import { Delivery, type Inbound, Request, Ring } from '../region/inbound.ts'
 import { Mailbox } from '../region/mailbox.ts'
 import { type Failure, failureOf } from '../storage/outcome.ts'
+import { positionOf } from '../storage/row-keys.ts'
+import { mayEvict } from './background.ts'
 import type { Life } from './life.ts'
 import { attemptsAfter } from './limits.ts'
 
@@ -16,6 +18,11 @@ const ALARM_DELAY_MS = 1_000
 const MAX_SET_UP_DELAY_MS = 2_000
 /** Time for another node to claim the shard. */
 const LENT_MS = 1_000
+/** A probe begins when a request has waited so long behind a handler that asks. */
+const SUSPECT_MS = 100
+/** Longer cycles are not found. A probe takes each way up to this length, so it ends at an entity that awaits many asks. */
+const MAX_CYCLE = 8
+const MAX_CHASED_ASKS = 4
 
 /** A set-up that has failed. */
 interface Broken {
@@ -231,13 +238,32 @@ export class Runner {
     })
   }
 
+  // Cycles
+
   #suspectCycle(): void {
     if (this.#isSuspect || this.actor === null || spawnedActor.awaitedBy(this.actor).length === 0) return
     this.#isSuspect = true
     this.activation.shard.after(SUSPECT_MS, () => {
       this.#isSuspect = false
-      if (this.mailbox.hasWork) chase(this.activation, [], [])
+      if (this.mailbox.hasWork) this.chase([], [])
     })
+  }
+
+  /** Passes a probe on along the asks of an entity's pending handler (edge chasing, by Chandy, Misra and Haas). */
+  chase(paths: readonly string[], messages: readonly string[]): void {
+    const { path, shard } = this.activation
+    const { types } = shard.region
+    const asks = this.actor === null ? [] : spawnedActor.awaitedBy(this.actor)
+    if (paths[0] === path) {
+      if (asks.some(({ target }) => target === (paths[1] ?? path))) types.carrier.foundCycle(paths, messages)
+      return
+    }
+    if (paths.includes(path) || paths.length === MAX_CYCLE) return
+    for (const { target, message } of asks.slice(0, paths.length === 0 ? undefined : MAX_CHASED_ASKS)) {
+      const { type = '', key = '' } = entityAt(target) ?? {}
+      const claim = types.joined.get(type)?.router.claimAt(positionOf(key))
+      if (claim?.version !== undefined) claim.region.tell('$probe', [key, [...paths, path], [...messages, message]])
+    }
   }
 
   // Memory
@@ -256,10 +282,10 @@ export class Runner {
     })
   }
 
-  /** Whether the actor has nothing that a stop would end. @param isForced as for `Activation.evict` */
-  mayStop(isForced: boolean): boolean {
+  /** Whether the actor has nothing that a stop would end. */
+  mayStop(): boolean {
     if (this.#broken?.isWaiting === true) return false
-    return this.actor === null || (!spawnedActor.isOccupied(this.actor) && this.life?.mayEnd(isForced) !== false)
+    return this.actor === null || (!spawnedActor.isOccupied(this.actor) && (this.life === null || mayEvict(this.life)))
   }
 }
 

@@ -420,7 +420,7 @@ for (const idleMs of [1, 3_600_000])
     t.deepEqual(await cluster.ask('x', 'read'), ['alarm', 'pipe', 'task', 'timer', 'tick', 'self', 'become'])
   })
 
-test('a timer of the set-up does not keep an entity in memory, and one of a handler yields to maxActive (E10)', async (t) => {
+test('a timer of the set-up does not keep an entity in memory, and one of a handler does, also above maxActive (E10)', async (t) => {
   const stopped = []
   const setUp = (ctx) => {
     ctx.every(100, 'tick')
@@ -435,8 +435,8 @@ test('a timer of the set-up does not keep an entity in memory, and one of a hand
   t.deepEqual(stopped, ['idle'])
   await cluster.ask('second', 'hold')
   await cluster.world.advance(2_000)
-  t.deepEqual(stopped, ['idle', 'first'])
-  t.regex(cluster.log.join(), /\/entities\/cell\/first leaves memory because of maxActive/)
+  t.deepEqual(stopped, ['idle'])
+  t.regex(cluster.log.join(), /2 idle entities such as \/entities\/cell\/first exceed maxActive/)
 })
 
 test('a follower sees a change of events as soon as its asker, however long it has waited (E11)', async (t) => {

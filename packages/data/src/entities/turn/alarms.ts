@@ -1,0 +1,103 @@
+import { type Clock, InvalidOptionError, is, requireOptions } from '@troupe/core'
+import { Cron } from 'croner'
+import type { AlarmTime } from '../entity.ts'
+import { Ring } from '../region/inbound.ts'
+import type { Alarm } from '../storage/entity-row.ts'
+import { digestOf } from '../values.ts'
+import type { Life } from './life.ts'
+import type { Turn } from './turn.ts'
+
+/** When an alarm is repeated. */
+export type Repetition = readonly [pattern: string, timeZone: string]
+
+/** By the wall clock. */
+interface Due {
+  readonly atMs: number
+  /** Null for an alarm that comes once. */
+  readonly repetition: Repetition | null
+}
+
+const MAX_MS = Number.MAX_SAFE_INTEGER
+
+/** @throws {InvalidOptionError | UnknownOptionError} */
+export function dueTime(time: AlarmTime, clock: Clock): Due {
+  if (typeof time !== 'object')
+    throw new InvalidOptionError('ctx.alarm', 'time', '{ afterMs }, { at }, { cron } or null', time)
+  if ('cron' in time) {
+    requireOptions('ctx.alarm', time, { cron: is.string }, { timeZone: is.string })
+    const repetition: Repetition = [time.cron, time.timeZone ?? 'UTC']
+    const { valid, message } = checked(repetition)
+    if (!valid) throw new InvalidOptionError('ctx.alarm', 'cron', `a pattern with a next time (${message})`, time.cron)
+    const atMs = nextTime(repetition, clock.wall())
+    if (atMs === null) throw new InvalidOptionError('ctx.alarm', 'cron', 'a pattern with a next time', time.cron)
+    return { atMs, repetition }
+  }
+  if ('at' in time) {
+    const isTime = (value: unknown): string | null =>
+      is.number(0, MAX_MS)(value instanceof Date ? value.getTime() : value)
+    requireOptions('ctx.alarm', time, { at: isTime })
+    return { atMs: Math.ceil(Number(time.at)), repetition: null }
+  }
+  requireOptions('ctx.alarm', time, { afterMs: is.number(0, MAX_MS) })
+  return { atMs: Math.min(MAX_MS, Math.ceil(clock.wall() + time.afterMs)), repetition: null }
+}
+
+function checked([pattern, timezone]: Repetition): { readonly valid: boolean; readonly message?: string } {
+  // It would be a date, which comes once.
+  if (pattern.includes(':')) return { valid: false, message: 'for a date use `at`' }
+  return Cron.validate(pattern, { timezone })
+}
+
+/** @returns null if there is none */
+function nextTime([pattern, timezone]: Repetition, afterMs: number): number | null {
+  return new Cron(pattern, { timezone }).nextRun(new Date(afterMs))?.getTime() ?? null
+}
+
+/** The turn of an alarm deletes it, or sets its next time, unless the handler has replaced it. */
+export function alarmsAfter(alarms: readonly Alarm[], turn: Turn, wallMs: number): readonly Alarm[] {
+  let changes = turn.alarms
+  for (const [message, result] of turn.results) {
+    if (!(message instanceof Ring) || result === 'stashed' || changes?.has(message.name) === true) continue
+    const alarm = alarms.find(({ name }) => name === message.name)
+    const atMs = alarm?.repetition == null ? null : nextTime(alarm.repetition, Math.max(wallMs, alarm.atMs))
+    changes = new Map(changes).set(message.name, atMs === null ? null : { ...alarm!, atMs })
+  }
+  if (changes === null) return alarms
+  const kept = alarms.filter(({ name }) => !changes.has(name))
+  return [...kept, ...[...changes.values()].filter((alarm) => alarm !== null)].sort((a, b) => a.atMs - b.atMs)
+}
+
+/** A call of `ctx.alarm` in a set-up. */
+export interface Declaration {
+  readonly alarm: Alarm
+  /** Whether its time was given by `at`. */
+  readonly isFixed: boolean
+}
+
+/**
+ * Adds the alarms of a set-up to its turn. The row remembers the declarations, so that each takes effect once: an entity must not
+ * behave otherwise because it was evicted or has moved.
+ */
+export function declareAlarms(life: Life, declarations: readonly Declaration[]): void {
+  const row = life.activation.row!
+  if (declarations.length === 0 && row.declared.length === 0) return
+  const ids = declarations.map(idOf)
+  if (ids.join('\n') === row.declared.join('\n')) return
+  const turn = life.turnFor('ctx.alarm')
+  turn.declared = ids
+  for (const [i, { alarm }] of declarations.entries()) {
+    if (row.declared.includes(ids[i]!)) continue
+    const set = row.alarms.find(({ name }) => name === alarm.name)
+    const isOfHandler = set?.repetition === null && !row.declared.includes(idOf({ alarm: set, isFixed: true }))
+    if (isOfHandler && alarm.repetition === null) continue
+    // A schedule that is due runs before its new pattern counts.
+    const isDue = set !== undefined && alarm.repetition !== null && set.atMs <= life.ctx.clock.wall()
+    turn.alarms ??= new Map()
+    turn.alarms.set(alarm.name, isDue ? { ...alarm, atMs: set.atMs } : alarm)
+  }
+}
+
+/** The same for a declaration that another start repeats. */
+function idOf({ alarm: { name, atMs, payload, repetition }, isFixed }: Declaration): string {
+  return JSON.stringify(repetition === null ? [name, isFixed ? atMs : null] : [name, repetition, digestOf(payload)])
+}

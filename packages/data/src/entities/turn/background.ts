@@ -1,0 +1,64 @@
+import { spawnedActor } from '@troupe/core/internal'
+import type { Life } from './life.ts'
+
+/** The parts of an incarnation that outlast a turn. They decide whether it may leave memory. */
+export class Background {
+  /** The handlers of the set-up, once `ctx.become` has replaced them. */
+  firstHandlers: object | null = null
+  /** The timers, children and watches that the next set-up would make again. */
+  lasting: readonly object[] = []
+  /** The end that the set-up has asked for. It comes with the first message. */
+  ending: 'isForgotten' | 'isStopping' | null = null
+  readonly #life: Life
+  /** Running tasks, pipes and sleeps. */
+  #work = 0
+
+  constructor(life: Life) {
+    this.#life = life
+  }
+
+  get isWorking(): boolean {
+    return this.#work > 0
+  }
+
+  /** Keeps the entity in memory while `work` runs. @param isTask whether its changes are saved as soon as it ends */
+  track<T>(work: PromiseLike<T>, isTask = false): Promise<T> {
+    const life = this.#life
+    this.#work++
+    // One call of `then`: some objects begin their work at each.
+    const promise = Promise.resolve(work)
+    const ended = (): void => {
+      this.#work--
+      life.isUnchecked = true
+    }
+    promise.then(() => {
+      ended()
+      if (isTask && life.phase === 'idle') life.turnFor('a task')
+    }, ended)
+    return promise
+  }
+}
+
+/** Whether an eviction would go unnoticed. Changes that are not saved get a small turn first. */
+export function mayEvict(life: Life): boolean {
+  if (life.phase === 'over') return true
+  const background = life.knownBackground
+  if (life.phase !== 'idle' || life.needsSmallTurn || background?.isWorking === true) return false
+  if ((background?.firstHandlers ?? life.handlers) !== life.handlers) return false
+  if (spawnedActor.resourcesOf(life.ctx.self).some((one) => background?.lasting.includes(one) !== true)) return false
+  if (!life.hasChanges()) return true
+  life.turnFor('a change')
+  return false
+}
+
+/** Runs a clean-up of `ctx.onStop`, which comes after the last turn. */
+export async function cleanUp(life: Life, run: () => unknown): Promise<void> {
+  const wasChanged = life.hasChanges()
+  await run()
+  const { path, shard } = life.activation
+  if (!wasChanged && life.hasChanges())
+    shard.region.warn(
+      `what ctx.onStop has changed in the state of ${path} is not saved: change it in a handler`,
+      'onStop',
+    )
+}
