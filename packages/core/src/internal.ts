@@ -8,6 +8,7 @@ export { failFor, handOn, interruptionOf, refuse } from './actor/ask/ask-failure
 export type { AbandonReason, Origin } from './actor/ask/origin.ts'
 export type { PendingAsk } from './actor/ask/pending-ask.ts'
 export { isHandlers, promiseOf } from './actor/cell/promise-of.ts'
+export type { StandIn } from './actor/cell/stand-in.ts'
 export { isInternal, type TracedMessage, type Tracer } from './actor/cell/tracing.ts'
 export { ClusterRef, type WireRef } from './actor/cluster-ref.ts'
 export { Forwarded } from './actor/protocol.ts'

@@ -5,6 +5,7 @@ import type { Origin } from '../actor/ask/origin.ts'
 import { type Asked, PendingAsk } from '../actor/ask/pending-ask.ts'
 import type { Cell } from '../actor/cell/cell.ts'
 import { type LocalRef, SELF_ASK } from '../actor/cell/local-ref.ts'
+import { type Passivated, StandIn } from '../actor/cell/stand-in.ts'
 import { TracedHead } from '../actor/cell/tracing.ts'
 import type { ClusterRefs } from '../actor/cluster-ref.ts'
 import type { DeadLetter } from '../actor/dead-letter.ts'
@@ -89,6 +90,10 @@ export class Carrier {
         else if (!ask.settled) send(ask)
       })
     return answer
+  }
+
+  standIn(path: string, actor: Passivated): StandIn {
+    return new StandIn(this.#system, path, actor)
   }
 
   deadLetter({ reason, target, message, payload }: DeadLetter): void {

@@ -7,6 +7,7 @@ import type { CellEvent, CellHost, LocalTarget, MessageHooks } from '../actor/ce
 import { drains, type StopOptions } from '../actor/cell/life.ts'
 import { drainAndStop, stop } from '../actor/cell/lifecycle.ts'
 import { GoneTarget, LocalRef } from '../actor/cell/local-ref.ts'
+import { StandIn } from '../actor/cell/stand-in.ts'
 import { StuckHandlers } from '../actor/cell/stuck-handlers.ts'
 import { type Tracer, Tracing } from '../actor/cell/tracing.ts'
 import { ClusterRefs } from '../actor/cluster-ref.ts'
@@ -358,6 +359,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
       throw new InvalidOptionError(where, 'ref', 'a ref to an actor of this node', ref)
     // Not by its path: among many siblings without a name, that looks at each of them.
     if (ref instanceof LocalRef && ref.target instanceof Cell) return ref.target.stopped ? null : ref.target
+    if (ref instanceof LocalRef && ref.target instanceof StandIn) return ref.target.cell
     const cell = this.#root.descendant(ref.path)
     return cell?.ref.id === ref.id ? cell : null
   }
@@ -442,7 +444,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   /** A ref to that actor leaves this node. */
   exported(target: LocalTarget): void {
     // A ref to an ended actor may leave too, but nothing would remove it from the map again.
-    if (!(target instanceof Cell) || target.stopped) return
+    if (!(target instanceof Cell || target instanceof StandIn) || target.stopped) return
     target.markKnown()
     this.#exported.set(target.uid, target)
   }

@@ -1,4 +1,4 @@
-import { type DeadLetterReason, InvalidOptionError } from '@troupe/core'
+import { type AnyRef, type DeadLetterReason, InvalidOptionError } from '@troupe/core'
 import type { KeyedActor } from '@troupe/core/internal'
 import type { StoredRow } from '../../rows/operations.ts'
 import { pathOf, REMEMBERED_MS } from '../messages.ts'
@@ -22,6 +22,8 @@ class Extras {
   followers: Followers | null = null
   /** Requests and times of the index of alarms that have come before the row. */
   early: (() => void)[] = []
+  /** Messages to `ctx.self` that have come before the row. */
+  readonly starts: ((actor: AnyRef | null) => void)[] = []
   /** The names of the alarms that are queued or running. */
   readonly ringing: Set<string> = new Set()
   /** Requests without an outcome, by their id. */
@@ -74,6 +76,7 @@ export class Activation {
     evicted.delete(this.key)
     this.row = row
     for (const message of [...(row.inbox?.stashed ?? [])].reverse()) this.enqueue(new Delivery(message, null), true)
+    for (const started of this.#extras?.starts.splice(0) ?? []) this.start(started)
     for (const task of this.#extras?.early.splice(0) ?? []) task()
     this.#extras?.followers?.changed('not-found')
     this.#ringDue()
@@ -127,6 +130,12 @@ export class Activation {
     this.runner.receive(message, isUrgent)
   }
 
+  /** Starts the actor for a message to `ctx.self`. @param started gets null if it cannot start */
+  start(started: (actor: AnyRef | null) => void): void {
+    if (this.row === null) this.#ownExtras.starts.push(started)
+    else started(this.runner.start())
+  }
+
   /** Counts a message that has come through the actor's own mailbox. */
   opened(): void {
     this.#open++
@@ -136,6 +145,11 @@ export class Activation {
     this.usedMs = this.shard.region.clock.now()
     this.#ownExtras.followers ??= new Followers(this)
     this.#ownExtras.followers.add(follower)
+  }
+
+  /** Whether its row is empty, and a follower from before that waits for an evaluation: the entity was forgotten under it. */
+  get isFollowedAfterEnd(): boolean {
+    return this.row!.isEmpty && this.#extras?.followers?.isRepeating === true
   }
 
   /** The index of alarms has a row of this entity whose time has come. @returns whether it has to be called again */
@@ -307,6 +321,7 @@ export class Activation {
     if (row === null || !isQuiet || !this.runner.mayStop()) return false
     shard.activations.delete(this.key)
     if (row.requests?.hasUnsaved === true) shard.evicted.set(this.key, row.requests)
+    shard.remains.keep(this.key, this.runner.life?.state?.unsavedFields(this) ?? null)
     this.runner.stop()
     return true
   }
@@ -314,6 +329,7 @@ export class Activation {
   /** The claim has ended. */
   end(moved: Error): void {
     this.#extras?.followers?.end(moved)
+    for (const started of this.#extras?.starts.splice(0) ?? []) started(null)
     this.runner.stop()
   }
 

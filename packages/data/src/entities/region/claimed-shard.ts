@@ -10,6 +10,7 @@ import { Activation } from './activation.ts'
 import { AlarmClock } from './alarm-clock.ts'
 import { Stream } from './inbound.ts'
 import type { RegionNode } from './region.ts'
+import { Remains } from './remains.ts'
 
 type Row = readonly [key: string, row: StoredRow]
 
@@ -44,6 +45,7 @@ export class ClaimedShard {
   readonly activations: Map<string, Activation> = new Map()
   /** Records that no row has, of entities that have left memory. By key. */
   readonly evicted: Map<string, Deduplication> = new Map()
+  readonly remains: Remains = new Remains(this)
   /** By client. */
   readonly streams: Map<string, Stream> = new Map()
   readonly alarms: AlarmClock = new AlarmClock(this)
@@ -155,6 +157,7 @@ export class ClaimedShard {
     for (const { held } of this.streams.values()) for (const request of held.values()) request.move(moved)
     for (const activation of this.activations.values()) activation.end(moved)
     this.activations.clear()
+    this.remains.endAll()
     this.region.claims.ended(this)
   }
 

@@ -39,6 +39,11 @@ export class Query extends Inbound {
     this.id = id
   }
 
+  /** Whether all its followers have seen an answer before. */
+  get isRepeated(): boolean {
+    return this.followers.every(({ seen }) => seen !== null)
+  }
+
   payload(types: EntityTypes): unknown {
     return types.decode(this.followers[0]!.payload)
   }
@@ -71,6 +76,11 @@ export class Followers {
 
   get isEmpty(): boolean {
     return this.#waiting.length === 0
+  }
+
+  /** Whether an evaluation is queued for followers that have all seen an answer before. */
+  get isRepeating(): boolean {
+    return [...this.#queued.values()].some(({ isRepeated }) => isRepeated)
   }
 
   get #version(): string {

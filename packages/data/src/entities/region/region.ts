@@ -91,6 +91,7 @@ export class RegionNode {
   /** Aborted when the region is to stop. */
   #signal: AbortSignal | null = null
   #tidiedMs = 0
+  #fields: readonly string[] = []
 
   constructor(options: RegionOptions) {
     this.#options = options
@@ -145,7 +146,7 @@ export class RegionNode {
           // The supervision of an entity has stopped its actor.
           childFailed: ({ ref }: ChildFailed) => {
             const runner = this.activationOf(entityAt(ref.path)?.key ?? '')?.runner
-            if (runner?.actor === ref) runner.renew()
+            if (runner?.actor === ref) runner.retire('failed')
           },
         }
       },
@@ -230,6 +231,13 @@ export class RegionNode {
 
   stop(ref: AnyRef): void {
     if (!this.isStopping) this.#ctx!.stop(ref)
+  }
+
+  /** The same names, in an array that entities share: most have the same fields. */
+  fieldsOf(names: readonly string[]): readonly string[] {
+    const known = this.#fields
+    if (names.length !== known.length || names.some((name, i) => name !== known[i])) this.#fields = names
+    return this.#fields
   }
 
   flushSoon(shard: ClaimedShard): void {

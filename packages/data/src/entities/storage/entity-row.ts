@@ -35,6 +35,7 @@ type Stored = readonly [
   keptEvents: number,
   declared?: readonly string[],
   garbage?: readonly EventRange[],
+  deleted?: readonly string[],
 ]
 
 type StoredRecord = readonly [
@@ -60,11 +61,17 @@ const AT_CLAIM = 0
 const CLEAN_UP_MS = 60_000
 
 /** The stored size of the parts of a row that are its user's, at most. */
-export function bytesOfRow(state: Uint8Array | null, alarms: readonly Alarm[], declared: readonly string[]): number {
+export function bytesOfRow(
+  state: Uint8Array | null,
+  alarms: readonly Alarm[],
+  declared: readonly string[],
+  deleted: readonly string[],
+): number {
   let bytes = state?.length ?? 0
   for (const { name, payload, repetition } of alarms)
     bytes += 32 + payload.length + 3 * (name.length + (repetition?.join().length ?? 0))
   for (const declaration of declared) bytes += 8 + 3 * declaration.length
+  for (const name of deleted) bytes += 8 + 3 * name.length
   return bytes
 }
 
@@ -96,6 +103,8 @@ export class EntityRow {
   alarms: readonly Alarm[] = NONE
   /** The declarations of alarms in the set-up that have taken effect. */
   declared: readonly string[] = NONE
+  /** Fields of the initial state that handlers have deleted. A load does not add them again. */
+  deleted: readonly string[] = NONE
   log: EventLog | null = null
   requests: Deduplication | null = null
   inbox: Inbox | null = null
@@ -107,11 +116,23 @@ export class EntityRow {
   constructor(stored: StoredRow | null, types: EntityTypes) {
     if (stored === null) return
     const row = types.decode(stored.value) as Stored
-    const [, state, records, alarms, stateVersion, lastEvent, keptEvents, declared = NONE, garbage = NONE] = row
+    const [
+      ,
+      state,
+      records,
+      alarms,
+      stateVersion,
+      lastEvent,
+      keptEvents,
+      declared = NONE,
+      garbage = NONE,
+      deleted = NONE,
+    ] = row
     this.revision = stored.revision
     this.state = state?.slice() ?? null
     this.stateVersion = stateVersion
     this.declared = declared
+    this.deleted = deleted
     if (lastEvent > 0 || garbage.length > 0) this.log = new EventLog(lastEvent, keptEvents, garbage)
     for (const record of records) this.#load(record)
     if (alarms.length > 0)
@@ -148,7 +169,7 @@ export class EntityRow {
 
   /** Whether the entity has nothing of its user's: its row is kept only as long as somebody may repeat a message. */
   get isEmpty(): boolean {
-    return this.state === null && this.alarms.length === 0 && !this.#hasStash
+    return this.state === null && this.alarms.length === 0 && this.declared.length === 0 && !this.#hasStash
   }
 
   get #hasStash(): boolean {
@@ -164,7 +185,11 @@ export class EntityRow {
 
   /** Its stored size, at most. */
   get bytes(): number {
-    return bytesOfRow(this.state, this.alarms, this.declared) + (this.inbox?.bytes ?? 0) + (this.requests?.bytes ?? 0)
+    return (
+      bytesOfRow(this.state, this.alarms, this.declared, this.deleted) +
+      (this.inbox?.bytes ?? 0) +
+      (this.requests?.bytes ?? 0)
+    )
   }
 
   /** The index has a row for a time that is due. @returns whether that is no alarm: then the entity is to clean up, and to save */
@@ -201,7 +226,7 @@ export class EntityRow {
     if (keptUntilMs === 0) return changes
     const alarms = storedAlarms(this.alarms, types)
     const row: unknown[] = [1, this.state, records, alarms, this.stateVersion, this.log?.last ?? 0, this.log?.kept ?? 0]
-    if (this.declared.length > 0 || garbage.length > 0) row.push(this.declared, garbage)
+    if (this.declared.length + garbage.length + this.deleted.length > 0) row.push(this.declared, garbage, this.deleted)
     const value = types.encodeStored(row)
     changes[0] =
       keptUntilMs === NEVER ? { key: stateRow(key), value } : { key: stateRow(key), value, expiresAtMs: keptUntilMs }

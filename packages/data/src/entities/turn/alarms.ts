@@ -70,8 +70,7 @@ export function alarmsAfter(alarms: readonly Alarm[], turn: Turn, wallMs: number
 /** A call of `ctx.alarm` in a set-up. */
 export interface Declaration {
   readonly alarm: Alarm
-  /** Whether its time was given by `at`. */
-  readonly isFixed: boolean
+  readonly time: AlarmTime
 }
 
 /**
@@ -88,7 +87,7 @@ export function declareAlarms(life: Life, declarations: readonly Declaration[]):
   for (const [i, { alarm }] of declarations.entries()) {
     if (row.declared.includes(ids[i]!)) continue
     const set = row.alarms.find(({ name }) => name === alarm.name)
-    const isOfHandler = set?.repetition === null && !row.declared.includes(idOf({ alarm: set, isFixed: true }))
+    const isOfHandler = set?.repetition === null && !row.declared.includes(idOf({ alarm: set, time: { at: set.atMs } }))
     if (isOfHandler && alarm.repetition === null) continue
     // A schedule that is due runs before its new pattern counts.
     const isDue = set !== undefined && alarm.repetition !== null && set.atMs <= life.ctx.clock.wall()
@@ -98,6 +97,8 @@ export function declareAlarms(life: Life, declarations: readonly Declaration[]):
 }
 
 /** The same for a declaration that another start repeats. */
-function idOf({ alarm: { name, atMs, payload, repetition }, isFixed }: Declaration): string {
-  return JSON.stringify(repetition === null ? [name, isFixed ? atMs : null] : [name, repetition, digestOf(payload)])
+function idOf({ alarm: { name, atMs, payload, repetition }, time }: Declaration): string {
+  return JSON.stringify(
+    repetition === null ? [name, 'at' in time ? atMs : null] : [name, repetition, digestOf(payload)],
+  )
 }

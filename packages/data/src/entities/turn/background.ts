@@ -1,4 +1,6 @@
+import type { AnyRef } from '@troupe/core'
 import { spawnedActor } from '@troupe/core/internal'
+import type { Declaration } from './alarms.ts'
 import type { Life } from './life.ts'
 
 /** The parts of an incarnation that outlast a turn. They decide whether it may leave memory. */
@@ -9,6 +11,12 @@ export class Background {
   lasting: readonly object[] = []
   /** The end that the set-up has asked for. It comes with the first message. */
   ending: 'isForgotten' | 'isStopping' | null = null
+  /** The alarms of the set-up, while only earlier followers use a forgotten entity. They would bring it back. */
+  heldAlarms: readonly Declaration[] | null = null
+  /** Whether a handler has called `ctx.register`. */
+  isRegistered = false
+  /** `ctx.self`, once it is used or has ended. */
+  self: AnyRef | null = null
   readonly #life: Life
   /** Running tasks, pipes and sleeps. */
   #work = 0
@@ -44,7 +52,7 @@ export function mayEvict(life: Life): boolean {
   if (life.phase === 'over') return true
   const background = life.knownBackground
   if (life.phase !== 'idle' || life.needsSmallTurn || background?.isWorking === true) return false
-  if ((background?.firstHandlers ?? life.handlers) !== life.handlers) return false
+  if ((background?.firstHandlers ?? life.handlers) !== life.handlers || background?.isRegistered === true) return false
   if (spawnedActor.resourcesOf(life.ctx.self).some((one) => background?.lasting.includes(one) !== true)) return false
   if (!life.hasChanges()) return true
   life.turnFor('a change')

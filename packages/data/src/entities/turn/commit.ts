@@ -67,6 +67,7 @@ function apply(activation: Activation, row: EntityRow, turn: Turn, wallMs: numbe
   if (hasState) row.stateVersion = turn.stateVersion
   row.alarms = alarms
   row.declared = turn.isForgotten ? NONE : (turn.declared ?? row.declared)
+  row.deleted = turn.isForgotten ? NONE : (turn.deleted ?? row.deleted)
   if (turn.isForgotten) row.log?.clear()
   if (events !== null) {
     row.log ??= new EventLog(0, turn.keptEvents)

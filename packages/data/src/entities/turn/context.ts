@@ -1,4 +1,13 @@
-import { type AnyRef, type AskError, checkOptions, type Deferred, InvalidOptionError, is, relayed } from '@troupe/core'
+import {
+  type AnyRef,
+  type AskError,
+  checkOptions,
+  type Deferred,
+  InvalidOptionError,
+  is,
+  type Protocol,
+  relayed,
+} from '@troupe/core'
 import { ActorRef, Forwarded, onAbort, type PendingAsk } from '@troupe/core/internal'
 import { checkKey } from '../../client/limits.ts'
 import { numberAt } from '../../rows/table.ts'
@@ -10,7 +19,7 @@ import { copyOf } from '../values.ts'
 import { type Declaration, declareAlarms, dueTime } from './alarms.ts'
 import { cleanUp } from './background.ts'
 import { EntityState } from './entity-state.ts'
-import type { Life } from './life.ts'
+import type { AnyProtocol, Life } from './life.ts'
 import { encoded } from './limits.ts'
 import { encodeAnswer, isAwaited, refusalOf } from './replies.ts'
 
@@ -22,8 +31,8 @@ interface Target {
 
 /** Members of the context that are those of the actor. */
 const OF_ACTOR = [
-  ...(['self', 'clock', 'random', 'log', 'signal', 'spawn', 'children', 'child'] as const),
-  ...(['watch', 'unwatch', 'link', 'unlink', 'after', 'every', 'timer', 'register', 'find', 'subscribe'] as const),
+  ...(['clock', 'random', 'log', 'signal', 'spawn', 'children', 'child'] as const),
+  ...(['watch', 'unwatch', 'link', 'unlink', 'after', 'every', 'timer', 'find', 'subscribe'] as const),
 ]
 
 /** The most that `read` returns. */
@@ -50,8 +59,19 @@ export class LifeContext {
 
   /** Sets the alarms of a set-up that has ended. */
   static declareAlarms(context: LifeContext): void {
-    declareAlarms(context.#life, [...(context.#declared?.values() ?? [])])
+    const life = context.#life
+    const declarations = [...(context.#declared?.values() ?? [])]
     context.#declared = null
+    if (declarations.length > 0 && life.activation.isFollowedAfterEnd) life.background.heldAlarms = declarations
+    else declareAlarms(life, declarations)
+  }
+
+  /** It outlives evictions, but not the claim. */
+  get self(): AnyRef {
+    const { activation, ctx, background } = this.#life
+    const { shard, key } = activation
+    background.self ??= shard.isOver ? ctx.self : shard.remains.addressOf(key)
+    return background.self
   }
 
   get key(): string {
@@ -151,7 +171,7 @@ export class LifeContext {
       if (life.phase === 'set-up') this.#declared?.delete(name)
       if (life.phase === 'set-up' && alarm !== null) {
         this.#declared ??= new Map()
-        this.#declared.set(name, { alarm, isFixed: 'at' in time! })
+        this.#declared.set(name, { alarm, time: time! })
         return
       }
       const isSet = activation.row!.alarms.some((other) => other.name === name)
@@ -196,7 +216,7 @@ export class LifeContext {
       const encode = (): Uint8Array =>
         encoded(life.activation, `the message "${name}"`, () => types.encode(payload, name))
       // Each restart runs the set-up: its durable messages to itself would multiply with each one that fails.
-      const isSelf = ref === ctx.self && life.phase !== 'set-up' && hasEncoding(encode)
+      const isSelf = this.#isSelf(ref) && life.phase !== 'set-up' && hasEncoding(encode)
       const to = ref instanceof EntityRef ? ref : isSelf ? { type, key: activation.key } : null
       if (to !== null) {
         const trace = types.carrier.traceOf(name, 'tell', ref as ActorRef<never>)
@@ -219,6 +239,12 @@ export class LifeContext {
       turn.tells ??= []
       turn.tells.push(types.carrier.bound(send))
     }
+  }
+
+  /** Whether a ref is `ctx.self`, or the current actor as others find it. */
+  #isSelf(ref: object): boolean {
+    const { path, shard } = this.#life.activation
+    return ref instanceof ActorRef && ref.nodeUid === shard.region.types.system.uid && ref.path === path
   }
 
   get ask() {
@@ -294,6 +320,14 @@ export class LifeContext {
     return (run: () => unknown): void => this.#life.ctx.onStop(() => cleanUp(this.#life, run))
   }
 
+  get register() {
+    return (protocol: Protocol<AnyProtocol>): void => {
+      const life = this.#life
+      life.ctx.register(protocol)
+      if (life.phase !== 'set-up') life.background.isRegistered = true
+    }
+  }
+
   get become() {
     return (handlers: object): void => {
       if (typeof handlers !== 'object' || handlers === null)
@@ -305,7 +339,7 @@ export class LifeContext {
   get stop() {
     return (ref?: AnyRef, options?: { readonly drain?: boolean }): void => {
       const { ctx } = this.#life
-      if (ref === undefined || ref.id === ctx.self.id) this.#life.turnFor('ctx.stop').isStopping = true
+      if (ref === undefined || this.#isSelf(ref)) this.#life.turnFor('ctx.stop').isStopping = true
       else ctx.stop(ref, options)
     }
   }

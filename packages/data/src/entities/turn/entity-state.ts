@@ -5,12 +5,15 @@ import { areEqual, Copier, copyOf, lostClassIn } from '../values.ts'
 import { encoded } from './limits.ts'
 import type { Turn } from './turn.ts'
 
+const NONE: readonly never[] = []
 const CHECKS = { version: is.integer(1), migrate: is.function } as const
 
 /** The state object that the handlers of one incarnation change in place. */
 export class EntityState {
   readonly value: Record<string, unknown>
   readonly #version: number
+  /** The fields that the initial state has, or had when a handler deleted them. */
+  #fields: readonly string[]
   /** Its encoding after the last turn. Before the first one it may differ from the row: by defaults, and by a migration. */
   #committed: Uint8Array
 
@@ -29,11 +32,44 @@ export class EntityState {
         'a function that returns the new state',
         current,
       )
-    this.value = { ...new Copier(true).copy({ ...initial }), ...(current as object | null) }
+    // A migration returns the whole state of its version.
+    const deleted = stateVersion === version ? activation.row!.deleted : NONE
+    const defaults = defaultsOf(initial, deleted)
+    const isWhole = current !== null && Object.keys(defaults).every((name) => Object.hasOwn(current as object, name))
+    // Fields keep their saved order, unless there are new ones.
+    this.value = { ...(isWhole ? null : defaults), ...(current as object | null) }
+    this.#fields = activation.shard.region.fieldsOf([...Object.keys(defaults), ...deleted])
+    this.#restore(activation)
     this.#version = version
     const bytes = this.#encode(activation).slice()
     this.#committed = state !== null && areEqual(bytes, state) ? state : bytes
     this.#warnOfClasses(activation)
+  }
+
+  /** Gives the fields that are not saved the values that they had before an eviction. A default may be random, or a time. */
+  #restore({ shard, key }: Activation): void {
+    const { types } = shard.region
+    const bytes = shard.remains.restore(key)
+    if (bytes === null) return
+    for (const [name, field] of Object.entries(types.decode(bytes) as object)) {
+      // An equal value may have a class, which the decoded one has lost.
+      if (Object.hasOwn(this.value, name) && areEqual(types.encodeStored(this.value[name]), types.encodeStored(field)))
+        continue
+      Object.defineProperty(this.value, name, { value: field, writable: true, enumerable: true, configurable: true })
+    }
+  }
+
+  /** The encoded fields that are defaults or results of a migration, and are not saved; null if there are none. */
+  unsavedFields({ row, shard }: Activation): Uint8Array | null {
+    const { state, stateVersion } = row!
+    const { types } = shard.region
+    if (state === null || stateVersion !== this.#version) return this.#committed
+    if (areEqual(state, this.#committed)) return null
+    const saved = types.decode(state) as object
+    const fields = Object.entries(types.decode(this.#committed) as object).filter(
+      ([name]) => !Object.hasOwn(saved, name),
+    )
+    return fields.length === 0 ? null : types.encodeStored(Object.fromEntries(fields))
   }
 
   /** Another call of `ctx.state`: an entity has one state, which gets the fields that it lacks. @throws {InvalidOptionError} */
@@ -42,7 +78,9 @@ export class EntityState {
     if (version !== this.#version)
       throw new InvalidOptionError(`ctx.state of ${activation.path}`, 'version', 'that of the first call', version)
     const wasChanged = this.isChanged(activation)
-    Object.assign(this.value, { ...new Copier(true).copy({ ...initial }), ...this.value })
+    const defaults = defaultsOf(initial, this.#fields)
+    Object.assign(this.value, { ...defaults, ...this.value })
+    this.#fields = activation.shard.region.fieldsOf([...this.#fields, ...Object.keys(defaults)])
     if (!wasChanged) this.#committed = this.#encode(activation).slice()
     if (!isInSetUp) return
     const line = `${activation.path} calls ctx.state or ctx.events twice: both return one object with all fields, so call it once`
@@ -65,6 +103,17 @@ export class EntityState {
     turn.state = turn.isStateChanged ? bytes.slice() : this.#committed
     turn.stateVersion = this.#version
     if (turn.isStateChanged) this.#warnOfClasses(activation)
+    if (turn.hasEffects) turn.deleted = this.#deleted()
+  }
+
+  #deleted(): readonly string[] {
+    let deleted: string[] | null = null
+    for (const name of this.#fields) {
+      if (Object.hasOwn(this.value, name)) continue
+      deleted ??= []
+      deleted.push(name)
+    }
+    return deleted ?? NONE
   }
 
   committed(turn: Turn): void {
@@ -83,6 +132,13 @@ export class EntityState {
       'it comes back without its class and methods after a restart, and keys may share it, so keep plain data there'
     activation.shard.region.warn(`the state of ${activation.path} has an object of the class ${name}: ${why}`, name)
   }
+}
+
+/** A copy of the initial state without some fields. */
+function defaultsOf(initial: object, without: readonly string[]): Record<string, unknown> {
+  const fields: Record<string, unknown> = { ...initial }
+  for (const name of without) delete fields[name]
+  return new Copier(true).copy(fields)
 }
 
 function migrated(activation: Activation, migrate: () => unknown, version: number): unknown {

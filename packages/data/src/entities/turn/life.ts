@@ -4,6 +4,7 @@ import type { Activation } from '../region/activation.ts'
 import { Query } from '../region/followers.ts'
 import { DirectAsk, type Inbound } from '../region/inbound.ts'
 import { type Failure, thrown, unknown } from '../storage/outcome.ts'
+import { declareAlarms, dueTime } from './alarms.ts'
 import { Background } from './background.ts'
 import type { EntityState } from './entity-state.ts'
 import { encodeAnswer, Replies } from './replies.ts'
@@ -130,8 +131,10 @@ export class Life {
     if (ticket === null) return this.#handleOwn(name, payload)
     const message = ticket.inbound
     if (message === null) return this.#run(null, noop, undefined, ticket)
-    if (message instanceof Query && this.hasChanges()) {
-      // Code outside of handlers and tasks has changed the state, and the followed message would be blamed.
+    const isQuery = message instanceof Query
+    if (!(isQuery && message.isRepeated)) this.#declareHeldAlarms()
+    if (this.#turn !== null || (isQuery && this.hasChanges())) {
+      // These effects are no part of the message, and a followed one would be blamed for them.
       runner.receive(message, true)
       return this.#run(null, noop, undefined, null)
     }
@@ -156,11 +159,23 @@ export class Life {
       if (name !== 'childFailed') activation.shard.region.types.carrier.deadLetter(letter)
       return undefined
     }
+    this.#declareHeldAlarms()
     if (this.isSmallTurnDue(true)) this.#run(null, noop, undefined, null)
     if (this.phase === 'over') return origin?.abandoned('stopped')
     if (origin !== null) activation.opened()
     this.#ownMessage = [name, payload]
     return this.#run(origin && new DirectAsk(name, payload, origin), handler, payload, origin)
+  }
+
+  #declareHeldAlarms(): void {
+    const declarations = this.#background?.heldAlarms ?? null
+    if (declarations === null) return
+    this.background.heldAlarms = null
+    const fromNow = declarations.map(({ alarm, time }) => ({
+      alarm: { ...alarm, ...dueTime(time, this.ctx.clock) },
+      time,
+    }))
+    declareAlarms(this, fromNow)
   }
 
   /** @throws {NoMessageError} */
@@ -211,7 +226,7 @@ export class Life {
     this.state?.committed(turn)
     this.#replies?.committed(turn)
     this.#idle()
-    if (turn.isForgotten || turn.isStopping) runner.renew()
+    if (turn.isForgotten || turn.isStopping) runner.retire('stopped')
   }
 
   /** Drops the turn. The state in memory may be half changed: then this incarnation ends. @throws `error`, for the supervision */

@@ -52,7 +52,8 @@ export function measure(
     encoded(activation, 'the alarms', () => types.carrier.storedCodec.encode([storedAlarms(alarms, types)]))
   }
 
-  let rowBytes = bytesOfRow(state, alarms, turn.declared ?? row.declared) + (row.inbox?.bytes ?? 0)
+  let rowBytes =
+    bytesOfRow(state, alarms, turn.declared ?? row.declared, turn.deleted ?? row.deleted) + (row.inbox?.bytes ?? 0)
   let outcomeBytes = 0
   let idBytes = 0
   for (const [message, result] of turn.results) {

@@ -71,11 +71,18 @@ export class Runner {
   /** Queues a ticket if there is work, and starts the actor for it. */
   wake(): void {
     if (this.#ticket !== null || !(this.mailbox.hasWork || this.life?.needsSmallTurn === true)) return
-    const { row, shard } = this.activation
-    if (row === null || shard.isOver || shard.region.isStopping || this.#broken?.isWaiting === true) return
-    this.actor ??= shard.region.spawn(this)
+    const actor = this.start()
+    if (actor === null) return
     this.#ticket = new Ticket(this)
-    this.actor.deliver('$request', undefined, this.#ticket)
+    actor.deliver('$request', undefined, this.#ticket)
+  }
+
+  /** The actor, which is spawned if there is none. @returns null if it cannot start now */
+  start(): ActorRef<never> | null {
+    const { row, shard } = this.activation
+    if (row === null || shard.isOver || shard.region.isStopping || this.#broken?.isWaiting === true) return null
+    this.actor ??= shard.region.spawn(this)
+    return this.actor
   }
 
   /** A ticket has reached the handler. @returns whether it has a turn */
@@ -158,6 +165,14 @@ export class Runner {
   renew(): void {
     this.stop()
     this.wake()
+  }
+
+  /** The actor ends permanently, and with it `ctx.self`. The next message to the entity starts another one. */
+  retire(reason: 'stopped' | 'failed'): void {
+    const { shard, key } = this.activation
+    if (this.life !== null) this.life.background.self ??= this.life.ctx.self
+    shard.remains.end(key, reason)
+    this.renew()
   }
 
   stop(): void {

@@ -12,6 +12,8 @@ export class Turn {
   state: Uint8Array | null = null
   stateVersion = 1
   isStateChanged = false
+  /** The fields of the initial state that the state lacks; null if the turn saves no state. */
+  deleted: readonly string[] | null = null
   /** By name; null deletes an alarm. */
   alarms: Map<string, Alarm | null> | null = null
   /** Replaces the declarations of the set-up that have taken effect. */

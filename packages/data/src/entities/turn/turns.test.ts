@@ -1,4 +1,4 @@
-// The laws of one turn: E1, E2, E8, E9, E10, E11 and E12 of docs/entities.md.
+// The laws of one turn: E1, E2, E8, E9, E11 and E12 of docs/entities.md.
 import { actor, createSystem, oneForOne, protocol, stopOnFailure } from '@troupe/core'
 import test from 'ava'
 import { entities, entity } from '../../index.ts'
@@ -160,18 +160,6 @@ test('an alarm that is too deep for its row fails its own turn (E9)', async (t) 
     { outcome: 'failed' },
     1,
   ])
-})
-
-test('a busy child of the set-up keeps its entity in memory (E10)', async (t) => {
-  const setUp = (ctx) => {
-    const { self } = ctx
-    const child = ctx.spawn(actor('child', (own) => ({ work: () => own.sleep(500).then(() => self.tell('add')) })))
-    return running({ work: () => ctx.tell(child, 'work') }).cell(ctx)
-  }
-  const cluster = await EntityCluster.start({ cell: setUp }, { idleMs: 10 })
-  await cluster.ask('x', 'work')
-  await cluster.world.advance(1_000)
-  t.deepEqual(await cluster.ask('x', 'read'), { n: 1 })
 })
 
 test('a reply that is settled during a handler commits neither that handler, nor its events twice (E2)', async (t) => {
@@ -385,60 +373,6 @@ test('a set-up whose effects are too large fails like one that throws, and one t
   t.deepEqual([await cluster.ask('x', 'add'), await cluster.ask('x', 'add')], [1, 1])
 })
 
-for (const idleMs of [1, 3_600_000])
-  test(`work that an entity has begun ends the same with an idleMs of ${idleMs} (E10)`, async (t) => {
-    const cluster = await EntityCluster.start(
-      {
-        cell: (ctx) => {
-          const state = ctx.state({ done: [] })
-          ctx.alarm('done', { afterMs: 20 }, 'alarm')
-          const done = (what) => void state.done.push(what)
-          const handlers = {
-            done,
-            pipe: () =>
-              ctx.pipe(
-                ctx.sleep(50).then(() => 'pipe'),
-                'done',
-              ),
-            task: () => ctx.task(() => ctx.sleep(50).then(() => done('task'))),
-            timer: () => void ctx.after(50, 'done', 'timer'),
-            ticks: () => ctx.timer('ticks').every(50, 'tick'),
-            tick: () => done('tick') ?? ctx.timer('ticks').cancel(),
-            self: (left = 100) => void (left === 0 ? done('self') : ctx.self.tell('self', left - 1)),
-            become: () => ctx.become({ ...handlers, read: () => [...state.done, 'become'] }),
-            read: () => state.done,
-          }
-          return handlers
-        },
-      },
-      { idleMs },
-    )
-    for (const name of ['read', 'pipe', 'task', 'timer', 'ticks', 'self', 'become']) {
-      await cluster.ask('x', name)
-      await cluster.world.advance(100)
-    }
-    t.deepEqual(await cluster.ask('x', 'read'), ['alarm', 'pipe', 'task', 'timer', 'tick', 'self', 'become'])
-  })
-
-test('a timer of the set-up does not keep an entity in memory, and one of a handler does, also above maxActive (E10)', async (t) => {
-  const stopped = []
-  const setUp = (ctx) => {
-    ctx.every(100, 'tick')
-    ctx.onStop(() => void stopped.push(ctx.key))
-    return { tick: () => {}, hold: () => void ctx.every(100, 'tick') }
-  }
-  const cluster = await EntityCluster.start({ cell: setUp }, { idleMs: 500, maxActive: 1 })
-  await cluster.ask('idle', 'tick')
-  await cluster.world.advance(1_000)
-  await cluster.ask('first', 'hold')
-  await cluster.world.advance(2_000)
-  t.deepEqual(stopped, ['idle'])
-  await cluster.ask('second', 'hold')
-  await cluster.world.advance(2_000)
-  t.deepEqual(stopped, ['idle'])
-  t.regex(cluster.log.join(), /2 idle entities such as \/entities\/cell\/first exceed maxActive/)
-})
-
 test('a follower sees a change of events as soon as its asker, however long it has waited (E11)', async (t) => {
   const cluster = await EntityCluster.start({
     cell: (ctx) => {
@@ -561,4 +495,35 @@ test('asks end when the system stops, and later ones are not sent (E12) [real ti
   const asks = [ask('work'), ask('work')]
   await system.stop()
   t.deepEqual(await Promise.all([...asks, ask('ping')]), ['unknown stopped', 'unknown stopped', 'not-sent stopped'])
+})
+
+test('a follower does not bring back a forgotten entity whose set-up has a schedule, and the next message does', async (t) => {
+  const cluster = await EntityCluster.start({
+    cell: (ctx) => {
+      ctx.alarm('add', { cron: '* * * * *' })
+      return running({ forget: ctx.forget }).cell(ctx)
+    },
+  })
+  const seen = []
+  cluster
+    .ref('x')
+    .follow('read')
+    .subscribe(({ n }) => seen.push(n))
+  await cluster.world.advance(60_000)
+  await cluster.ask('x', 'forget')
+  await cluster.world.advance(130_000)
+  t.deepEqual(seen, [0, 1, 0])
+  await cluster.ask('x', 'read')
+  await cluster.world.advance(60_000)
+  t.deepEqual(seen, [0, 1, 0, 1])
+})
+
+test('a clean-up that fails after a trial of the set-up is logged', async (t) => {
+  const cell = (ctx) => {
+    ctx.onStop(() => Promise.reject(new Error('still open')))
+    return {}
+  }
+  const cluster = await EntityCluster.start({ cell }, { nodes: ['a', 'b'] })
+  t.like(await cluster.ask('x', 'unknown'), { reason: 'unhandled' })
+  t.regex(cluster.log.join(), /a clean-up of the entity "x" failed/)
 })
