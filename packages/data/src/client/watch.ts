@@ -10,7 +10,7 @@ import {
 } from '@troupe/core'
 import type { ShardMap } from '../control/shard-map.ts'
 import { type Host, hostProtocol } from '../host/host.ts'
-import { type HostMessages, type Met, Others } from '../host/peers.ts'
+import { type HostMessages, type Met, Peers } from '../host/peers.ts'
 import type { ChangeRecord, Listing, Page, StoredRow } from '../rows/operations.ts'
 
 /** A change of a key. */
@@ -88,7 +88,7 @@ function newRun(initial: boolean): Run {
 class Watch {
   readonly #ctx: Context<Watcher>
   readonly #request: WatchRequest<unknown>
-  readonly #others: Others
+  readonly #others: Peers
   readonly #codec = new DataCodec()
   #map: ShardMap | null = null
   #run: Run
@@ -96,7 +96,7 @@ class Watch {
   constructor(ctx: Context<Watcher>, request: WatchRequest<unknown>) {
     this.#ctx = ctx
     this.#request = request
-    this.#others = new Others(ctx)
+    this.#others = new Peers(ctx)
     this.#run = newRun(request.initial)
   }
 

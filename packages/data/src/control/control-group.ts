@@ -1,5 +1,6 @@
-import type { Ref } from '@troupe/core'
+import type { Context, Ref } from '@troupe/core'
 import type { GroupView, ViewStore } from '@troupe/strategies/consensus'
+import { Consensus } from '../replication/consensus.ts'
 import type { GroupClient } from '../replication/replication.ts'
 import type { MapOperation, MapResult, ShardMap, ViewOperation } from './shard-map.ts'
 
@@ -14,6 +15,44 @@ export async function changeMap(control: ControlClient, change: (map: ShardMap) 
     const present = (await control.ask('read', null)) as ShardMap
     const next = change(present)
     isDone = next === present || ((await control.ask('write', { epoch: present.epoch, map: next })) as MapResult).isDone
+  }
+}
+
+/** The control group keeps its replicas like any shard with `consensus`. */
+export const CONTROL: Consensus = /* @__PURE__ */ new Consensus()
+
+/** Changes the shard map from any node, through a client of the control group. */
+export class MapEditor {
+  readonly #ctx: Context<object>
+  #group = ''
+  #client: ControlClient | null = null
+  /** The purposes of the proposals under way. */
+  readonly #proposed = new Set<string>()
+
+  constructor(ctx: Context<object>) {
+    this.#ctx = ctx
+  }
+
+  /** Null until this node knows the control group. */
+  get client(): ControlClient | null {
+    return this.#client
+  }
+
+  /** @param group the name of the control group */
+  connect(group: string): void {
+    if (group === this.#group) return
+    if (this.#client !== null) this.#ctx.stop(this.#client)
+    this.#group = group
+    this.#client = this.#ctx.spawn(CONTROL.client(group))
+  }
+
+  /** Starts a change unless one with that purpose is under way. The caller repeats it until the map shows the change. */
+  propose(purpose: string, change: (map: ShardMap) => ShardMap): void {
+    if (this.#client === null || this.#proposed.has(purpose)) return
+    this.#proposed.add(purpose)
+    changeMap(this.#client, change)
+      .catch((error) => this.#ctx.log.debug(`a change of the shard map (${purpose}) is tried again`, error))
+      .finally(() => this.#proposed.delete(purpose))
   }
 }
 

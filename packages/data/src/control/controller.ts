@@ -1,51 +1,118 @@
-import type { ActorSystem } from '@troupe/core'
-import type { Replication } from '../replication/replication.ts'
+import type { ActorSystem, Logger } from '@troupe/core'
 import type { Partition } from '../rows/partition.ts'
-import type { ControlClient } from './control-group.ts'
-import type { LeaderPlacement } from './leader-placement.ts'
-import { placed } from './placement.ts'
-import { type Copy, type Group, groupName, groupsOf, type Shard, type ShardMap } from './shard-map.ts'
+import { CONTROL, type ControlClient } from './control-group.ts'
+import { type HostView, hasEnded } from './hosts.ts'
+import { type Holder, type LeaderOptions, LeaderPlacement } from './leader-placement.ts'
+import type { LedShard } from './leads.ts'
+import { type PlanOptions, placed } from './placement.ts'
+import { type Copy, type Group, groupName, groupsOf, nodesOf, type Shard, type ShardMap } from './shard-map.ts'
+import { SplitMerge, type SplitMergeOptions } from './split-merge.ts'
 
-export interface ConductorOptions {
-  readonly name: string
+export interface ControllerOptions extends LeaderOptions, SplitMergeOptions {
   readonly partition: Partition
-  readonly replicate: Replication
-  /** The number of shards at the beginning. */
-  readonly shards: number
+  /** The time for which a node with a disk may be away before its replicas are rebuilt on others. */
+  readonly replaceAfterMs: number
 }
 
-/** The nodes as the leader of the control group sees them. */
-export interface Nodes {
-  readonly present: readonly string[]
-  readonly lost: ReadonlySet<string>
-  /** Whether enough nodes have the map for the first shards. */
-  readonly areReady: boolean
+/** The cluster as this node sees it now. */
+export interface Situation {
+  readonly map: ShardMap
+  /** This node first. */
+  readonly hosts: readonly HostView[]
+  /** Null unless this node leads the control group. */
+  readonly control: ControlClient | null
 }
 
 /**
- * Keeps a keyspace in order: decides where copies are, and leads each group there. It runs on the leader of the control
- * group. A second one that still believes to lead does no harm: maps are replaced by their epoch, and groups change their
- * members one step at a time.
+ * Computes the target placement, and reconfigures each group until it matches. It also splits and merges shards, and places their
+ * leaders. It acts on the leader of the control group. A deposed leader that still acts does no harm: maps are replaced by their
+ * epoch, and groups change their members one step at a time.
  */
-export class Conductor {
+export class Controller {
   readonly #system: ActorSystem
-  readonly #options: ConductorOptions
-  readonly #control: Replication
+  readonly #options: ControllerOptions
+  readonly #hasDisk: boolean
+  readonly #log: Logger
   readonly #leaders: LeaderPlacement
-  /** The copies that each group is known to consist of, by its number. */
+  readonly #splitMerge: SplitMerge
+  /** The replicas that each group is known to consist of, by its number. */
   readonly #settled = new Map<number, string>()
+  /** The time since which each node of the map is away. */
+  readonly #awaySinceMs = new Map<string, number>()
+  #isPlacing = false
+  #isResizing = false
 
-  constructor(system: ActorSystem, control: Replication, leaders: LeaderPlacement, options: ConductorOptions) {
-    this.#leaders = leaders
+  constructor(system: ActorSystem, options: ControllerOptions, hasDisk: boolean, log: Logger) {
     this.#system = system
-    this.#control = control
     this.#options = options
+    this.#hasDisk = hasDisk
+    this.#log = log
+    this.#leaders = new LeaderPlacement(system, options)
+    this.#splitMerge = new SplitMerge(system, options)
   }
 
-  /** Does the next steps. Call it again and again. */
-  async step(client: ControlClient, map: ShardMap, nodes: Nodes): Promise<void> {
-    const next = this.#next(map, nodes)
-    if (next !== map) return this.#replace(client, map, next)
+  /**
+   * Takes the next step of the placement of replicas. Call it again and again.
+   *
+   * @param mayBootstrap whether a map without shards is to get its first ones
+   */
+  place({ map, hosts, control }: Situation, mayBootstrap: boolean): void {
+    if (control === null || this.#isPlacing) return
+    this.#isPlacing = true
+    this.#leaders.observe(map, hosts[0]!.node, holdersOf(hosts))
+    this.#place(control, map, this.#planOptions(map, hosts), mayBootstrap)
+      .catch((error) => this.#log.debug('a step of the keyspace is tried again', error))
+      .finally(() => {
+        this.#isPlacing = false
+      })
+  }
+
+  /**
+   * Takes the next step of splits, merges and the placement of leaders. Call it every second on every node.
+   *
+   * @param leaderOf see `LeaderPlacement.takeOver`
+   * @param loads measures the shards
+   */
+  balance(
+    { map, hosts, control }: Situation,
+    leaderOf: (shard: number) => string | null,
+    loads: () => Promise<readonly LedShard[]>,
+  ): void {
+    this.#leaders.observe(map, hosts[0]!.node, holdersOf(hosts))
+    this.#leaders
+      .takeOver(map, leaderOf)
+      .catch((error) => this.#log.debug('a transfer of leadership is tried again', error))
+    if (control === null || this.#isResizing) return
+    this.#isResizing = true
+    loads()
+      .then(async (all) => {
+        await this.#splitMerge.step(control, map, all)
+        await this.#leaders.rebalance(map, all)
+      })
+      .catch((error) => this.#log.debug('a split or merge of shards is tried again', error))
+      .finally(() => {
+        this.#isResizing = false
+      })
+  }
+
+  #planOptions(map: ShardMap, hosts: readonly HostView[]): PlanOptions {
+    const nowMs = this.#system.clock.now()
+    const present = hosts
+      .filter(({ isAvailable, version }) => isAvailable && version?.id === map.id)
+      .map(({ node }) => node)
+    const named = [...new Set([...map.draining, ...nodesOf(map)])]
+    const away = this.#awaySinceMs
+    for (const node of away.keys()) if (present.includes(node)) away.delete(node)
+    for (const node of named) if (!present.includes(node) && !away.has(node)) away.set(node, nowMs)
+    const isLost = (node: string): boolean =>
+      this.#hasDisk ? nowMs - (away.get(node) ?? nowMs) > this.#options.replaceAfterMs : hasEnded(node, this.#system)
+    return { copies: this.#options.replicate.copies, present, lost: new Set(named.filter(isLost)) }
+  }
+
+  async #place(client: ControlClient, map: ShardMap, options: PlanOptions, mayBootstrap: boolean): Promise<void> {
+    const isFirst = map.shards.length === 0 && mayBootstrap
+    const next = isFirst ? this.#leaders.withFirstLeaders(this.#withShards(map, options)) : placed(map, options)
+    if (next !== map) return replace(client, map, next)
     const settled = await Promise.all(groupsOf(map).map((group) => this.#settle(map, group)))
     const done = new Set(groupsOf(map).filter((_, i) => settled[i]))
     const cleared = <G extends Group>(group: G): G => {
@@ -55,18 +122,11 @@ export class Conductor {
     const shards = map.shards.map(cleared)
     const control = cleared(map.control)
     if (control !== map.control || shards.some((shard, i) => shard !== map.shards[i]))
-      await this.#replace(client, map, { ...map, control, shards })
-  }
-
-  #next(map: ShardMap, { present, lost, areReady }: Nodes): ShardMap {
-    const { copies } = this.#options.replicate
-    const options = { copies, present, lost }
-    if (map.shards.length > 0 || !areReady) return placed(map, options)
-    return this.#leaders.withFirstLeaders(this.#withShards(map, options))
+      await replace(client, map, { ...map, control, shards })
   }
 
   /** The first shards, spread over the present nodes. */
-  #withShards(map: ShardMap, options: Parameters<typeof placed>[1]): ShardMap {
+  #withShards(map: ShardMap, options: PlanOptions): ShardMap {
     const starts = this.#options.partition.starts(this.#options.shards)
     const shards = starts.map((from, i): Shard => {
       const first = { from, to: starts[i + 1] ?? null }
@@ -86,20 +146,29 @@ export class Conductor {
     const wanted = copies.filter(({ isLeaving }) => isLeaving !== true).map(({ id }) => id)
     const key = wanted.join()
     if (this.#settled.get(number) === key) return true
-    const strategy = number === 0 ? this.#control : this.#options.replicate
+    const strategy = number === 0 ? CONTROL : this.#options.replicate
     const group = groupName(this.#options.name, map, number)
     // A group that cannot change now holds up no other one.
     const isSettled = await strategy.settle(this.#system, group, wanted).catch(() => false)
     if (isSettled) this.#settled.set(number, key)
     return isSettled
   }
-
-  async #replace(client: ControlClient, map: ShardMap, next: ShardMap): Promise<void> {
-    await client.ask('write', { epoch: map.epoch, map: next })
-  }
 }
 
-/** The copy when its group consists of those that are to stay: nothing if it was to go. */
+async function replace(client: ControlClient, map: ShardMap, next: ShardMap): Promise<void> {
+  await client.ask('write', { epoch: map.epoch, map: next })
+}
+
+/** The replica when its group consists of those that are to stay: nothing if it was to go. */
 function joined({ node, id, isLeaving }: Copy): readonly Copy[] {
   return isLeaving ? [] : [{ node, id }]
+}
+
+function holdersOf(hosts: readonly HostView[]): readonly Holder[] {
+  const holderOf = (host: HostView): Holder => {
+    const { node, name, priority = 0, isStarting, behind = [], problem } = host
+    const isUp = host.isAvailable && host.isConnected && host.isReachable
+    return { node, name, priority, isHealthy: isUp && !isStarting && behind.length === 0 && problem === null }
+  }
+  return hosts.filter(({ holdsCopies }) => holdsCopies).map(holderOf)
 }

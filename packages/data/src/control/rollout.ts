@@ -1,5 +1,5 @@
 import { type ActorSystem, type Extension, extension, type Member } from '@troupe/core'
-import { type Candidate, isMajority } from './bootstrap.ts'
+import { type HostView, isMajority } from './hosts.ts'
 import type { ShardMap } from './shard-map.ts'
 
 /*
@@ -40,7 +40,7 @@ export class Rollout {
   }
 
   /** @param hosts the nodes that have the keyspace, with this one */
-  observe(hosts: readonly Candidate[], isBootstrapped: boolean): void {
+  observe(hosts: readonly HostView[], isBootstrapped: boolean): void {
     const { members, uid, clock } = this.#system
     const self = members.find((member) => member.uid === uid)
     if (self?.state !== 'up') return

@@ -162,6 +162,28 @@ export function leaving(copy: Copy): Copy {
   return { ...copy, isLeaving: true }
 }
 
+/** Marks the replicas of some groups on a node as leaving. @returns the same map if none is left to mark */
+export function withLeaving(map: ShardMap, node: string, isMeant: (group: Group) => boolean): ShardMap {
+  const isMarked = (group: Group): boolean =>
+    isMeant(group) && group.copies.some((copy) => copy.node === node && !copy.isLeaving)
+  if (!groupsOf(map).some(isMarked)) return map
+  const marked = <G extends Group>(group: G): G =>
+    isMarked(group)
+      ? { ...group, copies: group.copies.map((copy) => (copy.node === node ? leaving(copy) : copy)) }
+      : group
+  return { ...map, control: marked(map.control), shards: map.shards.map(marked) }
+}
+
+export function withDraining(map: ShardMap, node: string, isDraining: boolean): ShardMap {
+  const others = map.draining.filter((one) => one !== node)
+  return { ...map, draining: isDraining ? [...others, node] : others }
+}
+
+/** The nodes that have replicas. */
+export function nodesOf(map: ShardMap): ReadonlySet<string> {
+  return new Set(groupsOf(map).flatMap(({ copies }) => copies.map(({ node }) => node)))
+}
+
 /** The index of the range with a position. -1 only while there are none. */
 export function rangeAt({ ranges }: Pick<ShardMap, 'ranges'>, position: string): number {
   let [low, high] = [0, ranges.length - 1]

@@ -14,7 +14,7 @@ import {
 import { groupName, type ShardMap, type SpanTransfer } from './shard-map.ts'
 import { cancelTransfer, type ShardClient, transferSpan } from './span-transfer.ts'
 
-export interface ResizerOptions extends ResizeLimits {
+export interface SplitMergeOptions extends ResizeLimits {
   readonly name: string
   readonly replicate: Replication
 }
@@ -28,11 +28,11 @@ const LAST_CHANGES_MS = 2_000
  * Splits shards that are large or busy, and merges small ones, one at a time. It runs on the leader of the control group.
  * A transfer that ends half done is completed by the next leader.
  */
-export class Resizer {
+export class SplitMerge {
   readonly #system: ActorSystem
-  readonly #options: ResizerOptions
+  readonly #options: SplitMergeOptions
 
-  constructor(system: ActorSystem, options: ResizerOptions) {
+  constructor(system: ActorSystem, options: SplitMergeOptions) {
     this.#system = system
     this.#options = options
   }

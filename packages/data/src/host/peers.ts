@@ -1,4 +1,6 @@
-import type { Context, Ref } from '@troupe/core'
+import type { Context, Member, Ref } from '@troupe/core'
+import type { HostFacts, HostView, MapVersion } from '../control/hosts.ts'
+import type { LedShard } from '../control/leads.ts'
 import type { ShardLoad } from '../control/resize.ts'
 import type { ShardMap } from '../control/shard-map.ts'
 import type { FeedMessages } from './feeds.ts'
@@ -12,34 +14,12 @@ export interface HostMessages extends FeedMessages {
   $loads: () => readonly ShardLoad[]
 }
 
-export interface MapVersion {
-  readonly id: string
-  readonly epoch: number
-}
-
-export interface Introduction {
-  /** The name of the node in shard maps. */
-  readonly node: string
-  /** The run of its system. */
-  readonly uid: string
-  /** The name of its system. */
-  readonly name: string
-  readonly holdsCopies: boolean
-  /** See `LeaderOptions`. Absent in the first release. */
-  readonly priority?: number
-  /** Whether its copies are still reading their rows from the disk. */
-  readonly isStarting: boolean
-  /** Numbers of the groups whose copy there has not caught up since its restart. */
-  readonly behind?: readonly number[]
-  /** See `NodeStatus`. */
-  readonly problem: string | null
-  /** The map that the node follows; null without one. */
-  readonly version: MapVersion | null
+export interface Introduction extends HostFacts {
   /** Its newest map, if the asker has another one. */
   readonly map: ShardMap | null
 }
 
-export interface KnownHost extends Omit<Introduction, 'map'> {
+export interface KnownHost extends HostFacts {
   readonly ref: Ref<HostMessages>
 }
 
@@ -48,7 +28,7 @@ export interface Met extends Introduction {
 }
 
 /** The hosts of a keyspace on other nodes, as far as this one knows them. */
-export class Others {
+export class Peers {
   readonly #ctx: Context<{ $met: (host: Met) => void }>
   #refs: readonly Ref<HostMessages>[] = []
   /** By the id of their ref. */
@@ -66,9 +46,15 @@ export class Others {
     return [...this.#known.values()]
   }
 
-  /** A killed node stays known for some seconds, until it is down or has started again. Its connection is lost at once. */
-  isConnected({ ref }: KnownHost): boolean {
-    return this.#connected.has(ref.id)
+  /** All hosts, `own` first. @param members of the cluster; none if this node is alone */
+  views(own: HostFacts, members: readonly Member[]): readonly HostView[] {
+    const viewOf = (host: HostFacts, isConnected: boolean): HostView => {
+      const member = members.find(({ uid }) => uid === host.uid)
+      const isStaying = host === own || member?.state === 'joining' || member?.state === 'up'
+      const isAvailable = host.holdsCopies && host.isStopping !== true && isStaying
+      return { ...host, isConnected, isReachable: host === own || member?.reachable === true, isAvailable }
+    }
+    return [viewOf(own, true), ...this.known.map((host) => viewOf(host, this.#connected.has(host.ref.id)))]
   }
 
   setConnected(refs: readonly Ref<HostMessages>[]): void {
@@ -98,6 +84,25 @@ export class Others {
         )
         .finally(() => this.#asked.delete(ref.id))
     }
+  }
+
+  /** Asks all hosts now. A host that does not answer keeps its last facts. @returns the nodes that have answered */
+  async refresh(known: MapVersion | null): Promise<ReadonlySet<string>> {
+    const answered = new Set<string>()
+    const ask = async (ref: Ref<HostMessages>): Promise<void> => {
+      const host = await ref.ask('$introduce', known, { timeoutMs: ANSWER_MS })
+      this.meet({ ...host, ref })
+      answered.add(host.node)
+    }
+    await Promise.allSettled(this.#refs.filter(({ id }) => this.#connected.has(id)).map(ask))
+    return answered
+  }
+
+  /** The loads of the shards that other nodes lead. A host that does not answer is left out. */
+  async loads(): Promise<readonly LedShard[]> {
+    const ask = async ({ node, ref }: KnownHost): Promise<readonly LedShard[]> =>
+      (await ref.ask('$loads').catch(() => [])).map((load) => ({ ...load, leader: node }))
+    return (await Promise.all(this.known.map(ask))).flat()
   }
 
   meet({ map: _, ...host }: Met): void {

@@ -1,15 +1,15 @@
 import { type ActorSystem, type Context, type Disk, hash32, type Ref } from '@troupe/core'
 import { type SharedRaftLog, sharedRaftLog, type ViewStore } from '@troupe/strategies/consensus'
+import { CONTROL } from '../control/control-group.ts'
 import type { ShardLoad } from '../control/resize.ts'
 import { type Copy, type Group, groupName, groupsOf, MapMachine, type ShardMap } from '../control/shard-map.ts'
-import type { Consensus } from '../replication/consensus.ts'
 import type { Replication, RowsClient, RowsCopyOptions } from '../replication/replication.ts'
 import { RowsMachine } from '../rows/machine.ts'
 import type { Load } from '../rows/operations.ts'
 import type { Partition } from '../rows/partition.ts'
 import type { RowStore } from '../rows/table.ts'
 
-export interface CopiesOptions {
+export interface ReplicasOptions {
   readonly name: string
   readonly partition: Partition
   readonly replicate: Replication
@@ -22,7 +22,7 @@ export interface CopiesOptions {
 }
 
 /** A copy that was started on this node, until it has ended and the map no longer has it. */
-interface Running extends EndedCopy {
+interface Running extends EndedReplica {
   /** The map at its start. */
   readonly map: ShardMap
   readonly id: string
@@ -39,14 +39,14 @@ interface Running extends EndedCopy {
 }
 
 /** Messages that the copies bring to the actor of the node. */
-export interface CopyMessages {
+export interface ReplicaMessages {
   $map: (map: ShardMap) => void
-  $ended: (copy: EndedCopy) => void
+  $ended: (copy: EndedReplica) => void
   /** This node may lead the control group now. */
   $tick: () => void
 }
 
-export interface EndedCopy {
+export interface EndedReplica {
   /** The number of its group. */
   readonly number: number
   /** The name of its data on the disk, which no other copy ever has. */
@@ -54,10 +54,9 @@ export interface EndedCopy {
 }
 
 /** The copies on one node, by the number of their group. */
-export class Copies {
-  readonly #ctx: Context<CopyMessages>
-  readonly #options: CopiesOptions
-  readonly #control: Consensus
+export class Replicas {
+  readonly #ctx: Context<ReplicaMessages>
+  readonly #options: ReplicasOptions
   readonly #viewsOf: (group: number) => ViewStore
   readonly #changed: (shard: number) => void
   /** Null to keep all copies in memory. */
@@ -67,17 +66,15 @@ export class Copies {
   readonly #handing = new Set<string>()
   #handOvers = 0
 
-  /** @param control keeps the copies of the shard map @param viewsOf the views of a group, kept beside that map @param changed called after changes of a shard */
+  /** @param viewsOf the views of a group, kept beside the shard map @param changed called after changes of a shard */
   constructor(
-    ctx: Context<CopyMessages>,
-    control: Consensus,
-    options: CopiesOptions,
+    ctx: Context<ReplicaMessages>,
+    options: ReplicasOptions,
     viewsOf: (group: number) => ViewStore,
     changed: (shard: number) => void,
   ) {
     this.#changed = changed
     this.#ctx = ctx
-    this.#control = control
     this.#options = options
     this.#viewsOf = viewsOf
     const { disk, name } = options
@@ -149,7 +146,7 @@ export class Copies {
     const machine = (): MapMachine => new MapMachine({ ...map, epoch: 1 }, (next) => this.#ctx.self.tell('$map', next))
     const ref =
       number === 0
-        ? this.#ctx.spawn(this.#control.copy({ ...common, machine }), options)
+        ? this.#ctx.spawn(CONTROL.copy({ ...common, machine }), options)
         : this.#ctx.spawn(this.#options.replicate.copy(common), options)
     this.#ctx.watch(ref, '$ended', { number, file })
     this.#running.set(number, {
@@ -183,7 +180,7 @@ export class Copies {
   }
 
   /** A copy has ended, or its hand-over has. Deletes its data if it has moved away. */
-  async ended(copy: EndedCopy): Promise<void> {
+  async ended(copy: EndedReplica): Promise<void> {
     const { number, file } = copy
     const running = this.#running.get(number)
     if (running?.file === file) {
@@ -248,7 +245,7 @@ export class Copies {
   async checkBehind(system: ActorSystem): Promise<void> {
     const check = async (running: Running): Promise<void> => {
       const { map, number, id } = running
-      const strategy = number === 0 ? this.#control : this.#options.replicate
+      const strategy = number === 0 ? CONTROL : this.#options.replicate
       const group = groupName(this.#options.name, map, number)
       if ((await strategy.hasCaughtUp?.(system, group, id)) ?? true) running.isBehind = false
     }

@@ -1,0 +1,54 @@
+import type { Member } from '@troupe/core'
+
+export interface MapVersion {
+  readonly id: string
+  readonly epoch: number
+}
+
+/** The facts that the host of a keyspace tells the others about its node. Optional fields are absent in the first release. */
+export interface HostFacts {
+  /** The name of the node in shard maps. */
+  readonly node: string
+  /** The run of its system. */
+  readonly uid: string
+  /** The name of its system. */
+  readonly name: string
+  readonly holdsCopies: boolean
+  /** See `LeaderOptions`. */
+  readonly priority?: number
+  /** Whether its replicas are still reading their rows from the disk. */
+  readonly isStarting: boolean
+  /** Whether the node is about to stop. */
+  readonly isStopping?: boolean
+  /** Numbers of the groups whose replica there has not caught up since its restart. */
+  readonly behind?: readonly number[]
+  /** See `NodeStatus`. */
+  readonly problem: string | null
+  /** The map that its replicas follow; null without one. */
+  readonly version: MapVersion | null
+}
+
+/** A host as this node sees it, which may be its own one. */
+export interface HostView extends HostFacts {
+  /** A killed node stays known for some seconds, until it is down or has started again. Its connection is lost immediately. */
+  readonly isConnected: boolean
+  /** Whether the failure detector of the cluster hears from it. */
+  readonly isReachable: boolean
+  /** Whether it may get replicas: it holds some, and is not about to stop. */
+  readonly isAvailable: boolean
+}
+
+/** The members that have not ended. */
+export function liveMembers(members: readonly Member[]): readonly Member[] {
+  return members.filter(({ state }) => state !== 'down' && state !== 'removed')
+}
+
+/** Whether so many nodes are more than half of a cluster. */
+export function isMajority(nodes: number, members: readonly Member[]): boolean {
+  return 2 * nodes > liveMembers(members).length
+}
+
+/** Whether the run of a system has ended. A node without a disk has the `uid` of its run as its name. */
+export function hasEnded(uid: string, system: { readonly uid: string; readonly members: readonly Member[] }): boolean {
+  return uid !== system.uid && liveMembers(system.members).every((member) => member.uid !== uid)
+}

@@ -1,0 +1,76 @@
+import type { Deferred } from '@troupe/core'
+import type { MapEditor } from '../control/control-group.ts'
+import type { HostView } from '../control/hosts.ts'
+import { type Group, groupsOf, type ShardMap, withDraining, withLeaving } from '../control/shard-map.ts'
+import type { Peers } from './peers.ts'
+
+/**
+ * The graceful stop of a node. Other nodes first get its replicas: in memory all, and with a disk those without which a group would
+ * lack a majority until this node is back.
+ *
+ * A node announces its stop before it asks the others for theirs. So of two nodes that stop together, at least one sees the other.
+ */
+export class Shutdown {
+  readonly #reply: Deferred<void>
+  readonly #peers: Peers
+  readonly #editor: MapEditor
+  readonly #hasDisk: boolean
+  /** The nodes that have answered the latest round of questions; null before the end of the first one. */
+  #answered: ReadonlySet<string> | null = null
+  #isAsking = false
+
+  /** @param reply resolved when the node can stop */
+  constructor(reply: Deferred<void>, peers: Peers, editor: MapEditor, hasDisk: boolean) {
+    this.#reply = reply
+    this.#peers = peers
+    this.#editor = editor
+    this.#hasDisk = hasDisk
+  }
+
+  /**
+   * Call it again and again.
+   *
+   * @param state the map is null if this node has no replicas. The first host is this node
+   */
+  step(state: () => { readonly map: ShardMap | null; readonly hosts: readonly HostView[] }): void {
+    const decide = (): void => {
+      const { map, hosts } = state()
+      if (map === null || this.#isDone(map, hosts)) this.#reply.resolve()
+    }
+    decide()
+    if (this.#isAsking) return
+    this.#isAsking = true
+    void this.#peers.refresh(state().hosts[0]!.version).then((answered) => {
+      this.#answered = answered
+      this.#isAsking = false
+      decide()
+    })
+  }
+
+  #isDone(map: ShardMap, [own, ...peers]: readonly HostView[]): boolean {
+    const { node } = own!
+    const staying = peers
+      .filter(({ node, isAvailable, isReachable }) => isAvailable && isReachable && !map.draining.includes(node))
+      .map(({ node }) => node)
+    if (staying.length === 0) return true
+    if (!this.#hasDisk) {
+      if (!map.draining.includes(node)) this.#editor.propose('drain', (latest) => withDraining(latest, node, true))
+      return false
+    }
+    if (this.#answered === null) return false
+    const others = staying.filter((other) => this.#answered!.has(other))
+    const isNeeded = (group: Group): boolean => isMissed(group, node, others)
+    if (!groupsOf(map).some(isNeeded)) return true
+    if (withLeaving(map, node, isNeeded) !== map)
+      this.#editor.propose('hand-over', (latest) => withLeaving(latest, node, isNeeded))
+    return false
+  }
+}
+
+/** Whether a group would lack a majority without a node, though one of the others could take its replica. */
+function isMissed({ copies }: Group, node: string, others: readonly string[]): boolean {
+  const voting = copies.filter(({ isJoining }) => !isJoining)
+  const left = voting.filter((copy) => others.includes(copy.node)).length
+  const isSpare = others.some((other) => voting.every((copy) => copy.node !== other))
+  return isSpare && 2 * left <= voting.length && voting.some((copy) => copy.node === node)
+}
