@@ -89,6 +89,15 @@ export async function told<T>(answer: Promise<T>): Promise<T> {
   }
 }
 
+/** Waits for a change of the shard map. Rejects with the reason of the keyspace, also after a timeout. */
+export async function mapChanged(answer: Promise<void>): Promise<void> {
+  try {
+    await told(answer)
+  } catch (error) {
+    throw isTimeout(error) ? noAnswer('the map of the shards', error) : error
+  }
+}
+
 /** The error of the keyspace that an ask has carried; otherwise `error` itself. */
 export function reasonOf(error: unknown): unknown {
   const answer = error instanceof AskError ? error.cause : undefined

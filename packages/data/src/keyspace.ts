@@ -5,6 +5,7 @@ import {
   type Disk,
   InvalidOptionError,
   is,
+  NameTakenError,
   type Ref,
 } from '@troupe/core'
 import { promiseAnswer, statusParts } from '@troupe/core/internal'
@@ -24,13 +25,15 @@ import { type KeyChange, type WatchRequest, watcher } from './client/watch.ts'
 import type { LeaderOptions } from './control/leader-placement.ts'
 import type { ShardMap } from './control/shard-map.ts'
 import type { KeyspaceStatus } from './control/status.ts'
-import { isTimeout, noAnswer, RevisionConflictError, reasonOf, told } from './errors.ts'
-import { type DrainRequest, type Host, host } from './host/host.ts'
+import { mapChanged, RevisionConflictError, reasonOf, told } from './errors.ts'
+import { type Host, host } from './host/host.ts'
 import { consensus } from './replication/consensus.ts'
 import type { Replication } from './replication/replication.ts'
 import { byHash, type Partition } from './rows/partition.ts'
 import type { RowStore } from './rows/table.ts'
+import { type JoinedKeyspace, localData } from './store/local-data.ts'
 
+/** `disk`, `rows`, `replaceAfterMs` and the number of replicas default to those of the node's `store`. */
 export interface KeyspaceOptions {
   /** Which keys lie together. Default `byHash()`. */
   readonly partition?: Partition
@@ -110,11 +113,18 @@ const PAGE_ROWS = 1_000
  * @throws {NameTakenError} when this node has joined it before
  */
 export function keyspace<V>(system: ActorSystem, name: string, options: KeyspaceOptions = {}): Keyspace<V> {
-  return joinKeyspace(system, name, options, { follow: noop, lead: noop, leaders: 'together', priority: 0 })
+  return joinKeyspace(system, name, options, {
+    kind: 'keyspace',
+    follow: noop,
+    lead: noop,
+    leaders: 'together',
+    priority: 0,
+  })
 }
 
 /** Tells actors of this node about its part in a keyspace, and says where they need the leaders. */
 export interface KeyspaceListener extends LeaderOptions {
+  readonly kind: JoinedKeyspace['kind']
   readonly follow: (map: ShardMap) => void
   /** This node leads a shard, or has ceased to do so. */
   readonly lead: (shard: number, isLeading: boolean) => void
@@ -141,7 +151,11 @@ export function joinKeyspace<V>(
   })
   if (system.members.length === 0 && system.address !== '')
     throw new InvalidOptionError('keyspace', 'system', 'one with the option membership, as it listens', system.name)
-  if (options.rows !== undefined && options.disk === undefined)
+  const { defaults, keyspaces } = system.extension(localData)
+  const owner = keyspaces.get(name)?.kind
+  if (owner !== undefined) throw new NameTakenError(`the ${owner === 'entities' ? 'entity type' : owner} "${name}"`)
+  const disk = options.disk ?? defaults?.disk ?? null
+  if (options.rows !== undefined && disk === null)
     throw new InvalidOptionError(
       'keyspace',
       'rows',
@@ -149,18 +163,18 @@ export function joinKeyspace<V>(
       options.rows,
     )
   const partition = options.partition ?? byHash()
-  const replicate = options.replicate ?? consensus()
+  const replicate = options.replicate ?? consensus({ copies: defaults?.copies ?? 3 })
   const common = { name, partition, replicate }
   const client = system.spawn(keyspaceClient(common), { name: `keyspace-${name}` })
   const settings = {
     ...common,
-    disk: options.disk ?? null,
-    rows: options.rows ?? null,
+    disk,
+    rows: options.rows ?? defaults?.rows ?? null,
     holdsCopies: options.holdsCopies ?? true,
     shards: options.shards ?? 4,
     bytes: options.maxShardBytes ?? 64 * 1024 * 1024,
     writesPerSecond: MAX_SHARD_WRITES,
-    replaceAfterMs: options.replaceAfterMs ?? 300_000,
+    replaceAfterMs: options.replaceAfterMs ?? defaults?.replaceAfterMs ?? 300_000,
     lead: listener.lead,
     leaders: listener.leaders,
     priority: listener.priority,
@@ -174,6 +188,7 @@ export function joinKeyspace<V>(
     listener.follow(map)
   }
   const ref = system.spawn(host(system, settings, follow), { name: `keyspace-host-${name}` })
+  keyspaces.set(name, { kind: listener.kind, options: settings, host: ref, map: () => latest })
   system.extension(statusParts).add({
     kind: 'keyspace',
     name,
@@ -339,20 +354,12 @@ export class Keyspace<V> {
    * @returns rejects with {@link InvalidOptionError} for any other text, and with {@link KeyspaceUnavailableError}
    */
   drain(node: string, options: AskOptions = {}): Promise<void> {
-    return this.#setDraining({ node, isDraining: true }, options)
+    return mapChanged(this.#parts.host.ask('drain', { node, isDraining: true }, options))
   }
 
   /** Takes `drain` back: the node gets its share of the copies again. */
   undrain(node: string, options: AskOptions = {}): Promise<void> {
-    return this.#setDraining({ node, isDraining: false }, options)
-  }
-
-  async #setDraining(request: DrainRequest, options: AskOptions): Promise<void> {
-    try {
-      await told(this.#parts.host.ask('drain', request, options))
-    } catch (error) {
-      throw isTimeout(error) ? noAnswer('the map of the shards', error) : error
-    }
+    return mapChanged(this.#parts.host.ask('drain', { node, isDraining: false }, options))
   }
 
   /**

@@ -35,7 +35,12 @@ async function cluster(keyspaces: readonly string[], optionsOf: (node: string) =
           leaders.set(`${keyspace}/${shard}`, name)
           changes.push(name)
         }
-        joinKeyspace(system, keyspace, { disk: node.disk }, { ...optionsOf(name), lead, follow: () => {} })
+        joinKeyspace(
+          system,
+          keyspace,
+          { disk: node.disk },
+          { ...optionsOf(name), kind: 'keyspace', lead, follow: () => {} },
+        )
       }
     })
   await world.start()

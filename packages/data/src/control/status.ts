@@ -30,6 +30,8 @@ export interface KeyspaceStatus {
 export interface NodeStatus {
   /** For `drain`. */
   readonly id: string
+  /** The run of its system, as in `system.members`; null while it is not there. */
+  readonly uid: string | null
   /** The name of its system; null while it is not there. */
   readonly name: string | null
   /** The same, also while it is away; null if it has been away since this node started. */
@@ -42,6 +44,7 @@ export interface NodeStatus {
 }
 
 export interface PresentNode {
+  readonly uid?: string
   readonly name: string
   readonly holdsCopies: boolean
   readonly isStarting?: boolean
@@ -75,6 +78,7 @@ export function statusOf(
   const holding = map === null ? [] : groupsOf(map).flatMap((group) => group.copies.map(({ node }) => node))
   const nodes = [...new Set([...present.keys(), ...holding, ...(map?.draining ?? [])])].map((id) => ({
     id,
+    uid: present.get(id)?.uid ?? null,
     name: present.get(id)?.name ?? null,
     lastName: present.get(id)?.name ?? names.get(id) ?? null,
     copies: copies.filter(({ node }) => node === id).length,

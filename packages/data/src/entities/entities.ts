@@ -6,12 +6,12 @@ import {
   type Disk,
   InvalidOptionError,
   is,
-  NameTakenError,
 } from '@troupe/core'
 import { defined, statusParts } from '@troupe/core/internal'
 import { checkKey } from '../client/limits.ts'
 import type { KeyspaceStatus } from '../control/status.ts'
 import type { Keyspace, KeyspaceOptions } from '../keyspace.ts'
+import { localData } from '../store/local-data.ts'
 import { gateway } from './clients/gateway.ts'
 import type { Entity } from './entity.ts'
 import type { EntityRef } from './entity-ref.ts'
@@ -21,7 +21,8 @@ import { savedState } from './storage/entity-row.ts'
 import { ReplicatedShards } from './storage/replicated-shards.ts'
 import { type EntityTypes, entityTypesOf } from './types.ts'
 
-export interface EntitiesOptions {
+/** `disk`, `copies`, `rows` and `replaceAfterMs` default to those of the node's `store`. */
+export interface EntitiesOptions extends Pick<KeyspaceOptions, 'rows' | 'replaceAfterMs'> {
   /** 1 to 32 characters of A-Z, a-z, 0-9, `_` and `-`. Default: the id of the protocol. */
   readonly name?: string
   /** `nodeDisk(folder)` of `troupe/node-disk`. Default: states are in the memory of the nodes. */
@@ -68,6 +69,8 @@ export function entities<P>(system: ActorSystem, definition: Entity<P>, options:
     name: is.string,
     disk: is.object,
     copies: is.integer(1, 9),
+    rows: is.object,
+    replaceAfterMs: is.number(0),
     reads: is.oneOf('index', 'lease'),
     runsEntities: is.boolean,
     shards: is.integer(1, 4_096),
@@ -79,7 +82,9 @@ export function entities<P>(system: ActorSystem, definition: Entity<P>, options:
   const {
     name = definition.id,
     disk,
-    copies = 3,
+    copies = system.extension(localData).defaults?.copies ?? 3,
+    rows,
+    replaceAfterMs,
     reads = 'index',
     runsEntities = true,
     shards,
@@ -91,8 +96,14 @@ export function entities<P>(system: ActorSystem, definition: Entity<P>, options:
   if (!/^[\w-]{1,32}$/.test(name))
     throw new InvalidOptionError('entities', 'name', '1 to 32 characters of A-Z, a-z, 0-9, _ and -', name)
   const types = entityTypesOf(system)
-  if (types.joined.has(name)) throw new NameTakenError(`the entity type "${name}"`)
-  const keyspace = defined({ holdsCopies: runsEntities, disk, shards, maxShardBytes }) as KeyspaceOptions
+  const keyspace = defined({
+    holdsCopies: runsEntities,
+    disk,
+    rows,
+    replaceAfterMs,
+    shards,
+    maxShardBytes,
+  }) as KeyspaceOptions
   // Actors stop in the reverse order of their start: the gateway, the region, the storage.
   const storage = new ReplicatedShards(system, name, { copies, reads, spread, keyspace })
   const router = new Router(types, name)
@@ -153,5 +164,10 @@ export class Entities<P> {
   /** Moves all entities of a node to others. @param node its `id` in `status` */
   drain(node: string, options: AskOptions = {}): Promise<void> {
     return this.#states.drain(node, options)
+  }
+
+  /** Takes `drain` back: the node gets its share of the entities again. */
+  undrain(node: string, options: AskOptions = {}): Promise<void> {
+    return this.#states.undrain(node, options)
   }
 }

@@ -39,6 +39,7 @@ export class ReplicatedShards implements Shards {
       name,
       { ...keyspace, partition: byEntity, replicate: consensus(replicas) },
       {
+        kind: 'entities',
         follow: (map) => this.#apply(map),
         lead: (shard, isLeading) => {
           if (isLeading) this.#led.add(shard)

@@ -1,0 +1,38 @@
+import { type Disk, type Extension, extension, type Ref } from '@troupe/core'
+import type { ShardMap } from '../control/shard-map.ts'
+import type { Host, HostOptions } from '../host/host.ts'
+import type { RowStore } from '../rows/table.ts'
+
+/** The defaults of all keyspaces and entity types of a node. An option of a single one takes precedence. */
+export interface StoreOptions {
+  /** `nodeDisk(folder)` of `troupe/node-disk`, a folder for each node. Default: replicas are in memory. */
+  readonly disk?: Disk
+  /** The number of replicas. Default 3, which survives the loss of any one. */
+  readonly copies?: number
+  /** `await lmdbRows({ path })` of `troupe/data/lmdb`, for more rows than memory. Needs `disk`. Default: rows are in memory. */
+  readonly rows?: RowStore
+  /** The time for which a node with a disk may be away before its replicas are rebuilt on others. Default 5 min. */
+  readonly replaceAfterMs?: number
+}
+
+/** A keyspace that this node has joined, by itself or as the storage of an entity type. */
+export interface JoinedKeyspace {
+  readonly kind: 'keyspace' | 'entities'
+  readonly options: HostOptions
+  readonly host: Ref<Host>
+  /** The newest shard map; null while this node has none that it may use. */
+  map(): ShardMap | null
+}
+
+export interface LocalData {
+  /** Null until `store` is called with options. */
+  defaults: StoreOptions | null
+  /** By name. */
+  readonly keyspaces: Map<string, JoinedKeyspace>
+}
+
+/** The keyspaces of a node. It has them whether or not its program calls `store`. */
+export const localData: Extension<LocalData> = /* @__PURE__ */ extension<LocalData>('data', () => ({
+  defaults: null,
+  keyspaces: new Map(),
+}))

@@ -1,0 +1,146 @@
+import { type ActorSystem, type AskOptions, checkOptions, InvalidOptionError, is } from '@troupe/core'
+import type { KeyspaceStatus, NodeStatus } from '../control/status.ts'
+import { mapChanged } from '../errors.ts'
+import { localData, type StoreOptions } from './local-data.ts'
+
+/** All keyspaces and entity types of a node together. The counts are sums, and a node is listed once. */
+export interface StoreStatus extends KeyspaceStatus {
+  /** Each keyspace and entity type, by name. */
+  readonly keyspaces: Readonly<Record<string, KeyspaceStatus>>
+}
+
+/**
+ * Says once where the data of this node lives. The keyspaces and entity types that it joins afterwards use these options.
+ *
+ * ```ts
+ * const data = store(system, { disk: nodeDisk('/var/lib/shop') })
+ * const carts = entities(system, cart)
+ * console.log(await data.status())
+ * ```
+ * @param options give them once, before the first keyspace or entity type. Without them it returns the store as it is
+ * @throws {InvalidOptionError | UnknownOptionError}
+ */
+export function store(system: ActorSystem, options?: StoreOptions): Store {
+  if (options === undefined) return new Store(system)
+  checkOptions('store', options, {
+    disk: is.object,
+    copies: is.integer(1, 9),
+    rows: is.object,
+    replaceAfterMs: is.number(0),
+  })
+  if (options.rows !== undefined && options.disk === undefined)
+    throw new InvalidOptionError('store', 'rows', 'used together with disk, which keeps their snapshots', options.rows)
+  const data = system.extension(localData)
+  const [joined] = data.keyspaces.keys()
+  if (data.defaults !== null || joined !== undefined) {
+    const before = joined === undefined ? '' : `, before keyspace() and entities(): "${joined}" is joined already`
+    throw new InvalidOptionError('store', 'options', `given once${before}`, options)
+  }
+  data.defaults = { ...options }
+  return new Store(system)
+}
+
+/** All keyspaces and entity types of a node. */
+export class Store {
+  readonly #system: ActorSystem
+
+  constructor(system: ActorSystem) {
+    this.#system = system
+  }
+
+  /** The nodes, and how many replicas are missing or rebalancing, as this node knows it. */
+  async status(options: AskOptions = {}): Promise<StoreStatus> {
+    const keyspaces = await this.#statuses(options)
+    const all = [...keyspaces.values()]
+    const sum = (count: (status: KeyspaceStatus) => number): number => all.reduce((sum, one) => sum + count(one), 0)
+    return {
+      isReady: all.every(({ isReady }) => isReady),
+      shards: sum(({ shards }) => shards),
+      missing: sum(({ missing }) => missing),
+      waitingFor: [...new Set(all.flatMap(({ waitingFor }) => waitingFor))].sort(),
+      moving: sum(({ moving }) => moving),
+      withoutMajority: sum(({ withoutMajority }) => withoutMajority),
+      atRisk: sum(({ atRisk }) => atRisk),
+      nodes: nodesIn(keyspaces).map(summaryOf),
+      keyspaces: Object.fromEntries(keyspaces),
+    }
+  }
+
+  /**
+   * Moves all replicas of a node to others. Resolves when that is decided; `status` shows the progress.
+   *
+   * @param node its name, or its `id` in `status`
+   * @returns rejects with {@link InvalidOptionError} for any other string, and with {@link KeyspaceUnavailableError}
+   */
+  drain(node: string, options: AskOptions = {}): Promise<void> {
+    return this.#setDraining('drain', node, options)
+  }
+
+  /** Takes `drain` back: the node gets its share of the replicas again. */
+  undrain(node: string, options: AskOptions = {}): Promise<void> {
+    return this.#setDraining('undrain', node, options)
+  }
+
+  async #setDraining(call: 'drain' | 'undrain', name: string, options: AskOptions): Promise<void> {
+    const { keyspaces } = this.#system.extension(localData)
+    const node = find(call, name, nodesIn(await this.#statuses(options)))
+    const isDraining = call === 'drain'
+    await Promise.all(
+      [...node].map(([keyspace, { id }]) =>
+        mapChanged(keyspaces.get(keyspace)!.host.ask('drain', { node: id, isDraining }, options)),
+      ),
+    )
+  }
+
+  async #statuses(options: AskOptions): Promise<ReadonlyMap<string, KeyspaceStatus>> {
+    const keyspaces = [...this.#system.extension(localData).keyspaces]
+    const ask = keyspaces.map(async ([name, { host }]) => [name, await host.ask('status', undefined, options)] as const)
+    return new Map(await Promise.all(ask))
+  }
+}
+
+/** One node, by keyspace. Its `id` differs between keyspaces that it has joined in different runs. */
+type StoreNode = ReadonlyMap<string, NodeStatus>
+
+/** Matches the nodes of the keyspaces by their id or their run, and those that are away by their last name. */
+function nodesIn(keyspaces: ReadonlyMap<string, KeyspaceStatus>): readonly StoreNode[] {
+  const found: Map<string, NodeStatus>[] = []
+  for (const [keyspace, { nodes }] of keyspaces) {
+    const add = (node: NodeStatus, isSame: (other: NodeStatus) => boolean): boolean =>
+      found.find((known) => !known.has(keyspace) && [...known.values()].some(isSame))?.set(keyspace, node) !== undefined
+    const unmatched = nodes.filter(
+      (node) => !add(node, ({ id, uid }) => id === node.id || (uid !== null && uid === node.uid)),
+    )
+    for (const node of unmatched) {
+      const isAway = node.uid === null && node.lastName !== null
+      if (!isAway || !add(node, ({ uid, lastName }) => uid === null && lastName === node.lastName))
+        found.push(new Map([[keyspace, node]]))
+    }
+  }
+  return found
+}
+
+function summaryOf(node: StoreNode): NodeStatus {
+  const all = [...node.values()]
+  const [failing] = [...node].filter(([, { problem }]) => problem !== null)
+  return {
+    ...(all.find(({ uid }) => uid !== null) ?? all[0]!),
+    copies: all.reduce((sum, { copies }) => sum + copies, 0),
+    isDraining: all.every(({ isDraining }) => isDraining),
+    problem: failing === undefined ? null : `${failing[0]}: ${failing[1].problem}`,
+  }
+}
+
+/** @throws {InvalidOptionError} unless exactly one node has that id or name */
+function find(call: string, name: string, nodes: readonly StoreNode[]): StoreNode {
+  const having = (field: 'id' | 'lastName'): readonly StoreNode[] =>
+    nodes.filter((node) => [...node.values()].some((one) => one[field] === name))
+  const [node, second] = having('id').length > 0 ? having('id') : having('lastName')
+  if (node !== undefined && second === undefined) return node
+  const listed = (node === undefined ? nodes : having('lastName')).map(summaryOf)
+  const choices = listed.map(
+    ({ id, name, lastName }) => `${id} (${lastName ?? 'no name'}${name === null ? ', away' : ''})`,
+  )
+  const expected = node === undefined ? 'the name or id of a node' : 'an id, because several nodes have that name'
+  throw new InvalidOptionError(call, 'node', `${expected}: ${choices.join(', ')}`, name)
+}
