@@ -50,6 +50,16 @@ export function notBegun(keyspace: string): KeyspaceUnavailableError {
   return new KeyspaceUnavailableError('not-sent', `the keyspace "${keyspace}" has not begun: ${why}`)
 }
 
+export function overloaded(shard: number): KeyspaceUnavailableError {
+  const what = `shard ${shard} has more writes than it can commit within the timeout of this one, which was not sent`
+  return new KeyspaceUnavailableError('not-sent', `${what}; send fewer at a time, or raise timeoutMs`)
+}
+
+export function notCompared(): KeyspaceUnavailableError {
+  const what = 'this node has not compared its clock with another one yet, which a condition or a time to live needs'
+  return new KeyspaceUnavailableError('not-sent', `${what}; try again when it has joined its cluster`)
+}
+
 /** @param who has copies, most of which may be gone */
 export function noAnswer(who: string, cause?: unknown): KeyspaceUnavailableError {
   const what = `${who} did not answer in time: it may lack a majority of its copies`

@@ -26,6 +26,7 @@ import type { LeaderOptions } from './control/leader-placement.ts'
 import type { ShardMap } from './control/shard-map.ts'
 import type { KeyspaceStatus } from './control/status.ts'
 import { mapChanged, RevisionConflictError, reasonOf, told } from './errors.ts'
+import { clusterClockOf } from './host/cluster-clock.ts'
 import { type Host, host } from './host/host.ts'
 import { consensus } from './replication/consensus.ts'
 import type { Replication } from './replication/replication.ts'
@@ -164,7 +165,7 @@ export function joinKeyspace<V>(
     )
   const partition = options.partition ?? byHash()
   const replicate = options.replicate ?? consensus({ copies: defaults?.copies ?? 3 })
-  const common = { name, partition, replicate }
+  const common = { name, partition, replicate, clock: clusterClockOf(system) }
   const client = system.spawn(keyspaceClient(common), { name: `keyspace-${name}` })
   const settings = {
     ...common,
@@ -207,7 +208,9 @@ export function joinKeyspace<V>(
     ref.ask('leave', undefined, { timeoutMs: LEAVE_MS }).catch(() => {}),
   )
   const front =
-    partition.front === undefined ? client : system.spawn(partition.front(client), { name: `keyspace-rows-${name}` })
+    partition.front === undefined
+      ? client
+      : system.spawn(partition.front(client, common.clock), { name: `keyspace-rows-${name}` })
   const watch = (request: WatchRequest<V>): (() => void) => {
     if (partition.front !== undefined)
       throw new InvalidOptionError('watch', 'partition', 'byHash() or byRange()', partition.name)

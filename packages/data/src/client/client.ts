@@ -20,9 +20,12 @@ import {
   type KeyspaceUnavailableError,
   noAnswer,
   notBegun,
+  notCompared,
+  overloaded,
   RevisionConflictError,
   WriteRejectedError,
 } from '../errors.ts'
+import type { ClusterClock } from '../host/cluster-clock.ts'
 import type { GroupClient, Replication } from '../replication/replication.ts'
 import { isExpired } from '../rows/machine.ts'
 import type {
@@ -50,11 +53,13 @@ import type {
   PutRequest,
   Versioned,
 } from './protocol.ts'
+import { MAX_BATCH_BYTES, MAX_REQUESTS, WriteWindow } from './write-window.ts'
 
 export interface ClientOptions {
   readonly name: string
   readonly partition: Partition
   readonly replicate: Replication
+  readonly clock: ClusterClock
 }
 
 type ShardClient = Ref<GroupClient<RowOperation, RowResult, RowQuestion, RowAnswer>>
@@ -66,12 +71,8 @@ interface Inner extends KeyspaceMessages<unknown> {
   $again: () => void
 }
 
-/** Size of the changes that go to a shard in one operation. */
-const MAX_BATCH_BYTES = 2 * 1024 * 1024
 /** Size of the rows that a shard gives in one answer. Nodes accept messages of 16 MiB. */
 const MAX_ANSWER_BYTES = 8 * 1024 * 1024
-/** Requests that go to a shard in one message. With keys of 512 characters, so many reads have 3 MiB at most. */
-const MAX_REQUESTS = 2_048
 /** The default timeout of an ask. */
 const DEFAULT_MS = 5_000
 /** Most time that is kept for telling the asker why there is no answer. */
@@ -91,8 +92,12 @@ interface Request {
 
 type Done = Extract<BatchResult, { readonly revision: number }>
 
+interface TimedChange extends Change {
+  readonly ttlMs?: number
+}
+
 interface WriteRequest extends Request {
-  readonly batch: Batch
+  readonly batch: readonly TimedChange[]
   readonly bytes: number
   readonly answer: (done: Done) => unknown
 }
@@ -140,6 +145,7 @@ class Client {
   readonly #options: ClientOptions
   readonly #codec = new DataCodec()
   readonly #shards = new Map<number, ShardClient>()
+  readonly #windows = new Map<number, WriteWindow<WriteRequest>>()
   #map: ShardMap | null = null
   /** Why this node cannot use the keyspace. */
   #refusal: KeyspaceOptionsError | null = null
@@ -159,10 +165,12 @@ class Client {
     const terms = termsOf(this.#options.partition, this.#options.replicate)
     this.#refusal = areSame(map.terms, terms) ? null : new KeyspaceOptionsError(this.#options.name, terms, map.terms)
     this.#map = map
+    this.#writes = [...[...this.#windows.values()].flatMap((window) => window.takeWaiting()), ...this.#writes]
     const numbers = new Set(map.shards.map(({ number }) => number))
     for (const [number, ref] of this.#shards) {
       if (numbers.has(number)) continue
       this.#shards.delete(number)
+      this.#windows.delete(number)
       this.#ctx.stop(ref)
     }
     this.#wake()
@@ -186,14 +194,14 @@ class Client {
     return this.#write(changes, ({ revision }) => revision)
   }
 
-  #changeOf(request: PutRequest<unknown> | DeleteRequest): Change {
+  #changeOf(request: PutRequest<unknown> | DeleteRequest): TimedChange {
     const { key, revision, above } = request
     checkKey(key, this.#spare)
     const expected = { ...(revision !== undefined && { revision }), ...(above !== undefined && { above }) }
     if (!('value' in request)) return { key, value: null, ...expected }
     const value = encodedValue(this.#codec, request, this.#spare)
     const { ttlMs } = request
-    return { key, value, ...expected, ...(ttlMs !== undefined && { expiresAtMs: this.#ctx.clock.wall() + ttlMs }) }
+    return { key, value, ...expected, ...(ttlMs !== undefined && { ttlMs }) }
   }
 
   /** Room that the front of the partition may add to keys and values. */
@@ -201,7 +209,7 @@ class Client {
     return this.#options.partition.front === undefined ? 0 : FRONT_SPARE
   }
 
-  #write(batch: Batch, answer: WriteRequest['answer']): Deferred<unknown> {
+  #write(batch: readonly TimedChange[], answer: WriteRequest['answer']): Deferred<unknown> {
     let bytes = 0
     for (const { key, value } of batch) bytes += key.length + (value?.length ?? 0)
     if (bytes > MAX_BATCH_BYTES)
@@ -256,11 +264,7 @@ class Client {
     this.#writes = []
     this.#reads = []
     if (map === null || this.#refusal !== null) return
-    for (const [shard, requests] of byShard(
-      map,
-      writes.filter((request) => this.#isInOneShard(map, request)),
-    ))
-      this.#sendWrites(shard, requests)
+    this.#flushWrites(map, writes)
     const urgentMs = this.#ctx.clock.now() + 2 * PATIENCE_MS
     for (const [shard, requests] of byShard(map, reads)) {
       const isUrgent = requests.some(({ untilMs }) => untilMs <= urgentMs)
@@ -268,6 +272,21 @@ class Client {
       else
         for (let first = 0; first < requests.length; first += MAX_REQUESTS)
           this.#sendReads(shard, requests.slice(first, first + MAX_REQUESTS))
+    }
+  }
+
+  #flushWrites(map: ShardMap, writes: WriteRequest[]): void {
+    const { clock, replicate } = this.#options
+    // Replicas that accept writes by themselves do so without other nodes too.
+    if (!clock.isCompared && replicate.handOver === undefined && writes.some(needsTime)) {
+      this.#writes = this.#unexpired(writes, notCompared)
+      return void this.#tryLater()
+    }
+    const valid = writes.filter((request) => this.#isInOneShard(map, request))
+    for (const [shard, requests] of byShard(map, valid)) {
+      const window = this.#windowOf(shard)
+      window.add(requests)
+      if (window.isFull) this.#tryLater()
     }
   }
 
@@ -290,12 +309,18 @@ class Client {
 
   /** Rejects requests whose time is over before the first shards exist. */
   #wait(): void {
-    const nowMs = this.#ctx.clock.now()
-    const isOver = ({ untilMs }: Request): boolean => untilMs <= nowMs
-    reject([...this.#writes, ...this.#reads].filter(isOver), this.#notBegun)
-    this.#writes = this.#writes.filter((request) => !isOver(request))
-    this.#reads = this.#reads.filter((request) => !isOver(request))
+    this.#writes = this.#unexpired(this.#writes, () => this.#notBegun)
+    this.#reads = this.#unexpired(this.#reads, () => this.#notBegun)
     if (this.#writes.length + this.#reads.length > 0) this.#tryLater()
+  }
+
+  /** Rejects the requests whose time is over. @returns the others */
+  #unexpired<R extends Request>(requests: R[], error: () => Error): R[] {
+    const nowMs = this.#ctx.clock.now()
+    const expired = requests.filter(({ untilMs }) => untilMs <= nowMs)
+    if (expired.length === 0) return requests
+    reject(expired, error())
+    return requests.filter(({ untilMs }) => untilMs > nowMs)
   }
 
   get #notBegun(): KeyspaceUnavailableError {
@@ -313,22 +338,34 @@ class Client {
     return false
   }
 
-  #sendWrites(shard: number, requests: readonly WriteRequest[]): void {
-    for (const some of inParts(requests)) {
-      const operation: RowOperation = {
-        kind: 'write',
-        nowMs: this.#ctx.clock.wall(),
-        batches: some.map(({ batch }) => batch),
-      }
-      this.#clientOf(shard)
-        .ask('write', operation, { timeoutMs: this.#remainingMs(some) })
-        .then(
-          (results) => {
-            for (const [i, request] of some.entries()) this.#written(request, (results as readonly BatchResult[])[i]!)
-          },
-          (error) => this.#fail(shard, some, error),
-        )
+  #windowOf(shard: number): WriteWindow<WriteRequest> {
+    let window = this.#windows.get(shard)
+    if (window === undefined) {
+      const send = (requests: readonly WriteRequest[]): Promise<boolean> => this.#sendWrites(shard, requests)
+      window = new WriteWindow(this.#ctx.clock, send, (late) => reject(late, overloaded(shard)))
+      this.#windows.set(shard, window)
     }
+    return window
+  }
+
+  /** @returns whether the shard has answered */
+  #sendWrites(shard: number, requests: readonly WriteRequest[]): Promise<boolean> {
+    const { clock } = this.#options
+    const latestMs = clock.latestWall()
+    const batches = requests.map(({ batch }) => withExpiry(batch, latestMs))
+    const operation: RowOperation = { kind: 'write', nowMs: clock.wall(), batches }
+    return this.#clientOf(shard)
+      .ask('write', operation, { timeoutMs: this.#remainingMs(requests) })
+      .then(
+        (results) => {
+          for (const [i, request] of requests.entries()) this.#written(request, (results as readonly BatchResult[])[i]!)
+          return true
+        },
+        (error) => {
+          this.#fail(shard, requests, error)
+          return false
+        },
+      )
   }
 
   #written(request: WriteRequest, result: BatchResult): void {
@@ -368,7 +405,7 @@ class Client {
   }
 
   #versioned(row: StoredRow | null): Versioned<unknown> | undefined {
-    if (row === null || isExpired(row, this.#ctx.clock.wall())) return undefined
+    if (row === null || (row.expiresAtMs !== undefined && isExpired(row, this.#options.clock.wall()))) return undefined
     return { value: this.#codec.decode(row.value), revision: row.revision }
   }
 
@@ -392,6 +429,10 @@ class Client {
 
   again(): void {
     this.#isWaiting = false
+    for (const window of this.#windows.values()) {
+      window.advance()
+      if (window.isFull) this.#tryLater()
+    }
     this.#wake()
   }
 
@@ -462,18 +503,17 @@ function byShard<R extends Request>(map: ShardMap, requests: readonly R[]): Map<
   return groups
 }
 
-function inParts(requests: readonly WriteRequest[]): readonly WriteRequest[][] {
-  const parts: WriteRequest[][] = []
-  let bytes = Number.POSITIVE_INFINITY
-  for (const request of requests) {
-    if (bytes + request.bytes > MAX_BATCH_BYTES || parts.at(-1)!.length === MAX_REQUESTS) {
-      parts.push([])
-      bytes = 0
-    }
-    parts.at(-1)!.push(request)
-    bytes += request.bytes
-  }
-  return parts
+/** Whether the result of a batch depends on the wall clock. A row that has expired has the revision 0. */
+function needsTime({ batch }: WriteRequest): boolean {
+  return batch.some(({ revision, ttlMs }) => revision !== undefined || ttlMs !== undefined)
+}
+
+/** A time to live counts from when its change is sent. */
+function withExpiry(batch: readonly TimedChange[], wallMs: number): Batch {
+  if (batch.every(({ ttlMs }) => ttlMs === undefined)) return batch
+  return batch.map(({ ttlMs, ...change }) =>
+    ttlMs === undefined ? change : { ...change, expiresAtMs: wallMs + ttlMs },
+  )
 }
 
 function reject(requests: readonly Request[], error: unknown): void {

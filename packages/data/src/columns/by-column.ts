@@ -38,7 +38,7 @@ export function byColumn(name: string): Partition {
     starts: evenStarts,
     spanOf: ({ start, end }) =>
       isCellKey(start) ? { from: cellPosition(start), to: cellPosition(end!) } : { from: '', to: null },
-    front: (rows) => frontActor('keyspace-by-column', (clock) => new ColumnClient(clock, name, rows)),
+    front: (rows, agreed) => frontActor('keyspace-by-column', agreed, (clock) => new ColumnClient(clock, name, rows)),
   }
 }
 

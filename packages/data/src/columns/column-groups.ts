@@ -59,9 +59,9 @@ export function columnGroups(groups: Readonly<Record<string, readonly string[]>>
       const { group } = partsOf(start)
       return { from: prefixOf(group), to: behind(prefixOf(group)) }
     },
-    front(rows) {
+    front(rows, agreed) {
       const all = { names, groupOf: (column: string) => groupOf.get(column) ?? OTHERS }
-      return frontActor('keyspace-column-groups', (clock) => new GroupClient(clock, all, rows))
+      return frontActor('keyspace-column-groups', agreed, (clock) => new GroupClient(clock, all, rows))
     },
   }
 }

@@ -31,12 +31,16 @@ export interface Front {
 }
 
 /** The actor of a front. */
-export function frontActor(id: string, create: (clock: Clock) => Front): Actor<KeyspaceMessages<unknown>> {
+export function frontActor(
+  id: string,
+  clock: Clock | undefined,
+  create: (clock: Clock) => Front,
+): Actor<KeyspaceMessages<unknown>> {
   const token: Protocol<KeyspaceMessages<unknown>> = protocol<KeyspaceMessages<unknown>>(id)
   return actor(
     token,
     (ctx) => {
-      const front = create(ctx.clock)
+      const front = create(clock ?? ctx.clock)
       const answer = <R>(work: (timeoutMs: number) => Promise<R>): Deferred<R> => {
         const timeoutMs = ctx.remainingMs ?? DEFAULT_MS
         const reply = ctx.reply<R>()

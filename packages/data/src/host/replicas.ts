@@ -8,11 +8,13 @@ import { RowsMachine } from '../rows/machine.ts'
 import type { Load } from '../rows/operations.ts'
 import type { Partition } from '../rows/partition.ts'
 import type { RowStore } from '../rows/table.ts'
+import type { ClusterClock } from './cluster-clock.ts'
 
 export interface ReplicasOptions {
   readonly name: string
   readonly partition: Partition
   readonly replicate: Replication
+  readonly clock: ClusterClock
   /** Null to keep all copies in memory. */
   readonly disk: Disk | null
   /** Null to keep rows in memory. */
@@ -274,10 +276,11 @@ export class Replicas {
   /** A shard that does not answer now is measured later. */
   async #lookAt(running: Running): Promise<void> {
     const shard = running.ref as ShardRef
-    const { clock } = this.#ctx
+    const { clock } = this.#options
     const load = (await shard.ask('staleRead', { kind: 'load' })) as Load
     running.meter ??= new Meter(running.number)
     running.meter.add(load, clock.now())
+    if (!clock.isCompared) return
     for (let nextMs = load.nextExpiryMs; nextMs !== null && nextMs <= clock.wall(); )
       nextMs = (await shard.ask('write', { kind: 'expire', nowMs: clock.wall() })) as number | null
   }

@@ -1,4 +1,4 @@
-import { type Actor, hash32, type Ref } from '@troupe/core'
+import { type Actor, type Clock, hash32, type Ref } from '@troupe/core'
 import type { KeyspaceMessages } from '../client/protocol.ts'
 import type { Listing, Span } from './operations.ts'
 
@@ -17,8 +17,9 @@ export interface Partition {
    * row by its key alone.
    *
    * @param rows takes keys and values that are up to 128 characters or bytes larger than those of users
+   * @param clock its wall clock is the one on which the nodes agree. Default: that of this node
    */
-  front?(rows: Ref<KeyspaceMessages<unknown>>): Actor<KeyspaceMessages<unknown>>
+  front?(rows: Ref<KeyspaceMessages<unknown>>, clock?: Clock): Actor<KeyspaceMessages<unknown>>
 }
 
 /** Spreads keys evenly. A listing asks all shards. */

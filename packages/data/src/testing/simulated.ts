@@ -1,4 +1,4 @@
-import type { MembershipOptions } from '@troupe/core'
+import type { LogSink, MembershipOptions } from '@troupe/core'
 import { type SimulatedNode, World } from '@troupe/testkit'
 import { type Keyspace, type KeyspaceOptions, keyspace } from '../index.ts'
 
@@ -7,6 +7,8 @@ export interface SimulatedKeyspace<V> {
   readonly world: World
   /** The keyspace as a node has it since its last start. */
   on(name: string): Keyspace<V>
+  /** The warnings and errors of all nodes, each after the name of its node. */
+  readonly log: readonly string[]
   /** Does something on virtual time. */
   during<T>(work: Promise<T>): Promise<T>
   /** Adds a node, and starts it. */
@@ -29,10 +31,13 @@ export async function simulated<V>(
 ): Promise<SimulatedKeyspace<V>> {
   const world = new World({ seed: 1 })
   const spaces = new Map<string, Keyspace<V>>()
+  const lines: string[] = []
   const start = async (node: SimulatedNode): Promise<void> => {
     const membership = { minMembers: Math.min(2, names.length), foundAfterMs: 100, ...more }
+    const log: LogSink = (level, _, line) =>
+      void (['warn', 'error'].includes(level) && lines.push(`${node.name}: ${line}`))
     // A partition is to heal: it is no death.
-    const system = await node.createSystem({ seeds: node.others, membership, disconnectGraceMs: 60_000, log: false })
+    const system = await node.createSystem({ seeds: node.others, membership, disconnectGraceMs: 60_000, log })
     spaces.set(
       node.name,
       keyspace<V>(system, 'rows', { shards: 1, ...optionsOf(node.name), ...(hasDisk && { disk: node.disk }) }),
@@ -42,6 +47,7 @@ export async function simulated<V>(
   await world.start()
   return {
     world,
+    log: lines,
     on: (name) => spaces.get(name)!,
     during: (work) => world.during(work, 120_000),
     add: async (name) => {

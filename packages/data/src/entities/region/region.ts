@@ -5,13 +5,13 @@ import {
   actor,
   alwaysResume,
   type ChildFailed,
-  type Clock,
   type Context,
   type Protocol,
   type Ref,
   type Supervision,
 } from '@troupe/core'
 import { type ActorRef, type KeyedActor, type Origin, spawnedActor, warnLimited } from '@troupe/core/internal'
+import { type ClusterClock, clusterClockOf } from '../../host/cluster-clock.ts'
 import { isIn } from '../../rows/ownership.ts'
 import type { Entity } from '../entity.ts'
 import {
@@ -82,7 +82,7 @@ export class RegionNode {
   readonly definition: Entity<never>
   readonly shards: Shards
   readonly router: Router
-  readonly clock: Clock
+  readonly clock: ClusterClock
   readonly claims: Claims = new Claims(this)
   readonly #options: RegionOptions
   readonly #actor: Actor<object, Runner>
@@ -100,7 +100,7 @@ export class RegionNode {
     this.router = options.router
     this.type = options.router.type
     this.types = options.router.types
-    this.clock = this.types.system.clock
+    this.clock = clusterClockOf(this.types.system)
     this.#actor = entityActor(options.definition)
     this.#supervision = supervisionOf(options.definition)
   }

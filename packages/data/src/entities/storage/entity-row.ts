@@ -1,3 +1,4 @@
+import { clusterClockOf } from '../../host/cluster-clock.ts'
 import type { Change, StoredRow } from '../../rows/operations.ts'
 import type { Stamp } from '../messages.ts'
 import type { Repetition } from '../turn/alarms.ts'
@@ -212,7 +213,7 @@ export class EntityRow {
    * @param spareBytes room for the deletion of old events
    */
   takeChanges(key: string, types: EntityTypes, spareBytes: number): Change[] {
-    const wallMs = types.system.clock.wall()
+    const wallMs = clusterClockOf(types.system).wall()
     const changes: Change[] = [{ key: stateRow(key), value: null }]
     this.log?.takeChanges(key, changes, spareBytes)
     const garbage = this.log?.garbage ?? NONE

@@ -81,7 +81,7 @@ export async function releaseMarks({ shard, path, row }: Activation): Promise<bo
   const areDelivered = await Promise.all(marks.map((mark) => isDelivered(shard, mark, path)))
   // A sender that was replaced may repeat a message for some time.
   for (const [i, mark] of marks.entries())
-    if (areDelivered[i]) mark.keptUntilMs = Math.ceil(shard.region.clock.wall()) + REMEMBERED_MS
+    if (areDelivered[i]) mark.keptUntilMs = Math.ceil(shard.region.clock.latestWall()) + REMEMBERED_MS
   return areDelivered.includes(true)
 }
 

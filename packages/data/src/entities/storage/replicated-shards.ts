@@ -1,6 +1,7 @@
 import { type ActorSystem, actor, alwaysResume, type Context, type Ref } from '@troupe/core'
 import { raftClient, raftGroup } from '@troupe/strategies/consensus'
 import { groupName, rangeAt, type ShardMap } from '../../control/shard-map.ts'
+import { type ClusterClock, clusterClockOf } from '../../host/cluster-clock.ts'
 import { joinKeyspace, type Keyspace, type KeyspaceOptions } from '../../keyspace.ts'
 import { type ConsensusOptions, consensus } from '../../replication/consensus.ts'
 import type { RowsClient } from '../../replication/replication.ts'
@@ -22,6 +23,7 @@ export class ReplicatedShards implements Shards {
   /** The same rows, for status and operations. */
   readonly keyspace: Keyspace<unknown>
   readonly #system: ActorSystem
+  readonly #clock: ClusterClock
   readonly #name: string
   /** The parent of the clients; null until it has started. */
   #ctx: Context<object> | null = null
@@ -33,6 +35,7 @@ export class ReplicatedShards implements Shards {
 
   constructor(system: ActorSystem, name: string, { keyspace, spread, ...replicas }: ReplicatedShardsOptions) {
     this.#system = system
+    this.#clock = clusterClockOf(system)
     this.#name = name
     this.keyspace = joinKeyspace(
       system,
@@ -90,6 +93,8 @@ export class ReplicatedShards implements Shards {
   }
 
   async claim(shard: number): Promise<number> {
+    // The owner of a shard decides when alarms are due, and when ids expire.
+    if (!this.#clock.isCompared) await this.#clock.compared()
     return (await this.#clientsOf(shard)[0].ask('write', { kind: 'claim' })) as number
   }
 
@@ -98,7 +103,7 @@ export class ReplicatedShards implements Shards {
   }
 
   async write(shard: number, fence: number, batches: readonly Batch[]): Promise<readonly BatchResult[]> {
-    const operation = { kind: 'write', nowMs: this.#system.clock.wall(), batches, fence } as const
+    const operation = { kind: 'write', nowMs: this.#clock.wall(), batches, fence } as const
     return (await this.#clientsOf(shard)[0].ask('write', operation)) as readonly BatchResult[]
   }
 

@@ -1,5 +1,6 @@
-import { type Clock, InvalidOptionError, is, requireOptions } from '@troupe/core'
+import { InvalidOptionError, is, requireOptions } from '@troupe/core'
 import { Cron } from 'croner'
+import type { ClusterClock } from '../../host/cluster-clock.ts'
 import type { AlarmTime } from '../entity.ts'
 import { Ring } from '../region/inbound.ts'
 import type { Alarm } from '../storage/entity-row.ts'
@@ -20,7 +21,7 @@ interface Due {
 const MAX_MS = Number.MAX_SAFE_INTEGER
 
 /** @throws {InvalidOptionError | UnknownOptionError} */
-export function dueTime(time: AlarmTime, clock: Clock): Due {
+export function dueTime(time: AlarmTime, clock: ClusterClock): Due {
   if (typeof time !== 'object')
     throw new InvalidOptionError('ctx.alarm', 'time', '{ afterMs }, { at }, { cron } or null', time)
   if ('cron' in time) {
@@ -39,7 +40,7 @@ export function dueTime(time: AlarmTime, clock: Clock): Due {
     return { atMs: Math.ceil(Number(time.at)), repetition: null }
   }
   requireOptions('ctx.alarm', time, { afterMs: is.number(0, MAX_MS) })
-  return { atMs: Math.min(MAX_MS, Math.ceil(clock.wall() + time.afterMs)), repetition: null }
+  return { atMs: Math.min(MAX_MS, Math.ceil(clock.latestWall() + time.afterMs)), repetition: null }
 }
 
 function checked([pattern, timezone]: Repetition): { readonly valid: boolean; readonly message?: string } {
@@ -90,7 +91,8 @@ export function declareAlarms(life: Life, declarations: readonly Declaration[]):
     const isOfHandler = set?.repetition === null && !row.declared.includes(idOf({ alarm: set, time: { at: set.atMs } }))
     if (isOfHandler && alarm.repetition === null) continue
     // A schedule that is due runs before its new pattern counts.
-    const isDue = set !== undefined && alarm.repetition !== null && set.atMs <= life.ctx.clock.wall()
+    const isDue =
+      set !== undefined && alarm.repetition !== null && set.atMs <= life.activation.shard.region.clock.wall()
     turn.alarms ??= new Map()
     turn.alarms.set(alarm.name, isDue ? { ...alarm, atMs: set.atMs } : alarm)
   }

@@ -30,7 +30,7 @@ export function commit(activation: Activation, turn: Turn): void {
     if (message instanceof Delivery) markDelivered(activation, row, message, result)
     if (!(message instanceof Request)) continue
     recordOutcome(activation, message, result, isSaved)
-    if (write !== null) saveId(message, result, write, wallMs)
+    if (write !== null) saveId(message, result, write, activation.shard.region.clock.latestWall())
   }
   if (isSaved) row.requests?.persistDeferred()
   if (turn.tells !== null) for (const tell of turn.tells) activation.release(tell)
@@ -84,7 +84,10 @@ export function recordOutcome(activation: Activation, request: Request, result: 
   // A stashed request runs again after a move.
   if (result === 'stashed') row.requests.hasStashed = true
   else {
-    request.record ??= session.add(request.number, Math.ceil(activation.shard.region.clock.wall() + request.repeatedMs))
+    request.record ??= session.add(
+      request.number,
+      Math.ceil(activation.shard.region.clock.latestWall() + request.repeatedMs),
+    )
     if (typeof result !== 'string') row.requests.settle(session, request.record, result, isSaved)
   }
   if (isSaved) session.persist()

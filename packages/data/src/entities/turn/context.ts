@@ -156,14 +156,14 @@ export class LifeContext {
   get alarm() {
     return (name: string, time: AlarmTime | null, payload?: unknown): void => {
       const life = this.#life
-      const { activation, ctx } = life
+      const { activation } = life
       checkName('ctx.alarm', name)
       const alarm =
         time === null
           ? null
           : {
               name,
-              ...dueTime(time, ctx.clock),
+              ...dueTime(time, activation.shard.region.clock),
               payload: encoded(life.activation, `the alarm "${name}"`, () =>
                 activation.shard.region.types.encodeStored(payload),
               ),

@@ -172,7 +172,7 @@ export class Life {
     if (declarations === null) return
     this.background.heldAlarms = null
     const fromNow = declarations.map(({ alarm, time }) => ({
-      alarm: { ...alarm, ...dueTime(time, this.ctx.clock) },
+      alarm: { ...alarm, ...dueTime(time, this.activation.shard.region.clock) },
       time,
     }))
     declareAlarms(this, fromNow)

@@ -1,0 +1,198 @@
+import {
+  type ActorSystem,
+  actor,
+  alwaysResume,
+  type Clock,
+  type Context,
+  type Extension,
+  extension,
+  type Protocol,
+  protocol,
+  type Ref,
+} from '@troupe/core'
+
+/** Wall clocks that differ by less count as equal. */
+const TOLERANCE_MS = 1_000
+/** A smaller change of the wall clock against the monotonic one is no step. */
+const STEP_MS = 100
+const COMPARE_MS = 2_000
+/** Nodes that are asked in one round, in turn. */
+const ASKED_NODES = 4
+
+interface WallClock {
+  $wall: () => number
+}
+
+interface Inner extends WallClock {
+  $clocks: (refs: readonly Ref<WallClock>[]) => void
+  $compare: () => void
+}
+
+/** A wall clock minus the monotonic clock of this node. That of another node is known up to the time of a round trip. */
+type Offset = readonly [least: number, most: number]
+
+const clocks: Extension<ClusterClock> = /* @__PURE__ */ extension('cluster-clock', (system) => new ClusterClock(system))
+
+export function clusterClockOf(system: ActorSystem): ClusterClock {
+  return system.extension(clocks)
+}
+
+/**
+ * The wall clock by which data expires and alarms are due: that of this node while it agrees with the others, otherwise the median of
+ * all. The clocks of the others are kept relative to the monotonic clock, so a step of the own one has no effect at any moment.
+ *
+ * A tie, as between two nodes, goes to the clock that continues the last agreed time. Without one, `wall` is the earlier clock and
+ * `latestWall` the later one: data then expires late, never early.
+ */
+export class ClusterClock implements Clock {
+  readonly #system: ActorSystem
+  readonly #clock: Clock
+  #refs: readonly Ref<WallClock>[] = []
+  #next = 0
+  /** The offsets of the other nodes, by the id of their ref. */
+  readonly #others = new Map<string, Offset>()
+  /** The own offset from which the corrections were computed. */
+  #own: number
+  /** The own offset in the last round. */
+  #ownBefore: number
+  /** The last offset on which the nodes agreed; null before. */
+  #agreed: number | null = null
+  /** Corrections of the own wall clock, in ms. `#early <= #late`, and both are 0 while it is right. */
+  #early = 0
+  #late = 0
+  #isCompared = false
+  #joinedMs: number | null = null
+  #wasWrong = false
+  #problem: string | null = null
+
+  constructor(system: ActorSystem) {
+    this.#system = system
+    this.#clock = system.clock
+    this.#own = this.#clock.wall() - this.#clock.now()
+    this.#ownBefore = this.#own
+    const token: Protocol<Inner> = protocol<Inner>('troupe.cluster-clock')
+    const comparer = actor(token, (ctx) => {
+      ctx.register(token)
+      ctx.subscribe<WallClock>(token, '$clocks')
+      ctx.every(COMPARE_MS, '$compare')
+      return {
+        $wall: () => this.#clock.wall(),
+        $clocks: (refs) => this.#update(ctx, refs),
+        $compare: () => this.#compare(ctx),
+      }
+    })
+    system.spawn(comparer, { name: 'keyspace:clock', supervise: alwaysResume })
+  }
+
+  now(): number {
+    return this.#clock.now()
+  }
+
+  /** The time by which to judge whether something has expired, or is due. */
+  wall(): number {
+    return this.#ownWall() + this.#early
+  }
+
+  /** The time from which to count a time to live, or a delay. */
+  latestWall(): number {
+    return this.#ownWall() + this.#late
+  }
+
+  /** Why the clock of this node is wrong; null if it agrees with the others. */
+  get problem(): string | null {
+    return this.#problem
+  }
+
+  /** False while a node that has just started may have a wrong clock without knowing it. Nodes of the first release tell no time. */
+  get isCompared(): boolean {
+    if (this.#isCompared) return true
+    const { members, uid } = this.#system
+    if (members.some((member) => member.uid === uid && member.state === 'joining')) return false
+    this.#joinedMs ??= this.now()
+    const isAlone = members.every((member) => member.uid === uid || member.state === 'removed')
+    this.#isCompared = isAlone || this.now() - this.#joinedMs >= COMPARE_MS
+    return this.#isCompared
+  }
+
+  /** Resolves when `isCompared` is true. */
+  async compared(): Promise<void> {
+    while (!this.isCompared) await new Promise<void>((resolve) => void this.#system.after(STEP_MS / 5, resolve))
+  }
+
+  #ownWall(): number {
+    const wallMs = this.#clock.wall()
+    const own = wallMs - this.#clock.now()
+    if (Math.abs(own - this.#own) > STEP_MS) this.#correct(own)
+    return wallMs
+  }
+
+  #correct(own: number): void {
+    this.#own = own
+    const nearest = ([least, most]: Offset): number => Math.min(most, Math.max(least, own))
+    const all = [own, ...[...this.#others.values()].map(nearest)].sort((a, b) => a - b)
+    let middle = [all[(all.length - 1) >> 1]!, all[all.length >> 1]!] as const
+    const continued = middle.find((offset) => this.#agreed !== null && isNear(offset, this.#agreed))
+    if (isNear(...middle)) this.#agreed = all.length > 1 ? middle[0] : this.#agreed
+    else if (continued !== undefined) middle = [continued, continued]
+    const correction = (offset: number): number => (isNear(offset, own) ? 0 : Math.round(offset - own))
+    this.#early = correction(middle[0])
+    this.#late = correction(middle[1])
+  }
+
+  #update(ctx: Context<Inner>, refs: readonly Ref<WallClock>[]): void {
+    this.#refs = refs.filter(({ id }) => id !== ctx.self.id)
+    for (const id of this.#others.keys()) if (!refs.some((ref) => ref.id === id)) this.#others.delete(id)
+    this.#correct(this.#own)
+    for (const ref of this.#refs) if (!this.#others.has(ref.id)) this.#ask(ctx, ref)
+  }
+
+  #compare(ctx: Context<Inner>): void {
+    this.#ownWall()
+    const stepMs = this.#own - this.#ownBefore
+    this.#ownBefore = this.#own
+    if (this.#others.size === 0 && Math.abs(stepMs) > TOLERANCE_MS)
+      ctx.log.warn(
+        `the wall clock has jumped by ${seconds(stepMs)}; times to live and alarms follow it on a single node`,
+      )
+    const isWrong = this.#early !== 0 || this.#late !== 0
+    // The others may have been set at the same moment, so a first difference is checked against all of them.
+    const problem = isWrong && this.#wasWrong ? this.#described() : null
+    if (problem !== null && this.#problem === null) ctx.log.warn(problem)
+    this.#problem = problem
+    this.#wasWrong = isWrong
+    const { length } = this.#refs
+    const count = isWrong ? length : Math.min(length, ASKED_NODES)
+    for (let i = 0; i < count; i++) this.#ask(ctx, this.#refs[this.#next++ % length]!)
+  }
+
+  #described(): string {
+    const behindMs = this.#early === 0 ? this.#late : this.#early
+    const way = `${seconds(Math.abs(behindMs))} ${behindMs > 0 ? 'behind' : 'ahead of'}`
+    const effect =
+      this.#early === this.#late
+        ? 'Times to live and alarms follow the others'
+        : 'Times to live and alarms may end late'
+    return `the wall clock of this node is ${way} the others; synchronize the clocks with NTP. ${effect}`
+  }
+
+  #ask(ctx: Context<Inner>, ref: Ref<WallClock>): void {
+    const sentMs = this.now()
+    ctx.ask(ref, '$wall', undefined, { timeoutMs: COMPARE_MS }).then(
+      (wallMs) => {
+        if (!Number.isFinite(wallMs) || !this.#refs.some(({ id }) => id === ref.id)) return
+        this.#others.set(ref.id, [wallMs - this.now(), wallMs - sentMs])
+        this.#correct(this.#clock.wall() - this.now())
+        this.#isCompared = true
+      },
+      (error) => ctx.log.debug('a node has not told its time, and is asked again later', error),
+    )
+  }
+}
+
+function isNear(a: number, b: number): boolean {
+  return Math.abs(a - b) <= TOLERANCE_MS
+}
+
+function seconds(ms: number): string {
+  return `${Math.round(ms / 1_000)} s`
+}
