@@ -685,6 +685,19 @@ test('a ref to an entity can be sent to a client while the node stops [real time
   await stopped
 })
 
+test('a client copies the payload of a message before it looks for a server (E1) [real time]', async (t) => {
+  const system = await createSystem({ name: 'alone', log: false })
+  t.teardown(() => system.stop())
+  entities(system, board)
+  const ada = clientEntities(system, Board).get('ada')
+  const note = ['one']
+  const written = ada.ask('write', note, ASK)
+  ada.tell('write', note)
+  note[0] = 'changed'
+  await written
+  t.deepEqual(await ada.ask('notes', undefined, ASK), [['one'], ['one']])
+})
+
 test('clients that have seen the same cost an entity one answer for each change [real time]', async (t) => {
   const system = await createSystem({ name: 'alone', log: false })
   t.teardown(() => system.stop())

@@ -135,6 +135,11 @@ export function entityAt(path: string): { readonly type: string; readonly key: s
   return type === undefined || key === undefined ? null : { type, key }
 }
 
+/** Regions register under this protocol too, but for those of the first release. */
+export function updatedProtocol(type: string): Protocol<Region> {
+  return protocol<Region>(`entities/${type}/2`)
+}
+
 export function regionProtocol(type: string): Protocol<Region> {
   return protocol<Region>(`entities/${type}`)
 }

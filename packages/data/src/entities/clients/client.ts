@@ -11,6 +11,7 @@ import {
 import type { ClientSystem } from '@troupe/core/client'
 import { checkKey } from '../../client/limits.ts'
 import type { Seen, Shown } from '../region/followers.ts'
+import { copyOf } from '../values.ts'
 import { type EntityGate, entitiesOf } from './gateway.ts'
 import { type EntityAskOptions, type FollowedRef, Live, wrongId } from './live.ts'
 
@@ -142,16 +143,19 @@ class ClientEntityRef<P> implements FollowedRef<P> {
     const { id, ...waiting } = (options ?? {}) as EntityAskOptions
     const wrong = wrongId(id)
     if (wrong !== null) return Promise.reject(wrong)
+    // It is encoded only when a server is found.
+    const copy = copyOf(payload)
     const ask = (gate: Ref<EntityGate>, left: AskOptions): Promise<unknown> =>
       id === undefined
-        ? gate.ask('request', [this.key, name, payload], left)
-        : gate.ask('requestOnce', [this.key, name, payload, id], left)
+        ? gate.ask('request', [this.key, name, copy], left)
+        : gate.ask('requestOnce', [this.key, name, copy, id], left)
     return this.#gates.ask(ask, this.key, name, waiting, id !== undefined) as Promise<never>
   }
 
   /** Sends a message. It is lost if there is no server within 5 s. @returns true */
   tell(name: string, ...[payload]: readonly unknown[]): boolean {
-    const request = async (gate: Ref<EntityGate>): Promise<void> => void gate.tell('request', [this.key, name, payload])
+    const copy = copyOf(payload)
+    const request = async (gate: Ref<EntityGate>): Promise<void> => void gate.tell('request', [this.key, name, copy])
     this.#gates.ask(request, this.key, name).catch((error) => this.#gates.system.log.warn('a message was lost', error))
     return true
   }
@@ -161,7 +165,8 @@ class ClientEntityRef<P> implements FollowedRef<P> {
   }
 
   follow<T>(name: string, ...[payload]: readonly unknown[]): Live<T> {
-    return new Live(this.#gates.system, (seen, signal) => this.#next(name, payload, seen, signal))
+    const copy = copyOf(payload)
+    return new Live(this.#gates.system, (seen, signal) => this.#next(name, copy, seen, signal))
   }
 
   async #next(name: string, payload: unknown, seen: Seen | null, signal: AbortSignal): Promise<Shown | null> {

@@ -70,8 +70,9 @@ export class Activation {
   }
 
   #loaded(stored: StoredRow | null): void {
-    const { evicted, region } = this.shard
-    const row = new EntityRow(stored, region.types)
+    const { evicted, region, sideRows } = this.shard
+    const row = new EntityRow(stored, region.types, sideRows.get(this.key))
+    sideRows.delete(this.key)
     row.requests = evicted.get(this.key) ?? row.requests
     evicted.delete(this.key)
     this.row = row
@@ -291,6 +292,12 @@ export class Activation {
     return false
   }
 
+  /** Saves the row in the form that the members of the cluster allow now. */
+  saveAgain(): void {
+    if (this.row === null) this.#ownExtras.early.push(() => this.saveAgain())
+    else this.writeFor(this.row.bytes, 0)
+  }
+
   /** Saves the row again, which deletes old events and rows of the index. An entity without a state may not need its marks. */
   async #cleanUp(row: EntityRow): Promise<void> {
     this.writeFor(row.bytes, 0)
@@ -321,6 +328,7 @@ export class Activation {
     if (row === null || !isQuiet || !this.runner.mayStop()) return false
     shard.activations.delete(this.key)
     if (row.requests?.hasUnsaved === true) shard.evicted.set(this.key, row.requests)
+    if (row.side !== null) shard.sideRows.set(this.key, row.side)
     shard.remains.keep(this.key, this.runner.life?.state?.unsavedFields(this) ?? null)
     this.runner.stop()
     return true

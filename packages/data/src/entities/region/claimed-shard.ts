@@ -5,7 +5,7 @@ import { MovedError } from '../messages.ts'
 import type { Deduplication } from '../storage/deduplication.ts'
 import { Outbox } from '../storage/outbox.ts'
 import type { OutputGate } from '../storage/output-gate.ts'
-import { bytesOfChange, IDS, OUTBOX, positionOf } from '../storage/row-keys.ts'
+import { bytesOfChange, IDS, keyOf, OUTBOX, positionOf, SIDE_ROWS } from '../storage/row-keys.ts'
 import { Activation } from './activation.ts'
 import { AlarmClock } from './alarm-clock.ts'
 import { Stream } from './inbound.ts'
@@ -30,6 +30,7 @@ const BATCH_BYTES = 48
 /** Rows that are read or deleted together. With keys of 512 characters these take 1.6 MiB at most. */
 const MAX_ROWS = 1_024
 const PAGE_ROWS = 1_000
+const SIDE_ROWS_PER_TIDY = 100
 const RETRY_MS = 50
 /** Deletions wait so long for a write to share. */
 const DELETE_MS = 20
@@ -45,6 +46,8 @@ export class ClaimedShard {
   readonly activations: Map<string, Activation> = new Map()
   /** Records that no row has, of entities that have left memory. By key. */
   readonly evicted: Map<string, Deduplication> = new Map()
+  /** The side rows of entities that are not loaded, by key. */
+  readonly sideRows: Map<string, Uint8Array> = new Map()
   readonly remains: Remains = new Remains(this)
   /** By client. */
   readonly streams: Map<string, Stream> = new Map()
@@ -66,11 +69,11 @@ export class ClaimedShard {
   #isAwake = false
   #versions = 0
 
-  /** Claims a shard, and reads its outbox. Rejects if the storage cannot be reached. */
+  /** Claims a shard, and reads its side rows and its outbox. Rejects if the storage cannot be reached. */
   static async claim(region: RegionNode, number: number): Promise<ClaimedShard> {
     const fence = await region.shards.claim(number)
     const rows: Row[] = []
-    for (let start = OUTBOX; ; ) {
+    for (let start = SIDE_ROWS; ; ) {
       const listing = { start, end: IDS, reverse: false, limit: PAGE_ROWS }
       const page = await region.shards.list(number, listing)
       rows.push(...page.rows)
@@ -79,19 +82,19 @@ export class ClaimedShard {
     }
   }
 
-  private constructor(
-    region: RegionNode,
-    number: number,
-    fence: number,
-    spans: readonly Span[],
-    outbox: readonly Row[],
-  ) {
+  private constructor(region: RegionNode, number: number, fence: number, spans: readonly Span[], rows: readonly Row[]) {
     this.region = region
     this.number = number
     this.fence = fence
     this.spans = spans
     this.#revision = fence
-    this.outbox = new Outbox(this, outbox)
+    for (const [row, { value }] of rows) if (row < OUTBOX) this.sideRows.set(keyOf(row), value)
+    // An earlier claim has known of such a node, which may be restarting.
+    if (this.sideRows.size > 0) region.claims.sawOldMember()
+    this.outbox = new Outbox(
+      this,
+      rows.filter(([row]) => row >= OUTBOX),
+    )
   }
 
   /** Begins to deliver messages and alarms. */
@@ -100,8 +103,13 @@ export class ClaimedShard {
     this.alarms.set(0)
   }
 
-  /** Drops the records and streams that nobody needs. */
+  /** Drops the records and streams that nobody needs, and the side rows after an update. */
   tidy(wallMs: number): void {
+    let left = this.region.claims.hasOldMembers ? 0 : SIDE_ROWS_PER_TIDY
+    for (const key of this.sideRows.keys()) {
+      if (left-- === 0) break
+      this.activationOf(key).saveAgain()
+    }
     for (const [key, requests] of this.evicted) {
       requests.prune(wallMs, this.settledOf)
       if (!requests.hasUnsaved) this.evicted.delete(key)

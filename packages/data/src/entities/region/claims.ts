@@ -1,7 +1,7 @@
 import type { Ref } from '@troupe/core'
 import type { Range } from '../../control/shard-map.ts'
 import type { Span } from '../../rows/operations.ts'
-import type { Claim, Region } from '../messages.ts'
+import { type Claim, type Region, regionProtocol, updatedProtocol } from '../messages.ts'
 import type { ShardListener } from '../storage/shards.ts'
 import { ClaimedShard } from './claimed-shard.ts'
 import type { RegionNode } from './region.ts'
@@ -10,6 +10,8 @@ import type { RegionNode } from './region.ts'
 const RETRY_MS = 50
 /** How often a claim is checked that may have ended unnoticed, and a node that has borrowed a shard. */
 const CHECK_MS = 500
+/** A node of the first release counts as a member for so long after it has gone: it may restart with the same program. */
+const OLD_MEMBER_MS = 15 * 60_000
 
 /**
  * Decides which shards this node claims: those that are assigned to it, unless it has lent them to a node with another program, and
@@ -31,6 +33,8 @@ export class Claims implements ShardListener {
   readonly #newest = new Map<number, number>()
   /** Claims whose positions differ from the layout. */
   readonly #checked = new Set<ClaimedShard>()
+  /** Until then a node of the first release counts as a member, in ms of the system's clock. */
+  #oldMemberMs = Number.NEGATIVE_INFINITY
 
   constructor(region: RegionNode) {
     this.#region = region
@@ -134,12 +138,25 @@ export class Claims implements ShardListener {
 
   /** @param regions those of the other nodes */
   setRegions(regions: readonly Ref<Region>[]): void {
-    const { router } = this.#region
+    const { router, types, type, clock } = this.#region
     const known = new Set(router.regions.map(({ id }) => id))
     router.regions = regions
+    const { system } = types
+    if (system.findAll(regionProtocol(type)).length > system.findAll(updatedProtocol(type)).length)
+      this.#oldMemberMs = Number.POSITIVE_INFINITY
+    else this.#oldMemberMs = Math.min(this.#oldMemberMs, clock.now() + OLD_MEMBER_MS)
     for (const region of regions) if (!known.delete(region.id)) this.announce(region)
     // A node may have claimed a shard, and ended before it could say so.
     if (known.size > 0) for (const shard of this.claimed.values()) shard.confirm()
+  }
+
+  /** Whether a node of the first release may run one of these shards next. */
+  get hasOldMembers(): boolean {
+    return this.#oldMemberMs > this.#region.clock.now()
+  }
+
+  sawOldMember(): void {
+    this.#oldMemberMs = Math.max(this.#oldMemberMs, this.#region.clock.now() + OLD_MEMBER_MS)
   }
 
   announce(asker: Ref<Region>): void {

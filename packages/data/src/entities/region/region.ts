@@ -22,6 +22,7 @@ import {
   type Region,
   regionProtocol,
   TELL,
+  updatedProtocol,
 } from '../messages.ts'
 import type { Router } from '../routing/router.ts'
 import type { Shards } from '../storage/shards.ts'
@@ -114,6 +115,8 @@ export class RegionNode {
       (ctx) => {
         this.#ctx = ctx
         this.#signal = ctx.signal
+        // First, so that no other node takes this one for an old one in between.
+        ctx.register({ id: updatedProtocol(this.type).id })
         ctx.register(token)
         ctx.subscribe<Region>(token, '$regions')
         ctx.every(Math.min(this.#options.idleMs / 4, TIDY_MS), '$sweep')

@@ -4,6 +4,7 @@ import test from 'ava'
 import { EntityCluster } from '../../testing/entity-cluster.ts'
 import { regionProtocol } from '../messages.ts'
 import { EntityRow } from '../storage/entity-row.ts'
+import { EventLog } from '../storage/event-log.ts'
 import { Inbox } from '../storage/inbox.ts'
 import { entityTypesOf } from '../types.ts'
 
@@ -35,21 +36,50 @@ test('ids and durable messages wait while their shard is on a node of the first 
   t.deepEqual(await cluster.ask('z', 'read'), ['durable'])
 })
 
-test('a row keeps what was acknowledged when the first release writes it back', async (t) => {
+test('beside a node of the first release the inbox has a row of its own, until 15 minutes after that node has gone', async (t) => {
+  const setUp = (ctx) => {
+    const { read, push } = list(ctx)
+    const state = ctx.state({ isOpen: false })
+    const open = () => {
+      state.isOpen = true
+      ctx.unstash()
+    }
+    return { read, open, push: (item) => (state.isOpen ? push(item) : ctx.stash()) }
+  }
+  const from = (ctx) => ({ send: (item) => ctx.tell(ctx.entity({ id: 'list' }, 'z'), 'push', item) })
+  const cluster = await EntityCluster.start({ list: setUp, from })
+  const old = actor(regionProtocol('list'), (ctx) => {
+    ctx.register(regionProtocol('list'))
+    return { unhandled: () => {} }
+  })
+  cluster.system.spawn(old)
+  await cluster.ask('from/x', 'send', 'stashed')
+  await cluster.world.advance(1_000)
+  t.is(await cluster.rows(), 3, 'the state, the index that wakes a stash, and the side row')
+  await cluster.restart()
+  await cluster.ask('z', 'open')
+  t.deepEqual(await cluster.ask('z', 'read'), ['stashed'])
+  await cluster.world.advance(14 * 60_000)
+  t.is(await cluster.rows(), 2)
+  await cluster.world.advance(2 * 60_000)
+  t.is(await cluster.rows(), 1)
+})
+
+test('the inbox and the garbage of events survive when the first release drops all that it does not know', async (t) => {
   const types = entityTypesOf((await EntityCluster.start({ list })).system)
   const source = ['cart', 'storage', '', null, 'ada', [1, 1, 1]]
   const row = new EntityRow(null, types)
-  row.declared = ['once']
+  row.log = new EventLog(0, 1, [[1, 9]])
   row.inbox = new Inbox()
   row.inbox.add(source)
   row.inbox.stashed.add({ name: 'push', payload: Uint8Array.of(1) })
   const codec = new DataCodec()
-  const stored = codec.decode(row.takeChanges('x', types, 0)[0].value)
-  // It knows seven fields, keeps records until their third field, and answers none without a fourth.
-  const [version, state, records, ...rest] = stored.slice(0, 7)
-  const kept = records.filter(([, , keptUntilMs, answer]) => keptUntilMs > 8e15 && answer === null)
-  const back = new EntityRow({ value: codec.encode([version, state, kept, ...rest]), revision: 1 }, types)
+  const [version, state, , ...rest] = codec.decode(row.takeChanges('x', types, 0, true)[0].value).slice(0, 7)
   t.is(version, 1)
-  t.true(back.inbox.has(source))
-  t.deepEqual([...back.inbox.stashed], [...row.inbox.stashed])
+  // It has saved the row without the records, or has deleted it.
+  for (const stored of [{ value: codec.encode([version, state, [], ...rest]), revision: 1 }, null]) {
+    const back = new EntityRow(stored, types, row.side)
+    t.true(back.inbox.has(source))
+    t.deepEqual([[...back.inbox.stashed], back.log.garbage], [[...row.inbox.stashed], [[1, 9]]])
+  }
 })

@@ -7,7 +7,7 @@ import { Deduplication } from './deduplication.ts'
 import { EventLog, type EventRange } from './event-log.ts'
 import { Inbox, NEVER } from './inbox.ts'
 import { loadedFailure, type StoredFailure, storedFailure } from './outcome.ts'
-import { alarmRow, stateRow } from './row-keys.ts'
+import { alarmRow, sideRow, stateRow } from './row-keys.ts'
 
 /** A message that an entity gets at some time. It has at most one of each name. */
 export interface Alarm {
@@ -22,8 +22,10 @@ export interface Alarm {
 
 /*
  * The stored form is version 1. Nodes of the first release read it during a rolling update, and write it back:
- * - They ignore the fifth field of a record and keep it. So refusals, marks and stashed messages are records.
- * - They ignore the fields after `keptEvents` and drop them. So nothing that was acknowledged stands there.
+ * - They ignore the fifth field of a record, and keep the record unless 512 KiB of later answers follow it.
+ * - They ignore the fields after `keptEvents` and drop them. That is right for `declared` and `deleted`: those nodes set the alarms
+ *   of each set-up, and save the defaults of deleted fields.
+ * So while such a node is a member, the inbox and the garbage are written to a side row instead, which it never touches.
  */
 type Stored = readonly [
   version: 1,
@@ -39,6 +41,8 @@ type Stored = readonly [
   deleted?: readonly string[],
 ]
 
+type StoredSide = readonly [version: 1, inbox: readonly StoredRecord[], garbage: readonly EventRange[]]
+
 type StoredRecord = readonly [
   client: string,
   number: number,
@@ -52,6 +56,8 @@ type StoredRecord = readonly [
 ]
 
 const NONE: readonly never[] = []
+const NO_ROW: Stored = [1, null, NONE, NONE, 1, 0, 0]
+const NO_SIDE: StoredSide = [1, NONE, NONE]
 /** Stands for the client in the records of the inbox. No node has that uid. */
 const INBOX = '@'
 const MAX_DEFERRED = 8
@@ -109,14 +115,18 @@ export class EntityRow {
   log: EventLog | null = null
   requests: Deduplication | null = null
   inbox: Inbox | null = null
+  /** The side row, encoded; null if there is none. */
+  side: Uint8Array | null
   #indexed: readonly number[] = NONE
   /** When the entity is woken to clean up; null if it is not. */
   #cleanUpMs: number | null = null
 
   /** @param stored null for an entity without a row */
-  constructor(stored: StoredRow | null, types: EntityTypes) {
-    if (stored === null) return
-    const row = types.decode(stored.value) as Stored
+  constructor(stored: StoredRow | null, types: EntityTypes, side: Uint8Array | null = null) {
+    this.side = side
+    if (stored === null && side === null) return
+    const row = stored === null ? NO_ROW : (types.decode(stored.value) as Stored)
+    const [, inbox, sideGarbage] = side === null ? NO_SIDE : (types.decode(side) as StoredSide)
     const [
       ,
       state,
@@ -126,16 +136,18 @@ export class EntityRow {
       lastEvent,
       keptEvents,
       declared = NONE,
-      garbage = NONE,
+      ownGarbage = NONE,
       deleted = NONE,
     ] = row
-    this.revision = stored.revision
+    const garbage = side === null ? ownGarbage : sideGarbage
+    this.revision = stored?.revision ?? 0
     this.state = state?.slice() ?? null
     this.stateVersion = stateVersion
     this.declared = declared
     this.deleted = deleted
     if (lastEvent > 0 || garbage.length > 0) this.log = new EventLog(lastEvent, keptEvents, garbage)
     for (const record of records) this.#load(record)
+    for (const record of inbox) this.#load(record)
     if (alarms.length > 0)
       this.alarms = alarms.map(([name, atMs, payload, repetition = null]) => ({
         name,
@@ -211,8 +223,9 @@ export class EntityRow {
    * The changes since the last call, which the caller has to apply in order. The first one is that of the row itself.
    *
    * @param spareBytes room for the deletion of old events
+   * @param usesSideRow whether a node of the first release may write the row back
    */
-  takeChanges(key: string, types: EntityTypes, spareBytes: number): Change[] {
+  takeChanges(key: string, types: EntityTypes, spareBytes: number, usesSideRow: boolean): Change[] {
     const wallMs = clusterClockOf(types.system).wall()
     const changes: Change[] = [{ key: stateRow(key), value: null }]
     this.log?.takeChanges(key, changes, spareBytes)
@@ -224,13 +237,16 @@ export class EntityRow {
     const mustCleanUp = garbage.length > 0 || (isOver && keptUntilMs === NEVER)
     this.#cleanUpMs = mustCleanUp ? (this.#cleanUpMs ?? Math.ceil(wallMs) + CLEAN_UP_MS) : null
     this.#index(key, changes)
+    const firstOfInbox = usesSideRow ? records.findIndex(([client]) => client === INBOX) : -1
+    const inbox = firstOfInbox < 0 ? NONE : records.splice(firstOfInbox)
+    const side = usesSideRow && inbox.length + garbage.length > 0 ? types.encodeStored([1, inbox, garbage]) : null
+    if (side !== null || this.side !== null) changes.push(changeOf(sideRow(key), side, keptUntilMs))
+    this.side = side
     if (keptUntilMs === 0) return changes
     const alarms = storedAlarms(this.alarms, types)
     const row: unknown[] = [1, this.state, records, alarms, this.stateVersion, this.log?.last ?? 0, this.log?.kept ?? 0]
     if (this.declared.length + garbage.length + this.deleted.length > 0) row.push(this.declared, garbage, this.deleted)
-    const value = types.encodeStored(row)
-    changes[0] =
-      keptUntilMs === NEVER ? { key: stateRow(key), value } : { key: stateRow(key), value, expiresAtMs: keptUntilMs }
+    changes[0] = changeOf(stateRow(key), types.encodeStored(row), keptUntilMs)
     return changes
   }
 
@@ -267,4 +283,8 @@ export class EntityRow {
       if (!this.#indexed.includes(atMs)) changes.push({ key: alarmRow(atMs, key), value: EMPTY })
     this.#indexed = wanted
   }
+}
+
+function changeOf(key: string, value: Uint8Array | null, keptUntilMs: number): Change {
+  return value === null || keptUntilMs === NEVER ? { key, value } : { key, value, expiresAtMs: keptUntilMs }
 }

@@ -85,7 +85,7 @@ export class OutputGate {
   #seal(write: Write): void {
     const { outbox, region } = this.#shard
     const spareBytes = MAX_WRITE_BYTES - write.rowBytes - write.otherBytes - RESERVED_BYTES / 2
-    const changes = this.#row.takeChanges(this.#key, region.types, spareBytes)
+    const changes = this.#row.takeChanges(this.#key, region.types, spareBytes, region.claims.hasOldMembers)
     for (const change of write.changes) changes.push(change)
     write.entries = write.messages.map((message) => outbox.add(this.#key, message, changes))
     write.changes = changes

@@ -12,7 +12,9 @@ const STATE = 'e'
 /** The prefix of the index of alarms. */
 export const ALARMS = 'a'
 const BESIDE = 'v'
-/** The prefix of the outbox. An event has the length of its key as the second character, which is less. */
+/** The prefix of side rows. An event has the length of its key as the second character, which is less. */
+export const SIDE_ROWS: string = `${BESIDE}\u03ff`
+/** The prefix of the outbox, which follows that of side rows. */
 export const OUTBOX: string = `${BESIDE}\u0400`
 /** The prefix of ids, which follows that of the outbox. */
 export const IDS: string = `${BESIDE}\u0401`
@@ -46,6 +48,11 @@ export function alarmRow(atMs: number, key: string): string {
 /** The events of an entity are adjacent: the length of the key keeps those of other keys apart. */
 export function eventRow(key: string, number: number): string {
   return BESIDE + String.fromCharCode(key.length) + key + ordered(number)
+}
+
+/** Has the parts of an entity's row that a node of the first release could drop. */
+export function sideRow(key: string): string {
+  return SIDE_ROWS + key + ordered(0)
 }
 
 export function outboxRow(key: string, number: number): string {

@@ -4,7 +4,17 @@ import fc from 'fast-check'
 import { EventLog } from './event-log.ts'
 import { Inbox } from './inbox.ts'
 import { ReplicatedShards } from './replicated-shards.ts'
-import { alarmRow, byEntity, bytesOfChange, eventRow, idRow, outboxRow, positionOf, stateRow } from './row-keys.ts'
+import {
+  alarmRow,
+  byEntity,
+  bytesOfChange,
+  eventRow,
+  idRow,
+  outboxRow,
+  positionOf,
+  sideRow,
+  stateRow,
+} from './row-keys.ts'
 import { Notices, shardsContract } from './shards.contract.ts'
 
 shardsContract(test, 'replicated shards', async (maxShardBytes) => {
@@ -28,7 +38,7 @@ shardsContract(test, 'replicated shards', async (maxShardBytes) => {
 
 test('each kind of row has the position of its entity', (t) => {
   for (const key of ['', 'a', 'v\u0400', '\uffff'.repeat(512)]) {
-    const rows = [stateRow(key), alarmRow(7, key), eventRow(key, 7), outboxRow(key, 7), idRow(key, 'id')]
+    const rows = [stateRow(key), sideRow(key), alarmRow(7, key), eventRow(key, 7), outboxRow(key, 7), idRow(key, 'id')]
     t.deepEqual(new Set(rows.map(byEntity.positionOf)), new Set([positionOf(key)]))
     t.is(new Set(rows).size, rows.length)
   }

@@ -13,7 +13,7 @@ export class Background {
   ending: 'isForgotten' | 'isStopping' | null = null
   /** The alarms of the set-up, while only earlier followers use a forgotten entity. They would bring it back. */
   heldAlarms: readonly Declaration[] | null = null
-  /** Whether a handler has called `ctx.register`. */
+  /** Whether a handler has called `ctx.register` or `ctx.subscribe`. Only the end of the actor undoes these. */
   isRegistered = false
   /** `ctx.self`, once it is used or has ended. */
   self: AnyRef | null = null

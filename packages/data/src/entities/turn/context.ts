@@ -7,6 +7,7 @@ import {
   is,
   type Protocol,
   relayed,
+  type SubscribeOptions,
 } from '@troupe/core'
 import { ActorRef, Forwarded, onAbort, type PendingAsk } from '@troupe/core/internal'
 import { checkKey } from '../../client/limits.ts'
@@ -32,7 +33,7 @@ interface Target {
 /** Members of the context that are those of the actor. */
 const OF_ACTOR = [
   ...(['clock', 'random', 'log', 'signal', 'spawn', 'children', 'child'] as const),
-  ...(['watch', 'unwatch', 'link', 'unlink', 'after', 'every', 'timer', 'find', 'subscribe'] as const),
+  ...(['watch', 'unwatch', 'link', 'unlink', 'after', 'every', 'timer', 'find'] as const),
 ]
 
 /** The most that `read` returns. */
@@ -324,6 +325,14 @@ export class LifeContext {
     return (protocol: Protocol<AnyProtocol>): void => {
       const life = this.#life
       life.ctx.register(protocol)
+      if (life.phase !== 'set-up') life.background.isRegistered = true
+    }
+  }
+
+  get subscribe() {
+    return (protocol: Protocol<AnyProtocol>, name: string, options?: SubscribeOptions): void => {
+      const life = this.#life
+      life.ctx.subscribe(protocol, name, options)
       if (life.phase !== 'set-up') life.background.isRegistered = true
     }
   }

@@ -32,8 +32,7 @@ export class EntityState {
         'a function that returns the new state',
         current,
       )
-    // A migration returns the whole state of its version.
-    const deleted = stateVersion === version ? activation.row!.deleted : NONE
+    const { deleted } = activation.row!
     const defaults = defaultsOf(initial, deleted)
     const isWhole = current !== null && Object.keys(defaults).every((name) => Object.hasOwn(current as object, name))
     // Fields keep their saved order, unless there are new ones.

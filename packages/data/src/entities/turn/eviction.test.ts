@@ -159,6 +159,20 @@ withAnyIdleMs('an entity that a handler has registered can be found', async (t, 
   t.is(cluster.system.findAll(protocol('service')).length, 1)
 })
 
+withAnyIdleMs('a subscription of a handler brings later notices', async (t, start) => {
+  const counts = []
+  const { cluster, ask } = await start({
+    cell: (ctx) => ({
+      listen: () => ctx.subscribe(protocol('topic'), 'listed'),
+      listed: (all) => void counts.push(all.length),
+    }),
+  })
+  await ask('x', 'listen')
+  cluster.system.spawn(topic)
+  await cluster.world.advance(20)
+  t.is(counts.at(-1), 1)
+})
+
 test('a busy child of the set-up keeps its entity in memory (E10)', async (t) => {
   const setUp = (ctx) => {
     const { self } = ctx
