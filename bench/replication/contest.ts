@@ -11,8 +11,7 @@ import { answerOf, start } from './processes.ts'
 export const IN_FLIGHT = [1, 16, 64, 256] as const
 export const KINDS = ['writes', 'reads'] as const
 
-type InFlight = (typeof IN_FLIGHT)[number]
-type Kind = (typeof KINDS)[number]
+type Kind = Load['kind']
 /** A contestant, or `before`: the first one with the packages of another commit. */
 export type Column = ContestantName | 'before'
 
@@ -26,12 +25,15 @@ export interface ContestOptions {
   readonly rounds: number
   readonly quick: boolean
   readonly before: string | undefined
+  /** Default: `KINDS` and `IN_FLIGHT`. */
+  readonly kinds?: readonly Kind[]
+  readonly inFlight?: readonly number[]
 }
 
 /** Runs all contestants on one disk, and asks them in turn. */
 export async function contest(names: readonly ContestantName[], options: ContestOptions): Promise<Results> {
-  const { rounds, quick, before } = options
-  const results = new Results()
+  const { rounds, quick, before, kinds = KINDS, inFlight = IN_FLIGHT } = options
+  const results = new Results(kinds, inFlight)
   const bundles: Bundle[] = []
   const clients = new Map<Column, ChildProcess>()
   const enter = async (column: Column, name: ContestantName, { dir }: Bundle): Promise<void> => {
@@ -69,8 +71,8 @@ async function measure(
 ): Promise<void> {
   // Another contestant is first each time.
   const columns = results.columns.map((_, i, all) => all[(i + round + 1) % all.length]!)
-  for (const kind of KINDS) {
-    for (const inFlight of IN_FLIGHT) {
+  for (const kind of results.kinds) {
+    for (const inFlight of results.inFlight) {
       for (const column of columns) {
         const client = clients.get(column)!
         const load: Load = { kind, inFlight, forMs }
@@ -93,6 +95,13 @@ export class Results {
   /** Contestants that take part. The first one is compared with the others. */
   readonly columns: Column[] = []
   readonly notes: string[] = []
+  readonly kinds: readonly Kind[]
+  readonly inFlight: readonly number[]
+
+  constructor(kinds: readonly Kind[], inFlight: readonly number[]) {
+    this.kinds = kinds
+    this.inFlight = inFlight
+  }
 
   add(column: Column, { kind, inFlight }: Load, sample: Sample): void {
     const key = `${kind}/${inFlight}/${column}`
@@ -105,7 +114,7 @@ export class Results {
     this.notes.push(line)
   }
 
-  figure(kind: Kind, inFlight: InFlight, column: Column): Figure | null {
+  figure(kind: Kind, inFlight: number, column: Column): Figure | null {
     const samples = this.#samples.get(`${kind}/${inFlight}/${column}`)
     if (samples === undefined) return null
     const of = (name: keyof Sample): number => median(samples.map((sample) => sample[name]))
@@ -120,30 +129,30 @@ export class Results {
   }
 
   /** Returns the requests per second of `one` over those of `other`; null if one was skipped. */
-  ratio(kind: Kind, inFlight: InFlight, one: Column, other: Column): number | null {
+  ratio(kind: Kind, inFlight: number, one: Column, other: Column): number | null {
     const [a, b] = [this.figure(kind, inFlight, one), this.figure(kind, inFlight, other)]
     return a === null || b === null ? null : a.perSecond / b.perSecond
   }
 
   /** Figures by kind, requests in flight and column. */
   get workloads(): Record<string, Record<string, Record<string, Figure>>> {
-    const columnsOf = (kind: Kind, inFlight: InFlight): [string, Figure][] =>
+    const columnsOf = (kind: Kind, inFlight: number): [string, Figure][] =>
       this.columns.map((column) => [column, this.figure(kind, inFlight, column)!])
     return Object.fromEntries(
-      KINDS.map((kind) => [
+      this.kinds.map((kind) => [
         kind,
-        Object.fromEntries(IN_FLIGHT.map((inFlight) => [inFlight, Object.fromEntries(columnsOf(kind, inFlight))])),
+        Object.fromEntries(this.inFlight.map((inFlight) => [inFlight, Object.fromEntries(columnsOf(kind, inFlight))])),
       ]),
     )
   }
 
-  /** A table for writes and one for reads, with the ratios of the first column to the others. */
+  /** A table for each kind, with the ratios of the first column to the others. */
   get table(): string {
     const [first, ...others] = this.columns as [Column, ...Column[]]
     const ratios = others.map((other) => `${first}/${other}`)
     const head = ['in flight', ...this.columns, ...ratios, ...this.columns.map((column) => `${column} p99`)]
-    const blocks = KINDS.map((kind) => {
-      const lines = IN_FLIGHT.map((inFlight) => {
+    const blocks = this.kinds.map((kind) => {
+      const lines = this.inFlight.map((inFlight) => {
         const figures = this.columns.map((column) => this.figure(kind, inFlight, column)!)
         return [
           String(inFlight),
@@ -152,7 +161,7 @@ export class Results {
           ...figures.map(({ p99Ms }) => `${p99Ms.toFixed(1)} ms`),
         ]
       })
-      const rows = [head, ...lines].map((cells) => cells.map((cell) => cell.padStart(16)).join(''))
+      const rows = [head, ...lines].map((cells) => cells.map((cell) => cell.padStart(18)).join(''))
       return [`${kind} a second`, ...rows].join('\n')
     })
     return blocks.join('\n\n')

@@ -2,7 +2,7 @@ import type { Store } from './contestant.ts'
 
 /** A load: `inFlight` requests at a time for `forMs`. */
 export interface Load {
-  readonly kind: 'writes' | 'reads'
+  readonly kind: 'writes' | 'reads' | 'updates'
   readonly inFlight: number
   readonly forMs: number
 }
@@ -23,13 +23,15 @@ export class Loader {
   readonly #store: Store
   #writes = 0
   #reads = 0
+  #updates = 0
+  #highest = 0
 
   constructor(store: Store) {
     this.#store = store
   }
 
   async run({ kind, inFlight, forMs }: Load): Promise<Sample> {
-    const request = kind === 'writes' ? () => this.#write() : () => this.#read()
+    const request = { writes: () => this.#write(), reads: () => this.#read(), updates: () => this.#update() }[kind]
     const timesMs: number[] = []
     const cpuBefore = process.cpuUsage()
     const startMs = performance.now()
@@ -43,6 +45,7 @@ export class Loader {
     }
     await Promise.all(Array.from({ length: inFlight }, work))
     const tookMs = performance.now() - startMs
+    if (this.#highest !== this.#updates) throw new Error(`${this.#updates} updates have counted to ${this.#highest}`)
     const { user, system } = process.cpuUsage(cpuBefore)
     timesMs.sort((a, b) => a - b)
     return {
@@ -56,6 +59,12 @@ export class Loader {
   async #write(): Promise<void> {
     const key = `key-${this.#writes++ % KEYS}`
     await this.#store.put(key, valueFor(key))
+  }
+
+  async #update(): Promise<void> {
+    const count = await this.#store.increment!()
+    this.#updates++
+    this.#highest = Math.max(this.#highest, count)
   }
 
   async #read(): Promise<void> {

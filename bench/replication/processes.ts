@@ -16,9 +16,8 @@ export function forkMember(name: string, options: object): Promise<ChildProcess>
 }
 
 /** Starts another program as a server. Its errors are printed. */
-export function spawnServer(command: string, args: readonly string[]): ChildProcess {
-  const options: SpawnOptions = { stdio: ['ignore', 'ignore', 'inherit'] }
-  const child = spawn(command, args, options)
+export function spawnServer(command: string, args: readonly string[], options: SpawnOptions = {}): ChildProcess {
+  const child = spawn(command, args, { ...options, stdio: ['ignore', 'ignore', 'inherit'] })
   endWithThis(child)
   return child
 }

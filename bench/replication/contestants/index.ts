@@ -10,6 +10,8 @@ interface Entry {
 export const CONTESTANTS = {
   raft: { program: null, load: () => import('./raft.ts') },
   keyspace: { program: null, load: () => import('./keyspace.ts') },
+  alone: { program: null, load: () => import('./alone.ts') },
+  postgres: { program: 'initdb', load: () => import('./postgres.ts') },
   redis: { program: 'redis-server', load: () => import('./redis.ts') },
   etcd: { program: 'etcd', load: () => import('./etcd.ts') },
 } as const satisfies Record<string, Entry>

@@ -1,0 +1,63 @@
+/** A keyspace of one node: `restart-main.js FOLDER`. It does one piece of work for its parent, which then kills it. */
+import { join } from 'node:path'
+import { createSystem } from '@troupe/core'
+import { nodeDisk } from '@troupe/core/node-disk'
+import { keyspace } from '@troupe/data'
+import { lmdbRows } from '@troupe/data/lmdb'
+
+export type RowsIn = 'memory' | 'lmdb'
+
+export interface Work {
+  readonly kind: 'fill' | 'restart'
+  readonly rows: number
+  readonly rowsIn: RowsIn
+}
+
+export type Figures = Readonly<Record<string, number>>
+
+const PATIENT = { timeoutMs: 300_000 } as const
+const VALUE_BYTES = 100
+const AT_A_TIME = 2_000
+/** So many keys have one in each shard. */
+const PROBES = 100
+
+async function perform({ kind, rows: count, rowsIn }: Work): Promise<Figures> {
+  const folder = process.argv[2]!
+  const [startMs, startCpuMs] = [performance.now(), cpuMs()]
+  const system = await createSystem({ name: 'a', log: false })
+  const tables = rowsIn === 'lmdb' && { rows: await lmdbRows({ path: join(folder, 'rows') }) }
+  const rows = keyspace<string>(system, 'bench', { disk: nodeDisk(join(folder, 'log')), ...tables })
+  if (kind === 'fill') {
+    for (let first = 0; first < count; first += AT_A_TIME)
+      await Promise.all(
+        keysOf(first, Math.min(AT_A_TIME, count - first)).map((key) => rows.put(key, valueFor(key), PATIENT)),
+      )
+    return {}
+  }
+  const probes = keysOf(count - PROBES, PROBES)
+  const found = await Promise.all(probes.map((key) => rows.get(key, PATIENT)))
+  if (found.some((row, i) => row?.value !== valueFor(probes[i]!))) throw new Error('a row is lost')
+  const [readyMs, readyCpuMs] = [performance.now(), cpuMs()]
+  let listed = 0
+  for await (const { key, value } of rows.list(PATIENT)) if (value.startsWith(key)) listed++
+  if (listed !== count) throw new Error(`${listed} of ${count} rows were listed`)
+  return { restartMs: readyMs - startMs, restartCpuMs: readyCpuMs - startCpuMs, listCpuMs: cpuMs() - readyCpuMs }
+}
+
+/** They are not in the order of their numbers. */
+function keysOf(first: number, count: number): readonly string[] {
+  return Array.from({ length: count }, (_, i) => `key-${Math.imul(first + i, 0x9e3779b1) >>> 0}`)
+}
+
+function valueFor(key: string): string {
+  return key.padEnd(VALUE_BYTES, '.')
+}
+
+function cpuMs(): number {
+  const { user, system } = process.cpuUsage()
+  return (user + system) / 1_000
+}
+
+for (const event of ['disconnect', 'SIGINT', 'SIGTERM']) process.on(event, () => process.exit(1))
+process.once('message', async (work: Work) => process.send!(await perform(work)))
+process.send!('ready')

@@ -1,0 +1,57 @@
+import { mkdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { median, type Report, rotated } from '../bench.ts'
+import { type Bundle, bundle } from '../bundle.ts'
+import type { ContestOptions } from './contest.ts'
+import { answerOf, killAll, start } from './processes.ts'
+import type { Figures, RowsIn, Work } from './restart-main.ts'
+
+export interface RestartOptions extends ContestOptions {
+  readonly rows: number
+  readonly stores: readonly RowsIn[]
+}
+
+/** Fills a keyspace of one node, and kills its process. Each round starts it again, and lists the rows. */
+export async function restarts(name: string, { rounds, before, rows, stores }: RestartOptions): Promise<Report> {
+  const bundles: Bundle[] = []
+  /** The samples of each figure: for this checkout, and for the other commit. */
+  const samples = new Map<string, number[][]>()
+  try {
+    for (const commit of before === undefined ? [undefined] : [undefined, before])
+      bundles.push(await bundle('replication/restart-main.ts', commit))
+    for (const { dir } of bundles) await run(dir, { kind: 'fill', rows, rowsIn: 'memory' })
+    for (let round = 0; round < rounds; round++)
+      for (const rowsIn of stores)
+        for (const [column, { dir }] of rotated([...bundles.entries()], round))
+          for (const [figure, value] of Object.entries(await run(dir, { kind: 'restart', rows, rowsIn }))) {
+            const columns = samples.get(`${rowsIn} ${figure}`) ?? bundles.map((): number[] => [])
+            samples.set(`${rowsIn} ${figure}`, columns)
+            columns[column]!.push(value)
+          }
+  } finally {
+    for (const built of bundles) built.remove()
+  }
+  const figures = [...samples].map(([figure, columns]) => [figure, columns.map(median)] as const)
+  const line = (head: string, cells: readonly string[]): string =>
+    head.padEnd(28) + cells.map((cell) => cell.padStart(14)).join('')
+  const lines = figures.map(([figure, [now, old]]) =>
+    line(figure, [now!.toFixed(0), ...(old === undefined ? [] : [old.toFixed(0), (now! / old).toFixed(2)])]),
+  )
+  const heads = before === undefined ? ['now'] : ['now', 'before', 'now / before']
+  return {
+    json: { [name]: Object.fromEntries(figures.map(([figure, [now, before]]) => [figure, { now, before }])) },
+    text: [line(`one node, ${rows} rows`, heads), ...lines].join('\n'),
+  }
+}
+
+async function run(dir: string, work: Work): Promise<Figures> {
+  const folder = join(dir, 'data')
+  mkdirSync(folder, { recursive: true })
+  const child = await start(join(dir, 'restart-main.js'), folder)
+  try {
+    child.send(work)
+    return await answerOf<Figures>(child)
+  } finally {
+    await killAll([child])
+  }
+}
