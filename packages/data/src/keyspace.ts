@@ -10,7 +10,6 @@ import {
 } from '@troupe/core'
 import { promiseAnswer, statusParts } from '@troupe/core/internal'
 import { keyspaceClient } from './client/client.ts'
-import { Turns } from './client/key-lock.ts'
 import type {
   ColumnValue,
   DeleteRequest,
@@ -21,6 +20,7 @@ import type {
   Row,
   Versioned,
 } from './client/protocol.ts'
+import { Updates } from './client/updates.ts'
 import { type KeyChange, type WatchRequest, watcher } from './client/watch.ts'
 import type { LeaderOptions } from './control/leader-placement.ts'
 import type { ShardMap } from './control/shard-map.ts'
@@ -218,7 +218,13 @@ export function joinKeyspace<V>(
     return () => void system.stop(ref)
   }
   const rows = front as unknown as Ref<KeyspaceMessages<V>>
-  return new Keyspace<V>(name, rows, { system, host: ref, watch, isReady: () => isReady, updates: new Turns(system) })
+  return new Keyspace<V>(name, rows, {
+    system,
+    host: ref,
+    watch,
+    isReady: () => isReady,
+    hasFront: partition.front !== undefined,
+  })
 }
 
 /** A shard with more writes a second is split, so that several nodes share them. */
@@ -235,7 +241,8 @@ interface Parts<V> {
   readonly watch: (request: WatchRequest<V>) => () => void
   /** Whether the first shards exist. */
   readonly isReady: () => boolean
-  readonly updates: Turns
+  /** Whether an actor of the partition stores the rows in a form of its own. */
+  readonly hasFront: boolean
 }
 
 /** Typed rows that all nodes of a cluster share. */
@@ -244,11 +251,13 @@ export class Keyspace<V> {
   /** Takes the same requests as messages, for a balancer, a cache or another actor in front of it. */
   readonly ref: Ref<KeyspaceMessages<V>>
   readonly #parts: Parts<V>
+  readonly #updates: Updates<V>
 
   constructor(name: string, ref: Ref<KeyspaceMessages<V>>, parts: Parts<V>) {
     this.name = name
     this.ref = ref
     this.#parts = parts
+    this.#updates = new Updates(parts.system, this, !parts.hasFront)
   }
 
   /** The first requests wait longer: the other nodes may still be starting. */
@@ -289,7 +298,8 @@ export class Keyspace<V> {
 
   /**
    * Replaces a value by one that is made from it. If somebody else changes the key meanwhile, `change` is called again.
-   * Updates of one key on this node take turns. `timeoutMs` limits each step: the wait for the turn, the read and the write.
+   * Updates of one key on this node run in order, and those that wait share one write.
+   * `timeoutMs` limits each step: the wait for the turn, the read and the write.
    *
    * @param change returns the new value; undefined deletes the key
    * @returns the new value
@@ -297,25 +307,9 @@ export class Keyspace<V> {
   update(
     key: string,
     change: (value: V | undefined) => V | undefined,
-    { columns, ...options }: GetOptions = {},
+    options: GetOptions = {},
   ): Promise<V | undefined> {
-    const attempt = async (): Promise<V | undefined> => {
-      const row = await this.get(key, columns === undefined ? options : { ...options, columns })
-      const value = change(row?.value)
-      const expected = { ...options, revision: row?.revision ?? 0 }
-      if (value !== undefined) await this.put(key, value, expected)
-      else if (row !== undefined) await this.delete(key, expected)
-      return value
-    }
-    return this.#answer('update', async () => {
-      for (;;) {
-        try {
-          return await this.#parts.updates.run(key, options, attempt)
-        } catch (error) {
-          if (!(error instanceof RevisionConflictError)) throw error
-        }
-      }
-    })
+    return this.#answer('update', () => this.#updates.run(key, change, options))
   }
 
   /** Makes several changes at once, or none of them. All keys have to lie in one shard. @returns the new revision */
