@@ -1,3 +1,4 @@
+import '../../packages/data/src/backup/backup.test.ts'
 import '../../packages/data/src/client/updates.test.ts'
 import '../../packages/data/src/columns/columns.test.ts'
 import '../../packages/data/src/control/leader-placement.test.ts'

@@ -131,3 +131,16 @@ export class WriteRejectedError extends TroupeError {
 export function assert(holds: boolean, invariant: string): asserts holds {
   if (!holds) throw new Error(`an invariant of Troupe is broken: ${invariant}`)
 }
+
+/** A backup cannot be made, read or restored. */
+export class BackupError extends TroupeError {
+  static override readonly brand: symbol = Symbol.for('troupe.BackupError')
+  override readonly name = 'BackupError'
+  readonly code = 'BACKUP_FAILED'
+  readonly reason: 'corrupt' | 'unavailable' | 'old-nodes' | 'has-data' | 'mismatch'
+
+  constructor(reason: BackupError['reason'], what: string, cause?: unknown) {
+    super(what, { cause })
+    this.reason = reason
+  }
+}

@@ -1,3 +1,7 @@
+export type { BackupOptions } from './backup/backup.ts'
+export { exportBackup } from './backup/export.ts'
+export { type BackupChunks, type BackupSummary, checkBackup } from './backup/format.ts'
+export { type RecoveredKeyspace, type Recovery, type RecoveryOptions, readFolders } from './backup/recovery.ts'
 export type {
   ColumnValue,
   DeleteRequest,
@@ -29,6 +33,7 @@ export {
 } from './entities/entity.ts'
 export { EntityRef } from './entities/entity-ref.ts'
 export {
+  BackupError,
   KeyspaceLimitError,
   KeyspaceOptionsError,
   KeyspaceUnavailableError,

@@ -9,6 +9,7 @@ import {
   type Ref,
 } from '@troupe/core'
 import { promiseAnswer, statusParts } from '@troupe/core/internal'
+import { backupNode } from './backup/agent.ts'
 import { keyspaceClient } from './client/client.ts'
 import type {
   ColumnValue,
@@ -30,6 +31,7 @@ import { clusterClockOf } from './host/cluster-clock.ts'
 import { type Host, host } from './host/host.ts'
 import { consensus } from './replication/consensus.ts'
 import type { Replication } from './replication/replication.ts'
+import type { FrozenRows } from './rows/operations.ts'
 import { byHash, type Partition } from './rows/partition.ts'
 import type { RowStore } from './rows/table.ts'
 import { type JoinedKeyspace, localData } from './store/local-data.ts'
@@ -166,7 +168,8 @@ export function joinKeyspace<V>(
   const partition = options.partition ?? byHash()
   const replicate = options.replicate ?? consensus({ copies: defaults?.copies ?? 3 })
   const common = { name, partition, replicate, clock: clusterClockOf(system) }
-  const client = system.spawn(keyspaceClient(common), { name: `keyspace-${name}` })
+  const { pause, views } = system.extension(backupNode)
+  const client = system.spawn(keyspaceClient({ ...common, pause }), { name: `keyspace-${name}` })
   const settings = {
     ...common,
     disk,
@@ -177,6 +180,7 @@ export function joinKeyspace<V>(
     writesPerSecond: MAX_SHARD_WRITES,
     replaceAfterMs: options.replaceAfterMs ?? defaults?.replaceAfterMs ?? 300_000,
     lead: listener.lead,
+    frozen: (shard: number, rows: FrozenRows) => views.add(name, shard, rows),
     leaders: listener.leaders,
     priority: listener.priority,
   }

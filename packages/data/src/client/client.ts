@@ -12,6 +12,7 @@ import {
   type Ref,
   relayed,
 } from '@troupe/core'
+import { MAX_PAUSE_MS, type WritePause } from '../backup/write-pause.ts'
 import { areSame, groupName, rangeAt, type ShardMap, termsOf } from '../control/shard-map.ts'
 import {
   isTimeout,
@@ -60,6 +61,7 @@ export interface ClientOptions {
   readonly partition: Partition
   readonly replicate: Replication
   readonly clock: ClusterClock
+  readonly pause: WritePause
 }
 
 type ShardClient = Ref<GroupClient<RowOperation, RowResult, RowQuestion, RowAnswer>>
@@ -283,11 +285,22 @@ class Client {
       return void this.#tryLater()
     }
     const valid = writes.filter((request) => this.#isInOneShard(map, request))
+    if (this.#isPaused(valid)) {
+      this.#writes = valid
+      return void this.#tryLater()
+    }
     for (const [shard, requests] of byShard(map, valid)) {
       const window = this.#windowOf(shard)
       window.add(requests)
       if (window.isFull) this.#tryLater()
     }
+  }
+
+  /** Whether writes wait for a backup. They leave together, and so in order, before one of them could time out. */
+  #isPaused(writes: readonly WriteRequest[]): boolean {
+    if (this.#options.pause.ended === null || writes.length === 0) return false
+    const urgentMs = this.#ctx.clock.now() + MAX_PAUSE_MS / 2
+    return writes.every(({ untilMs }) => untilMs > urgentMs)
   }
 
   /**

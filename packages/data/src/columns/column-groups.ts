@@ -82,7 +82,7 @@ function prefixOf(group: string): string {
   return group + SEPARATOR
 }
 
-function partsOf(stored: string): { readonly group: string; readonly row: string } {
+export function partsOf(stored: string): { readonly group: string; readonly row: string } {
   const at = stored.indexOf(SEPARATOR)
   return { group: stored.slice(0, at), row: stored.slice(at + 1) }
 }

@@ -45,6 +45,8 @@ export interface Host extends HostMessages {
   status: () => KeyspaceStatus
   /** How this node itself is doing. */
   health: () => HostHealth
+  /** The replicas on this node that lead their shards. */
+  leaders: () => Replicas['leaders']
 }
 
 export interface HostHealth {
@@ -112,6 +114,7 @@ export function host(system: ActorSystem, options: HostOptions, follow: (map: Sh
         leave: () => node.leave(),
         status: () => node.status(),
         health: () => node.health,
+        leaders: () => node.replicas.leaders,
         $introduce: (known) => node.introduce(known),
         $map: (map) => node.adopt(map),
         $hosts: (refs) => node.update(refs),

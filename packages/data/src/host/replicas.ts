@@ -5,7 +5,7 @@ import type { ShardLoad } from '../control/resize.ts'
 import { type Copy, type Group, groupName, groupsOf, MapMachine, type ShardMap } from '../control/shard-map.ts'
 import type { Replication, RowsClient, RowsCopyOptions } from '../replication/replication.ts'
 import { RowsMachine } from '../rows/machine.ts'
-import type { Load } from '../rows/operations.ts'
+import type { FrozenRows, Load } from '../rows/operations.ts'
 import type { Partition } from '../rows/partition.ts'
 import type { RowStore } from '../rows/table.ts'
 import type { ClusterClock } from './cluster-clock.ts'
@@ -21,6 +21,8 @@ export interface ReplicasOptions {
   readonly rows: RowStore | null
   /** Called when this node leads a shard, or has ceased to do so. */
   readonly lead: (shard: number, isLeading: boolean) => void
+  /** Takes the rows that a replica has frozen for a backup. */
+  readonly frozen: (shard: number, rows: FrozenRows) => void
 }
 
 /** A copy that was started on this node, until it has ended and the map no longer has it. */
@@ -167,7 +169,7 @@ export class Replicas {
 
   /** The options of a copy of a shard, whether it takes part in its group or was removed. */
   #common(map: ShardMap, number: number, id: string): RowsCopyOptions {
-    const { name, partition, rows } = this.#options
+    const { name, partition, rows, frozen } = this.#options
     const file = fileOf(map, number, id)
     const first = map.shards.find((shard) => shard.number === number)?.first ?? null
     const spans = first === null ? [] : [first]
@@ -177,7 +179,14 @@ export class Replicas {
       founders: [],
       storage: this.#log?.storage(file) ?? null,
       views: this.#viewsOf(number),
-      machine: () => new RowsMachine(partition, spans, () => this.#changed(number), rows?.tables(`${name}/${file}`)),
+      machine: () =>
+        new RowsMachine(
+          partition,
+          spans,
+          () => this.#changed(number),
+          rows?.tables(`${name}/${file}`),
+          (view) => frozen(number, view),
+        ),
     }
   }
 
@@ -260,6 +269,12 @@ export class Replicas {
     return running?.state === 'running' ? (running.ref as ShardRef) : undefined
   }
 
+  /** The replicas that lead their shards. */
+  get leaders(): readonly (readonly [shard: number, replica: ShardRef])[] {
+    const leaders = [...this.#running.values()].filter(({ leads, number }) => leads && number !== 0)
+    return leaders.map(({ number, ref }) => [number, ref as ShardRef])
+  }
+
   /** The load of the shards that are led from here. */
   get loads(): readonly ShardLoad[] {
     return [...this.#running.values()].flatMap(({ leads, meter }) => (leads && meter !== null ? [meter.load] : []))
@@ -300,8 +315,8 @@ class Meter {
     const last = this.#last ?? load
     const tookMs = Math.max(1, nowMs - this.#atMs)
     const smooth = (before: number, count: number): number => before + SMOOTHING * ((1_000 * count) / tookMs - before)
-    const { rows, bytes, revision, reads } = load
-    const writesPerSecond = smooth(this.load.writesPerSecond, revision - last.revision)
+    const { rows, bytes, writes, reads } = load
+    const writesPerSecond = smooth(this.load.writesPerSecond, Math.max(0, writes - last.writes))
     const readsPerSecond = smooth(this.load.readsPerSecond, reads - last.reads)
     this.load = { ...this.load, rows, bytes, writesPerSecond, readsPerSecond }
     this.#last = load
@@ -313,7 +328,7 @@ class Meter {
 const SMOOTHING = 0.1
 
 /** The name of a copy on the disk of its node, short enough for every disk. */
-function fileOf({ id: keyspace }: ShardMap, number: number, id: string): string {
+export function fileOf({ id: keyspace }: ShardMap, number: number, id: string): string {
   return `${hash32(keyspace).toString(36)}-${number}-${id}`
 }
 

@@ -1,4 +1,4 @@
-import { type Actor, type ActorSystem, checkOptions, is } from '@troupe/core'
+import { type Actor, type ActorSystem, checkOptions, is, type Ref } from '@troupe/core'
 import type { Guarantee } from '@troupe/strategies/replication'
 import { writerClient } from './multi-writer/client.ts'
 import type { MergeConflict } from './multi-writer/machine.ts'
@@ -71,6 +71,10 @@ class MultiWriter implements Replication {
 
   client(group: string): Actor<RowsClient> {
     return writerClient(group)
+  }
+
+  writers(system: ActorSystem, group: string): readonly Ref<RowsClient>[] {
+    return system.findAll(writerProtocol(group))
   }
 
   async settle(system: ActorSystem, group: string, wanted: readonly string[]): Promise<boolean> {

@@ -1,4 +1,4 @@
-import type { Actor, ActorSystem } from '@troupe/core'
+import type { Actor, ActorSystem, Ref } from '@troupe/core'
 import type { RaftMachine, RaftStorage, ViewStore } from '@troupe/strategies/consensus'
 import type { Guarantee } from '@troupe/strategies/replication'
 import type { RowAnswer, RowOperation, RowQuestion, RowResult } from '../rows/operations.ts'
@@ -54,6 +54,8 @@ export interface Replication {
   handOver?(options: RowsCopyOptions): Actor<object>
   /** An actor that reaches a group from any node. */
   client(group: string): Actor<RowsClient>
+  /** The running replicas of a group, if each one takes writes by itself. Absent where all apply one log. */
+  writers?(system: ActorSystem, group: string): readonly Ref<RowsClient>[]
   /**
    * Brings a group one step nearer to the wanted copies. New ones get the state before others go.
    *

@@ -6,6 +6,7 @@ import type {
   BatchResult,
   ChangeRecord,
   Found,
+  FrozenRows,
   Listing,
   Page,
   RowAnswer,
@@ -15,11 +16,11 @@ import type {
   Span,
   StoredRow,
 } from './operations.ts'
-import { Ownership, type Piece } from './ownership.ts'
+import { isIn, Ownership, type Piece } from './ownership.ts'
 import type { Partition } from './partition.ts'
 import { StoredRows } from './stored-rows.ts'
 import { memoryTables, type RowTables } from './table.ts'
-import { type Incoming, type Outgoing, Transfers } from './transfers.ts'
+import { type Incoming, isRestore, type Outgoing, Transfers } from './transfers.ts'
 
 /** Larger values get a buffer of their own. */
 const MOST_BYTES = 256
@@ -59,6 +60,7 @@ const PAGE_STEPS = 20_000
 
 /** The rows of a shard, ordered by key. It knows which positions it owns, and answers `elsewhere` for other keys. */
 export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQuestion, RowAnswer> {
+  readonly #partition: Partition
   readonly #ownership: Ownership
   readonly #rows: StoredRows
   readonly #history: History = new History()
@@ -66,8 +68,10 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQues
   readonly #transfers: Transfers
   readonly #copies = new ValueCopies()
   readonly #onChange: () => void
+  readonly #onFreeze: (frozen: FrozenRows) => void
   #revision = 0
   #reads = 0
+  #writes = 0
   /** The revision of the last claim or transfer. */
   #fence = 0
 
@@ -75,13 +79,16 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQues
    * @param spans the positions that a new shard owns
    * @param onChange called on this node after operations that have changed something
    * @param tables empty ones. Default: in memory
+   * @param onFreeze gets the result of the question `freeze`, which no message can carry
    */
   constructor(
     partition: Partition,
     spans: readonly Span[],
     onChange: () => void = () => {},
     tables: RowTables = memoryTables(),
+    onFreeze: (frozen: FrozenRows) => void = (frozen) => frozen.release(),
   ) {
+    this.#partition = partition
     this.#tables = tables
     this.#ownership = new Ownership(spans)
     this.#rows = new StoredRows(partition, this.#ownership, tables)
@@ -94,11 +101,14 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQues
         this.#revision = Math.max(this.#revision, least) + 1
         // The writer has another part of the keys now, and looks at them anew.
         this.#fence = this.#revision
-        this.#history.add({ revision: this.#revision, transfer, span, isOwner })
+        // Watchers list the rows of a restore: these are not among the changes of any shard.
+        if (isRestore(transfer)) this.#history.restart(this.#revision)
+        else this.#history.add({ revision: this.#revision, transfer, span, isOwner })
         return this.#revision
       },
     })
     this.#onChange = onChange
+    this.#onFreeze = onFreeze
   }
 
   /** Number of rows, and the sum of the characters of their keys and the bytes of their values. Includes rows on the move. */
@@ -109,6 +119,11 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQues
   sizeBytes(): number {
     const { rows, bytes } = this.size
     return bytes + ROW_BYTES * rows + this.#history.bytes
+  }
+
+  /** All rows, with those of spans that are being transferred. */
+  entries(): Iterable<readonly [string, StoredRow]> {
+    return this.#rows.entries('')
   }
 
   apply(operation: RowOperation): RowResult {
@@ -138,8 +153,16 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQues
           ...this.size,
           revision: this.#revision,
           reads: this.#reads,
+          writes: this.#writes,
           nextExpiryMs: this.#rows.expired(0, 0).nextMs,
         }
+      case 'holdings': {
+        const { outgoing, incoming, isRestoring } = this.#transfers
+        return { rows: this.size.rows, pieces: this.#ownership.pieces, outgoing, incoming, isRestoring }
+      }
+      case 'freeze':
+        this.#onFreeze(this.#freeze(question.round))
+        return null
       case 'fence':
         return this.#fence
       case 'middle':
@@ -167,6 +190,7 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQues
     }
     for (const { above } of batch) if (above !== undefined && above > this.#revision) this.#revision = above
     const revision = ++this.#revision
+    this.#writes++
     let deleted = 0
     for (const { key, value, expiresAtMs } of batch) {
       const row = value && rowOf(this.#copies.of(value), revision, expiresAtMs)
@@ -221,6 +245,21 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQues
       bytes += key.length + row.value.length
     }
     return { ...page, next: null }
+  }
+
+  #freeze(round: string): FrozenRows {
+    const { spans } = this.#ownership
+    const partition = this.#partition
+    const source = this.#rows.frozen()[Symbol.iterator]()
+    // A table frees its view when the iteration ends, so that has to begin.
+    const first = source.next()
+    const hasForeignRows = this.#transfers.outgoing.length + this.#transfers.incoming.length > 0
+    const isOwned = (key: string): boolean => spans.some((span) => isIn(span, partition.positionOf(key)))
+    function* rows(): Generator<readonly [string, StoredRow]> {
+      for (let next = first; next.done !== true; next = source.next())
+        if (!hasForeignRows || isOwned(next.value[0])) yield next.value
+    }
+    return { round, revision: this.#revision, spans, rows: rows(), release: () => void source.return?.() }
   }
 
   // Snapshots

@@ -1,4 +1,6 @@
 // The messages of a shard. All are plain data, because operations go through a replicated log.
+import type { Piece } from './ownership.ts'
+import type { Incoming, Outgoing } from './transfers.ts'
 
 /** A half-open interval of positions, `from <= position < to`. A partition assigns each key its position. */
 export interface Span {
@@ -58,6 +60,10 @@ export interface StoredRow {
 export type RowQuestion =
   /** Returns a {@link Load}. */
   | { readonly kind: 'load' }
+  /** Returns {@link Holdings}. Replicas of the first release do not know it. */
+  | { readonly kind: 'holdings' }
+  /** Gives the node of the replica {@link FrozenRows} for a round of a backup. Returns null. */
+  | { readonly kind: 'freeze'; readonly round: string }
   /** Returns the fence of the last claim; another number if a transfer has ended that. */
   | { readonly kind: 'fence' }
   /** Returns a position that has about half of the rows before it; null if there is none. */
@@ -85,8 +91,31 @@ export interface Load {
   readonly revision: number
   /** Number of keys that were read from this copy since it started. */
   readonly reads: number
+  /** Number of batches that this replica has applied since it started. */
+  readonly writes: number
   /** When the next row expires, by the wall clock; null if none does. */
   readonly nextExpiryMs: number | null
+}
+
+/** The positions that a shard owns, gives away and receives. */
+export interface Holdings {
+  readonly rows: number
+  readonly pieces: readonly Piece[]
+  readonly outgoing: readonly Outgoing[]
+  readonly incoming: readonly Incoming[]
+  /** Whether a restore has locked the shard. */
+  readonly isRestoring: boolean
+}
+
+/** The rows that a shard has owned at one revision. Later changes do not affect them. */
+export interface FrozenRows {
+  readonly round: string
+  readonly revision: number
+  readonly spans: readonly Span[]
+  /** They can be read once. */
+  readonly rows: Iterable<readonly [key: string, row: StoredRow]>
+  /** Frees the old rows. */
+  release(): void
 }
 
 /** Rows, by key in the order of UTF-16 code units. */
@@ -227,4 +256,4 @@ export type TargetState =
   | 'refused'
 
 export type RowResult = readonly BatchResult[] | number | null | SourceState | TargetState
-export type RowAnswer = Found | Page | Changes | ExportPage | Load | string | number | null
+export type RowAnswer = Found | Page | Changes | ExportPage | Load | Holdings | string | number | null

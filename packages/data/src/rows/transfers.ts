@@ -48,6 +48,13 @@ export interface Shard {
   readonly moved: (transfer: Transfer, isOwner: boolean, least: number) => number
 }
 
+/** The transfers of a restore have numbers between two integers, so that they take none that the shard map gives out. */
+export const RESTORE_STEP: number = 2 ** -16
+
+export function isRestore(transfer: number): boolean {
+  return !Number.isInteger(transfer)
+}
+
 /**
  * Both sides of transfers of spans. The source notes which keys change while their rows are copied. The target takes only the
  * page that follows those it has, so several nodes may carry out the same transfer at once.
@@ -69,6 +76,11 @@ export class Transfers {
 
   get incoming(): readonly Incoming[] {
     return this.#incoming
+  }
+
+  /** Whether a restore has taken the span of the shard. */
+  get isRestoring(): boolean {
+    return this.#shard.ownership.pieces.some(({ isOwned, transfer }) => !isOwned && isRestore(transfer))
   }
 
   restore(outgoing: readonly Outgoing[], incoming: readonly Incoming[]): void {
@@ -166,6 +178,8 @@ export class Transfers {
   #fence(transfer: number): SourceState {
     const present = this.#outgoing.find((one) => one.transfer === transfer)
     if (present?.state !== 'copying') return present?.state ?? this.#past(transfer)
+    // A restore deletes the rows of the span, so it must not take one that has any.
+    if (isRestore(transfer) && this.#shard.rows.size.rows > 0) return 'copying'
     this.#shard.ownership.change(present.span, { isOwned: false })
     this.#replace(present, { ...present, state: 'fenced', revision: this.#shard.moved(present, false, 0) })
     return 'fenced'

@@ -1,4 +1,7 @@
 import { type ActorSystem, type AskOptions, checkOptions, InvalidOptionError, is } from '@troupe/core'
+import { type BackupOptions, backup } from '../backup/backup.ts'
+import type { BackupChunks, BackupSummary } from '../backup/format.ts'
+import { restore } from '../backup/restore.ts'
 import type { KeyspaceStatus, NodeStatus } from '../control/status.ts'
 import { mapChanged } from '../errors.ts'
 import { localData, type StoreOptions } from './local-data.ts'
@@ -79,6 +82,33 @@ export class Store {
   /** Takes `drain` back: the node gets its share of the replicas again. */
   undrain(node: string, options: AskOptions = {}): Promise<void> {
     return this.#setDraining('undrain', node, options)
+  }
+
+  /**
+   * Yields the bytes of a backup: one moment of all keyspaces and entity types of the cluster. Writes pause for up to 0.3 s at the
+   * start. Rows are read as the caller takes the chunks.
+   *
+   * ```ts
+   * await pipeline(data.backup(), createWriteStream('shop.backup'))
+   * ```
+   * @throws {BackupError} also after the first chunks, which then lack the end mark
+   */
+  backup(options: BackupOptions = {}): AsyncGenerator<Uint8Array, void, undefined> {
+    return backup(this.#system, options)
+  }
+
+  /**
+   * Checks a whole backup, and then loads it into this cluster, which must have no data. Requests wait meanwhile. If it is interrupted
+   * they fail, until a second call has completed it.
+   *
+   * ```ts
+   * await data.restore(() => createReadStream('shop.backup'))
+   * ```
+   * @param read opens the backup. It is called twice
+   * @returns rejects with {@link BackupError} or {@link NewerFormatError}
+   */
+  restore(read: () => BackupChunks, options: BackupOptions = {}): Promise<BackupSummary> {
+    return restore(this.#system, read, options)
   }
 
   async #setDraining(call: 'drain' | 'undrain', name: string, options: AskOptions): Promise<void> {

@@ -94,6 +94,23 @@ export function savedState(row: unknown): Uint8Array | null {
   return (row as Stored)[1]
 }
 
+/** An encoded row whose marks name other storages of their senders. @param idOf returns the new name, or the same one */
+export function withStorageIds(
+  value: Uint8Array,
+  types: EntityTypes,
+  idOf: (type: string, storage: string) => string,
+): Uint8Array {
+  const [version, state, records, ...rest] = types.decode(value) as Stored
+  if (!records.some(([client]) => client === INBOX)) return value
+  const renamed = records.map((record): StoredRecord => {
+    const [client, number, keptUntilMs, answer, more] = record
+    if (more?.[0] !== 'mark') return record
+    const [kind, type, storage, ...span] = more
+    return [client, number, keptUntilMs, answer, [kind, type, idOf(type, storage), ...span]]
+  })
+  return types.encodeStored([version, state, renamed, ...rest])
+}
+
 /**
  * The durable part of an entity after its last committed turn, and its stored form. Only `commit` changes what is its user's.
  *

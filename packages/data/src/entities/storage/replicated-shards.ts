@@ -1,5 +1,7 @@
 import { type ActorSystem, actor, alwaysResume, type Context, type Ref } from '@troupe/core'
 import { raftClient, raftGroup } from '@troupe/strategies/consensus'
+import { backupNode } from '../../backup/agent.ts'
+import type { WritePause } from '../../backup/write-pause.ts'
 import { groupName, rangeAt, type ShardMap } from '../../control/shard-map.ts'
 import { type ClusterClock, clusterClockOf } from '../../host/cluster-clock.ts'
 import { joinKeyspace, type Keyspace, type KeyspaceOptions } from '../../keyspace.ts'
@@ -25,6 +27,7 @@ export class ReplicatedShards implements Shards {
   readonly #system: ActorSystem
   readonly #clock: ClusterClock
   readonly #name: string
+  readonly #pause: WritePause
   /** The parent of the clients; null until it has started. */
   #ctx: Context<object> | null = null
   #listener: ShardListener | null = null
@@ -37,6 +40,7 @@ export class ReplicatedShards implements Shards {
     this.#system = system
     this.#clock = clusterClockOf(system)
     this.#name = name
+    this.#pause = system.extension(backupNode).pause
     this.keyspace = joinKeyspace(
       system,
       name,
@@ -103,6 +107,7 @@ export class ReplicatedShards implements Shards {
   }
 
   async write(shard: number, fence: number, batches: readonly Batch[]): Promise<readonly BatchResult[]> {
+    if (this.#pause.ended !== null) await this.#pause.ended
     const operation = { kind: 'write', nowMs: this.#clock.wall(), batches, fence } as const
     return (await this.#clientsOf(shard)[0].ask('write', operation)) as readonly BatchResult[]
   }

@@ -5,6 +5,8 @@ import type {
   Batch,
   BatchResult,
   Found,
+  Holdings,
+  Page,
   RowAnswer,
   RowOperation,
   RowQuestion,
@@ -72,6 +74,8 @@ interface Header {
 }
 
 const VERSION = 1
+/** The writer of restored rows. The id of each replica has a dot. */
+const BACKUP = 'backup'
 const PAGE_BYTES = 1024 * 1024
 const PAGE_ENTRIES = 5_000
 /** Stamps count in parts of a millisecond. */
@@ -115,6 +119,7 @@ export class MultiWriterRows
 
   apply(operation: RowOperation | MergeOperation): RowResult | readonly MergeConflict[] {
     if (operation.kind === 'merge') return this.#merge(operation)
+    if (operation.kind === 'own') return this.#openRestored(operation)
     if (operation.kind !== 'write') return this.#rows.apply(operation)
     const results = operation.batches.map((batch) => this.#write(batch, operation.nowMs))
     this.#changed()
@@ -181,6 +186,28 @@ export class MultiWriterRows
     return value === null ? undefined : this.#codec.decode(value)
   }
 
+  /** Each replica gets the rows of a backup, and gives them the same version. So their exchange changes nothing. */
+  #openRestored(operation: RowOperation): RowResult {
+    const wasRestoring = this.#isRestoring
+    const result = this.#rows.apply(operation)
+    if (!wasRestoring || this.#isRestoring) return result
+    for (let start: string | null = ''; start !== null; ) {
+      const page = this.#rows.query({ kind: 'list', start, end: null, reverse: false, limit: PAGE_ENTRIES }) as Page
+      start = page.next
+      for (const [key, { value }] of page.rows) {
+        const versions = { ...this.#entries.get(key)?.versions, [BACKUP]: 1 }
+        const notes = this.#rule.noted?.(null, this.#decoded(value), BACKUP, 1)
+        this.#set(key, { versions, stamp: 0, writer: BACKUP, source: null, ...(notes !== undefined && { notes }) })
+      }
+    }
+    this.#changed()
+    return result
+  }
+
+  get #isRestoring(): boolean {
+    return (this.#rows.query({ kind: 'holdings' }) as Holdings).isRestoring
+  }
+
   // Changes for other copies, and from them
 
   /** The changes after a place that a copy may lack. */
@@ -210,6 +237,8 @@ export class MultiWriterRows
   }
 
   #merge({ from, next, entries, nowMs }: MergeOperation): readonly MergeConflict[] {
+    // The sender repeats its changes.
+    if (this.#isRestoring) throw new Error('the replica is being restored')
     const conflicts: MergeConflict[] = []
     const before = this.#place
     for (const entry of entries) {

@@ -4,8 +4,9 @@ import type { SnapshotId } from './core/message.ts'
 import type { Entry } from './core/raft-log.ts'
 import type { Stored } from './core/ready.ts'
 import type { RaftGroup } from './group.ts'
-import type { Command } from './sessions.ts'
-import { joined } from './state-pieces.ts'
+import type { RaftMachine } from './raft.ts'
+import { type Command, SessionMachine } from './sessions.ts'
+import { joined, readState } from './state-pieces.ts'
 import { HEAD_BYTES, lengthAt, recordAt, recordOf } from './storage/file-record.ts'
 import type { RaftStorage, StateChunks, StoredSnapshot } from './storage.ts'
 
@@ -104,6 +105,29 @@ function* batchesOf(entries: readonly Entry[]): Generator<readonly Entry[], void
     size = 0
   }
   if (from < entries.length) yield entries.slice(from)
+}
+
+/**
+ * Builds the state of a stopped member: its snapshot, and all its entries, also those that it does not know to be committed. The
+ * storage stays open.
+ *
+ * @param machine called once or twice. The last one gets the state
+ * @returns false if the member has never run
+ */
+export async function replayRaft<O, R, Q, A>(
+  storage: RaftStorage,
+  machine: () => RaftMachine<O, R, Q, A>,
+): Promise<boolean> {
+  const codec = new DataCodec()
+  const stored = await storage.load()
+  const saved = stored === null ? null : await storage.readSnapshot()
+  if (stored === null || saved === null) return false
+  const sessions = new SessionMachine(machine as () => RaftMachine<unknown, unknown, unknown, unknown>)
+  const install = await readState(sessions, codec, saved.state, async () => {})
+  install()
+  for (const { change, data, index } of stored.entries)
+    if (change === null && data.length > 0) sessions.apply(codec.decode(data) as Command, index)
+  return true
 }
 
 /** Larger than the number of entries that the old group may have had behind a backup. */

@@ -1,0 +1,138 @@
+import {
+  type ActorSystem,
+  type AnyRef,
+  actor,
+  alwaysResume,
+  type Deferred,
+  type Extension,
+  extension,
+  type Protocol,
+  protocol,
+  type Ref,
+  relayed,
+} from '@troupe/core'
+import { BackupError } from '../errors.ts'
+import { hostProtocol } from '../host/host.ts'
+import { type JoinedKeyspace, localData } from '../store/local-data.ts'
+import { type ShardView, Views } from './views.ts'
+import { WritePause } from './write-pause.ts'
+
+/** The part of each node in a backup or a restore. Nodes of the first release have none. */
+export interface BackupAgent {
+  keyspaces: () => readonly KnownKeyspace[]
+  pause: (owner: string) => void
+  resume: (owner: string) => void
+  /** Freezes the rows of the shards that this node leads. The views last until `release`, or until their owner ends. */
+  freeze: (request: { readonly round: string; readonly owner: AnyRef }) => void
+  /** Returns the views whose shards have not changed since, by a linearizable read. */
+  verify: (round: string) => readonly ShardView[]
+  /** Returns the next page of a view, or the last one again; null after the end. */
+  page: (request: { readonly round: string; readonly view: number; readonly page: number }) => Uint8Array | null
+  release: (round: string) => void
+  /** Has the entities of this node check their fences. */
+  reclaim: () => void
+}
+
+export const BackupAgent: Protocol<BackupAgent> = /* @__PURE__ */ protocol<BackupAgent>('troupe/backup')
+
+export interface KnownKeyspace {
+  readonly name: string
+  /** That of its map; null while this node knows of no shards. */
+  readonly id: string | null
+  readonly partition: string
+}
+
+interface Inner extends BackupAgent {
+  $sweep: () => void
+}
+
+const SWEEP_MS = 5_000
+
+/** The agent of a node, and the pause of its writes. */
+export class BackupNode {
+  readonly pause: WritePause
+  readonly views: Views
+  readonly agent: Ref<BackupAgent>
+  /** Numbers the rounds that this node coordinates. */
+  lastRound = 0
+
+  constructor(system: ActorSystem) {
+    const token: Protocol<Inner> = { id: BackupAgent.id }
+    const { keyspaces } = system.extension(localData)
+    const pause = new WritePause(system)
+    const views = new Views(system)
+    this.pause = pause
+    this.views = views
+    const agent = actor(token, (ctx) => {
+      const later = <T>(work: Promise<T>): Deferred<T> => {
+        const reply = ctx.reply<T>()
+        work.then(reply.resolve, (error) => reply.reject(relayed(error)))
+        return reply
+      }
+      ctx.onStop(() => views.releaseAll())
+      return {
+        keyspaces: () => [...keyspaces].map(describe),
+        pause: (owner) => pause.begin(owner),
+        resume: (owner) => pause.end(owner),
+        freeze: ({ round, owner }) => {
+          ctx.timer('sweep').after(SWEEP_MS, '$sweep')
+          return later(views.freeze(round, owner))
+        },
+        verify: (round) => later(views.verify(round)),
+        page: ({ round, view, page }) => {
+          try {
+            return views.page(round, view, page)
+          } catch (error) {
+            return ctx.replyError(error)
+          }
+        },
+        release: (round) => views.release(round),
+        reclaim: () => later(Promise.all([...keyspaces.values()].map(reassignShards)).then(() => {})),
+        $sweep: () => {
+          if (views.sweep(system.findAll(BackupAgent))) ctx.timer('sweep').after(SWEEP_MS, '$sweep')
+        },
+      }
+    })
+    this.agent = system.spawn(agent, { name: 'troupe-backup', supervise: alwaysResume })
+    system.register(BackupAgent, this.agent)
+  }
+}
+
+export const backupNode: Extension<BackupNode> = /* @__PURE__ */ extension('backup', (system) => new BackupNode(system))
+
+function describe([name, { options, map }]: readonly [string, JoinedKeyspace]): KnownKeyspace {
+  const known = map()
+  return {
+    name,
+    id: known?.shards.length ? known.id : null,
+    partition: known?.terms.partition ?? options.partition.name,
+  }
+}
+
+/** Entities check their claim when their shard is assigned to the node again. */
+async function reassignShards({ host, options }: JoinedKeyspace): Promise<void> {
+  for (const [shard] of await host.ask('leaders', undefined)) {
+    options.lead(shard, false)
+    options.lead(shard, true)
+  }
+}
+
+/** @throws {BackupError} if a node of the first release has one of the keyspaces */
+export function refuseOldNodes(system: ActorSystem, keyspaces: Iterable<string>, action: string): void {
+  const updated = new Set(system.findAll(BackupAgent).map(({ address }) => address))
+  const hosts = [...keyspaces].flatMap((name) => system.findAll(hostProtocol(name)))
+  const old = new Set(
+    hosts.filter(({ address }) => !updated.has(address)).map(({ address }) => nameAt(system, address)),
+  )
+  if (old.size === 0) return
+  const names = [...old].sort().join(', ')
+  throw new BackupError(
+    'old-nodes',
+    `the version of Troupe on ${names} has no ${action}; finish the rolling update first`,
+  )
+}
+
+/** The name of the node with an address. */
+export function nameAt(system: ActorSystem, address: string): string {
+  return system.members.find((member) => member.address === address)?.name ?? (address || system.name)
+}

@@ -1,0 +1,467 @@
+import { protocol } from '@troupe/core'
+import { World } from '@troupe/testkit'
+import test from 'ava'
+import { slowTest } from '../../../../scripts/slow-suite.ts'
+import {
+  asynchronous,
+  byColumn,
+  byRange,
+  checkBackup,
+  columnGroups,
+  counters,
+  entities,
+  entity,
+  exportBackup,
+  keyspace,
+  multiWriter,
+  primaryBackup,
+  readFolders,
+  store,
+  synchronous,
+  voting,
+} from '../index.ts'
+import { localData } from '../store/local-data.ts'
+import { BackupAgent, backupNode } from './agent.ts'
+
+const ASK = { timeoutMs: 60_000 }
+
+/** Nodes on virtual time. `program` returns the keyspaces and entities of a node. */
+async function cluster(size, program, seed = 1) {
+  const world = new World({ seed, turnLimitMs: 60_000 })
+  const nodes = {}
+  const folders = {}
+  const start = async (node) => {
+    if (node.name in folders) return void Object.assign(folders, { [node.name]: node.disk })
+    const membership = { minMembers: size, foundAfterMs: 100 }
+    const system = await node.createSystem({ seeds: node.others, membership, log: false })
+    nodes[node.name] = { system, disk: node.disk, data: store(system, { disk: node.disk }), ...program(system) }
+  }
+  for (const name of 'abcde'.slice(0, size)) world.add(name, start)
+  await world.start()
+  await world.advance(3_000)
+  const during = (work) => world.during(Promise.resolve(work), 300_000)
+  const backup = (node = 'a', options = {}) => during(all(nodes[node].data.backup(options)))
+  const restore = (chunks, node = 'a') => during(nodes[node].data.restore(() => chunks))
+  /** Kills all nodes. @returns the folders of some */
+  const kill = async (names) => {
+    for (const name of Object.keys(nodes)) world.crash(name)
+    for (const name of names) folders[name] = null
+    for (const name of names) await during(world.boot(name))
+    return folders
+  }
+  return { world, nodes, during, backup, restore, kill }
+}
+
+async function all(items) {
+  const list = []
+  for await (const item of items) list.push(item)
+  return list
+}
+
+const exported = async (chunks) => (await all(exportBackup(chunks))).map((line) => JSON.parse(line))
+const sorted = (lines) => lines.toSorted((a, b) => (a.key < b.key ? -1 : 1))
+const sleep = (system, ms) => new Promise((resolve) => system.after(ms, resolve))
+const withRows = (options) => (system) => ({ rows: keyspace(system, 'rows', { shards: 2, ...options }) })
+const putAll = (rows, count, value = (i) => i) =>
+  Promise.all(Array.from({ length: count }, (_, i) => rows.put(`k${i}`, value(i), ASK)))
+
+let sampled = null
+/** A backup of 3,000 rows, in several chunks. */
+const sample = () =>
+  (sampled ??= cluster(1, withRows()).then(async ({ nodes, during, backup }) => {
+    await during(putAll(nodes.a.rows, 3_000, (i) => `${i}`.padEnd(500)))
+    return backup()
+  }))
+
+const Account = protocol('account')
+const account = entity(Account, (ctx) => {
+  const log = ctx.events({ cents: 100, rung: 0 }, (state, { cents = 0, rung = 0 }) => {
+    state.cents += cents
+    state.rung += rung
+  })
+  return {
+    transfer: (to) => {
+      log.add({ cents: -1 })
+      ctx.tell(ctx.entity(Account, to), 'deposit', 1)
+      return log.state.cents
+    },
+    deposit: (cents) => log.add({ cents }),
+    events: async () => (await log.read()).map(({ event }) => event),
+    wake: (afterMs) => void ctx.alarm('ring', { afterMs }, ctx.entity(Account, 'witness')),
+    ring: (witness) => void ctx.tell(witness, 'rang'),
+    rang: () => log.add({ rung: 1 }),
+    get: () => ({ ...log.state, fence: ctx.fence }),
+  }
+})
+const KEYS = Array.from({ length: 8 }, (_, i) => `${i}`)
+const bank = (shards) => (system) => ({ accounts: entities(system, account, { shards }) })
+
+async function centsIn({ world, nodes, during }) {
+  await world.advance(5_000)
+  const states = await during(Promise.all(KEYS.map((key) => nodes.a.accounts.get(key).ask('get', undefined, ASK))))
+  return states.reduce((sum, { cents }) => sum + cents, 0)
+}
+
+/** Runs `step` again and again in several loops. @returns stops them, and rejects if a step has failed */
+function load(loops, step) {
+  let isOver = false
+  const running = Array.from({ length: loops }, async (_, loop) => {
+    for (let i = 0; !isOver; i++) await step(loop, i)
+  })
+  return () => {
+    isOver = true
+    return Promise.all(running)
+  }
+}
+
+const STRATEGIES = {
+  consensus: {},
+  byRange: { partition: byRange() },
+  primaryBackup: { replicate: primaryBackup() },
+  synchronous: { replicate: synchronous() },
+  asynchronous: { replicate: asynchronous() },
+  voting: { replicate: voting({ validate: () => true }) },
+  byColumn: { partition: byColumn('city') },
+  columnGroups: { partition: columnGroups({ place: ['city'] }) },
+}
+
+const testOf = (strategy) => (strategy === 'consensus' ? test : slowTest)
+
+for (const [name, options] of Object.entries(STRATEGIES))
+  testOf(name)(`a restore into other shards keeps values, revisions and times to live: ${name}`, async (t) => {
+    const old = await cluster(3, withRows(options))
+    await old.during(putAll(old.nodes.a.rows, 10, (i) => ({ city: `c${i % 3}` })))
+    await old.during(old.nodes.a.rows.put('brief', { city: 'c0' }, { ttlMs: 20_000 }))
+    await old.world.advance(1_000)
+    const before = await old.during(all(old.nodes.a.rows.list()))
+    const chunks = await old.backup('b')
+    const lines = (await exported(chunks)).map(({ key, value, revision }) => ({ key, value, revision }))
+    t.deepEqual(
+      sorted(lines).map(({ key, value }) => [key, value]),
+      before.map(({ key, value }) => [key, value]),
+    )
+
+    const { world, nodes, during, restore } = await cluster(2, withRows({ ...options, shards: 3 }), 2)
+    await restore(chunks)
+    await world.advance(1_000)
+    t.deepEqual(await during(all(nodes.b.rows.list())), before)
+    t.true((await during(nodes.b.rows.put('k1', { city: 'c2' }))) > Math.max(...lines.map(({ revision }) => revision)))
+    await world.advance(20_000)
+    t.is(await during(nodes.b.rows.get('brief')), undefined)
+  })
+
+test('restored counters of multiWriter are on each replica, and count once', async (t) => {
+  const options = { replicate: multiWriter({ merge: counters() }) }
+  const old = await cluster(2, withRows(options))
+  await old.during(old.nodes.b.rows.put('n', 5))
+  await old.world.advance(500)
+  const { world, nodes, during, restore } = await cluster(3, withRows(options), 2)
+  await restore(await old.backup())
+  await during(Promise.all([nodes.a, nodes.c].map(({ rows }) => rows.update('n', (n) => n + 1))))
+  await world.advance(1_000)
+  for (const { rows } of Object.values(nodes)) t.is((await during(rows.get('n'))).value, 7)
+})
+
+test('a backup under load has each write that was acknowledged before one that it has, also while shards split', async (t) => {
+  const program = (system) => ({
+    first: keyspace(system, 'first', { shards: 2, maxShardBytes: 4_000 }),
+    second: keyspace(system, 'second', { shards: 2 }),
+  })
+  const { world, nodes, during, backup } = await cluster(3, program)
+  let longestMs = 0
+  const stop = load(3, async (loop, i) => {
+    const node = nodes['abc'[loop]]
+    const sinceMs = node.system.clock.now()
+    await node[i % 2 ? 'second' : 'first'].put(`${loop}/${i}`, 'x'.repeat(100))
+    longestMs = Math.max(longestMs, node.system.clock.now() - sinceMs)
+    await sleep(node.system, 15)
+  })
+  for (let i = 0; i < 8; i++) {
+    await world.advance(330)
+    const lines = await exported(await backup('abc'[i % 3]))
+    for (const loop of '012') {
+      const numbers = lines.filter(({ key }) => key[0] === loop).map(({ key }) => Number(key.slice(2)))
+      t.deepEqual(
+        numbers.sort((a, b) => a - b),
+        numbers.map((_, i) => i),
+      )
+    }
+  }
+  await during(stop())
+  t.true(nodes.a.system.extension(localData).keyspaces.get('first').map().shards.length > 2)
+  t.true(longestMs < 500, `${longestMs} ms`)
+})
+
+test('money under way is neither lost nor doubled by a restore into other shards', async (t) => {
+  const old = await cluster(3, bank(3))
+  const stop = load(8, (loop, i) => old.nodes.b.accounts.get(`${loop}`).ask('transfer', `${(loop + i + 1) % 8}`))
+  const backups = []
+  for (let i = 0; i < 3; i++) {
+    await old.world.advance(70)
+    backups.push(await old.backup())
+  }
+  await old.during(stop())
+  for (const [i, chunks] of backups.entries()) {
+    const next = await cluster(1, bank([1, 2, 5][i]), 2 + i)
+    await next.restore(chunks)
+    t.is(await centsIn(next), 800)
+    await next.during(Promise.all(KEYS.map((key) => next.nodes.a.accounts.get(key).ask('transfer', '0'))))
+    t.is(await centsIn(next), 800)
+  }
+})
+
+test('a restore keeps events, alarms and request ids, and fences grow', async (t) => {
+  const old = await cluster(1, bank(1))
+  const ask = ({ nodes, during }, key, ...request) => during(nodes.a.accounts.get(key).ask(...request))
+  await ask(old, 'ada', 'wake', 10_000)
+  t.is(await ask(old, 'ada', 'transfer', 'bob', { id: 'once' }), 99)
+  const chunks = await old.backup()
+  old.world.crash('a')
+  await old.during(old.world.boot('a'))
+  const { fence } = await ask(old, 'ada', 'get')
+
+  const next = await cluster(3, bank(4), 2)
+  t.is((await ask(next, 'ada', 'get')).cents, 100)
+  await next.restore(chunks, 'c')
+  await next.world.advance(15_000)
+  const states = await exported(await next.backup())
+  t.like(
+    states.find(({ key }) => key === 'witness'),
+    { entity: 'account', state: { rung: 1 } },
+  )
+  t.is(await ask(next, 'ada', 'transfer', 'bob', { id: 'once' }), 99)
+  t.deepEqual(await ask(next, 'ada', 'events'), [{ cents: -1 }])
+  t.true((await ask(next, 'ada', 'get')).fence > fence)
+})
+
+test('each cut and each changed byte of a backup is noticed', async (t) => {
+  const { nodes, during, backup } = await cluster(1, withRows())
+  await during(putAll(nodes.a.rows, 4))
+  const chunks = await backup()
+  const bytes = Uint8Array.from(chunks.flatMap((chunk) => [...chunk]))
+  t.like(await checkBackup([...bytes].map((byte) => Uint8Array.of(byte))), { keyspaces: [{ name: 'rows', rows: 4 }] })
+  const code = /BACKUP_FAILED|NEWER_FORMAT/
+  for (let at = 0; at < bytes.length; at++) {
+    await t.throwsAsync(checkBackup([bytes.subarray(0, at)]), { code: 'BACKUP_FAILED' })
+    t.regex((await t.throwsAsync(checkBackup([bytes.with(at, bytes[at] ^ (1 << (at % 8)))]))).code, code)
+  }
+  await t.throwsAsync(checkBackup(chunks.toSpliced(2, 1)), { message: /corrupt from byte/ })
+  await t.throwsAsync(checkBackup([bytes, bytes]), { message: /corrupt from byte/ })
+  await t.throwsAsync(checkBackup([bytes.with(19, 2)]), { code: 'NEWER_FORMAT' })
+})
+
+test('a restore changes nothing if the backup is cut, does not fit, or the cluster has data', async (t) => {
+  const chunks = await sample()
+  const { nodes, during, restore } = await cluster(1, withRows())
+  await t.throwsAsync(restore(chunks.slice(0, -1)), { message: /incomplete/ })
+  await t.throwsAsync(nodes.a.data.restore(chunks), { code: 'INVALID_OPTION' })
+  await during(nodes.a.rows.put('own', 1))
+  t.like(await t.throwsAsync(restore(chunks)), { reason: 'has-data' })
+  t.deepEqual(await during(all(nodes.a.rows.list())), [{ key: 'own', value: 1, revision: 1 }])
+
+  await t.throwsAsync((await cluster(1, bank(1))).restore(chunks), { message: /"rows".*has not joined/ })
+  const other = await cluster(1, withRows({ partition: byColumn('city') }))
+  await t.throwsAsync(other.restore(chunks), { message: /partition "hash" in the backup/ })
+})
+
+test('a write that races with a restore is kept, and the other shards serve again', async (t) => {
+  const { nodes, during, restore } = await cluster(3, withRows({ shards: 4 }))
+  const chunks = await sample()
+  const restoring = restore(chunks).catch((error) => error)
+  const written = nodes.a.rows.put('own', 1, ASK)
+  t.like(await restoring, { reason: 'has-data' })
+  await during(written)
+  t.deepEqual(
+    (await during(all(nodes.b.rows.list()))).map(({ key }) => key),
+    ['own'],
+  )
+})
+
+slowTest(
+  'a restore that is interrupted at any step serves no partial data, and a second one completes it',
+  async (t) => {
+    const chunks = await sample()
+    const seen = new Set()
+    for (let afterMs = 1; !seen.has('whole'); afterMs *= 1.6) {
+      const { world, nodes, during, restore } = await cluster(3, withRows())
+      void nodes.a.data.restore(() => chunks).catch(() => {})
+      await world.advance(afterMs)
+      world.crash('a')
+      await during(world.boot('a'))
+      await world.advance(3_000)
+      const count = () => during(all(nodes.b.rows.list({ timeoutMs: 1_000 }))).then(({ length }) => length)
+      const state = { 0: 'empty', 3000: 'whole', none: 'locked' }[await count().catch(() => 'none')]
+      t.not(state, undefined)
+      seen.add(state)
+      if (state !== 'whole') await restore(chunks, 'b')
+      t.is(await count(), 3_000)
+    }
+    t.true(seen.has('locked'))
+  },
+)
+
+test('a watcher gets the restored rows, and the jump of the revisions splits no shard', async (t) => {
+  const { world, nodes, restore } = await cluster(1, withRows())
+  const keys = new Set()
+  nodes.a.rows.watch('', ({ key }) => keys.add(key))
+  await world.advance(1_000)
+  await restore(await sample())
+  await world.advance(10_000)
+  t.is(keys.size, 3_000)
+  t.is(nodes.a.system.extension(localData).keyspaces.get('rows').map().shards.length, 2)
+})
+
+test('a backup succeeds after the loss of a node, and fails clearly without a majority', async (t) => {
+  const { world, nodes, during, backup } = await cluster(3, withRows())
+  await during(putAll(nodes.a.rows, 10))
+  world.crash('a')
+  t.is((await exported(await backup('b'))).length, 10)
+  world.crash('c')
+  await t.throwsAsync(backup('b', { timeoutMs: 3_000 }), { message: /no backup was made: a shard of "rows"/ })
+})
+
+test('a backup that loses the node of a shard ends without its end mark', async (t) => {
+  const { world, nodes, during } = await cluster(3, (system) => withRows({ holdsCopies: system.name !== 'c' })(system))
+  await during(putAll(nodes.a.rows, 10))
+  const chunks = nodes.c.data.backup({ timeoutMs: 3_000 })
+  await during(chunks.next())
+  world.crash('a')
+  world.crash('b')
+  await t.throwsAsync(during(all(chunks)), { message: /backup is incomplete: shard \d+ of "rows"/ })
+})
+
+test('writes continue when the node that has paused them dies, and an urgent write does not wait', async (t) => {
+  const { nodes, during } = await cluster(1, (system) => ({ ...withRows()(system), ...bank(1)(system) }))
+  const { system, rows, accounts } = nodes.a
+  const [agent] = system.findAll(BackupAgent)
+  const tookMs = async (write) => {
+    await during(agent.ask('pause', 'a node that never resumes'))
+    const sinceMs = system.clock.now()
+    return during(write().then(() => system.clock.now() - sinceMs))
+  }
+  for (const write of [() => rows.put('k', 1), () => accounts.get('ada').ask('deposit', 1)]) {
+    const ms = await tookMs(write)
+    t.true(ms > 200 && ms < 500, `${ms} ms`)
+  }
+  t.true((await tookMs(() => rows.put('k', 1, { timeoutMs: 100 }))) < 100)
+})
+
+test('backup and restore refuse while a node of the first release has a keyspace', async (t) => {
+  const { world, nodes, during, backup, restore } = await cluster(3, withRows())
+  await during(nodes.c.system.stop(nodes.c.system.extension(backupNode).agent))
+  await world.advance(1_000)
+  await t.throwsAsync(backup(), { message: /on c has no backup; finish the rolling update/ })
+  await t.throwsAsync(restore(await sample()), { message: /on c has no restore/ })
+})
+
+test('an export keeps the values that JSON lacks', async (t) => {
+  const { nodes, during, backup } = await cluster(1, withRows())
+  const pairs = [
+    [2n ** 70n, { $bigint: '1180591620717411303424' }],
+    [Uint8Array.of(0, 255), { $bytes: 'AP8=' }],
+    [Float64Array.of(1.5), { $Float64Array: [1.5] }],
+    [new Date(0), { $date: '1970-01-01T00:00:00.000Z' }],
+    [new Map([[1, new Set(['a'])]]), { $map: [[1, { $set: ['a'] }]] }],
+    [undefined, { $undefined: true }],
+    [Number.NaN, { $number: 'NaN' }],
+    [{ $date: 'text' }, { $object: { $date: 'text' } }],
+    ['\ud800\n', '\ud800\n'],
+  ]
+  const revision = await during(
+    nodes.a.rows.put(
+      'k',
+      pairs.map(([value]) => value),
+    ),
+  )
+  t.deepEqual(await exported(await backup()), [
+    { keyspace: 'rows', key: 'k', revision, value: pairs.map(([, json]) => json) },
+  ])
+})
+
+test('an export has each row of byColumn once while rows change their place', async (t) => {
+  const { world, nodes, during, backup } = await cluster(3, withRows({ partition: byColumn('city') }))
+  await during(putAll(nodes.a.rows, 6, () => ({ city: 'start' })))
+  const stop = load(6, (loop, i) => nodes.b.rows.put(`k${loop}`, { city: `c${i}` }))
+  for (let i = 0; i < 6; i++) {
+    await world.advance(7 * i)
+    t.deepEqual((await exported(await backup())).map(({ key }) => key).sort(), ['k0', 'k1', 'k2', 'k3', 'k4', 'k5'])
+  }
+  await during(stop())
+})
+
+/** The contents of all files. */
+async function filesOf(disk) {
+  const files = {}
+  for (const name of await disk.list()) {
+    const file = await disk.open(name)
+    files[name] = await file.read(0, file.sizeBytes)
+    await file.close()
+  }
+  return files
+}
+
+/** Lets the replicas catch up first. */
+async function stopped({ world, kill }, names) {
+  await world.advance(500)
+  return kill(names)
+}
+
+for (const [name, options] of Object.entries({ ...STRATEGIES, multiWriter: { replicate: multiWriter() } }))
+  testOf(name)(`stopped folders have the rows of the cluster, and reading changes no file: ${name}`, async (t) => {
+    const old = await cluster(2, withRows(options))
+    await old.during(putAll(old.nodes.a.rows, 10, (i) => ({ city: `c${i % 3}` })))
+    await old.world.advance(500)
+    const before = await exported(await old.backup('b'))
+    const folders = await stopped(old, 'b')
+    const files = await old.during(filesOf(folders.b))
+    const recovery = await old.during(readFolders(folders))
+    t.deepEqual(sorted(await old.during(exported(recovery.backup()))), sorted(before))
+    t.deepEqual(await old.during(filesOf(folders.b)), files)
+  })
+
+test('one folder of three restores the exact sum, and reports that it may be behind', async (t) => {
+  const old = await cluster(3, bank(2))
+  await old.during(Promise.all(KEYS.map((key) => old.nodes.a.accounts.get(key).ask('transfer', '0'))))
+  await t.throwsAsync(old.during(readFolders({ c: old.nodes.c.disk })), { code: 'FILE_IN_USE' })
+  const { b, c } = await stopped(old, 'bc')
+  await old.during(c.remove('keyspace-account.node'))
+  t.like((await old.during(readFolders({ b, c }))).keyspaces[0], { shards: 2, lost: [], behind: { length: 0 } })
+  const recovery = await old.during(readFolders({ c }))
+  t.like(recovery.keyspaces[0], { name: 'account', lost: { length: 0 }, behind: { length: 2 } })
+  const next = await cluster(2, bank(3), 2)
+  await next.restore(await old.during(all(recovery.backup())))
+  t.is(await centsIn(next), 800)
+  t.is((await next.during(next.nodes.b.accounts.get('0').ask('get'))).cents, 107)
+})
+
+test('a recovery takes the most advanced replica, names the lost shards, and refuses folders of two clusters', async (t) => {
+  const old = await cluster(5, withRows({ shards: 5 }))
+  old.world.crash('a')
+  await old.during(putAll(old.nodes.b.rows, 50))
+  const folders = await stopped(old, 'abcd')
+  const recovery = await old.during(readFolders(folders))
+  t.is((await old.during(exported(recovery.backup()))).length, 50)
+  t.like((await old.during(readFolders({ b: folders.b }))).keyspaces[0], { shards: 5, lost: { length: 2 } })
+
+  const foreign = await cluster(1, withRows(), 2)
+  const files = await foreign.during(filesOf((await stopped(foreign, 'a')).a))
+  for (const name of await old.during(folders.a.list())) await old.during(folders.a.remove(name))
+  for (const [name, bytes] of Object.entries(files)) {
+    const file = await old.during(folders.a.open(name))
+    await old.during(file.append(bytes).then(() => file.close()))
+  }
+  await t.throwsAsync(old.during(readFolders(folders)), { message: /different clusters/ })
+})
+
+slowTest('folders that were stopped during a split have each acknowledged row once', async (t) => {
+  for (const afterMs of [0, 900, 920, 940, 960, 980, 1_000]) {
+    const old = await cluster(1, withRows({ shards: 1, maxShardBytes: 30_000 }))
+    await old.during(putAll(old.nodes.a.rows, 500, () => 'x'.repeat(100)))
+    const { map } = old.nodes.a.system.extension(localData).keyspaces.get('rows')
+    while (map().transfers.length === 0) await old.world.advance(100)
+    await old.world.advance(afterMs)
+    const recovery = await old.during(readFolders(await old.kill('a')))
+    const keys = (await old.during(exported(recovery.backup()))).map(({ key }) => key)
+    t.deepEqual([keys.length, new Set(keys).size], [500, 500])
+  }
+})

@@ -1,0 +1,175 @@
+/*
+ * A backup freezes the rows of each shard on its leader, and then reads the revisions of all shards again. If none has changed, all
+ * views were current at the moment between the two steps. A short pause of the writes makes that likely.
+ */
+import { type ActorSystem, AskError, checkOptions, is, type Ref } from '@troupe/core'
+import { BackupError, reasonOf } from '../errors.ts'
+import type { Span } from '../rows/operations.ts'
+import { BackupAgent, backupNode, type KnownKeyspace, nameAt, refuseOldNodes } from './agent.ts'
+import { type BackupHead, type SavedKeyspace, writeBackup } from './format.ts'
+import type { ShardView } from './views.ts'
+import { MAX_PAUSE_MS } from './write-pause.ts'
+
+export interface BackupOptions {
+  /** How long to wait for the shards, at the start and for each chunk. Default 30,000. */
+  readonly timeoutMs?: number
+}
+
+type Agent = Ref<BackupAgent>
+
+interface HeldView extends ShardView {
+  readonly agent: Agent
+}
+
+/** The views of one round that have not changed. */
+interface Cut {
+  readonly round: string
+  readonly agents: readonly Agent[]
+  readonly views: readonly HeldView[]
+}
+
+const AGENT = { timeoutMs: 2_000 } as const
+/** Writes flow for this time between two pauses. */
+const RETRY_MS = 700
+
+/** See `Store.backup`. */
+export async function* backup(
+  system: ActorSystem,
+  options: BackupOptions = {},
+): AsyncGenerator<Uint8Array, void, undefined> {
+  checkOptions('backup', options, { timeoutMs: is.number(1) })
+  const { timeoutMs = 30_000 } = options
+  const [head, cut] = await consistentCut(system, timeoutMs)
+  async function* pages(): AsyncGenerator<Uint8Array, void, undefined> {
+    for (const view of cut.views)
+      for (let number = 0; ; number++) {
+        const page = await pageOf(system, cut.round, view, number, timeoutMs)
+        if (page === null) break
+        yield page
+      }
+  }
+  try {
+    yield* writeBackup(head, pages())
+  } finally {
+    release(cut)
+  }
+}
+
+async function consistentCut(system: ActorSystem, timeoutMs: number): Promise<readonly [BackupHead, Cut]> {
+  const untilMs = system.clock.now() + timeoutMs
+  for (;;) {
+    const result = await attempt(system)
+    if (typeof result !== 'string') return result
+    if (system.clock.now() + RETRY_MS >= untilMs)
+      throw new BackupError('unavailable', `no backup was made: ${result}; check \`troupe status\`, and try again`)
+    await sleep(system, RETRY_MS)
+  }
+}
+
+/** @returns the obstacle, if it may pass */
+async function attempt(system: ActorSystem): Promise<readonly [BackupHead, Cut] | string> {
+  const own = system.extension(backupNode).agent
+  const others = system.findAll(BackupAgent).filter(({ id }) => id !== own.id)
+  const answers = await answersOf([own, ...others], (agent) => agent.ask('keyspaces', undefined, AGENT))
+  const keyspaces = new Map<string, KnownKeyspace>()
+  for (const keyspace of answers.flatMap(([, known]) => known)) {
+    const id = keyspaces.get(keyspace.name)?.id ?? null
+    if (id === null) keyspaces.set(keyspace.name, keyspace)
+    else if (keyspace.id !== null && keyspace.id !== id)
+      return `the nodes have two different keyspaces "${keyspace.name}"`
+  }
+  refuseOldNodes(system, keyspaces.keys(), 'backup')
+  if (keyspaces.size === 0) return 'no node has a keyspace or entities'
+  for (const { name, id } of keyspaces.values()) if (id === null) return `"${name}" is not initialized`
+
+  const agents = answers.map(([agent]) => agent)
+  const missingIn = ({ views }: Cut): string[] =>
+    [...keyspaces.keys()].filter(
+      (name) => !coversAll(views.flatMap((view) => (view.keyspace === name ? view.spans : []))),
+    )
+  // The first round needs no pause in a quiet cluster. It also wakes groups that have quiesced.
+  let cut = await round(system, agents)
+  if (missingIn(cut).length > 0) {
+    const owner = cut.round
+    const untilMs = system.clock.now() + MAX_PAUSE_MS
+    for (const agent of agents) agent.tell('pause', owner)
+    // The first rounds see the writes that were on their way.
+    for (let gapMs = 1; missingIn(cut).length > 0 && system.clock.now() < untilMs; gapMs *= 1.5) {
+      release(cut)
+      await sleep(system, gapMs)
+      cut = await round(system, agents)
+    }
+    for (const agent of agents) agent.tell('resume', owner)
+  }
+  const missing = missingIn(cut).map((name) => `"${name}"`)
+  if (missing.length > 0) {
+    release(cut)
+    return `a shard of ${missing.join(', ')} has no leader, is being restored, or did not stand still for a moment`
+  }
+  const saved = ({ name, id, partition }: KnownKeyspace): SavedKeyspace => {
+    const revision = cut.views.reduce((max, view) => (view.keyspace === name ? Math.max(max, view.revision) : max), 0)
+    return { name, id: id!, partition, revision }
+  }
+  return [{ atMs: Math.floor(system.clock.wall()), keyspaces: [...keyspaces.values()].map(saved) }, cut]
+}
+
+async function round(system: ActorSystem, agents: readonly Agent[]): Promise<Cut> {
+  const node = system.extension(backupNode)
+  const round = `${system.uid}/${++node.lastRound}`
+  const frozen = await answersOf(agents, (agent) => agent.ask('freeze', { round, owner: node.agent }, AGENT))
+  const holders = frozen.map(([agent]) => agent)
+  const verified = await answersOf(holders, (agent) => agent.ask('verify', round, AGENT))
+  // With `multiWriter` each replica has a view. One is enough.
+  const views = new Map<string, HeldView>()
+  for (const [agent, held] of verified.toReversed())
+    for (const view of held) views.set(`${view.keyspace}/${view.shard}`, { ...view, agent })
+  return { round, agents, views: [...views.values()] }
+}
+
+/** Leaves out the nodes that do not answer. The backup needs only those that lead shards, and notices if one of these is missing. */
+async function answersOf<T>(
+  agents: readonly Agent[],
+  ask: (agent: Agent) => PromiseLike<T>,
+): Promise<readonly (readonly [Agent, T])[]> {
+  const results = await Promise.allSettled(agents.map(async (agent) => [agent, await ask(agent)] as const))
+  return results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []))
+}
+
+async function pageOf(
+  system: ActorSystem,
+  round: string,
+  { agent, view, keyspace, shard }: HeldView,
+  page: number,
+  timeoutMs: number,
+): Promise<Uint8Array | null> {
+  const node = nameAt(system, agent.address)
+  for (const untilMs = system.clock.now() + timeoutMs; ; await sleep(system, RETRY_MS)) {
+    try {
+      return await agent.ask('page', { round, view, page }, { timeoutMs: Math.min(timeoutMs, 10_000) })
+    } catch (error) {
+      const isAlive = system.findAll(BackupAgent).some(({ id }) => id === agent.id)
+      const mayPass = isAlive && error instanceof AskError && error.reason !== 'refused'
+      if (mayPass && system.clock.now() < untilMs) continue
+      const what = `the backup is incomplete: shard ${shard} of "${keyspace}" can no longer be read on ${node}`
+      throw new BackupError('unavailable', `${what}, which may have stopped; make a new backup`, reasonOf(error))
+    }
+  }
+}
+
+function release({ agents, round }: Cut): void {
+  for (const agent of agents) agent.tell('release', round)
+}
+
+/** Whether each position is in exactly one span. During a transfer no shard may own one. */
+function coversAll(spans: readonly Span[]): boolean {
+  let next: string | null = ''
+  for (const { from, to } of spans.toSorted((a, b) => (a.from < b.from ? -1 : 1))) {
+    if (from !== next) return false
+    next = to
+  }
+  return next === null
+}
+
+export function sleep(system: ActorSystem, ms: number): Promise<void> {
+  return new Promise((resolve) => void system.after(ms, resolve))
+}

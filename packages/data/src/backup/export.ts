@@ -1,0 +1,146 @@
+import { type AnyRef, DataCodec } from '@troupe/core'
+import { type Cell, cellKey, isCellKey, type Place, rowKeyOf } from '../columns/cells.ts'
+import { partsOf } from '../columns/column-groups.ts'
+import { entityAt } from '../entities/messages.ts'
+import { savedState } from '../entities/storage/entity-row.ts'
+import { byEntity, keyOf, stateRow } from '../entities/storage/row-keys.ts'
+import { type BackupChunks, BackupReader, type SavedKeyspace, type SavedRow } from './format.ts'
+
+/** A line before it is JSON. */
+interface Line {
+  readonly key: string
+  readonly group?: string
+  readonly revision: number
+  readonly expiresAtMs?: number | undefined
+  readonly value: unknown
+}
+
+/** Turns the stored rows of a keyspace into those that its users see. */
+interface Decoder {
+  /** @returns null for a row that users do not see, or that `rest` returns */
+  decode(row: SavedRow): Line | null
+  rest?(): Iterable<Line>
+}
+
+/** Stands for a ref to an entity in a decoded value. */
+class EntityPath {
+  readonly path: string
+
+  constructor(path: string) {
+    this.path = path
+  }
+}
+
+const codec = /* @__PURE__ */ new DataCodec(({ path }) => new EntityPath(path) as unknown as AnyRef)
+
+/**
+ * Yields the rows and entity states of a backup as lines of JSON, without their line breaks and in no order. A value that JSON lacks
+ * becomes an object with one field, such as `{"$bigint":"1"}`.
+ *
+ * ```ts
+ * for await (const line of exportBackup(data.backup())) console.log(line)
+ * ```
+ * @throws {BackupError | NewerFormatError} after the lines that precede a corrupt part
+ */
+export async function* exportBackup(chunks: BackupChunks): AsyncGenerator<string, void, undefined> {
+  const reader = new BackupReader(chunks)
+  const { keyspaces, atMs } = await reader.head()
+  const decoders = new Map(keyspaces.map((keyspace) => [keyspace.name, decoderOf(keyspace)]))
+  const types = new Set(keyspaces.filter(({ partition }) => partition === byEntity.name).map(({ name }) => name))
+  const isLive = (line: Line | null): line is Line => line !== null && (line.expiresAtMs ?? Infinity) > (atMs ?? 0)
+  const textOf = (name: string, { value, ...line }: Line): string =>
+    JSON.stringify(
+      types.has(name)
+        ? { entity: name, ...line, state: jsonOf(value) }
+        : { keyspace: name, ...line, value: jsonOf(value) },
+    )
+  for await (const [name, rows] of reader.pages())
+    for (const row of rows) {
+      const line = decoders.get(name)!.decode(row)
+      if (isLive(line)) yield textOf(name, line)
+    }
+  for (const [name, decoder] of decoders)
+    for (const line of decoder.rest?.() ?? []) if (isLive(line)) yield textOf(name, line)
+}
+
+function decoderOf({ partition }: SavedKeyspace): Decoder {
+  if (partition === byEntity.name) return { decode: stateOf }
+  if (partition.startsWith('column ')) return new CellDecoder()
+  if (partition.startsWith('columns ')) return { decode: groupOf }
+  return {
+    decode: ([key, value, revision, expiresAtMs]) => ({ key, revision, expiresAtMs, value: codec.decode(value) }),
+  }
+}
+
+function stateOf([row, value, revision]: SavedRow): Line | null {
+  const key = keyOf(row)
+  const state = row === stateRow(key) ? savedState(codec.decode(value)) : null
+  return state === null ? null : { key, revision, value: codec.decode(state) }
+}
+
+/** The groups of a row lie in different shards, so each gets a line. */
+function groupOf([stored, value, revision, expiresAtMs]: SavedRow): Line {
+  const { group, row } = partsOf(stored)
+  return { key: row, group, revision, expiresAtMs, value: codec.decode(codec.decode(value) as Uint8Array) }
+}
+
+/** Decodes the rows of `byColumn`. The few that were changing their place are kept until the directory was read too. */
+class CellDecoder implements Decoder {
+  /** Cells that may or may not have the row, by their stored key. */
+  readonly #marked = new Map<string, Line | null>()
+  /** Changes that are only in the directory, by key. The line is null for a deletion. */
+  readonly #arrivals = new Map<string, { readonly at: string; readonly line: Line | null }>()
+
+  decode([stored, value, revision]: SavedRow): Line | null {
+    const key = rowKeyOf(stored)
+    const lineOf = (part: { row?: Uint8Array; revision?: number; expiresAtMs?: number }): Line | null =>
+      part.row === undefined
+        ? null
+        : { key, revision: part.revision ?? revision, expiresAtMs: part.expiresAtMs, value: codec.decode(part.row) }
+    if (!isCellKey(stored)) {
+      const { at, arrival } = codec.decode(value) as Place
+      if (arrival !== undefined) this.#arrivals.set(key, { at, line: lineOf(arrival) })
+      return null
+    }
+    const cell = codec.decode(value) as Cell
+    if ('row' in cell && cell.isLeaving !== true) return lineOf(cell)
+    this.#marked.set(stored, 'row' in cell ? lineOf(cell) : null)
+    return null
+  }
+
+  *rest(): Generator<Line> {
+    for (const line of this.#marked.values()) if (line !== null && !this.#arrivals.has(line.key)) yield line
+    // Without a mark the cell has the row already.
+    for (const [key, { at, line }] of this.#arrivals)
+      if (line !== null && this.#marked.has(cellKey(at, key))) yield line
+  }
+}
+
+function jsonOf(value: unknown): unknown {
+  if (value === undefined) return { $undefined: true }
+  if (typeof value === 'bigint') return { $bigint: String(value) }
+  if (Object.is(value, -0)) return { $number: '-0' }
+  if (typeof value === 'number' && !Number.isFinite(value)) return { $number: String(value) }
+  if (typeof value !== 'object' || value === null) return value
+  if (Array.isArray(value)) return value.map(jsonOf)
+  if (value instanceof Uint8Array) return { $bytes: base64Of(value) }
+  if (ArrayBuffer.isView(value)) return { [`$${value.constructor.name}`]: Array.from(value as Int8Array, jsonOf) }
+  if (value instanceof Date) return { $date: value.toJSON() }
+  if (value instanceof Map) return { $map: jsonOf([...value]) }
+  if (value instanceof Set) return { $set: jsonOf([...value]) }
+  if (value instanceof EntityPath) return { $entity: entityAt(value.path) }
+  if (value instanceof Error) {
+    const { name, message, cause } = value
+    return { $error: jsonOf({ ...value, name, message, ...(cause !== undefined && { cause }) }) }
+  }
+  const fields = Object.entries(value).map(([name, field]) => [name, jsonOf(field)] as const)
+  const object = Object.fromEntries(fields)
+  // It would pass for one of the forms above.
+  return fields.length === 1 && fields[0]![0].startsWith('$') ? { $object: object } : object
+}
+
+function base64Of(bytes: Uint8Array): string {
+  let text = ''
+  for (let at = 0; at < bytes.length; at += 4_096) text += String.fromCharCode(...bytes.subarray(at, at + 4_096))
+  return btoa(text)
+}

@@ -1,0 +1,218 @@
+/*
+ * A backup is the signature, its format in 4 bytes, and records: the head, pages of rows, and the end mark.
+ *
+ * | bytes of a record | |
+ * | 0..3   | the checksum of all from byte 6 on |
+ * | 4..5   | zero |
+ * | 6..9   | the length of the content |
+ * | 10..13 | the checksum of the record before, so that none can be missing or out of order |
+ * | 14..   | the content, in CBOR |
+ */
+import { checksum, DataCodec, InvalidOptionError, NewerFormatError } from '@troupe/core'
+import { BackupError } from '../errors.ts'
+import type { StoredRow } from '../rows/operations.ts'
+
+/** The bytes of a backup, in chunks of any size: a stream of Node, say, or an array. */
+export type BackupChunks = AsyncIterable<Uint8Array> | Iterable<Uint8Array>
+
+/** The contents of a backup that is complete and intact. */
+export interface BackupSummary {
+  /** When it was made, by the wall clock; null if it was read from stopped folders. */
+  readonly atMs: number | null
+  /** Keyspaces and entity types. An entity has further rows for its events, alarms, messages and request ids. */
+  readonly keyspaces: readonly { readonly name: string; readonly rows: number }[]
+}
+
+export interface BackupHead {
+  readonly atMs: number | null
+  readonly keyspaces: readonly SavedKeyspace[]
+}
+
+export interface SavedKeyspace {
+  readonly name: string
+  /** That of its shard map. */
+  readonly id: string
+  /** The name of its partition, which decides the form of the keys. */
+  readonly partition: string
+  /** No revision or fence of its shards is higher. */
+  readonly revision: number
+}
+
+export type SavedRow = readonly [key: string, value: Uint8Array, revision: number, expiresAtMs?: number]
+
+/** Rows of one keyspace, in no order. */
+export type SavedPage = readonly [keyspace: string, rows: readonly SavedRow[]]
+
+const SIGNATURE: Uint8Array = /* @__PURE__ */ new TextEncoder().encode('TROUPE BACKUP\r\n\0')
+const FORMAT = 1
+const RECORD_HEAD_BYTES = 14
+/** A page and the largest row take less. The limit bounds the memory that a corrupt length can take. */
+const MAX_CONTENT_BYTES = 16 * 1024 * 1024
+/** Encoding a page takes about 2 ms. */
+const PAGE_BYTES = 128 * 1024
+const END = 'end'
+
+const codec = /* @__PURE__ */ new DataCodec()
+
+/** Encodes rows as the contents of records. */
+export function* pagesOf(keyspace: string, rows: Iterable<readonly [string, StoredRow]>): Generator<Uint8Array, void> {
+  let page: SavedRow[] = []
+  let bytes = 0
+  for (const [key, { value, revision, expiresAtMs }] of rows) {
+    page.push(expiresAtMs === undefined ? [key, value, revision] : [key, value, revision, expiresAtMs])
+    bytes += key.length + value.length + 16
+    if (bytes < PAGE_BYTES) continue
+    yield codec.encode([keyspace, page]).slice()
+    page = []
+    bytes = 0
+  }
+  if (page.length > 0) yield codec.encode([keyspace, page]).slice()
+}
+
+/** The end mark follows only if `pages`, which `pagesOf` has encoded, ends without an error. */
+export async function* writeBackup(
+  head: BackupHead,
+  pages: AsyncIterable<Uint8Array>,
+): AsyncGenerator<Uint8Array, void, undefined> {
+  let previous = 0
+  const record = (content: Uint8Array): Uint8Array => {
+    const bytes = new Uint8Array(RECORD_HEAD_BYTES + content.length)
+    const view = viewOf(bytes)
+    view.setUint32(6, content.length)
+    view.setUint32(10, previous)
+    bytes.set(content, RECORD_HEAD_BYTES)
+    previous = checksum(bytes)
+    view.setUint32(0, previous)
+    return bytes
+  }
+  yield Uint8Array.of(...SIGNATURE, 0, 0, 0, FORMAT)
+  yield record(codec.encode(head))
+  for await (const page of pages) yield record(page)
+  yield record(codec.encode(END))
+}
+
+/** Reads a backup once. Each record is checked before it is returned. */
+export class BackupReader {
+  readonly #source: AsyncGenerator<Uint8Array>
+  /** The unread part of the last chunk. */
+  #rest: Uint8Array = new Uint8Array(0)
+  #offset = 0
+  #checksum = 0
+
+  constructor(chunks: BackupChunks) {
+    this.#source = (async function* () {
+      yield* chunks instanceof Uint8Array ? [chunks] : chunks
+    })()
+  }
+
+  /** Tells backups apart, once all pages are read. */
+  get id(): string {
+    return `${this.#offset}.${this.#checksum}`
+  }
+
+  /** @throws {BackupError | NewerFormatError} */
+  async head(): Promise<BackupHead> {
+    try {
+      const signature = await this.#read(SIGNATURE.length)
+      if (signature.length === 0 || signature.some((byte, i) => byte !== SIGNATURE[i]))
+        throw new BackupError('corrupt', 'this is not a backup of Troupe; `troupe backup` makes one')
+      const format = viewOf(await this.#readAll(4)).getUint32(0)
+      if (format > FORMAT) throw new NewerFormatError('the backup', format, FORMAT)
+      if (format === 0) throw corruptAt(SIGNATURE.length)
+      return (await this.#record()) as BackupHead
+    } catch (error) {
+      await this.#source.return(undefined)
+      throw error
+    }
+  }
+
+  /** Call it after `head`. It closes the source. @throws {BackupError} */
+  async *pages(): AsyncGenerator<SavedPage, void, undefined> {
+    try {
+      for (let page = await this.#record(); page !== END; page = await this.#record()) yield page as SavedPage
+      const end = this.#offset
+      if ((await this.#read(1)).length > 0) throw corruptAt(end)
+    } finally {
+      await this.#source.return(undefined)
+    }
+  }
+
+  async #record(): Promise<unknown> {
+    const start = this.#offset
+    const head = await this.#readAll(RECORD_HEAD_BYTES)
+    const view = viewOf(head)
+    const length = view.getUint32(6)
+    if (view.getUint16(4) !== 0 || length > MAX_CONTENT_BYTES || view.getUint32(10) !== this.#checksum)
+      throw corruptAt(start)
+    const bytes = new Uint8Array(RECORD_HEAD_BYTES + length)
+    bytes.set(head)
+    bytes.set(await this.#readAll(length), RECORD_HEAD_BYTES)
+    this.#checksum = checksum(bytes)
+    if (view.getUint32(0) !== this.#checksum) throw corruptAt(start)
+    return codec.decode(bytes.subarray(RECORD_HEAD_BYTES))
+  }
+
+  async #readAll(length: number): Promise<Uint8Array> {
+    const bytes = await this.#read(length)
+    if (bytes.length === length) return bytes
+    throw new BackupError(
+      'corrupt',
+      `the backup is incomplete: it ends after ${this.#offset} bytes, without its end mark; use another copy of it`,
+    )
+  }
+
+  /** @returns fewer bytes at the end */
+  async #read(length: number): Promise<Uint8Array> {
+    const bytes = new Uint8Array(length)
+    let size = 0
+    while (size < length) {
+      if (this.#rest.length === 0) {
+        const { done, value } = await this.#source.next()
+        if (done === true) break
+        if (!ArrayBuffer.isView(value))
+          throw new InvalidOptionError('backup', 'chunks', 'bytes: read the file without an encoding', typeof value)
+        this.#rest = value
+      }
+      const part = this.#rest.subarray(0, length - size)
+      bytes.set(part, size)
+      size += part.length
+      this.#rest = this.#rest.subarray(part.length)
+    }
+    this.#offset += size
+    return bytes.subarray(0, size)
+  }
+}
+
+/** A backup that was read to its end. */
+export interface CheckedBackup {
+  readonly id: string
+  readonly head: BackupHead
+  readonly summary: BackupSummary
+}
+
+/** @throws {BackupError | NewerFormatError} */
+export async function checked(chunks: BackupChunks): Promise<CheckedBackup> {
+  const reader = new BackupReader(chunks)
+  const head = await reader.head()
+  const counts = new Map(head.keyspaces.map(({ name }) => [name, 0]))
+  for await (const [name, rows] of reader.pages()) counts.set(name, counts.get(name)! + rows.length)
+  const keyspaces = [...counts].map(([name, rows]) => ({ name, rows }))
+  return { id: reader.id, head, summary: { atMs: head.atMs, keyspaces } }
+}
+
+/**
+ * Reads a whole backup, and verifies its checksums and its end mark.
+ *
+ * @returns rejects with {@link BackupError} or {@link NewerFormatError}
+ */
+export async function checkBackup(chunks: BackupChunks): Promise<BackupSummary> {
+  return (await checked(chunks)).summary
+}
+
+function corruptAt(offset: number): BackupError {
+  return new BackupError('corrupt', `the backup is corrupt from byte ${offset} on; use another copy of it`)
+}
+
+function viewOf({ buffer, byteOffset, length }: Uint8Array): DataView {
+  return new DataView(buffer, byteOffset, length)
+}

@@ -1,0 +1,197 @@
+import { checkOptions, type Disk, InvalidOptionError, is } from '@troupe/core'
+import type { Shard, ShardMap } from '../control/shard-map.ts'
+import { BackupError } from '../errors.ts'
+import type { Holdings, Load, Span, StoredRow } from '../rows/operations.ts'
+import { isIn } from '../rows/ownership.ts'
+import type { Partition } from '../rows/partition.ts'
+import { pagesOf, type SavedKeyspace, writeBackup } from './format.ts'
+import { keyspacesIn, partitionNamed, StoppedKeyspace, type StoppedShard } from './stopped-keyspace.ts'
+
+/** The data in the folders of stopped nodes. */
+export interface Recovery {
+  readonly keyspaces: readonly RecoveredKeyspace[]
+  /** Files that cannot be used, and assumptions about options that the folders do not have. */
+  readonly warnings: readonly string[]
+  /** Reads the folders again, and yields their data as a backup. */
+  backup(): AsyncGenerator<Uint8Array, void, undefined>
+}
+
+export interface RecoveredKeyspace {
+  readonly name: string
+  readonly shards: number
+  /** Shards without a replica in the folders. Their rows are lost, or some of them. */
+  readonly lost: readonly number[]
+  /** Shards with too few replicas in the folders to be sure. They may lack their latest acknowledged writes. */
+  readonly behind: readonly number[]
+}
+
+export interface RecoveryOptions {
+  /** The partitions of keyspaces that have none of Troupe's. */
+  readonly partitions?: readonly Partition[]
+}
+
+/** A shard has rows of a span. */
+interface Holding extends Span {
+  readonly shard: number
+  /** The latest transfer of the span that the shard knows. */
+  readonly transfer: number
+  readonly stage: typeof RECEIVING | typeof GIVING | typeof OWNING
+}
+
+/** The stages of a transfer, from the least to the most current rows. */
+const RECEIVING = 0
+const GIVING = 1
+const OWNING = 2
+
+interface Plan extends SavedKeyspace {
+  readonly report: RecoveredKeyspace
+  readonly map: ShardMap
+  readonly placement: Partition
+  /** The most current one first. */
+  readonly holdings: readonly Holding[]
+}
+
+/**
+ * Reads the folders of stopped nodes, without changing them. Each shard comes from its most advanced replica, with the writes that
+ * the replica did not know to be committed. So the shards may be of different moments.
+ *
+ * ```ts
+ * const recovery = await readFolders({ a: nodeDisk('data/a') })
+ * await data.restore(() => recovery.backup())
+ * ```
+ * @param folders by a name for messages
+ * @returns rejects with {@link FileInUseError} if a node is running, and with {@link BackupError} or {@link NewerFormatError}
+ */
+export async function readFolders(
+  folders: Readonly<Record<string, Disk>>,
+  options: RecoveryOptions = {},
+): Promise<Recovery> {
+  checkOptions('readFolders', options, { partitions: is.anything })
+  const names = new Set<string>()
+  const warnings: string[] = []
+  for (const [folder, disk] of Object.entries(folders)) {
+    if (typeof disk?.list !== 'function') throw new InvalidOptionError('readFolders', folder, 'a disk', disk)
+    const own = keyspacesIn(await disk.list())
+    if (own.length === 0) warnings.push(`${folder} has no keyspace and no entities`)
+    for (const name of own) names.add(name)
+  }
+  const plans: Plan[] = []
+  for (const name of [...names].sort()) {
+    const keyspace = new StoppedKeyspace(name)
+    try {
+      await keyspace.open(folders)
+      const { map } = keyspace
+      if (map === null) keyspace.warnings.add(`"${name}" is left out: no folder has its shard map`)
+      else plans.push(await planOf(name, keyspace, map, options.partitions ?? []))
+      warnings.push(...keyspace.warnings)
+    } finally {
+      await keyspace.close()
+    }
+  }
+  if (plans.length === 0)
+    throw new BackupError('mismatch', [...warnings, 'give the folders that the nodes had as their disk'].join('; '))
+  const keyspaces = plans.map(({ name, id, partition, revision }) => ({ name, id, partition, revision }))
+  return {
+    keyspaces: plans.map(({ report }) => report),
+    warnings,
+    backup: () => writeBackup({ atMs: null, keyspaces }, pagesIn(folders, plans)),
+  }
+}
+
+async function planOf(
+  name: string,
+  keyspace: StoppedKeyspace,
+  map: ShardMap,
+  partitions: readonly Partition[],
+): Promise<Plan> {
+  const { partition } = map.terms
+  const placement = partitionNamed(partition, partitions)
+  if (placement === undefined)
+    throw new BackupError(
+      'mismatch',
+      `"${name}" has a partition of its own, "${partition}": call readFolders() with it among the partitions`,
+    )
+  const holdings: Holding[] = []
+  const sure = new Set<number>()
+  let revision = 0
+  for await (const shard of keyspace.shards(map, placement)) {
+    holdings.push(...holdingsOf(shard))
+    revision = Math.max(revision, (shard.machine.query({ kind: 'load' }) as Load).revision)
+    const known = map.shards.find(({ number }) => number === shard.number)
+    if (known !== undefined && hasAllWrites(map, known, shard.replicas)) sure.add(shard.number)
+  }
+  holdings.sort((a, b) => b.transfer - a.transfer || b.stage - a.stage)
+  const lost = new Set<number>()
+  const behind = new Set<number>()
+  // No span begins or ends between two of these positions.
+  const bounds = [...map.ranges.map(({ from }) => from), ...holdings.flatMap(({ from, to }) => [from, to ?? ''])]
+  for (const position of new Set(bounds)) {
+    const { shard } = map.ranges.findLast(({ from }) => from <= position)!
+    const holding = holdings.find((one) => isIn(one, position))
+    if (holding === undefined || holding.stage === RECEIVING) lost.add(shard)
+    else if (holding.shard !== shard || holding.stage === GIVING || !sure.has(shard)) behind.add(shard)
+  }
+  const sorted = (shards: Iterable<number>): number[] => [...shards].sort((a, b) => a - b)
+  const report = {
+    name,
+    shards: new Set(map.ranges.map(({ shard }) => shard)).size,
+    lost: sorted(lost),
+    behind: sorted(behind).filter((shard) => !lost.has(shard)),
+  }
+  return { name, id: map.id, partition, revision, report, map, placement, holdings }
+}
+
+function holdingsOf({ number: shard, machine }: StoppedShard): readonly Holding[] {
+  const { pieces, outgoing, incoming, isRestoring } = machine.query({ kind: 'holdings' }) as Holdings
+  if (isRestoring) return []
+  const stageOf = (transfer: number): Holding['stage'] =>
+    outgoing.some((one) => one.transfer === transfer && one.state === 'copying') ? GIVING : OWNING
+  const given = outgoing.filter(({ state }) => state === 'fenced')
+  const received = incoming.filter(({ isCancelled }) => !isCancelled)
+  return [
+    ...pieces.flatMap(({ from, to, transfer, isOwned }): Holding[] =>
+      isOwned ? [{ from, to, shard, transfer, stage: stageOf(transfer) }] : [],
+    ),
+    ...given.map(({ span, transfer }): Holding => ({ ...span, shard, transfer, stage: GIVING })),
+    // A part of the rows is better than none, and worse than all rows of an earlier moment.
+    ...received.map(({ span }): Holding => ({ ...span, shard, transfer: -1, stage: RECEIVING })),
+  ]
+}
+
+/** Whether one of these replicas has each acknowledged write of a shard. */
+function hasAllWrites({ terms }: ShardMap, { copies }: Shard, replicas: readonly string[]): boolean {
+  if (terms.replicate.startsWith('multi-writer/')) return copies.length === 1
+  const found = copies.filter(({ id }) => replicas.includes(id)).length
+  const hasQuorums = /^(consensus|voting)/.test(terms.replicate)
+  const isStable = copies.every(({ isJoining, isLeaving }) => !isJoining && !isLeaving)
+  return hasQuorums && isStable ? 2 * found >= copies.length : found === copies.length
+}
+
+async function* pagesIn(
+  folders: Readonly<Record<string, Disk>>,
+  plans: readonly Plan[],
+): AsyncGenerator<Uint8Array, void, undefined> {
+  for (const plan of plans) {
+    const keyspace = new StoppedKeyspace(plan.name)
+    const unread = new Set(plan.holdings.map(({ shard }) => shard))
+    try {
+      await keyspace.open(folders)
+      for await (const shard of keyspace.shards(plan.map, plan.placement)) {
+        unread.delete(shard.number)
+        yield* pagesOf(plan.name, currentRows(plan, shard))
+      }
+    } finally {
+      await keyspace.close()
+    }
+    if (unread.size > 0)
+      throw new BackupError('unavailable', `the files of "${plan.name}" have changed; read the folders again`)
+  }
+}
+
+/** The rows of a shard that no other shard has taken over. */
+function* currentRows({ holdings, placement }: Plan, shard: StoppedShard): Generator<readonly [string, StoredRow]> {
+  for (const row of shard.machine.entries()) {
+    const position = placement.positionOf(row[0])
+    if (holdings.find((holding) => isIn(holding, position))?.shard === shard.number) yield row
+  }
+}

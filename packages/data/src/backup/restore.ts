@@ -1,0 +1,357 @@
+/*
+ * A restore is a transfer of each shard's span from the shard to itself, with the rows of the backup. So it has no replicated
+ * operation of its own, and a shard serves nothing from its lock until it has all rows:
+ *
+ * 1. Lock: each shard gives up its span, if it is empty.
+ * 2. Import: each shard receives its rows, and is sealed when the whole backup was read.
+ * 3. Open: each shard owns its span again, once all are sealed.
+ *
+ * Another restore begins anew, or completes step 3 if that has begun.
+ */
+import { type ActorSystem, checkOptions, InvalidOptionError, is, type Ref } from '@troupe/core'
+import { groupName, rangeAt, type ShardMap } from '../control/shard-map.ts'
+import { withStorageIds } from '../entities/storage/entity-row.ts'
+import { byEntity, keyOf, stateRow } from '../entities/storage/row-keys.ts'
+import { entityTypesOf } from '../entities/types.ts'
+import { BackupError, reasonOf } from '../errors.ts'
+import type { Replication, RowsClient } from '../replication/replication.ts'
+import type { ExportedRow, Holdings, RowResult, Span, TransferOperation } from '../rows/operations.ts'
+import type { Partition } from '../rows/partition.ts'
+import { isRestore, RESTORE_STEP } from '../rows/transfers.ts'
+import { type JoinedKeyspace, localData } from '../store/local-data.ts'
+import { BackupAgent, refuseOldNodes } from './agent.ts'
+import { type BackupOptions, sleep } from './backup.ts'
+import {
+  type BackupChunks,
+  BackupReader,
+  type BackupSummary,
+  type CheckedBackup,
+  checked,
+  type SavedKeyspace,
+} from './format.ts'
+
+/** Revisions and fences continue this far above those of the backup: the old cluster has given out more of them since. */
+const REVISION_GAP = 1_000_000_000
+/** The size of the rows that all shards import in one step. */
+const STEP_BYTES = 1024 * 1024
+const POLL_MS = 100
+
+/** See `Store.restore`. */
+export async function restore(
+  system: ActorSystem,
+  read: () => BackupChunks,
+  options: BackupOptions = {},
+): Promise<BackupSummary> {
+  if (typeof read !== 'function')
+    throw new InvalidOptionError('restore', 'read', 'a function that opens the backup, which is read twice', read)
+  checkOptions('restore', options, { timeoutMs: is.number(1) })
+  const backup = await checked(read())
+  const restoration = new Restoration(system, backup, options.timeoutMs ?? 30_000)
+  try {
+    await restoration.run(read)
+  } finally {
+    await restoration.close()
+  }
+  return backup.summary
+}
+
+/** A keyspace of the new cluster. */
+interface Destination {
+  readonly partition: Partition
+  readonly map: ShardMap
+  /** Undefined if the backup does not have it. */
+  readonly saved: SavedKeyspace | undefined
+  /** By shard. With `multiWriter` each replica is a target of its own. */
+  readonly targets: ReadonlyMap<number, readonly Target[]>
+}
+
+class Restoration {
+  readonly #system: ActorSystem
+  readonly #backup: CheckedBackup
+  readonly #timeoutMs: number
+  readonly #destinations = new Map<string, Destination>()
+  readonly #clients: Ref<RowsClient>[] = []
+  #hasLocked = false
+
+  constructor(system: ActorSystem, backup: CheckedBackup, timeoutMs: number) {
+    this.#system = system
+    this.#backup = backup
+    this.#timeoutMs = timeoutMs
+  }
+
+  async run(read: () => BackupChunks): Promise<void> {
+    await this.#connect()
+    try {
+      await this.#restore(read)
+    } catch (error) {
+      if (error instanceof BackupError && !this.#hasLocked) throw error
+      const cause = reasonOf(error)
+      const why = cause instanceof Error ? cause.message : String(cause)
+      const state = this.#hasLocked ? 'is incomplete, and the cluster serves no partial data' : 'has changed nothing'
+      const reason = cause instanceof BackupError ? cause.reason : 'unavailable'
+      throw new BackupError(reason, `the restore ${state}; run it again (${why})`, cause)
+    }
+  }
+
+  async close(): Promise<void> {
+    await Promise.all(this.#clients.map((client) => this.#system.stop(client)))
+  }
+
+  async #connect(): Promise<void> {
+    const system = this.#system
+    const { keyspaces } = system.extension(localData)
+    const { head } = this.#backup
+    for (const { name, partition } of head.keyspaces) {
+      const own = keyspaces.get(name)?.options.partition.name
+      const call = partition === byEntity.name ? 'entities()' : 'keyspace()'
+      if (own === undefined)
+        throw new BackupError(
+          'mismatch',
+          `the backup has "${name}", which this node has not joined: call ${call} for it`,
+        )
+      if (own !== partition && ![own, partition].every((one) => one === 'hash' || one === 'range'))
+        throw new BackupError(
+          'mismatch',
+          `"${name}" has the partition "${partition}" in the backup and "${own}" here; start the new cluster with the former`,
+        )
+    }
+    const untilMs = system.clock.now() + this.#timeoutMs
+    for (const joined of keyspaces.values()) {
+      while (!this.#isSettled(joined)) {
+        if (system.clock.now() >= untilMs)
+          throw new BackupError(
+            'unavailable',
+            `nothing was restored: "${joined.options.name}" is not initialized, or not at rest; start all nodes, and try again`,
+          )
+        await sleep(system, POLL_MS)
+      }
+      this.#add(joined, joined.map()!)
+    }
+    refuseOldNodes(system, keyspaces.keys(), 'restore')
+  }
+
+  /** Whether all shards exist, keep their spans, and can be reached. */
+  #isSettled({ options: { name, replicate }, map }: JoinedKeyspace): boolean {
+    const known = map()
+    if (known === null || known.shards.length === 0 || known.transfers.length > 0) return false
+    return known.shards.every(({ number, copies }) => {
+      const writers = replicate.writers?.(this.#system, groupName(name, known, number))
+      return writers === undefined || writers.length === copies.length
+    })
+  }
+
+  #add(joined: JoinedKeyspace, map: ShardMap): void {
+    const { name, partition, replicate } = joined.options
+    const saved = this.#backup.head.keyspaces.find((one) => one.name === name)
+    const targets = new Map<number, readonly Target[]>()
+    for (const [i, { from, shard }] of map.ranges.entries()) {
+      const group = groupName(name, map, shard)
+      const span = { from, to: map.ranges[i + 1]?.from ?? null }
+      const refs = replicate.writers?.(this.#system, group) ?? [this.#spawn(replicate, group)]
+      const revision = (saved?.revision ?? 0) + REVISION_GAP
+      const options = { keyspace: name, span, revision, backup: this.#backup.id, timeoutMs: this.#timeoutMs }
+      targets.set(
+        shard,
+        refs.map((ref) => new Target(ref, options)),
+      )
+    }
+    this.#destinations.set(name, { partition, map, saved, targets })
+  }
+
+  #spawn(replicate: Replication, group: string): Ref<RowsClient> {
+    const client = this.#system.spawn(replicate.client(group))
+    this.#clients.push(client)
+    return client
+  }
+
+  async #restore(read: () => BackupChunks): Promise<void> {
+    const all = [...this.#destinations.values()].flatMap(({ targets }) => [...targets.values()].flat())
+    await each(all, (target) => target.inspect())
+    const locked = all.filter(({ isLocked }) => isLocked)
+    const used = all.find(({ hasData }) => hasData)
+    if (used !== undefined) {
+      if (locked.length === 0 || !locked.every(({ isSealed }) => isSealed)) throw hasData(used)
+      this.#hasLocked = true
+      return each(locked, (target) => target.open())
+    }
+    // An interrupted restore of another backup may have locked a keyspace that this one lacks.
+    const targets = all.filter((target) => target.isLocked || this.#destinations.get(target.keyspace)!.saved)
+    this.#hasLocked = true
+    await each(targets, (target) => target.lock())
+    const late = targets.find(({ hasData }) => hasData)
+    if (late !== undefined) {
+      const fresh = targets.filter((target) => target.isLocked && !locked.includes(target))
+      await each(fresh, (target) => target.open())
+      this.#hasLocked = false
+      throw hasData(late)
+    }
+    await this.#reclaim()
+    await this.#import(read, targets)
+    await each(targets, (target) => target.seal())
+    await each(targets, (target) => target.open())
+  }
+
+  /** The lock has ended the claims of entities, which a quiet shard would not notice. Its alarms and messages would never come. */
+  async #reclaim(): Promise<void> {
+    const { members } = this.#system
+    // A node that cannot be reached leads nothing, and checks its claims when it leads again.
+    const silent = new Set(members.filter(({ reachable }) => !reachable).map(({ address }) => address))
+    const agents = this.#system.findAll(BackupAgent).filter(({ address }) => !silent.has(address))
+    await each(agents, (agent) => agent.ask('reclaim', undefined, { timeoutMs: this.#timeoutMs }))
+  }
+
+  async #import(read: () => BackupChunks, targets: readonly Target[]): Promise<void> {
+    const reader = new BackupReader(read())
+    await reader.head()
+    let bytes = 0
+    for await (const [name, rows] of reader.pages()) {
+      const destination = this.#destinations.get(name)
+      if (destination?.saved === undefined) break
+      const { map, partition, targets: byShard } = destination
+      for (const [key, stored, revision, expiresAtMs] of rows) {
+        const isEntity = partition === byEntity && key === stateRow(keyOf(key))
+        const value = isEntity ? withStorageIds(stored, entityTypesOf(this.#system), this.#storageIdOf) : stored
+        const size = 3 * key.length + value.length + 48
+        if (bytes + size > STEP_BYTES) {
+          await each(targets, (target) => target.flush())
+          bytes = 0
+        }
+        bytes += size
+        const row: ExportedRow = [
+          key,
+          expiresAtMs === undefined ? { value, revision } : { value, revision, expiresAtMs },
+        ]
+        const { shard } = map.ranges[rangeAt(map, partition.positionOf(key))]!
+        for (const target of byShard.get(shard)!) target.rows.push(row)
+      }
+    }
+    if (reader.id !== this.#backup.id) throw new BackupError('corrupt', 'the backup has changed since it was checked')
+  }
+
+  /** The marks of an inbox name the storage of the sender. With the old name, messages that were handled would count as new. */
+  readonly #storageIdOf = (type: string, id: string): string => {
+    const destination = this.#destinations.get(type)
+    return destination?.saved?.id === id ? destination.map.id : id
+  }
+}
+
+function hasData({ keyspace }: Target): BackupError {
+  const wayOut = 'restore into a new cluster with empty folders, before its program writes'
+  return new BackupError('has-data', `nothing was restored: "${keyspace}" has data; ${wayOut}`)
+}
+
+/** Rejects only when all have ended, so that none outlives the restore. */
+async function each<T>(items: readonly T[], work: (item: T) => PromiseLike<unknown>): Promise<void> {
+  for (const result of await Promise.allSettled(items.map(work))) if (result.status === 'rejected') throw result.reason
+}
+
+interface TargetOptions {
+  readonly keyspace: string
+  readonly span: Span
+  /** Later revisions are higher. */
+  readonly revision: number
+  /** The id of the backup. */
+  readonly backup: string
+  readonly timeoutMs: number
+}
+
+/** A shard that receives rows. */
+class Target {
+  readonly keyspace: string
+  /** Rows for the next import. */
+  rows: ExportedRow[] = []
+  /** Whether it serves rows of its own. */
+  hasData = false
+  /** Whether a restore has taken its span. */
+  isLocked = false
+  readonly #ref: Ref<RowsClient>
+  readonly #options: TargetOptions
+  /** The latest transfer of the shard. */
+  #transfer = 0
+  /** A transfer that an interrupted restore has begun, and not fenced. */
+  #begun: number | null = null
+  /** The place of the next page. */
+  #after = ''
+  #pages = 0
+
+  constructor(ref: Ref<RowsClient>, options: TargetOptions) {
+    this.#ref = ref
+    this.#options = options
+    this.keyspace = options.keyspace
+  }
+
+  /** Whether it has all rows of this backup. */
+  get isSealed(): boolean {
+    return this.#after === this.#options.backup
+  }
+
+  async inspect(): Promise<void> {
+    const { timeoutMs } = this.#options
+    const holdings = (await this.#ref.ask('read', { kind: 'holdings' }, { timeoutMs })) as Holdings
+    const outgoing = holdings.outgoing.find(({ transfer }) => isRestore(transfer))
+    const incoming = holdings.incoming.find(({ transfer }) => isRestore(transfer))
+    this.#begun = outgoing?.state === 'copying' ? outgoing.transfer : null
+    this.#transfer = incoming?.transfer ?? Math.max(...holdings.pieces.map(({ transfer }) => transfer))
+    this.#after = incoming?.after ?? ''
+    this.isLocked = holdings.isRestoring
+    this.hasData = !this.isLocked && holdings.rows > 0
+  }
+
+  /** Sets `hasData` instead, if a write was first. */
+  async lock(): Promise<void> {
+    const { span } = this.#options
+    if (!this.isLocked) {
+      this.#transfer += RESTORE_STEP
+      const transfer = this.#begun ?? this.#transfer
+      await this.#write({ kind: 'begin', transfer, span })
+      const state = await this.#write({ kind: 'fence', transfer })
+      this.hasData = state === 'copying'
+      if (this.hasData) return this.#repeat({ kind: 'cancel', transfer, span }, 'cancelling', 'refused')
+      if (state !== 'fenced') throw this.#disturbed
+      this.isLocked = true
+    }
+    this.#transfer += RESTORE_STEP
+    this.#after = ''
+    await this.#repeat({ kind: 'receive', transfer: this.#transfer, span }, 'clearing', '')
+  }
+
+  async flush(): Promise<void> {
+    if (this.rows.length > 0) await this.#import(`${this.#options.backup}/${++this.#pages}`)
+  }
+
+  seal(): Promise<void> {
+    return this.#import(this.#options.backup)
+  }
+
+  async #import(next: string): Promise<void> {
+    const page = { transfer: this.#transfer, after: this.#after, next, rows: this.rows }
+    this.rows = []
+    await this.#repeat({ kind: 'import', ...page }, null, next)
+    this.#after = next
+  }
+
+  open(): Promise<void> {
+    const page = { transfer: this.#transfer, after: this.#after, next: '', rows: [] }
+    return this.#repeat({ kind: 'own', ...page, revision: this.#options.revision }, null, 'owned')
+  }
+
+  /** Repeats an operation while its result is `busy`. @param expected its last result, or the place that this names */
+  async #repeat(operation: TransferOperation, busy: string | null, expected: string): Promise<void> {
+    let result: RowResult
+    do result = await this.#write(operation)
+    while (busy !== null && result === busy)
+    const state = typeof result === 'object' && result !== null && 'after' in result ? result.after : result
+    if (state !== expected) throw this.#disturbed
+  }
+
+  async #write(operation: TransferOperation): Promise<RowResult> {
+    return this.#ref.ask('write', operation, { timeoutMs: this.#options.timeoutMs })
+  }
+
+  get #disturbed(): BackupError {
+    return new BackupError(
+      'unavailable',
+      `another restore, a split or a failover has changed a shard of "${this.keyspace}"`,
+    )
+  }
+}

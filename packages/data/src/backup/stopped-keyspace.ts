@@ -1,0 +1,162 @@
+import { type Disk, FileInUseError, NewerFormatError } from '@troupe/core'
+import { toError } from '@troupe/core/internal'
+import { type EntryId, type RaftStorage, replayRaft, sharedRaftLog } from '@troupe/strategies/consensus'
+import { byColumn } from '../columns/by-column.ts'
+import { columnGroups } from '../columns/column-groups.ts'
+import { MapMachine, type ShardMap, type Terms } from '../control/shard-map.ts'
+import { byEntity } from '../entities/storage/row-keys.ts'
+import { BackupError } from '../errors.ts'
+import { NodeRecordFile } from '../host/node-record.ts'
+import { fileOf } from '../host/replicas.ts'
+import { MultiWriterRows, type Rows } from '../replication/multi-writer/machine.ts'
+import { counters, lastWriter, sets } from '../replication/multi-writer/merge.ts'
+import { VotingRows } from '../replication/voting/machine.ts'
+import { RowsMachine } from '../rows/machine.ts'
+import { byHash, byRange, type Partition } from '../rows/partition.ts'
+import { ScratchDisk } from './scratch-disk.ts'
+
+/** A replica in the folder of a stopped node. */
+interface Replica {
+  readonly folder: string
+  /** The name of its data in the log. */
+  readonly file: string
+  readonly storage: RaftStorage
+  readonly last: EntryId
+}
+
+/** The rows of a shard, from its most advanced replica that can be read. */
+export interface StoppedShard {
+  readonly number: number
+  readonly machine: RowsMachine
+  /** The ids of the replicas that were compared. */
+  readonly replicas: readonly string[]
+}
+
+/** The names of the keyspaces and entity types that have files in a folder. */
+export function keyspacesIn(files: readonly string[]): readonly string[] {
+  return files.flatMap((file) => /^keyspace-([\w-]+)\.(?:node|groups\.\d+)$/.exec(file)?.[1] ?? [])
+}
+
+/** Reads one keyspace from the folders of stopped nodes, without changing them. */
+export class StoppedKeyspace {
+  /** Files that could not be used, and assumptions. */
+  readonly warnings: Set<string> = new Set()
+  readonly #name: string
+  readonly #replicas: Replica[] = []
+  /** By folder. */
+  readonly #maps = new Map<string, ShardMap>()
+
+  constructor(name: string) {
+    this.#name = name
+  }
+
+  /** Call `close` afterwards, also if it rejects. @throws {FileInUseError | NewerFormatError} */
+  async open(folders: Readonly<Record<string, Disk>>): Promise<void> {
+    for (const [folder, real] of Object.entries(folders)) {
+      const files = await real.list()
+      if (!keyspacesIn(files).includes(this.#name)) continue
+      const disk = new ScratchDisk(real, files)
+      await this.#attempt(folder, () => this.#readRecord(folder, disk))
+      const log = sharedRaftLog(disk, { name: `keyspace-${this.#name}` })
+      for (const file of (await this.#attempt(folder, () => log.groups())) ?? []) {
+        const storage = log.storage(file)
+        const stored = await this.#attempt(folder, () => storage.load())
+        if (stored === null) await storage.close()
+        else this.#replicas.push({ folder, file, storage, last: stored.entries.at(-1) ?? stored.snapshot })
+      }
+      if (!this.#maps.has(folder)) await this.#attempt(folder, () => this.#readControlGroup(folder))
+    }
+  }
+
+  async close(): Promise<void> {
+    for (const { storage } of this.#replicas.splice(0)) await storage.close()
+  }
+
+  async #readRecord(folder: string, disk: Disk): Promise<void> {
+    const file = new NodeRecordFile(disk, `keyspace-${this.#name}.node`)
+    try {
+      const map = (await file.open())?.map ?? null
+      if (map !== null) this.#maps.set(folder, map)
+    } finally {
+      await file.close()
+    }
+  }
+
+  async #readControlGroup(folder: string): Promise<void> {
+    const replica = this.#replicas.find((one) => one.folder === folder && /^[^-]+-0-/.test(one.file))
+    if (replica === undefined) return
+    // The snapshot replaces the first map.
+    const machine = (): MapMachine => new MapMachine({} as ShardMap, (map) => void this.#maps.set(folder, map))
+    await replayRaft(replica.storage, machine)
+  }
+
+  /** @returns null if files are corrupt: other folders may have the same data */
+  async #attempt<T>(folder: string, read: () => Promise<T>): Promise<T | null> {
+    try {
+      return await read()
+    } catch (error) {
+      if (error instanceof FileInUseError || error instanceof NewerFormatError) throw error
+      this.warnings.add(`${folder} has files of "${this.#name}" that cannot be used: ${toError(error).message}`)
+      return null
+    }
+  }
+
+  /** The latest map in any folder; null if none has one with shards. @throws {BackupError} for folders of two clusters */
+  get map(): ShardMap | null {
+    const maps = [...this.#maps].filter(([, { shards }]) => shards.length > 0)
+    const [latest, ...others] = maps.sort(([, a], [, b]) => b.epoch - a.epoch)
+    const foreign = others.find(([, { id }]) => id !== latest?.[1].id)
+    if (latest === undefined || foreign === undefined) return latest?.[1] ?? null
+    const what = `${latest[0]} and ${foreign[0]} have "${this.#name}" of different clusters`
+    throw new BackupError('mismatch', `${what}; leave out the folders of the wrong one`)
+  }
+
+  /** Replays one shard after another, also those that the map does not have yet, or no longer has. */
+  async *shards(map: ShardMap, partition: Partition): AsyncGenerator<StoppedShard, void, undefined> {
+    const byShard = new Map<number, Replica[]>()
+    for (const replica of this.#replicas) {
+      const number = Number(replica.file.split('-')[1])
+      if (!replica.file.startsWith(fileOf(map, number, '')))
+        this.warnings.add(`${replica.folder} has replicas of another cluster's "${this.#name}", which are left out`)
+      else if (number !== 0) byShard.set(number, [...(byShard.get(number) ?? []), replica])
+    }
+    for (const [number, replicas] of byShard) {
+      const idOf = ({ file }: Replica): string => file.slice(fileOf(map, number, '').length)
+      // The order of Raft's elections: the first one of a majority has all committed entries.
+      replicas.sort(({ last: a }, { last: b }) => b.term - a.term || b.index - a.index)
+      for (const [i, replica] of replicas.entries()) {
+        let machine!: RowsMachine
+        const make = (): Rows => {
+          machine = new RowsMachine(partition, [])
+          return this.#replicated(map.terms, machine, idOf(replica))
+        }
+        if ((await this.#attempt(replica.folder, () => replayRaft(replica.storage, make))) !== true) continue
+        yield { number, machine, replicas: replicas.slice(i).map(idOf) }
+        break
+      }
+    }
+  }
+
+  /** The state machine whose operations a strategy has in its log. Folders have no functions, and not all options. */
+  #replicated({ replicate, copies }: Terms, rows: RowsMachine, id: string): Rows {
+    const unchanged = (): void => {}
+    if (replicate === 'voting') {
+      this.warnings.add(`the latest votes on "${this.#name}" are counted with the default threshold`)
+      return new VotingRows(rows, { copies, threshold: Math.floor(copies / 2) + 1 }, unchanged) as Rows
+    }
+    if (!replicate.startsWith('multi-writer/')) return rows
+    const rule = [lastWriter(), counters(), sets()].find(({ name }) => replicate === `multi-writer/${name}`)
+    if (rule === undefined)
+      this.warnings.add(`the latest conflicts in "${this.#name}" keep the later value, without your merge function`)
+    return new MultiWriterRows(rows, id, rule ?? lastWriter(), unchanged) as Rows
+  }
+}
+
+/** @param custom partitions that are not built in @returns undefined for an unknown one */
+export function partitionNamed(name: string, custom: readonly Partition[]): Partition | undefined {
+  const known = [...custom, byHash(), byRange(), byEntity].find((partition) => partition.name === name)
+  if (known !== undefined) return known
+  if (name.startsWith('column ')) return byColumn(name.slice('column '.length))
+  if (name.startsWith('columns ')) return columnGroups(Object.fromEntries(JSON.parse(name.slice('columns '.length))))
+  return undefined
+}

@@ -1,0 +1,113 @@
+import type { ActorSystem, AnyRef, Ref } from '@troupe/core'
+import type { RowsClient } from '../replication/replication.ts'
+import type { FrozenRows, Load, Span } from '../rows/operations.ts'
+import { type JoinedKeyspace, localData } from '../store/local-data.ts'
+import { pagesOf } from './format.ts'
+
+export interface ShardView {
+  /** Names it within its round on its node. */
+  readonly view: number
+  readonly keyspace: string
+  readonly shard: number
+  readonly spans: readonly Span[]
+  readonly revision: number
+}
+
+interface View extends ShardView {
+  readonly replica: Ref<RowsClient>
+  readonly frozen: FrozenRows
+  pages: Generator<Uint8Array, void> | null
+  /** The number of the last page that was read, and that page. */
+  last: readonly [number: number, page: Uint8Array | null]
+}
+
+interface Round {
+  readonly views: View[]
+  /** By keyspace and shard. */
+  readonly replicas: Map<string, Ref<RowsClient>>
+  readonly owner: AnyRef
+  usedMs: number
+}
+
+/** Time for a replica to answer. */
+const REPLICA = { timeoutMs: 1_000 } as const
+/** The views of a backup that nobody reads are released after this time: they keep old rows alive. */
+const IDLE_MS = 10 * 60_000
+
+/** The frozen rows of the shards on one node, by round. */
+export class Views {
+  readonly #system: ActorSystem
+  readonly #rounds = new Map<string, Round>()
+
+  constructor(system: ActorSystem) {
+    this.#system = system
+  }
+
+  /** Has the leading replicas call `add`. A shard that does not answer gets no view, which the coordinator notices. */
+  async freeze(id: string, owner: AnyRef): Promise<void> {
+    const round: Round = { views: [], replicas: new Map(), owner, usedMs: this.#system.clock.now() }
+    this.#rounds.set(id, round)
+    const freezeKeyspace = async ([name, { host }]: readonly [string, JoinedKeyspace]): Promise<void> => {
+      const leaders = await host.ask('leaders', undefined, REPLICA)
+      for (const [shard, replica] of leaders) round.replicas.set(`${name}/${shard}`, replica)
+      await Promise.allSettled(
+        leaders.map(([, replica]) => replica.ask('staleRead', { kind: 'freeze', round: id }, REPLICA)),
+      )
+    }
+    await Promise.allSettled([...this.#system.extension(localData).keyspaces].map(freezeKeyspace))
+  }
+
+  add(keyspace: string, shard: number, frozen: FrozenRows): void {
+    const round = this.#rounds.get(frozen.round)
+    const replica = round?.replicas.get(`${keyspace}/${shard}`)
+    if (round === undefined || replica === undefined) return void frozen.release()
+    const { spans, revision } = frozen
+    const view = round.views.length
+    round.views.push({ view, keyspace, shard, spans, revision, replica, frozen, pages: null, last: [-1, null] })
+  }
+
+  async verify(id: string): Promise<readonly ShardView[]> {
+    const unchanged = async ({ view, keyspace, shard, spans, revision, replica }: View): Promise<ShardView[]> => {
+      const load = (await replica.ask('read', { kind: 'load' }, REPLICA)) as Load
+      return load.revision === revision ? [{ view, keyspace, shard, spans, revision }] : []
+    }
+    const results = await Promise.allSettled((this.#rounds.get(id)?.views ?? []).map(unchanged))
+    return results.flatMap((result) => (result.status === 'fulfilled' ? result.value : []))
+  }
+
+  page(id: string, index: number, number: number): Uint8Array | null {
+    const round = this.#rounds.get(id)
+    const view = round?.views[index]
+    if (round === undefined || view === undefined) throw new Error('the node has released the rows of this backup')
+    round.usedMs = this.#system.clock.now()
+    if (number <= view.last[0]) return view.last[1]
+    view.pages ??= pagesOf(view.keyspace, view.frozen.rows)
+    try {
+      view.last = [number, view.pages.next().value ?? null]
+    } catch (error) {
+      // The generator has ended, and a repeated request would take that for the end of the rows.
+      this.release(id)
+      throw error
+    }
+    return view.last[1]
+  }
+
+  release(id: string): void {
+    const views = this.#rounds.get(id)?.views ?? []
+    this.#rounds.delete(id)
+    for (const { frozen } of views) frozen.release()
+  }
+
+  releaseAll(): void {
+    for (const id of this.#rounds.keys()) this.release(id)
+  }
+
+  /** Releases abandoned rounds. @param owners the agents that are running @returns whether a round is left */
+  sweep(owners: readonly AnyRef[]): boolean {
+    const nowMs = this.#system.clock.now()
+    const agents = new Set(owners.map(({ id }) => id))
+    for (const [id, { owner, usedMs }] of this.#rounds)
+      if (!agents.has(owner.id) || nowMs - usedMs > IDLE_MS) this.release(id)
+    return this.#rounds.size > 0
+  }
+}
