@@ -74,7 +74,7 @@ export function isTimeout(error: unknown): boolean {
   return error instanceof AskError && error.reason === 'timeout'
 }
 
-/** This node has other options than the nodes that began the keyspace, and takes no part in it. */
+/** This node has other options than the nodes that created the keyspace, and takes no part in it. */
 export class KeyspaceOptionsError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.KeyspaceOptionsError')
   override readonly name = 'KeyspaceOptionsError'
@@ -89,6 +89,26 @@ export class KeyspaceOptionsError extends TroupeError {
     )
   }
 }
+
+/** The folder of this node lacks files of a keyspace, or belongs to another cluster. The node takes no part, and deletes nothing. */
+export class KeyspaceFolderError extends TroupeError {
+  static override readonly brand: symbol = Symbol.for('troupe.KeyspaceFolderError')
+  override readonly name = 'KeyspaceFolderError'
+  readonly code = 'KEYSPACE_FOLDER'
+  readonly reason: 'incomplete' | 'foreign'
+
+  constructor(reason: KeyspaceFolderError['reason'], what: string, cause?: unknown) {
+    super(`${what}; ${WAYS_OUT[reason]}`, { cause })
+    this.reason = reason
+  }
+}
+
+const WAYS_OUT = {
+  incomplete:
+    'put the files back and restart this node. If they are lost, start it with an empty folder, and run "troupe remove" for its old id; without other replicas use "troupe restore" or "troupe recover"',
+  foreign:
+    'one side has the folders of another cluster, or has started without its folders. "troupe export" prints the rows of a folder. Restart the wrong nodes with their own folders, or with empty ones',
+} as const
 
 /** Rejects with the reason of the keyspace, not with the ask that carried it. */
 export async function told<T>(answer: Promise<T>): Promise<T> {

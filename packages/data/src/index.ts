@@ -34,6 +34,7 @@ export {
 export { EntityRef } from './entities/entity-ref.ts'
 export {
   BackupError,
+  KeyspaceFolderError,
   KeyspaceLimitError,
   KeyspaceOptionsError,
   KeyspaceUnavailableError,

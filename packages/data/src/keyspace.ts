@@ -28,7 +28,9 @@ import type { ShardMap } from './control/shard-map.ts'
 import type { KeyspaceStatus } from './control/status.ts'
 import { mapChanged, RevisionConflictError, reasonOf, told } from './errors.ts'
 import { clusterClockOf } from './host/cluster-clock.ts'
-import { type Host, host } from './host/host.ts'
+import { type Host, type HostListener, host } from './host/host.ts'
+import type { Refusal } from './host/identity.ts'
+import { nodeWitness } from './host/witness.ts'
 import { consensus } from './replication/consensus.ts'
 import type { Replication } from './replication/replication.ts'
 import type { FrozenRows } from './rows/operations.ts'
@@ -119,6 +121,7 @@ export function keyspace<V>(system: ActorSystem, name: string, options: Keyspace
   return joinKeyspace(system, name, options, {
     kind: 'keyspace',
     follow: noop,
+    refuse: noop,
     lead: noop,
     leaders: 'together',
     priority: 0,
@@ -126,9 +129,8 @@ export function keyspace<V>(system: ActorSystem, name: string, options: Keyspace
 }
 
 /** Tells actors of this node about its part in a keyspace, and says where they need the leaders. */
-export interface KeyspaceListener extends LeaderOptions {
+export interface KeyspaceListener extends LeaderOptions, HostListener {
   readonly kind: JoinedKeyspace['kind']
-  readonly follow: (map: ShardMap) => void
   /** This node leads a shard, or has ceased to do so. */
   readonly lead: (shard: number, isLeading: boolean) => void
 }
@@ -169,7 +171,10 @@ export function joinKeyspace<V>(
   const replicate = options.replicate ?? consensus({ copies: defaults?.copies ?? 3 })
   const common = { name, partition, replicate, clock: clusterClockOf(system) }
   const { pause, views } = system.extension(backupNode)
-  const client = system.spawn(keyspaceClient({ ...common, pause }), { name: `keyspace-${name}` })
+  let refusal: Refusal | null = null
+  const client = system.spawn(keyspaceClient({ ...common, pause, refusal: () => refusal }), {
+    name: `keyspace-${name}`,
+  })
   const settings = {
     ...common,
     disk,
@@ -192,7 +197,13 @@ export function joinKeyspace<V>(
     client.tell('$map', map)
     listener.follow(map)
   }
-  const ref = system.spawn(host(system, settings, follow), { name: `keyspace-host-${name}` })
+  const refuse = (error: Refusal): void => {
+    latest = null
+    refusal = error
+    listener.refuse(error)
+  }
+  system.extension(nodeWitness).add(disk, name)
+  const ref = system.spawn(host(system, settings, { follow, refuse }), { name: `keyspace-host-${name}` })
   keyspaces.set(name, { kind: listener.kind, options: settings, host: ref, map: () => latest })
   system.extension(statusParts).add({
     kind: 'keyspace',

@@ -13,11 +13,10 @@ import {
   relayed,
 } from '@troupe/core'
 import { MAX_PAUSE_MS, type WritePause } from '../backup/write-pause.ts'
-import { areSame, groupName, rangeAt, type ShardMap, termsOf } from '../control/shard-map.ts'
+import { groupName, rangeAt, type ShardMap } from '../control/shard-map.ts'
 import {
   isTimeout,
   KeyspaceLimitError,
-  KeyspaceOptionsError,
   type KeyspaceUnavailableError,
   noAnswer,
   notBegun,
@@ -27,6 +26,7 @@ import {
   WriteRejectedError,
 } from '../errors.ts'
 import type { ClusterClock } from '../host/cluster-clock.ts'
+import type { Refusal } from '../host/identity.ts'
 import type { GroupClient, Replication } from '../replication/replication.ts'
 import { isExpired } from '../rows/machine.ts'
 import type {
@@ -60,6 +60,8 @@ export interface ClientOptions {
   readonly name: string
   readonly partition: Partition
   readonly replicate: Replication
+  /** The reason why this node cannot use the keyspace; null while it can. */
+  readonly refusal?: () => Refusal | null
   readonly clock: ClusterClock
   readonly pause: WritePause
 }
@@ -149,8 +151,6 @@ class Client {
   readonly #shards = new Map<number, ShardClient>()
   readonly #windows = new Map<number, WriteWindow<WriteRequest>>()
   #map: ShardMap | null = null
-  /** Why this node cannot use the keyspace. */
-  #refusal: KeyspaceOptionsError | null = null
   #writes: WriteRequest[] = []
   #reads: ReadRequest[] = []
   /** When the latest reads were sent to each shard that has not answered them, in ms. */
@@ -163,9 +163,11 @@ class Client {
     this.#options = options
   }
 
+  get #refusal(): Refusal | null {
+    return this.#options.refusal?.() ?? null
+  }
+
   follow(map: ShardMap): void {
-    const terms = termsOf(this.#options.partition, this.#options.replicate)
-    this.#refusal = areSame(map.terms, terms) ? null : new KeyspaceOptionsError(this.#options.name, terms, map.terms)
     this.#map = map
     this.#writes = [...[...this.#windows.values()].flatMap((window) => window.takeWaiting()), ...this.#writes]
     const numbers = new Set(map.shards.map(({ number }) => number))
@@ -471,6 +473,7 @@ class Client {
     const reply = this.#ctx.reply<KeyspacePage<unknown>>()
     const attempt = async (): Promise<void> => {
       for (; this.#ctx.clock.now() < untilMs; await this.#ctx.sleep(REDIRECT_MS)) {
+        if (this.#refusal !== null) throw this.#refusal
         const page = await this.#pageOf(listing, untilMs)
         if (page === null) continue
         const rows = page.rows.flatMap(([key, row]) => {

@@ -1,4 +1,5 @@
-import type { ActorSystem, Logger } from '@troupe/core'
+import type { ActorSystem, Logger, Member } from '@troupe/core'
+import { Witness, type WitnessRequest } from '../host/witness.ts'
 import { type HostView, hasEnded, isMajority, liveMembers } from './hosts.ts'
 import { controlCopies } from './placement.ts'
 import { Rollout } from './rollout.ts'
@@ -8,29 +9,42 @@ import { firstMap, type ShardMap, type Terms } from './shard-map.ts'
  * A keyspace is bootstrapped once, although messages are lost and nodes crash meanwhile:
  *
  * 1. The oldest member proposes a map without shards. Each node that has none takes it over, and keeps it.
- * 2. The first shards are created when more than half of the members have the same map. So no second map gets that far.
+ * 2. The first shards are created when more than half of the members have the same map. So no second map gets that far. In a rolling
+ *    update, members that lack the keyspace count if their witness has promised that map.
  * 3. A map without shards gives way to one with shards: nothing has been stored in it.
+ *
+ * Steps 1 and 2 wait while a member may hold the data of the keyspace.
  */
 
 /** The wait for members that have not joined the keyspace yet. */
 const PATIENCE_MS = 2_000
-/** After this time without some of the members the log names them. */
+/** The same for a member without a witness, which cannot be asked for its folders. */
+const SILENT_MS = 20_000
+/** After this time the log names the members for which the bootstrap waits. */
 const LATE_MS = 10_000
+const TESTIFY = { timeoutMs: 2_000 } as const
 
 /** Decides when a keyspace gets its first map and its first shards. */
 export class Bootstrap {
   readonly rollout: Rollout
   readonly #system: ActorSystem
   readonly #name: string
+  readonly #isDurable: boolean
   readonly #log: Logger
   readonly #startedMs: number
-  /** The last time at which all members had joined the keyspace. */
+  /** The last time at which the bootstrap waited for no member. */
   #completeMs: number
+  /** The latest testimony of each member, by uid, and the id of the map that it has promised. */
+  readonly #testimonies = new Map<string, { readonly objection: string | null; readonly promised: string | null }>()
+  /** The time since which each member lacks the keyspace, by uid. */
+  #lackingMs = new Map<string, number>()
+  #isAsking = false
 
   /** @param name of the keyspace */
-  constructor(system: ActorSystem, name: string, log: Logger) {
+  constructor(system: ActorSystem, name: string, isDurable: boolean, log: Logger) {
     this.#system = system
     this.#name = name
+    this.#isDurable = isDurable
     this.#log = log
     this.rollout = new Rollout(system)
     this.#startedMs = system.clock.now()
@@ -38,23 +52,83 @@ export class Bootstrap {
   }
 
   /** Call it on each tick. @returns the reason why the bootstrap is overdue; null if it is not */
-  observe(hosts: readonly HostView[], isDone: boolean): string | null {
+  observe(hosts: readonly HostView[], map: ShardMap | null): string | null {
     const { rollout } = this
+    const isDone = map !== null && map.shards.length > 0
     const wasDeferred = rollout.isDeferred
     rollout.observe(hosts, isDone)
-    if (rollout.isDeferred !== wasDeferred) {
-      const what = `keyspace "${this.#name}" is new, and its requests wait until a majority of the nodes has it`
-      this.#log.info(`${what}: continue the rolling update with ${rollout.pending.join(', ')}`)
-    }
-    if (isDone || rollout.isDeferred) return null
+    if (rollout.isDeferred !== wasDeferred)
+      this.#log.info(`keyspace "${this.#name}" is new: continue the rolling update with ${rollout.pending.join(', ')}`)
+    if (isDone) return null
     const nowMs = this.#system.clock.now()
-    const late = this.#system.members.filter(
-      ({ state, uid }) => state === 'up' && hosts.every((host) => host.uid !== uid),
-    )
-    if (late.length === 0) this.#completeMs = nowMs
-    if (nowMs - this.#completeMs <= LATE_MS) return null
-    const names = late.map(({ name }) => name).sort()
-    return `the keyspace "${this.#name}" has not begun: call keyspace(system, "${this.#name}") on ${names.join(', ')} too`
+    const lacking = this.#lacking(hosts)
+    this.#lackingMs = new Map(lacking.map(({ uid }) => [uid, this.#lackingMs.get(uid) ?? nowMs]))
+    if (lacking.length > 0) this.#askWitnesses(map)
+    const overdue = this.#suspicion(hosts) ?? this.#lateMembers(lacking)
+    if (overdue === null) this.#completeMs = nowMs
+    return nowMs - this.#completeMs > LATE_MS ? overdue : null
+  }
+
+  #lacking(hosts: readonly HostView[]): readonly Member[] {
+    return liveMembers(this.#system.members).filter(({ uid }) => hosts.every((host) => host.uid !== uid))
+  }
+
+  #lateMembers(lacking: readonly Member[]): string | null {
+    const names = lacking.filter(({ state }) => state === 'up').map(({ name }) => name)
+    if (names.length === 0 || this.rollout.isDeferred) return null
+    return `the keyspace "${this.#name}" has not begun: call keyspace(system, "${this.#name}") on ${names.sort().join(', ')} too`
+  }
+
+  /** Describes a member that has data of the keyspace, or cannot tell. @returns null if there is none */
+  #suspicion(hosts: readonly HostView[]): string | null {
+    const described = (name: string, why: string, advice: string): string =>
+      `the keyspace "${this.#name}" is not created, because ${name} ${why}: ${advice}`
+    for (const { name, standing, keyspace, elsewhere } of hosts) {
+      if (standing === 'loading')
+        return described(name, 'cannot read its disk yet, which may hold it', 'see the log of that node')
+      if (keyspace != null) return described(name, 'has data of it', 'see the log of that node')
+      if (elsewhere != null)
+        return described(
+          name,
+          `has ${elsewhere} in another folder`,
+          'give it that folder, or delete the file for an empty keyspace',
+        )
+    }
+    for (const { name, uid } of this.#lacking(hosts)) {
+      const objection = this.#testimonies.get(uid)?.objection ?? null
+      if (objection !== null) return described(name, `has ${objection}`, 'start that node with the keyspace')
+    }
+    return null
+  }
+
+  #askWitnesses(map: ShardMap | null): void {
+    const isPromise = this.rollout.isDeferred
+    if (this.#isAsking || !(isPromise || this.#isDurable)) return
+    this.#isAsking = true
+    const request: WitnessRequest = { keyspace: this.#name, map, isPromise, isDurable: this.#isDurable }
+    const answers = this.#system.findAll(Witness).map(async (ref) => {
+      const testimony = await ref.ask('testify', request, TESTIFY)
+      if (testimony === null) return
+      const { uid, objection } = testimony
+      this.#testimonies.set(uid, { objection, promised: isPromise && objection === null ? (map?.id ?? null) : null })
+    })
+    // A witness that does not answer is asked again.
+    void Promise.allSettled(answers).then(() => {
+      this.#isAsking = false
+    })
+  }
+
+  /** Whether no member can hold the data of the keyspace. */
+  #isNew(hosts: readonly HostView[]): boolean {
+    if (this.#suspicion(hosts) !== null) return false
+    if (!this.#isDurable) return true
+    const nowMs = this.#system.clock.now()
+    const witnesses = this.#system.findAll(Witness)
+    return this.#lacking(hosts).every(({ uid, name, reachable }) => {
+      if (this.#testimonies.has(uid)) return true
+      if (!reachable || witnesses.some(({ id }) => id.startsWith(`${uid}/`))) return false
+      return this.rollout.pending.includes(name) || nowMs - (this.#lackingMs.get(uid) ?? nowMs) >= SILENT_MS
+    })
   }
 
   /**
@@ -66,16 +140,25 @@ export class Bootstrap {
     const { uid, members } = this.#system
     const counted = members.filter(({ state }) => state === 'up' || state === 'leaving')
     const joined = members.length === 0 ? hosts : counted.flatMap((one) => hosts.filter((host) => host.uid === one.uid))
-    const holders = joined.filter(({ holdsCopies }) => holdsCopies).map(({ node }) => node)
-    if (joined.find(({ holdsCopies }) => holdsCopies)?.uid !== uid || !this.#areEnough(joined.length, counted.length))
-      return null
-    return firstMap(uid, terms, holders.slice(0, controlCopies(holders.length)))
+    const holders = joined.filter(({ holdsCopies }) => holdsCopies)
+    if (holders[0]?.uid !== uid || !this.#isNew(hosts)) return null
+    const witnesses = this.rollout.isDeferred
+      ? this.#lacking(hosts).filter(({ uid }) => this.#testimonies.has(uid))
+      : []
+    if (!this.#areEnough(joined.length + witnesses.length, counted.length)) return null
+    return firstMap(
+      uid,
+      terms,
+      holders.slice(0, controlCopies(holders.length)).map(({ node }) => node),
+    )
   }
 
-  /** Step 2: whether enough nodes have the map for the first shards. */
-  isAccepted({ id }: ShardMap, hosts: readonly HostView[]): boolean {
+  /** Step 2: whether a map without shards is to get its first ones. */
+  isAccepted({ id, shards }: ShardMap, hosts: readonly HostView[]): boolean {
+    if (shards.length > 0 || !this.#isNew(hosts)) return false
     const following = hosts.filter(({ version }) => version?.id === id)
-    return this.#areEnough(following.length, liveMembers(this.#system.members).length)
+    const witnesses = this.#lacking(hosts).filter(({ uid }) => this.#testimonies.get(uid)?.promised === id)
+    return this.#areEnough(following.length + witnesses.length, liveMembers(this.#system.members).length)
   }
 
   #areEnough(nodes: number, all: number): boolean {
@@ -85,8 +168,8 @@ export class Bootstrap {
 
   /** Whether most initial members of a keyspace in memory have ended before they created its first shards. */
   isAbandoned({ shards, control }: ShardMap): boolean {
-    const ended = control.copies.filter(({ node }) => hasEnded(node, this.#system))
-    return shards.length === 0 && 2 * ended.length >= control.copies.length
+    if (this.#isDurable || shards.length > 0) return false
+    return 2 * control.copies.filter(({ node }) => hasEnded(node, this.#system)).length >= control.copies.length
   }
 }
 

@@ -31,7 +31,6 @@ export interface Situation {
 export class Controller {
   readonly #system: ActorSystem
   readonly #options: ControllerOptions
-  readonly #hasDisk: boolean
   readonly #log: Logger
   readonly #leaders: LeaderPlacement
   readonly #splitMerge: SplitMerge
@@ -42,10 +41,9 @@ export class Controller {
   #isPlacing = false
   #isResizing = false
 
-  constructor(system: ActorSystem, options: ControllerOptions, hasDisk: boolean, log: Logger) {
+  constructor(system: ActorSystem, options: ControllerOptions, log: Logger) {
     this.#system = system
     this.#options = options
-    this.#hasDisk = hasDisk
     this.#log = log
     this.#leaders = new LeaderPlacement(system, options)
     this.#splitMerge = new SplitMerge(system, options)
@@ -60,7 +58,7 @@ export class Controller {
     if (control === null || this.#isPlacing) return
     this.#isPlacing = true
     this.#leaders.observe(map, hosts[0]!.node, holdersOf(hosts))
-    this.#place(control, map, this.#planOptions(map, hosts), mayBootstrap)
+    this.#place(control, map, hosts, mayBootstrap)
       .catch((error) => this.#log.debug('a step of the keyspace is tried again', error))
       .finally(() => {
         this.#isPlacing = false
@@ -104,14 +102,17 @@ export class Controller {
     const away = this.#awaySinceMs
     for (const node of away.keys()) if (present.includes(node)) away.delete(node)
     for (const node of named) if (!present.includes(node) && !away.has(node)) away.set(node, nowMs)
+    // Only the name of a node without a disk is that of its run.
+    const hasDisks = hosts.some(({ hasDisk }) => hasDisk === true)
     const isLost = (node: string): boolean =>
-      this.#hasDisk ? nowMs - (away.get(node) ?? nowMs) > this.#options.replaceAfterMs : hasEnded(node, this.#system)
-    return { copies: this.#options.replicate.copies, present, lost: new Set(named.filter(isLost)) }
+      hasDisks ? nowMs - (away.get(node) ?? nowMs) > this.#options.replaceAfterMs : hasEnded(node, this.#system)
+    return { copies: map.terms.copies, present, lost: new Set(named.filter(isLost)) }
   }
 
-  async #place(client: ControlClient, map: ShardMap, options: PlanOptions, mayBootstrap: boolean): Promise<void> {
-    const isFirst = map.shards.length === 0 && mayBootstrap
-    const next = isFirst ? this.#leaders.withFirstLeaders(this.#withShards(map, options)) : placed(map, options)
+  async #place(client: ControlClient, map: ShardMap, hosts: readonly HostView[], mayBootstrap: boolean): Promise<void> {
+    const options = this.#planOptions(map, hosts)
+    const planned = mayBootstrap ? this.#leaders.withFirstLeaders(this.#withShards(map, options)) : placed(map, options)
+    const next = withNames(withCopies(planned, hosts), hosts)
     if (next !== map) return replace(client, map, next)
     const settled = await Promise.all(groupsOf(map).map((group) => this.#settle(map, group)))
     const done = new Set(groupsOf(map).filter((_, i) => settled[i]))
@@ -162,6 +163,25 @@ async function replace(client: ControlClient, map: ShardMap, next: ShardMap): Pr
 /** The replica when its group consists of those that are to stay: nothing if it was to go. */
 function joined({ node, id, isLeaving }: Copy): readonly Copy[] {
   return isLeaving ? [] : [{ node, id }]
+}
+
+/** Changes the number of replicas when all nodes of the map are there and ask for the same other number. */
+function withCopies(map: ShardMap, hosts: readonly HostView[]): ShardMap {
+  const following = hosts.filter(({ version }) => version?.id === map.id)
+  const copies = hosts[0]!.copies ?? map.terms.copies
+  if (copies === map.terms.copies || following.some((host) => host.copies !== copies)) return map
+  const areAll = [...nodesOf(map)].every((node) => following.some((host) => host.node === node))
+  return areAll ? { ...map, terms: { ...map.terms, copies } } : map
+}
+
+/** @returns the same map if it has the names of its nodes */
+function withNames(map: ShardMap, hosts: readonly HostView[]): ShardMap {
+  const stored = new Map(map.names)
+  const names = [...new Set([...nodesOf(map), ...map.draining])].flatMap((node) => {
+    const name = hosts.find((host) => host.node === node)?.name ?? stored.get(node)
+    return name === undefined ? [] : [[node, name] as const]
+  })
+  return names.every(([node, name]) => stored.get(node) === name) ? map : { ...map, names }
 }
 
 function holdersOf(hosts: readonly HostView[]): readonly Holder[] {

@@ -5,6 +5,12 @@ export interface MapVersion {
   readonly epoch: number
 }
 
+/**
+ * `loading`: the node has not read its disk yet. `waiting`: it compares the keyspace in its folder with that of the others.
+ * `refused`: it takes no part until it is restarted. Only an `admitted` node runs replicas.
+ */
+export type Standing = 'loading' | 'waiting' | 'admitted' | 'refused'
+
 /** The facts that the host of a keyspace tells the others about its node. Optional fields are absent in the first release. */
 export interface HostFacts {
   /** The name of the node in shard maps. */
@@ -13,7 +19,16 @@ export interface HostFacts {
   readonly uid: string
   /** The name of its system. */
   readonly name: string
+  /** A host of the first release is admitted. */
+  readonly standing?: Standing
+  /** The id of the keyspace whose shards it has or knows; null for none. */
+  readonly keyspace?: string | null
+  /** Describes a file of the keyspace in another folder of the node, if its own folder was empty. */
+  readonly elsewhere?: string | null
   readonly holdsCopies: boolean
+  readonly hasDisk?: boolean
+  /** The number of replicas that its program asks for. */
+  readonly copies?: number
   /** See `LeaderOptions`. */
   readonly priority?: number
   /** Whether its replicas are still reading their rows from the disk. */

@@ -95,12 +95,11 @@ for (const [what, names, before, hasDisk] of [
       await cluster.start(name, { keyspaces: [...before, 'new'], hasDisk })
       await cluster.settle(10_000)
       const rows = cluster.on(name, 'new')
-      const { isReady, waitingFor } = await world.during(rows.status())
-      const hasMajority = 2 * (i + 1) > names.length
-      t.is(isReady, hasMajority)
+      const { waitingFor } = await world.during(rows.status())
       t.deepEqual(waitingFor, i < 2 ? names.slice(i + 1) : [])
       const put = world.during(rows.put(name, i, { timeoutMs: 5_000 }))
-      if (hasMajority) await put
+      // A node without any keyspace has no witness, so a majority has to be updated.
+      if (before.length > 0 || 2 * (i + 1) > names.length) await put
       else t.is((await t.throwsAsync(put, { instanceOf: KeyspaceUnavailableError })).outcome, 'not-sent')
       await world.advance(8_000)
       t.true(await cluster.isSettled())
@@ -109,7 +108,7 @@ for (const [what, names, before, hasDisk] of [
       cluster.log.filter((line) => line.startsWith('error')),
       [],
     )
-    const note = 'keyspace "new" is new, and its requests wait until a majority of the nodes has it'
+    const note = 'keyspace "new" is new'
     t.true(cluster.log.includes(`info: ${note}: continue the rolling update with ${names.slice(1).join(', ')}`))
   })
 }

@@ -3,8 +3,8 @@ import { type HostView, isMajority } from './hosts.ts'
 import type { ShardMap } from './shard-map.ts'
 
 /*
- * A rolling update that adds a keyspace continues only when the updated node is ready, and the keyspace is bootstrapped only when
- * a majority has it. So such a node has to be ready without the keyspace. A node of a cluster that starts for the first time must
+ * A rolling update that adds a keyspace continues only when the updated node is ready, and the bootstrap may have to wait for
+ * further nodes. So such a node has to be ready without the keyspace. A node of a cluster that starts for the first time must
  * not be, although its peers may be late with the keyspace too. The two differ by signs that the cluster ran before this node.
  */
 

@@ -22,6 +22,8 @@ export interface ShardMap {
   readonly lastNumber: number
   /** Nodes that are to hold nothing. */
   readonly draining: readonly string[]
+  /** The names of the systems of the nodes above, for those that are away. Absent in the first release. */
+  readonly names?: readonly (readonly [node: string, name: string])[]
 }
 
 /** The options that decide where rows are and how copies agree. Nodes that differ would undo what others do. */
@@ -150,8 +152,10 @@ export function termsOf(partition: Partition, replicate: Replication): Terms {
   return { partition: partition.name, replicate: replicate.name, copies: replicate.copies }
 }
 
-export function areSame(a: Terms, b: Terms): boolean {
-  return a.partition === b.partition && a.replicate === b.replicate && a.copies === b.copies
+/** Whether a node with the terms `own` may take part. The number of replicas may differ, so that a rolling update can change it. */
+export function areCompatible(terms: Terms, own: Terms, { hasFixedCopies = false }: Replication): boolean {
+  const isSame = terms.partition === own.partition && terms.replicate === own.replicate
+  return isSame && (!hasFixedCopies || terms.copies === own.copies)
 }
 
 export function copyId(node: string, number: number): string {

@@ -37,6 +37,8 @@ export interface Claim {
   readonly region: Ref<Region>
   /** Absent for a node of the first release, which knows neither ids nor durable messages. */
   readonly version?: 2
+  /** Names the storage, whose fences mean nothing in another one. Absent in the first release. */
+  readonly storage?: string
   /** Whether the shard is assigned to another node, whose program lacks something. */
   readonly isBorrowed?: boolean
 }

@@ -311,7 +311,7 @@ slowTest('a watcher that was out of reach for too many changes is told so, and g
 test('a node with other options is rejected with an error that names both, and the keyspace goes on', async (t) => {
   const others: Record<string, KeyspaceOptions> = {
     'by-range': { partition: byRange() },
-    'five-copies': { replicate: consensus({ copies: 5 }) },
+    leases: { replicate: consensus({ reads: 'lease' }) },
   }
   const { on, during, add } = await simulated<number>(['a', 'b'], (name) => others[name] ?? {}, false)
   await during(on('a').put('k', 1, ASK))

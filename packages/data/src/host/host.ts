@@ -17,20 +17,11 @@ import { ControlledViews, changeMap, MapEditor } from '../control/control-group.
 import { Controller, type ControllerOptions, type Situation } from '../control/controller.ts'
 import type { HostFacts, HostView, MapVersion } from '../control/hosts.ts'
 import type { LedShard } from '../control/leads.ts'
-import {
-  areSame,
-  type Group,
-  groupName,
-  type ShardMap,
-  type Terms,
-  termsOf,
-  withDraining,
-  withLeaving,
-} from '../control/shard-map.ts'
+import { type Group, groupName, type ShardMap, termsOf, withDraining, withLeaving } from '../control/shard-map.ts'
 import { type KeyspaceStatus, type PresentNode, statusOf } from '../control/status.ts'
-import { notBegun } from '../errors.ts'
+import { KeyspaceFolderError, KeyspaceOptionsError, notBegun } from '../errors.ts'
 import { Feeds } from './feeds.ts'
-import { NodeRecordFile } from './node-record.ts'
+import { Identity, type Refusal } from './identity.ts'
 import { type HostMessages, type Introduction, type Met, Peers } from './peers.ts'
 import { Problems } from './problems.ts'
 import { type EndedReplica, Replicas, type ReplicasOptions } from './replicas.ts'
@@ -63,6 +54,8 @@ export interface DrainRequest {
 
 interface Inner extends Host {
   $load: () => void
+  $loaded: (map: ShardMap | null) => void
+  $notLoaded: (error: Error) => void
   $hosts: (refs: readonly Ref<Host>[]) => void
   $connected: (refs: readonly Ref<Host>[]) => void
   $met: (host: Met) => void
@@ -77,39 +70,45 @@ export interface HostOptions extends ControllerOptions, ReplicasOptions {
   readonly holdsCopies: boolean
 }
 
+/** Tells the other actors of this node about the keyspace. */
+export interface HostListener {
+  /** Called with each new map. */
+  readonly follow: (map: ShardMap) => void
+  /** This node takes no part in the keyspace from now on. */
+  readonly refuse: (refusal: Refusal) => void
+}
+
 const TICK_MS = 200
 /** How often expired rows are deleted, and shards are measured. */
 const LOOK_MS = 1_000
 /** How often a disk that failed is tried again, and how often another host is asked for its map. */
 const RETRY_MS = 1_000
+/** A node that is not admitted after this time has a problem. */
+const LATE_MS = 10_000
+const REFUSED = 'this node takes no part in the keyspace'
 
 export function hostProtocol(name: string): Protocol<Host> {
   return protocol<Host>(`keyspace-host/${name}`)
 }
 
-/**
- * Starts and ends the replicas of a node as the shard map says. On the leader of the control group it also changes that map.
- *
- * @param follow called on this node with each new map
- */
-export function host(system: ActorSystem, options: HostOptions, follow: (map: ShardMap) => void): Actor<Host> {
+/** Starts and ends the replicas of a node as the shard map says. On the leader of the control group it also changes that map. */
+export function host(system: ActorSystem, options: HostOptions, listener: HostListener): Actor<Host> {
   const token: Protocol<Inner> = { id: hostProtocol(options.name).id }
   return actor(
     token,
     (ctx) => {
-      const node = new HostNode(ctx, system, options, follow)
+      const node = new HostNode(ctx, system, options, listener)
       ctx.subscribe<Host>(token, '$hosts')
       ctx.subscribe<Host>(token, '$connected', { reachable: true })
       ctx.every(TICK_MS, '$tick')
       ctx.every(LOOK_MS, '$look')
+      ctx.register(token)
       ctx.self.tell('$load')
       ctx.onStop(() => node.close())
       return {
-        $load: async () => {
-          if (!(await node.load())) return void ctx.after(RETRY_MS, '$load')
-          ctx.register(token)
-          node.tick()
-        },
+        $load: () => node.load(),
+        $loaded: (map) => node.loaded(map),
+        $notLoaded: (error) => node.notLoaded(error),
         drain: (request) => node.drain(request),
         leave: () => node.leave(),
         status: () => node.status(),
@@ -143,51 +142,48 @@ class HostNode {
   readonly #ctx: Context<Inner>
   readonly #system: ActorSystem
   readonly #options: HostOptions
-  readonly #terms: Terms
-  readonly #follow: (map: ShardMap) => void
-  readonly #file: NodeRecordFile | null
+  readonly #listener: HostListener
+  readonly #identity: Identity
   readonly #editor: MapEditor
   readonly #bootstrap: Bootstrap
   readonly #controller: Controller
   readonly #problems: Problems
-  /** The names of the systems of nodes, by their names in the map. */
-  readonly #names = new Map<string, string>()
-  /** Names this node: permanently with a disk, otherwise for this run, because a restart loses its replicas. */
-  #id: string
+  readonly #startedMs: number
+  #refusal: Refusal | null = null
+  /** The map that the folder had at the start, until this node is admitted. */
+  #stored: ShardMap | null = null
   /** The newest map. Clients on this node apply it immediately. */
   #map: ShardMap | null = null
   /** The map that the replicas here follow: it is on the disk. */
   #saved: ShardMap | null = null
   /** Null until the node is about to stop. */
   #shutdown: Shutdown | null = null
-  #isLoaded = false
   /** Whether replicas are still reading their rows from the disk. They vote late meanwhile, and answer nothing. */
   #isStarting = false
   #isSaving = false
   /** The time of the next attempt on a disk that failed, and of the next question to another host. */
   #retryAtMs = 0
 
-  constructor(ctx: Context<Inner>, system: ActorSystem, options: HostOptions, follow: (map: ShardMap) => void) {
+  constructor(ctx: Context<Inner>, system: ActorSystem, options: HostOptions, listener: HostListener) {
     const { name, disk } = options
     this.#ctx = ctx
     this.#system = system
     this.#options = options
-    this.#follow = follow
-    this.#terms = termsOf(options.partition, options.replicate)
-    this.#id = system.uid
-    this.#file = disk === null ? null : new NodeRecordFile(disk, `keyspace-${name}.node`)
+    this.#listener = listener
+    this.#startedMs = ctx.clock.now()
+    this.#identity = new Identity(system, options)
     this.peers = new Peers(ctx)
     this.#editor = new MapEditor(ctx)
     this.#problems = new Problems(ctx)
     this.replicas = new Replicas(
       ctx,
-      options,
+      { ...options, disk: this.#identity.folder?.logDisk ?? null },
       (group) => new ControlledViews(group, () => this.#editor.client),
       (shard) => this.feeds.changed(shard),
     )
     this.feeds = new Feeds(ctx, (shard) => this.replicas.get(shard))
-    this.#bootstrap = new Bootstrap(system, name, ctx.log)
-    this.#controller = new Controller(system, options, disk !== null, ctx.log)
+    this.#bootstrap = new Bootstrap(system, name, disk !== null, ctx.log)
+    this.#controller = new Controller(system, options, ctx.log)
     const replicas = `${ctx.self.path}/copy-`
     const unsubscribe = system.events.subscribe((event) => {
       if (event.type === 'actor-failed' && event.path.startsWith(replicas)) this.#problems.record(event.error.message)
@@ -195,49 +191,96 @@ class HostNode {
     ctx.onStop(unsubscribe)
   }
 
-  /** @returns false if the disk cannot be read now */
-  async load(): Promise<boolean> {
-    try {
-      const record = (await this.#file?.open()) ?? null
-      const map = record?.map ?? null
-      if (map !== null) await this.replicas.sweep(map)
-      if (record !== null) this.#id = record.node
-      // Before others learn its name: if they put replicas on it and it came back as another node, these would be lost.
-      else await this.#file?.write({ node: this.#id, map })
-      if (map !== null) {
-        this.#carryOut(map)
-        this.adopt(map)
-        this.#isStarting = true
-        this.replicas.restarted()
-        void this.replicas.loaded().then(() => {
-          this.#isStarting = false
-        })
-      }
-      this.#isLoaded = true
-      this.#save()
-      return true
-    } catch (error) {
-      this.#problems.report('this node holds no copies of the keyspace, and tries its disk again every second', error)
-      return false
+  // Start
+
+  load(): void {
+    this.#ctx.pipe(this.#identity.load(this.replicas, this.#ctx.log), '$loaded', '$notLoaded')
+  }
+
+  loaded(map: ShardMap | null): void {
+    if (this.#refusal !== null) return
+    this.#stored = map
+    this.#identity.standing = 'waiting'
+    if (map !== null) this.#bootstrap.rollout.firstMap(map)
+    this.tick()
+  }
+
+  notLoaded(error: Error): void {
+    if (error instanceof KeyspaceFolderError || error instanceof KeyspaceOptionsError) {
+      this.#refuse(error)
+      return
     }
+    this.#problems.report('this node holds no copies of the keyspace, and tries its disk again every second', error)
+    this.#ctx.after(RETRY_MS, '$load')
+  }
+
+  /** Starts the replicas of the folder once the cluster has no other keyspace, and stops them if it turns out to have one. */
+  #checkIdentity(): void {
+    const identity = this.#identity
+    if (identity.standing === 'loading' || identity.standing === 'refused') return
+    const hosts = this.#hosts
+    try {
+      if (!identity.isAdmitted(hosts)) {
+        const obstacle = identity.obstacle(hosts)
+        if (obstacle !== null && this.#isLate) this.#problems.report(obstacle)
+        return
+      }
+    } catch (error) {
+      this.#refuse(error as Refusal)
+      return
+    }
+    if (identity.standing === 'admitted') return
+    identity.standing = 'admitted'
+    if (this.#stored !== null) {
+      this.#carryOut(this.#stored)
+      this.adopt(this.#stored)
+      this.#stored = null
+      this.#isStarting = true
+      this.replicas.restarted()
+      void this.replicas.loaded().then(() => {
+        this.#isStarting = false
+      })
+    }
+    this.#save()
+  }
+
+  #refuse(refusal: Refusal): void {
+    if (this.#refusal !== null) return
+    this.#refusal = refusal
+    this.#identity.standing = 'refused'
+    this.#map = null
+    this.#saved = null
+    this.replicas.halt()
+    this.#listener.refuse(refusal)
+    this.#problems.report(REFUSED, refusal)
+  }
+
+  get #isAdmitted(): boolean {
+    return this.#identity.standing === 'admitted'
+  }
+
+  get #isLate(): boolean {
+    return this.#ctx.clock.now() - this.#startedMs > LATE_MS
   }
 
   async close(): Promise<void> {
-    await this.#file?.close()
+    await this.#identity.folder?.close()
   }
 
   // Status
 
   get #facts(): HostFacts {
     const { uid, name } = this.#system
-    const { holdsCopies, priority } = this.#options
+    const { holdsCopies, priority, disk, replicate } = this.#options
     return {
-      node: this.#id,
+      ...this.#identity.facts,
       uid,
       name,
-      holdsCopies: holdsCopies && this.#isLoaded,
+      holdsCopies: holdsCopies && this.#isAdmitted,
+      hasDisk: disk !== null,
+      copies: replicate.copies,
       priority,
-      isStarting: this.#isStarting,
+      isStarting: this.#isStarting || !this.#isAdmitted,
       isStopping: this.#shutdown !== null,
       behind: this.replicas.behind,
       problem: this.#problems.current,
@@ -256,16 +299,24 @@ class HostNode {
 
   status(): KeyspaceStatus {
     const present = new Map<string, PresentNode>(
-      this.#hosts.toReversed().map((host) => [host.node, { ...host, isDisconnected: !host.isConnected }]),
+      this.#hosts
+        // A node does not know its id before it has read its folder.
+        .filter(({ standing, problem }, i) => i === 0 || standing !== 'loading' || problem !== null)
+        .toReversed()
+        .map((host) => [host.node, { ...host, isDisconnected: !host.isConnected || host.standing === 'refused' }]),
     )
     const { pending, isDeferred } = this.#bootstrap.rollout
     const waitingFor = this.#isBootstrapped || isDeferred ? pending : []
-    const status = statusOf(this.#map, this.#options.replicate, present, this.#names, waitingFor)
-    return { ...status, moving: status.moving + this.replicas.leftBy(this.#map) }
+    const map = this.#map ?? this.#stored
+    const { neededCopies, copies } = this.#options.replicate
+    const replicate = { ...(neededCopies !== undefined && { neededCopies }), copies: map?.terms.copies ?? copies }
+    const status = statusOf(map, replicate, present, new Map(map?.names), waitingFor)
+    return { ...status, isReady: this.#isBootstrapped, moving: status.moving + this.replicas.leftBy(this.#map) }
   }
 
   get health(): HostHealth {
-    const isReady = this.#isLoaded && !this.#isStarting && (this.#isBootstrapped || this.#bootstrap.rollout.isDeferred)
+    const isWhole = this.#isAdmitted && !this.#isStarting && this.replicas.broken.length === 0
+    const isReady = isWhole && (this.#isBootstrapped || this.#bootstrap.rollout.isDeferred)
     return { isReady, problem: this.#problems.current }
   }
 
@@ -273,8 +324,6 @@ class HostNode {
 
   update(refs: readonly Ref<Host>[]): void {
     this.peers.update(refs)
-    const listed = new Set(this.status().nodes.map(({ id }) => id))
-    for (const node of this.#names.keys()) if (!listed.has(node)) this.#names.delete(node)
     this.peers.ask(versionOf(this.#map))
   }
 
@@ -286,23 +335,24 @@ class HostNode {
 
   meet(host: Met): void {
     this.peers.meet(host)
-    this.#names.set(host.node, host.name)
+    if (this.#identity.standing === 'waiting') this.#checkIdentity()
     if (host.map !== null) this.adopt(host.map)
   }
 
   /** Takes over a newer map, and tells the other hosts if this one leads. */
   adopt(map: ShardMap): void {
     const old = this.#map
-    if (!replaces(map, old)) {
-      if (map.id !== old?.id && map.shards.length > 0)
-        this.#problems.report(
-          `two keyspaces "${this.#options.name}" were founded apart, as when most nodes start with empty folders: stop the nodes that did, and start them with their real folders, or with empty ones after the others are up`,
-        )
+    const { standing } = this.#identity
+    if (standing === 'waiting' || standing === 'refused' || !replaces(map, old)) return
+    try {
+      this.#identity.accept(map)
+    } catch (error) {
+      this.#refuse(error as Refusal)
       return
     }
     if (old === null) this.#bootstrap.rollout.firstMap(map)
     this.#map = map
-    this.#follow(map)
+    this.#listener.follow(map)
     this.#save()
     if (this.replicas.leads(0)) this.peers.tell(map)
   }
@@ -310,16 +360,20 @@ class HostNode {
   /** Writes the map to the disk before the replicas follow it: a replica whose data is deleted must not start again. */
   #save(): void {
     const map = this.#map
-    if (map === null || map === this.#saved || !this.#isLoaded || this.#isSaving) return
-    if (!areSame(map.terms, this.#terms)) return
-    if (this.#file === null) return void this.#carryOut(map)
+    const { folder } = this.#identity
+    if (map === null || map === this.#saved || !this.#isAdmitted || this.#isSaving) return
+    if (folder === null) {
+      this.#carryOut(map)
+      return
+    }
     this.#isSaving = true
-    const written = this.#file.write({ node: this.#id, map }).then(() => map)
+    const written = folder.save(map).then(() => map)
     this.#ctx.pipe(written, '$saved', '$notSaved')
   }
 
   saved(map: ShardMap): void {
     this.#isSaving = false
+    if (!this.#isAdmitted) return
     this.#problems.recovered()
     this.#carryOut(map)
     this.#save()
@@ -333,7 +387,7 @@ class HostNode {
 
   #carryOut(map: ShardMap): void {
     this.#saved = map
-    this.replicas.follow(map, this.#id)
+    this.replicas.follow(map, this.#identity.node)
     this.#editor.connect(groupName(this.#options.name, map, 0))
   }
 
@@ -347,24 +401,29 @@ class HostNode {
 
   tick(): void {
     this.#stepShutdown()
+    this.#checkIdentity()
+    if (this.#refusal !== null) this.#problems.report(REFUSED, this.#refusal)
     const nowMs = this.#ctx.clock.now()
-    if (!this.#isBootstrapped || nowMs >= this.#retryAtMs) {
+    const isWaiting = !this.#isBootstrapped && this.#refusal === null
+    if (isWaiting || this.peers.isAnyDeciding || nowMs >= this.#retryAtMs) {
       this.#retryAtMs = nowMs + RETRY_MS
       this.peers.ask(versionOf(this.#map))
       this.#save()
       this.#replaceBroken()
     }
+    if (this.#identity.standing === 'loading' && this.#isLate && this.#problems.current === null)
+      this.#problems.record('this node is still reading its folder')
+    if (!this.#isAdmitted) return
     const hosts = this.#hosts
-    const overdue = this.#bootstrap.observe(hosts, this.#isBootstrapped)
+    const overdue = this.#bootstrap.observe(hosts, this.#map)
     if (overdue !== null) this.#problems.report(overdue)
-    if (!this.#isLoaded) return
-    if (this.#map !== null && this.#file === null && this.#bootstrap.isAbandoned(this.#map)) this.#forgetMap()
+    if (this.#map !== null && this.#bootstrap.isAbandoned(this.#map)) this.#forgetMap()
     const map = this.#map
     if (map !== null) {
       this.#controller.place(this.#situation(map, hosts), this.#bootstrap.isAccepted(map, hosts))
       return
     }
-    const first = this.#bootstrap.propose(hosts, this.#terms)
+    const first = this.#bootstrap.propose(hosts, termsOf(this.#options.partition, this.#options.replicate))
     if (first !== null) this.adopt(first)
   }
 
@@ -373,9 +432,9 @@ class HostNode {
     replicas.look()
     this.feeds.look()
     if (!this.#isStarting) void replicas.checkBehind(this.#system)
-    if (this.#map === null) return
+    if (this.#map === null || !this.#isAdmitted) return
     const loads = async (): Promise<readonly LedShard[]> => [
-      ...replicas.loads.map((load) => ({ ...load, leader: this.#id })),
+      ...replicas.loads.map((load) => ({ ...load, leader: this.#identity.node })),
       ...(await peers.loads()),
     ]
     this.#controller.balance(this.#situation(this.#map, this.#hosts), (shard) => replicas.leaderOf(shard), loads)
@@ -388,13 +447,20 @@ class HostNode {
   #forgetMap(): void {
     this.#map = null
     this.#saved = null
-    this.replicas.follow(null, this.#id)
+    this.replicas.follow(null, this.#identity.node)
   }
 
   /** Has replicas replaced that cannot continue: their storage is corrupt, say. */
   #replaceBroken(): void {
-    const isBroken = ({ number }: Group): boolean => this.replicas.broken.includes(number)
-    const replaced = (map: ShardMap): ShardMap => withLeaving(map, this.#id, isBroken)
+    const { broken } = this.replicas
+    if (broken.length === 0 || !this.#isAdmitted) return
+    const { node } = this.#identity
+    this.#problems.record(
+      `the replicas of groups ${broken.join(', ')} have stopped, and the log says why. Other nodes rebuild them if they have a majority; otherwise put the files back, or use "troupe restore"`,
+    )
+    const isBroken = ({ number, copies }: Group): boolean =>
+      broken.includes(number) && copies.some((copy) => copy.node !== node && !copy.isLeaving)
+    const replaced = (map: ShardMap): ShardMap => withLeaving(map, node, isBroken)
     if (this.#saved !== null && replaced(this.#saved) !== this.#saved) this.#editor.propose('rebuild', replaced)
   }
 
@@ -402,7 +468,8 @@ class HostNode {
 
   drain({ node, isDraining }: DrainRequest): Deferred<void> | Forwarded {
     const control = this.#editor.client
-    if (control === null) return this.#ctx.replyError(notBegun(this.#options.name))
+    if (control === null || this.#refusal !== null)
+      return this.#ctx.replyError(this.#refusal ?? notBegun(this.#options.name))
     const ids = this.status().nodes.map(({ id }) => id)
     if (!ids.includes(node))
       return this.#ctx.replyError(new InvalidOptionError('drain', 'node', `an id of status(): ${ids.join(', ')}`, node))
@@ -416,7 +483,7 @@ class HostNode {
   /** Answers when this node can stop. */
   leave(): Deferred<void> {
     const reply = this.#ctx.reply<void>()
-    this.#shutdown = new Shutdown(reply, this.peers, this.#editor, this.#file !== null)
+    this.#shutdown = new Shutdown(reply, this.peers, this.#editor, this.#options.disk !== null)
     this.#stepShutdown()
     return reply
   }

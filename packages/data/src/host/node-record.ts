@@ -1,12 +1,21 @@
 import { checksum, DataCodec, type Disk, type DiskLock, NewerFormatError } from '@troupe/core'
 import type { ShardMap } from '../control/shard-map.ts'
+import { KeyspaceFolderError } from '../errors.ts'
 
 /** The facts that a node needs when it starts again, before it has reached any other. */
 export interface NodeRecord {
-  /** Names the node for good. */
+  /** Names the node permanently. */
   readonly node: string
   /** Null until the node has one. */
   readonly map: ShardMap | null
+  /** Absent in records of the first release. */
+  readonly logs?: LogRange
+}
+
+/** Numbers of log files, 0 for none. The file `last` or a later one must exist. `first` was the oldest at that time. */
+export interface LogRange {
+  readonly first: number
+  readonly last: number
 }
 
 const FORMAT = 1
@@ -28,18 +37,22 @@ export class NodeRecordFile {
   /**
    * Locks the file until `close`, so that no second process takes the place of this node, and reads it.
    *
-   * @returns null if this node has never run
-   * @throws {FileInUseError | NewerFormatError | Error} if the file is damaged
+   * @throws {FileInUseError | NewerFormatError | KeyspaceFolderError}
    */
   async open(): Promise<NodeRecord | null> {
     this.#lock ??= (await this.#disk.lock?.(this.#name)) ?? null
+    return this.read()
+  }
+
+  /** @returns null if this node has never run */
+  async read(): Promise<NodeRecord | null> {
     if (!(await this.#disk.list()).includes(this.#name)) return null
     const file = await this.#disk.open(this.#name, { create: false })
     try {
       const bytes = await file.read(0, file.sizeBytes)
       const head = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
       if (bytes.length < HEAD_BYTES || head.getUint32(0) !== checksum(bytes))
-        throw new Error(`${this.#name} is damaged; delete the files of this node, and start it as a new one`)
+        throw new KeyspaceFolderError('incomplete', `the file ${this.#name} is corrupt`)
       const format = head.getUint32(4)
       if (format > FORMAT) throw new NewerFormatError(this.#name, format, FORMAT)
       return this.#codec.decode(bytes.subarray(HEAD_BYTES)) as NodeRecord

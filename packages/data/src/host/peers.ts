@@ -105,8 +105,19 @@ export class Peers {
     return (await Promise.all(this.known.map(ask))).flat()
   }
 
-  meet({ map: _, ...host }: Met): void {
-    if (this.#refs.some(({ id }) => id === host.ref.id)) this.#known.set(host.ref.id, host)
+  /** Whether a host is about to decide on its folder, which changes its facts. */
+  get isAnyDeciding(): boolean {
+    return this.known.some(
+      ({ standing, problem }) => (standing === 'loading' || standing === 'waiting') && problem === null,
+    )
+  }
+
+  meet({ map, ...host }: Met): void {
+    // A host of the first release does not name its keyspace. It sends its map unless the asker has that one.
+    const { keyspace = map?.shards.length === 0 ? null : (map?.id ?? null) } = host
+    const earlier = this.#known.get(host.ref.id)?.keyspace ?? null
+    if (this.#refs.some(({ id }) => id === host.ref.id))
+      this.#known.set(host.ref.id, { ...host, keyspace: keyspace ?? earlier })
   }
 
   tell(map: ShardMap): void {

@@ -69,6 +69,8 @@ export class Replicas {
   /** The files of removed copies, from the start of their hand-over until they are deleted. */
   readonly #handing = new Set<string>()
   #handOvers = 0
+  /** The files that the log had at the start. */
+  #stored: readonly string[] = []
 
   /** @param viewsOf the views of a group, kept beside the shard map @param changed called after changes of a shard */
   constructor(
@@ -213,11 +215,40 @@ export class Replicas {
     }
   }
 
-  /** Deletes what is left of copies that a map no longer has, because the node crashed before it did so. */
-  async sweep(map: ShardMap): Promise<void> {
+  /**
+   * Compares the log with a map.
+   *
+   * @returns the groups whose replica on this node has no log, and the logs of shards that the map does not account for
+   */
+  async inventory(
+    map: ShardMap,
+    node: string,
+  ): Promise<{ readonly absent: readonly number[]; readonly strangers: readonly string[] }> {
+    this.#stored = (await this.#log?.groups()) ?? []
+    const isAbsent = ({ number, copies }: Group): boolean =>
+      copies.some(
+        (copy) => copy.node === node && !copy.isJoining && !this.#stored.includes(fileOf(map, number, copy.id)),
+      )
+    const absent = groupsOf(map)
+      .filter(isAbsent)
+      .map(({ number }) => number)
+    // An abandoned proposal leaves the log of a control group, which has no rows.
+    return { absent, strangers: this.#stored.filter((file) => !isKnown(map, node, file) && !/^\w+-0-/.test(file)) }
+  }
+
+  /** After `inventory`: deletes the replicas that the map has removed, if the node crashed before it did so. */
+  async sweep(map: ShardMap, node: string): Promise<void> {
     const kept = filesOf(map)
-    for (const file of (await this.#log?.groups()) ?? [])
-      if (!kept.has(file) && !this.#handOver(map, file)) await this.#log?.drop(file)
+    for (const file of this.#stored)
+      if (!kept.has(file) && isKnown(map, node, file) && !this.#handOver(map, file)) await this.#log?.drop(file)
+  }
+
+  /** Stops all replicas, and keeps their data. */
+  halt(): void {
+    for (const { number, ref, state } of this.#running.values()) {
+      if (state === 'running') this.#ctx.stop(ref)
+      if (number !== 0) this.#options.lead(number, false)
+    }
   }
 
   /** Starts the `handOver` of the strategy for a removed copy. @returns whether `$ended` follows */
@@ -330,6 +361,12 @@ const SMOOTHING = 0.1
 /** The name of a copy on the disk of its node, short enough for every disk. */
 export function fileOf({ id: keyspace }: ShardMap, number: number, id: string): string {
   return `${hash32(keyspace).toString(36)}-${number}-${id}`
+}
+
+/** Whether the map, or an earlier one, has had the replica with that file on a node. */
+function isKnown(map: ShardMap, node: string, file: string): boolean {
+  const [, group, owner, number] = /^\w+-(\d+)-(.+)\.(\d+)$/.exec(file) ?? []
+  return owner === node && Number(number) <= map.lastNumber && file === fileOf(map, Number(group), `${owner}.${number}`)
 }
 
 function filesOf(map: ShardMap): ReadonlySet<string> {

@@ -43,6 +43,8 @@ export interface Replication {
   readonly copies: number
   /** Whether shards are never split or merged: that needs copies that apply all operations in one order. Default false. */
   readonly hasFixedShards?: boolean
+  /** Whether `copies` can never change, because its replicas decide by that number. Default false. */
+  readonly hasFixedCopies?: boolean
   /** The number of present copies with which a shard goes on. Default: a majority. */
   readonly neededCopies?: number
   /** An actor that holds one copy, and takes requests as well. */

@@ -45,6 +45,7 @@ export function voting<V = unknown>(options: VotingReplicationOptions<V>): Repli
 
 class Voting implements Replication {
   readonly name = 'voting'
+  readonly hasFixedCopies = true
   readonly guarantee: Guarantee
   readonly copies: number
   readonly #options: VotingOptions

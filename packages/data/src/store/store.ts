@@ -4,6 +4,7 @@ import type { BackupChunks, BackupSummary } from '../backup/format.ts'
 import { restore } from '../backup/restore.ts'
 import type { KeyspaceStatus, NodeStatus } from '../control/status.ts'
 import { mapChanged } from '../errors.ts'
+import { nodeWitness } from '../host/witness.ts'
 import { localData, type StoreOptions } from './local-data.ts'
 
 /** All keyspaces and entity types of a node together. The counts are sums, and a node is listed once. */
@@ -40,6 +41,7 @@ export function store(system: ActorSystem, options?: StoreOptions): Store {
     throw new InvalidOptionError('store', 'options', `given once${before}`, options)
   }
   data.defaults = { ...options }
+  system.extension(nodeWitness).add(options.disk ?? null)
   return new Store(system)
 }
 

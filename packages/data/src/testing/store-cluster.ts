@@ -21,12 +21,16 @@ export interface Program {
 
 /** Nodes with a store on virtual time, whose programs and files a test changes between their runs. */
 export class StoreCluster {
-  readonly world: World = new World({ seed: 1 })
+  readonly world: World
   /** The warnings and errors, each as `NODE: MESSAGE`. */
   readonly log: string[] = []
   readonly #programs = new Map<string, Program>()
   readonly #keyspaces = new Map<string, Keyspace<number>>()
   readonly #disks = new Map<string, Disk>()
+
+  constructor(seed = 1) {
+    this.world = new World({ seed })
+  }
 
   /** Starts nodes, and waits until all their replicas are in place. */
   static async start(names: string, program: Program = {}): Promise<StoreCluster> {

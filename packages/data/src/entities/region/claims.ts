@@ -55,6 +55,12 @@ export class Claims implements ShardListener {
     for (const number of this.#assigned) this.#claimSoon(number, 0)
   }
 
+  refused(error: Error): void {
+    this.#spans.clear()
+    this.endAll()
+    this.#region.router.refuse(error)
+  }
+
   /** A split or a merge ends a claim silently. In a quiet shard nothing else would notice, and its alarms would not come. */
   #checkSpans(shard: ClaimedShard): void {
     if (this.#checked.has(shard) || textOf(shard.spans) === textOf(this.#spans.get(shard.number) ?? [])) return
@@ -113,6 +119,7 @@ export class Claims implements ShardListener {
       fence,
       region: this.#region.router.self!,
       version: 2,
+      storage: this.storage,
       isBorrowed: this.#borrowed.has(number),
     }
   }
@@ -164,7 +171,8 @@ export class Claims implements ShardListener {
   }
 
   applyClaim(claim: Claim): void {
-    const { shard, fence, region, isBorrowed } = claim
+    const { shard, fence, region, isBorrowed, storage = this.storage } = claim
+    if (storage !== this.storage && this.storage !== '') return
     const own = this.claimed.get(shard)
     const isNew = fence > Math.max(own?.fence ?? 0, this.#newest.get(shard) ?? 0)
     if (isNew) this.#newest.set(shard, fence)

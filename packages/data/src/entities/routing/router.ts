@@ -51,6 +51,8 @@ export class Router {
   #layout: { readonly ranges: readonly Range[] } = { ranges: [] }
   readonly #pending = new PendingRequests()
   #lastNumber = 0
+  /** The reason why this node cannot use the storage. */
+  #refusal: Error | null = null
 
   constructor(types: EntityTypes, type: string) {
     this.types = types
@@ -109,6 +111,7 @@ export class Router {
     if (mode === TELL) this.tells.add(number, bytes)
     ask?.atEnd(() => this.#remove(pending))
     if (this.isStopped) this.#giveUp(pending, 'stopped')
+    else if (this.#refusal !== null) this.#giveUp(pending, 'unreachable')
     else if (route.claim !== null && route.retry === null) this.#send(route, route.claim, pending)
     else this.#wait(route)
   }
@@ -316,13 +319,20 @@ export class Router {
     this.#remove(pending)
     if (courier !== null) courier.ended(false)
     else if (ask === null) {
-      const why = reason === 'stopped' ? 'this node stops' : 'its shard is out of reach'
+      const why = reason === 'stopped' ? 'this node stops' : (this.#refusal?.message ?? 'its shard is out of reach')
       this.#deadLetter(key, name, payload, reason, isSent ? `${why}; it may have been handled` : why)
-    } else {
-      const cause = new SystemStoppedError(this.types.system.name, `wait for "${name}"`)
+    } else if (this.#refusal !== null && !isSent) ask.undelivered('unreachable', this.#refusal)
+    else {
+      const cause = this.#refusal ?? new SystemStoppedError(this.types.system.name, `wait for "${name}"`)
       if (isSent) ask.abandoned('stopped', cause)
       else ask.undelivered('stopped', cause)
     }
+  }
+
+  /** Ends all requests, now and later, because this node cannot use the storage. */
+  refuse(refusal: Error): void {
+    this.#refusal = refusal
+    for (const pending of this.#pending.values()) this.#giveUp(pending, 'unreachable')
   }
 
   /** Ends all requests. */

@@ -32,6 +32,7 @@ export class ReplicatedShards implements Shards {
   #ctx: Context<object> | null = null
   #listener: ShardListener | null = null
   #map: ShardMap | null = null
+  #refusal: Error | null = null
   readonly #led = new Set<number>()
   /** By shard: a client whose `read` asks the leader, and one whose `read` asks the replica on this node. */
   readonly #clients = new Map<number, readonly [leader: Ref<RowsClient>, nearest: Ref<RowsClient>]>()
@@ -48,6 +49,11 @@ export class ReplicatedShards implements Shards {
       {
         kind: 'entities',
         follow: (map) => this.#apply(map),
+        refuse: (refusal) => {
+          this.#map = null
+          this.#refusal = refusal
+          this.#listener?.refused(refusal)
+        },
         lead: (shard, isLeading) => {
           if (isLeading) this.#led.add(shard)
           else this.#led.delete(shard)
@@ -67,6 +73,7 @@ export class ReplicatedShards implements Shards {
 
   start(listener: ShardListener): void {
     this.#listener = listener
+    if (this.#refusal !== null) listener.refused(this.#refusal)
     if (this.#map !== null) this.#apply(this.#map)
     for (const shard of this.#led) listener.assigned(shard, true)
   }

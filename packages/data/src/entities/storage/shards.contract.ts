@@ -24,6 +24,10 @@ export class Notices implements ShardListener {
     else this.own.delete(shard)
   }
 
+  refused(error: Error): void {
+    throw error
+  }
+
   shardOf(key: string): number {
     return this.ranges[rangeAt(this, positionOf(key))]!.shard
   }

@@ -44,4 +44,6 @@ export interface ShardListener {
   layout(storage: string, shards: readonly number[], ranges: readonly Range[]): void
   /** This node is to claim a shard, or no longer is. A shard is assigned to one node most of the time; safety rests on fences. */
   assigned(shard: number, isAssigned: boolean): void
+  /** This node cannot use the storage until it is restarted. */
+  refused(error: Error): void
 }

@@ -1,0 +1,64 @@
+import type { ActorSystem } from '@troupe/core'
+import { type HostView, isMajority, liveMembers } from './hosts.ts'
+
+/*
+ * A keyspace is identified by the id of its map. A node that finds a map in its folder uses it only when the cluster has the same
+ * keyspace, or no other one:
+ *
+ * - While the cluster serves a keyspace, a node with another one is foreign, however many of these there are.
+ * - When all nodes start together, the keyspace of a majority is served. Without a majority, and with a rival, none is.
+ * - If two are served, because their nodes met late, the one on fewer nodes gives way, and with equal numbers the younger one.
+ */
+
+/** The wait for members that have not joined the keyspace. */
+const PATIENCE_MS = 2_000
+/** The wait for a cluster to form, and for disks that do not answer. */
+const ALONE_MS = 10_000
+
+/** Decides whether this node may use the keyspace that it has. */
+export class Admission {
+  readonly #system: ActorSystem
+  readonly #startedMs: number
+  /** The time since which this node is up and has seen the same rivals; null before it is up. */
+  #since: { readonly atMs: number; readonly rivals: number } | null = null
+
+  constructor(system: ActorSystem) {
+    this.#system = system
+    this.#startedMs = system.clock.now()
+  }
+
+  /** @param hosts this node first, which has a keyspace */
+  decide(hosts: readonly HostView[]): 'admitted' | 'waiting' | 'foreign' {
+    const { members, clock, uid } = this.#system
+    if (members.length === 0) return 'admitted'
+    const own = hosts[0]!
+    const allies = hosts.filter(({ keyspace }) => keyspace === own.keyspace)
+    const rivals = rivalsOf(hosts)
+    const isUp = members.some((member) => member.uid === uid && member.state !== 'joining')
+    if (isUp && this.#since?.rivals !== rivals.length) this.#since = { atMs: clock.now(), rivals: rivals.length }
+    const hasWaited = this.#since !== null && clock.now() - this.#since.atMs >= PATIENCE_MS
+    const [ours, theirs] = [allies.filter(isAdmitted), rivals.filter(isAdmitted)]
+    if (ours.length > theirs.length) return 'admitted'
+    if (theirs.length > 0) {
+      if (!hasWaited) return isAdmitted(own) ? 'admitted' : 'waiting'
+      const oldest = members.find((member) => [...ours, ...theirs].some((host) => host.uid === member.uid))
+      return ours.length === theirs.length && ours.some((host) => host.uid === oldest?.uid) ? 'admitted' : 'foreign'
+    }
+    if (isUp && isMajority(allies.length, members)) return 'admitted'
+    if (rivals.length > 0) return 'waiting'
+    const hasHeard = hasWaited || (isUp && hosts.length >= liveMembers(members).length)
+    const isDecided = hasHeard && hosts.every(({ standing }) => standing !== 'loading')
+    return isDecided || clock.now() - this.#startedMs >= ALONE_MS ? 'admitted' : 'waiting'
+  }
+}
+
+/** The hosts that have another keyspace than the first one, and have not given way. */
+export function rivalsOf([own, ...others]: readonly HostView[]): readonly HostView[] {
+  return others.filter(
+    ({ keyspace, standing }) => keyspace != null && keyspace !== own!.keyspace && standing !== 'refused',
+  )
+}
+
+function isAdmitted({ standing = 'admitted' }: HostView): boolean {
+  return standing === 'admitted'
+}

@@ -1,0 +1,144 @@
+import { type Disk, Serial } from '@troupe/core'
+import type { ShardMap } from '../control/shard-map.ts'
+import { KeyspaceFolderError } from '../errors.ts'
+import { type LogRange, type NodeRecord, NodeRecordFile } from './node-record.ts'
+
+const NO_LOGS: LogRange = { first: 0, last: 0 }
+
+/**
+ * The files of one keyspace on a disk: the record of the node, and the log of its replicas. Each proves that the other must exist.
+ *
+ * Invariants: the record has a map before the first log file exists, and it names a log file before a write to that file is durable.
+ */
+export class Folder {
+  /** The disk for the log. */
+  readonly logDisk: Disk
+  readonly #disk: Disk
+  readonly #keyspace: string
+  readonly #file: NodeRecordFile
+  /** Runs the calls of `#file` one after another. */
+  readonly #serial = new Serial()
+  /** Null until `open`, and after `close`. */
+  #record: NodeRecord | null = null
+  #found: LogRange = NO_LOGS
+
+  constructor(disk: Disk, keyspace: string) {
+    this.#disk = disk
+    this.#keyspace = keyspace
+    this.#file = new NodeRecordFile(disk, `keyspace-${keyspace}.node`)
+    this.logDisk = {
+      open: (name, options) => disk.open(name, options),
+      list: () => disk.list(),
+      rename: (from, to) => disk.rename(from, to),
+      remove: (name) => disk.remove(name),
+      // The log syncs the folder before it relies on a new file.
+      sync: () => this.#syncLogs(),
+      ...(disk.lock !== undefined && { lock: disk.lock.bind(disk) }),
+    }
+  }
+
+  /**
+   * Locks the folder until `close`, and reads the record. An empty folder gets one.
+   *
+   * @param node the name of this node if the folder is empty
+   * @throws {KeyspaceFolderError | FileInUseError | NewerFormatError}
+   */
+  open(node: string): Promise<NodeRecord> {
+    return this.#serial.run(async () => {
+      const stored = await this.#file.open()
+      const files = await this.#disk.list()
+      this.#found = this.#logsIn(files)
+      if (stored?.map == null && this.#dataIn(files) !== undefined)
+        throw this.#incomplete(
+          `has ${this.#dataIn(files)}, but not the file keyspace-${this.#keyspace}.node that belongs to it`,
+        )
+      const last = stored?.logs?.last ?? 0
+      if (this.#found.last < last) throw this.#incomplete(`lacks the file ${this.#logPrefix}${last}`)
+      const record = stored ?? { node, map: null, logs: NO_LOGS }
+      // Before others learn its name: if they put replicas on it and it came back as another node, these would be lost.
+      if (stored === null) await this.#file.write(record)
+      this.#record = record
+      return record
+    })
+  }
+
+  /**
+   * Judges replicas that the map of the record has on this node, and the log has not. A crash before their first write explains
+   * that only if no log file can have been lost.
+   *
+   * @param hasStrangers whether the log has replicas that the record does not know
+   * @throws {KeyspaceFolderError}
+   */
+  checkAbsent(groups: readonly number[], hasStrangers: boolean): void {
+    const { logs, map } = this.#record!
+    if (groups.length === 0 || map?.shards.length === 0) return
+    const what = `lacks the log of ${groups.map((group) => (group === 0 ? 'the shard map' : `shard ${group}`)).join(', ')}`
+    if (hasStrangers) throw this.#incomplete(`${what}, and has logs that keyspace-${this.#keyspace}.node does not name`)
+    const isCut = logs === undefined ? this.#found.last === 0 : this.#found.first > Math.max(1, logs.first)
+    if (isCut) throw this.#incomplete(`${what}: files ${this.#logPrefix}N are missing`)
+  }
+
+  save(map: ShardMap): Promise<void> {
+    return this.#update(async (record) => {
+      const { first } = this.#logsIn(await this.#disk.list())
+      return { ...record, map, logs: { first, last: record.logs?.last ?? 0 } }
+    })
+  }
+
+  async #syncLogs(): Promise<void> {
+    const logs = this.#logsIn(await this.#disk.list())
+    await this.#disk.sync()
+    await this.#update((record) => (logs.last > (record.logs?.last ?? 0) ? { ...record, logs } : record))
+  }
+
+  #update(change: (record: NodeRecord) => NodeRecord | Promise<NodeRecord>): Promise<void> {
+    return this.#serial.run(async () => {
+      if (this.#record === null) return
+      const record = await change(this.#record)
+      if (record !== this.#record) await this.#file.write(record)
+      this.#record = record
+    })
+  }
+
+  /**
+   * Looks for the keyspace without opening the folder.
+   *
+   * @param except the id of a map that does not count
+   * @returns the name of a file that shows that the keyspace exists or was proposed; null if there is none
+   */
+  async evidence(except?: string): Promise<string | null> {
+    const file = this.#dataIn(await this.#disk.list())
+    if (file !== undefined) return file
+    const map = (await this.#file.read())?.map ?? null
+    return map === null || map.id === except ? null : `keyspace-${this.#keyspace}.node`
+  }
+
+  close(): Promise<void> {
+    return this.#serial.run(() => {
+      this.#record = null
+      return this.#file.close()
+    })
+  }
+
+  get #logPrefix(): string {
+    return `keyspace-${this.#keyspace}.groups.`
+  }
+
+  #logsIn(files: readonly string[]): LogRange {
+    const prefix = this.#logPrefix
+    const numbers = files.filter((file) => file.startsWith(prefix)).map((file) => Number(file.slice(prefix.length)))
+    const sorted = numbers.filter(Number.isSafeInteger).sort((a, b) => a - b)
+    return { first: sorted[0] ?? 0, last: sorted.at(-1) ?? 0 }
+  }
+
+  /** One of the log or snapshot files. */
+  #dataIn(files: readonly string[]): string | undefined {
+    return files.find(
+      (file) => file.startsWith(`keyspace-${this.#keyspace}.`) && /\.(groups|snapshot)\.\d+$/.test(file),
+    )
+  }
+
+  #incomplete(what: string): KeyspaceFolderError {
+    return new KeyspaceFolderError('incomplete', `the folder of the keyspace "${this.#keyspace}" ${what}`)
+  }
+}

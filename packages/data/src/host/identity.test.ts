@@ -1,0 +1,198 @@
+import { AskError, type Disk, protocol } from '@troupe/core'
+import test from 'ava'
+import { byRange, entities, entity, KeyspaceFolderError, KeyspaceOptionsError } from '../index.ts'
+import { type Program, StoreCluster } from '../testing/store-cluster.ts'
+
+const ALONE: Program = { minMembers: 1, seeds: [] }
+type Files = ReadonlyMap<string, Uint8Array>
+
+async function filesOf(disk: Disk): Promise<Files> {
+  const files = new Map<string, Uint8Array>()
+  for (const name of await disk.list()) {
+    const file = await disk.open(name)
+    files.set(name, await file.read(0, file.sizeBytes))
+    await file.close()
+  }
+  return files
+}
+
+/** Stops a node, and lets `change` replace its files. @returns the files before that */
+async function changeFiles(
+  cluster: StoreCluster,
+  node: string,
+  change: (files: Files) => Files = (same) => same,
+): Promise<Files> {
+  const disk = cluster.disk(node)
+  const replace = async (): Promise<Files> => {
+    await cluster.system(node).stop()
+    const files = await filesOf(disk)
+    for (const name of files.keys()) await disk.remove(name)
+    for (const [name, bytes] of change(files)) {
+      const file = await disk.open(name)
+      await file.append(bytes)
+      await file.sync()
+      await file.close()
+    }
+    await disk.sync()
+    return files
+  }
+  const files = await cluster.during(replace())
+  cluster.world.crash(node)
+  return files
+}
+
+const without =
+  (pattern: RegExp) =>
+  (files: Files): Files =>
+    new Map([...files].filter(([name]) => !pattern.test(name)))
+
+/** The folder of a cluster of one node, with 7 rows. */
+async function staging(): Promise<Files> {
+  const cluster = new StoreCluster(2)
+  await cluster.start('s', ALONE)
+  await cluster.fill('s', 7)
+  return changeFiles(cluster, 's')
+}
+
+for (const [what, change, message] of [
+  ['the record of the node', without(/\.node$/), /but not the file keyspace-rows\.node/],
+  ['its log files', without(/\.groups\./), /lacks the file keyspace-rows\.groups\.1/],
+  [
+    'the end of its record',
+    (files: Files) =>
+      new Map([...files].map(([name, bytes]) => [name, name.endsWith('.node') ? bytes.slice(0, -1) : bytes])),
+    /keyspace-rows\.node is corrupt/,
+  ],
+] as const)
+  test(`a folder without ${what} does not serve, stays as it is, and serves when that is back`, async (t) => {
+    const cluster = await StoreCluster.start('a')
+    await cluster.fill('a', 30)
+    const whole = await changeFiles(cluster, 'a', change)
+    await cluster.start('a', ALONE)
+    await t.throwsAsync(cluster.count('a'), { instanceOf: KeyspaceFolderError, message })
+    await cluster.world.advance(30_000)
+    const { isReady, problem } = await cluster.health('a')
+    t.false(isReady)
+    t.regex(problem ?? '', /troupe remove/)
+    t.is(cluster.log.length, 1)
+    t.deepEqual(await changeFiles(cluster, 'a', () => whole), change(whole))
+    await cluster.start('a', ALONE)
+    t.is(await cluster.count('a'), 30)
+  })
+
+test('the record of another cluster beside the logs deletes none of them', async (t) => {
+  const record = without(/\.groups\./)(await staging())
+  const cluster = await StoreCluster.start('a')
+  await cluster.fill('a', 30)
+  const whole = await changeFiles(cluster, 'a', (files) => new Map([...files, ...record]))
+  await cluster.start('a', ALONE)
+  await t.throwsAsync(cluster.count('a'), { instanceOf: KeyspaceFolderError, message: /does not name/ })
+  await changeFiles(cluster, 'a', (files) => new Map([...files, ...without(/\.groups\./)(whole)]))
+  await cluster.start('a', ALONE)
+  t.is(await cluster.count('a'), 30)
+})
+
+test('a node with the folder of another cluster refuses, whether it joins later or starts first', async (t) => {
+  const foreign = await staging()
+  const cluster = await StoreCluster.start('abcd')
+  await cluster.fill('a', 30)
+  await changeFiles(cluster, 'd', () => foreign)
+  for (const isFirst of [false, true]) {
+    if (isFirst) await cluster.stop('abcd')
+    await cluster.start('d')
+    if (isFirst) await cluster.start('abc')
+    await t.throwsAsync(cluster.count('d'), { instanceOf: KeyspaceFolderError, message: /created apart/ })
+    t.false((await cluster.health('d')).isReady)
+    t.is(await cluster.count('a'), 30)
+  }
+})
+
+test('an entity on a node with an incomplete folder fails with the cause', async (t) => {
+  const cluster = await StoreCluster.start('a', { keyspaces: {} })
+  const counter = entity(protocol<{ add: () => number }>('counter'), (ctx) => {
+    const state = ctx.state({ count: 0 })
+    return { add: () => ++state.count }
+  })
+  const add = () =>
+    cluster.during(entities(cluster.system('a'), counter).get('k').ask('add', undefined, { timeoutMs: 30_000 }))
+  t.is(await add(), 1)
+  await changeFiles(cluster, 'a', without(/\.node$/))
+  await cluster.start('a', { ...ALONE, keyspaces: {} })
+  const error = await t.throwsAsync(add(), { instanceOf: AskError })
+  t.is(error.outcome, 'not-sent')
+  t.regex(error.message, /but not the file keyspace-counter\.node/)
+})
+
+test('a node that is restarted with another partition runs no replica, and is not ready', async (t) => {
+  const cluster = await StoreCluster.start('abc')
+  await cluster.restart('c', { keyspaces: { rows: { partition: byRange() } } })
+  await cluster.fill('a', 30)
+  await t.throwsAsync(cluster.count('c'), { instanceOf: KeyspaceOptionsError })
+  t.false((await cluster.health('c')).isReady)
+  t.deepEqual(
+    cluster
+      .system('c')
+      .inspect({ below: '/user/keyspace-host-rows' })
+      .actors.filter(({ path }) => path.includes('/copy-')),
+    [],
+  )
+  await cluster.world.advance(2_000)
+  t.true((await cluster.during(cluster.store('a').status())).missing > 0)
+})
+
+for (const what of ['reads its disk', 'joins the keyspace'])
+  test(`two new nodes do not bootstrap while the node with the data ${what}`, async (t) => {
+    const cluster = await StoreCluster.start('a')
+    await cluster.fill('a', 30)
+    await cluster.stop('a')
+    const slow = (disk: Disk): Disk => {
+      const isThere = new Promise<void>((resolve) => void cluster.system('a').after(40_000, resolve))
+      return new Proxy(disk, {
+        get:
+          (_, call: 'list') =>
+          (...all: []) =>
+            isThere.then(() => disk[call](...all)),
+      })
+    }
+    await cluster.start('a', what === 'reads its disk' ? { lateMs: 1, disk: slow } : { lateMs: 15_000 })
+    await cluster.start('bc')
+    t.is(await cluster.count('b'), 30)
+  })
+
+test('new nodes do not bootstrap a keyspace whose files a member has without using them', async (t) => {
+  const cluster = await StoreCluster.start('a')
+  await cluster.fill('a', 30)
+  await cluster.restart('a', { keyspaces: {} })
+  await cluster.start('bc')
+  await cluster.world.advance(90_000)
+  t.regex((await cluster.health('b')).problem ?? '', /because a has the file keyspace-rows\.groups\.1/)
+  await cluster.restart('a')
+  t.is(await cluster.count('b'), 30)
+})
+
+test('a keyspace that one updated node has bootstrapped is not bootstrapped again while that node is away', async (t) => {
+  const cluster = await StoreCluster.start('abc', { keyspaces: {} })
+  await cluster.restart('a')
+  await cluster.fill('a', 30)
+  await cluster.stop('a')
+  for (const node of 'bc') await cluster.restart(node)
+  await t.throwsAsync(cluster.count('b'), { message: /has not begun/ })
+  await cluster.start('a')
+  t.is(await cluster.count('b'), 30)
+})
+
+test('a rolling update changes the number of replicas once all nodes ask for it', async (t) => {
+  const cluster = await StoreCluster.start('abc')
+  await cluster.fill('a', 30)
+  const replicas: number[] = []
+  for (const copies of [2, 3])
+    for (const node of 'abc') {
+      await cluster.restart(node, { copies })
+      await cluster.settle()
+      t.is(await cluster.count(node), 30)
+      await cluster.settle()
+      const { nodes } = await cluster.during(cluster.store('a').status())
+      replicas.push(nodes.reduce((sum, { copies }) => sum + copies, 0))
+    }
+  t.deepEqual(replicas, [3, 3, 2, 2, 2, 3])
+})

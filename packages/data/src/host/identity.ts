@@ -1,0 +1,126 @@
+import type { ActorSystem, Logger } from '@troupe/core'
+import { RaftStorageDamagedError } from '@troupe/strategies/consensus'
+import { Admission, rivalsOf } from '../control/admission.ts'
+import type { HostFacts, HostView, Standing } from '../control/hosts.ts'
+import { areCompatible, type ShardMap, termsOf } from '../control/shard-map.ts'
+import { KeyspaceFolderError, KeyspaceOptionsError } from '../errors.ts'
+import { Folder } from './folder.ts'
+import type { Replicas, ReplicasOptions } from './replicas.ts'
+import { nodeWitness } from './witness.ts'
+
+/** The reason why a node takes no part in a keyspace until it is restarted. */
+export type Refusal = KeyspaceFolderError | KeyspaceOptionsError
+
+/** Stands for the id of a keyspace whose files are there without a usable record. */
+const UNKNOWN = '?'
+
+/** Establishes which node and which keyspace the folder of this node belongs to, and whether they fit the program and the cluster. */
+export class Identity {
+  /** Null without a disk. */
+  readonly folder: Folder | null
+  /** Names this node: permanently with a disk, otherwise for this run, because a restart loses its replicas. */
+  node: string
+  standing: Standing = 'loading'
+  readonly #system: ActorSystem
+  readonly #options: ReplicasOptions
+  #admission: Admission | null = null
+  /** The id of the keyspace that has shards in the folder, or in the map in use. */
+  #keyspace: string | null = null
+  #elsewhere: string | null = null
+
+  constructor(system: ActorSystem, options: ReplicasOptions) {
+    this.#system = system
+    this.#options = options
+    this.node = system.uid
+    this.folder = options.disk === null ? null : new Folder(options.disk, options.name)
+  }
+
+  get facts(): Pick<HostFacts, 'node' | 'standing' | 'keyspace' | 'elsewhere'> {
+    return { node: this.node, standing: this.standing, keyspace: this.#keyspace, elsewhere: this.#elsewhere }
+  }
+
+  /**
+   * Reads and checks the folder. Call it again after an error that is no refusal.
+   *
+   * @returns the map in the folder; null if it has none
+   * @throws {Refusal | Error}
+   */
+  async load(replicas: Replicas, log: Logger): Promise<ShardMap | null> {
+    const { folder } = this
+    const { name, disk } = this.#options
+    if (folder === null || disk === null) return null
+    try {
+      const { node, map } = await folder.open(this.node)
+      this.node = node
+      if (map === null) {
+        this.#elsewhere = await this.#system.extension(nodeWitness).find(name, { disk })
+        return null
+      }
+      this.accept(map)
+      const { absent, strangers } = await replicas.inventory(map, node)
+      folder.checkAbsent(absent, strangers.length > 0)
+      if (strangers.length > 0)
+        log.warn(
+          `keyspace "${name}" keeps logs that keyspace-${name}.node does not name, and does not use them: ${strangers.join(', ')}`,
+        )
+      await replicas.sweep(map, node)
+      return map
+    } catch (error) {
+      const isCorrupt = error instanceof RaftStorageDamagedError
+      if (isCorrupt || error instanceof KeyspaceFolderError) this.#keyspace ??= UNKNOWN
+      if (!isCorrupt) throw error
+      throw new KeyspaceFolderError(
+        'incomplete',
+        `the file ${error.file} of the keyspace "${name}" is missing or corrupt`,
+        error,
+      )
+    }
+  }
+
+  /** Call it for each map that this node is to use. @throws {Refusal} */
+  accept(map: ShardMap): void {
+    const { name, partition, replicate } = this.#options
+    if (map.shards.length > 0) {
+      // The folder was read after the map of the cluster had arrived.
+      if (this.#keyspace !== null && this.#keyspace !== map.id) throw this.#foreign('the other nodes')
+      this.#keyspace = map.id
+    }
+    const terms = termsOf(partition, replicate)
+    if (!areCompatible(map.terms, terms, replicate)) throw new KeyspaceOptionsError(name, terms, map.terms)
+  }
+
+  /**
+   * Compares the keyspace of this node with that of the others. Call it after `load`, whenever the hosts may have changed.
+   *
+   * @returns whether this node may use its keyspace
+   * @throws {KeyspaceFolderError} if the cluster has another one
+   */
+  isAdmitted(hosts: readonly HostView[]): boolean {
+    if (this.#keyspace === null) return true
+    this.#admission ??= new Admission(this.#system)
+    const decision = this.#admission.decide(hosts)
+    if (decision === 'foreign') throw this.#foreign(namesOf(rivalsOf(hosts)))
+    return decision === 'admitted'
+  }
+
+  /** The reason why a node that is not admitted keeps waiting; null while it only waits for the others to start. */
+  obstacle(hosts: readonly HostView[]): string | null {
+    const rivals = rivalsOf(hosts)
+    return rivals.length === 0 ? null : this.#foreign(namesOf(rivals)).message
+  }
+
+  #foreign(others: string): KeyspaceFolderError {
+    const { name } = this.#options
+    return new KeyspaceFolderError(
+      'foreign',
+      `the keyspace "${name}" of this node was created apart from that of ${others}`,
+    )
+  }
+}
+
+function namesOf(hosts: readonly HostView[]): string {
+  return hosts
+    .map(({ name }) => name)
+    .sort()
+    .join(', ')
+}

@@ -1,0 +1,126 @@
+import {
+  type ActorSystem,
+  actor,
+  alwaysResume,
+  type Disk,
+  type Extension,
+  extension,
+  type Protocol,
+  protocol,
+  Serial,
+} from '@troupe/core'
+import { hasEnded } from '../control/hosts.ts'
+import type { ShardMap } from '../control/shard-map.ts'
+import { Folder } from './folder.ts'
+
+/** Answers for a node about the keyspaces that its program has not joined, so that other nodes can bootstrap them safely. */
+export interface Witness {
+  /** Null while the program may still be joining its keyspaces, and once it has joined this one. */
+  testify: (request: WitnessRequest) => Testimony | null
+}
+
+export interface WitnessRequest {
+  readonly keyspace: string
+  /** The proposed map; null before the proposal. */
+  readonly map: ShardMap | null
+  /** Whether the witness is to promise that it accepts no other map, as a node that has the keyspace would. */
+  readonly isPromise: boolean
+  /** Whether the keyspace is on disks. Otherwise a promise ends with the run that has proposed the map. */
+  readonly isDurable: boolean
+}
+
+export interface Testimony {
+  /** The run of the witness's system. */
+  readonly uid: string
+  /** A sign that the keyspace exists or was proposed with another map; null if this node has none. */
+  readonly objection: string | null
+}
+
+export const Witness: Protocol<Witness> = /* @__PURE__ */ protocol<Witness>('troupe/store-witness')
+
+/** A program has joined all its keyspaces when it has joined none for this time. */
+const JOINING_MS = 2_000
+const RIVAL = 'promised another proposal'
+
+/** Knows the folders of a node, and answers for the keyspaces that the node has not joined. */
+export class NodeWitness {
+  readonly #system: ActorSystem
+  /** That of the store first. */
+  readonly #disks = new Set<Disk>()
+  readonly #joined = new Set<string>()
+  /** The ids of the maps that this node has promised, by keyspace, unless the promise is on a disk. */
+  readonly #promised = new Map<string, string>()
+  readonly #serial = new Serial()
+  #joinedMs = 0
+
+  constructor(system: ActorSystem) {
+    this.#system = system
+    if (system.members.length === 0) return
+    const behaviour = actor(Witness, (ctx) => {
+      ctx.register(Witness)
+      return {
+        testify: (request) => {
+          if (this.#joined.has(request.keyspace) || ctx.clock.now() - this.#joinedMs < JOINING_MS) return null
+          const reply = ctx.reply<Testimony>()
+          void this.#serial
+            .run(() => this.#objectionTo(request))
+            .catch((error: Error) => `a folder that cannot be used (${error.message})`)
+            .then((objection) => reply.resolve({ uid: system.uid, objection }))
+          return reply
+        },
+      }
+    })
+    system.spawn(behaviour, { name: 'troupe-store-witness', supervise: alwaysResume })
+  }
+
+  /** Call it for the store of the node, and for each keyspace that the node joins. */
+  add(disk: Disk | null, keyspace?: string): void {
+    this.#joinedMs = this.#system.clock.now()
+    if (disk !== null) this.#disks.add(disk)
+    if (keyspace !== undefined) this.#joined.add(keyspace)
+  }
+
+  /**
+   * Looks for a sign that a keyspace exists or was proposed.
+   *
+   * @param except a disk and the id of a map that do not count
+   * @returns a description of the file; null if no disk has one
+   */
+  async find(
+    keyspace: string,
+    except: { readonly disk?: Disk; readonly id?: string | undefined },
+  ): Promise<string | null> {
+    for (const disk of this.#disks) {
+      const file = disk === except.disk ? null : await new Folder(disk, keyspace).evidence(except.id)
+      if (file !== null) return `the file ${file}`
+    }
+    return null
+  }
+
+  async #objectionTo({ keyspace, map, isPromise, isDurable }: WitnessRequest): Promise<string | null> {
+    const earlier = this.#promised.get(keyspace)
+    if (earlier !== undefined && earlier !== map?.id && (isDurable || !hasEnded(earlier, this.#system))) return RIVAL
+    const file = isDurable ? await this.find(keyspace, { id: map?.id }) : null
+    if (file !== null || map === null || !isPromise) return file
+    const [disk] = this.#disks
+    if (isDurable && disk !== undefined) return this.#promise(new Folder(disk, keyspace), map)
+    this.#promised.set(keyspace, map.id)
+    return null
+  }
+
+  /** Saves the map as a host would. The node finds it there when an update gives it the keyspace. @returns an objection */
+  async #promise(folder: Folder, map: ShardMap): Promise<string | null> {
+    try {
+      const record = await folder.open(this.#system.uid)
+      if (record.map === null) await folder.save(map)
+      return record.map === null || record.map.id === map.id ? null : RIVAL
+    } finally {
+      await folder.close()
+    }
+  }
+}
+
+export const nodeWitness: Extension<NodeWitness> = /* @__PURE__ */ extension(
+  'store-witness',
+  (system) => new NodeWitness(system),
+)
