@@ -1,7 +1,10 @@
+import { SeededRandom } from '@troupe/core'
 import { assertNoViolations, explore, type Scenario } from '@troupe/testkit'
 import test, { type ExecutionContext } from 'ava'
 import { constantName } from '../packages/cli/src/simulation/scenario-file.ts'
 import { slowTest, times } from '../scripts/slow-suite.ts'
+import { drawProgram } from './entity-programs/generator.ts'
+import { ADDED, MEMBERS, partsOf } from './entity-programs/program.ts'
 import { scenarioNames } from './scenario-files.ts'
 
 /**
@@ -91,6 +94,16 @@ for (const name of scenarioNames()) {
   if (laws.some(([, scenario]) => scenario === name)) continue
   slowTest(`the scenario ${name} has no violation`, (t) => passes(t, name, name, times(0, 4)))
 }
+
+test('generated programs use each member of ctx, hanging handlers, the page and a new type', (t) => {
+  const parts = Array.from({ length: 300 }, (_, seed) => partsOf(drawProgram(new SeededRandom(seed), 3))).flat()
+  const drawn = new Set(parts.flatMap(({ op, node, to }) => [op, node, to]))
+
+  t.deepEqual(
+    [...Object.values(MEMBERS), 'hang', 'page', ADDED].filter((each) => !drawn.has(each)),
+    [],
+  )
+})
 
 /**
  * @param from names the seeds, as `npm run sim -- NAME --from` does

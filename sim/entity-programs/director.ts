@@ -1,12 +1,15 @@
 import { type ActorSystem, actor } from '@troupe/core'
-import { type Entities, type EntityRef, entities } from '@troupe/data'
+import type { ClientSystem } from '@troupe/core/client'
+import { type Entities, entities, entitiesOf } from '@troupe/data'
+import { entities as clientEntities, type FollowedRef } from '@troupe/data/client'
 import type { SimulatedCluster, SimulatedNode, World } from '@troupe/testkit'
 import { join } from '../checks/members.ts'
 import { type Interpreted, interpreter, type Payload, PROTOCOLS, withPayload } from './interpreter.ts'
-import { type Follower, type Journal, journalOf, type Turn } from './journal.ts'
+import { type Answer, type Follower, type Journal, journalOf, type Turn } from './journal.ts'
 import { judge } from './judge.ts'
 import type { Complaint } from './model.ts'
-import { FAULTS, has, keysOf, keysOfPart, type Part, type Program, SPLIT_BYTES, settingOf } from './program.ts'
+import { Plain } from './neighbours.ts'
+import { ADDED, FAULTS, has, keysOf, keysOfPart, type Part, type Program, SPLIT_BYTES, settingOf } from './program.ts'
 
 /** Long enough for all faults of a program, in ms. */
 const PATIENT_MS = 30_000
@@ -20,7 +23,7 @@ const joinedOf = (): Map<SimulatedNode, ReadonlyMap<string, Entities<Interpreted
 
 /** Starts a node. At its first start the program is not drawn yet. */
 export async function startNode(node: SimulatedNode): Promise<void> {
-  await join(node, { foundAfterMs: 100 })
+  await join(node, { foundAfterMs: 100 }, { expose: Object.values(PROTOCOLS).map(entitiesOf) })
   joinEntities(node)
 }
 
@@ -31,11 +34,12 @@ function joinEntities(node: SimulatedNode): void {
   const receiver = actor(PROTOCOLS.cell!, () => ({ run: ({ id }: Payload) => messages[id]!.received++ }) as never)
   const [plain, stopped] = [system.spawn(receiver), system.spawn(receiver)]
   void system.stop(stopped)
+  system.register(Plain, plain)
   system.events.subscribe((event) => {
     const message = event.type === 'dead-letter' ? messages[(event.payload as Payload | undefined)?.id ?? -1] : null
     if (message) message.isDeadLetter = true
   })
-  const surroundings = { name: node.name, journal, version: Number(node.version), plain, stopped }
+  const surroundings = { system, journal, version: Number(node.version), plain, stopped }
   const options = {
     shards: settingOf(program, 'shards') ?? 1,
     idleMs: settingOf(program, 'idleMs') ?? 3_600_000,
@@ -43,17 +47,14 @@ function joinEntities(node: SimulatedNode): void {
     ...(has(program, 'split') && { maxShardBytes: SPLIT_BYTES }),
     ...(program.some((line) => line.op !== 'split' && has([line], ...FAULTS)) && { disk: node.disk }),
   }
-  const types = [...new Set(keysOf(program).map(typeOf))]
+  const types = [...new Set(keysOf(program).map(typeOf))].filter((type) => hasType(node, type))
   const joined = types.map((type) => [type, entities(system, interpreter(type, surroundings), options)] as const)
   node.outside(joinedOf).set(node, new Map(joined))
 }
 
 const typeOf = (key: string): string => key.split('/')[0]!
 
-function refOf(node: SimulatedNode, key: string): EntityRef<Interpreted> {
-  const all = node.outside(joinedOf).get(node)!.get(typeOf(key))!
-  return all.get(key.slice(key.indexOf('/') + 1))
-}
+const hasType = (node: SimulatedNode, type: string): boolean => type !== typeOf(ADDED) || node.version !== '1'
 
 /** Runs the lines of a program on a cluster, and has the run judged. */
 export class Director {
@@ -65,6 +66,7 @@ export class Director {
   readonly #senders = new Set<ActorSystem>()
   /** Nodes that a fault affects now. */
   readonly #faulty = new Set<string>()
+  #page: ClientSystem | null = null
 
   constructor(cluster: SimulatedCluster, program: Program) {
     this.#cluster = cluster
@@ -79,9 +81,11 @@ export class Director {
     const { program } = this.#journal
     for (const node of this.#cluster.nodes.values()) joinEntities(node)
     for (const type of new Set(keysOf(program).map(typeOf))) {
-      const ref = refOf(this.#anyNode(), `${type}/first`)
+      if (!hasType(this.#anyNode(), type)) continue
+      const ref = this.#refOf(this.#anyNode(), `${type}/first`)
       await this.#cluster.operation('start', { key: type }, () => ref.ask('view', undefined, { timeoutMs: PATIENT_MS }))
     }
+    if (program.some(({ node }) => node === 'page')) await this.#openPage()
     const running: Promise<void>[] = []
     for (const line of program) {
       if (line.op === 'wait') await this.#world.sleep(line.n!)
@@ -90,8 +94,19 @@ export class Director {
       else if (line.to !== undefined) this.#call(line, line.to)
     }
     await Promise.all(running)
+    if (has(program, 'complete update'))
+      for (const node of this.#names.keys()) {
+        await this.#world.sleep(1_000)
+        await this.#fault({ op: 'update', node, n: 50 })
+      }
     this.#journal.healedMs = this.#world.nowMs
     return this.#finish()
+  }
+
+  async #openPage(): Promise<void> {
+    this.#world.add('page', async (node) => (this.#page = await node.createClient({ seeds: node.others })), true)
+    await this.#world.boot('page')
+    this.#journal.page = this.#page!.uid
   }
 
   /** Waits for outstanding work, then reads all entities. An earlier read would wake them, and so hide lost work. */
@@ -107,11 +122,13 @@ export class Director {
       if (certain.length > 0) return certain
       const last = turns.findLast(isWork)
       if (complaints.length > 0) {
-        if (this.#world.nowMs > Math.max(healedMs, last?.atMs ?? 0) + SILENCE_MS) return complaints
+        const firstRead = messages.find(({ part }) => part === LAST_READ)
+        if (this.#world.nowMs > Math.max(healedMs, last?.atMs ?? 0, firstRead?.atMs ?? 0) + SILENCE_MS)
+          return complaints
       } else if (running.length === this.#names.length) {
         const reads = messages.filter(({ part, outcome }) => part === LAST_READ && outcome?.kind === 'answer')
         const read = reads.filter(({ outcome }) => outcome!.turn!.id > (last?.id ?? -1)).map(({ to }) => to)
-        const unread = keys.filter((key) => !read.includes(key))
+        const unread = keys.filter((key) => !read.includes(key) && this.#callerOf(LAST_READ, key) !== undefined)
         if (unread.length === 0) return []
         for (const key of unread) this.#call(LAST_READ, key)
       }
@@ -123,21 +140,36 @@ export class Director {
   }
 
   #nameOf({ node, to = '' }: Part): string {
-    return this.#names[(node ?? -1) % this.#names.length] ?? this.#journal.owners.get(to) ?? this.#names[0]!
+    if (typeof node === 'number') return this.#names[node % this.#names.length]!
+    return this.#journal.owners.get(to) ?? this.#names[0]!
+  }
+
+  /** The node of a line, or else one that has the type. */
+  #callerOf(line: Part, key: string): SimulatedNode | undefined {
+    const { nodes } = this.#cluster
+    const candidates = [nodes.get(this.#nameOf(line)), ...(key === ADDED ? nodes.values() : [])]
+    return candidates.find((node) => node && hasType(node, typeOf(key)) && !this.#journal.ended.has(node.system.uid))
+  }
+
+  #refOf(caller: SimulatedNode | 'page', key: string): FollowedRef<Interpreted> {
+    const [type = '', name = ''] = key.split('/')
+    if (caller === 'page') return clientEntities(this.#page!, PROTOCOLS[type]!).get(name)
+    return caller.outside(joinedOf).get(caller)!.get(type)!.get(name)
   }
 
   #call(line: Part, key: string): void {
-    const node = this.#cluster.nodes.get(this.#nameOf(line))
-    if (node === undefined || this.#journal.ended.has(node.system.uid)) return
+    const node = this.#callerOf(line, key)
+    if (node === undefined) return
     const journal = this.#journal
-    const { system } = node
+    const isPage = line.node === 'page'
+    const system = isPage ? this.#page! : node.system
     const { op, n = 1 } = line
-    const ref = refOf(node, key)
+    const ref = this.#refOf(isPage ? 'page' : node, key)
     // An id belongs to one name of a message.
     const name = node.version === '1' || op === 'ask with id' ? 'run' : 'runNew'
     const tell = (): boolean =>
       withPayload(journal, journal.send(line, key, system.uid), (sent) => ref.tell(name, sent))
-    this.#senders.add(system)
+    if (!isPage) this.#senders.add(node.system)
     if (op === 'tell') tell()
     else if (op === 'tell and stop') {
       const once = actor(PROTOCOLS.cell!, (ctx) => ({ view: () => tell() && ctx.stop() }) as never)
@@ -153,12 +185,24 @@ export class Director {
       const options = { timeoutMs: op === 'hasty ask' ? n : PATIENT_MS, ...(op === 'ask with id' && { id: `id ${n}` }) }
       for (let i = 0; i < (op === 'burst' ? n : 1); i++) {
         const message = journal.send(line, key, system.uid, options.timeoutMs)
+        const asked = withPayload(journal, message, (sent) => ref.ask(name, sent, options))
         void journal.await(
           message,
-          withPayload(journal, message, (sent) => ref.ask(name, sent, options)),
+          asked.then((answer) => this.#tellSelf(system, answer)),
         )
       }
     }
+  }
+
+  /** Uses the `ctx.self` that an answer has, after a delay. */
+  #tellSelf(system: ClientSystem, answer: Answer): Answer {
+    if (answer.self === undefined) return answer
+    const [ref, step] = answer.self
+    const turn = this.#journal.turns[answer.turn]!
+    const { part } = turn.steps[step]!
+    const { id } = this.#journal.send(part, turn.key, turn)
+    system.after(part.n!, () => ref.tell('run', { id }))
+    return answer
   }
 
   /** Asks again and again, whether or not answers arrive. The gaps grow, so that few asks span a whole outage. */

@@ -1,5 +1,5 @@
 import type { Random } from '@troupe/core'
-import { FAILURES, has, type Op, type Part, type Program, SPLIT_BYTES } from './program.ts'
+import { ADDED, FAILURES, has, type Op, type Part, type Program, ROUNDABOUT, SPLIT_BYTES } from './program.ts'
 
 /** An operation, the percentage of programs that use it, and the values of its `n`. */
 type Feature = readonly [op: Op, percent: number, values?: readonly number[]]
@@ -16,6 +16,7 @@ const SETTINGS: readonly Feature[] = [
   ['keep', 30, [1, 3]],
   ['schedules', 12],
   ['constant initial', 15],
+  ['random initial', 20],
   ['reuse payloads', 15],
 ]
 
@@ -45,6 +46,7 @@ const FAULTS: readonly Feature[] = [
 const STEPS: readonly Feature[] = [
   ['write', 100],
   ['silent event', 30],
+  ['delete field', 15],
   ['read events', 40],
   ['forget', 25],
   ['stop', 15],
@@ -65,6 +67,19 @@ const STEPS: readonly Feature[] = [
   ['timer', 10, DELAYS],
   ['every', 10, [5, 60]],
   ['pipe', 15, DELAYS],
+  ['child', 15, DELAYS],
+  ['stop children', 12],
+  ['watch child', 12, DELAYS],
+  ['watch', 20],
+  ['unwatch', 15],
+  ['link', 8, [7, 73]],
+  ['unlink', 15],
+  ['give self', 10, DELAYS],
+  ['register', 8, DELAYS],
+  ['subscribe', 8, DELAYS],
+  ['find', 8],
+  ['onStop', 10],
+  ['self in answer', 10, DELAYS],
   ['ref in answer', 15],
   ['pad answer', 20, [10_000, 20_000]],
   ['pad', 3, [5_000, 400_000, 1_040_000]],
@@ -82,10 +97,11 @@ const ENDINGS: readonly Feature[] = [
 ]
 
 const KEYS = [['cell/a'], ['log/a'], ['cell/a', 'cell/b'], ['log/a', 'log/b', 'log/c'], ['cell/a', 'cell/b', 'log/a']]
-const ADDRESSED: readonly Op[] = ['ctx.tell', 'ctx.ask', 'forward', 'break set-up']
+const ADDRESSED: readonly Op[] = ['ctx.tell', 'ctx.ask', 'forward', 'watch', 'break set-up']
 const WITH_BODY: readonly Op[] = [
   ...(['ctx.tell', 'ctx.ask', 'forward', 'alarm', 'new alarm'] as const),
-  ...(['self', 'after', 'timer', 'every', 'pipe'] as const),
+  ...(['self', 'after', 'timer', 'every', 'pipe', 'self in answer'] as const),
+  ...ROUNDABOUT,
 ]
 const IN_TASKS: readonly Op[] = ['write', 'silent event', 'ctx.tell', 'alarm']
 const IN_BURSTS: readonly Op[] = ['write', 'pad answer', 'ctx.tell']
@@ -104,9 +120,10 @@ export function drawProgram(random: Random, nodes: number): Program {
   const only = (ops: readonly Op[]): Feature[] => steps.filter(([op]) => ops.includes(op))
   // Independent of `nodes`, so that a failure can shrink to fewer nodes.
   const anyNode = (): number => random.below(12)
-  const [keys, calls, steps, endings] = [pick(KEYS), some(CALLS), some(STEPS), some(ENDINGS)]
+  const [keys, calls, steps, endings] = [[...pick(KEYS)], some(CALLS), some(STEPS), some(ENDINGS)]
+  const [hasPage, hasHang, addsType] = [chance(20), chance(8), chance(10)]
   // A drained node needs a successor. It could also be the only updated node.
-  const drawn = some(FAULTS).filter(([op]) => op !== 'drain' || nodes > 3)
+  const drawn = some(FAULTS).filter(([op]) => op !== 'drain' || (nodes > 3 && !addsType))
   const faults = drawn.filter(([op]) => op !== 'update' || !drawn.some(([other]) => other === 'drain'))
 
   const partOf = ([op, , values]: Feature, depth: number, mayAlwaysFail = false): Part => ({
@@ -133,17 +150,24 @@ export function drawProgram(random: Random, nodes: number): Program {
     return [...body, !mayAlwaysFail && ending.n === ALWAYS ? { ...ending, n: 1 } : ending]
   }
 
-  const call = (node: number): Part => {
+  const caller = (): number | 'page' => (hasPage && chance(60) ? 'page' : anyNode())
+  const call = (node: number | 'page'): Part => {
     const part = { ...partOf(pick(chance(40) ? CALLS.slice(0, 1) : calls), 0), node, to: pick(keys) }
     if (part.op === 'follow') return part
+    if (hasHang && chance(15)) return { ...part, op: 'hasty ask', n: 300, body: [...stepsOf(steps, 1), { op: 'hang' }] }
     return { ...part, body: has([part], 'burst', 'stream') ? stepsOf(only(IN_BURSTS), 1) : handler(0, true) }
   }
 
   const program = some(SETTINGS).map((feature) => partOf(feature, 0))
   let faultsLeft = faults.length === 0 ? 0 : MAX_FAULTS
   for (let rounds = 2 + random.below(6); rounds > 0; rounds--) {
-    const node = anyNode()
-    const round = Array.from({ length: 1 + random.below(4) }, () => call(chance(75) ? node : anyNode()))
+    if (addsType && !keys.includes(ADDED) && chance(60)) {
+      program.push({ op: 'update', node: anyNode(), n: 50 }, { op: 'wait', n: pick([600, 3_000]) })
+      if (chance(100)) program.unshift({ op: 'complete update' })
+      keys.push(ADDED, ADDED)
+    }
+    const node = caller()
+    const round = Array.from({ length: 1 + random.below(4) }, () => call(chance(75) ? node : caller()))
     if (chance(50) && faultsLeft-- > 0) {
       const fault = partOf(pick(faults), 0)
       const aimed = { ...fault, ...(chance(60) ? { to: pick(round).to! } : { node: anyNode() }) }

@@ -1,7 +1,8 @@
-import { type Deferred, type Handlers, type Protocol, protocol, type Ref } from '@troupe/core'
+import { type ActorSystem, type Deferred, type Handlers, type Protocol, protocol, type Ref } from '@troupe/core'
 import { type Entity, type EntityContext, type EntityEvents, entity } from '@troupe/data'
 import type { Answer, Journal, Message, Turn } from './journal.ts'
-import { FAILURES, has, hasSchedules, type Part, settingOf } from './program.ts'
+import { Neighbours } from './neighbours.ts'
+import { ADDED, FAILURES, has, hasSchedules, type Part, partsOf, settingOf } from './program.ts'
 
 /** Names a message of the journal, which has the steps to run. */
 export interface Payload {
@@ -18,6 +19,8 @@ export interface Interpreted {
   cron: (payload: Payload) => Answer
   everySecond: () => Answer
   everyOtherSecond: () => Answer
+  /** For `ctx.subscribe`. The name of a listed actor has the id of a message. */
+  listed: (refs: readonly Ref<Interpreted>[]) => void
   /** For followers: the turns of the writes of a `cell`, or of the events of a `log`. */
   view: () => readonly number[]
 }
@@ -25,13 +28,14 @@ export interface Interpreted {
 export const PROTOCOLS: Readonly<Record<string, Protocol<Interpreted>>> = {
   cell: protocol<Interpreted>('cell'),
   log: protocol<Interpreted>('log'),
+  added: protocol<Interpreted>('added'),
 }
 
 /** The parts of a node that its entities use. */
 export interface Surroundings {
-  readonly name: string
+  readonly system: ActorSystem
   readonly journal: Journal
-  /** Version 2 adds the message and alarm `runNew`, and stores the ids of turns negated. */
+  /** Version 2 adds the type `added` and the message and alarm `runNew`, and stores the ids of turns negated. */
   readonly version: number
   readonly plain: Ref<Interpreted>
   readonly stopped: Ref<Interpreted>
@@ -40,35 +44,42 @@ export interface Surroundings {
 interface State {
   writes: number[]
   pad: Uint8Array | (() => void) | null
+  field?: boolean
+  readonly token: number
 }
 
 interface Event {
   readonly turn: number
   readonly isSilent?: boolean
   readonly pad?: State['pad']
+  readonly deletesField?: boolean
 }
 
 /** Periods of the cron alarms, in ms. */
 export const PERIODS = { cron: 1_000, everySecond: 1_000, everyOtherSecond: 2_000 } as const
 export const BROKEN_SET_UP = 'the set-up is broken'
 const NESTED_ASK_MS = 1_000
+const OVERDUE_MS = 100
 const HUGE_BYTES = 4_200_000
 const WRITE: readonly Part[] = [{ op: 'write' }]
 
 /** An entity that runs the steps of each message on its real context, and records them in the journal. */
 export function interpreter(type: string, node: Surroundings): Entity<Interpreted> {
   const { journal } = node
-  const constant: State = { writes: [], pad: null }
-  return entity(PROTOCOLS[type]!, (ctx) => {
+  const { program } = journal
+  const fresh = (token: number): State => ({ writes: [], pad: null, field: true, token })
+  const constant = fresh(0)
+  const setup = (ctx: EntityContext<Interpreted>): Handlers<Interpreted> => {
     const key = `${type}/${ctx.key}`
     if (journal.clock.now() < (journal.brokenUntilMs.get(key) ?? 0)) {
       journal.failedSetUps.push({ key, atMs: journal.clock.now() })
       throw new Error(BROKEN_SET_UP)
     }
-    journal.owners.set(key, node.name)
-    const initial = has(journal.program, 'constant initial') ? constant : { writes: [], pad: null }
-    return new Life(ctx, node, key, initial).handlers()
-  })
+    journal.owners.set(key, node.system.name)
+    const token = has(program, 'random initial') ? ctx.random.below(2 ** 30) : 0
+    return new Life(ctx, node, key, has(program, 'constant initial') ? constant : fresh(token)).handlers()
+  }
+  return entity(PROTOCOLS[type]!, setup, has(partsOf(program), 'hang') ? { overdueHandlerMs: OVERDUE_MS } : {})
 }
 
 /** Sends a message, and then changes its payload if the program reuses payloads. */
@@ -90,6 +101,7 @@ class Life {
   readonly #events: EntityEvents<State, Event> | null = null
   /** Sign of the stored ids. A migration that is skipped or repeated leaves the wrong one. */
   readonly #sign: number
+  readonly #neighbours: Neighbours
   readonly #deferred = new Map<Message, Deferred<Answer>>()
   readonly #intervals = new Map<Message, { cancel(): void }>()
   #running: Turn | null = null
@@ -107,8 +119,14 @@ class Life {
     this.#journal = journal
     this.#key = key
     this.#number = ++journal.lives
+    this.#neighbours = new Neighbours(ctx, node.system, journal)
+    ctx.signal.addEventListener('abort', () => this.#aborted())
     this.#sign = version === 1 ? 1 : -1
-    const migrate = (old: unknown): State => ({ ...(old as State), writes: (old as State).writes.map((id) => -id) })
+    const migrate = (saved: unknown): State => {
+      const old = saved as State
+      // A field that a migration leaves out would get its default.
+      return { ...old, field: old.field === true, writes: old.writes.map((id) => -id) }
+    }
     const keep = settingOf(journal.program, 'keep') ?? 1_000
     if (key.startsWith('log')) this.#events = ctx.events(initial, this.#apply, { version, migrate, keep })
     this.#state = this.#events?.state ?? ctx.state(initial, { version, migrate })
@@ -120,12 +138,17 @@ class Life {
   handlers(): Handlers<Interpreted> {
     const behaviour = this.#behaviour
     const run = ({ id, isReused }: Payload): Promise<Answer> | Answer => {
-      const turn = this.#begin(this.#journal.messages[id]!)
+      const message = this.#journal.messages[id]!
+      const turn = this.#begin(message)
       const notice = (rule: string): unknown => this.#journal.noticed.push([rule, turn])
       if (isReused) notice('E1 Isolation: a payload is not a copy')
       if (behaviour !== this.#behaviour) notice('E12 An entity is an actor: become has no effect')
       if (this.#running !== null) notice('E12 An entity is an actor: handlers overlap')
       if (this.#isOver) notice('E2 Atomic: a set-up outlives a failure, forget or stop')
+      if (turn.atMs > this.#neighbours.failedMs) notice('E12 An entity is an actor: a set-up outlives a linked actor')
+      if (!this.#neighbours.areChildrenListed) notice('E12 An entity is an actor: the list of children is wrong')
+      if (message.isCancelled && message.turns.length === 1)
+        notice('E12 An entity is an actor: a notice follows unwatch')
       return this.#handle(turn)
     }
     const tick = (name: keyof typeof PERIODS) => () =>
@@ -134,6 +157,7 @@ class Life {
       run,
       ...(this.#node.version > 1 && { runNew: run }),
       cron: run,
+      listed: ([ref]: readonly Ref<Interpreted>[]) => ref && run({ id: Number(/\d+$/.exec(ref.path)) }),
       everySecond: tick('everySecond'),
       everyOtherSecond: tick('everyOtherSecond'),
       view: () => this.#events?.read().then((all) => all.map(({ event }) => event.turn)) ?? this.#writes(),
@@ -141,7 +165,19 @@ class Life {
     return handlers as Handlers<Interpreted>
   }
 
-  readonly #apply = (state: State, { turn, isSilent, pad }: Event): void => {
+  /** A link or `overdueHandlerMs` fails the running turn. The model needs no notice of a move. */
+  #aborted(): void {
+    const turn = this.#running
+    const isLinked = this.#neighbours.failedMs <= this.#journal.clock.now()
+    const isOverdue = (turn?.deadlineMs ?? Number.POSITIVE_INFINITY) + OVERDUE_MS <= this.#journal.clock.now() + 1
+    if (!isLinked && !(isOverdue && has(partsOf(this.#journal.program), 'hang'))) return
+    this.#isOver = true
+    this.#journal.aborts++
+    if (turn !== null) Object.assign(turn, { end: 'failure', isAborted: true })
+  }
+
+  readonly #apply = (state: State, { turn, isSilent, pad, deletesField }: Event): void => {
+    if (deletesField) delete state.field
     if (pad !== undefined) state.pad = pad
     if (!isSilent) state.writes.push(turn * this.#sign)
   }
@@ -163,6 +199,7 @@ class Life {
 
   #begin(message: Message | null): Turn {
     const { turns, clock } = this.#journal
+    const { pad, field, token } = this.#state
     const remainingMs = message === null ? null : this.#ctx.remainingMs
     const turn: Turn = {
       id: turns.length,
@@ -172,7 +209,7 @@ class Life {
       message,
       atMs: clock.now(),
       deadlineMs: remainingMs === null ? null : clock.now() + remainingMs,
-      seen: { writes: [...this.#writes()], padBytes: this.#state.pad?.length ?? 0 },
+      seen: { writes: [...this.#writes()], padBytes: pad?.length ?? 0, hasField: field === true, token },
       steps: [],
       settled: [],
       end: 'running',
@@ -184,6 +221,7 @@ class Life {
 
   /** Stays synchronous until a step waits, because an entity treats the two kinds of handlers differently. */
   #handle(turn: Turn, from = 0, answer: Answer = { turn: turn.id }): Promise<Answer> | Answer {
+    if (turn.isAborted) throw new Error('the handler was aborted')
     const message = turn.message!
     const steps = message.part.body ?? []
     this.#running = turn
@@ -203,10 +241,16 @@ class Life {
   #step(turn: Turn, part: Part, answer: Answer): unknown {
     const ctx = this.#ctx
     const { op, n = 0, to = this.#key } = part
+    if (to === ADDED && this.#node.version === 1) return
     const isSending =
-      op === 'tell plain' || op === 'cron' || (part.body !== undefined && !['task', 'forward'].includes(op))
+      op === 'tell plain' ||
+      op === 'cron' ||
+      (part.body !== undefined && !['task', 'forward', 'self in answer'].includes(op))
     const timeoutMs = op === 'ctx.ask' ? Math.min(NESTED_ASK_MS, ctx.remainingMs ?? NESTED_ASK_MS) : null
-    const sent = isSending ? this.#journal.send(op === 'cron' ? { op, body: WRITE } : part, to, turn, timeoutMs) : null
+    const receiver = op === 'watch' ? this.#key : to
+    const sent = isSending
+      ? this.#journal.send(op === 'cron' ? { op, body: WRITE } : part, receiver, turn, timeoutMs)
+      : null
     const send = <T>(call: (payload: Payload) => T): T => withPayload(this.#journal, sent!, call)
     const own = { id: sent?.id ?? -1 }
     const name = this.#node.version > 1 ? 'runNew' : 'run'
@@ -218,6 +262,8 @@ class Life {
         return this.#change({ turn: turn.id, isSilent: true })
       case 'pad':
         return this.#change({ turn: turn.id, isSilent: true, pad: new Uint8Array(n) })
+      case 'delete field':
+        return this.#change({ turn: turn.id, isSilent: true, deletesField: true })
       case 'read events':
         return this.#events
           ?.read()
@@ -226,6 +272,8 @@ class Life {
         return Object.assign(answer, { pad: new Uint8Array(n) })
       case 'ref in answer':
         return Object.assign(answer, { ref: this.#refOf(this.#key) })
+      case 'self in answer':
+        return Object.assign(answer, { self: [ctx.self, turn.steps.length - 1] })
       case 'forget':
       case 'stop':
       case 'unstash':
@@ -235,6 +283,8 @@ class Life {
         return ctx.become(this.handlers())
       case 'sleep':
         return ctx.sleep(n)
+      case 'hang':
+        return new Promise(() => {})
       case 'settle':
         for (const message of this.#deferred.keys()) this.#settle(message, turn)
         return
@@ -270,7 +320,7 @@ class Life {
       case 'task':
         return this.#later(turn, n, () => this.#task(part))
       default:
-        return
+        return this.#neighbours.step(turn, part, sent, () => this.#refOf(to))
     }
   }
 
@@ -302,7 +352,7 @@ class Life {
 
   /** Runs the last step if it ends the handler. @returns the result of the handler; undefined for the usual answer */
   #end(turn: Turn, message: Message, part: Part | undefined): unknown {
-    if (part === undefined) return
+    if (part === undefined || (part.to === ADDED && this.#node.version === 1)) return
     const ctx = this.#ctx
     const { op, n = 0 } = part
     const count = (end: Turn['end']): number => message.turns.filter((other) => other.end === end).length

@@ -1,4 +1,4 @@
-import { AskError, type Clock } from '@troupe/core'
+import { AskError, type Clock, type Ref } from '@troupe/core'
 import type { Part, Program } from './program.ts'
 
 /** One message to an entity. A step that runs twice sends two messages. */
@@ -18,6 +18,8 @@ export interface Message {
   /** How often a plain actor has received it. */
   received: number
   isDeadLetter: boolean
+  /** Whether the entity has stopped the child that was to send it, or has ended its watch. */
+  isCancelled: boolean
   outcome: Outcome | null
 }
 
@@ -41,12 +43,18 @@ export interface Turn {
   /** The deferred replies that it has settled. */
   readonly settled: Message[]
   end: 'running' | 'answer' | 'refusal' | 'later' | 'stash' | 'failure'
+  /** Whether a link or `overdueHandlerMs` has made it a failure. */
+  isAborted?: boolean
 }
 
 export interface Seen {
   /** For each `write`, the id of its turn. */
   readonly writes: readonly number[]
   readonly padBytes: number
+  /** Whether the state still has the field that `delete field` deletes. */
+  readonly hasField: boolean
+  /** A random default of the initial state. Null in the model until the state is saved. */
+  readonly token: number | null
 }
 
 /** The answer of a handler. A deferred reply has only `turn`. */
@@ -54,6 +62,8 @@ export interface Answer {
   readonly turn: number
   readonly writes?: readonly number[]
   readonly events?: readonly (readonly [number: number, turn: number])[]
+  /** `ctx.self`, and the step whose body the asker tells it. */
+  readonly self?: readonly [ref: Ref<{ run: (payload: { readonly id: number }) => void }>, step: number]
 }
 
 /** The result of an ask. */
@@ -93,6 +103,10 @@ export class Journal {
   /** Violations that a handler can see by itself. */
   readonly noticed: (readonly [rule: string, turn: Turn])[] = []
   lives = 0
+  /** How often a linked actor has failed, or a handler was overdue. */
+  aborts = 0
+  /** The uid of the page's system. */
+  page: string | null = null
   /** When the last line had run and the last fault had healed. */
   healedMs: number = Number.POSITIVE_INFINITY
 
@@ -103,7 +117,7 @@ export class Journal {
   send(part: Part, to: string, from: Turn | string, timeoutMs: number | null = null): Message {
     const atMs = this.clock.now()
     const deadlineMs = timeoutMs === null ? null : atMs + timeoutMs
-    const fate = { turns: [], received: 0, isDeadLetter: false, outcome: null }
+    const fate = { turns: [], received: 0, isDeadLetter: false, isCancelled: false, outcome: null }
     const message = { id: this.messages.length, part, to, from, atMs, deadlineMs, ...fate }
     this.messages.push(message)
     return message
@@ -112,7 +126,8 @@ export class Journal {
   /** Records the outcome of an ask. */
   async await(message: Message, asked: Promise<Answer>): Promise<void> {
     try {
-      const answer = structuredClone({ ...(await asked), pad: null, ref: null })
+      const { self: _, ...rest } = await asked
+      const answer = structuredClone({ ...rest, pad: null, ref: null })
       message.outcome = { kind: 'answer', turn: this.turns[answer.turn], answer, atMs: this.clock.now() }
     } catch (error) {
       if (!(error instanceof AskError)) throw error

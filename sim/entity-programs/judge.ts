@@ -1,14 +1,14 @@
 import { BROKEN_SET_UP } from './interpreter.ts'
 import type { Follower, Journal, Message, Outcome, Turn } from './journal.ts'
 import { type Complaint, hasEffects, historyOf, replay, type Snapshot, viewOf } from './model.ts'
-import { FAILURES, FAULTS, has, keysOf, type Op } from './program.ts'
+import { FAILURES, FAULTS, has, keysOf, type Op, ROUNDABOUT } from './program.ts'
 
 /** Calls of a node that take effect in their order. */
 const CALLS: readonly Op[] = ['ask', 'hasty ask', 'ask with id', 'burst', 'stream', 'tell', 'tell and stop']
 /** Messages that leave only after the commit of their turn. */
 const GATED: readonly Op[] = ['ctx.tell', 'tell plain', 'forward']
-/** Steps that keep an entity in memory until they have run. */
-const KEEPING: readonly Op[] = ['self', 'after', 'timer', 'pipe']
+/** Steps whose message no eviction may lose. */
+const KEEPING: readonly Op[] = ['self', 'after', 'timer', 'pipe', 'self in answer', ...ROUNDABOUT]
 /** Steps that change something each time. The others may find nothing to do, and then may run again. */
 const CHANGING: readonly Op[] = ['write', 'ctx.tell', 'tell plain', 'alarm']
 const MAX_KEPT_ANSWER_BYTES = 16 * 1024
@@ -53,7 +53,8 @@ class Judge {
     this.#journal = journal
     this.#possible = possible
     this.#seen = seen
-    this.#faults = journal.program.filter((line) => has([line], ...FAULTS)).length
+    this.#faults = journal.program.filter((line) => has([line], ...FAULTS)).length + Math.min(1, journal.aborts)
+    if (has(journal.program, 'complete update')) this.#faults += 2
     for (const snapshots of possible.values()) {
       const histories = snapshots.map((last) => new Set(historyOf(last).map(({ turn }) => turn)))
       for (const turn of histories.flatMap((history) => [...history])) this.#perhapsCommitted.add(turn)
@@ -73,6 +74,7 @@ class Judge {
     }
     yield* this.#order()
     yield* this.#tasks()
+    yield* this.#defaults()
     yield* this.#alarms()
     for (const follower of followers) {
       const complaints = this.#possible.get(follower.key)!.map((last) => this.#follower(follower, historyOf(last)))
@@ -108,15 +110,9 @@ class Judge {
   }
 
   /** Whether the set-up of a turn may have ended for another reason than eviction. */
-  #isInterrupted(turn: Turn): boolean {
-    const ends = ({ end, steps }: Turn): boolean =>
-      end === 'failure' ||
-      has(
-        steps.map(({ part }) => part),
-        'forget',
-        'stop',
-      )
-    const later = this.#journal.turns.slice(turn.id).filter(({ key }) => key === turn.key)
+  #isInterrupted(turn: Turn, until?: Turn): boolean {
+    const ends = (other: Turn): boolean => other.end === 'failure' || hasStep(other, 'forget', 'stop')
+    const later = this.#journal.turns.slice(turn.id, until?.id).filter(({ key }) => key === turn.key)
     return this.#faults > 0 || later.some((other) => other.fence !== turn.fence || ends(other))
   }
 
@@ -129,12 +125,32 @@ class Judge {
         : 'E3 Once: a message takes effect twice'
     if (typeof from !== 'string' && GATED.includes(part.op) && turns.length + received > 0 && from.end === 'failure')
       return 'E2 Atomic: a message of a failed turn arrives'
+    if (part.op === 'watch' && turns.length > 0 && this.#hasStateSince(message))
+      return 'E12 An entity is an actor: a watch reports an entity that has a state'
     if (!this.#isCalm(to)) return null
     if (part.op.startsWith('tell') && turns.slice(0, -1).some(({ end }) => end === 'failure'))
       return 'E6 Tells: a tell is repeated after its failure'
     if (deadlineMs !== null && turns.some((turn) => (turn.deadlineMs ?? 0) > deadlineMs + TRAVEL_MS))
       return 'E12 An entity is an actor: a handler has more time than its asker'
     return null
+  }
+
+  /** Whether the entity of a watch had acknowledged a write before it began, and no turn since has called `forget`. */
+  #hasStateSince({ part, atMs }: Message): boolean {
+    const turns = this.#journal.turns.filter(({ key }) => key === part.to)
+    const since = turns.slice(turns.findLastIndex((turn) => hasStep(turn, 'forget')) + 1)
+    const isSaved = (turn: Turn): boolean => turn.end === 'answer' && turn.message?.outcome?.turn === turn
+    return since.some((turn) => hasStep(turn, 'write') && isSaved(turn) && turn.message!.outcome!.atMs < atMs)
+  }
+
+  /** Whether the entity of a watch has never started, or was forgotten while it was watched. */
+  #isNoticeDue({ part, atMs }: Message): boolean {
+    const { turns, owners } = this.#journal
+    const hasState = (snapshot: Snapshot | null): boolean => (snapshot?.writes.length ?? 0) > 0
+    const ends = ({ turn, before }: Snapshot): boolean =>
+      turn !== null && turn.atMs > atMs + TRAVEL_MS && hasStep(turn, 'forget') && hasState(before)
+    if (!owners.has(part.to!) && !turns.some(({ key }) => key === part.to)) return true
+    return this.#isCalm(part.to!) && this.#possible.get(part.to!)!.every((last) => historyOf(last).some(ends))
   }
 
   #wrongOutcome(message: Message, outcome: Outcome): string | null {
@@ -161,6 +177,10 @@ class Judge {
     if (isToStopped || (kind === 'failed' && hasFailed) || error!.message.includes(BROKEN_SET_UP)) return null
     // These askers do not wait long enough for every fault and every slow handler.
     if (part.op === 'hasty ask' || typeof from !== 'string' || this.#journal.ended.has(from)) return null
+    if (this.#mayLoseServer(from) && kind !== 'failed') return null
+    // A reply that is settled beside a hanging handler is part of that turn. Only a waiting message ends it.
+    const hangs = this.#journal.turns.some((each) => hasStep(each, 'hang'))
+    if (hangs && kind === 'unknown' && turns.some(({ end }) => end === 'later')) return null
     if (atMs >= message.deadlineMs!) return 'E12 An entity is an actor: an ask waits until its time is over'
     if (kind === 'unknown' && turns.some((each) => this.#mayLoseOutcome(each))) return null
     if (error!.reason === 'unhandled' && this.#faults > 1) return null
@@ -168,8 +188,14 @@ class Judge {
     return `E3 Once: a request ends as ${kind} without a cause`
   }
 
+  /** Whether a sender is the page, and a fault may have ended its connection. */
+  #mayLoseServer(from: Turn | string): boolean {
+    return from === this.#journal.page && this.#faults > 0
+  }
+
   /** Whether the outcome of a turn is one that an entity need not keep. */
   #mayLoseOutcome(turn: Turn): boolean {
+    if (turn.isAborted) return true
     if (turn.end === 'later') return this.#isInterrupted(turn)
     const isLarge = turn.steps.some(({ part }) => part.op === 'pad answer' && part.n! > MAX_KEPT_ANSWER_BYTES)
     return isLarge && (!this.#isCalm(turn.key) || turn.message?.part.op === 'ask with id')
@@ -188,12 +214,11 @@ class Judge {
       if (message.deadlineMs !== null) return outcome === null ? 'E12 An entity is an actor: an ask never ends' : null
       // A failing set-up, or a node that stops during another fault, may give a tell up.
       const isExcused = this.#journal.failedSetUps.some(({ key }) => key === to) || (end && this.#faults > 1)
-      return isHandled || isExcused ? null : 'E6 Tells: a tell is lost'
+      return isHandled || isExcused || this.#mayLoseServer(from) ? null : 'E6 Tells: a tell is lost'
     }
-    // An entity leaves memory in spite of its timers when the node has too many.
-    const isDisplaced = has([part], 'after', 'timer') && has(this.#journal.program, 'maxActive')
-    if (KEEPING.includes(part.op) && !isHandled && !isDisplaced && !this.#isInterrupted(from))
-      return 'E10 Invisible eviction: a message of an entity to itself is lost'
+    const isDue = has([part], ...KEEPING) && !message.isCancelled && (part.op !== 'watch' || this.#isNoticeDue(message))
+    if (isDue && !isHandled && !this.#isInterrupted(from))
+      return `E10 Invisible eviction: the message of ${part.op} is lost`
     if (!this.#committed.has(from)) return null
     if (part.op === 'tell plain')
       return message.received === 0 && this.#isCalm(to) ? 'E5 Outbox: a message to a plain actor is lost' : null
@@ -211,7 +236,7 @@ class Judge {
     for (const message of this.#journal.messages) {
       const { part, from, to, turns } = message
       const [turn] = this.#effective(message)
-      const isOrdered = CALLS.includes(part.op) || part.op === 'ctx.tell'
+      const isOrdered = (CALLS.includes(part.op) && !this.#mayLoseServer(from)) || part.op === 'ctx.tell'
       if (turn === undefined || !isOrdered || turns.some(({ end }) => end === 'stash')) continue
       const pair = `${typeof from === 'string' ? from : from.key} ${to}`
       const before = latest.get(pair)
@@ -230,6 +255,19 @@ class Judge {
       if (hasRun || this.#isInterrupted(turn)) continue
       const detail = `a task of turn ${turn.id} of ${turn.key}`
       yield { rule: 'E10 Invisible eviction: a task is lost', detail, isPending: true }
+    }
+  }
+
+  /** The model knows a default once it is saved. Before that, only an interruption may change it. */
+  *#defaults(): Generator<Complaint> {
+    const latest = new Map<string, Turn>()
+    for (const turn of this.#journal.turns) {
+      const before = latest.get(turn.key) ?? turn
+      latest.set(turn.key, turn)
+      if (before.seen.token === turn.seen.token || before.fence !== turn.fence || this.#isInterrupted(before, turn))
+        continue
+      const detail = `turns ${before.id} and ${turn.id} of ${turn.key}`
+      yield { rule: 'E10 Invisible eviction: a default of the state has changed', detail }
     }
   }
 
@@ -267,6 +305,10 @@ class Judge {
     })
     return isLate && this.#isCalm(key) ? { rule: 'E11 Followers: a change is shown late', detail } : null
   }
+}
+
+function hasStep({ steps }: Turn, ...ops: readonly Op[]): boolean {
+  return steps.some(({ part }) => ops.includes(part.op))
 }
 
 /** A message, and those that its turns have forwarded it as. */

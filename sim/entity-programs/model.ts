@@ -28,7 +28,16 @@ export interface Complaint {
   readonly isPending?: boolean
 }
 
-const NEW: Snapshot = { writes: [], padBytes: 0, events: [], alarms: {}, turn: null, before: null }
+const NEW: Snapshot = {
+  writes: [],
+  padBytes: 0,
+  hasField: true,
+  token: null,
+  events: [],
+  alarms: {},
+  turn: null,
+  before: null,
+}
 
 /**
  * Replays the turns of one entity in the model.
@@ -98,7 +107,7 @@ function next(journal: Journal, before: Snapshot, turn: Turn): Snapshot[] {
 function applied({ program }: Journal, before: Snapshot, turn: Turn): Snapshot {
   const [writes, events] = [[...before.writes], [...before.events]]
   const alarms = { ...before.alarms }
-  let { padBytes } = before
+  let { padBytes, hasField, token } = before
   const repeated = (message: Message | null, periodMs: number, afterMs: number): Alarm => ({
     message,
     periodMs,
@@ -114,12 +123,14 @@ function applied({ program }: Journal, before: Snapshot, turn: Turn): Snapshot {
     const { op, n = 0 } = part
     if (op === 'write') writes.push(turn.id)
     if (op === 'pad') padBytes = n
-    if (op === 'write' || op === 'pad' || op === 'silent event') events.push(turn.id)
+    if (op === 'delete field') hasField = false
+    if (op === 'write') token = turn.seen.token
+    if (has([part], 'write', 'pad', 'delete field', 'silent event')) events.push(turn.id)
     if (op === 'alarm' || op === 'new alarm') alarms[op] = { message: sent, dueMs: sent!.atMs + n, periodMs: null }
     if (op === 'cron') alarms[op] = repeated(sent, PERIODS.cron, sent!.atMs)
     if (op === 'delete alarms') for (const name of ['alarm', 'new alarm', 'cron']) delete alarms[name]
   }
-  return { ...before, writes, padBytes, events, alarms }
+  return { ...before, writes, padBytes, hasField, token, events, alarms }
 }
 
 /** Compares what a turn found and answered with the model. */
@@ -131,6 +142,13 @@ function mismatch(journal: Journal, model: Snapshot, turn: Turn): Complaint | nu
   const { seen, message } = turn
   const state = differs('', [seen.writes, seen.padBytes], [model.writes, model.padBytes])
   if (state !== null) return { ...state, rule: ruleOfState(journal, model, turn) }
+  const initial =
+    differs(
+      'E10 Invisible eviction: a deleted field differs from the committed turns',
+      seen.hasField,
+      model.hasField,
+    ) ?? differs('E2 Atomic: a saved default of the state has changed', seen.token, model.token ?? seen.token)
+  if (initial !== null) return initial
   const name = alarmOf(message)
   const alarm = model.alarms[name ?? '']
   // The alarm of a turn that stashed it is deleted already.

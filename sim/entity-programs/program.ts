@@ -1,7 +1,11 @@
-/** Options that hold for a whole run. */
-export type Setting = 'idleMs' | 'maxActive' | 'shards' | 'keep' | 'schedules' | 'constant initial' | 'reuse payloads'
+import type { EntityContext } from '@troupe/data'
 
-/** Calls of a node. `n` is the timeout of a hasty ask, the id of an ask, or the number of asks in a burst or stream. */
+/** Options that hold for a whole run. */
+export type Setting =
+  | ('idleMs' | 'maxActive' | 'shards' | 'keep' | 'schedules')
+  | ('constant initial' | 'random initial' | 'reuse payloads' | 'complete update')
+
+/** Calls of a node or of the page. `n` is the timeout of a hasty ask, the id of an ask, or the number of asks in a burst or stream. */
 export type Call = 'ask' | 'hasty ask' | 'ask with id' | 'burst' | 'stream' | 'tell' | 'tell and stop' | 'follow'
 
 /** A fault hits a node, or else the owner of an entity. It heals after `n` ms, while the next lines run. */
@@ -24,6 +28,7 @@ export const DURABLE = [
   'write',
   'silent event',
   'pad',
+  'delete field',
   'forget',
   'ctx.tell',
   'tell plain',
@@ -48,6 +53,12 @@ export const FAILURES = [
 /** Steps that send their body to the entity itself after `n` ms. */
 export type Local = 'self' | 'after' | 'timer' | 'every' | 'pipe'
 
+/** Steps that have another actor send their body to the entity after `n` ms. A `watch` sends it when its entity is forgotten. */
+export const ROUNDABOUT = ['child', 'watch child', 'watch', 'give self', 'register', 'subscribe'] as const
+
+/** Steps with other actors that send nothing. The child of a `link` fails after `n` ms. */
+export type Neighbourly = 'stop children' | 'unwatch' | 'link' | 'unlink' | 'find' | 'onStop'
+
 /** Steps that end a handler. Without one, the handler answers with its state. */
 export type Ending = 'refuse' | 'forward' | 'forward to stopped' | 'reply by timer' | 'reply by task' | 'stash'
 
@@ -55,18 +66,32 @@ export type Step =
   | (typeof DURABLE)[number]
   | (typeof FAILURES)[number]
   | Local
+  | (typeof ROUNDABOUT)[number]
+  | Neighbourly
   | Ending
-  | ('sleep' | 'task' | 'ctx.ask' | 'become' | 'stop' | 'settle' | 'unstash')
-  | ('read events' | 'pad answer' | 'ref in answer')
+  | ('sleep' | 'hang' | 'task' | 'ctx.ask' | 'become' | 'stop' | 'settle' | 'unstash')
+  | ('read events' | 'pad answer' | 'ref in answer' | 'self in answer')
 
 export type Op = Setting | Call | Fault | Step | 'wait'
+
+/** An operation that uses each member of `ctx`. The type checker asks for a line when `ctx` gains one. */
+export const MEMBERS: Readonly<Record<keyof EntityContext<never>, Op>> = {
+  ...({ key: 'write', fence: 'write', state: 'write', events: 'read events', random: 'random initial' } as const),
+  ...({ alarm: 'alarm', clock: 'new alarm', forget: 'forget', stop: 'stop', become: 'become' } as const),
+  ...({ entity: 'ctx.tell', tell: 'ctx.tell', ask: 'ctx.ask', forward: 'forward', remainingMs: 'hasty ask' } as const),
+  ...({ reply: 'reply by task', replyError: 'refuse', stash: 'stash', unstash: 'unstash', self: 'give self' } as const),
+  ...({ after: 'after', every: 'every', timer: 'timer', sleep: 'sleep', task: 'task', pipe: 'pipe' } as const),
+  ...({ spawn: 'child', child: 'child', children: 'child', watch: 'watch', unwatch: 'unwatch' } as const),
+  ...({ link: 'link', unlink: 'unlink', register: 'register', find: 'find', subscribe: 'subscribe' } as const),
+  ...({ onStop: 'onStop', signal: 'onStop', log: 'onStop' } as const),
+}
 
 /** A line of a program, or a step of a handler. A program stays valid without any of its parts. */
 export interface Part {
   readonly op: Op
-  /** Index of the node that acts or fails, modulo the number of nodes. */
-  readonly node?: number
-  /** `TYPE/KEY` of an entity. The type `cell` uses `ctx.state`, and `log` uses `ctx.events`. */
+  /** Index of the node that acts or fails, modulo the number of nodes. The page is a real client. */
+  readonly node?: number | 'page'
+  /** `TYPE/KEY` of an entity. The type `log` uses `ctx.events`, and the others `ctx.state`. Only updated nodes have `added`. */
   readonly to?: string
   readonly n?: number
   /** The steps that the receiver of the message runs. */
@@ -94,6 +119,9 @@ export function keysOf(program: Program): string[] {
   return [...new Set(partsOf(program).flatMap(keysOfPart))].sort()
 }
 
+/** The entity of the type that an update adds. */
+export const ADDED = 'added/a'
+
 /** The size of a shard in a program with a split. */
 export const SPLIT_BYTES = 40_000
 
@@ -118,7 +146,7 @@ export function pruned(program: Program, kept: ReadonlySet<Part>): Program {
 /** For example `n2: ask cell/a { write; alarm(300) { throw(1) } }`. */
 export function printed({ op, node, to, n, body }: Part, nodes: number): string {
   const words = [
-    node === undefined ? '' : `n${(node % nodes) + 1}:`,
+    node === undefined ? '' : node === 'page' ? 'page:' : `n${(node % nodes) + 1}:`,
     n === undefined ? op : `${op}(${n})`,
     to ?? '',
     body === undefined ? '' : `{ ${body.map((step) => printed(step, nodes)).join('; ')} }`,
