@@ -218,6 +218,9 @@ importers:
       '@troupe/core':
         specifier: workspace:^
         version: link:../core
+      '@troupe/data':
+        specifier: workspace:^
+        version: link:../data
       '@troupe/testkit':
         specifier: workspace:^
         version: link:../testkit

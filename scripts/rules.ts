@@ -60,9 +60,10 @@ const DIRECTIONS: Record<string, { allowed: (specifier: string) => boolean; wayO
       'console imports @troupe/core, prom-client and node: only; other packages describe themselves by statusParts',
   },
   cli: {
-    allowed: (specifier) => /^(@troupe\/(core|console|testkit|transport-ws)|commander|node:.*)$/.test(specifier),
+    allowed: (specifier) =>
+      /^(@troupe\/(core(\/node-disk)?|console|data|testkit|transport-ws)|commander|node:.*)$/.test(specifier),
     wayOut:
-      'cli imports @troupe/core, console, testkit and transport-ws, commander and node: only; commands of others are extras of `run`',
+      'cli imports @troupe/core, console, data, testkit and transport-ws, commander and node: only; commands of others are extras of `run`',
   },
   testkit: {
     allowed: (specifier) => !specifier.startsWith('ws') && !specifier.startsWith('rxjs') && isTestkitSibling(specifier),

@@ -1,3 +1,7 @@
+import { request as httpRequest, type IncomingMessage } from 'node:http'
+import { request as httpsRequest } from 'node:https'
+import { text as textOf } from 'node:stream/consumers'
+import { pipeline } from 'node:stream/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ClusterView, NodeReport } from '@troupe/console'
 import { CALLED_WRONGLY, CommandError, FAILED, type Terminal, UNREACHABLE } from './terminal.ts'
@@ -39,21 +43,61 @@ export class ConsoleClient {
     return (await this.#request(path, { method: 'POST', headers, body: JSON.stringify(body) })).json()
   }
 
+  /** The same for an answer of any size, which is read at the caller's pace. */
+  download(path: string, body: unknown): Promise<AsyncIterable<Uint8Array>> {
+    return this.#stream(path, 'application/json', [Buffer.from(JSON.stringify(body))])
+  }
+
+  /** The same for a content of any size. Rejects with the error of `chunks` too. */
+  async upload(path: string, chunks: AsyncIterable<Uint8Array>): Promise<unknown> {
+    return JSON.parse(await textOf(await this.#stream(path, 'application/octet-stream', chunks)))
+  }
+
+  /** Not by `fetch`, which gives up on an answer after 5 min. */
+  async #stream(
+    path: string,
+    type: string,
+    chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+  ): Promise<IncomingMessage> {
+    const send = this.#url.startsWith('https:') ? httpsRequest : httpRequest
+    const headers = { ...this.#headers, 'content-type': type }
+    const request = send(`${this.#url}${path}`, { method: 'POST', headers, agent: false })
+    const response = await new Promise<IncomingMessage>((resolve, reject) => {
+      request.on('response', resolve)
+      request.on('error', (error) => reject(this.#unreachable(error)))
+      pipeline(chunks, request).catch(reject)
+    })
+    if (response.statusCode === 200) return response
+    const refusal = this.#refusal(path, response.statusCode ?? 0, await textOf(response))
+    request.destroy()
+    throw refusal
+  }
+
   async #request(path: string, init: RequestInit): Promise<Response> {
     let response: Response
     try {
       response = await fetch(`${this.#url}${path}`, init)
     } catch (error) {
       const { cause } = error as Error
-      const why = cause instanceof Error ? cause.message || String(Reflect.get(cause, 'code')) : String(error)
-      throw new CommandError(`No console answers at ${this.#url}: ${why}`, UNREACHABLE)
+      throw this.#unreachable(cause instanceof Error ? cause : error)
     }
     if (response.ok) return response
-    const text = await response.text()
+    throw this.#refusal(path, response.status, await response.text())
+  }
+
+  #unreachable(error: unknown): CommandError {
+    const why = error instanceof Error ? error.message || String(Reflect.get(error, 'code')) : String(error)
+    return new CommandError(`No console answers at ${this.#url}: ${why}`, UNREACHABLE)
+  }
+
+  #refusal(path: string, status: number, text: string): CommandError {
     // Upgrade Required: the answer of a port for WebSockets.
-    if (response.status === 426)
-      throw new CommandError(`${this.#url} is the port for other nodes. Give that of \`serveConsole\`.`, UNREACHABLE)
-    throw new CommandError(errorIn(text) ?? `${this.#url}${path} answers ${response.status}`, FAILED)
+    if (status === 426)
+      return new CommandError(`${this.#url} is the port for other nodes. Give that of \`serveConsole\`.`, UNREACHABLE)
+    // The commands send POST to actions only.
+    if (status === 405)
+      return new CommandError(`The version of Troupe at ${this.#url} has no ${path}. Update the node.`, FAILED)
+    return new CommandError(errorIn(text) ?? `${this.#url}${path} answers ${status}`, FAILED)
   }
 
   async cluster(): Promise<ClusterView> {

@@ -1,7 +1,8 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { Argument, Command, CommanderError, Option } from 'commander'
-import { type ActionOptions, ask, drain, tell } from './commands/actions.ts'
+import { type ActionOptions, ask, drain, moveReplicas, tell } from './commands/actions.ts'
 import { type TopOptions, type TreeOptions, top, tree } from './commands/actors.ts'
+import type { BackupCommandOptions } from './commands/backup.ts'
 import { completion } from './commands/completion.ts'
 import { type CreateOptions, create } from './commands/create.ts'
 import { doctor } from './commands/doctor.ts'
@@ -92,12 +93,38 @@ export async function run(
     .action(async (actor: string, message: string, json: string | undefined, options: ActionOptions) => {
       result = await tell({ actor, message, json }, options, terminal)
     })
-  asking('drain [node]', 'stop a node in order, by default the asked one, and wait for its end').action(
-    async (node: string | undefined, options: ActionOptions) => {
+  asking('drain [node]', 'stop a node in order, by default the asked one, and wait for its end')
+    .option('--replicas', 'move all its replicas to other nodes instead, and leave it running')
+    .action(async (node: string | undefined, options: ActionOptions) => {
       result = await drain(node, options, terminal)
+    })
+  asking('undrain [node]', 'take "drain --replicas" back').action(
+    async (node: string | undefined, options: ActionOptions) => {
+      result = await moveReplicas('/undrain', node, options, terminal)
     },
   )
-  // Commands that run actors are loaded only when they are used.
+  // Commands that read data or run actors are loaded only when they are used.
+  asking('backup [file]', 'save all keyspaces and entities of a cluster, by default to standard output')
+    .option('--timeout <seconds>', 'how long to wait for the shards, default 30')
+    .action(async (file: string | undefined, options: BackupCommandOptions) => {
+      result = await (await import('./commands/backup.ts')).backup(file, options, terminal)
+    })
+  asking('restore [file]', 'check a backup, by default from standard input, and load it into a cluster without data')
+    .option('--check', 'only check it; that needs no cluster')
+    .action(async (file: string | undefined, options: BackupCommandOptions) => {
+      result = await (await import('./commands/backup.ts')).restore(file, options, terminal)
+    })
+  asking('recover <folders...>', 'say what the folders of stopped nodes may lack, and load them into a new cluster')
+    .option('--yes', 'do not ask')
+    .option('--to <file>', 'save them as a backup instead')
+    .action(async (folders: string[], options: BackupCommandOptions) => {
+      result = await (await import('./commands/backup.ts')).recover(folders, options, terminal)
+    })
+  asking('export [sources...]', 'print rows and entity states as JSON lines: of a cluster, a backup or stopped folders')
+    .option('--timeout <seconds>', 'how long to wait for the shards of a cluster, default 30')
+    .action(async (sources: string[], options: BackupCommandOptions) => {
+      result = await (await import('./commands/backup.ts')).exportRows(sources, options, terminal)
+    })
   program
     .command('node [file]')
     .description('start a node of a cluster; the file exports `start(system)`, which starts its actors')
@@ -108,7 +135,7 @@ export async function run(
     .option('--min-members <n>', 'how many nodes make a cluster: a majority', '1')
     .option('--console <port>', 'or HOST:PORT, which needs a token for other machines', '0')
     .option('--token <token>', 'for its console; default TROUPE_TOKEN')
-    .option('--allow-actions', 'let `troupe ask`, `tell` and `drain` act on it')
+    .option('--allow-actions', 'let `troupe ask`, `drain`, `backup` and so on act on it')
     .option('--json', 'print JSON')
     .action(async (file: string | undefined, options: NodeCommandOptions) => {
       result = await (await import('./commands/node.ts')).node(file, options, terminal)

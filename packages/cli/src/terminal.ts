@@ -1,9 +1,15 @@
+import type { Readable, Writable } from 'node:stream'
+
 /** Where a command writes, and what it knows of its surroundings. */
 export interface Terminal {
   out(text: string): void
   err(text: string): void
   /** Writes to standard error without ending the line, where people read that. */
   readonly progress?: (text: string) => void
+  /** For backups and answers. Default: standard input. */
+  readonly input?: Readable
+  /** For backups and exports, which wait for a slow reader. Default: standard output. */
+  readonly output?: Writable
   /** Whether people read it. Programs get neither colours nor a picture that is drawn anew. */
   readonly isTerminal: boolean
   readonly env: Readonly<Record<string, string | undefined>>

@@ -1,4 +1,4 @@
-import type { IncomingMessage } from 'node:http'
+import type { IncomingMessage, ServerResponse } from 'node:http'
 import {
   type ActorSystem,
   type AnyRef,
@@ -9,10 +9,12 @@ import {
   type Protocol,
   protocol,
   type Ref,
+  TroupeError,
 } from '@troupe/core'
-import { actorAt, stopAsSignalled } from '@troupe/core/internal'
+import { actorAt, type StoreActions, stopAsSignalled, storeActions } from '@troupe/core/internal'
 import { entityAt } from './entities.ts'
 import { nodeOf } from './report.ts'
+import { BACKUP_TYPE, receiveBackup, sendBackup } from './store-routes.ts'
 
 /** The actions that a console may take on a node that allows it. */
 interface ActionAgent {
@@ -55,7 +57,9 @@ type Anything = Ref<{ [message: string]: (payload: unknown) => unknown }>
 const MOST_BYTES = 1024 * 1024
 const MOST_WAITING_MS = 600_000
 
-/** Sends messages and stops nodes for users of a console, where that is allowed. */
+const STORE_PATHS: readonly string[] = ['/backup', '/restore', '/drain', '/undrain']
+
+/** Sends messages, stops nodes and operates the store for users of a console, where that is allowed. */
 export class Actions {
   readonly #system: ActorSystem
   readonly #areAllowed: boolean
@@ -68,12 +72,16 @@ export class Actions {
 
   /** Whether a path stands for an action. */
   has(path: string): boolean {
-    return path === '/ask' || path === '/tell' || path === '/stop'
+    return path === '/ask' || path === '/tell' || path === '/stop' || STORE_PATHS.includes(path)
   }
 
-  /** @param request with JSON as its content, from somebody who may use the console */
-  async perform(path: string, request: IncomingMessage): Promise<ActionAnswer> {
+  /** @param request from somebody who may use the console @returns null if the answer was streamed to `response` */
+  async perform(path: string, request: IncomingMessage, response: ServerResponse): Promise<ActionAnswer | null> {
     if (!this.#areAllowed) return refused(403, `This console only shows. ${WAY_OUT}`)
+    if (path === '/restore')
+      return request.headers['content-type'] === BACKUP_TYPE
+        ? this.#onStore(path, response, (store) => receiveBackup(store, request))
+        : refused(415, `Send the backup with "content-type: ${BACKUP_TYPE}".`)
     // A page of another site cannot send this type without asking first.
     if (!/^application\/json\b/i.test(request.headers['content-type'] ?? ''))
       return refused(415, 'Send JSON, with "content-type: application/json".')
@@ -81,6 +89,7 @@ export class Actions {
     if (text === null) return refused(413, `A request has at most ${MOST_BYTES} bytes.`)
     const wish = parsed(text)
     if (wish === null) return refused(400, 'The content is no JSON object.')
+    if (STORE_PATHS.includes(path)) return this.#operate(path, wish, response)
     const { node = this.#system.uid } = wish
     const agent = this.#system.findAll(ActionAgent).find((ref) => nodeOf(ref) === node)
     if (agent === undefined) return refused(403, `There is no such node that allows actions. ${WAY_OUT}`)
@@ -90,12 +99,39 @@ export class Actions {
     return { status: 202, body: { node } }
   }
 
+  async #operate(path: string, wish: Wish, response: ServerResponse): Promise<ActionAnswer | null> {
+    const { node = this.#system.name, timeoutMs = 30_000 } = wish
+    if (typeof node !== 'string') return refused(400, '"node" is the name or the id of a node.')
+    if (!isTimeout(timeoutMs)) return refused(400, WRONG_TIMEOUT)
+    return this.#onStore(path, response, async (store) => {
+      if (path === '/backup') return sendBackup(store, timeoutMs, response)
+      await (path === '/drain' ? store.drain(node) : store.undrain(node))
+      return { node }
+    })
+  }
+
+  async #onStore(
+    path: string,
+    response: ServerResponse,
+    work: (store: StoreActions) => Promise<unknown>,
+  ): Promise<ActionAnswer | null> {
+    const { store } = this.#system.extension(storeActions)
+    if (store === null) return refused(404, 'This node has no keyspace and no entities. Ask one that has.')
+    this.#system.log.info(`console: ${path.slice(1)} of the store`)
+    try {
+      const body = await work(store)
+      return response.headersSent ? null : { status: 200, body }
+    } catch (error) {
+      if (response.headersSent || !(error instanceof TroupeError)) throw error
+      return { status: 409, body: { error: error.message, code: error.code, reason: Reflect.get(error, 'reason') } }
+    }
+  }
+
   async #send(agent: Ref<ActionAgent>, isAsk: boolean, wish: Wish): Promise<ActionAnswer> {
     const { path, message, payload, timeoutMs = 5_000 } = wish
     if (typeof path !== 'string' || typeof message !== 'string')
       return refused(400, 'Name the actor as "path", and the message as "message".')
-    if (typeof timeoutMs !== 'number' || !(timeoutMs >= 1 && timeoutMs <= MOST_WAITING_MS))
-      return refused(400, `"timeoutMs" is a number from 1 to ${MOST_WAITING_MS}.`)
+    if (!isTimeout(timeoutMs)) return refused(400, WRONG_TIMEOUT)
     try {
       const found = (await agent.ask('actor', path)) as Anything | null
       if (found === null)
@@ -113,6 +149,12 @@ export class Actions {
 }
 
 const WAY_OUT = 'Start the console of the node with "allowActions: true".'
+
+const WRONG_TIMEOUT = `"timeoutMs" is a number from 1 to ${MOST_WAITING_MS}.`
+
+function isTimeout(ms: unknown): ms is number {
+  return typeof ms === 'number' && ms >= 1 && ms <= MOST_WAITING_MS
+}
 
 function refused(status: number, error: string): ActionAnswer {
   return { status, body: { error } }

@@ -25,8 +25,8 @@ export interface ConsoleOptions {
   /** Checks that must pass before this node takes requests, by name. `/readyz` answers 503 as long as one of them fails. */
   readonly checks?: Readonly<Record<string, ReadinessCheck>>
   /**
-   * Whether users of consoles may send messages to the actors of this node, and stop it: `troupe ask`, `tell` and `drain`.
-   * Default false.
+   * Whether users of consoles may send messages to the actors of this node, stop it, and read or restore all data of its store:
+   * `troupe ask`, `tell`, `drain`, `backup` and so on. Default false.
    */
   readonly allowActions?: boolean
 }
@@ -63,6 +63,8 @@ export async function serveConsole(system: ActorSystem, options: ConsoleOptions 
   const agent = system.extension(nodeAgent)
   const routes = new Routes(system, agent, checks, new Guard(token), new Actions(system, allowActions))
   const server = createServer((request, response) => void routes.answer(request, response))
+  // The upload of a backup may take longer than the default of 5 min.
+  if (allowActions) server.requestTimeout = 6 * 3_600_000
   await new Promise<void>((resolve, reject) => {
     server.once('error', reject)
     server.listen(port, host, resolve)
@@ -147,8 +149,8 @@ class Routes {
     if (request.method === 'POST' && this.#actions.has(pathname)) {
       const refusal = this.#guard.refusal(request)
       if (refusal !== null) return json(response, 401, { error: refusal })
-      const { status, body } = await this.#actions.perform(pathname, request)
-      return json(response, status, body)
+      const answer = await this.#actions.perform(pathname, request, response)
+      return answer === null ? undefined : json(response, answer.status, answer.body)
     }
     if (request.method !== 'GET' && request.method !== 'HEAD') {
       response.setHeader('allow', 'GET, HEAD')

@@ -35,3 +35,4 @@ export {
   stopAsSignalled,
   traceMessages,
 } from './system/observation.ts'
+export { type StoreActions, storeActions } from './system/store-actions.ts'

@@ -8,7 +8,7 @@ import {
   NameTakenError,
   type Ref,
 } from '@troupe/core'
-import { promiseAnswer, statusParts } from '@troupe/core/internal'
+import { promiseAnswer, statusParts, storeActions } from '@troupe/core/internal'
 import { backupNode } from './backup/agent.ts'
 import { keyspaceClient } from './client/client.ts'
 import type {
@@ -37,6 +37,7 @@ import type { FrozenRows } from './rows/operations.ts'
 import { byHash, type Partition } from './rows/partition.ts'
 import type { RowStore } from './rows/table.ts'
 import { type JoinedKeyspace, localData } from './store/local-data.ts'
+import { store } from './store/store.ts'
 
 /** `disk`, `rows`, `replaceAfterMs` and the number of replicas default to those of the node's `store`. */
 export interface KeyspaceOptions {
@@ -205,6 +206,7 @@ export function joinKeyspace<V>(
   system.extension(nodeWitness).add(disk, name)
   const ref = system.spawn(host(system, settings, { follow, refuse }), { name: `keyspace-host-${name}` })
   keyspaces.set(name, { kind: listener.kind, options: settings, host: ref, map: () => latest })
+  system.extension(storeActions).store ??= store(system)
   system.extension(statusParts).add({
     kind: 'keyspace',
     name,

@@ -10,6 +10,7 @@ export interface ActionOptions extends NodeOptions {
   readonly node?: string
   /** In seconds. */
   readonly timeout?: string
+  readonly replicas?: boolean
 }
 
 /** A message as it is typed. */
@@ -41,18 +42,23 @@ async function send(
   { node, timeout, ...options }: ActionOptions,
   terminal: Terminal,
 ): Promise<unknown> {
-  const seconds = Number(timeout ?? 5)
-  if (!(seconds > 0 && seconds <= 600))
-    throw new CommandError(`--timeout is a number of seconds up to 600, not ${timeout}`, CALLED_WRONGLY)
+  const timeoutMs = timeoutMsOf(timeout ?? '5')
   const payload = payloadOf(json)
   const client = new ConsoleClient(options, terminal)
   return client.post(path, {
     path: pathOf(actor),
     message,
     payload,
-    timeoutMs: Math.ceil(seconds * 1_000),
+    timeoutMs,
     ...(node !== undefined && { node: nodeNamed(await client.cluster(), node).uid }),
   })
+}
+
+/** @param timeout the option, in seconds */
+export function timeoutMsOf(timeout: string): number {
+  const seconds = Number(timeout)
+  if (seconds > 0 && seconds <= 600) return Math.ceil(seconds * 1_000)
+  throw new CommandError(`--timeout is a number of seconds up to 600, not ${timeout}`, CALLED_WRONGLY)
 }
 
 function payloadOf(json: string | undefined): unknown {
@@ -70,6 +76,7 @@ const MOST_LOOKS = 600
 
 /** `troupe drain [NODE]`: ends when the node is gone. */
 export async function drain(name: string | undefined, options: ActionOptions, terminal: Terminal): Promise<number> {
+  if (options.replicas) return moveReplicas('/drain', name, options, terminal)
   const client = new ConsoleClient(options, terminal)
   const view = await client.cluster()
   const { uid, name: node } =
@@ -84,6 +91,22 @@ export async function drain(name: string | undefined, options: ActionOptions, te
   }
   terminal.err(`${plain(node)} is still stopping. "troupe status" shows when it is gone.`)
   return FAILED
+}
+
+/** `troupe drain --replicas [NODE]` and `troupe undrain [NODE]`: for all keyspaces and entity types. */
+export async function moveReplicas(
+  path: '/drain' | '/undrain',
+  name: string | undefined,
+  options: ActionOptions,
+  terminal: Terminal,
+): Promise<number> {
+  const { node } = (await new ConsoleClient(options, terminal).post(path, { node: name })) as { readonly node: string }
+  const isDraining = path === '/drain'
+  const what = isDraining ? 'gives its replicas to other nodes' : 'gets its share of the replicas again'
+  terminal.out(
+    options.json ? JSON.stringify({ node, isDraining }) : `${plain(node)} ${what}. "troupe status" shows the progress.`,
+  )
+  return DONE
 }
 
 async function isThere(client: ConsoleClient, uid: string): Promise<boolean> {

@@ -16,7 +16,7 @@ export interface Called {
 /** Runs the command, as a program would that reads its output. */
 export async function called(
   args: readonly string[],
-  { env = {}, folder = home, isTerminal = false }: Partial<Pick<Terminal, 'env' | 'folder' | 'isTerminal'>> = {},
+  { env = {}, folder = home, isTerminal = false, ...streams }: Partial<Omit<Terminal, 'out' | 'err'>> = {},
 ): Promise<Called> {
   const out: string[] = []
   const err: string[] = []
@@ -26,6 +26,7 @@ export async function called(
     isTerminal,
     env,
     folder,
+    ...streams,
   }
   return { status: await run(args, terminal), out: out.join('\n'), err: err.join('\n') }
 }

@@ -1,0 +1,136 @@
+// [real time]
+import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:http'
+import { join } from 'node:path'
+import { Readable, Writable } from 'node:stream'
+import { serveConsole } from '@troupe/console'
+import { createSystem } from '@troupe/core'
+import { nodeDisk } from '@troupe/core/node-disk'
+import { keyspace, store } from '@troupe/data'
+import { lmdbRows } from '@troupe/data/lmdb'
+import test from 'ava'
+import { called, emptyFolder } from './testing/called.ts'
+
+const ROWS = 2_000
+
+/** A node whose keyspace has its own disk, without a call of `store`. */
+async function served(t, { rows = 0, allowActions = true, hasLmdb = false } = {}) {
+  t.timeout(120_000)
+  const folder = emptyFolder(t)
+  const system = await createSystem({ name: 'a', askTimeoutMs: 60_000, log: false })
+  t.teardown(() => system.stop())
+  const tables = hasLmdb ? { rows: await lmdbRows({ path: join(folder, 'rows') }) } : {}
+  const seats = keyspace(system, 'seats', { disk: nodeDisk(join(folder, 'data')), shards: 2, ...tables })
+  await Promise.all(Array.from({ length: rows }, (_, i) => seats.put(`k${i}`, `\u009b${i}`.padEnd(200))))
+  const { url } = await serveConsole(system, { token: 'secret', allowActions })
+  const env = { TROUPE_CONSOLE: url, TROUPE_TOKEN: 'secret' }
+  const troupe = (args, terminal = {}) => called(args, { env, folder, ...terminal })
+  return { system, seats, folder, troupe }
+}
+
+/** Takes each chunk a little later. */
+function slowPipe() {
+  const chunks = []
+  const write = (chunk, _, done) => setTimeout(() => done(void chunks.push(chunk)), 2)
+  return { output: new Writable({ write }), bytes: () => Buffer.concat(chunks) }
+}
+
+async function exported(troupe, ...sources) {
+  const { output, bytes } = slowPipe()
+  const { status } = await troupe(['export', ...sources], { output })
+  return status === 0 ? bytes().toString().split('\n').slice(0, -1).sort() : status
+}
+
+test('a backup of rows in LMDB is restored from a file, and exports the same lines as both clusters', async (t) => {
+  const old = await served(t, { rows: ROWS, hasLmdb: true })
+  const file = join(old.folder, 'shop.backup')
+  t.regex((await old.troupe(['backup', 'shop.backup'])).out, /^Backed up seats \(2000 rows\), as of 20/)
+  t.is(statSync(file).mode & 0o077, process.platform === 'win32' ? 0o066 : 0)
+  t.regex((await old.troupe(['restore', file, '--check'], { env: {} })).out, /^The backup is intact/)
+  t.like(await old.troupe(['restore', file]), { status: 1, out: '' })
+  const next = await served(t, { hasLmdb: true })
+  t.like(JSON.parse((await next.troupe(['restore', file, '--json'])).out), { keyspaces: [{ rows: ROWS }] })
+  const lines = await exported(old.troupe)
+  t.is(lines.length, ROWS)
+  t.regex(lines[0], /"value":"\\u009b0 /)
+  t.deepEqual([await exported(old.troupe, file), await exported(next.troupe)], [lines, lines])
+})
+
+test('a backup passes through pipes, and one that is cut or changed there restores nothing', async (t) => {
+  const { output, bytes } = slowPipe()
+  const old = await served(t, { rows: ROWS })
+  t.like(await old.troupe(['backup'], { output }), { status: 0, out: '' })
+  const { troupe, seats } = await served(t)
+  const restore = (backup) => troupe(['restore'], { input: Readable.from([backup]) })
+  t.regex((await restore(bytes().subarray(0, -1))).err, /incomplete/)
+  t.regex((await restore(bytes().fill(7, 300_000, 300_001))).err, /corrupt from byte/)
+  t.is(await seats.get('k0'), undefined)
+  t.is((await restore(bytes())).status, 0)
+  t.deepEqual(await seats.get('k0'), await old.seats.get('k0'))
+})
+
+test('a backup that breaks off leaves the older file, and no other', async (t) => {
+  const { troupe, folder } = await served(t, { rows: 10 })
+  await troupe(['backup', 'shop.backup'])
+  const whole = readFileSync(join(folder, 'shop.backup'))
+  const ends = [(response) => response.destroy(), (response) => response.end()]
+  const server = createServer((_, response) => response.write(whole.subarray(0, -1), () => ends.shift()(response)))
+  await new Promise((resolve) => server.listen(0, '127.0.0.1', resolve))
+  t.teardown(() => server.close())
+  while (ends.length > 0) {
+    const { status, err } = await troupe(['backup', 'shop.backup', '--url', `127.0.0.1:${server.address().port}`])
+    t.is(status, 1)
+    t.regex(err, /backup is incomplete/)
+  }
+  t.deepEqual(readdirSync(folder), ['data', 'shop.backup'])
+  t.deepEqual(readFileSync(join(folder, 'shop.backup')), whole)
+})
+
+test('backup, export and restore need the token and allowActions', async (t) => {
+  const { troupe, folder } = await served(t, { allowActions: false })
+  writeFileSync(join(folder, 'large'), Buffer.alloc(20_000_000))
+  for (const args of [['backup', 'shop.backup'], ['export'], ['restore', 'large'], ['undrain']]) {
+    t.regex((await troupe(args)).err, /allowActions/)
+    t.regex((await troupe([...args, '--token', 'wrong'])).err, /Send the token/)
+  }
+  t.false(existsSync(join(folder, 'shop.backup')))
+})
+
+test('wrong files and a terminal as the pipe are wrong calls', async (t) => {
+  const { troupe } = await served(t)
+  for (const args of [['restore', 'none'], ['restore', '.'], ['export', 'none'], ['recover', 'none'], ['backup']])
+    t.is((await troupe(args, { isTerminal: true })).status, 2, args.join(' '))
+  t.regex((await troupe(['backup', 'none/shop.backup'])).err, /^ENOENT[^\n]*$/)
+})
+
+test('recover refuses the folder of a running node, reports first, and restores only after a yes', async (t) => {
+  const old = await served(t, { rows: ROWS })
+  const folder = join(old.folder, 'data')
+  const lines = await exported(old.troupe)
+  const { troupe, seats } = await served(t)
+  t.regex((await troupe(['recover', folder, '--yes'])).err, /uses it; stop it there first/)
+  await old.system.stop()
+  t.deepEqual(await exported(troupe, folder), lines)
+  const declined = await troupe(['recover', folder], { input: Readable.from([]) })
+  t.is(declined.status, 1)
+  t.regex(declined.out, /^KEYSPACE +SHARDS +LOST +MAY BE BEHIND\nseats +2 +- +-\nThese folders have all writes/)
+  t.is(await seats.get('k0'), undefined)
+  t.is((await troupe(['recover', folder, '--to', 'saved'], { env: {} })).status, 0)
+  t.regex(
+    (await troupe(['recover', folder], { input: Readable.from(['yes\n']) })).out,
+    /Restored seats \(2000 rows\)\.$/,
+  )
+  t.deepEqual([await exported(troupe), await exported(troupe, 'saved')], [lines, lines])
+})
+
+test('drain --replicas and undrain act on all keyspaces', async (t) => {
+  const { troupe, system } = await served(t, { rows: 1 })
+  await keyspace(system, 'second').put('k', 1)
+  const draining = async () =>
+    Object.values((await store(system).status()).keyspaces).map(({ nodes }) => nodes[0].isDraining)
+  t.regex((await troupe(['drain', '--replicas'])).out, /^a gives its replicas/)
+  t.deepEqual(await draining(), [true, true])
+  t.is((await troupe(['undrain', 'a'])).status, 0)
+  t.deepEqual(await draining(), [false, false])
+  t.regex((await troupe(['undrain', 'z'])).err, /\(a\)/)
+})

@@ -1,0 +1,245 @@
+import { createReadStream, type Stats } from 'node:fs'
+import { open, realpath, rename, rm, stat } from 'node:fs/promises'
+import { dirname, resolve } from 'node:path'
+import { createInterface } from 'node:readline'
+import type { Writable } from 'node:stream'
+import { TroupeError } from '@troupe/core'
+import { nodeDisk } from '@troupe/core/node-disk'
+import { type BackupSummary, checkBackup, exportBackup, type Recovery, readFolders } from '@troupe/data'
+import { ConsoleClient, type NodeOptions } from '../console-client.ts'
+import { CALLED_WRONGLY, CommandError, DONE, plain, type Terminal, table } from '../terminal.ts'
+import { timeoutMsOf } from './actions.ts'
+
+export interface BackupCommandOptions extends NodeOptions {
+  readonly json?: boolean
+  /** In seconds. */
+  readonly timeout?: string
+  readonly check?: boolean
+  readonly yes?: boolean
+  /** A file. */
+  readonly to?: string
+}
+
+type Chunks = AsyncIterable<Uint8Array>
+
+/** Stands for standard input or output. */
+const STANDARD = '-'
+/** Lines are written together up to this length. */
+const BATCH_LENGTH = 64 * 1024
+
+/** `troupe backup [FILE]`. */
+export function backup(file = STANDARD, options: BackupCommandOptions, terminal: Terminal): Promise<number> {
+  return explained(async () => {
+    const summary = await save(file, download(options, terminal), terminal)
+    report('Backed up', summary, options, file === STANDARD ? terminal.err : terminal.out)
+  })
+}
+
+/** `troupe restore [FILE]`. */
+export function restore(file = STANDARD, options: BackupCommandOptions, terminal: Terminal): Promise<number> {
+  return explained(async () => {
+    if (options.check) {
+      const summary = await checkBackup(await read(file, terminal))
+      return report('The backup is intact. It has', summary, options, terminal.out)
+    }
+    const client = new ConsoleClient(options, terminal)
+    const summary = await client.upload('/restore', await read(file, terminal))
+    report('Restored', summary as BackupSummary, options, terminal.out)
+  })
+}
+
+/** `troupe recover FOLDER...`. */
+export function recover(
+  folders: readonly string[],
+  options: BackupCommandOptions,
+  terminal: Terminal,
+): Promise<number> {
+  return explained(async () => {
+    const { to, yes, json } = options
+    const print = to === STANDARD ? terminal.err : terminal.out
+    const recovery = await recoveryOf(folders, terminal)
+    const { keyspaces, warnings } = recovery
+    print(json ? JSON.stringify({ keyspaces, warnings }) : lossesOf(recovery))
+    if (to !== undefined) return report('Saved', await save(to, recovery.backup(), terminal), options, print)
+    if (options.url === undefined && terminal.env.TROUPE_CONSOLE === undefined)
+      throw new CommandError(
+        'Nothing was restored. Start a new cluster with empty folders and give its console as --url, or save a backup with --to FILE.',
+        CALLED_WRONGLY,
+      )
+    const client = new ConsoleClient(options, terminal)
+    if (!yes && !(await confirms('Restore this into the new cluster? The old nodes must never start again.', terminal)))
+      throw new CommandError('Nothing was restored. Answer "yes", or give --yes.')
+    report('Restored', (await client.upload('/restore', recovery.backup())) as BackupSummary, options, print)
+  })
+}
+
+/** `troupe export [FILE | FOLDER...]`. */
+export function exportRows(
+  sources: readonly string[],
+  options: BackupCommandOptions,
+  terminal: Terminal,
+): Promise<number> {
+  return explained(async () => {
+    const write = writerTo(terminal.output ?? process.stdout)
+    let batch = ''
+    try {
+      for await (const line of exportBackup(await chunksOf(sources, options, terminal))) {
+        // JSON allows the control characters from U+007F on, which a terminal may obey.
+        batch += `${line.replace(/\p{Cc}/gu, (control) => `\\u00${control.charCodeAt(0).toString(16)}`)}\n`
+        if (batch.length < BATCH_LENGTH) continue
+        await write(batch)
+        batch = ''
+      }
+      await write(batch)
+    } catch (error) {
+      // The reader has had enough, as `head` does.
+      if ((error as NodeJS.ErrnoException).code !== 'EPIPE') throw error
+    }
+  })
+}
+
+async function chunksOf(
+  sources: readonly string[],
+  options: BackupCommandOptions,
+  terminal: Terminal,
+): Promise<Chunks> {
+  const [first, second] = sources
+  if (first === undefined) return download(options, terminal)
+  const isFolder = (await statOf(resolve(terminal.folder, first)))?.isDirectory() === true
+  if (second === undefined && !isFolder) return read(first, terminal)
+  const recovery = await recoveryOf(sources, terminal)
+  if (recovery.warnings.length > 0 || recovery.keyspaces.some(({ lost, behind }) => lost.length + behind.length > 0))
+    terminal.err(lossesOf(recovery))
+  return recovery.backup()
+}
+
+async function* download(options: BackupCommandOptions, terminal: Terminal): Chunks {
+  const timeoutMs = timeoutMsOf(options.timeout ?? '30')
+  const chunks = await new ConsoleClient(options, terminal).download('/backup', { timeoutMs })
+  try {
+    yield* chunks
+  } catch (error) {
+    const why = `the node has ended the connection (${(error as Error).message}), and its log says why`
+    throw new CommandError(`The backup is incomplete: ${why}. Run the command again.`)
+  }
+}
+
+async function read(file: string, terminal: Terminal): Promise<Chunks> {
+  if (file === STANDARD) {
+    const input = terminal.input ?? process.stdin
+    if (Reflect.get(input, 'isTTY') === true)
+      throw new CommandError('Name the file of the backup, or pipe it into this command.', CALLED_WRONGLY)
+    return input
+  }
+  const path = resolve(terminal.folder, file)
+  const found = await statOf(path)
+  if (found === null) throw new CommandError(`There is no file ${file}.`, CALLED_WRONGLY)
+  if (found.isDirectory())
+    throw new CommandError(`${file} is a folder. "troupe recover" reads the folders of nodes.`, CALLED_WRONGLY)
+  return createReadStream(path)
+}
+
+async function recoveryOf(folders: readonly string[], terminal: Terminal): Promise<Recovery> {
+  const paths = new Map<string, string>()
+  for (const folder of folders) {
+    const path = resolve(terminal.folder, folder)
+    if ((await statOf(path))?.isDirectory() !== true)
+      throw new CommandError(`There is no folder ${folder}.`, CALLED_WRONGLY)
+    // A folder that is named twice is one replica.
+    paths.set(await realpath(path), folder)
+  }
+  return readFolders(Object.fromEntries([...paths].map(([path, folder]) => [folder, nodeDisk(path)])))
+}
+
+function lossesOf({ keyspaces, warnings }: Recovery): string {
+  const list = (shards: readonly number[]): string => shards.join(', ') || '-'
+  const rows = keyspaces.map(({ name, shards, lost, behind }) => [plain(name), `${shards}`, list(lost), list(behind)])
+  const lines = [table([['KEYSPACE', 'SHARDS', 'LOST', 'MAY BE BEHIND'], ...rows]), ...warnings.map(plain)]
+  if (keyspaces.some(({ lost }) => lost.length > 0))
+    lines.push('The rows of the lost shards are gone, unless you have further folders.')
+  if (keyspaces.some(({ behind }) => behind.length > 0))
+    lines.push(
+      'A shard that is behind lacks its latest acknowledged writes. A message between entities may then be lost, or arrive twice.',
+    )
+  if (lines.length === 1) lines.push('These folders have all writes that were acknowledged until their nodes stopped.')
+  return lines.join('\n')
+}
+
+async function confirms(question: string, terminal: Terminal): Promise<boolean> {
+  terminal.err(`${question} [yes/no]`)
+  const lines = createInterface({ input: terminal.input ?? process.stdin })
+  try {
+    const { value = '' } = await lines[Symbol.asyncIterator]().next()
+    return /^y(es)?$/i.test(value.trim())
+  } finally {
+    lines.close()
+  }
+}
+
+/** Writes a backup, and checks it on the way. A file gets its name only when it is complete and durable. */
+async function save(file: string, chunks: Chunks, terminal: Terminal): Promise<BackupSummary> {
+  if (file === STANDARD) {
+    if (terminal.isTerminal) throw new CommandError('Name a file for the backup, or redirect it.', CALLED_WRONGLY)
+    return checkBackup(copied(chunks, writerTo(terminal.output ?? process.stdout)))
+  }
+  const given = resolve(terminal.folder, file)
+  const found = await statOf(given)
+  // A pipe or a device must not be replaced, nor a link to the file.
+  const isDirect = found !== null && !found.isFile()
+  const path = found?.isFile() ? await realpath(given) : given
+  const partial = isDirect ? path : `${path}.${process.pid}.partial`
+  const handle = await open(partial, 'w', 0o600)
+  try {
+    const summary = await checkBackup(copied(chunks, (chunk) => handle.writeFile(chunk)))
+    if (isDirect) return summary
+    await handle.sync()
+    await rename(partial, path)
+    await nodeDisk(dirname(path)).sync()
+    return summary
+  } finally {
+    await handle.close()
+    if (!isDirect) await rm(partial, { force: true })
+  }
+}
+
+async function* copied(chunks: Chunks, write: (chunk: Uint8Array) => Promise<void>): Chunks {
+  for await (const chunk of chunks) {
+    await write(chunk)
+    yield chunk
+  }
+}
+
+/** Each write resolves when the stream has passed it on, so the process may exit afterwards. */
+function writerTo(stream: Writable): (chunk: Uint8Array | string) => Promise<void> {
+  // The callback of the write gets the error too.
+  stream.on('error', () => {})
+  return (chunk) => new Promise((done, fail) => stream.write(chunk, (error) => (error ? fail(error) : done())))
+}
+
+function report(
+  what: string,
+  summary: BackupSummary,
+  { json }: BackupCommandOptions,
+  print: (text: string) => void,
+): void {
+  const { atMs, keyspaces } = summary
+  const counts = keyspaces.map(({ name, rows }) => `${plain(name)} (${rows} ${rows === 1 ? 'row' : 'rows'})`)
+  const time = atMs === null ? '' : `, as of ${new Date(atMs).toISOString()}`
+  print(json ? JSON.stringify(summary) : `${what} ${counts.join(', ')}${time}.`)
+}
+
+/** @returns null if nothing has that path */
+function statOf(path: string): Promise<Stats | null> {
+  return stat(path).catch((error) => (error.code === 'ENOENT' ? null : Promise.reject(error)))
+}
+
+/** Errors of backups and files say all there is to say: nobody needs their stacks. */
+async function explained(work: () => Promise<void>): Promise<number> {
+  try {
+    await work()
+    return DONE
+  } catch (error) {
+    const isKnown = error instanceof TroupeError || (error instanceof Error && 'syscall' in error)
+    throw isKnown ? new CommandError(plain(error.message)) : error
+  }
+}

@@ -1,0 +1,16 @@
+import type { Extension } from './actor-system.ts'
+import { extension } from './extensions.ts'
+
+/** The operations on all keyspaces and entity types that a console offers. `Store` of the package `data` has them. */
+export interface StoreActions {
+  backup(options: { readonly timeoutMs?: number }): AsyncGenerator<Uint8Array, void, undefined>
+  restore(read: () => AsyncIterable<Uint8Array>): Promise<unknown>
+  drain(node: string): Promise<void>
+  undrain(node: string): Promise<void>
+}
+
+/** `store` is null until the node joins a keyspace. */
+export const storeActions: Extension<{ store: StoreActions | null }> = /* @__PURE__ */ extension(
+  'store-actions',
+  (): { store: StoreActions | null } => ({ store: null }),
+)
