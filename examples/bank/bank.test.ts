@@ -1,13 +1,20 @@
 // [real time]
 import { execFile } from 'node:child_process'
+import { rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { createSystem } from '@troupe/core'
+import { createSystem as createClient } from '@troupe/core/client'
 import { entities } from '@troupe/data'
+import { entities as clientEntities } from '@troupe/data/client'
+import { webSocketTransport } from '@troupe/transport-ws'
 import test from 'ava'
 import { bundlePrograms } from '../../scripts/bundle-programs.ts'
 import { slowTest } from '../../scripts/slow-suite.ts'
-import { account } from './account.ts'
+import { Account, account, OPENING_CENTS } from './account.ts'
+import { Servers } from './servers.ts'
 
 test('a repeated transfer moves its money once, and one above the balance moves none', async (t) => {
   const system = await createSystem({ name: 'a', askTimeoutMs: 60_000, log: false })
@@ -30,4 +37,90 @@ slowTest('2,000 transfers are each made once through two kills and a restart of 
 
   t.is(stdout.match(/kill -9/g)?.length, 3)
   t.regex(stdout, /\n2000 sent, 2000 received\n20000 of 20000 cents\neach transfer was made once\n$/)
+})
+
+const KEYS = Array.from({ length: 20 }, (_, i) => `${i}`)
+const PATIENT = { timeoutMs: 60_000 }
+
+/** The programs of a test: `troupe(...args)` runs the command, and `start(names)` a cluster with a client. */
+async function bank(t) {
+  t.timeout(300_000)
+  const [main, command] = ['main.ts', '../../packages/cli/src/testing/command.ts'].map((path) =>
+    fileURLToPath(new URL(path, import.meta.url)),
+  )
+  const programs = await bundlePrograms([main, command])
+  t.teardown(() => programs.remove())
+  const troupe = async (...args) =>
+    (await promisify(execFile)(process.execPath, [programs.path(command), ...args])).stdout
+  async function start(names) {
+    const servers = new Servers(programs.path(main))
+    await servers.start([...names])
+    const seeds = [...servers.addresses.values()]
+    const client = await createClient({ name: 'client', transport: webSocketTransport(), seeds, log: false })
+    let stopped = null
+    const kill = () => (stopped ??= servers.kill([...names]).then(() => client.stop()))
+    t.teardown(() => kill().then(() => rmSync(servers.folder, { recursive: true, force: true })))
+    return { folder: servers.folder, url: servers.consoles.get('a'), accounts: clientEntities(client, Account), kill }
+  }
+  return { troupe, start }
+}
+
+/** Makes transfers until the returned function is called. That rejects if one has failed. */
+function transferring(accounts) {
+  let isOver = false
+  const tellers = KEYS.map(async (key, i) => {
+    for (let n = 1; !isOver; n++)
+      await accounts.get(key).ask('transfer', { to: `${(i + n) % KEYS.length}`, cents: 1 + (n % 7) }, PATIENT)
+  })
+  return () => {
+    isOver = true
+    return Promise.all(tellers)
+  }
+}
+
+const sum = (statements, field) => statements.reduce((total, statement) => total + statement[field], 0)
+
+/** The statements of all accounts, once no deposit is under way. */
+async function settled(accounts) {
+  for (let tries = 0; ; tries++, await sleep(100)) {
+    const statements = await Promise.all(KEYS.map((key) => accounts.get(key).ask('statement', undefined, PATIENT)))
+    if (sum(statements, 'received') >= sum(statements, 'sent') || tries === 300) return statements
+  }
+}
+
+slowTest('a backup under load restores the exact sum on five nodes, after all folders are deleted', async (t) => {
+  const { troupe, start } = await bank(t)
+  const old = await start('abc')
+  const stop = transferring(old.accounts)
+  while ((await old.accounts.get('0').ask('statement', undefined, PATIENT)).sent < 20) await sleep(20)
+  const file = join(old.folder, 'bank.backup')
+  await troupe('backup', file, '--url', old.url)
+  await stop()
+  await old.kill()
+  for (const name of 'abc') rmSync(join(old.folder, name), { recursive: true })
+
+  const next = await start('abcde')
+  await troupe('restore', file, '--url', next.url)
+  const statements = await settled(next.accounts)
+  t.true(statements[0].sent >= 20)
+  t.is(sum(statements, 'received'), sum(statements, 'sent'))
+  t.is(sum(statements, 'cents'), KEYS.length * OPENING_CENTS)
+})
+
+slowTest('one folder of three recovers each account exactly on five nodes', async (t) => {
+  const { troupe, start } = await bank(t)
+  const old = await start('abc')
+  const stop = transferring(old.accounts)
+  while ((await old.accounts.get('0').ask('statement', undefined, PATIENT)).sent < 20) await sleep(20)
+  await stop()
+  const before = await settled(old.accounts)
+  // A single folder may lack the latest writes. The last ones here only delete delivered messages.
+  await sleep(2_000)
+  await old.kill()
+  for (const name of 'ab') rmSync(join(old.folder, name), { recursive: true })
+
+  const next = await start('abcde')
+  t.regex(await troupe('recover', join(old.folder, 'c'), '--yes', '--url', next.url), /\naccount +4 +- +\d+, \d+/)
+  t.deepEqual(await settled(next.accounts), before)
+  t.is(sum(before, 'cents'), KEYS.length * OPENING_CENTS)
 })

@@ -1,9 +1,5 @@
 /** A client makes 2,000 transfers while two of three servers are killed in turn, and then all. Each transfer is made once. */
-import { type ChildProcess, fork } from 'node:child_process'
-import { on, once } from 'node:events'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { rmSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
 import { AskError } from '@troupe/core'
@@ -11,7 +7,8 @@ import { createSystem } from '@troupe/core/client'
 import { entities } from '@troupe/data/client'
 import { webSocketTransport } from '@troupe/transport-ws'
 import { Account, OPENING_CENTS, type Statement } from './account.ts'
-import { type ServerOptions, serve } from './server.ts'
+import { serve } from './server.ts'
+import { Servers } from './servers.ts'
 
 const SERVERS = ['a', 'b', 'c']
 const ACCOUNTS = 20
@@ -25,44 +22,8 @@ const KILLS = new Map([
   [1_500, SERVERS],
 ])
 
-/** The three processes. A restart keeps the port and the folder. */
-class Servers {
-  readonly folder = mkdtempSync(join(tmpdir(), 'troupe-bank-'))
-  readonly addresses = new Map<string, string>()
-  readonly #processes = new Map<string, ChildProcess>()
-
-  /** Resolves when all replicas have caught up. */
-  async start(names: readonly string[]): Promise<void> {
-    const ready: Promise<unknown>[] = []
-    for (const name of names) {
-      const port = Number(this.addresses.get(name)?.split(':').at(-1) ?? 0)
-      const options: ServerOptions = {
-        name,
-        port,
-        seeds: [...this.addresses.values()],
-        folder: join(this.folder, name),
-      }
-      const child = fork(new URL(import.meta.url), [JSON.stringify(options)])
-      this.#processes.set(name, child)
-      child.once('exit', () => {
-        if (!child.killed) throw new Error(`server ${name} has ended by itself`)
-      })
-      const messages = on(child, 'message')
-      this.addresses.set(name, (await messages.next()).value[0])
-      ready.push(messages.next())
-    }
-    await Promise.all(ready)
-  }
-
-  async kill(names: readonly string[]): Promise<void> {
-    const children = names.map((name) => this.#processes.get(name)!)
-    for (const child of children) child.kill('SIGKILL')
-    await Promise.all(children.map((child) => once(child, 'exit')))
-  }
-}
-
 async function main(): Promise<void> {
-  const servers = new Servers()
+  const servers = new Servers(new URL(import.meta.url))
   process.on('exit', () => rmSync(servers.folder, { recursive: true, force: true, maxRetries: 5 }))
   await servers.start(SERVERS)
   const seeds = [...servers.addresses.values()]

@@ -1,3 +1,4 @@
+import { serveConsole } from '@troupe/console'
 import { createSystem } from '@troupe/core'
 import { nodeDisk } from '@troupe/core/node-disk'
 import { entities, entitiesOf } from '@troupe/data'
@@ -12,7 +13,7 @@ export interface ServerOptions {
   readonly folder: string
 }
 
-/** Runs one server. It sends its parent its address, and then `ready` when all replicas of the accounts have caught up. */
+/** Runs one server. It sends its parent its addresses, and then `ready` when all replicas of the accounts have caught up. */
 export async function serve({ name, port, seeds, folder }: ServerOptions): Promise<void> {
   process.on('disconnect', () => process.exit())
   const system = await createSystem({
@@ -25,7 +26,9 @@ export async function serve({ name, port, seeds, folder }: ServerOptions): Promi
     log: false,
   })
   const accounts = entities(system, account, { disk: nodeDisk(folder) })
-  process.send?.(system.address)
+  // For `troupe backup` and `troupe restore`.
+  const { url } = await serveConsole(system, { allowActions: true })
+  process.send?.({ address: system.address, url })
   const polling = setInterval(async () => {
     const status = await accounts.status().catch(() => null)
     if (!status?.isReady || status.missing > 0) return
