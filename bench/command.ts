@@ -16,6 +16,7 @@ import { membership } from './membership/membership.ts'
 import { outages } from './outages/outages.ts'
 import { raft } from './raft/raft.ts'
 import { remote } from './remote/remote.ts'
+import { backup } from './replication/backup.ts'
 import { keyspace } from './replication/keyspace.ts'
 import { keyspaceChanges } from './replication/keyspace-changes.ts'
 import { replication } from './replication/replication.ts'
@@ -31,6 +32,7 @@ const benches: readonly Bench[] = [
   raft,
   keyspace,
   keyspaceChanges,
+  backup,
   entities,
   fileSystem,
   replication,
