@@ -31,9 +31,18 @@ const MEASUREMENTS: Readonly<Record<string, (options: ContestOptions) => Promise
     const readsVsPostgres = results.ratio('reads', 1, 'alone', 'postgres')
     return { json: { alone: { ...results.workloads, writesVsPostgres, readsVsPostgres } }, text: results.table }
   },
-  restart: (options) => restarts('restart', { ...options, rows: 100, stores: ['memory'] }),
+  restart: (options) => restarts('restart', { ...options, rows: 100, starts: { memory: { rowsIn: 'memory' } } }),
   million: (options) =>
-    restarts('million', { ...options, rounds: 1, rows: options.quick ? 2_000 : 1_000_000, stores: ['memory', 'lmdb'] }),
+    restarts('million', {
+      ...options,
+      rounds: 1,
+      rows: options.quick ? 2_000 : 1_000_000,
+      starts: {
+        afterLoad: { rowsIn: 'memory', settles: !options.quick },
+        memory: { rowsIn: 'memory', lists: true },
+        lmdb: { rowsIn: 'lmdb' },
+      },
+    }),
 }
 
 /** Compares a keyspace with etcd, Redis and PostgreSQL on one disk, and measures its restarts. */

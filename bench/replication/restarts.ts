@@ -4,15 +4,16 @@ import { median, type Report, rotated } from '../bench.ts'
 import { type Bundle, bundle } from '../bundle.ts'
 import type { ContestOptions } from './contest.ts'
 import { answerOf, killAll, start } from './processes.ts'
-import type { Figures, RowsIn, Work } from './restart-main.ts'
+import type { Figures, Work } from './restart-main.ts'
 
 export interface RestartOptions extends ContestOptions {
   readonly rows: number
-  readonly stores: readonly RowsIn[]
+  /** The starts of a round, in order, by the names of their figures. */
+  readonly starts: Readonly<Record<string, Pick<Work, 'rowsIn' | 'lists' | 'settles'>>>
 }
 
-/** Fills a keyspace of one node, and kills its process. Each round starts it again, and lists the rows. */
-export async function restarts(name: string, { rounds, before, rows, stores }: RestartOptions): Promise<Report> {
+/** Fills a keyspace of one node, and kills its process. Each start after that ends with a kill too. */
+export async function restarts(name: string, { rounds, before, rows, starts }: RestartOptions): Promise<Report> {
   const bundles: Bundle[] = []
   /** The samples of each figure: for this checkout, and for the other commit. */
   const samples = new Map<string, number[][]>()
@@ -21,11 +22,11 @@ export async function restarts(name: string, { rounds, before, rows, stores }: R
       bundles.push(await bundle('replication/restart-main.ts', commit))
     for (const { dir } of bundles) await run(dir, { kind: 'fill', rows, rowsIn: 'memory' })
     for (let round = 0; round < rounds; round++)
-      for (const rowsIn of stores)
+      for (const [label, work] of Object.entries(starts))
         for (const [column, { dir }] of rotated([...bundles.entries()], round))
-          for (const [figure, value] of Object.entries(await run(dir, { kind: 'restart', rows, rowsIn }))) {
-            const columns = samples.get(`${rowsIn} ${figure}`) ?? bundles.map((): number[] => [])
-            samples.set(`${rowsIn} ${figure}`, columns)
+          for (const [figure, value] of Object.entries(await run(dir, { kind: 'restart', rows, ...work }))) {
+            const columns = samples.get(`${label}.${figure}`) ?? bundles.map((): number[] => [])
+            samples.set(`${label}.${figure}`, columns)
             columns[column]!.push(value)
           }
   } finally {
@@ -33,7 +34,7 @@ export async function restarts(name: string, { rounds, before, rows, stores }: R
   }
   const figures = [...samples].map(([figure, columns]) => [figure, columns.map(median)] as const)
   const line = (head: string, cells: readonly string[]): string =>
-    head.padEnd(28) + cells.map((cell) => cell.padStart(14)).join('')
+    head.padEnd(30) + cells.map((cell) => cell.padStart(14)).join('')
   const lines = figures.map(([figure, [now, old]]) =>
     line(figure, [now!.toFixed(0), ...(old === undefined ? [] : [old.toFixed(0), (now! / old).toFixed(2)])]),
   )

@@ -402,7 +402,7 @@ export class Keyspace<V> {
       const page: KeyspacePage<V> = await told(
         this.ref.ask('page', { ...next, limit: Math.min(left, PAGE_ROWS) }, this.#patient(ask)),
       )
-      yield* page.rows
+      for (const row of page.rows) yield row
       left -= page.rows.length
       next = page.next
     }

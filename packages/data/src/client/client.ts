@@ -44,7 +44,7 @@ import type {
 } from '../rows/operations.ts'
 import type { Partition } from '../rows/partition.ts'
 import { checkKey, encodedValue, FRONT_SPARE } from './limits.ts'
-import { ALL_POSITIONS, firstShardOf, type MergedPage, mergedPage, orderedPage, shardsIn } from './pages.ts'
+import { ALL_POSITIONS, firstShardOf, type MergedPage, orderedPage, pageOfAll } from './pages.ts'
 import type {
   DeleteRequest,
   GetRequest,
@@ -52,6 +52,7 @@ import type {
   KeyspacePage,
   PageRequest,
   PutRequest,
+  Row,
   Versioned,
 } from './protocol.ts'
 import { MAX_BATCH_BYTES, MAX_REQUESTS, WriteWindow } from './write-window.ts'
@@ -476,10 +477,11 @@ class Client {
         if (this.#refusal !== null) throw this.#refusal
         const page = await this.#pageOf(listing, untilMs)
         if (page === null) continue
-        const rows = page.rows.flatMap(([key, row]) => {
+        const rows: Row<unknown>[] = []
+        for (const [key, row] of page.rows) {
           const found = this.#versioned(row)
-          return found === undefined ? [] : [{ key, ...found }]
-        })
+          if (found !== undefined) rows.push({ key, value: found.value, revision: found.revision })
+        }
         return reply.resolve({ rows, next: page.next })
       }
       throw this.#map?.shards.length ? noAnswer('a shard') : this.#notBegun
@@ -493,13 +495,11 @@ class Client {
     const map = this.#map
     if (map === null || map.shards.length === 0) return null
     const { isOrdered, spanOf } = this.#options.partition
-    const span = spanOf?.(listing) ?? ALL_POSITIONS
-    const shards = isOrdered ? [firstShardOf(map, listing)] : shardsIn(map, span)
     const options = { timeoutMs: Math.max(1, untilMs - this.#ctx.clock.now()) }
-    const ask = (shard: number): Promise<RowAnswer> =>
-      this.#clientOf(shard).ask('read', { kind: 'list', ...listing }, options)
-    const pages = (await Promise.all(shards.map(ask))) as readonly Page[]
-    return isOrdered ? orderedPage(listing, pages[0]!) : mergedPage(listing, pages, span)
+    const pageOf = (shard: number, limit: number): Promise<Page> =>
+      this.#clientOf(shard).ask('read', { kind: 'list', ...listing, limit }, options) as Promise<Page>
+    if (isOrdered) return orderedPage(listing, await pageOf(firstShardOf(map, listing), listing.limit))
+    return pageOfAll(map, listing, spanOf?.(listing) ?? ALL_POSITIONS, pageOf)
   }
 }
 

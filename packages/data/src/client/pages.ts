@@ -10,6 +10,45 @@ export interface MergedPage {
 export const ALL_POSITIONS: Span = { from: '', to: null }
 
 /**
+ * The page of shards that share the keys by their hashes. Each is asked for its share and a margin: asking all for the whole page
+ * would read each row as often as there are shards.
+ *
+ * @param pageOf asks a shard for at most so many rows
+ * @returns null as `mergedPage` does
+ */
+export async function pageOfAll(
+  map: ShardMap,
+  listing: Listing,
+  span: Span,
+  pageOf: (shard: number, limit: number) => Promise<Page>,
+): Promise<MergedPage | null> {
+  const { limit } = listing
+  const shards = shardsIn(map, span)
+  const widths = widthsOf(map)
+  const total = shards.reduce((sum, shard) => sum + widths.get(shard)!, 0)
+  const shares = shards.map((shard) => {
+    const expected = (limit * widths.get(shard)!) / total
+    // Three standard deviations. Positions that are no hashes give no estimate.
+    return expected > 0 ? Math.min(limit, Math.ceil(expected + 3 * Math.sqrt(expected))) : limit
+  })
+  const pages = await Promise.all(shards.map((shard, i) => pageOf(shard, shares[i]!)))
+  const page = mergedPage(listing, pages, span)
+  const isShort = page !== null && page.next !== null && page.rows.length < limit
+  if (!isShort || !pages.some(({ rows }, i) => rows.length === shares[i])) return page
+  // A shard has more than its share of these rows.
+  return mergedPage(listing, await Promise.all(shards.map((shard) => pageOf(shard, limit))), span)
+}
+
+/** The number of hashes that each shard owns. */
+function widthsOf({ ranges }: ShardMap): ReadonlyMap<number, number> {
+  const hashAt = (i: number): number =>
+    i === ranges.length ? 2 ** 32 : Number(`0x${ranges[i]!.from.slice(0, 8) || 0}`)
+  const widths = new Map<number, number>()
+  for (const [i, { shard }] of ranges.entries()) widths.set(shard, (widths.get(shard) ?? 0) + hashAt(i + 1) - hashAt(i))
+  return widths
+}
+
+/**
  * Joins the pages of several shards to one, in order, up to the first place where one of them has more rows.
  *
  * @param span where the listed rows lie
@@ -24,9 +63,10 @@ export function mergedPage(listing: Listing, pages: readonly Page[], span: Span)
   const until = open.reduce<string | null>((first, one) => (first === null || isBefore(one, first) ? one : first), null)
   // `start` is included and `end` is not, so a reverse listing includes the key at which it goes on.
   const isIncluded = (key: string): boolean => until === null || (reverse ? key >= until : key < until)
-  const rows = pages
-    .flatMap((page) => page.rows.filter(([key]) => isIncluded(key)))
-    .sort(([a], [b]) => (isBefore(a, b) ? -1 : 1))
+  // Loops and indexes: `flatMap` and destructuring here would take a third of the time of a listing.
+  const rows: MergedPage['rows'][number][] = []
+  for (const page of pages) for (const row of page.rows) if (isIncluded(row[0])) rows.push(row)
+  rows.sort((a, b) => (isBefore(a[0], b[0]) ? -1 : 1))
   if (rows.length <= limit) return { rows, next: until === null ? null : continued(listing, until) }
   const last = rows[limit - 1]![0]
   return { rows: rows.slice(0, limit), next: continued(listing, reverse ? last : `${last}\0`) }
@@ -52,7 +92,7 @@ function overlap(a: Span, b: Span): boolean {
 }
 
 /** The shards that own a part of a span. */
-export function shardsIn({ ranges }: ShardMap, span: Span): readonly number[] {
+function shardsIn({ ranges }: ShardMap, span: Span): readonly number[] {
   const owners = ranges.filter(({ from }, i) => overlap({ from, to: ranges[i + 1]?.from ?? null }, span))
   return [...new Set(owners.map(({ shard }) => shard))]
 }

@@ -144,13 +144,18 @@ class LmdbTable<V> implements Table<V> {
 
   get(key: string): V | undefined {
     this.#check()
-    const bytes = this.#database.get(bytesOf(key))
+    const bytes = this.#database.get(keyInScratch(key))
     return bytes === undefined ? undefined : this.#decode(bytes)
   }
 
   set(key: string, value: V): void {
     this.#check()
-    this.#database.putSync(bytesOf(key), this.#encode(value))
+    this.#database.putSync(keyInScratch(key), this.#encode(value))
+  }
+
+  append(key: string, value: V): void {
+    this.#check()
+    this.#database.putSync(keyInScratch(key), this.#encode(value), APPEND)
   }
 
   delete(key: string): void {
@@ -197,11 +202,19 @@ class LmdbTable<V> implements Table<V> {
   }
 }
 
+const APPEND = { append: true } as const
 const HEAD_BYTES = 16
 
+// LMDB copies a key and a value before its call returns. A buffer for each would take a third of the time of a start.
+const KEY_SCRATCH = new Uint8Array(2_048)
+const ROW_SCRATCH = new Uint8Array(4_096)
+const SCRATCH_HEAD = new DataView(ROW_SCRATCH.buffer)
+
 function encodeRow({ value, revision, expiresAtMs }: StoredRow): Uint8Array {
-  const bytes = new Uint8Array(HEAD_BYTES + value.length)
-  const head = new DataView(bytes.buffer)
+  const length = HEAD_BYTES + value.length
+  const isSmall = length <= ROW_SCRATCH.length
+  const bytes = isSmall ? ROW_SCRATCH.subarray(0, length) : new Uint8Array(length)
+  const head = isSmall ? SCRATCH_HEAD : new DataView(bytes.buffer)
   head.setFloat64(0, revision)
   head.setFloat64(8, expiresAtMs ?? Number.NaN)
   bytes.set(value, HEAD_BYTES)
@@ -224,8 +237,7 @@ const decodeMark = (): true => true
  * One to three bytes for each UTF-16 unit, like UTF-8, so that bytes have the order of units. All begin with a 1: LMDB has no
  * empty keys, and its reverse ranges leave out the key 0. Its longest keys have 1,978 bytes.
  */
-function bytesOf(key: string): Uint8Array {
-  const bytes = new Uint8Array(1 + 3 * key.length)
+function bytesOf(key: string, bytes: Uint8Array = new Uint8Array(1 + 3 * key.length)): Uint8Array {
   bytes[0] = 1
   let at = 1
   for (let i = 0; i < key.length; i++) {
@@ -241,6 +253,11 @@ function bytesOf(key: string): Uint8Array {
     }
   }
   return bytes.subarray(0, at)
+}
+
+/** It is valid until the next call. */
+function keyInScratch(key: string): Uint8Array {
+  return 3 * key.length < KEY_SCRATCH.length ? bytesOf(key, KEY_SCRATCH) : bytesOf(key)
 }
 
 function textOf(bytes: Uint8Array): string {

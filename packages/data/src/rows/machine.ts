@@ -52,7 +52,7 @@ const ROW_BYTES = 12
 /** More rows of one operation would hold up the other work of the node for more than a few milliseconds. */
 const EXPIRED_ROWS = 10_000
 /** Rows that are restored in one change of the tables. */
-const RESTORED_ROWS = 256
+const RESTORED_ROWS = 1_024
 /** Size of a page. Messages of 16 MiB are the most that nodes accept, and one row may have 1 MiB. */
 const PAGE_BYTES = 1024 * 1024
 /** Rows that are looked at for one page: those of other shards are skipped. */

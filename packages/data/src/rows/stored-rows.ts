@@ -11,6 +11,8 @@ export class StoredRows {
   readonly #expiries: Table<true>
   #count = 0
   #bytes = 0
+  /** No row has a greater key. A snapshot has its rows in order, so none of them needs a search. */
+  #greatest = ''
 
   constructor(partition: Partition, ownership: Ownership, { rows, expiries }: RowTables) {
     this.#partition = partition
@@ -46,7 +48,8 @@ export class StoredRows {
 
   /** @param row null deletes it @returns the row that was there */
   set(key: string, row: StoredRow | null): StoredRow | undefined {
-    const old = this.#rows.get(key)
+    const isLast = key > this.#greatest
+    const old = isLast ? undefined : this.#rows.get(key)
     if (old !== undefined) {
       this.#count--
       this.#bytes -= key.length + old.value.length
@@ -56,7 +59,9 @@ export class StoredRows {
       if (old !== undefined) this.#rows.delete(key)
       return old
     }
-    this.#rows.set(key, row)
+    if (isLast) this.#greatest = key
+    if (isLast && this.#rows.append !== undefined) this.#rows.append(key, row)
+    else this.#rows.set(key, row)
     this.#count++
     this.#bytes += key.length + row.value.length
     if (row.expiresAtMs !== undefined) this.#expiries.set(expiryOf(key, row.expiresAtMs), true)
@@ -92,6 +97,7 @@ export class StoredRows {
   clear(): void {
     this.#rows.clear()
     this.#expiries.clear()
+    this.#greatest = ''
     this.#count = 0
     this.#bytes = 0
   }

@@ -5,6 +5,8 @@ import type { StoredRow } from './operations.ts'
 export interface Table<V> {
   get(key: string): V | undefined
   set(key: string, value: V): void
+  /** The same for a key that is greater than all others, which a table may do faster. */
+  append?(key: string, value: V): void
   delete(key: string): void
   clear(): void
   /** The entries from this key on. */

@@ -185,6 +185,8 @@ export class Member {
   #isLeaderLost = false
   /** Whether it is to begin the first election of the group: one of the founders does. */
   #isFirst: boolean
+  /** False until it has applied the changes of the members in its log. */
+  #knowsVoters = false
 
   constructor(ctx: Context<Inner>, peers: Peers, parts: MemberParts) {
     this.#ctx = ctx
@@ -431,6 +433,7 @@ export class Member {
       this.wake()
       break
     }
+    if (!this.#knowsVoters) this.#leadIfAlone(nowMs)
     this.queries.answerApplied()
     this.#reporter?.look(nowMs)
     if (this.#core.leader !== null || this.#writes.mayCampaign(nowMs)) this.#views?.look(nowMs)
@@ -440,6 +443,17 @@ export class Member {
     if (deadline >= this.#tickAtMs) return
     this.#tickAtMs = deadline
     this.#ctx.timer('tick').after(deadline - nowMs, '$tick')
+  }
+
+  /** The only voter of a group has nobody to wait for after a restart. */
+  #leadIfAlone(nowMs: number): void {
+    const { configuration, id, term, leader, log } = this.#core
+    if (log.hasUnappliedChange) return
+    this.#knowsVoters = true
+    const isAlone = voteResult(configuration, (member) => member === id) === 'won'
+    if (!isAlone || term === 0 || leader !== null || this.#views !== null) return
+    this.#core.campaign(nowMs)
+    this.wake()
   }
 
   /** Begins the first election of the group, once most founders can be reached. */

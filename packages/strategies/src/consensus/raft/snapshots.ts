@@ -95,7 +95,8 @@ export class Snapshots {
 
   /**
    * Frees the room of deleted data, which the schedule would do only after further writes. A snapshot is taken when it would save more
-   * than it costs. The log counts only once the group is quiet, and then this ends.
+   * than it costs. The log counts only once the group is quiet, and then this ends. A quiet group also saves a state
+   * that lies largely in its log, because a start reads a snapshot several times faster.
    */
   async #watchSize(): Promise<void> {
     const { log } = this.#core
@@ -107,8 +108,10 @@ export class Snapshots {
       if (isQuiet) checked = before
       const size = this.#machine.sizeBytes ?? 0
       const logBytes = isQuiet ? bytesOf(log.from(log.firstIndex, Infinity) ?? []) : 0
-      if ((this.#savedSize ?? 0) + logBytes - size <= Math.max(MIN_GARBAGE_BYTES, size)) continue
-      await this.#take(isQuiet)
+      const hasGarbage = (this.#savedSize ?? 0) + logBytes - size > Math.max(MIN_GARBAGE_BYTES, size)
+      const replayedBytes = isQuiet ? bytesOf(log.from(this.#core.snapshot.index + 1, Infinity) ?? []) : 0
+      if (!hasGarbage && replayedBytes <= Math.max(MIN_GARBAGE_BYTES, size / 4)) continue
+      await this.#take(isQuiet && hasGarbage)
       if (!this.#ctx.signal.aborted) await this.#storage.reclaim?.()
     }
     this.#isWatchingSize = false

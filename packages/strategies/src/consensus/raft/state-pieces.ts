@@ -88,8 +88,24 @@ export async function readState(
   return () => machine.restore(value)
 }
 
-async function* rowsIn(values: AsyncGenerator<unknown>): AsyncGenerator<unknown> {
-  for await (const rows of values) yield* rows as readonly unknown[]
+/** No generator: that would take three promises for each row, and a tenth of the time of a start. */
+function rowsIn(values: AsyncGenerator<unknown>): AsyncIterableIterator<unknown> {
+  let rows: readonly unknown[] = []
+  let at = 0
+  const iterator: AsyncIterableIterator<unknown> = {
+    async next() {
+      while (at === rows.length) {
+        const next = await values.next()
+        if (next.done === true) return next
+        rows = next.value as readonly unknown[]
+        at = 0
+      }
+      return { done: false, value: rows[at++] }
+    },
+    return: () => values.return(undefined),
+    [Symbol.asyncIterator]: () => iterator,
+  }
+  return iterator
 }
 
 /** The first piece, which has been read already, and the others. */
