@@ -1,11 +1,19 @@
 import { type ActorSystem, AskError, type AskOptions, DataCodec } from '@troupe/core'
 import { askTimeoutOf, onAbort } from '@troupe/core/internal'
 import { RevisionConflictError } from '../errors.ts'
-import type { GetOptions, Keyspace } from '../keyspace.ts'
 import { encodedValue } from './limits.ts'
 import type { Versioned } from './protocol.ts'
 
-type Rows<V> = Pick<Keyspace<V>, 'get' | 'put' | 'delete' | 'ref'>
+type GetOptions = AskOptions & { readonly columns?: readonly string[] }
+type WriteOptions = AskOptions & { readonly revision: number }
+
+/** The part of a keyspace that updates use. */
+interface Rows<V> {
+  readonly ref: { readonly path: string }
+  get(key: string, options: GetOptions): Promise<Versioned<V> | undefined>
+  put(key: string, value: V, options: WriteOptions): Promise<unknown>
+  delete(key: string, options: WriteOptions): Promise<unknown>
+}
 
 /** A call of `update`, until it has ended. */
 interface Update<V> {
