@@ -1,5 +1,6 @@
 import '../../packages/data/src/backup/backup.test.ts'
 import '../../packages/data/src/client/updates.test.ts'
+import '../../packages/data/src/client/watch.test.ts'
 import '../../packages/data/src/columns/columns.test.ts'
 import '../../packages/data/src/control/leader-placement.test.ts'
 import '../../packages/data/src/control/rollout.test.ts'

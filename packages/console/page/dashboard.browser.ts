@@ -115,6 +115,7 @@ test.serial('the dashboard shows where the copies of a keyspace are', async (t) 
   const page = await open(t, `${url}/#data`, 1_280)
   await page.getByText('all copies are there').waitFor(PATIENCE)
   t.is(await page.getByRole('img', { name: 'whole' }).count(), 15) // four shards and their map
+  t.is(await page.locator('table.signals tbody tr').count(), 3)
 })
 
 test.serial('the first page says what the loss of one more node would do', async (t) => {

@@ -3,11 +3,12 @@ import { count, shortName, size } from './format.js'
 import { healthOf, keyspacesOf, silentNodes } from './keyspaces.js'
 import { html } from './lit-html.js'
 import { requestSection } from './request.js'
+import { signals } from './signals.js'
 
 /** @import { ClusterView } from '../src/live.ts' */
-/** @import { Copy, KeyspaceStatus, ShardLoad } from './keyspaces.js' */
+/** @import { KeyspaceView, ReplicaView, ShardLoadView } from '@troupe/core/internal' */
 
-/** @typedef {ShardLoad & { leader: string }} LedShard */
+/** @typedef {ShardLoadView & { leader: string }} LedShard */
 
 /** A shard is hot with so many times the requests of the average one, and at least so many a second. */
 const HOT_FACTOR = 2
@@ -27,7 +28,7 @@ export function dataPage(view, query, draw) {
       if (kind !== 'keyspace') continue
       const led = loads.get(name) ?? new Map()
       loads.set(name, led)
-      for (const load of /** @type {KeyspaceStatus} */ (status).loads ?? []) led.set(load.shard, { ...load, leader })
+      for (const load of status.loads ?? []) led.set(load.shard, { ...load, leader })
     }
   }
   if (keyspaces.size === 0)
@@ -35,18 +36,19 @@ export function dataPage(view, query, draw) {
   const sections = [...keyspaces].map(
     ([name, status]) => html`<section>
       ${keyspace(name, status, loads.get(name) ?? new Map(), silent)}
+      ${signals(name, nodes)}
       ${entities.has(name) ? entitiesOf(name, view, query, draw) : null}
     </section>`,
   )
   return [requestSection(view, draw), ...sections]
 }
 
-/** @param {string} name @param {KeyspaceStatus} status @param {ReadonlyMap<number, LedShard>} loads @param {ReadonlySet<string>} silent */
+/** @param {string} name @param {KeyspaceView} status @param {ReadonlyMap<number, LedShard>} loads @param {ReadonlySet<string>} silent */
 function keyspace(name, status, loads, silent) {
   const { severity, risk } = healthOf(status, silent)
-  const { isReady, missing, moving, nodes: unsorted, shards, mapCopies = [], transfers = [] } = status
+  const { isReady, missing, moving, nodes: unsorted = [], shards, mapCopies = [], transfers = [] } = status
   const nodes = unsorted.toSorted((a, b) => (a.lastName ?? a.id).localeCompare(b.lastName ?? b.id))
-  /** @param {readonly Copy[]} copies @param {string} [leader] */
+  /** @param {readonly ReplicaView[]} copies @param {string} [leader] */
   const cells = (copies, leader) =>
     nodes.map(({ id, name }) =>
       cell(
@@ -93,7 +95,7 @@ function keyspace(name, status, loads, silent) {
   `
 }
 
-/** @param {ShardLoad} load */
+/** @param {ShardLoadView} load */
 function requestsOf({ writesPerSecond, readsPerSecond }) {
   return writesPerSecond + readsPerSecond
 }
@@ -112,7 +114,7 @@ function health(missing) {
   return missing === 1 ? '1 copy is missing' : `${missing} copies are missing`
 }
 
-/** @param {Copy | undefined} copy @param {boolean} leads @param {boolean} isAway */
+/** @param {ReplicaView | undefined} copy @param {boolean} leads @param {boolean} isAway */
 function cell(copy, leads, isAway) {
   if (copy === undefined) return html`<td></td>`
   const state = isAway ? 'away' : copy.isJoining ? 'joining' : copy.isLeaving ? 'leaving' : 'whole'

@@ -19,6 +19,7 @@ import {
   type KeyedActor,
   type LoadMeter,
   measureLoad,
+  readPart,
   statusParts,
 } from '@troupe/core/internal'
 import { type EntityQuery, ownEntities } from './entities.ts'
@@ -89,11 +90,7 @@ export class NodeAgent {
     const stats = system.stats()
     this.#measurement ??= new Measurement(system, () => this.#endMeasurement())
     const { loads, tookMs, messages, process } = this.#measurement.take(stats.messagesHandled)
-    const parts = [...system.extension(statusParts)].map(async (part) => ({
-      kind: part.kind,
-      name: part.name,
-      status: await part.read(),
-    }))
+    const parts = [...system.extension(statusParts)].map(readPart)
     const nodes = system.peers.filter(({ role }) => role !== 'client')
     return {
       uid: system.uid,

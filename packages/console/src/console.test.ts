@@ -161,6 +161,33 @@ test('/metrics has the counts of the system', async (t) => {
   t.deepEqual(listed.sort(), [...metrics.matchAll(/^# TYPE (troupe_\w+)/gm)].map(([, name]) => name!).sort())
 })
 
+test('/metrics has the requests, the syncs and the room of a keyspace, and the counts of entities', async (t) => {
+  const { system, get } = await served(t)
+  const folder = mkdtempSync(join(tmpdir(), 'troupe-console-'))
+  t.teardown(() => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }))
+  const seats = keyspace<number>(system, 'seats', { disk: nodeDisk(folder) })
+  await Promise.all([seats.put('a', 1), seats.put('b', 2), seats.get('a')])
+  await t.throwsAsync(keyspace(system, 'trips', { holdsCopies: false }).put('a', 1, { timeoutMs: 300 }))
+  const cart = entity(protocol<{ wait: (ms: number) => Promise<void> }>('carts'), (ctx) => ({
+    wait: (ms) => ctx.sleep(ms),
+  }))
+  const ada = entities(system, cart).get('ada')
+  await ada.ask('wait', 0, { timeoutMs: 60_000 })
+  await t.throwsAsync(ada.ask('wait', 600_000, { timeoutMs: 50 }))
+
+  const lines = (await (await get('/metrics')).text()).split('\n')
+  const value = (name: string): number =>
+    Number(lines.find((line) => line.startsWith(`troupe_${name} `))?.split(' ')[1])
+  t.is(value('keyspace_request_duration_seconds_count{keyspace="seats",kind="write"}'), 2)
+  t.is(value('keyspace_request_duration_seconds_bucket{le="+Inf",keyspace="seats",kind="read"}'), 1)
+  t.is(value('keyspace_request_failures_total{keyspace="trips",kind="write",outcome="not-sent"}'), 1)
+  t.is(value('keyspace_request_duration_seconds_count{keyspace="carts",kind="ask"}'), 1)
+  t.is(value('keyspace_request_failures_total{keyspace="carts",kind="ask",outcome="unknown"}'), 1)
+  t.true(value('keyspace_sync_duration_seconds_count{keyspace="seats"}') > 0)
+  t.true(value('keyspace_disk_free_bytes{keyspace="seats"}') > 0)
+  t.deepEqual([value('entities_active{keyspace="carts"}'), value('keyspace_missing_copies{keyspace="seats"}')], [1, 0])
+})
+
 test('/metrics says that a keyspace is not ready if it does not answer', async (t) => {
   const { system, get } = await served(t)
   system.extension(statusParts).add({ kind: 'keyspace', name: 'seats', read: () => Promise.reject(new Error('late')) })

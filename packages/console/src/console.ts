@@ -5,6 +5,7 @@ import type { Registry } from 'prom-client'
 import { Actions } from './actions.ts'
 import { ConsoleAgent, type NodeAgent, nodeAgent } from './agent.ts'
 import { type Asset, assetAt } from './assets.ts'
+import { dataMetrics } from './data-metrics.ts'
 import { type EntityQuery, findEntities, viewEntity } from './entities.ts'
 import { followRequest } from './follow.ts'
 import { cookieOf, Guard } from './guard.ts'
@@ -177,7 +178,8 @@ class Routes {
     switch (pathname) {
       case '/metrics': {
         this.#metrics ??= metricsOf(this.#system)
-        return text(response, 200, await this.#metrics.metrics(), this.#metrics.contentType)
+        const parts = await Promise.all([this.#metrics.metrics(), dataMetrics(this.#system)])
+        return text(response, 200, parts.join(''), this.#metrics.contentType)
       }
       case '/statusz':
         return json(response, 200, await clusterView(this.#system, this.#agent))

@@ -1,5 +1,5 @@
+export type { KeyspaceNode, KeyspaceView, PartRow } from '@troupe/core/internal'
 export { appearInConsole, type Console, type ConsoleOptions, serveConsole } from './console.ts'
-export type { KeyspaceNode, KeyspaceView } from './keyspaces.ts'
 export type { ClusterView } from './live.ts'
 export { type Explanation, explain } from './manual.ts'
 export type { CheckResult, ReadinessCheck } from './readiness.ts'
@@ -8,7 +8,6 @@ export type {
   EventRow,
   MemberView,
   NodeReport,
-  PartRow,
   Problem,
   ProcessFigures,
 } from './report.ts'

@@ -1,6 +1,5 @@
 import type { ActorSystem } from '@troupe/core'
 import { Counter, collectDefaultMetrics, Gauge, Registry } from 'prom-client'
-import { type KeyspaceView, keyspacesOf } from './keyspaces.ts'
 
 /** Mailboxes that are counted by kind of actor, the fullest first. */
 const MOST_MAILBOXES = 1_000
@@ -83,46 +82,5 @@ export function metricsOf(system: ActorSystem): Registry {
       for (const { state, reachable } of system.members) this.inc({ state: reachable ? state : 'unreachable' })
     },
   })
-  addKeyspaces(system, registers)
   return registry
-}
-
-const KEYSPACE_GAUGES: readonly [name: string, help: string, read: (keyspace: KeyspaceView) => number][] = [
-  ['ready', '1 if this node can take part in the keyspace, else 0', ({ isReady }) => Number(isReady)],
-  ['problem', '1 while copies on this node fail, else 0', ({ problem }) => Number(typeof problem === 'string')],
-  ['missing_copies', 'Copies that shards lack', ({ missing }) => missing],
-  ['moving_copies', 'Copies on the move to another node', ({ moving }) => moving],
-  ['shards', 'Shards of the keyspace', ({ shards }) => shards.length],
-  ['shards_at_risk', 'Shards that one more lost node would stop', ({ atRisk = 0 }) => atRisk],
-  [
-    'shards_without_majority',
-    'Shards that answer no requests, as most of their copies are gone',
-    ({ withoutMajority = 0 }) => withoutMajority,
-  ],
-]
-
-function addKeyspaces(system: ActorSystem, registers: Registry[]): void {
-  // All gauges of one scrape are read at once.
-  let reading: ReturnType<typeof keyspacesOf> | null = null
-  const read = (): ReturnType<typeof keyspacesOf> => {
-    reading ??= keyspacesOf(system).finally(() => {
-      reading = null
-    })
-    return reading
-  }
-  for (const [name, help, measure] of KEYSPACE_GAUGES)
-    new Gauge({
-      name: `troupe_keyspace_${name}`,
-      help,
-      labelNames: ['keyspace'],
-      registers,
-      async collect() {
-        const keyspaces = await read()
-        this.reset()
-        for (const [keyspace, view] of keyspaces) {
-          if (view !== null) this.set({ keyspace }, measure(view))
-          else if (name === 'ready') this.set({ keyspace }, 0)
-        }
-      },
-    })
 }

@@ -1,5 +1,5 @@
 import type { ActorSystem } from '@troupe/core'
-import { statusParts } from '@troupe/core/internal'
+import { type KeyspaceView, statusParts } from '@troupe/core/internal'
 
 /** Says whether something that the program needs is there. A text, an error and `false` mean that it is not. */
 export type ReadinessCheck = () => boolean | string | undefined | Promise<boolean | string | undefined>
@@ -27,8 +27,8 @@ export async function checkReadiness(
 ): Promise<readonly CheckResult[]> {
   const own: Record<string, ReadinessCheck> = { running: () => !isStopping || 'this node is about to stop' }
   if (system.members.length > 0) own.member = () => isUp(system)
-  for (const { kind, name, read } of system.extension(statusParts))
-    own[`${kind} ${name}`] = async () => isPartReady(kind, await read())
+  for (const part of system.extension(statusParts))
+    own[`${part.kind} ${part.name}`] = async () => part.kind !== 'keyspace' || isKeyspaceReady(await part.read())
   return Promise.all(Object.entries({ ...own, ...checks }).map(([name, check]) => run(system, name, check)))
 }
 
@@ -39,9 +39,8 @@ function isUp(system: ActorSystem): true | string {
 }
 
 /** @returns why not, if it says that it is not ready */
-function isPartReady(kind: string, status: unknown): true | string {
-  if (typeof status !== 'object' || status === null || !('isReady' in status) || status.isReady === true) return true
-  return 'problem' in status && typeof status.problem === 'string' ? status.problem : `the ${kind} is not ready yet`
+function isKeyspaceReady({ isReady, problem, waiting }: KeyspaceView): true | string {
+  return isReady || (problem ?? waiting ?? 'the keyspace is not ready yet')
 }
 
 async function run(system: ActorSystem, name: string, check: ReadinessCheck): Promise<CheckResult> {

@@ -1,4 +1,5 @@
 import type { ActorInfo, AnyRef, MemberState, SystemStats } from '@troupe/core'
+import type { PartRow } from '@troupe/core/internal'
 
 /** A node as it describes itself. Times are in ms, `atMs` by the wall clock of the node. */
 export interface NodeReport {
@@ -73,12 +74,6 @@ export interface Problem {
   readonly text: string
   readonly count: number
   readonly lastMs: number
-}
-
-export interface PartRow {
-  readonly kind: string
-  readonly name: string
-  readonly status: unknown
 }
 
 /** The uid of the node on which an actor lives. */

@@ -13,7 +13,7 @@ export type {
   Row,
   Versioned,
 } from './client/protocol.ts'
-export type { KeyChange } from './client/watch.ts'
+export type { KeyChange, Watch } from './client/watch.ts'
 export { byColumn } from './columns/by-column.ts'
 export { columnGroups } from './columns/column-groups.ts'
 export type { KeyspaceStatus, NodeStatus } from './control/status.ts'

@@ -22,7 +22,7 @@ import type {
   Versioned,
 } from './client/protocol.ts'
 import { Updates } from './client/updates.ts'
-import { type KeyChange, type WatchRequest, watcher } from './client/watch.ts'
+import { type KeyChange, type Watch, Watches, type WatchRequest } from './client/watch.ts'
 import type { LeaderOptions } from './control/leader-placement.ts'
 import type { ShardMap } from './control/shard-map.ts'
 import type { KeyspaceStatus } from './control/status.ts'
@@ -30,6 +30,8 @@ import { mapChanged, RevisionConflictError, reasonOf, told } from './errors.ts'
 import { clusterClockOf } from './host/cluster-clock.ts'
 import { type Host, type HostListener, host } from './host/host.ts'
 import type { Refusal } from './host/identity.ts'
+import { diskMeterOf, RequestMeter } from './host/meters.ts'
+import { Revisions } from './host/revisions.ts'
 import { nodeWitness } from './host/witness.ts'
 import { consensus } from './replication/consensus.ts'
 import type { Replication } from './replication/replication.ts'
@@ -90,9 +92,11 @@ export interface ListOptions extends KeyRange, AskOptions {
 export interface WatchOptions extends KeyRange {
   /** Whether the present rows come first, as changes. Default false. */
   readonly initial?: boolean
+  /** Continues after a `position()` of an earlier watch of the same keys, on any node. Then `initial` has no effect. */
+  readonly after?: string | undefined
   /**
-   * Called when changes were lost, mostly because this node was out of reach. The present rows follow: forget those that do not
-   * come again.
+   * Called when changes were lost, mostly because this node was out of reach, or `after` is too old. The present rows follow: forget
+   * those that do not come again. Default: a warning in the log.
    */
   readonly onLost?: () => void
 }
@@ -172,13 +176,16 @@ export function joinKeyspace<V>(
   const replicate = options.replicate ?? consensus({ copies: defaults?.copies ?? 3 })
   const common = { name, partition, replicate, clock: clusterClockOf(system) }
   const { pause, views } = system.extension(backupNode)
+  const requests = { read: new RequestMeter(), write: new RequestMeter() }
   let refusal: Refusal | null = null
-  const client = system.spawn(keyspaceClient({ ...common, pause, refusal: () => refusal }), {
+  const client = system.spawn(keyspaceClient({ ...common, pause, requests, refusal: () => refusal }), {
     name: `keyspace-${name}`,
   })
   const settings = {
     ...common,
     disk,
+    diskMeter: disk === null ? null : diskMeterOf(system, disk),
+    revisions: new Revisions(system.clock),
     rows: options.rows ?? defaults?.rows ?? null,
     holdsCopies: options.holdsCopies ?? true,
     shards: options.shards ?? 4,
@@ -190,12 +197,14 @@ export function joinKeyspace<V>(
     leaders: listener.leaders,
     priority: listener.priority,
   }
+  const watches = new Watches(system, name, settings.revisions)
   let isReady = false
   let latest: ShardMap | null = null
   const follow = (map: ShardMap): void => {
     latest = map
     isReady ||= map.shards.length > 0
     client.tell('$map', map)
+    watches.apply(map)
     listener.follow(map)
   }
   const refuse = (error: Refusal): void => {
@@ -219,6 +228,8 @@ export function joinKeyspace<V>(
       transfers: latest?.transfers.map(({ source, target }) => ({ source, target })) ?? [],
       // The loads of the shards that this node leads.
       loads: await ref.ask('$loads'),
+      requests: { read: requests.read.view, write: requests.write.view },
+      disk: (await settings.diskMeter?.view()) ?? null,
     }),
   })
   system.onStop('before-stop', `keyspace ${name}`, () =>
@@ -228,11 +239,10 @@ export function joinKeyspace<V>(
     partition.front === undefined
       ? client
       : system.spawn(partition.front(client, common.clock), { name: `keyspace-rows-${name}` })
-  const watch = (request: WatchRequest<V>): (() => void) => {
+  const watch = (request: WatchRequest<V>): Watch => {
     if (partition.front !== undefined)
       throw new InvalidOptionError('watch', 'partition', 'byHash() or byRange()', partition.name)
-    const ref = system.spawn(watcher(name, request))
-    return () => void system.stop(ref)
+    return watches.start(request)
   }
   const rows = front as unknown as Ref<KeyspaceMessages<V>>
   return new Keyspace<V>(name, rows, {
@@ -255,7 +265,7 @@ const FIRST_MS = 60_000
 interface Parts<V> {
   readonly system: ActorSystem
   readonly host: Ref<Host>
-  readonly watch: (request: WatchRequest<V>) => () => void
+  readonly watch: (request: WatchRequest<V>) => Watch
   /** Whether the first shards exist. */
   readonly isReady: () => boolean
   /** Whether an actor of the partition stores the rows in a form of its own. */
@@ -335,25 +345,26 @@ export class Keyspace<V> {
   }
 
   /**
-   * Follows the changes of some keys: each one once, and those of a key in order. It begins with those that are made after
-   * the call, and some of the latest ones before.
+   * Follows the changes of some keys: each one once, and those of a key in order. It gets every change that is made after the
+   * call, and may get some of the latest ones before.
    *
    * @param range a prefix of the keys, or where to begin and end
    * @param onChange called on this node for each change
-   * @returns ends the watch
-   * @throws {InvalidOptionError} for a keyspace with `byColumn` or `columnGroups`
+   * @returns ends the watch, and tells its position
+   * @throws {InvalidOptionError} for a keyspace with `byColumn` or `columnGroups`, and for a position of other keys
    */
-  watch(range: string | WatchOptions, onChange: (change: KeyChange<V>) => void): () => void {
+  watch(range: string | WatchOptions, onChange: (change: KeyChange<V>) => void): Watch {
     const options: WatchOptions = withoutPrefix('watch', range)
     checkOptions('watch', options, {
       prefix: is.anything,
       start: is.anything,
       end: is.anything,
       initial: is.boolean,
+      after: is.string,
       onLost: is.function,
     })
-    const { start = '', end = null, initial = false, onLost = noop } = options
-    return this.#parts.watch({ start, end, initial, onLost, onChange })
+    const { start = '', end = null, initial = false, after = null, onLost = null } = options
+    return this.#parts.watch({ start, end, initial, after, onLost, onChange })
   }
 
   /** The nodes, and how many copies are missing or on the move, as this node knows it. */

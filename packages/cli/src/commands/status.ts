@@ -2,7 +2,7 @@ import type { ClusterView, KeyspaceView, MemberView, NodeReport } from '@troupe/
 import { ConsoleClient, type NodeOptions } from '../console-client.ts'
 import { coloured, DONE, FAILED, plain, type Terminal, table } from '../terminal.ts'
 
-/** `troupe status`. @returns FAILED if a node cannot be reached or has a problem, or copies are missing */
+/** `troupe status`. @returns FAILED if a node cannot be reached or has a problem, replicas are missing, or entities cannot start */
 export async function status(options: NodeOptions & { readonly json?: boolean }, terminal: Terminal): Promise<number> {
   const view = await new ConsoleClient(options, terminal).measured(MEASURED_MS)
   const faults = faultsOf(view)
@@ -70,11 +70,35 @@ function keyspaces({ nodes }: ClusterView): ReadonlyMap<string, KeyspaceView> {
 }
 
 function keyspacesOn({ parts }: NodeReport): readonly (readonly [name: string, view: KeyspaceView])[] {
-  return parts.flatMap(({ kind, name, status }) => (kind === 'keyspace' ? [[name, status as KeyspaceView]] : []))
+  return parts.flatMap(({ kind, name, status }) => (kind === 'keyspace' ? [[name, status] as const] : []))
 }
 
 function linesOf(view: ClusterView): readonly string[] {
-  return [...keyspaces(view)].map(([name, status]) => `keyspace ${plain(name)}: ${summaryOf(status)}`)
+  return [...keyspaces(view)].flatMap(([name, status]) => [
+    `keyspace ${plain(name)}: ${summaryOf(status)}`,
+    ...entityLinesOf(view, name),
+  ])
+}
+
+/** The sums over all nodes; none for a keyspace without entities. */
+function entityLinesOf({ nodes }: ClusterView, type: string): readonly string[] {
+  const all = nodes
+    .flatMap(({ parts }) => parts)
+    .flatMap((part) => (part.kind === 'entities' && part.name === type ? [part.status] : []))
+  const sum = (name: 'active' | 'overdueAlarms' | 'undelivered'): number =>
+    all.reduce((sum, status) => sum + (status[name] ?? 0), 0)
+  const counts = `${sum('active')} in memory, ${sum('overdueAlarms')} overdue alarms, ${sum('undelivered')} undelivered messages`
+  return all.length === 0 ? [] : [`entities ${plain(type)}: ${counts}`]
+}
+
+function entityFaultsOf({ name: node, parts }: NodeReport): readonly string[] {
+  return parts.flatMap(({ kind, name, status }) => {
+    const failing = kind === 'entities' ? (status.failing ?? 0) : 0
+    const keys = `${failing} ${failing === 1 ? 'key' : 'keys'}`
+    return failing === 0
+      ? []
+      : [`entities ${plain(name)} on ${plain(node)}: ${keys} cannot start; its log has the errors`]
+  })
 }
 
 function summaryOf(status: KeyspaceView): string {
@@ -86,9 +110,9 @@ function summaryOf(status: KeyspaceView): string {
 }
 
 /** Says how the loss of one more node would end. */
-function riskOf({ atRisk, withoutMajority = 0 }: KeyspaceView): string {
+function riskOf({ atRisk, withoutMajority = 0, shards }: KeyspaceView): string {
   if (withoutMajority > 0) return `, ${shardsOf(withoutMajority)} without a majority`
-  if (atRisk === undefined) return ''
+  if (atRisk === undefined || shards.length === 0) return ''
   return atRisk === 0 ? ', one more node may be lost' : `, one more lost node stops ${shardsOf(atRisk)}`
 }
 
@@ -103,6 +127,7 @@ function faultsOf(view: ClusterView): readonly string[] {
     ...lost.map(({ name }) => `${plain(name)} cannot be reached`),
     ...missing.map(([name, status]) => `keyspace ${plain(name)} ${status.isReady ? lackOf(status) : 'is not ready'}`),
     ...problemsOf(view),
+    ...view.nodes.flatMap(entityFaultsOf),
   ]
 }
 

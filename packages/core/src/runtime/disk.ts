@@ -50,6 +50,8 @@ export interface Disk {
    * @returns rejects with {@link FileInUseError} while somebody has the lock, in this process or another one
    */
   lock?(name: string, handOver?: () => Promise<void>): Promise<DiskLock>
+  /** The room on the file system of the folder, for metrics. It waits for no other call. */
+  room?(): Promise<{ readonly freeBytes: number; readonly totalBytes: number }>
 }
 
 /** A name that is reserved, see {@link Disk.lock}. */

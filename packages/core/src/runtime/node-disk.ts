@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process'
 import { constants, type Dirent } from 'node:fs'
-import { type FileHandle, mkdir, open, readdir, readFile, rename, stat, unlink } from 'node:fs/promises'
+import { type FileHandle, mkdir, open, readdir, readFile, rename, stat, statfs, unlink } from 'node:fs/promises'
 import { hostname } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { InvalidOptionError, toError } from '../errors.ts'
@@ -107,6 +107,11 @@ class NodeDisk implements Disk {
       if (process.platform === 'win32') return
       await attempt('sync', null, () => syncFolder(this.#folder))
     })
+  }
+
+  async room(): Promise<{ readonly freeBytes: number; readonly totalBytes: number }> {
+    const { bavail, blocks, bsize } = await attempt('measure', null, () => statfs(this.#folder))
+    return { freeBytes: bavail * bsize, totalBytes: blocks * bsize }
   }
 
   async lock(name: string, handOver?: () => Promise<void>): Promise<DiskLock> {

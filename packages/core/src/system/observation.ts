@@ -4,8 +4,7 @@ import type { Tracer } from '../actor/cell/tracing.ts'
 import type { AnyRef } from '../actor/ref.ts'
 import { InvalidOptionError } from '../errors.ts'
 import type { Dispatcher, Runnable } from '../runtime/dispatcher.ts'
-import type { ActorSystem, Extension } from './actor-system.ts'
-import { extension } from './extensions.ts'
+import type { ActorSystem } from './actor-system.ts'
 import { LocalSystem } from './local-system.ts'
 
 /** The share of an actor in the work of its node, estimated from samples. */
@@ -78,41 +77,3 @@ export function localOf(system: ActorSystem): LocalSystem {
   if (system instanceof LocalSystem) return system
   throw new InvalidOptionError('console', 'system', 'a result of createSystem', system)
 }
-
-/** A part of a program that describes itself to consoles, such as a keyspace. */
-export interface StatusPart {
-  readonly kind: string
-  readonly name: string
-  /** Its state as plain data. */
-  read(): unknown
-  /** For a part with an actor for each key, such as entities. */
-  readonly keyed?: KeyedPart
-}
-
-/** Finds actors by key. */
-export interface KeyedPart {
-  /**
-   * The actors of this node with keys that begin with `prefix`: the one whose key it is, and then the most recently used ones.
-   *
-   * @param limit maximum of their number
-   */
-  find(prefix: string, limit: number): Promise<readonly KeyedActor[]>
-  /** The saved state of a key, whether or not it has an actor now. Undefined if there is none. */
-  saved(key: string): Promise<unknown>
-  /** The ref that reaches a key, wherever it runs. */
-  refOf(key: string): AnyRef
-}
-
-export interface KeyedActor {
-  readonly key: string
-  /** Null while it has no actor, but only a state. */
-  readonly path: string | null
-  readonly shard: number
-  /** Time since its last request, in ms. */
-  readonly idleMs: number
-  /** Requests without an answer. */
-  readonly waiting: number
-}
-
-/** The parts of a program that describe themselves. */
-export const statusParts: Extension<Set<StatusPart>> = extension('status-parts', () => new Set<StatusPart>())

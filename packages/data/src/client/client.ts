@@ -16,8 +16,10 @@ import { MAX_PAUSE_MS, type WritePause } from '../backup/write-pause.ts'
 import { groupName, rangeAt, type ShardMap } from '../control/shard-map.ts'
 import {
   isTimeout,
+  KeyspaceFolderError,
   KeyspaceLimitError,
-  type KeyspaceUnavailableError,
+  KeyspaceOptionsError,
+  KeyspaceUnavailableError,
   noAnswer,
   notBegun,
   notCompared,
@@ -27,6 +29,7 @@ import {
 } from '../errors.ts'
 import type { ClusterClock } from '../host/cluster-clock.ts'
 import type { Refusal } from '../host/identity.ts'
+import type { RequestMeter } from '../host/meters.ts'
 import type { GroupClient, Replication } from '../replication/replication.ts'
 import { isExpired } from '../rows/machine.ts'
 import type {
@@ -65,6 +68,7 @@ export interface ClientOptions {
   readonly refusal?: () => Refusal | null
   readonly clock: ClusterClock
   readonly pause: WritePause
+  readonly requests: Readonly<Record<'read' | 'write', RequestMeter>>
 }
 
 type ShardClient = Ref<GroupClient<RowOperation, RowResult, RowQuestion, RowAnswer>>
@@ -91,7 +95,8 @@ const PATIENCE_MS = 50
 interface Request {
   readonly position: string
   readonly reply: Deferred<unknown>
-  /** When it has to be answered, in ms of the system's clock. */
+  /** When it was made, and when it has to be answered, in ms of the system's clock. */
+  readonly sinceMs: number
   readonly untilMs: number
 }
 
@@ -220,8 +225,8 @@ class Client {
     if (bytes > MAX_BATCH_BYTES)
       throw new KeyspaceLimitError('batch', `a batch of ${bytes} bytes; at most 2 MiB are allowed`)
     // Named one by one: a spread takes a quarter of the CPU time of a write on a single node, and of a read.
-    const { position, reply, untilMs } = this.#request(batch[0]!.key)
-    const request: WriteRequest = { position, reply, untilMs, batch, bytes, answer }
+    const { position, reply, sinceMs, untilMs } = this.#request(batch[0]!.key)
+    const request: WriteRequest = { position, reply, sinceMs, untilMs, batch, bytes, answer }
     this.#writes.push(request)
     this.#wake()
     return request.reply
@@ -231,23 +236,24 @@ class Client {
     const { key, columns } = typeof wanted === 'object' ? wanted : { key: wanted }
     checkColumns(columns)
     checkKey(key, this.#spare)
-    const { position, reply, untilMs } = this.#request(key)
-    const request: ReadRequest = { position, reply, untilMs, key }
+    const { position, reply, sinceMs, untilMs } = this.#request(key)
+    const request: ReadRequest = { position, reply, sinceMs, untilMs, key }
     this.#reads.push(request)
     this.#wake()
     return request.reply
   }
 
   /** When the present request has to be answered, in ms of the system's clock: a reason must reach the asker in time too. */
-  get #deadline(): number {
+  #deadline(nowMs: number): number {
     const leftMs = this.#ctx.remainingMs ?? DEFAULT_MS
-    return this.#ctx.clock.now() + leftMs - Math.min(MARGIN_MS, leftMs / 10)
+    return nowMs + leftMs - Math.min(MARGIN_MS, leftMs / 10)
   }
 
   #request(key: string): Request {
     if (this.#refusal !== null) throw this.#refusal
-    const untilMs = this.#deadline
-    return { position: this.#options.partition.positionOf(key), reply: this.#ctx.reply(), untilMs }
+    const sinceMs = this.#ctx.clock.now()
+    const untilMs = this.#deadline(sinceMs)
+    return { position: this.#options.partition.positionOf(key), reply: this.#ctx.reply(), sinceMs, untilMs }
   }
 
   // Turns
@@ -263,7 +269,7 @@ class Client {
     this.#isAwake = false
     const map = this.#map
     const [writes, reads] = [this.#writes, this.#reads]
-    if (this.#refusal !== null) reject([...writes, ...reads], this.#refusal)
+    if (this.#refusal !== null) this.#reject([...writes, ...reads], this.#refusal)
     // The requests wait for the first shards.
     else if (map === null || map.shards.length === 0) return void this.#wait()
     this.#writes = []
@@ -335,7 +341,7 @@ class Client {
     const nowMs = this.#ctx.clock.now()
     const expired = requests.filter(({ untilMs }) => untilMs <= nowMs)
     if (expired.length === 0) return requests
-    reject(expired, error())
+    this.#reject(expired, error())
     return requests.filter(({ untilMs }) => untilMs > nowMs)
   }
 
@@ -358,7 +364,7 @@ class Client {
     let window = this.#windows.get(shard)
     if (window === undefined) {
       const send = (requests: readonly WriteRequest[]): Promise<boolean> => this.#sendWrites(shard, requests)
-      window = new WriteWindow(this.#ctx.clock, send, (late) => reject(late, overloaded(shard)))
+      window = new WriteWindow(this.#ctx.clock, send, (late) => this.#reject(late, overloaded(shard)))
       this.#windows.set(shard, window)
     }
     return window
@@ -374,7 +380,9 @@ class Client {
       .ask('write', operation, { timeoutMs: this.#remainingMs(requests) })
       .then(
         (results) => {
-          for (const [i, request] of requests.entries()) this.#written(request, (results as readonly BatchResult[])[i]!)
+          const nowMs = clock.now()
+          for (const [i, request] of requests.entries())
+            this.#written(request, (results as readonly BatchResult[])[i]!, nowMs)
           return true
         },
         (error) => {
@@ -384,9 +392,10 @@ class Client {
       )
   }
 
-  #written(request: WriteRequest, result: BatchResult): void {
-    if ('elsewhere' in result) this.#later(request, this.#writes)
-    else if ('conflict' in result)
+  #written(request: WriteRequest, result: BatchResult, nowMs: number): void {
+    if ('elsewhere' in result) return void this.#later(request, this.#writes)
+    this.#options.requests.write.answered.add(nowMs - request.sinceMs)
+    if ('conflict' in result)
       request.reply.reject(new RevisionConflictError(result.conflict.key, result.conflict.revision))
     else if ('rejected' in result) request.reply.reject(new WriteRejectedError(result.rejected))
     else request.reply.resolve(request.answer(result))
@@ -402,10 +411,14 @@ class Client {
         (answer) => {
           this.#hasRead(shard, sinceMs)
           const found = answer as Found
+          const nowMs = this.#ctx.clock.now()
           for (const [i, request] of requests.entries()) {
             if ('elsewhere' in found) this.#later(request, this.#reads)
-            else if (i < found.rows.length) request.reply.resolve(this.#versioned(found.rows[i]!))
-            else this.#reads.push(request)
+            else if (i >= found.rows.length) this.#reads.push(request)
+            else {
+              this.#options.requests.read.answered.add(nowMs - request.sinceMs)
+              request.reply.resolve(this.#versioned(found.rows[i]!))
+            }
           }
           if ('rows' in found && found.rows.length < requests.length) this.#wake()
         },
@@ -417,7 +430,18 @@ class Client {
   }
 
   #fail(shard: number, requests: readonly Request[], error: unknown): void {
-    reject(requests, isTimeout(error) ? noAnswer(`shard ${shard}`, error) : error)
+    this.#reject(requests, isTimeout(error) ? noAnswer(`shard ${shard}`, error) : error)
+  }
+
+  #reject(requests: readonly Request[], error: unknown): void {
+    for (const request of requests) {
+      this.#meterOf(request).failures[outcomeOf(error)]++
+      request.reply.reject(relayed(error))
+    }
+  }
+
+  #meterOf(request: Request): RequestMeter {
+    return this.#options.requests['batch' in request ? 'write' : 'read']
   }
 
   #versioned(row: StoredRow | null): Versioned<unknown> | undefined {
@@ -432,7 +456,7 @@ class Client {
 
   /** Sends a request again when the new owner is known. Its asker may have given up by then. */
   #later<R extends Request>(request: R, queue: R[]): void {
-    if (request.untilMs <= this.#ctx.clock.now()) return
+    if (request.untilMs <= this.#ctx.clock.now()) return void this.#meterOf(request).failures.unknown++
     queue.push(request)
     this.#tryLater()
   }
@@ -470,7 +494,9 @@ class Client {
     if (column !== undefined)
       throw new InvalidOptionError('list', 'column', 'left out: only a keyspace with byColumn() has it', column)
     if (this.#refusal !== null) throw this.#refusal
-    const untilMs = this.#deadline
+    const sinceMs = this.#ctx.clock.now()
+    const untilMs = this.#deadline(sinceMs)
+    const meter = this.#options.requests.read
     const reply = this.#ctx.reply<KeyspacePage<unknown>>()
     const attempt = async (): Promise<void> => {
       for (; this.#ctx.clock.now() < untilMs; await this.#ctx.sleep(REDIRECT_MS)) {
@@ -482,11 +508,15 @@ class Client {
           const found = this.#versioned(row)
           if (found !== undefined) rows.push({ key, value: found.value, revision: found.revision })
         }
+        meter.answered.add(this.#ctx.clock.now() - sinceMs)
         return reply.resolve({ rows, next: page.next })
       }
       throw this.#map?.shards.length ? noAnswer('a shard') : this.#notBegun
     }
-    attempt().catch((error) => reply.reject(relayed(isTimeout(error) ? noAnswer('a shard', error) : error)))
+    attempt().catch((error) => {
+      meter.failures[outcomeOf(error)]++
+      reply.reject(relayed(isTimeout(error) ? noAnswer('a shard', error) : error))
+    })
     return reply
   }
 
@@ -532,6 +562,7 @@ function withExpiry(batch: readonly TimedChange[], wallMs: number): Batch {
   )
 }
 
-function reject(requests: readonly Request[], error: unknown): void {
-  for (const { reply } of requests) reply.reject(relayed(error))
+function outcomeOf(error: unknown): 'not-sent' | 'unknown' {
+  if (error instanceof KeyspaceOptionsError || error instanceof KeyspaceFolderError) return 'not-sent'
+  return error instanceof KeyspaceUnavailableError ? error.outcome : 'unknown'
 }

@@ -1,5 +1,5 @@
 import {
-  type Actor,
+  type ActorSystem,
   actor,
   alwaysResume,
   type Context,
@@ -10,8 +10,11 @@ import {
 } from '@troupe/core'
 import type { ShardMap } from '../control/shard-map.ts'
 import { type Host, hostProtocol } from '../host/host.ts'
-import { type HostMessages, type Met, Peers } from '../host/peers.ts'
+import type { HostMessages, Met } from '../host/peers.ts'
+import type { Revisions } from '../host/revisions.ts'
 import type { ChangeRecord, Listing, Page, StoredRow } from '../rows/operations.ts'
+import { type Cursor, decodePosition, encodePosition, type Position, type Watched } from './watch-position.ts'
+import { Sources } from './watch-sources.ts'
 
 /** A change of a key. */
 export interface KeyChange<V> {
@@ -21,20 +24,31 @@ export interface KeyChange<V> {
   readonly revision: number
 }
 
+/** Call it to end the watch. */
+export interface Watch {
+  (): void
+  /** The place after the last change that was given to `onChange`, or is being given. Save it for the option `after`. */
+  position(): string
+}
+
 export interface WatchRequest<V> {
   /** The first key. */
   readonly start: string
   /** The first key that is not included; null for none. */
   readonly end: string | null
-  /** Whether the present rows come first. */
+  /** Whether the current rows come first. */
   readonly initial: boolean
+  /** A saved position; null to begin at the call. */
+  readonly after: string | null
   readonly onChange: (change: KeyChange<V>) => void
-  /** Changes were lost. The present rows follow. */
-  readonly onLost: () => void
+  /** Changes were lost, and the current rows follow. Null to log that. */
+  readonly onLost: (() => void) | null
 }
 
-interface Watcher {
+interface WatcherMessages {
+  $map: (map: ShardMap) => void
   $hosts: (refs: readonly Ref<HostMessages>[]) => void
+  $reachable: (refs: readonly Ref<HostMessages>[]) => void
   $met: (host: Met) => void
   $tick: () => void
 }
@@ -44,27 +58,74 @@ const RETRY_MS = 50
 /** Longer than a host waits for a change. */
 const ANSWER_MS = 15_000
 const LIMIT = 1_000
+/** The last changes of a source count as lost if no host has had them for this time. */
+const SOURCE_MS = 5_000
+/** The first changes wait so long for the places in all other shards, without which a position cannot be resumed. */
+const PLACES_MS = 1_500
 
-/** Follows a range of keys of a keyspace until it is stopped. */
-export function watcher<V>(name: string, request: WatchRequest<V>): Actor<Watcher> {
-  const token: Protocol<Watcher> = protocol<Watcher>(`keyspace-watch/${name}`)
-  return actor(
-    token,
-    (ctx) => {
-      const watch = new Watch(ctx, request as WatchRequest<unknown>)
+/** The watches of one keyspace on this node. */
+export class Watches {
+  readonly #system: ActorSystem
+  readonly #name: string
+  readonly #revisions: Revisions
+  readonly #refs = new Set<Ref<WatcherMessages>>()
+  #map: ShardMap | null = null
+
+  constructor(system: ActorSystem, name: string, revisions: Revisions) {
+    this.#system = system
+    this.#name = name
+    this.#revisions = revisions
+  }
+
+  /** Watchers follow the map of their own node: another host may have the folder of another cluster. */
+  apply(map: ShardMap): void {
+    this.#map = map
+    for (const ref of this.#refs) ref.tell('$map', map)
+  }
+
+  /** @throws {InvalidOptionError} */
+  start<V>(request: WatchRequest<V>): Watch {
+    const name = this.#name
+    const watched = { name, start: request.start, end: request.end }
+    const call = { atMs: this.#system.clock.now(), revisions: this.#revisions.current }
+    const saved = request.after === null ? null : decodePosition(watched, request.after)
+    const first = new Run(saved !== null || request.initial ? null : call, saved)
+    let watcher: Watcher | null = null
+    const token: Protocol<WatcherMessages> = protocol<WatcherMessages>(`keyspace-watch/${name}`)
+    const definition = actor(token, (ctx) => {
+      const sources = new Sources(ctx)
+      const own = new Watcher(ctx, request as WatchRequest<unknown>, sources, first)
+      watcher = own
       ctx.subscribe<Host>(hostProtocol(name), '$hosts')
+      ctx.subscribe<Host>(hostProtocol(name), '$reachable', { reachable: true })
       ctx.every(TICK_MS, '$tick')
       return {
-        $hosts: (refs) => watch.update(refs),
-        $met: (host) => watch.meet(host),
-        $tick: () => watch.update(null),
+        $map: (map) => own.apply(map),
+        $hosts: (refs) => sources.update(refs),
+        $reachable: (refs) => sources.setReachable(refs),
+        $met: (host) => sources.meet(host),
+        $tick: () => sources.update(null),
       }
-    },
-    { supervise: alwaysResume },
-  )
+    })
+    const ref = this.#system.spawn(definition, { supervise: alwaysResume })
+    this.#refs.add(ref)
+    if (this.#map !== null) ref.tell('$map', this.#map)
+    const stop = (): void => {
+      this.#refs.delete(ref)
+      ;(watcher?.run ?? first).isOver = true
+      void this.#system.stop(ref)
+    }
+    return Object.assign(stop, { position: () => (watcher?.run ?? first).position(watched) })
+  }
 }
 
-/** A part of a listing: later changes of its keys are those behind its revision. */
+/** The moment of the call of `watch`, and the revisions that the replicas of this node had then. */
+interface Call {
+  readonly atMs: number
+  readonly revisions: ReadonlyMap<number, number>
+}
+
+/** A part of a listing: later changes of its keys are those after its revision. */
 interface ListedPage {
   /** Where the next page begins; null for the last one. */
   readonly next: string | null
@@ -72,139 +133,231 @@ interface ListedPage {
 }
 
 /** The state of a watch since its start, or since changes were lost. */
-interface Run {
-  /** Whether the present rows come first. */
-  readonly initial: boolean
-  /** The shards that are followed. */
-  readonly followed: Set<number>
+class Run {
+  /** A run begins at a call, at a saved position, or with the current rows: then both are null. */
+  readonly call: Call | null
+  readonly saved: Position | null
+  /** The id of the keyspace; null until there is a map with shards. */
+  id: string | null = null
+  /** The `lastNumber` of the latest map. */
+  lastNumber = 0
+  isOver = false
+  /** The shards that are followed. Null while the place in one is not known. */
+  readonly cursors = new Map<number, Cursor | null>()
+  /** Merged shards that are no longer followed. */
+  readonly ended = new Set<number>()
+  readonly listed = new Map<number, readonly ListedPage[]>()
   /** Transfers whose source has no more changes. */
-  readonly given: Set<number>
+  readonly given = new Set<number>()
+
+  constructor(call: Call | null, saved: Position | null) {
+    this.call = call
+    this.saved = saved
+  }
+
+  position(watched: Watched): string {
+    if (this.id === null && this.saved !== null) return encodePosition(watched, this.saved)
+    const cursors = [...this.cursors].flatMap(([shard, cursor]) =>
+      cursor === null || cursor.after < this.listedUpTo(shard) ? [] : [[shard, cursor.after, cursor.taken] as const],
+    )
+    const id = cursors.length === this.cursors.size ? this.id : null
+    return encodePosition(watched, { id, lastNumber: this.lastNumber, cursors, given: [...this.given] })
+  }
+
+  /** The revision of the last page of a shard; 0 if it was not listed. */
+  listedUpTo(shard: number): number {
+    return Math.max(0, ...(this.listed.get(shard) ?? []).map(({ revision }) => revision))
+  }
 }
 
-function newRun(initial: boolean): Run {
-  return { initial, followed: new Set(), given: new Set() }
-}
-
-class Watch {
-  readonly #ctx: Context<Watcher>
+/**
+ * Reads the changes of all shards concurrently. A key moves to another shard by a transfer, which is a record in both: the changes after
+ * that of the target wait until the source is read up to its own.
+ */
+class Watcher {
+  run: Run
+  readonly #ctx: Context<WatcherMessages>
   readonly #request: WatchRequest<unknown>
-  readonly #others: Peers
+  readonly #sources: Sources
   readonly #codec = new DataCodec()
-  #map: ShardMap | null = null
-  #run: Run
 
-  constructor(ctx: Context<Watcher>, request: WatchRequest<unknown>) {
+  constructor(ctx: Context<WatcherMessages>, request: WatchRequest<unknown>, sources: Sources, run: Run) {
     this.#ctx = ctx
     this.#request = request
-    this.#others = new Peers(ctx)
-    this.#run = newRun(request.initial)
+    this.#sources = sources
+    this.run = run
   }
 
-  update(refs: readonly Ref<HostMessages>[] | null): void {
-    if (refs !== null) this.#others.update(refs)
-    this.#others.ask(this.#map)
+  apply(map: ShardMap): void {
+    const { run } = this
+    this.#sources.map = map
+    this.#sources.update(null)
+    if (map.shards.length === 0 || run.isOver) return
+    if (run.id === null) this.#begin(run, map)
+    else if (run.id !== map.id) this.#restart(run)
+    else this.#addNew(run, map, 'start')
   }
 
-  meet(host: Met): void {
-    this.#others.meet(host)
-    const { map } = host
-    if (map === null || map.epoch <= (this.#map?.epoch ?? 0)) return
-    const isFirst = this.#map === null || this.#map.shards.length === 0
-    this.#map = map
-    // A shard that came later has received its rows from others: all of its own changes are new.
-    this.#followAll(map, isFirst ? null : 0)
+  #begin(run: Run, map: ShardMap): void {
+    const { saved } = run
+    if (saved !== null && saved.id !== map.id) return void this.#restart(run)
+    run.id = map.id
+    if (saved === null) return void this.#addNew(run, map, 'search')
+    run.lastNumber = saved.lastNumber
+    for (const transfer of saved.given) run.given.add(transfer)
+    for (const [shard, after, taken] of saved.cursors) this.#add(run, shard, { after, taken })
+    this.#addNew(run, map, 'start')
   }
 
-  /** @param from the revision behind which changes are new; null for the present one */
-  #followAll({ shards }: ShardMap, from: number | null): void {
-    const run = this.#run
-    for (const { number } of shards) {
-      if (run.followed.has(number)) continue
-      run.followed.add(number)
-      this.#ctx.task(() => this.#follow(run, number, from))
-    }
+  /** @param place `start` for shards that came after the run began: they have received their rows, and all their changes are new */
+  #addNew(run: Run, { shards, lastNumber }: ShardMap, place: 'start' | 'search'): void {
+    for (const { number } of shards) if (number > run.lastNumber) this.#add(run, number, place)
+    run.lastNumber = Math.max(run.lastNumber, lastNumber)
+  }
+
+  #add(run: Run, shard: number, place: Cursor | 'start' | 'search'): void {
+    if (run.cursors.has(shard) || run.ended.has(shard)) return
+    run.cursors.set(shard, place === 'search' ? null : place === 'start' ? { after: 0, taken: 0 } : place)
+    this.#ctx.task(() => this.#follow(run, shard))
   }
 
   /** Changes are lost. Begins anew with the rows of all shards: the caller forgets those that do not come again. */
   #restart(run: Run): void {
-    if (run !== this.#run) return
-    this.#run = newRun(true)
-    this.#followAll(this.#map!, null)
-    this.#request.onLost()
+    if (run.isOver) return
+    run.isOver = true
+    this.run = new Run(null, null)
+    this.#begin(this.run, this.#sources.map!)
+    const { onLost } = this.#request
+    if (onLost !== null) this.#call('onLost', onLost, undefined)
+    else this.#ctx.log.warn('a watch has lost changes, and gives all current rows now; pass onLost to handle that')
   }
 
-  async #follow(run: Run, shard: number, from: number | null): Promise<void> {
+  async #follow(run: Run, shard: number): Promise<void> {
     const { start, end } = this.#request
-    let after = from
-    let listed: readonly ListedPage[] = []
-    while (run === this.#run && this.#map!.shards.some(({ number }) => number === shard)) {
-      if (after === null) {
-        const pages = await this.#list(run, shard)
-        if (pages === null) continue
-        listed = pages
-        after = pages[0]!.revision
-      }
-      const request = { shard, after, start, end, limit: LIMIT }
-      const answer = await this.#ask(shard, (host) =>
+    let isResumed = run.saved !== null
+    const cursor = run.cursors.get(shard) ?? (await this.#findPlace(run, shard))
+    for (let answeredMs = this.#ctx.clock.now(); cursor !== null && !run.isOver; ) {
+      const request = { shard, after: cursor.after, start, end, limit: LIMIT, isResumed }
+      const answer = await this.#sources.ask(shard, (host) =>
         this.#ctx.ask(host, '$changes', request, { timeoutMs: ANSWER_MS }),
       )
+      const isGone = this.#sources.hasEnded(shard)
+      if (answer !== null || !isGone) answeredMs = this.#ctx.clock.now()
+      // If changes of a merged shard are lost, the target of its transfer finds that out.
+      if (answer === null && this.#ctx.clock.now() - answeredMs > SOURCE_MS) break
       if (answer === null) continue
       if ('tooOld' in answer) return this.#restart(run)
-      for (const record of answer.changes) if (run === this.#run) await this.#take(run, record, listed)
-      after = answer.next
+      isResumed = false
+      await this.#takeAll(run, shard, cursor, answer.changes)
+      if (run.isOver) return
+      const isAtEnd = answer.next === request.after
+      if (!isAtEnd) Object.assign(cursor, { after: answer.next, taken: 0 })
+      else if (isGone) break
     }
-    run.followed.delete(shard)
+    if (run.isOver) return
+    run.cursors.delete(shard)
+    run.ended.add(shard)
   }
 
-  async #take(run: Run, record: ChangeRecord, listed: readonly ListedPage[]): Promise<void> {
-    if ('transfer' in record) {
-      if (!record.isOwner) run.given.add(record.transfer)
-      else await this.#untilGiven(run, record.transfer)
-      return
+  /** @returns null if the run is over */
+  async #findPlace(run: Run, shard: number): Promise<Cursor | null> {
+    const { call } = run
+    const sinceMs = this.#ctx.clock.now()
+    let after: number | null = null
+    while (after === null && !run.isOver) {
+      after = await (call === null ? this.#list(run, shard) : this.#revisionAt(shard, call))
+      const isLate = call === null || this.#ctx.clock.now() - sinceMs > SOURCE_MS
+      if (after === null && isLate && this.#sources.hasEnded(shard)) this.#restart(run)
     }
-    const { key, row, revision } = record
-    const page = listed.find(({ next }) => next === null || key < next)
-    if (page === undefined || revision > page.revision) this.#tell(key, row, revision)
+    if (after === null) return null
+    const cursor = { after, taken: 0 }
+    run.cursors.set(shard, cursor)
+    const lacksPlaces = (): boolean => call !== null && [...run.cursors.values()].includes(null)
+    while (lacksPlaces() && this.#ctx.clock.now() - sinceMs < PLACES_MS) await this.#ctx.sleep(RETRY_MS / 5)
+    return cursor
   }
 
-  /** Changes of the new owner come after those of the old one. These are lost if that shard has ended before they were read. */
+  async #revisionAt(shard: number, { atMs, revisions }: Call): Promise<number | null> {
+    const own = revisions.get(shard)
+    if (own !== undefined && this.#sources.isHere(shard)) return own
+    const revision = await this.#sources.revisionAt(shard, atMs)
+    if (revision !== 'now') return revision === null ? null : revision || (own ?? 0)
+    const listing = { shard, start: '', end: '', reverse: false, limit: 1 }
+    return (await this.#sources.ask(shard, (host) => this.#ctx.ask(host, '$rows', listing)))?.revision ?? null
+  }
+
+  /** Tells the rows of a shard, from the page after the last one. @returns the revision to follow from; null if no host answers now */
+  async #list(run: Run, shard: number): Promise<number | null> {
+    const pages = [...(run.listed.get(shard) ?? [])]
+    run.listed.set(shard, pages)
+    const { end } = this.#request
+    for (let start: string | null = pages.at(-1)?.next ?? this.#request.start; start !== null; ) {
+      const listing: Listing = { start, end, reverse: false, limit: LIMIT }
+      const page: Page | null = await this.#sources.ask(shard, (host) =>
+        this.#ctx.ask(host, '$rows', { shard, ...listing }),
+      )
+      if (page === null) return null
+      for (const [key, row] of page.rows) if (!run.isOver) this.#tell(key, row, row.revision)
+      if (run.isOver) return null
+      start = page.next
+      pages.push({ next: start, revision: page.revision })
+    }
+    return Math.min(...pages.map(({ revision }) => revision))
+  }
+
+  /** The cursor moves before each call of `onChange`, which may ask for the position. */
+  async #takeAll(run: Run, shard: number, cursor: Cursor, records: readonly ChangeRecord[]): Promise<void> {
+    const listed = run.listed.get(shard)
+    for (let i = cursor.taken; i < records.length && !run.isOver; i++) {
+      const record = records[i]!
+      const { revision } = record
+      if ('transfer' in record) {
+        if (record.isOwner) await this.#untilGiven(run, record.transfer)
+        else if (revision > run.listedUpTo(shard)) run.given.add(record.transfer)
+        if (run.isOver) return
+      }
+      const isLast = records[i + 1]?.revision !== revision
+      cursor.taken = isLast ? 0 : cursor.taken + 1
+      if (isLast) cursor.after = revision
+      if ('transfer' in record) continue
+      const page = listed?.find(({ next }) => next === null || record.key < next)
+      if (page === undefined || revision > page.revision) this.#tell(record.key, record.row, revision)
+    }
+  }
+
+  /** Waits until the source of a transfer is read to its end. Restarts the watch if these changes are lost. */
   async #untilGiven(run: Run, transfer: number): Promise<void> {
-    const isOpen = (): boolean => this.#map!.transfers.some((one) => one.transfer === transfer)
-    for (let left = GIVEN_TRIES; run === this.#run && !run.given.has(transfer) && (left > 0 || isOpen()); left--)
+    const sources = this.#sources
+    let source: Awaited<ReturnType<Sources['sourceOf']>> = null
+    for (let knownMs = this.#ctx.clock.now(); !run.isOver && !run.given.delete(transfer); ) {
+      const isOpen = sources.map!.transfers.some((one) => one.transfer === transfer)
+      if (isOpen || (source !== null && run.cursors.has(source.shard))) knownMs = this.#ctx.clock.now()
+      if (this.#ctx.clock.now() - knownMs > SOURCE_MS) return this.#restart(run)
+      if (source === null) {
+        source = await sources.sourceOf(transfer)
+        if (run.given.has(transfer)) continue
+        // It has begun and ended while this watcher had no map with it.
+        if (source !== null) this.#add(run, source.shard, run.call === null ? 'start' : 'search')
+      }
+      // The rows of the span may be in neither listing.
+      if (source !== null && source.revision <= run.listedUpTo(source.shard)) return this.#restart(run)
+      // The span was given before the watch began.
+      if (source !== null && source.revision <= (run.cursors.get(source.shard)?.after ?? 0))
+        return void run.given.delete(transfer)
       await this.#ctx.sleep(RETRY_MS)
-    if (!run.given.delete(transfer)) this.#restart(run)
+    }
   }
 
   #tell(key: string, row: StoredRow | null, revision: number): void {
-    this.#request.onChange({ key, value: row === null ? undefined : this.#codec.decode(row.value), revision })
+    const value = row === null ? undefined : this.#codec.decode(row.value)
+    this.#call('onChange', this.#request.onChange, { key, value, revision })
   }
 
-  /** Tells the rows if the run begins with them; otherwise only finds the revision. @returns null if no host answers now */
-  async #list(run: Run, shard: number): Promise<readonly ListedPage[] | null> {
-    const isTold = run.initial
-    const pages: ListedPage[] = []
-    const { end } = this.#request
-    for (let start: string | null = this.#request.start; start !== null; ) {
-      const listing: Listing = { start, end, reverse: false, limit: isTold ? LIMIT : 1 }
-      const page: Page | null = await this.#ask(shard, (host) => this.#ctx.ask(host, '$rows', { shard, ...listing }))
-      if (page === null || run !== this.#run) return null
-      if (isTold) for (const [key, row] of page.rows) this.#tell(key, row, row.revision)
-      start = isTold ? page.next : null
-      pages.push({ next: start, revision: page.revision })
+  #call<T>(name: string, listener: (value: T) => void, value: T): void {
+    try {
+      listener(value)
+    } catch (error) {
+      this.#ctx.log.error(`${name} of a watch has thrown; the watch continues`, error)
     }
-    return pages
-  }
-
-  /** Asks a host with a copy of the shard, after a pause if it has not answered. */
-  async #ask<A>(shard: number, ask: (host: Ref<HostMessages>) => Promise<A | null>): Promise<A | null> {
-    const copies = this.#map?.shards.find(({ number }) => number === shard)?.copies ?? []
-    const hosts = this.#others.known.filter(({ node }) => copies.some((copy) => copy.node === node))
-    const host = hosts[this.#ctx.random.below(Math.max(1, hosts.length))]
-    const answer = host === undefined ? null : await ask(host.ref).catch(() => null)
-    if (answer === null) await this.#ctx.sleep(RETRY_MS)
-    return answer
   }
 }
-
-/** The changes of a source count as lost after 5 s. */
-const GIVEN_TRIES = 100

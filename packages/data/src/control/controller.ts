@@ -177,7 +177,7 @@ function withCopies(map: ShardMap, hosts: readonly HostView[]): ShardMap {
 /** @returns the same map if it has the names of its nodes */
 function withNames(map: ShardMap, hosts: readonly HostView[]): ShardMap {
   const stored = new Map(map.names)
-  const names = [...new Set([...nodesOf(map), ...map.draining])].flatMap((node) => {
+  const names = [...new Set([...nodesOf(map), ...map.draining, ...(map.unreplaced ?? [])])].flatMap((node) => {
     const name = hosts.find((host) => host.node === node)?.name ?? stored.get(node)
     return name === undefined ? [] : [[node, name] as const]
   })

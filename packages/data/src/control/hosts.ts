@@ -37,6 +37,10 @@ export interface HostFacts {
   readonly isStopping?: boolean
   /** Numbers of the groups whose replica there has not caught up since its restart. */
   readonly behind?: readonly number[]
+  /** Whether a write to its disk has been in progress for 5 s. Its replicas count as missing then. */
+  readonly isStalled?: boolean
+  /** The revisions of its replicas. */
+  readonly revisions?: readonly (readonly [shard: number, revision: number])[]
   /** See `NodeStatus`. */
   readonly problem: string | null
   /** The map that its replicas follow; null without one. */

@@ -1,4 +1,4 @@
-import { type Copy, copyId, type Group, leaving, type Shard, type ShardMap } from './shard-map.ts'
+import { type Copy, copyId, type Group, leaving, nodesOf, type Shard, type ShardMap } from './shard-map.ts'
 
 /** Most groups that may get a new copy only to spread the load. Lost copies are replaced at once. */
 const MOST_MOVES = 4
@@ -34,8 +34,13 @@ export function placed(map: ShardMap, { copies, present, lost }: PlanOptions): S
   // A node that is gone is drained for good. If it comes back, it is a new one.
   const holders = new Set([control, ...shards].flatMap(({ copies }) => copies.map(({ node }) => node)))
   const draining = map.draining.filter((node) => holders.has(node) || !lost.has(node))
-  if (isSame && draining.length === map.draining.length) return map
-  return { ...map, control, shards, draining, lastNumber: placement.lastNumber }
+  const before = map.unreplaced ?? []
+  const unreplaced = [...new Set([...before, ...[...nodesOf(map)].filter((node) => lost.has(node))])]
+    .filter((node) => !present.includes(node) && !map.draining.includes(node))
+    .slice(0, Math.max(0, Math.max(copies, controlCopies(0)) - placement.nodes))
+  if (isSame && draining.length === map.draining.length && unreplaced.join() === before.join()) return map
+  const next = { ...map, control, shards, draining, lastNumber: placement.lastNumber }
+  return unreplaced.length + before.length === 0 ? next : { ...next, unreplaced }
 }
 
 /** Number of copies of the shard map. */

@@ -24,6 +24,8 @@ export interface ShardMap {
   readonly draining: readonly string[]
   /** The names of the systems of the nodes above, for those that are away. Absent in the first release. */
   readonly names?: readonly (readonly [node: string, name: string])[]
+  /** Lost nodes whose replicas no other node could take. They count as missing until one joins, or they are drained. */
+  readonly unreplaced?: readonly string[]
 }
 
 /** The options that decide where rows are and how copies agree. Nodes that differ would undo what others do. */

@@ -1,4 +1,5 @@
 import type { Replication } from '../replication/replication.ts'
+import type { HostFacts } from './hosts.ts'
 import { controlCopies } from './placement.ts'
 import { type Copy, type Group, groupsOf, type ShardMap } from './shard-map.ts'
 
@@ -8,7 +9,10 @@ export interface KeyspaceStatus {
   readonly isReady: boolean
   /** Number of shards. */
   readonly shards: number
-  /** Number of copies that shards and the map of shards lack, because nodes are lost, disconnected, too few, or still starting, catching up or copying. */
+  /**
+   * Number of replicas that shards and the map of shards lack, because nodes are lost, unreachable, stalled, or still starting, catching
+   * up or copying. A cluster with fewer nodes than `copies` needs one on each node.
+   */
   readonly missing: number
   /**
    * Names of the nodes that a rolling update has yet to give this keyspace, while it needs them for its first shards or for further
@@ -49,6 +53,7 @@ export interface PresentNode {
   readonly holdsCopies: boolean
   readonly isStarting?: boolean
   readonly isDisconnected?: boolean
+  readonly isStalled?: boolean
   /** Numbers of the groups whose copy there has not caught up since its restart. */
   readonly behind?: readonly number[]
   readonly problem?: string | null
@@ -66,27 +71,40 @@ export function statusOf(
   names: ReadonlyMap<string, string> = new Map(),
   pending: readonly string[] = [],
 ): KeyspaceStatus {
-  const isPresent = (node: string): boolean => present.has(node)
-  const isGood = ({ number }: Group, { node, isJoining, isLeaving }: Copy): boolean => {
+  const isPresent = (node: string): boolean => {
     const host = present.get(node)
-    if (host === undefined || isJoining || isLeaving) return false
-    return !host.isStarting && !host.isDisconnected && !host.behind?.includes(number)
+    return host !== undefined && !host.isDisconnected && !host.isStalled
   }
+  const isCurrent = ({ number }: Group, node: string): boolean => {
+    const host = present.get(node)
+    return isPresent(node) && !host?.isStarting && !host?.behind?.includes(number)
+  }
+  const isGood = (group: Group, { node, isJoining, isLeaving }: Copy): boolean =>
+    !isJoining && !isLeaving && isCurrent(group, node)
+  const isAtRisk = (group: Group): boolean =>
+    !hasTooFew(group, neededCopies, isPresent) &&
+    group.copies.some(({ node: lost }) =>
+      hasTooFew(group, neededCopies, (node) => node !== lost && isCurrent(group, node)),
+    )
   const missingOf = (group: Group, wanted: number): number =>
     Math.max(0, wanted - group.copies.filter((copy) => isGood(group, copy)).length)
   const copies = map === null ? [] : map.shards.flatMap((shard) => shard.copies)
   const holding = map === null ? [] : groupsOf(map).flatMap((group) => group.copies.map(({ node }) => node))
-  const nodes = [...new Set([...present.keys(), ...holding, ...(map?.draining ?? [])])].map((id) => ({
-    id,
-    uid: present.get(id)?.uid ?? null,
-    name: present.get(id)?.name ?? null,
-    lastName: present.get(id)?.name ?? names.get(id) ?? null,
-    copies: copies.filter(({ node }) => node === id).length,
-    isDraining: map?.draining.includes(id) === true,
-    problem: present.get(id)?.problem ?? null,
-  }))
+  const nodes = [...new Set([...present.keys(), ...holding, ...(map?.draining ?? []), ...(map?.unreplaced ?? [])])].map(
+    (id) => ({
+      id,
+      uid: present.get(id)?.uid ?? null,
+      name: present.get(id)?.name ?? null,
+      lastName: present.get(id)?.name ?? names.get(id) ?? null,
+      copies: copies.filter(({ node }) => node === id).length,
+      isDraining: map?.draining.includes(id) === true,
+      problem: present.get(id)?.problem ?? null,
+    }),
+  )
   // The same nodes that the map itself is placed on.
-  const usable = nodes.filter(({ id, isDraining }) => !isDraining && present.get(id)?.holdsCopies !== false)
+  const usable = nodes.filter(
+    ({ id, isDraining }) => !isDraining && (holding.includes(id) || present.get(id)?.holdsCopies !== false),
+  )
   const wantedOf = (group: Group): number => (group === map?.control ? controlCopies(usable.length) : wanted)
   const deferredOf = (group: Group): number => Math.min(pending.length, neverPlaced(group, wantedOf(group)))
   const groups = map === null ? [] : groupsOf(map)
@@ -94,11 +112,14 @@ export function statusOf(
   return {
     isReady,
     shards: map?.shards.length ?? 0,
-    missing: groups.reduce((sum, group) => sum + missingOf(group, wantedOf(group) - deferredOf(group)), 0),
+    missing: groups.reduce(
+      (sum, group) => sum + missingOf(group, Math.min(Math.max(1, usable.length), wantedOf(group) - deferredOf(group))),
+      0,
+    ),
     waitingFor: !isReady || groups.some((group) => deferredOf(group) > 0) ? pending : [],
     moving: copies.filter(({ isLeaving }) => isLeaving).length,
     withoutMajority: map?.shards.filter((shard) => hasTooFew(shard, neededCopies, isPresent)).length ?? 0,
-    atRisk: map?.shards.filter((shard) => isAtRisk(shard, neededCopies, isPresent)).length ?? 0,
+    atRisk: map?.shards.filter(isAtRisk).length ?? 0,
     nodes: nodes.sort((a, b) => (a.id < b.id ? -1 : 1)),
   }
 }
@@ -110,7 +131,11 @@ function neverPlaced({ founders, copies }: Group, wanted: number): number {
 }
 
 /** While copies move, either the old ones or the new ones may decide. @param needed undefined for a majority */
-function hasTooFew({ copies }: Group, needed: number | undefined, isPresent: (node: string) => boolean): boolean {
+export function hasTooFew(
+  { copies }: Group,
+  needed: number | undefined,
+  isPresent: (node: string) => boolean,
+): boolean {
   const isLost = (voters: readonly Copy[]): boolean => {
     const present = voters.filter(({ node }) => isPresent(node)).length
     return needed === undefined ? 2 * present <= voters.length : present < Math.max(1, Math.min(needed, voters.length))
@@ -118,7 +143,14 @@ function hasTooFew({ copies }: Group, needed: number | undefined, isPresent: (no
   return isLost(copies.filter(({ isJoining }) => !isJoining)) && isLost(copies.filter(({ isLeaving }) => !isLeaving))
 }
 
-function isAtRisk(group: Group, needed: number | undefined, isPresent: (node: string) => boolean): boolean {
-  if (hasTooFew(group, needed, isPresent)) return false
-  return group.copies.some(({ node: lost }) => hasTooFew(group, needed, (node) => node !== lost && isPresent(node)))
+/** The number of revisions by which the replicas of the first host are behind those of the others, as far as it has heard. */
+export function lagOf([own, ...others]: readonly HostFacts[]): number {
+  const highest = new Map<number, number>()
+  for (const { revisions = [], version } of others)
+    if (version?.id === own?.version?.id)
+      for (const [shard, revision] of revisions) highest.set(shard, Math.max(revision, highest.get(shard) ?? 0))
+  return (own?.revisions ?? []).reduce(
+    (sum, [shard, revision]) => sum + Math.max(0, (highest.get(shard) ?? 0) - revision),
+    0,
+  )
 }

@@ -1,15 +1,27 @@
-import { type Context, type Deferred, type Ref, relayed } from '@troupe/core'
-import type { Changes, ChangesRequest, Listing, Page, RowAnswer, RowQuestion } from '../rows/operations.ts'
+import { type Context, type Deferred, relayed } from '@troupe/core'
+import type { Changes, ChangesRequest, Listing, Page } from '../rows/operations.ts'
+import type { DiskMeter } from './meters.ts'
+import type { Replicas } from './replicas.ts'
+import type { Marks, Revisions } from './revisions.ts'
 
-/** Requests of watchers to the hosts of copies. The answer is null where there is no copy of the shard. */
+/**
+ * Requests of watchers to the hosts of replicas. The answer is null where no replica of the shard can serve them. Hosts of the first
+ * release know only `$changes` and `$rows`.
+ */
 export interface FeedMessages {
   /** Answers as soon as there are changes after the revision, or after 10 s without any. */
-  $changes: (request: { readonly shard: number } & ChangesRequest) => Changes | null
+  $changes: (request: FeedRequest) => Changes | null
   $rows: (request: { readonly shard: number } & Listing) => Page | null
+  /** @param request `ageMs` is the time since the call of `watch` */
+  $marks: (request: { readonly shard: number; readonly ageMs: number }) => Marks | null
+  $sourceOf: (transfer: number) => ReturnType<Revisions['sourceOf']>
 }
 
-/** A copy on this node. Its history is that of all copies, up to some revision. */
-type CopyRef = Ref<{ readonly staleRead: (question: RowQuestion) => RowAnswer }>
+export interface FeedRequest extends ChangesRequest {
+  readonly shard: number
+  /** Whether the revision comes from a saved position. It is too old also if the shard has not reached it, as after a recovery. */
+  readonly isResumed?: boolean
+}
 
 interface Waiter {
   readonly request: ChangesRequest
@@ -19,39 +31,52 @@ interface Waiter {
 
 const WAIT_MS = 10_000
 
-/** Gives the changes of shards to their watchers, from the copies on this node. */
+/** Gives the changes of shards to their watchers, from the replicas on this node. */
 export class Feeds {
   readonly #ctx: Context<FeedMessages>
-  readonly #copyOf: (shard: number) => CopyRef | undefined
-  /** Counts the changes of each shard, to notice those that come while a copy answers. */
+  readonly #replicas: Replicas
+  readonly #revisions: Revisions
+  readonly #disk: DiskMeter | null
+  /** Counts the changes of each shard, to notice those that come while a replica answers. */
   readonly #changed = new Map<number, number>()
   /** By shard. */
   readonly #waiting = new Map<number, Waiter[]>()
 
-  constructor(ctx: Context<FeedMessages>, copyOf: (shard: number) => CopyRef | undefined) {
+  constructor(ctx: Context<FeedMessages>, replicas: Replicas, revisions: Revisions, disk: DiskMeter | null) {
     this.#ctx = ctx
-    this.#copyOf = copyOf
+    this.#replicas = replicas
+    this.#revisions = revisions
+    this.#disk = disk
+    revisions.isCurrent = (shard) => this.#serves(shard) && replicas.leaderOf(shard) !== null
   }
 
-  changes({ shard, ...request }: { readonly shard: number } & ChangesRequest): Deferred<Changes | null> {
-    const reply = this.#ctx.reply<Changes | null>()
-    this.#read(shard, { request, reply, sinceMs: this.#ctx.clock.now() })
-    return reply
-  }
-
-  rows({ shard, ...listing }: { readonly shard: number } & Listing): Deferred<Page | null> {
-    const reply = this.#ctx.reply<Page | null>()
-    const copy = this.#copyOf(shard)
-    if (copy === undefined) reply.resolve(null)
+  changes({ shard, isResumed, ...request }: FeedRequest): Deferred<Changes | null> | Changes {
+    const merged = this.#revisions.merged(shard)
+    if (merged !== null) return merged.history.read(request, merged.revision)
+    const waiter = { request, reply: this.#ctx.reply<Changes | null>(), sinceMs: this.#ctx.clock.now() }
+    const replica = this.#replicas.get(shard)
+    if (isResumed !== true || replica === undefined) this.#read(shard, waiter)
     else
-      copy.ask('staleRead', { kind: 'list', ...listing }).then(
-        (page) => reply.resolve(page as Page),
-        (error) => reply.reject(relayed(error)),
+      replica.ask('read', { kind: 'list', start: '', end: '', reverse: false, limit: 1 }).then(
+        (page) =>
+          (page as Page).revision < request.after ? waiter.reply.resolve({ tooOld: true }) : this.#read(shard, waiter),
+        (error) => waiter.reply.reject(relayed(error)),
       )
+    return waiter.reply
+  }
+
+  rows({ shard, ...listing }: { readonly shard: number } & Listing): Deferred<Page | null> | null {
+    const replica = this.#replicas.get(shard)
+    if (replica === undefined || !this.#serves(shard)) return null
+    const reply = this.#ctx.reply<Page | null>()
+    replica.ask('staleRead', { kind: 'list', ...listing }).then(
+      (page) => reply.resolve(page as Page),
+      (error) => reply.reject(relayed(error)),
+    )
     return reply
   }
 
-  /** A copy on this node has changed. */
+  /** A replica on this node has changed. */
   changed(shard: number): void {
     this.#changed.set(shard, (this.#changed.get(shard) ?? 0) + 1)
     const waiters = this.#waiting.get(shard)
@@ -60,25 +85,31 @@ export class Feeds {
     for (const waiter of waiters) this.#read(shard, waiter)
   }
 
-  /** Answers long polls that have expired: their watchers may have gone. Call it now and then. */
+  /** Sends watchers to other hosts if no changes may come here, and ends long polls, whose watchers may have gone. Call it every second. */
   look(): void {
     const nowMs = this.#ctx.clock.now()
+    this.#revisions.dropOld()
     for (const [shard, waiters] of this.#waiting) {
-      const isOver = ({ sinceMs }: Waiter): boolean => nowMs - sinceMs > WAIT_MS
+      const isCurrent = this.#revisions.isCurrent(shard)
+      const isOver = ({ sinceMs }: Waiter): boolean => !isCurrent || nowMs - sinceMs > WAIT_MS
       for (const { request, reply } of waiters.filter(isOver))
-        reply.resolve({ changes: [], next: request.after, isLast: true })
-      this.#waiting.set(
-        shard,
-        waiters.filter((waiter) => !isOver(waiter)),
-      )
+        reply.resolve(isCurrent ? { changes: [], next: request.after, isLast: true } : null)
+      const others = waiters.filter((waiter) => !isOver(waiter))
+      if (others.length === 0) this.#waiting.delete(shard)
+      else this.#waiting.set(shard, others)
     }
   }
 
+  /** A follower applies only what it has stored, so one with a slow disk would delay its watchers. */
+  #serves(shard: number): boolean {
+    return this.#replicas.leads(shard) || (this.#disk?.isSlow !== true && !this.#replicas.isBehind(shard))
+  }
+
   #read(shard: number, waiter: Waiter): void {
-    const copy = this.#copyOf(shard)
-    if (copy === undefined) return void waiter.reply.resolve(null)
+    const replica = this.#replicas.get(shard)
+    if (replica === undefined || !this.#serves(shard)) return void waiter.reply.resolve(null)
     const before = this.#changed.get(shard)
-    copy.ask('staleRead', { kind: 'changes', ...waiter.request }).then(
+    replica.ask('staleRead', { kind: 'changes', ...waiter.request }).then(
       (answer) => {
         const changes = answer as Changes
         const isNew = 'tooOld' in changes || changes.changes.length > 0 || changes.next > waiter.request.after

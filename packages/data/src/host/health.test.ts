@@ -1,3 +1,7 @@
+import type { Ref } from '@troupe/core'
+import { actorAt, type KeyspaceView, statusParts } from '@troupe/core/internal'
+import type { RaftGroup } from '@troupe/strategies/consensus'
+import type { World } from '@troupe/testkit'
 import test from 'ava'
 import { EntityCluster } from '../testing/entity-cluster.ts'
 import { ASK, simulated } from '../testing/simulated.ts'
@@ -112,4 +116,172 @@ test('writes that a slow disk cannot commit in time fail early as not-sent, and 
   t.true(done.every(({ revision }, i) => revision === i + 2))
   t.true(results.at(-1)!.ms < 1_000)
   t.is(await during(on('a').put('last', new Uint8Array(0))), done.length + 2)
+})
+
+// Disks
+
+/** The report of a node about its keyspace, as consoles read it. */
+async function viewOf({ world }: { readonly world: World }, name: string): Promise<KeyspaceView> {
+  const [part] = world.nodes.get(name)!.system.extension(statusParts)
+  return (await world.during(Promise.resolve(part!.read()))) as KeyspaceView
+}
+
+/** The leader of each group with its term, the control group first. */
+async function leadersOf({ world }: { readonly world: World }): Promise<readonly string[]> {
+  const leaders: string[] = []
+  for (const [name, { system }] of world.nodes)
+    for (const { path } of system.inspect({ below: '/user/keyspace-host-rows', depth: 1 }).actors) {
+      if (!path.includes('/copy-')) continue
+      const { role, term } = await world.during((actorAt(system, path) as Ref<RaftGroup<0, 0, 0, 0>>).ask('status'))
+      if (role === 'leader') leaders.push(`${path.split('/').at(-1)} ${name} ${term}`)
+    }
+  return leaders.sort()
+}
+
+test('a node whose disk hangs gives up all its groups, shows in every status, and logs that once', async (t) => {
+  const cluster = await simulated<number>(ABC, () => ({ shards: 3 }))
+  const { world, on, during, log } = cluster
+  await during(on('a').put('k', 0))
+  await world.advance(5_000)
+  const hanging = (await leadersOf(cluster))[0]!.split(' ')[1]!
+  const other = ABC.find((name) => name !== hanging)!
+  world.setDisk(hanging, syncsOf(30_000))
+
+  await world.during(on(other).put('k', 1), 2_000)
+  await world.advance(8_000)
+  const leaders = await leadersOf(cluster)
+  t.deepEqual([leaders.length, leaders.filter((leader) => leader.includes(` ${hanging} `))], [4, []])
+  for (const name of ABC) {
+    const { missing, atRisk, nodes, isReady, lag } = await viewOf(cluster, name)
+    t.deepEqual([missing, atRisk, isReady, lag], [4, 3, true, name === hanging ? 1 : 0])
+    t.regex(nodes!.find((node) => node.name === hanging)!.problem!, /^the disk of this node hangs/)
+  }
+
+  world.setDisk(hanging, syncsOf(1))
+  await world.advance(35_000)
+  const { missing, nodes } = await during(on(other).status())
+  t.deepEqual([missing, ...nodes.map(({ problem }) => problem)], [0, null, null, null])
+  t.is(log.filter((line) => line.includes('disk')).length, 1)
+})
+
+for (const syncMs of [1_200, 6_000])
+  test(`the leaders stay, and writes are acknowledged, when all syncs take ${syncMs} ms`, async (t) => {
+    const cluster = await simulated<number>(ABC, () => ({ shards: 2 }))
+    const { world, on, during, log } = cluster
+    await during(on('a').put('k', 0))
+    await world.advance(5_000)
+    const before = await leadersOf(cluster)
+    for (const name of ABC) world.setDisk(name, syncsOf(syncMs))
+
+    const put = (i: number) => world.sleep(700 * i).then(() => on(ABC[i % 3]!).put(`k${i}`, i, ASK))
+    await during(Promise.all(Array.from({ length: 30 }, (_, i) => put(i))))
+    t.deepEqual(await leadersOf(cluster), before)
+    t.is(log.filter((line) => line.includes('disk')).length, 3)
+  })
+
+test('a pause of the process is not blamed on its disk', async (t) => {
+  const { world, on, during, log } = await simulated<number>(['a'], () => ({}))
+  await during(on('a').put('k', 0))
+  world.setDisk('a', syncsOf(50))
+  const put = on('a').put('k', 1, ASK)
+  await world.advance(20)
+  world.pause('a')
+  await world.advance(8_000)
+  world.resume('a')
+  await during(put)
+  t.deepEqual(log, [])
+})
+
+test('deleted rows free their room on every node without further writes, and the others survive a restart', async (t) => {
+  const { world, on, during } = await simulated<Uint8Array>(['a', 'b'], () => ({}))
+  const bytesOf = async (name: string): Promise<number> => {
+    const { disk } = world.nodes.get(name)!
+    let bytes = 0
+    for (const name of await disk.list()) {
+      const file = await disk.open(name)
+      bytes += file.sizeBytes
+      await file.close()
+    }
+    return bytes
+  }
+  const keys = Array.from({ length: 40 }, (_, i) => `k${i}`)
+  for (const key of keys) await during(on('a').put(key, new Uint8Array(1_000_000), ASK))
+  await during(Promise.all(keys.slice(1).map((key) => on('a').delete(key))))
+  await world.advance(15_000)
+
+  for (const name of ['a', 'b']) await during(world.nodes.get(name)!.system.stop())
+  // The last changes stay, for watchers.
+  for (const name of ['a', 'b']) t.true((await during(bytesOf(name))) < 11_000_000)
+  for (const name of ['a', 'b']) world.crash(name)
+  await world.start()
+  t.is((await during(on('b').get('k0', ASK)))?.value.length, 1_000_000)
+})
+
+// Readiness and status
+
+for (const hasDisk of [true, false])
+  test(`a restarted node ${hasDisk ? 'with' : 'without'} a disk is ready only when no replica is missing`, async (t) => {
+    const cluster = await simulated<Uint8Array>(ABC, () => ({ shards: 2 }), hasDisk)
+    const { world, on, during } = cluster
+    await during(on('a').put('k', new Uint8Array(0)))
+    await world.advance(5_000)
+    await during(world.nodes.get('c')!.system.stop())
+    world.crash('c')
+    for (let i = 0; i < 5; i++) await during(on('a').put(`k${i}`, new Uint8Array(100_000), ASK))
+    for (const name of ['a', 'b']) t.true((await viewOf(cluster, name)).isReady)
+    world.setDisk('c', { bytesPerMs: 400 })
+    await during(world.boot('c'))
+
+    const reasons = new Set<unknown>()
+    let view = await viewOf(cluster, 'c')
+    for (; !view.isReady; view = await viewOf(cluster, 'c')) {
+      reasons.add(view.waiting)
+      await world.advance(20)
+    }
+    t.deepEqual([view.missing, view.atRisk], [0, 0])
+    t.regex([...reasons].join(), /replicas on this node are catching up/)
+  })
+
+test('a node of a cluster that restarts one node after the other is ready before its groups have a majority', async (t) => {
+  const cluster = await simulated<number>(ABC, () => ({}), true, { minMembers: 1 })
+  const { world, on, during } = cluster
+  await during(on('a').put('k', 1, ASK))
+  await world.advance(10_000)
+  for (const name of ABC) world.crash(name)
+  for (const name of ABC) {
+    await during(world.boot(name))
+    await world.advance(12_000)
+    t.like(await viewOf(cluster, name), { isReady: true, waiting: null })
+  }
+  t.is((await during(on('c').get('k')))?.value, 1)
+})
+
+for (const names of [['a'], ['a', 'b']])
+  test(`a cluster of ${names.length} nodes has no replica missing`, async (t) => {
+    const { world, on, during } = await simulated<number>(names, () => ({}))
+    await world.advance(5_000)
+    t.like(await during(on('a').status()), { isReady: true, missing: 0, atRisk: 1 })
+  })
+
+test('a lost node that no other one can replace stays missing until it is drained', async (t) => {
+  const { world, on, during } = await simulated<number>(ABC, () => ({ replaceAfterMs: 2_000 }))
+  await world.advance(5_000)
+  world.crash('c')
+  await world.advance(30_000)
+  const { missing, nodes } = await during(on('a').status())
+  const lost = nodes.find(({ name }) => name === null)!
+  t.deepEqual([missing, lost.copies], [2, 0])
+
+  await during(on('a').drain(lost.id))
+  await world.advance(5_000)
+  const after = await during(on('a').status())
+  t.deepEqual([after.missing, after.nodes.length], [0, 2])
+})
+
+test('shards have no majority in the status while two of three nodes are paused', async (t) => {
+  const { world, on, during } = await simulated<number>(ABC, () => ({}), true, { stableAfterMs: 60_000 })
+  await world.advance(5_000)
+  for (const name of ['b', 'c']) world.pause(name)
+  await world.advance(15_000)
+  t.like(await during(on('a').status()), { withoutMajority: 1, missing: 4 })
 })

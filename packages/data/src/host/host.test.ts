@@ -254,7 +254,7 @@ test('watch gives all changes of a key in order while shards split', async (t) =
   }
 })
 
-test('a watcher that misses the last changes of a merged shard is told so, and gets the rows of all shards', async (t) => {
+test('a watcher that was out of reach during a merge gets the last changes of the merged shard', async (t) => {
   const options = { partition: byRange(), maxShardBytes: 1_000 }
   const names = ['n1', 'n2', 'n3', 'far']
   const optionsOf = (name: string): KeyspaceOptions => ({ ...options, holdsCopies: name !== 'far' })
@@ -281,10 +281,11 @@ test('a watcher that misses the last changes of a merged shard is told so, and g
   world.network.heal()
   await world.advance(25_000)
 
-  t.is(losses, 1)
+  t.is(losses, 0)
   t.deepEqual([...seen].sort(), [
     ['a', 'xxx'],
     ['b', 'new'],
+    ['c', undefined],
   ])
 })
 

@@ -18,12 +18,13 @@ import { Controller, type ControllerOptions, type Situation } from '../control/c
 import type { HostFacts, HostView, MapVersion } from '../control/hosts.ts'
 import type { LedShard } from '../control/leads.ts'
 import { type Group, groupName, type ShardMap, termsOf, withDraining, withLeaving } from '../control/shard-map.ts'
-import { type KeyspaceStatus, type PresentNode, statusOf } from '../control/status.ts'
+import { type KeyspaceStatus, lagOf, type PresentNode, statusOf } from '../control/status.ts'
 import { KeyspaceFolderError, KeyspaceOptionsError, notBegun } from '../errors.ts'
 import { Feeds } from './feeds.ts'
 import { Identity, type Refusal } from './identity.ts'
 import { type HostMessages, type Introduction, type Met, Peers } from './peers.ts'
 import { Problems } from './problems.ts'
+import { Readiness } from './readiness.ts'
 import { type EndedReplica, Replicas, type ReplicasOptions } from './replicas.ts'
 import { Shutdown } from './shutdown.ts'
 
@@ -41,8 +42,12 @@ export interface Host extends HostMessages {
 }
 
 export interface HostHealth {
-  /** Whether this node has read its replicas from its disk, and the first shards exist or wait for a rolling update. */
+  /** Whether this node has read its replicas from its disk and they have caught up, and the first shards exist or wait for a rolling update. */
   readonly isReady: boolean
+  /** The work that keeps it from being ready; null for none. */
+  readonly waiting: string | null
+  /** The number of revisions by which its replicas are behind others. */
+  readonly lag: number
   /** See `NodeStatus`. */
   readonly problem: string | null
 }
@@ -127,6 +132,8 @@ export function host(system: ActorSystem, options: HostOptions, listener: HostLi
         $loads: () => node.replicas.loads,
         $changes: (request) => node.feeds.changes(request),
         $rows: (request) => node.feeds.rows(request),
+        $marks: ({ shard, ageMs }) => (node.isStarting ? null : options.revisions.marks(shard, ageMs)),
+        $sourceOf: (transfer) => options.revisions.sourceOf(transfer),
       }
     },
     // A restart would end the replicas in memory.
@@ -148,6 +155,7 @@ class HostNode {
   readonly #bootstrap: Bootstrap
   readonly #controller: Controller
   readonly #problems: Problems
+  readonly #readiness: Readiness
   readonly #startedMs: number
   #refusal: Refusal | null = null
   /** The map that the folder had at the start, until this node is admitted. */
@@ -181,7 +189,8 @@ class HostNode {
       (group) => new ControlledViews(group, () => this.#editor.client),
       (shard) => this.feeds.changed(shard),
     )
-    this.feeds = new Feeds(ctx, (shard) => this.replicas.get(shard))
+    this.feeds = new Feeds(ctx, this.replicas, options.revisions, options.diskMeter)
+    this.#readiness = new Readiness(system, disk !== null)
     this.#bootstrap = new Bootstrap(system, name, disk !== null, ctx.log)
     this.#controller = new Controller(system, options, ctx.log)
     const replicas = `${ctx.self.path}/copy-`
@@ -269,6 +278,14 @@ class HostNode {
 
   // Status
 
+  get isStarting(): boolean {
+    return this.#isStarting
+  }
+
+  get #problem(): string | null {
+    return this.#problems.current ?? this.#options.diskMeter?.problem ?? this.#options.clock.problem
+  }
+
   get #facts(): HostFacts {
     const { uid, name } = this.#system
     const { holdsCopies, priority, disk, replicate } = this.#options
@@ -283,7 +300,9 @@ class HostNode {
       isStarting: this.#isStarting || !this.#isAdmitted,
       isStopping: this.#shutdown !== null,
       behind: this.replicas.behind,
-      problem: this.#problems.current,
+      isStalled: this.#options.diskMeter?.isStalled === true,
+      revisions: this.#options.revisions.latest,
+      problem: this.#problem,
       version: versionOf(this.#saved),
     }
   }
@@ -303,7 +322,10 @@ class HostNode {
         // A node does not know its id before it has read its folder.
         .filter(({ standing, problem }, i) => i === 0 || standing !== 'loading' || problem !== null)
         .toReversed()
-        .map((host) => [host.node, { ...host, isDisconnected: !host.isConnected || host.standing === 'refused' }]),
+        .map((host) => [
+          host.node,
+          { ...host, isDisconnected: !host.isConnected || !host.isReachable || host.standing === 'refused' },
+        ]),
     )
     const { pending, isDeferred } = this.#bootstrap.rollout
     const waitingFor = this.#isBootstrapped || isDeferred ? pending : []
@@ -317,7 +339,16 @@ class HostNode {
   get health(): HostHealth {
     const isWhole = this.#isAdmitted && !this.#isStarting && this.replicas.broken.length === 0
     const isReady = isWhole && (this.#isBootstrapped || this.#bootstrap.rollout.isDeferred)
-    return { isReady, problem: this.#problems.current }
+    const hosts = this.#hosts
+    const waiting = this.#isStarting ? 'this node is reading its replicas from its disk' : this.#waiting(hosts)
+    const lag = this.#options.replicate.revisionOf === undefined ? lagOf(hosts) : 0
+    return { isReady: isReady && waiting === null, waiting, lag, problem: this.#problem }
+  }
+
+  #waiting(hosts: readonly HostView[]): string | null {
+    // A node that was ready before the bootstrap stays so.
+    if (!this.#isAdmitted || !this.#isBootstrapped || this.#bootstrap.rollout.isDeferred) return null
+    return this.#readiness.waiting(this.#map!, hosts)
   }
 
   // Maps
@@ -417,6 +448,10 @@ class HostNode {
     const hosts = this.#hosts
     const overdue = this.#bootstrap.observe(hosts, this.#map)
     if (overdue !== null) this.#problems.report(overdue)
+    if (!this.#isStarting && !this.#readiness.hasCaughtUp) {
+      void this.replicas.checkBehind(this.#system)
+      this.#waiting(hosts)
+    }
     if (this.#map !== null && this.#bootstrap.isAbandoned(this.#map)) this.#forgetMap()
     const map = this.#map
     if (map !== null) {
@@ -433,11 +468,26 @@ class HostNode {
     this.feeds.look()
     if (!this.#isStarting) void replicas.checkBehind(this.#system)
     if (this.#map === null || !this.#isAdmitted) return
+    if (this.#options.diskMeter?.isStalled === true)
+      this.#resign(this.#map).catch((error) => this.#ctx.log.debug('a transfer of leadership is tried again', error))
     const loads = async (): Promise<readonly LedShard[]> => [
       ...replicas.loads.map((load) => ({ ...load, leader: this.#identity.node })),
       ...(await peers.loads()),
     ]
     this.#controller.balance(this.#situation(this.#map, this.#hosts), (shard) => replicas.leaderOf(shard), loads)
+  }
+
+  /** The facts of the others have to be fresh: their disks may hang too. */
+  async #resign(map: ShardMap): Promise<void> {
+    const answered = await this.peers.refresh(versionOf(map))
+    const fit = this.#hosts.filter(
+      ({ node, problem, isAvailable }) => answered.has(node) && problem === null && isAvailable,
+    )
+    await this.replicas.resign(
+      this.#system,
+      map,
+      fit.map(({ node }) => node),
+    )
   }
 
   #situation(map: ShardMap, hosts: readonly HostView[]): Situation {

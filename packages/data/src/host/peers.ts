@@ -67,12 +67,12 @@ export class Peers {
     for (const id of this.#known.keys()) if (!present.has(id)) this.#known.delete(id)
   }
 
-  /** Asks the hosts that have not answered yet, are starting, catching up or have an older map, and another one in turn. */
+  /** Asks the hosts that have not answered yet, are starting, catching up, have a problem or an older map, and another one in turn. */
   ask(known: MapVersion | null): void {
     const next = this.#refs[this.#next++ % Math.max(1, this.#refs.length)]
     for (const ref of this.#refs) {
-      const { version = null, isStarting = false, behind = [] } = this.#known.get(ref.id) ?? {}
-      const isSteady = !isStarting && behind.length === 0
+      const { version = null, isStarting = false, behind = [], problem = null } = this.#known.get(ref.id) ?? {}
+      const isSteady = !isStarting && behind.length === 0 && problem === null
       const isCurrent = isSteady && version !== null && version.id === known?.id && version.epoch >= known.epoch
       if (this.#asked.has(ref.id) || (isCurrent && ref !== next)) continue
       this.#asked.add(ref.id)

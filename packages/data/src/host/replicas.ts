@@ -9,6 +9,8 @@ import type { FrozenRows, Load } from '../rows/operations.ts'
 import type { Partition } from '../rows/partition.ts'
 import type { RowStore } from '../rows/table.ts'
 import type { ClusterClock } from './cluster-clock.ts'
+import type { DiskMeter } from './meters.ts'
+import type { Revisions } from './revisions.ts'
 
 export interface ReplicasOptions {
   readonly name: string
@@ -17,6 +19,9 @@ export interface ReplicasOptions {
   readonly clock: ClusterClock
   /** Null to keep all copies in memory. */
   readonly disk: Disk | null
+  /** Null without a disk. */
+  readonly diskMeter: DiskMeter | null
+  readonly revisions: Revisions
   /** Null to keep rows in memory. */
   readonly rows: RowStore | null
   /** Called when this node leads a shard, or has ceased to do so. */
@@ -46,7 +51,7 @@ interface Running extends EndedReplica {
 export interface ReplicaMessages {
   $map: (map: ShardMap) => void
   $ended: (copy: EndedReplica) => void
-  /** This node may lead the control group now. */
+  /** This node may lead the control group now, or have caught up. */
   $tick: () => void
 }
 
@@ -71,6 +76,7 @@ export class Replicas {
   #handOvers = 0
   /** The files that the log had at the start. */
   #stored: readonly string[] = []
+  #isChecking = false
 
   /** @param viewsOf the views of a group, kept beside the shard map @param changed called after changes of a shard */
   constructor(
@@ -83,8 +89,8 @@ export class Replicas {
     this.#ctx = ctx
     this.#options = options
     this.#viewsOf = viewsOf
-    const { disk, name } = options
-    this.#log = disk === null ? null : sharedRaftLog(disk, { name: `keyspace-${name}` })
+    const { disk, diskMeter, name } = options
+    this.#log = disk === null ? null : sharedRaftLog(diskMeter?.timed(disk) ?? disk, { name: `keyspace-${name}` })
   }
 
   get size(): number {
@@ -135,6 +141,7 @@ export class Replicas {
 
   #start(map: ShardMap, { number, founders }: Group, { id }: Copy): void {
     const file = fileOf(map, number, id)
+    if (number !== 0) this.#options.revisions.started(number)
     const common = {
       ...this.#common(map, number, id),
       founders: founders.includes(id) ? founders : [],
@@ -144,7 +151,7 @@ export class Replicas {
         running.leader = leader
         running.leads = leader === id
         if (number !== 0) this.#options.lead(number, running.leads)
-        else if (running.leads) this.#ctx.self.tell('$tick')
+        if (running.leads && (number === 0 || running.isBehind)) this.#ctx.self.tell('$tick')
       },
     }
     const options = { name: `copy-${number}` }
@@ -171,7 +178,7 @@ export class Replicas {
 
   /** The options of a copy of a shard, whether it takes part in its group or was removed. */
   #common(map: ShardMap, number: number, id: string): RowsCopyOptions {
-    const { name, partition, rows, frozen } = this.#options
+    const { name, partition, rows, frozen, revisions } = this.#options
     const file = fileOf(map, number, id)
     const first = map.shards.find((shard) => shard.number === number)?.first ?? null
     const spans = first === null ? [] : [first]
@@ -181,15 +188,22 @@ export class Replicas {
       founders: [],
       storage: this.#log?.storage(file) ?? null,
       views: this.#viewsOf(number),
-      machine: () =>
-        new RowsMachine(
-          partition,
-          spans,
-          () => this.#changed(number),
-          rows?.tables(`${name}/${file}`),
-          (view) => frozen(number, view),
-        ),
+      machine: () => {
+        const changed = (): void => {
+          if (this.#running.get(number)?.id === id)
+            revisions.changed(number, machine, this.#revisionOf(id, machine.revision))
+          this.#changed(number)
+        }
+        const machine = new RowsMachine(partition, spans, changed, rows?.tables(`${name}/${file}`), (view) =>
+          frozen(number, view),
+        )
+        return machine
+      },
     }
+  }
+
+  #revisionOf(id: string, revision: number): number {
+    return this.#options.replicate.revisionOf?.(id, revision) ?? revision
   }
 
   /** A copy has ended, or its hand-over has. Deletes its data if it has moved away. */
@@ -203,6 +217,7 @@ export class Replicas {
         return
       }
       this.#running.delete(number)
+      this.#options.revisions.ended(number)
       if (this.#handOver(running.map, file)) return
     }
     try {
@@ -269,8 +284,11 @@ export class Replicas {
   /** Resolves when the copies that run now have applied their logs, or have ended. */
   async loaded(): Promise<void> {
     const shards = [...this.#running.values()].filter(({ number }) => number !== 0)
-    const options = { timeoutMs: LOAD_MS }
-    await Promise.allSettled(shards.map(({ ref }) => (ref as ShardRef).ask('staleRead', { kind: 'load' }, options)))
+    const load = async ({ ref, number, id }: Running): Promise<void> => {
+      const { revision } = (await (ref as ShardRef).ask('staleRead', { kind: 'load' }, { timeoutMs: LOAD_MS })) as Load
+      this.#options.revisions.loaded(number, this.#revisionOf(id, revision))
+    }
+    await Promise.allSettled(shards.map(load))
   }
 
   /** The copies that run now come from the disk, and may have missed writes. */
@@ -283,8 +301,14 @@ export class Replicas {
     return [...this.#running.values()].filter(({ isBehind }) => isBehind).map(({ number }) => number)
   }
 
+  isBehind(number: number): boolean {
+    return this.#running.get(number)?.isBehind === true
+  }
+
   /** Asks the groups of these copies whether they have caught up. */
   async checkBehind(system: ActorSystem): Promise<void> {
+    if (this.#isChecking) return
+    this.#isChecking = true
     const check = async (running: Running): Promise<void> => {
       const { map, number, id } = running
       const strategy = number === 0 ? CONTROL : this.#options.replicate
@@ -292,6 +316,18 @@ export class Replicas {
       if ((await strategy.hasCaughtUp?.(system, group, id)) ?? true) running.isBehind = false
     }
     await Promise.allSettled([...this.#running.values()].filter(({ isBehind }) => isBehind).map(check))
+    this.#isChecking = false
+  }
+
+  /** Gives the groups that are led from here to replicas on other nodes. A group does that by itself only when it has a write. */
+  async resign(system: ActorSystem, map: ShardMap, nodes: readonly string[]): Promise<void> {
+    const transfers = groupsOf(map).map(async ({ number, copies }) => {
+      const fit = copies.filter(({ node, isJoining, isLeaving }) => nodes.includes(node) && !isJoining && !isLeaving)
+      if (!this.leads(number) || fit.length === 0) return
+      const strategy = number === 0 ? CONTROL : this.#options.replicate
+      await strategy.lead?.(system, groupName(this.#options.name, map, number), fit[number % fit.length]!.id)
+    })
+    await Promise.all(transfers)
   }
 
   /** The copy of a shard on this node. */

@@ -15,6 +15,7 @@ import type { CopyOptions, GroupClient, Replication } from './replication.ts'
 /** Number of committed entries that a copy may lack when it becomes a voter. It gets them within one round trip. */
 const MAX_LAG = 1_000
 const STATUS_MS = 1_000
+const CATCH_UP_TRIES = 20
 
 type AnyMember = RaftGroup<unknown, unknown, unknown, unknown>
 
@@ -110,7 +111,7 @@ export class Consensus implements Replication {
   }
 }
 
-/** Whether the leader of a Raft group counts a member among its voters, and that member has all committed entries. */
+/** Whether the leader of a Raft group counts a member among its voters, and that member has applied all committed entries. */
 export async function isCurrentVoter(system: ActorSystem, group: string, id: string): Promise<boolean> {
   const { members, answers } = await statuses(system, group)
   const term = Math.max(0, ...answers.map((answer) => answer?.term ?? 0))
@@ -119,9 +120,14 @@ export async function isCurrentVoter(system: ActorSystem, group: string, id: str
   if (!leader || member === undefined) return false
   const { voters, outgoing } = leader.configuration
   if (!voters.includes(id) || outgoing.length > 0) return false
-  // Asked again, because a busy leader has committed more since the first answer.
-  const { last } = (await member.ask('status', undefined, { timeoutMs: STATUS_MS })).log
-  return last.term === term && last.index >= leader.commit
+  // A member applies only what it has stored. A busy one has the entries of the first answer a moment later.
+  for (let tries = 0; tries < CATCH_UP_TRIES; tries++) {
+    const { log, applied } = await member.ask('status', undefined, { timeoutMs: STATUS_MS })
+    if (log.last.term !== term || log.last.index < leader.commit) return false
+    if (applied >= leader.commit) return true
+    await new Promise<void>((resolve) => void system.after(STATUS_MS / CATCH_UP_TRIES, resolve))
+  }
+  return false
 }
 
 /** The members of a group, and the state of each; null for one that does not answer. */

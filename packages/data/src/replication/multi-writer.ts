@@ -1,7 +1,7 @@
 import { type Actor, type ActorSystem, checkOptions, is, type Ref } from '@troupe/core'
 import type { Guarantee } from '@troupe/strategies/replication'
 import { writerClient } from './multi-writer/client.ts'
-import type { MergeConflict } from './multi-writer/machine.ts'
+import { type MergeConflict, OwnRevisions } from './multi-writer/machine.ts'
 import { lastWriter, type MergeRule, mergedBy } from './multi-writer/merge.ts'
 import { handOver, writer, writerProtocol } from './multi-writer/replica.ts'
 import type { Replication, RowsClient, RowsCopyOptions } from './replication.ts'
@@ -67,6 +67,10 @@ class MultiWriter implements Replication {
 
   handOver(options: RowsCopyOptions): Actor<object> {
     return handOver(options, this.#rule)
+  }
+
+  revisionOf(copy: string, revision: number): number {
+    return new OwnRevisions(copy).told({ revision }).revision
   }
 
   client(group: string): Actor<RowsClient> {

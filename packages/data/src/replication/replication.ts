@@ -54,6 +54,8 @@ export interface Replication {
    * where a removed copy has no writes of its own.
    */
   handOver?(options: RowsCopyOptions): Actor<object>
+  /** The revision that clients see for one of the rows of a copy, where the copies count apart. Absent: the same. */
+  revisionOf?(copy: string, revision: number): number
   /** An actor that reaches a group from any node. */
   client(group: string): Actor<RowsClient>
   /** The running replicas of a group, if each one takes writes by itself. Absent where all apply one log. */

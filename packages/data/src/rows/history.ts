@@ -62,6 +62,13 @@ export class History {
     return { changes, next: Math.max(after, revision), isLast: true }
   }
 
+  /** The revision at which the shard gave a span away in a transfer; undefined if it has no such record. */
+  givenAt(transfer: number): number | undefined {
+    return this.#records.findLast(
+      (one) => one !== null && 'transfer' in one && one.transfer === transfer && !one.isOwner,
+    )?.revision
+  }
+
   /** The place of the first record after a revision. */
   #placeAfter(revision: number): number {
     let low = this.#first

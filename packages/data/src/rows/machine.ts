@@ -77,7 +77,7 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQues
 
   /**
    * @param spans the positions that a new shard owns
-   * @param onChange called on this node after operations that have changed something
+   * @param onChange called on this node after operations that have changed something, and after a snapshot
    * @param tables empty ones. Default: in memory
    * @param onFreeze gets the result of the question `freeze`, which no message can carry
    */
@@ -114,6 +114,18 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQues
   /** Number of rows, and the sum of the characters of their keys and the bytes of their values. Includes rows on the move. */
   get size(): { readonly rows: number; readonly bytes: number } {
     return this.#rows.size
+  }
+
+  get revision(): number {
+    return this.#revision
+  }
+
+  get history(): History {
+    return this.#history
+  }
+
+  get ownsNothing(): boolean {
+    return this.#ownership.spans.length === 0
   }
 
   sizeBytes(): number {
@@ -290,6 +302,7 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQues
       isFirst = false
     }
     restore()
+    this.#onChange()
   }
 
   snapshot(): unknown {

@@ -120,7 +120,7 @@ export class StoreCluster {
   }
 
   /** The keyspaces of a node, as `/readyz` reads them. */
-  async health(node: string): Promise<HostHealth> {
+  async health(node: string): Promise<Pick<HostHealth, 'isReady' | 'problem'>> {
     const parts = [...this.system(node).extension(statusParts)]
     const all = (await this.during(Promise.all(parts.map(({ read }) => read())))) as readonly HostHealth[]
     return {

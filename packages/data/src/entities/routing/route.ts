@@ -29,6 +29,8 @@ export interface Pending extends Outgoing {
   route: Route
   /** How often it was sent. */
   attempts: number
+  /** Whether the entity has answered it, also with an error. */
+  isAnswered: boolean
   /** The answer to the attempt before the latest one, if that has come too late. */
   late: { readonly value: unknown } | null
 }

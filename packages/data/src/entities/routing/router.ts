@@ -1,6 +1,7 @@
 import { type DeadLetterReason, type Ref, SystemStoppedError } from '@troupe/core'
 import { type AbandonReason, type ActorRef, type PendingAsk, warnLimited } from '@troupe/core/internal'
 import { type Range, rangeAt } from '../../control/shard-map.ts'
+import { RequestMeter } from '../../host/meters.ts'
 import { Fronts } from '../clients/gateway.ts'
 import {
   type AttemptFailure,
@@ -40,6 +41,7 @@ export class Router {
   readonly polls: LongPolls = new LongPolls(this)
   readonly tells: Tells = new Tells()
   readonly fronts: Fronts = new Fronts(this)
+  readonly asks: RequestMeter = new RequestMeter()
   /** The regions of other nodes. */
   regions: readonly Ref<Region>[] = []
   /** That of this node. */
@@ -105,15 +107,26 @@ export class Router {
       route,
       attempts: 0,
       late: null,
+      isAnswered: false,
     }
     route.pending.set(number, pending)
     this.#pending.set(number, pending)
     if (mode === TELL) this.tells.add(number, bytes)
-    ask?.atEnd(() => this.#remove(pending))
+    if (ask !== null) this.#watchEnd(ask, pending)
     if (this.isStopped) this.#giveUp(pending, 'stopped')
     else if (this.#refusal !== null) this.#giveUp(pending, 'unreachable')
     else if (route.claim !== null && route.retry === null) this.#send(route, route.claim, pending)
     else this.#wait(route)
+  }
+
+  #watchEnd(ask: PendingAsk, pending: Pending): void {
+    const { clock } = this.types.system
+    const sinceMs = clock.now()
+    ask.atEnd(() => {
+      this.#remove(pending)
+      if (pending.isAnswered) this.asks.answered.add(clock.now() - sinceMs)
+      else this.asks.failures[ask.sent ? 'unknown' : 'not-sent']++
+    })
   }
 
   /** @returns false if it has ended before */
@@ -189,6 +202,7 @@ export class Router {
     if (number !== pending.attempts) return
     pending.route.stall = null
     if (!this.#remove(pending)) return
+    pending.isAnswered = true
     pending.ask?.settle(value)
     pending.courier?.ended(true)
   }
@@ -209,6 +223,7 @@ export class Router {
     if (reason === 'not-serializable' && pending.late !== null) this.answered(attempt, pending.late.value)
     route.stall = null
     if (!this.#remove(pending)) return
+    pending.isAnswered = outcome === 'failed'
     if (ask === null) {
       if (outcome === 'not-sent')
         this.#deadLetter(pending.key, pending.name, pending.payload, reason as DeadLetterReason, cause?.message)

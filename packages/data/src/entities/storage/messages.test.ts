@@ -649,8 +649,8 @@ test('the status counts active and failing entities, overdue alarms and undelive
   const counts = () => [...cluster.system.extension(statusParts)].find(({ kind }) => kind === 'entities').read()
   await cluster.ask('x', 'send')
   await cluster.world.advance(6_000)
-  t.deepEqual(counts(), { active: 2, overdueAlarms: 1, undelivered: 2, failing: 1 })
+  t.like(counts(), { active: 2, overdueAlarms: 1, undelivered: 2, failing: 1 })
   isBroken = false
   await cluster.world.advance(6_000)
-  t.deepEqual(counts(), { active: 2, overdueAlarms: 0, undelivered: 0, failing: 0 })
+  t.like(counts(), { active: 2, overdueAlarms: 0, undelivered: 0, failing: 0 })
 })

@@ -337,7 +337,7 @@ export class MultiWriterRows
 }
 
 /** Copies count their revisions apart. So each marks its own: a client that goes on with another copy must not pass for current. */
-class OwnRevisions {
+export class OwnRevisions {
   readonly #mark: number
 
   constructor(copy: string) {

@@ -1,0 +1,141 @@
+import type { ActorSystem } from '@troupe/core'
+import {
+  type Durations,
+  type EntitiesView,
+  type KeyspaceView,
+  type PartRow,
+  type RequestCounts,
+  readPart,
+  statusParts,
+} from '@troupe/core/internal'
+
+type Labels = Readonly<Record<string, string | number>>
+
+/** One line of a metric. Those of a histogram have names of their own. */
+interface Sample {
+  readonly labels: Labels
+  readonly value: number
+  readonly suffix?: string
+}
+
+/** A keyspace that does not answer has no status. */
+type Part = PartRow | { readonly kind: 'silent'; readonly name: string }
+
+type Definition = readonly [
+  name: string,
+  type: 'gauge' | 'counter' | 'histogram',
+  help: string,
+  samples: (part: Part, labels: Labels) => readonly Sample[],
+]
+
+const DEFINITIONS: readonly Definition[] = [
+  [
+    'keyspace_ready',
+    'gauge',
+    '1 if this node can take part in the keyspace, else 0',
+    (part, labels) =>
+      part.kind === 'entities' ? [] : [{ labels, value: Number(part.kind === 'keyspace' && part.status.isReady) }],
+  ],
+  ofKeyspace('problem', '1 while this node has a problem, else 0', ({ problem }) =>
+    Number(typeof problem === 'string'),
+  ),
+  ofKeyspace('missing_copies', 'Replicas that shards lack', ({ missing }) => missing),
+  ofKeyspace('moving_copies', 'Replicas that are rebalancing', ({ moving }) => moving),
+  ofKeyspace('shards', 'Shards of the keyspace', ({ shards }) => shards.length),
+  ofKeyspace('shards_at_risk', 'Shards that one more lost node would stop', ({ atRisk }) => atRisk),
+  ofKeyspace('shards_without_majority', 'Shards that answer no requests', ({ withoutMajority }) => withoutMajority),
+  ofKeyspace('replica_lag', 'Revisions by which the replicas of this node are behind others', ({ lag }) => lag),
+  ofKeyspace('disk_free_bytes', 'Free room on the disk of the keyspace', ({ disk }) => disk?.room?.freeBytes),
+  ofKeyspace('disk_size_bytes', 'Size of the disk of the keyspace', ({ disk }) => disk?.room?.totalBytes),
+  [
+    'keyspace_sync_duration_seconds',
+    'histogram',
+    'Duration of the syncs of the disk of the keyspace',
+    (part, labels) => (part.kind === 'keyspace' && part.status.disk ? histogram(part.status.disk.syncs, labels) : []),
+  ],
+  [
+    'keyspace_request_duration_seconds',
+    'histogram',
+    'Latency of the answered requests of this node',
+    ofRequests(({ durations }, labels) => histogram(durations, labels)),
+  ],
+  [
+    'keyspace_request_failures_total',
+    'counter',
+    'Requests of this node without an answer',
+    ofRequests(({ failures }, labels) =>
+      Object.entries(failures).map(([outcome, value]) => ({ labels: { ...labels, outcome }, value })),
+    ),
+  ],
+  ofEntities('active', 'Entities in the memory of this node', ({ active }) => active),
+  ofEntities('failing', 'Entities of this node that cannot start', ({ failing }) => failing),
+  ofEntities('overdue_alarms', 'Alarms that should have come', ({ overdueAlarms }) => overdueAlarms),
+  ofEntities('undelivered_messages', 'Messages between entities that wait', ({ undelivered }) => undelivered),
+]
+
+/**
+ * The metrics of keyspaces and entities, in the text format of Prometheus. The histograms of prom-client take single observations only,
+ * and these are counted already.
+ */
+export async function dataMetrics(system: ActorSystem): Promise<string> {
+  const parts = await partsOf(system)
+  const metrics = DEFINITIONS.map(([short, type, help, samplesOf]) => {
+    const name = `troupe_${short}`
+    const samples = parts.flatMap((part) => samplesOf(part, { keyspace: part.name }))
+    const lines = samples.map(({ labels, value, suffix = '' }) => {
+      const pairs = Object.entries(labels).map(([label, text]) => `${label}=${JSON.stringify(String(text))}`)
+      return `${name}${suffix}{${pairs.join(',')}} ${value}\n`
+    })
+    return `\n# HELP ${name} ${help}\n# TYPE ${name} ${type}\n${lines.join('')}`
+  })
+  return metrics.join('')
+}
+
+async function partsOf(system: ActorSystem): Promise<readonly Part[]> {
+  const parts = [...system.extension(statusParts)].map((part) =>
+    readPart(part).catch((): Part[] => (part.kind === 'keyspace' ? [{ kind: 'silent', name: part.name }] : [])),
+  )
+  return (await Promise.all(parts)).flat()
+}
+
+function ofKeyspace(name: string, help: string, read: (status: KeyspaceView) => number | undefined): Definition {
+  return [
+    `keyspace_${name}`,
+    'gauge',
+    help,
+    (part, labels) => (part.kind === 'keyspace' ? gauge(read(part.status), labels) : []),
+  ]
+}
+
+function ofEntities(name: string, help: string, read: (status: EntitiesView) => number | undefined): Definition {
+  return [
+    `entities_${name}`,
+    'gauge',
+    help,
+    (part, labels) => (part.kind === 'entities' ? gauge(read(part.status), labels) : []),
+  ]
+}
+
+function ofRequests(samplesOf: (counts: RequestCounts, labels: Labels) => readonly Sample[]): Definition[3] {
+  return (part, labels) =>
+    Object.entries<RequestCounts>(part.kind === 'silent' ? {} : (part.status.requests ?? {})).flatMap(
+      ([kind, counts]) => samplesOf(counts, { ...labels, kind }),
+    )
+}
+
+function gauge(value: number | undefined, labels: Labels): readonly Sample[] {
+  return value === undefined ? [] : [{ labels, value }]
+}
+
+function histogram({ boundsMs, counts, sumMs }: Durations, labels: Labels): readonly Sample[] {
+  let total = 0
+  const buckets = counts.map((count, i): Sample => {
+    total += count
+    return {
+      labels: { le: i < boundsMs.length ? boundsMs[i]! / 1_000 : '+Inf', ...labels },
+      value: total,
+      suffix: '_bucket',
+    }
+  })
+  return [...buckets, { labels, value: sumMs / 1_000, suffix: '_sum' }, { labels, value: total, suffix: '_count' }]
+}

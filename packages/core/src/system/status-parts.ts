@@ -1,0 +1,161 @@
+// The contract between the parts of a program that describe themselves, and consoles. All statuses are plain data. Nodes of the first
+// release leave out the optional fields.
+import type { AnyRef } from '../actor/ref.ts'
+import type { Extension } from './actor-system.ts'
+import { extension } from './extensions.ts'
+
+/** The status of each kind of part. */
+export interface PartStatuses {
+  readonly keyspace: KeyspaceView
+  readonly entities: EntitiesView
+}
+
+/** A part of a program that describes itself to consoles. */
+export type StatusPart = {
+  readonly [Kind in keyof PartStatuses]: {
+    readonly kind: Kind
+    readonly name: string
+    read(): PartStatuses[Kind] | Promise<PartStatuses[Kind]>
+    /** For a part with an actor for each key. */
+    readonly keyed?: KeyedPart
+  }
+}[keyof PartStatuses]
+
+/** The status of a part at one moment. */
+export type PartRow = {
+  readonly [Kind in keyof PartStatuses]: {
+    readonly kind: Kind
+    readonly name: string
+    readonly status: PartStatuses[Kind]
+  }
+}[keyof PartStatuses]
+
+/** The parts of a program that describe themselves. */
+export const statusParts: Extension<Set<StatusPart>> = extension('status-parts', () => new Set<StatusPart>())
+
+export async function readPart(part: StatusPart): Promise<PartRow> {
+  const { name } = part
+  return part.kind === 'keyspace'
+    ? { kind: part.kind, name, status: await part.read() }
+    : { kind: part.kind, name, status: await part.read() }
+}
+
+/** The report of a node about a keyspace, or about the storage of an entity type. */
+export interface KeyspaceView {
+  /**
+   * Whether this node has read its disk and has caught up, and the keyspace has shards or waits for a rolling update. A later failure
+   * of the disk is a `problem`.
+   */
+  readonly isReady: boolean
+  /** The work that keeps it from being ready; null for none, or if that is the `problem`. */
+  readonly waiting?: string | null
+  /** The problem that keeps this node from its part of the work; null for none. */
+  readonly problem?: string | null
+  readonly missing: number
+  /** Names of the nodes that a rolling update has yet to give the keyspace. */
+  readonly waitingFor?: readonly string[]
+  readonly moving: number
+  readonly shards: readonly { readonly number: number; readonly copies: readonly ReplicaView[] }[]
+  /** The replicas of the shard map. */
+  readonly mapCopies?: readonly ReplicaView[]
+  /** Splits and merges in progress. */
+  readonly transfers?: readonly { readonly source: number; readonly target: number }[]
+  /** The shards that this node leads. */
+  readonly loads?: readonly ShardLoadView[]
+  /** Shards that one more lost node would stop. */
+  readonly atRisk?: number
+  /** Shards that answer no requests, as most of their replicas are gone. */
+  readonly withoutMajority?: number
+  readonly nodes?: readonly KeyspaceNode[]
+  /** The requests that were made on this node. */
+  readonly requests?: Readonly<Record<'read' | 'write', RequestCounts>>
+  /** The number of revisions by which the replicas on this node are behind those on others. */
+  readonly lag?: number
+  /** Null without a disk. Keyspaces on the same disk have the same figures. */
+  readonly disk?: DiskView | null
+}
+
+export interface KeyspaceNode {
+  readonly id: string
+  /** Null while it is not there. */
+  readonly name: string | null
+  /** Its name when it was there last. */
+  readonly lastName?: string | null
+  readonly copies: number
+  readonly isDraining?: boolean
+  readonly problem?: string | null
+}
+
+export interface ReplicaView {
+  /** The `id` of its node. */
+  readonly node: string
+  readonly isJoining?: boolean
+  readonly isLeaving?: boolean
+}
+
+export interface ShardLoadView {
+  readonly shard: number
+  readonly rows: number
+  readonly bytes: number
+  readonly writesPerSecond: number
+  readonly readsPerSecond: number
+}
+
+export interface DiskView {
+  readonly syncs: Durations
+  /** Null if the disk does not tell it. */
+  readonly room: { readonly freeBytes: number; readonly totalBytes: number } | null
+}
+
+/** The report of a node about the entities of one type that it runs. */
+export interface EntitiesView {
+  /** Entities in memory. */
+  readonly active?: number
+  readonly overdueAlarms?: number
+  /** Messages of `ctx.tell` that wait in outboxes. */
+  readonly undelivered?: number
+  /** Entities that cannot start. */
+  readonly failing?: number
+  /** The asks that were made on this node. */
+  readonly requests?: Readonly<Record<'ask', RequestCounts>>
+}
+
+/** Requests since the start of the node. */
+export interface RequestCounts {
+  /** Of those that were answered, also with a conflict or with the error of a handler. */
+  readonly durations: Durations
+  /** Those without an answer, by their outcome. */
+  readonly failures: Readonly<Record<'not-sent' | 'unknown', number>>
+}
+
+/** A histogram. `counts[i]` durations were in `(boundsMs[i - 1], boundsMs[i]]`; the last count is of longer ones. */
+export interface Durations {
+  readonly boundsMs: readonly number[]
+  readonly counts: readonly number[]
+  readonly sumMs: number
+}
+
+/** Finds actors by key. */
+export interface KeyedPart {
+  /**
+   * The actors of this node with keys that begin with `prefix`: the one whose key it is, and then the most recently used ones.
+   *
+   * @param limit maximum of their number
+   */
+  find(prefix: string, limit: number): Promise<readonly KeyedActor[]>
+  /** The saved state of a key, whether or not it has an actor now. Undefined if there is none. */
+  saved(key: string): Promise<unknown>
+  /** The ref that reaches a key, wherever it runs. */
+  refOf(key: string): AnyRef
+}
+
+export interface KeyedActor {
+  readonly key: string
+  /** Null while it has no actor, but only a state. */
+  readonly path: string | null
+  readonly shard: number
+  /** Time since its last request, in ms. */
+  readonly idleMs: number
+  /** Requests without an answer. */
+  readonly waiting: number
+}

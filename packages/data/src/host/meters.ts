@@ -1,0 +1,176 @@
+import { type ActorSystem, type Disk, type DiskFile, type Extension, extension } from '@troupe/core'
+import type { DiskView, Durations, RequestCounts } from '@troupe/core/internal'
+
+const BOUNDS_MS: readonly number[] = [0.25, 0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000]
+
+/** Counts durations by their size. */
+export class Histogram {
+  readonly #counts: number[] = [0, ...BOUNDS_MS.map(() => 0)]
+  #sumMs = 0
+
+  add(ms: number): void {
+    let bucket = 0
+    while (bucket < BOUNDS_MS.length && ms > BOUNDS_MS[bucket]!) bucket++
+    this.#counts[bucket]!++
+    this.#sumMs += ms
+  }
+
+  get view(): Durations {
+    return { boundsMs: BOUNDS_MS, counts: [...this.#counts], sumMs: this.#sumMs }
+  }
+}
+
+/** Counts the requests of one kind. */
+export class RequestMeter {
+  readonly answered: Histogram = new Histogram()
+  readonly failures: Record<'not-sent' | 'unknown', number> = { 'not-sent': 0, unknown: 0 }
+
+  get view(): RequestCounts {
+    return { durations: this.answered.view, failures: { ...this.failures } }
+  }
+}
+
+/** The wait for a disk is counted in ticks of a timer, so that a pause of the process is not blamed on the disk. */
+const TICK_MS = 100
+const SLOW_MS = 1_000
+/** The default timeout of a request. */
+const STALLED_MS = 5_000
+/** A disk counts as slow for this time after a slow call. */
+const RECOVERY_MS = 10_000
+const LOG_EVERY_MS = 60_000
+const ROOM_EVERY_MS = 5_000
+
+const meters: Extension<Map<Disk, DiskMeter>> = /* @__PURE__ */ extension('disk-meters', () => new Map())
+
+/** The meter of a disk, which all keyspaces on it share. */
+export function diskMeterOf(system: ActorSystem, disk: Disk): DiskMeter {
+  const all = system.extension(meters)
+  const meter = all.get(disk) ?? new DiskMeter(system, disk)
+  all.set(disk, meter)
+  return meter
+}
+
+/** Times the writes to a disk. */
+export class DiskMeter {
+  readonly #system: ActorSystem
+  readonly #real: Disk
+  readonly #syncs = new Histogram()
+  /** The calls in progress, oldest first, each with the tick at which it began. */
+  readonly #calls = new Set<{ readonly tick: number }>()
+  #ticks = 0
+  #isTicking = false
+  #slow = { atMs: Number.NEGATIVE_INFINITY, tookMs: 0 }
+  #loggedMs = Number.NEGATIVE_INFINITY
+  #room: DiskView['room'] = null
+  /** Infinity while the disk is asked for its room. */
+  #roomAtMs = Number.NEGATIVE_INFINITY
+
+  constructor(system: ActorSystem, real: Disk) {
+    this.#system = system
+    this.#real = real
+  }
+
+  /** @param real the disk of this meter, or a view of it @returns the same, with timed writes */
+  timed(real: Disk): Disk {
+    return {
+      open: async (name, options) => this.#timedFile(await this.#timed(real.open(name, options))),
+      list: () => real.list(),
+      rename: (from, to) => this.#timed(real.rename(from, to)),
+      remove: (name) => this.#timed(real.remove(name)),
+      sync: () => this.#timed(real.sync(), this.#syncs),
+      ...(real.lock !== undefined && { lock: (name, handOver) => real.lock!(name, handOver) }),
+    }
+  }
+
+  /** Whether a recent call has taken more than 1 s. */
+  get isSlow(): boolean {
+    return this.#system.clock.now() - this.#slow.atMs < RECOVERY_MS
+  }
+
+  /** Whether a call has been in progress for 5 s. */
+  get isStalled(): boolean {
+    return this.#waitedMs >= STALLED_MS
+  }
+
+  get problem(): string | null {
+    if (!this.isSlow) return null
+    const seconds = (this.#slow.tookMs / 1_000).toFixed(this.isStalled ? 0 : 1)
+    return this.isStalled
+      ? `the disk of this node hangs: a write has not ended for ${seconds} s; check the disk, and stop no other node meanwhile`
+      : `the disk of this node is slow: a write took at least ${seconds} s; check the disk and its load`
+  }
+
+  /** A disk that hangs must not hold up the status: the room is then that of the last measurement. */
+  async view(): Promise<DiskView> {
+    if (this.#real.room !== undefined && this.#system.clock.now() - this.#roomAtMs >= ROOM_EVERY_MS)
+      await new Promise<void>((resolve) => {
+        this.#system.after(TICK_MS, resolve)
+        void this.#measureRoom().then(resolve)
+      })
+    return { syncs: this.#syncs.view, room: this.#room }
+  }
+
+  get #waitedMs(): number {
+    const [oldest] = this.#calls
+    return oldest === undefined ? 0 : (this.#ticks - oldest.tick) * TICK_MS
+  }
+
+  #timedFile(file: DiskFile): DiskFile {
+    return {
+      get sizeBytes() {
+        return file.sizeBytes
+      },
+      append: (bytes) => this.#timed(file.append(bytes)),
+      read: (offset, length) => file.read(offset, length),
+      truncate: (sizeBytes) => this.#timed(file.truncate(sizeBytes)),
+      sync: () => this.#timed(file.sync(), this.#syncs),
+      close: () => file.close(),
+    }
+  }
+
+  #timed<T>(result: Promise<T>, durations?: Histogram): Promise<T> {
+    const { clock } = this.#system
+    const call = { tick: this.#ticks }
+    const sinceMs = durations === undefined ? 0 : clock.now()
+    const end = (): void => {
+      this.#calls.delete(call)
+      durations?.add(clock.now() - sinceMs)
+    }
+    this.#calls.add(call)
+    if (!this.#isTicking) this.#tickLater()
+    // The caller handles a failure.
+    result.then(end, end)
+    return result
+  }
+
+  #tickLater(): void {
+    this.#isTicking = true
+    this.#system.after(TICK_MS, () => {
+      this.#ticks++
+      this.#isTicking = false
+      if (this.#calls.size === 0) return
+      this.#tickLater()
+      if (this.#waitedMs > SLOW_MS) this.#report()
+    })
+  }
+
+  #report(): void {
+    const nowMs = this.#system.clock.now()
+    const isNew = !this.isSlow && nowMs - this.#loggedMs >= LOG_EVERY_MS
+    this.#slow = { atMs: nowMs, tookMs: this.#waitedMs }
+    if (!isNew) return
+    this.#loggedMs = nowMs
+    this.#system.log.warn(this.problem!)
+  }
+
+  async #measureRoom(): Promise<void> {
+    const { clock, log } = this.#system
+    this.#roomAtMs = Number.POSITIVE_INFINITY
+    try {
+      this.#room = await this.#real.room!()
+    } catch (error) {
+      log.debug('the disk does not tell its room', error)
+    }
+    this.#roomAtMs = clock.now()
+  }
+}
