@@ -47,7 +47,9 @@ function joinEntities(node: SimulatedNode): void {
     ...(has(program, 'split') && { maxShardBytes: SPLIT_BYTES }),
     ...(program.some((line) => line.op !== 'split' && has([line], ...FAULTS)) && { disk: node.disk }),
   }
-  const types = [...new Set(keysOf(program).map(typeOf))].filter((type) => hasType(node, type))
+  // A node without any type cannot confirm that a type is new.
+  const named = keysOf(program).flatMap((key) => (key === ADDED ? ['cell', typeOf(key)] : typeOf(key)))
+  const types = [...new Set(named)].filter((type) => hasType(node, type))
   const joined = types.map((type) => [type, entities(system, interpreter(type, surroundings), options)] as const)
   node.outside(joinedOf).set(node, new Map(joined))
 }

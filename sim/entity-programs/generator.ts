@@ -163,7 +163,8 @@ export function drawProgram(random: Random, nodes: number): Program {
   for (let rounds = 2 + random.below(6); rounds > 0; rounds--) {
     if (addsType && !keys.includes(ADDED) && chance(60)) {
       program.push({ op: 'update', node: anyNode(), n: 50 }, { op: 'wait', n: pick([600, 3_000]) })
-      if (chance(100)) program.unshift({ op: 'complete update' })
+      // Otherwise the only updated node has to answer for the new type.
+      if (chance(30)) program.unshift({ op: 'complete update' })
       keys.push(ADDED, ADDED)
     }
     const node = caller()
@@ -177,6 +178,12 @@ export function drawProgram(random: Random, nodes: number): Program {
       else round.push({ op: 'wait', n: pick([1, 4, 8, 15, 40]) }, aimed)
     }
     program.push(...round, { op: 'wait', n: chance(3) && nodes === 1 ? 20_000 : pick([2, 20, 100, 100, 600]) })
+  }
+  if (chance(15)) {
+    // An owner that is replaced without notice still has turns to save.
+    const to = pick(keys)
+    const streams = [0, 1].map((node): Part => ({ op: 'stream', n: 20, node, to, body: [{ op: 'write' }] }))
+    program.push(...streams, { op: 'wait', n: 40 }, { op: pick(['pause', 'isolate'] as const), n: 1_500, to })
   }
   if (chance(10)) {
     const alarm: Part = { op: 'alarm', n: pick([1_000, 8_000]), body: [{ op: pick(['write', 'forget'] as const) }] }
