@@ -1,9 +1,11 @@
 import type { ActorSystem, Logger } from '@troupe/core'
 import type { Partition } from '../rows/partition.ts'
+import { Checksums, type ReadDigest } from './checksums.ts'
 import { CONTROL, type ControlClient } from './control-group.ts'
 import { type HostView, hasEnded } from './hosts.ts'
 import { type Holder, type LeaderOptions, LeaderPlacement } from './leader-placement.ts'
 import type { LedShard } from './leads.ts'
+import { Moves, type SlowMove } from './moves.ts'
 import { type PlanOptions, placed } from './placement.ts'
 import { type Copy, type Group, groupName, groupsOf, nodesOf, type Shard, type ShardMap } from './shard-map.ts'
 import { SplitMerge, type SplitMergeOptions } from './split-merge.ts'
@@ -33,6 +35,8 @@ export class Controller {
   readonly #options: ControllerOptions
   readonly #log: Logger
   readonly #leaders: LeaderPlacement
+  readonly #checksums: Checksums
+  readonly #moves: Moves
   readonly #splitMerge: SplitMerge
   /** The replicas that each group is known to consist of, by its number. */
   readonly #settled = new Map<number, string>()
@@ -40,12 +44,15 @@ export class Controller {
   readonly #awaySinceMs = new Map<string, number>()
   #isPlacing = false
   #isResizing = false
+  #isComparing = false
 
   constructor(system: ActorSystem, options: ControllerOptions, log: Logger) {
     this.#system = system
     this.#options = options
     this.#log = log
     this.#leaders = new LeaderPlacement(system, options)
+    this.#checksums = new Checksums(system, options, log)
+    this.#moves = new Moves(options.name, log)
     this.#splitMerge = new SplitMerge(system, options)
   }
 
@@ -55,6 +62,7 @@ export class Controller {
    * @param mayBootstrap whether a map without shards is to get its first ones
    */
   place({ map, hosts, control }: Situation, mayBootstrap: boolean): void {
+    this.#moves.observe(control === null ? null : map, hosts, this.#system.clock.now())
     if (control === null || this.#isPlacing) return
     this.#isPlacing = true
     this.#leaders.observe(map, hosts[0]!.node, holdersOf(hosts))
@@ -87,10 +95,32 @@ export class Controller {
         await this.#splitMerge.step(control, map, all)
         await this.#leaders.rebalance(map, all)
       })
-      .catch((error) => this.#log.debug('a split or merge of shards is tried again', error))
+      .catch((error) => {
+        for (const { source } of map.transfers) this.#moves.failed(source, error)
+        this.#log.debug('a split or merge of shards is tried again', error)
+      })
       .finally(() => {
         this.#isResizing = false
       })
+  }
+
+  /** Takes the next step of the comparison of replicas. Call it every second. @returns a difference that needs an operator */
+  compare({ map, hosts, control }: Situation, read: ReadDigest): string | null {
+    if (control === null) return null
+    if (!this.#isComparing) {
+      this.#isComparing = true
+      this.#checksums
+        .step(control, map, hosts, read)
+        .catch((error) => this.#log.debug('the replicas of a shard are compared in the next pass', error))
+        .finally(() => {
+          this.#isComparing = false
+        })
+    }
+    return this.#checksums.problem
+  }
+
+  get slowMoves(): readonly SlowMove[] {
+    return this.#moves.slow(this.#system.clock.now())
   }
 
   #planOptions(map: ShardMap, hosts: readonly HostView[]): PlanOptions {
@@ -150,7 +180,10 @@ export class Controller {
     const strategy = number === 0 ? CONTROL : this.#options.replicate
     const group = groupName(this.#options.name, map, number)
     // A group that cannot change now holds up no other one.
-    const isSettled = await strategy.settle(this.#system, group, wanted).catch(() => false)
+    const isSettled = await strategy.settle(this.#system, group, wanted).catch((error) => {
+      this.#moves.failed(number, error)
+      return false
+    })
     if (isSettled) this.#settled.set(number, key)
     return isSettled
   }

@@ -1,4 +1,5 @@
 import type { Member } from '@troupe/core'
+import type { SlowMove } from './moves.ts'
 
 export interface MapVersion {
   readonly id: string
@@ -43,6 +44,8 @@ export interface HostFacts {
   readonly revisions?: readonly (readonly [shard: number, revision: number])[]
   /** See `NodeStatus`. */
   readonly problem: string | null
+  /** Empty unless it is the controller. */
+  readonly moves?: readonly SlowMove[]
   /** The map that its replicas follow; null without one. */
   readonly version: MapVersion | null
 }

@@ -182,7 +182,8 @@ export function withLeaving(map: ShardMap, node: string, isMeant: (group: Group)
 
 export function withDraining(map: ShardMap, node: string, isDraining: boolean): ShardMap {
   const others = map.draining.filter((one) => one !== node)
-  return { ...map, draining: isDraining ? [...others, node] : others }
+  const unreplaced = map.unreplaced?.filter((one) => one !== node) ?? []
+  return { ...map, draining: isDraining ? [...others, node] : others, unreplaced }
 }
 
 /** The nodes that have replicas. */

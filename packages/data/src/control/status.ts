@@ -1,5 +1,6 @@
 import type { Replication } from '../replication/replication.ts'
 import type { HostFacts } from './hosts.ts'
+import type { SlowMove } from './moves.ts'
 import { controlCopies } from './placement.ts'
 import { type Copy, type Group, groupsOf, type ShardMap } from './shard-map.ts'
 
@@ -21,6 +22,8 @@ export interface KeyspaceStatus {
   readonly waitingFor: readonly string[]
   /** Copies that are on the move to another node. With `multiWriter` also removed ones of this node that still hand over writes. */
   readonly moving: number
+  /** The moves, splits and merges that have taken more than 10 s, with their phase and last error. */
+  readonly moves: readonly SlowMove[]
   /**
    * Number of shards with too few copies on nodes that are there: a majority, or as many as the strategy needs. Requests to them wait
    * until enough nodes are back.
@@ -38,8 +41,10 @@ export interface NodeStatus {
   readonly uid: string | null
   /** The name of its system; null while it is not there. */
   readonly name: string | null
-  /** The same, also while it is away; null if it has been away since this node started. */
+  /** The same, also while it is away; null if the map of the shards does not have it. */
   readonly lastName: string | null
+  /** Whether it is there and can hold replicas. */
+  readonly holdsCopies: boolean
   /** Number of copies of shards. */
   readonly copies: number
   readonly isDraining: boolean
@@ -57,6 +62,7 @@ export interface PresentNode {
   /** Numbers of the groups whose copy there has not caught up since its restart. */
   readonly behind?: readonly number[]
   readonly problem?: string | null
+  readonly moves?: readonly SlowMove[]
 }
 
 /**
@@ -97,6 +103,7 @@ export function statusOf(
       name: present.get(id)?.name ?? null,
       lastName: present.get(id)?.name ?? names.get(id) ?? null,
       copies: copies.filter(({ node }) => node === id).length,
+      holdsCopies: isPresent(id) && present.get(id)?.holdsCopies === true,
       isDraining: map?.draining.includes(id) === true,
       problem: present.get(id)?.problem ?? null,
     }),
@@ -118,6 +125,7 @@ export function statusOf(
     ),
     waitingFor: !isReady || groups.some((group) => deferredOf(group) > 0) ? pending : [],
     moving: copies.filter(({ isLeaving }) => isLeaving).length,
+    moves: [...present].flatMap(([node, { moves = [] }]) => (isPresent(node) ? moves : [])),
     withoutMajority: map?.shards.filter((shard) => hasTooFew(shard, neededCopies, isPresent)).length ?? 0,
     atRisk: map?.shards.filter(isAtRisk).length ?? 0,
     nodes: nodes.sort((a, b) => (a.id < b.id ? -1 : 1)),

@@ -20,6 +20,7 @@ import type { LedShard } from '../control/leads.ts'
 import { type Group, groupName, type ShardMap, termsOf, withDraining, withLeaving } from '../control/shard-map.ts'
 import { type KeyspaceStatus, lagOf, type PresentNode, statusOf } from '../control/status.ts'
 import { KeyspaceFolderError, KeyspaceOptionsError, notBegun } from '../errors.ts'
+import type { Digest } from '../rows/digest.ts'
 import { Feeds } from './feeds.ts'
 import { Identity, type Refusal } from './identity.ts'
 import { type HostMessages, type Introduction, type Met, Peers } from './peers.ts'
@@ -130,6 +131,11 @@ export function host(system: ActorSystem, options: HostOptions, listener: HostLi
         $tick: () => node.tick(),
         $look: () => node.look(),
         $loads: () => node.replicas.loads,
+        $digest: ({ shard, round }) => {
+          const reply = ctx.reply<Digest | null>()
+          node.replicas.digest(shard, round).then(reply.resolve, (error) => reply.reject(relayed(error)))
+          return reply
+        },
         $changes: (request) => node.feeds.changes(request),
         $rows: (request) => node.feeds.rows(request),
         $marks: ({ shard, ageMs }) => (node.isStarting ? null : options.revisions.marks(shard, ageMs)),
@@ -303,6 +309,7 @@ class HostNode {
       isStalled: this.#options.diskMeter?.isStalled === true,
       revisions: this.#options.revisions.latest,
       problem: this.#problem,
+      moves: this.#controller.slowMoves,
       version: versionOf(this.#saved),
     }
   }
@@ -474,7 +481,12 @@ class HostNode {
       ...replicas.loads.map((load) => ({ ...load, leader: this.#identity.node })),
       ...(await peers.loads()),
     ]
-    this.#controller.balance(this.#situation(this.#map, this.#hosts), (shard) => replicas.leaderOf(shard), loads)
+    const situation = this.#situation(this.#map, this.#hosts)
+    this.#controller.balance(situation, (shard) => replicas.leaderOf(shard), loads)
+    const difference = this.#controller.compare(situation, (node, shard, round) =>
+      node === this.#identity.node ? replicas.digest(shard, round) : peers.digest(node, shard, round),
+    )
+    if (difference !== null) this.#problems.report(difference)
   }
 
   /** The facts of the others have to be fresh: their disks may hang too. */

@@ -3,6 +3,7 @@ import type { HostFacts, HostView, MapVersion } from '../control/hosts.ts'
 import type { LedShard } from '../control/leads.ts'
 import type { ShardLoad } from '../control/resize.ts'
 import type { ShardMap } from '../control/shard-map.ts'
+import type { Digest } from '../rows/digest.ts'
 import type { FeedMessages } from './feeds.ts'
 
 /** Requests between hosts. They are repeated, as messages may be lost, and nodes may start at any time. */
@@ -12,6 +13,8 @@ export interface HostMessages extends FeedMessages {
   $map: (map: ShardMap) => void
   /** The load of the shards that are led from there. */
   $loads: () => readonly ShardLoad[]
+  /** See `ReadDigest`. Hosts of the first release do not know it. */
+  $digest: (request: { readonly shard: number; readonly round: string }) => Digest | null
 }
 
 export interface Introduction extends HostFacts {
@@ -71,8 +74,14 @@ export class Peers {
   ask(known: MapVersion | null): void {
     const next = this.#refs[this.#next++ % Math.max(1, this.#refs.length)]
     for (const ref of this.#refs) {
-      const { version = null, isStarting = false, behind = [], problem = null } = this.#known.get(ref.id) ?? {}
-      const isSteady = !isStarting && behind.length === 0 && problem === null
+      const {
+        version = null,
+        isStarting = false,
+        behind = [],
+        problem = null,
+        moves = [],
+      } = this.#known.get(ref.id) ?? {}
+      const isSteady = !isStarting && behind.length + moves.length === 0 && problem === null
       const isCurrent = isSteady && version !== null && version.id === known?.id && version.epoch >= known.epoch
       if (this.#asked.has(ref.id) || (isCurrent && ref !== next)) continue
       this.#asked.add(ref.id)
@@ -103,6 +112,10 @@ export class Peers {
     const ask = async ({ node, ref }: KnownHost): Promise<readonly LedShard[]> =>
       (await ref.ask('$loads').catch(() => [])).map((load) => ({ ...load, leader: node }))
     return (await Promise.all(this.known.map(ask))).flat()
+  }
+
+  async digest(node: string, shard: number, round: string): Promise<Digest | null> {
+    return (await this.known.find((host) => host.node === node)?.ref.ask('$digest', { shard, round })) ?? null
   }
 
   /** Whether a host is about to decide on its folder, which changes its facts. */

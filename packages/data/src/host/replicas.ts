@@ -4,6 +4,7 @@ import { CONTROL } from '../control/control-group.ts'
 import type { ShardLoad } from '../control/resize.ts'
 import { type Copy, type Group, groupName, groupsOf, MapMachine, type ShardMap } from '../control/shard-map.ts'
 import type { Replication, RowsClient, RowsCopyOptions } from '../replication/replication.ts'
+import type { Digest } from '../rows/digest.ts'
 import { RowsMachine } from '../rows/machine.ts'
 import type { FrozenRows, Load } from '../rows/operations.ts'
 import type { Partition } from '../rows/partition.ts'
@@ -340,6 +341,10 @@ export class Replicas {
   get leaders(): readonly (readonly [shard: number, replica: ShardRef])[] {
     const leaders = [...this.#running.values()].filter(({ leads, number }) => leads && number !== 0)
     return leaders.map(({ number, ref }) => [number, ref as ShardRef])
+  }
+
+  async digest(shard: number, round: string): Promise<Digest | null> {
+    return ((await this.get(shard)?.ask('staleRead', { kind: 'digest', round })) ?? null) as Digest | null
   }
 
   /** The load of the shards that are led from here. */

@@ -1,5 +1,6 @@
 import { NewerFormatError } from '@troupe/core'
 import type { RaftMachine } from '@troupe/strategies/consensus'
+import { Digests } from './digest.ts'
 import { History } from './history.ts'
 import type {
   Batch,
@@ -67,6 +68,7 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQues
   readonly #tables: RowTables
   readonly #transfers: Transfers
   readonly #copies = new ValueCopies()
+  readonly #digests = new Digests()
   readonly #onChange: () => void
   readonly #onFreeze: (frozen: FrozenRows) => void
   #revision = 0
@@ -147,7 +149,8 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQues
 
   #apply(operation: RowOperation): RowResult {
     if (operation.kind === 'write') {
-      const { batches, nowMs, fence = this.#fence } = operation
+      const { batches, nowMs, fence = this.#fence, digest } = operation
+      if (digest !== undefined) this.#digests.apply(digest, this.#revision, (start) => this.#rows.entries(start))
       return batches.map((batch) => (fence === this.#fence ? this.#write(batch, nowMs) : { elsewhere: true }))
     }
     if (operation.kind === 'claim') {
@@ -172,6 +175,8 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQues
         const { outgoing, incoming, isRestoring } = this.#transfers
         return { rows: this.size.rows, pieces: this.#ownership.pieces, outgoing, incoming, isRestoring }
       }
+      case 'digest':
+        return this.#digests.read(question.round)
       case 'freeze':
         this.#onFreeze(this.#freeze(question.round))
         return null

@@ -1,4 +1,5 @@
 // The messages of a shard. All are plain data, because operations go through a replicated log.
+import type { Digest, DigestRequest } from './digest.ts'
 import type { Piece } from './ownership.ts'
 import type { Incoming, Outgoing } from './transfers.ts'
 
@@ -30,7 +31,13 @@ export type RowOperation =
    * Applies each batch by itself. Returns a {@link BatchResult} for each. Rows that have expired by `nowMs` do not exist. With
    * a `fence` that is not that of the last claim, nothing is changed, and each batch returns `elsewhere`.
    */
-  | { readonly kind: 'write'; readonly batches: readonly Batch[]; readonly nowMs: number; readonly fence?: number }
+  | {
+      readonly kind: 'write'
+      readonly batches: readonly Batch[]
+      readonly nowMs: number
+      readonly fence?: number
+      readonly digest?: DigestRequest
+    }
   /** Makes the caller the only writer with a fence, until the next claim or transfer. Returns its fence, higher than all before. */
   | { readonly kind: 'claim' }
   /** Deletes rows that have expired by then, at most 10,000. Returns the time of the next one, or null. */
@@ -60,6 +67,8 @@ export interface StoredRow {
 export type RowQuestion =
   /** Returns a {@link Load}. */
   | { readonly kind: 'load' }
+  /** Returns the {@link Digest} of a write with that round, or null until it is applied. Replicas of the first release do not know it. */
+  | { readonly kind: 'digest'; readonly round: string }
   /** Returns {@link Holdings}. Replicas of the first release do not know it. */
   | { readonly kind: 'holdings' }
   /** Gives the node of the replica {@link FrozenRows} for a round of a backup. Returns null. */
@@ -256,4 +265,4 @@ export type TargetState =
   | 'refused'
 
 export type RowResult = readonly BatchResult[] | number | null | SourceState | TargetState
-export type RowAnswer = Found | Page | Changes | ExportPage | Load | Holdings | string | number | null
+export type RowAnswer = Found | Page | Changes | ExportPage | Load | Holdings | Digest | string | number | null

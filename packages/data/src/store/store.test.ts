@@ -1,7 +1,8 @@
 import { createSystem, InvalidOptionError, NameTakenError, protocol } from '@troupe/core'
 import { World } from '@troupe/testkit'
 import test from 'ava'
-import { entities, entity, keyspace, store } from '../index.ts'
+import { entities, entity, KeyspaceUnavailableError, keyspace, store } from '../index.ts'
+import { memoryTables } from '../rows/table.ts'
 import { StoreCluster } from '../testing/store-cluster.ts'
 
 const counter = entity(protocol<{ add: () => number }>('counter'), (ctx) => {
@@ -60,3 +61,83 @@ test('the other nodes serve all rows after two of five have stopped at the same 
   await cluster.stop(`${first}${second}`)
   t.is(await cluster.count(third!, 'rows', 20_000), 100)
 })
+
+test('a cluster grows from one node to three and shrinks to one, which remove allows only by force', async (t) => {
+  const program = { minMembers: 1, keyspaces: { rows: { shards: 2 }, more: {} } }
+  const cluster = await StoreCluster.start('a', program)
+  await cluster.fill('a', 50)
+  await cluster.start('bc', program)
+  await cluster.settle()
+  const data = cluster.store('c')
+  await t.throwsAsync(cluster.during(data.remove('a')), {
+    message: /3 replicas of each row, and 2 of its nodes would be left/,
+  })
+  t.false((await cluster.during(data.status())).nodes.some(({ isDraining }) => isDraining))
+  for (const node of 'ab') {
+    await cluster.during(data.remove(node, { force: true }))
+    await cluster.stop(node)
+  }
+  await t.throwsAsync(cluster.during(data.remove('c', { force: true })), { message: /add a node first/ })
+  await cluster.restart('c', program)
+  t.is(await cluster.count('c'), 50)
+  await cluster.settle()
+  t.like(await cluster.during(cluster.store('c').status()), { missing: 0, moving: 0 })
+})
+
+test('remove replaces a lost node by its name after all others have restarted, and forgets it', async (t) => {
+  const cluster = await StoreCluster.start('abc')
+  await cluster.fill('a', 50)
+  await cluster.stop('abc')
+  await cluster.start('abd')
+  await cluster.world.advance(10_000)
+  await cluster.during(cluster.store('a').remove('c'))
+  await cluster.settle()
+  const { nodes, missing } = await cluster.during(cluster.store('a').status())
+  t.deepEqual([nodes.map(({ name, copies }) => `${name} ${copies}`).sort(), missing], [['a 1', 'b 1', 'd 1'], 0])
+})
+
+test('a move that cannot end shows its phase and its cause, and remove refuses without a majority', async (t) => {
+  const cluster = await StoreCluster.start('abc', { copies: 1, keyspaces: { rows: { shards: 3 } } })
+  cluster.world.crash('c')
+  await cluster.world.advance(5_000)
+  const data = cluster.store('a')
+  await t.throwsAsync(cluster.during(data.remove('c')), {
+    instanceOf: KeyspaceUnavailableError,
+    message: /troupe recover/,
+  })
+  await cluster.during(data.drain('c'))
+  await cluster.world.advance(35_000)
+  for (const node of 'ab') {
+    const { moves } = await cluster.during(cluster.store(node).status())
+    t.like(moves, [{ keyspace: 'rows', phase: 'adding', error: 'its replicas on c are away' }])
+  }
+  t.is(cluster.log.filter((line) => line.includes('is stuck in the phase "adding"')).length, 1)
+  await cluster.start('c', { copies: 1, keyspaces: { rows: { shards: 3 } } })
+  await cluster.settle()
+  await cluster.world.advance(1_000)
+  t.deepEqual((await cluster.during(data.status())).moves, [])
+})
+
+for (const copies of [3, 2])
+  test(`a replica that differs from ${copies - 1} others is ${copies === 3 ? 'rebuilt' : 'reported'}`, async (t) => {
+    const tables = []
+    const rows = { tables: () => tables[tables.push(memoryTables()) - 1], drop: () => {} }
+    const cluster = new StoreCluster()
+    await cluster.start('a', { copies, keyspaces: { rows: { rows } } })
+    await cluster.start('bc'.slice(0, copies - 1), { copies })
+    await cluster.settle()
+    // The last row is on the second page.
+    await cluster.fill('a', 4_500)
+    await cluster.world.advance(1_000)
+    const row = tables.at(-1).rows.get('k999')
+    tables
+      .at(-1)
+      .rows.set('k999', { ...row, value: row.value.map((byte, i, all) => byte ^ Number(i === all.length - 1)) })
+    await cluster.world.advance(45_000)
+    const { nodes, missing } = await cluster.during(cluster.store('b').status())
+    if (copies === 2) t.regex(nodes.map(({ problem }) => problem).join(), /differ, and no majority agrees/)
+    else {
+      t.is(cluster.log.filter((line) => line.includes('on a differs from the others, and is rebuilt')).length, 1)
+      t.deepEqual([tables.at(-1).rows.get('k999')?.value, missing], [row.value, 0])
+    }
+  })

@@ -6,6 +6,7 @@ import type { KeyspaceStatus, NodeStatus } from '../control/status.ts'
 import { mapChanged } from '../errors.ts'
 import { nodeWitness } from '../host/witness.ts'
 import { localData, type StoreOptions } from './local-data.ts'
+import { type RemoveOptions, removeNode } from './removal.ts'
 
 /** All keyspaces and entity types of a node together. The counts are sums, and a node is listed once. */
 export interface StoreStatus extends KeyspaceStatus {
@@ -64,6 +65,7 @@ export class Store {
       missing: sum(({ missing }) => missing),
       waitingFor: [...new Set(all.flatMap(({ waitingFor }) => waitingFor))].sort(),
       moving: sum(({ moving }) => moving),
+      moves: all.flatMap(({ moves }) => moves),
       withoutMajority: sum(({ withoutMajority }) => withoutMajority),
       atRisk: sum(({ atRisk }) => atRisk),
       nodes: nodesIn(keyspaces).map(summaryOf),
@@ -84,6 +86,25 @@ export class Store {
   /** Takes `drain` back: the node gets its share of the replicas again. */
   undrain(node: string, options: AskOptions = {}): Promise<void> {
     return this.#setDraining('undrain', node, options)
+  }
+
+  /**
+   * Takes a node out of the cluster permanently, whether it runs or is lost: moves its replicas to others, and resolves when it has none.
+   * Stop it then. Nothing changes if too few nodes would be left, or if a shard lacks a majority.
+   *
+   * @param node its name, or its `id` in `status`
+   * @returns rejects with {@link InvalidOptionError} or {@link KeyspaceUnavailableError}
+   */
+  async remove(node: string, options: RemoveOptions = {}): Promise<void> {
+    checkOptions('remove', options, { force: is.boolean, timeoutMs: is.number(1), signal: is.object })
+    const { keyspaces } = this.#system.extension(localData)
+    const statuses = await this.#statuses({})
+    const removals = [...find('remove', node, nodesIn(statuses))].map(([name, { id }]) => ({
+      keyspace: keyspaces.get(name)!,
+      status: statuses.get(name)!,
+      node: id,
+    }))
+    await removeNode(this.#system, node, removals, options)
   }
 
   /**

@@ -91,7 +91,7 @@ export class VotingRows
       this.#changed()
       return null
     }
-    if (operation.kind !== 'write') return this.#rows.apply(operation)
+    if (operation.kind !== 'write' || operation.digest !== undefined) return this.#rows.apply(operation)
     const proposals = operation.batches.map((batch) => {
       const id = ++this.#lastId
       const revisions = this.#revisionsOf(batch)

@@ -1,0 +1,55 @@
+import { hash32 } from '@troupe/core'
+import type { StoredRow } from './operations.ts'
+
+/** Asks the replicas of a shard for a checksum of the same rows, at the same position of the log. */
+export interface DigestRequest {
+  /** Unique for each comparison. */
+  readonly round: string
+  /** The first key. */
+  readonly start: string
+}
+
+export interface Digest {
+  readonly checksum: number
+  /** The first key of the next page; null after the last one. */
+  readonly next: string | null
+}
+
+/** A page takes about 3 ms. */
+const PAGE_BYTES = 1024 * 1024
+const PAGE_ROWS = 4_000
+
+/** The latest checksum of a replica. It computes only those that it was asked for before, so a restart repeats none from its log. */
+export class Digests {
+  #round = ''
+  #digest: Digest | null = null
+
+  /** @returns null until the operation of that round is applied */
+  read(round: string): Digest | null {
+    if (round !== this.#round) this.#digest = null
+    this.#round = round
+    return this.#digest
+  }
+
+  /** @param entries the rows from a key on */
+  apply(
+    { round, start }: DigestRequest,
+    revision: number,
+    entries: (start: string) => Iterable<readonly [string, StoredRow]>,
+  ): void {
+    if (round === this.#round) this.#digest = digestOf(entries(start), revision)
+  }
+}
+
+function digestOf(entries: Iterable<readonly [string, StoredRow]>, revision: number): Digest {
+  let checksum = hash32(String(revision))
+  let [rows, bytes] = [0, 0]
+  for (const [key, { value, revision, expiresAtMs }] of entries) {
+    if (rows++ === PAGE_ROWS || bytes >= PAGE_BYTES) return { checksum, next: key }
+    checksum = hash32(`${revision} ${expiresAtMs} ${key}`, checksum)
+    // FNV-1a.
+    for (let i = 0; i < value.length; i++) checksum = Math.imul(checksum ^ value[i]!, 0x01000193)
+    bytes += value.length
+  }
+  return { checksum, next: null }
+}

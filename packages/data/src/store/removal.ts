@@ -1,0 +1,72 @@
+import { type ActorSystem, type AskOptions, InvalidOptionError } from '@troupe/core'
+import { type Group, groupsOf, nodesOf } from '../control/shard-map.ts'
+import type { KeyspaceStatus } from '../control/status.ts'
+import { KeyspaceUnavailableError, mapChanged, notBegun } from '../errors.ts'
+import type { JoinedKeyspace } from './local-data.ts'
+
+export interface RemoveOptions extends AskOptions {
+  /** Removes the node even if fewer nodes than `copies` remain. Default false. */
+  readonly force?: boolean
+  /** The time for all moves. They continue after it. Default 10 min. */
+  readonly timeoutMs?: number
+}
+
+/** A node that is to be removed from one keyspace. */
+export interface Removal {
+  readonly keyspace: JoinedKeyspace
+  readonly status: KeyspaceStatus
+  /** Its id there. */
+  readonly node: string
+}
+
+const POLL_MS = 100
+
+/** Checks all keyspaces, then moves the replicas of a node to others, and waits until it has none. @param name for errors */
+export async function removeNode(
+  system: ActorSystem,
+  name: string,
+  removals: readonly Removal[],
+  { force = false, timeoutMs = 600_000, ...options }: RemoveOptions,
+): Promise<void> {
+  for (const removal of removals) check(name, removal, force)
+  const untilMs = system.clock.now() + timeoutMs
+  const remove = async ({ keyspace: { host, map }, node, status }: Removal): Promise<void> => {
+    await mapChanged(host.ask('drain', { node, isDraining: true }, options))
+    for (let latest = map(); latest === null || nodesOf(latest).has(node); latest = map()) {
+      options.signal?.throwIfAborted()
+      if (system.clock.now() >= untilMs) {
+        const what = `${name} still has replicas after ${timeoutMs} ms, which continue to move`
+        throw new KeyspaceUnavailableError('unknown', `${what}; "moves" of status() shows what they wait for`)
+      }
+      await new Promise<void>((resolve) => void system.after(POLL_MS, resolve))
+    }
+    // A node that is running stays drained until it has stopped. One that is away is forgotten.
+    const isAway = status.nodes.some(({ id, uid }) => id === node && uid === null)
+    if (isAway) await mapChanged(host.ask('drain', { node, isDraining: false }, options))
+  }
+  await Promise.all(removals.map(remove))
+}
+
+/** @throws {InvalidOptionError | KeyspaceUnavailableError} unless the other nodes can take the replicas */
+function check(name: string, { keyspace, status, node }: Removal, force: boolean): void {
+  const map = keyspace.map()
+  const { name: keyspaceName, replicate } = keyspace.options
+  if (map === null) throw notBegun(keyspaceName)
+  if (!nodesOf(map).has(node)) return
+  const present = status.nodes.filter(({ holdsCopies }) => holdsCopies)
+  const isStuck = ({ number, copies }: Group): boolean => {
+    const voters = copies.filter(({ isJoining }) => !isJoining)
+    const left = voters.filter((copy) => present.some(({ id }) => id === copy.node)).length
+    const needed = (number === 0 ? undefined : replicate.neededCopies) ?? Math.floor(voters.length / 2) + 1
+    return left < Math.min(needed, voters.length)
+  }
+  if (groupsOf(map).some(isStuck)) {
+    const what = `${name} cannot be removed, because shards of "${keyspaceName}" lack a majority of their replicas`
+    throw new KeyspaceUnavailableError('not-sent', `${what}; start the nodes that are away, or use "troupe recover"`)
+  }
+  const left = present.filter(({ id, isDraining }) => id !== node && !isDraining).length
+  if (left >= (force ? 1 : map.terms.copies)) return
+  const wayOut = left === 0 ? 'add a node first' : 'add a node first, lower "copies", or give the option force'
+  const expected = `a node that can be spared: "${keyspaceName}" has ${map.terms.copies} replicas of each row, and ${left} of its nodes would be left; ${wayOut}`
+  throw new InvalidOptionError('remove', 'node', expected, name)
+}
