@@ -71,6 +71,8 @@ async function attempt(system: ActorSystem): Promise<readonly [BackupHead, Cut] 
   const own = system.extension(backupNode).agent
   const others = system.findAll(BackupAgent).filter(({ id }) => id !== own.id)
   const answers = await answersOf([own, ...others], (agent) => agent.ask('keyspaces', undefined, AGENT))
+  // A keyspace is on a majority of the nodes, so a minority may not know it.
+  if (2 * answers.length <= others.length + 1) return 'most nodes do not answer'
   const keyspaces = new Map<string, KnownKeyspace>()
   for (const keyspace of answers.flatMap(([, known]) => known)) {
     const id = keyspaces.get(keyspace.name)?.id ?? null

@@ -35,6 +35,7 @@ const REVISION_GAP = 1_000_000_000
 /** The size of the rows that all shards import in one step. */
 const STEP_BYTES = 1024 * 1024
 const POLL_MS = 100
+const RECLAIM_MS = 2_000
 
 /** See `Store.restore`. */
 export async function restore(
@@ -193,11 +194,17 @@ class Restoration {
 
   /** The lock has ended the claims of entities, which a quiet shard would not notice. Its alarms and messages would never come. */
   async #reclaim(): Promise<void> {
-    const { members } = this.#system
-    // A node that cannot be reached leads nothing, and checks its claims when it leads again.
-    const silent = new Set(members.filter(({ reachable }) => !reachable).map(({ address }) => address))
-    const agents = this.#system.findAll(BackupAgent).filter(({ address }) => !silent.has(address))
-    await each(agents, (agent) => agent.ask('reclaim', undefined, { timeoutMs: this.#timeoutMs }))
+    const system = this.#system
+    for (const untilMs = system.clock.now() + this.#timeoutMs; ; await sleep(system, POLL_MS)) {
+      // A node that cannot be reached leads nothing, and checks its claims when it leads again.
+      const silent = new Set(system.members.filter(({ reachable }) => !reachable).map(({ address }) => address))
+      const agents = system.findAll(BackupAgent).filter(({ address }) => !silent.has(address))
+      try {
+        return await each(agents, (agent) => agent.ask('reclaim', undefined, { timeoutMs: RECLAIM_MS }))
+      } catch (error) {
+        if (system.clock.now() >= untilMs) throw error
+      }
+    }
   }
 
   async #import(read: () => BackupChunks, targets: readonly Target[]): Promise<void> {
