@@ -28,7 +28,11 @@ const STANDARD = '-'
 const BATCH_LENGTH = 64 * 1024
 
 /** `troupe backup [FILE]`. */
-export function backup(file = STANDARD, options: BackupCommandOptions, terminal: Terminal): Promise<number> {
+export function backup(
+  file: string | undefined = STANDARD,
+  options: BackupCommandOptions,
+  terminal: Terminal,
+): Promise<number> {
   return explained(async () => {
     const summary = await save(file, download(options, terminal), terminal)
     report('Backed up', summary, options, file === STANDARD ? terminal.err : terminal.out)
@@ -36,7 +40,11 @@ export function backup(file = STANDARD, options: BackupCommandOptions, terminal:
 }
 
 /** `troupe restore [FILE]`. */
-export function restore(file = STANDARD, options: BackupCommandOptions, terminal: Terminal): Promise<number> {
+export function restore(
+  file: string | undefined = STANDARD,
+  options: BackupCommandOptions,
+  terminal: Terminal,
+): Promise<number> {
   return explained(async () => {
     if (options.check) {
       const summary = await checkBackup(await read(file, terminal))

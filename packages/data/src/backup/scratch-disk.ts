@@ -1,4 +1,11 @@
-import { type Disk, DiskFailedError, type DiskFile, type DiskLock, FileNotFoundError } from '@troupe/core'
+import {
+  type Disk,
+  DiskFailedError,
+  type DiskFile,
+  type DiskLock,
+  FileNotFoundError,
+  type OpenOptions,
+} from '@troupe/core'
 
 /** The first bytes of a file on the real disk, and those that were appended in memory. */
 interface Content {
@@ -18,7 +25,7 @@ export class ScratchDisk implements Disk {
     this.#files = new Map(names.map((name) => [name, { source: name, sourceBytes: Infinity, appended: NOTHING }]))
   }
 
-  async open(name: string, { create = true } = {}): Promise<DiskFile> {
+  async open(name: string, { create = true }: OpenOptions = {}): Promise<DiskFile> {
     if (create && !this.#files.has(name)) this.#files.set(name, { source: null, sourceBytes: 0, appended: NOTHING })
     const content = this.#contentOf(name, 'open')
     const source = content.source === null ? null : await this.#disk.open(content.source, { create: false })
