@@ -674,3 +674,25 @@ test('mutants rejects an unknown name', async (t) => {
 
   await t.throwsAsync(mutantsCommand(['--only', 'no-such-bug'], nowhere), { message: /known: .*timers-late/ })
 })
+
+test('nodes that have given up each other do not each log that they have to restart', async (t) => {
+  const world = new World({ seed: 1 })
+  const lines: string[] = []
+  for (const name of ['a', 'b'])
+    world.add(name, (node) =>
+      node.createSystem({
+        seeds: node.others,
+        disconnectGraceMs: 1_000,
+        log: (_level, _path, line) => void lines.push(`${name}: ${line}`),
+      }),
+    )
+  await world.start()
+  await world.advance(1_000)
+  world.network.partition([['a'], ['b']])
+  await world.advance(30_000)
+  world.network.heal()
+  await world.advance(30_000)
+
+  t.regex(lines.join('\n'), /has given up this one too/)
+  t.notRegex(lines.join('\n'), /^([ab]): .* \1 counts as down/m)
+})

@@ -149,7 +149,12 @@ export class Dialer {
   #refused(answer: Refusal, address: string, known: Association | null): Error {
     if (answer.code === 'protocol') return this.#mismatch(answer, address)
     if (answer.code !== 'duplicate') {
-      this.#emitRefused(address, answer.code, answer.message)
+      // A node that resumes after a pause gives up the healthy ones, and its advice to restart them is wrong.
+      const isMutual =
+        answer.code === 'quarantined' && !this.#isClient && this.#remoting.runs.quarantine.has(answer.uid)
+      const mutual =
+        'that node counts as down here, and has given up this one too; the one that was paused or cut off has to start again'
+      this.#emitRefused(address, answer.code, isMutual ? mutual : answer.message)
       if (answer.code === 'quarantined') this.#remoting.settings.judge?.refusedBy(answer.uid)
       // Behind a balancer, another node than the last one may have refused. An address of its own leads to one node only.
       const refusing = known?.peer.address === address ? known : this.#remoting.runs.book.byUid(answer.uid)
