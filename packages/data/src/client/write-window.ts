@@ -13,9 +13,9 @@ export const MAX_BATCH_BYTES: number = 2 * 1024 * 1024
 /** Requests that go to a shard in one message. With keys of 512 characters, so many reads have 3 MiB at most. */
 export const MAX_REQUESTS = 2_048
 /** A write costs a shard about as much as this many bytes of a value. */
-const WRITE_BYTES = 512
+export const WRITE_BYTES = 512
 /** The cost of the writes that a shard has from one node. Two full operations keep its disk busy. */
-const WINDOW = 2 * MAX_BATCH_BYTES
+export const WINDOW: number = 2 * MAX_BATCH_BYTES
 /** The cost of the writes that may wait, however long their timeouts are. */
 const MAX_WAITING = 512 * 1024 * 1024
 /** How often the waiting writes are checked. */

@@ -1,4 +1,4 @@
-import type { Ref } from '@troupe/core'
+import type { AskError, Ref } from '@troupe/core'
 import { actorAt, type KeyspaceView, statusParts } from '@troupe/core/internal'
 import type { RaftGroup } from '@troupe/strategies/consensus'
 import type { World } from '@troupe/testkit'
@@ -118,7 +118,59 @@ test('writes that a slow disk cannot commit in time fail early as not-sent, and 
   t.is(await during(on('a').put('last', new Uint8Array(0))), done.length + 2)
 })
 
+test('asks that a slow disk cannot commit in time fail as not-sent before their turn', async (t) => {
+  const handled = new Set<unknown>()
+  const cluster = await EntityCluster.start({
+    blob: (ctx) => {
+      const state = ctx.state({ text: '' })
+      return {
+        fill: (i) => {
+          handled.add(i)
+          state.text = 'x'.repeat(200_000)
+        },
+      }
+    },
+  })
+  // The disk takes 2 MB a second, and is offered 8.
+  cluster.world.setDisk('a', { bytesPerMs: 2_000 })
+  const ask = (i: number) =>
+    cluster.world.sleep(25 * i).then(() => cluster.send(`k${i}`, 'fill', i, { timeoutMs: 5_000 }))
+  const results = (await cluster.during(Promise.all(Array.from({ length: 300 }, (_, i) => ask(i))))) as (
+    | AskError
+    | undefined
+  )[]
+
+  const count = (outcome?: string): number => results.filter((result) => result?.outcome === outcome).length
+  t.true(count() >= 80 && count('unknown') === 0)
+  t.true(results.every((result, i) => handled.has(i) === (result?.outcome !== 'not-sent')))
+})
+
 // Disks
+
+test('entities answer when all syncs take longer than the default timeout, and when the disk of their node hangs', async (t) => {
+  const cluster = await EntityCluster.start(
+    {
+      counter: (ctx, node) => {
+        const state = ctx.state({ count: 0 })
+        return { add: () => [++state.count, node] }
+      },
+    },
+    { nodes: ABC },
+  )
+  const add = async () => (await cluster.ask('k', 'add')) as [number, string]
+  const [, home] = await add()
+  for (const name of ABC) cluster.world.setDisk(name, syncsOf(6_000))
+  t.deepEqual(await add(), [2, home])
+  for (const name of ABC) cluster.world.setDisk(name, syncsOf(1))
+  await cluster.world.advance(20_000)
+
+  cluster.world.setDisk(home, syncsOf(1_000_000))
+  const sinceMs = cluster.world.nowMs
+  const [count] = await add()
+  const [next, node] = await add()
+  t.deepEqual([count, next, node === home], [3, 4, false])
+  t.true(cluster.world.nowMs - sinceMs < 3_000)
+})
 
 /** The report of a node about its keyspace, as consoles read it. */
 async function viewOf({ world }: { readonly world: World }, name: string): Promise<KeyspaceView> {

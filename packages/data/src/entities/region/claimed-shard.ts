@@ -8,6 +8,7 @@ import type { OutputGate } from '../storage/output-gate.ts'
 import { bytesOfChange, IDS, keyOf, OUTBOX, positionOf, SIDE_ROWS } from '../storage/row-keys.ts'
 import { Activation } from './activation.ts'
 import { AlarmClock } from './alarm-clock.ts'
+import { Backlog } from './backlog.ts'
 import { Stream } from './inbound.ts'
 import type { RegionNode } from './region.ts'
 import { Remains } from './remains.ts'
@@ -53,6 +54,7 @@ export class ClaimedShard {
   readonly streams: Map<string, Stream> = new Map()
   readonly alarms: AlarmClock = new AlarmClock(this)
   readonly outbox: Outbox
+  readonly backlog: Backlog
   /** Whether another node may run the entities. Nothing that was done here since the last confirmation may get out. */
   isOver = false
   /** When the fence was last found valid, in ms of the system's clock. */
@@ -88,6 +90,7 @@ export class ClaimedShard {
     this.fence = fence
     this.spans = spans
     this.#revision = fence
+    this.backlog = new Backlog(region.clock)
     for (const [row, { value }] of rows) if (row < OUTBOX) this.sideRows.set(keyOf(row), value)
     // An earlier claim has known of such a node, which may be restarting.
     if (this.sideRows.size > 0) region.claims.sawOldMember()
@@ -266,10 +269,16 @@ export class ClaimedShard {
   }
 
   #write(flush: number, writers: readonly Writer[], batches: readonly Batch[]): void {
-    this.region.shards.write(this.number, this.fence, batches).then(
-      (results) => this.#written(flush, writers, results),
-      () => this.after(RETRY_MS, () => this.#write(flush, writers, batches)),
-    )
+    const ended = this.backlog.add(batches)
+    const attempt = (): void =>
+      void this.region.shards.write(this.number, this.fence, batches).then(
+        (results) => {
+          ended()
+          this.#written(flush, writers, results)
+        },
+        () => this.after(RETRY_MS, attempt),
+      )
+    attempt()
   }
 
   #written(flush: number, writers: readonly Writer[], results: readonly BatchResult[]): void {

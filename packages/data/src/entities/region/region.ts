@@ -25,6 +25,7 @@ import {
   updatedProtocol,
 } from '../messages.ts'
 import type { Router } from '../routing/router.ts'
+import { fail } from '../storage/outcome.ts'
 import type { Shards } from '../storage/shards.ts'
 import { entityActor, supervisionOf } from '../turn/entity-actor.ts'
 import type { Runner } from '../turn/runner.ts'
@@ -194,7 +195,11 @@ export class RegionNode {
     stream.settled = settled
     const held = isRepeated ? stream.held.get(id)?.address : null
     const address = { stream, number: id, origin }
+    // An earlier attempt may have had its turn.
+    const mayReject = shard.backlog.isFull && !isRepeated && (mode === null || typeof mode === 'string')
+    const refusal = mayReject ? shard.backlog.refusal(origin.remainingMs() ?? Number.POSITIVE_INFINITY) : null
     if (held != null) held.origin = origin
+    else if (refusal !== null) fail(origin, refusal)
     else if (typeof mode === 'object' && mode !== null)
       shard.activationOf(key).enqueue(new Delivery({ name, payload: payload as Uint8Array }, mode, trace, address))
     else {

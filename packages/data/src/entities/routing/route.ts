@@ -29,8 +29,8 @@ export interface Pending extends Outgoing {
   route: Route
   /** How often it was sent. */
   attempts: number
-  /** Whether the entity has answered it, also with an error. */
-  isAnswered: boolean
+  /** How the entity has ended it; null before. */
+  outcome: 'answered' | 'failed' | 'not-sent' | 'unknown' | null
   /** The answer to the attempt before the latest one, if that has come too late. */
   late: { readonly value: unknown } | null
 }

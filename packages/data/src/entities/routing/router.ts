@@ -107,7 +107,7 @@ export class Router {
       route,
       attempts: 0,
       late: null,
-      isAnswered: false,
+      outcome: null,
     }
     route.pending.set(number, pending)
     this.#pending.set(number, pending)
@@ -124,8 +124,9 @@ export class Router {
     const sinceMs = clock.now()
     ask.atEnd(() => {
       this.#remove(pending)
-      if (pending.isAnswered) this.asks.answered.add(clock.now() - sinceMs)
-      else this.asks.failures[ask.sent ? 'unknown' : 'not-sent']++
+      const outcome = pending.outcome ?? (ask.sent ? 'unknown' : 'not-sent')
+      if (outcome === 'answered' || outcome === 'failed') this.asks.answered.add(clock.now() - sinceMs)
+      else this.asks.failures[outcome]++
     })
   }
 
@@ -202,7 +203,7 @@ export class Router {
     if (number !== pending.attempts) return
     pending.route.stall = null
     if (!this.#remove(pending)) return
-    pending.isAnswered = true
+    pending.outcome = 'answered'
     pending.ask?.settle(value)
     pending.courier?.ended(true)
   }
@@ -223,7 +224,7 @@ export class Router {
     if (reason === 'not-serializable' && pending.late !== null) this.answered(attempt, pending.late.value)
     route.stall = null
     if (!this.#remove(pending)) return
-    pending.isAnswered = outcome === 'failed'
+    pending.outcome = outcome as Pending['outcome']
     if (ask === null) {
       if (outcome === 'not-sent')
         this.#deadLetter(pending.key, pending.name, pending.payload, reason as DeadLetterReason, cause?.message)
