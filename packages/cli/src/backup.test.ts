@@ -9,6 +9,7 @@ import { nodeDisk } from '@troupe/core/node-disk'
 import { keyspace, store } from '@troupe/data'
 import { lmdbRows } from '@troupe/data/lmdb'
 import test from 'ava'
+import { memoryNetwork, memoryTransport } from 'troupe/transport-memory'
 import { called, emptyFolder } from './testing/called.ts'
 
 const ROWS = 2_000
@@ -133,4 +134,23 @@ test('drain --replicas and undrain act on all keyspaces', async (t) => {
   t.is((await troupe(['undrain', 'a'])).status, 0)
   t.deepEqual(await draining(), [false, false])
   t.regex((await troupe(['undrain', 'z'])).err, /\(a\)/)
+})
+
+test('remove refuses to leave too few nodes, and with --force ends when the node has no replica', async (t) => {
+  t.timeout(120_000)
+  const network = memoryNetwork()
+  const systems = []
+  for (const name of 'ab') {
+    const seeds = systems.map(({ address }) => address)
+    const membership = { minMembers: 2, foundAfterMs: 100 }
+    const system = await createSystem({ name, transport: memoryTransport({ network }), seeds, membership, log: false })
+    t.teardown(() => system.stop())
+    systems.push(system)
+  }
+  const [seats] = systems.map((system) => keyspace(system, 'seats', { shards: 1 }))
+  await seats.put('k', 1)
+  const { url } = await serveConsole(systems[0], { allowActions: true })
+  t.like(await called(['remove', 'b', '--url', url]), { status: 1 })
+  t.regex((await called(['remove', 'b', '--force', '--url', url])).out, /^b has no replicas/)
+  t.is((await seats.status()).nodes.find(({ name }) => name === 'b').copies, 0)
 })

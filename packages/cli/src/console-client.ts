@@ -43,7 +43,7 @@ export class ConsoleClient {
     return (await this.#request(path, { method: 'POST', headers, body: JSON.stringify(body) })).json()
   }
 
-  /** The same for an answer of any size, which is read at the caller's pace. */
+  /** The same for an answer of any size or delay, which is read at the caller's pace. */
   download(path: string, body: unknown): Promise<AsyncIterable<Uint8Array>> {
     return this.#stream(path, 'application/json', [Buffer.from(JSON.stringify(body))])
   }

@@ -1,6 +1,6 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { Argument, Command, CommanderError, Option } from 'commander'
-import { type ActionOptions, ask, drain, moveReplicas, tell } from './commands/actions.ts'
+import { type ActionOptions, ask, drain, moveReplicas, remove, tell } from './commands/actions.ts'
 import { type TopOptions, type TreeOptions, top, tree } from './commands/actors.ts'
 import type { BackupCommandOptions } from './commands/backup.ts'
 import { completion } from './commands/completion.ts'
@@ -103,6 +103,12 @@ export async function run(
       result = await moveReplicas('/undrain', node, options, terminal)
     },
   )
+  asking('remove <node>', 'move the replicas of a running or lost node to others, and wait until it has none')
+    .option('--force', 'also if fewer nodes than copies are left')
+    .option('--timeout <seconds>', 'how long to wait for the moves, default 600')
+    .action(async (node: string, options: ActionOptions) => {
+      result = await remove(node, options, terminal)
+    })
   // Commands that read data or run actors are loaded only when they are used.
   asking('backup [file]', 'save all keyspaces and entities of a cluster, by default to standard output')
     .option('--timeout <seconds>', 'how long to wait for the shards, default 30')

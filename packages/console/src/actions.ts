@@ -49,6 +49,7 @@ interface Wish {
   readonly message?: unknown
   readonly payload?: unknown
   readonly timeoutMs?: unknown
+  readonly force?: unknown
 }
 
 /** An actor of any protocol: its messages are known to the user of the console alone. */
@@ -57,7 +58,7 @@ type Anything = Ref<{ [message: string]: (payload: unknown) => unknown }>
 const MOST_BYTES = 1024 * 1024
 const MOST_WAITING_MS = 600_000
 
-const STORE_PATHS: readonly string[] = ['/backup', '/restore', '/drain', '/undrain']
+const STORE_PATHS: readonly string[] = ['/backup', '/restore', '/drain', '/undrain', '/remove']
 
 /** Sends messages, stops nodes and operates the store for users of a console, where that is allowed. */
 export class Actions {
@@ -100,12 +101,14 @@ export class Actions {
   }
 
   async #operate(path: string, wish: Wish, response: ServerResponse): Promise<ActionAnswer | null> {
-    const { node = this.#system.name, timeoutMs = 30_000 } = wish
+    const { node = path === '/remove' ? null : this.#system.name, force } = wish
+    const { timeoutMs = path === '/remove' ? MOST_WAITING_MS : 30_000 } = wish
     if (typeof node !== 'string') return refused(400, '"node" is the name or the id of a node.')
     if (!isTimeout(timeoutMs)) return refused(400, WRONG_TIMEOUT)
     return this.#onStore(path, response, async (store) => {
       if (path === '/backup') return sendBackup(store, timeoutMs, response)
-      await (path === '/drain' ? store.drain(node) : store.undrain(node))
+      if (path === '/remove') await store.remove(node, { force: force === true, timeoutMs })
+      else await (path === '/drain' ? store.drain(node) : store.undrain(node))
       return { node }
     })
   }

@@ -24,6 +24,7 @@ import type {
 import { Updates } from './client/updates.ts'
 import { type KeyChange, type Watch, Watches, type WatchRequest } from './client/watch.ts'
 import type { LeaderOptions } from './control/leader-placement.ts'
+import type { ShardLoad } from './control/resize.ts'
 import type { ShardMap } from './control/shard-map.ts'
 import type { KeyspaceStatus } from './control/status.ts'
 import { mapChanged, RevisionConflictError, reasonOf, told } from './errors.ts'
@@ -226,8 +227,7 @@ export function joinKeyspace<V>(
       shards: latest?.shards.map(({ number, copies }) => ({ number, copies })) ?? [],
       mapCopies: latest?.control.copies ?? [],
       transfers: latest?.transfers.map(({ source, target }) => ({ source, target })) ?? [],
-      // The loads of the shards that this node leads.
-      loads: await ref.ask('$loads'),
+      ...reportOf(await ref.ask('$loads')),
       requests: { read: requests.read.view, write: requests.write.view },
       disk: (await settings.diskMeter?.view()) ?? null,
     }),
@@ -252,6 +252,12 @@ export function joinKeyspace<V>(
     isReady: () => isReady,
     hasFront: partition.front !== undefined,
   })
+}
+
+/** @param loads of the shards that this node leads */
+function reportOf(loads: readonly ShardLoad[]): { readonly loads: readonly ShardLoad[]; readonly problem?: string } {
+  if (!loads.some(({ isRestoring }) => isRestoring)) return { loads }
+  return { loads, problem: 'requests wait for a restore; if that was interrupted, run `troupe restore` again' }
 }
 
 /** A shard with more writes a second is split, so that several nodes share them. */

@@ -1,3 +1,4 @@
+import { text } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ClusterView } from '@troupe/console'
 import { ConsoleClient, type NodeOptions, nodeNamed } from '../console-client.ts'
@@ -11,6 +12,7 @@ export interface ActionOptions extends NodeOptions {
   /** In seconds. */
   readonly timeout?: string
   readonly replicas?: boolean
+  readonly force?: boolean
 }
 
 /** A message as it is typed. */
@@ -105,6 +107,18 @@ export async function moveReplicas(
   const what = isDraining ? 'gives its replicas to other nodes' : 'gets its share of the replicas again'
   terminal.out(
     options.json ? JSON.stringify({ node, isDraining }) : `${plain(node)} ${what}. "troupe status" shows the progress.`,
+  )
+  return DONE
+}
+
+/** `troupe remove NODE`: ends when the node has no replica. */
+export async function remove(node: string, options: ActionOptions, terminal: Terminal): Promise<number> {
+  const wish = { node, force: options.force === true, timeoutMs: timeoutMsOf(options.timeout ?? '600') }
+  await text(await new ConsoleClient(options, terminal).download('/remove', wish))
+  terminal.out(
+    options.json
+      ? JSON.stringify({ node, isRemoved: true })
+      : `${plain(node)} has no replicas. Stop it if it still runs.`,
   )
   return DONE
 }

@@ -35,7 +35,7 @@ export function backup(
 ): Promise<number> {
   return explained(async () => {
     const summary = await save(file, download(options, terminal), terminal)
-    report('Backed up', summary, options, file === STANDARD ? terminal.err : terminal.out)
+    report('Backed up', summary, options, printerBeside(file, terminal))
   })
 }
 
@@ -64,7 +64,7 @@ export function recover(
 ): Promise<number> {
   return explained(async () => {
     const { to, yes, json } = options
-    const print = to === STANDARD ? terminal.err : terminal.out
+    const print = printerBeside(to, terminal)
     const recovery = await recoveryOf(folders, terminal)
     const { keyspaces, warnings } = recovery
     print(json ? JSON.stringify({ keyspaces, warnings }) : lossesOf(recovery))
@@ -222,6 +222,11 @@ function writerTo(stream: Writable): (chunk: Uint8Array | string) => Promise<voi
   // The callback of the write gets the error too.
   stream.on('error', () => {})
   return (chunk) => new Promise((done, fail) => stream.write(chunk, (error) => (error ? fail(error) : done())))
+}
+
+/** Keeps the messages of the command out of a backup on standard output. */
+function printerBeside(file: string | undefined, terminal: Terminal): (text: string) => void {
+  return file === STANDARD || file === '/dev/stdout' ? terminal.err : terminal.out
 }
 
 function report(

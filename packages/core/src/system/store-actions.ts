@@ -7,6 +7,7 @@ export interface StoreActions {
   restore(read: () => AsyncIterable<Uint8Array>): Promise<unknown>
   drain(node: string): Promise<void>
   undrain(node: string): Promise<void>
+  remove(node: string, options: { readonly force?: boolean; readonly timeoutMs?: number }): Promise<void>
 }
 
 /** `store` is null until the node joins a keyspace. */

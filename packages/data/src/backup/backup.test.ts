@@ -1,4 +1,5 @@
 import { protocol } from '@troupe/core'
+import { statusParts } from '@troupe/core/internal'
 import { World } from '@troupe/testkit'
 import test from 'ava'
 import { slowTest } from '../../../../scripts/slow-suite.ts'
@@ -300,6 +301,24 @@ slowTest(
   },
 )
 
+test('a backup that changes between its check and its import leaves the shards locked, and the status says so', async (t) => {
+  const chunks = await sample()
+  const { world, nodes, during, restore } = await cluster(1, withRows())
+  const reads = [chunks, chunks.slice(0, -2)]
+  const problem = async () => {
+    await world.advance(2_000)
+    const [part] = nodes.a.system.extension(statusParts)
+    return (await during(part.read())).problem
+  }
+  await t.throwsAsync(during(nodes.a.data.restore(() => reads.shift())), { message: /is incomplete.*run it again/ })
+  await t.throwsAsync(during(nodes.a.rows.get('k0')))
+  await t.throwsAsync(during(nodes.a.rows.put('k0', 1)))
+  t.regex(await problem(), /run `troupe restore` again/)
+  await restore(chunks)
+  t.is(await problem(), null)
+  t.is((await during(all(nodes.a.rows.list()))).length, 3_000)
+})
+
 test('a watcher gets the restored rows, and the jump of the revisions splits no shard', async (t) => {
   const { world, nodes, restore } = await cluster(1, withRows())
   const keys = new Set()
@@ -317,7 +336,7 @@ test('a backup succeeds after the loss of a node, and fails clearly without a ma
   world.crash('a')
   t.is((await exported(await backup('b'))).length, 10)
   world.crash('c')
-  await t.throwsAsync(backup('b', { timeoutMs: 3_000 }), { message: /no backup was made: a shard of "rows"/ })
+  await t.throwsAsync(backup('b', { timeoutMs: 3_000 }), { message: /^no backup was made: .*troupe status/ })
 })
 
 test('a backup that loses the node of a shard ends without its end mark', async (t) => {

@@ -31,6 +31,8 @@ interface Cut {
 const AGENT = { timeoutMs: 2_000 } as const
 /** Writes flow for this time between two pauses. */
 const RETRY_MS = 700
+/** A page waits in the queues of busy nodes, and a slow backup keeps more old rows alive. */
+const CONCURRENT_VIEWS = 8
 
 /** See `Store.backup`. */
 export async function* backup(
@@ -41,12 +43,13 @@ export async function* backup(
   const { timeoutMs = 30_000 } = options
   const [head, cut] = await consistentCut(system, timeoutMs)
   async function* pages(): AsyncGenerator<Uint8Array, void, undefined> {
-    for (const view of cut.views)
-      for (let number = 0; ; number++) {
-        const page = await pageOf(system, cut.round, view, number, timeoutMs)
-        if (page === null) break
-        yield page
-      }
+    const unread = cut.views.map((view) => ({ view, page: 0 }))
+    while (unread.length > 0) {
+      const some = unread.splice(0, CONCURRENT_VIEWS)
+      const pages = await Promise.all(some.map((one) => pageOf(system, cut.round, one.view, one.page++, timeoutMs)))
+      unread.unshift(...some.filter((_, i) => pages[i] !== null))
+      for (const page of pages) if (page !== null) yield page
+    }
   }
   try {
     yield* writeBackup(head, pages())

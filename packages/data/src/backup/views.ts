@@ -15,8 +15,8 @@ export interface ShardView {
 
 interface View extends ShardView {
   readonly replica: Ref<RowsClient>
-  readonly frozen: FrozenRows
-  pages: Generator<Uint8Array, void> | null
+  /** Null after the last page, so that the old rows are freed. */
+  source: { readonly frozen: FrozenRows; readonly pages: Generator<Uint8Array, void> } | null
   /** The number of the last page that was read, and that page. */
   last: readonly [number: number, page: Uint8Array | null]
 }
@@ -63,7 +63,8 @@ export class Views {
     if (round === undefined || replica === undefined) return void frozen.release()
     const { spans, revision } = frozen
     const view = round.views.length
-    round.views.push({ view, keyspace, shard, spans, revision, replica, frozen, pages: null, last: [-1, null] })
+    const source = { frozen, pages: pagesOf(keyspace, frozen.rows) }
+    round.views.push({ view, keyspace, shard, spans, revision, replica, source, last: [-1, null] })
   }
 
   async verify(id: string): Promise<readonly ShardView[]> {
@@ -80,22 +81,22 @@ export class Views {
     const view = round?.views[index]
     if (round === undefined || view === undefined) throw new Error('the node has released the rows of this backup')
     round.usedMs = this.#system.clock.now()
-    if (number <= view.last[0]) return view.last[1]
-    view.pages ??= pagesOf(view.keyspace, view.frozen.rows)
+    if (number <= view.last[0] || view.source === null) return view.last[1]
     try {
-      view.last = [number, view.pages.next().value ?? null]
+      view.last = [number, view.source.pages.next().value ?? null]
     } catch (error) {
       // The generator has ended, and a repeated request would take that for the end of the rows.
       this.release(id)
       throw error
     }
+    if (view.last[1] === null) view.source = null
     return view.last[1]
   }
 
   release(id: string): void {
     const views = this.#rounds.get(id)?.views ?? []
     this.#rounds.delete(id)
-    for (const { frozen } of views) frozen.release()
+    for (const { source } of views) source?.frozen.release()
   }
 
   releaseAll(): void {

@@ -8,6 +8,8 @@ export interface ShardLoad {
   readonly bytes: number
   readonly writesPerSecond: number
   readonly readsPerSecond: number
+  /** Whether a restore has locked the shard. Nodes of the first release leave it out. */
+  readonly isRestoring?: boolean
 }
 
 export interface ResizeLimits {

@@ -390,7 +390,7 @@ class Meter {
     const { rows, bytes, writes, reads } = load
     const writesPerSecond = smooth(this.load.writesPerSecond, Math.max(0, writes - last.writes))
     const readsPerSecond = smooth(this.load.readsPerSecond, reads - last.reads)
-    this.load = { ...this.load, rows, bytes, writesPerSecond, readsPerSecond }
+    this.load = { ...this.load, rows, bytes, writesPerSecond, readsPerSecond, isRestoring: load.isRestoring }
     this.#last = load
     this.#atMs = nowMs
   }

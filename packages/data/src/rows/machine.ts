@@ -169,6 +169,7 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQues
           revision: this.#revision,
           reads: this.#reads,
           writes: this.#writes,
+          isRestoring: this.#transfers.isRestoring,
           nextExpiryMs: this.#rows.expired(0, 0).nextMs,
         }
       case 'holdings': {

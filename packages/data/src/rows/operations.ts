@@ -102,6 +102,8 @@ export interface Load {
   readonly reads: number
   /** Number of batches that this replica has applied since it started. */
   readonly writes: number
+  /** Whether a restore has locked the shard. */
+  readonly isRestoring: boolean
   /** When the next row expires, by the wall clock; null if none does. */
   readonly nextExpiryMs: number | null
 }
