@@ -8,6 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { serveConsole } from '@troupe/console'
 import { type ActorSystem, actor, createSystem, protocol } from '@troupe/core'
+import { statusParts } from '@troupe/core/internal'
 import test, { type ExecutionContext } from 'ava'
 import { build } from 'esbuild'
 import { StatefulSet } from 'kubernetes-models/apps/v1'
@@ -54,6 +55,34 @@ test('status names a node that cannot use its folder, and why', async (t) => {
   t.is(shown.status, 1)
   t.regex(shown.out, /^keyspace seats is not ready$/m)
   t.regex(shown.out, /^keyspace seats on ada \[31m: .*: E\w+/m)
+})
+
+test('status ends with 0 for a single node with entities, and with 1 while a key cannot start', async (t) => {
+  const { system, env } = await served(t)
+  const cart = entity(protocol<{ count: () => number }>('carts'), (ctx) => {
+    if (ctx.key === 'broken') throw new Error('no migration')
+    return { count: () => 0 }
+  })
+  const carts = entities(system, cart)
+  await carts.get('ada').ask('count', undefined, { timeoutMs: 60_000 })
+  const healthy = await called(['status'], { env })
+  t.is(healthy.status, 0)
+  t.regex(healthy.out, /^entities carts: 1 in memory, 0 overdue alarms, 0 undelivered messages$/m)
+
+  // A tell waits for its entity, so that it stays in memory.
+  carts.get('broken').tell('count')
+  let shown = await called(['status'], { env })
+  while (shown.status === 0) shown = await called(['status'], { env })
+  t.regex(shown.out, /^entities carts on ada \[31m: 1 key cannot start/m)
+})
+
+test('status shows the phase and the error of a move that is stuck', async (t) => {
+  const { system, env } = await served(t)
+  const moves = [{ shard: 7, phase: 'adding', elapsedMs: 61_000, error: 'c is away' }]
+  const read = () => ({ isReady: true, missing: 0, moving: 1, shards: [], moves })
+  system.extension(statusParts).add({ kind: 'keyspace', name: 'seats', read })
+  const { out } = await called(['status'], { env })
+  t.regex(out, /^keyspace seats: a move of shard 7 has been in the phase "adding" for 61 s: c is away$/m)
 })
 
 test('doctor has colours on a terminal only, and not with NO_COLOR', async (t) => {

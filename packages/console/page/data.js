@@ -1,5 +1,5 @@
 import { entitiesOf } from './entities.js'
-import { count, shortName, size } from './format.js'
+import { count, duration, shortName, size } from './format.js'
 import { healthOf, keyspacesOf, silentNodes } from './keyspaces.js'
 import { html } from './lit-html.js'
 import { requestSection } from './request.js'
@@ -46,7 +46,7 @@ export function dataPage(view, query, draw) {
 /** @param {string} name @param {KeyspaceView} status @param {ReadonlyMap<number, LedShard>} loads @param {ReadonlySet<string>} silent */
 function keyspace(name, status, loads, silent) {
   const { severity, risk } = healthOf(status, silent)
-  const { isReady, missing, moving, nodes: unsorted = [], shards, mapCopies = [], transfers = [] } = status
+  const { isReady, missing, moving, nodes: unsorted = [], shards, mapCopies = [], transfers = [], moves = [] } = status
   const nodes = unsorted.toSorted((a, b) => (a.lastName ?? a.id).localeCompare(b.lastName ?? b.id))
   /** @param {readonly ReplicaView[]} copies @param {string} [leader] */
   const cells = (copies, leader) =>
@@ -68,6 +68,7 @@ function keyspace(name, status, loads, silent) {
       ${transfers.map(({ source, target }) => html`<span class="dim">, keys move from shard ${source} to ${target}</span>`)}
     </p>
     ${nodes.map(({ name, problem }) => (problem ? html`<p class="error">${name}: ${problem}</p>` : null))}
+    ${moves.map(({ shard, phase, elapsedMs, error }) => html`<p class=${error === null ? 'dim' : 'error'}>${shard === 0 ? 'map' : `shard ${shard}`}: ${phase} for ${duration(elapsedMs)}${error === null ? '' : `: ${error}`}</p>`)}
     <div class="scroll">
       <table class="shards">
         <thead>

@@ -76,8 +76,16 @@ function keyspacesOn({ parts }: NodeReport): readonly (readonly [name: string, v
 function linesOf(view: ClusterView): readonly string[] {
   return [...keyspaces(view)].flatMap(([name, status]) => [
     `keyspace ${plain(name)}: ${summaryOf(status)}`,
+    ...moveLinesOf(name, status),
     ...entityLinesOf(view, name),
   ])
+}
+
+function moveLinesOf(keyspace: string, { moves = [] }: KeyspaceView): readonly string[] {
+  return moves.map(({ shard, phase, elapsedMs, error }) => {
+    const move = `a move of ${shard === 0 ? 'the shard map' : `shard ${shard}`} has been in the phase "${plain(phase)}" for ${Math.round(elapsedMs / 1_000)} s`
+    return `keyspace ${plain(keyspace)}: ${move}${error === null ? '' : `: ${plain(error)}`}`
+  })
 }
 
 /** The sums over all nodes; none for a keyspace without entities. */

@@ -55,6 +55,13 @@ export interface KeyspaceView {
   /** Names of the nodes that a rolling update has yet to give the keyspace. */
   readonly waitingFor?: readonly string[]
   readonly moving: number
+  /** The moves, splits and merges that have taken more than 10 s. Shard 0 is the shard map. */
+  readonly moves?: readonly {
+    readonly shard: number
+    readonly phase: string
+    readonly elapsedMs: number
+    readonly error: string | null
+  }[]
   readonly shards: readonly { readonly number: number; readonly copies: readonly ReplicaView[] }[]
   /** The replicas of the shard map. */
   readonly mapCopies?: readonly ReplicaView[]
