@@ -318,15 +318,26 @@ slowTest('the bench of replication compares a Raft group with etcd, or says that
   }
 })
 
-slowTest('the bench of the keyspace compares it with etcd and Redis, where they are installed', async (t) => {
-  const { status, out, err } = await called('keyspace', '--quick', '--rounds=1', '--json')
+slowTest(
+  'the bench of the keyspace compares it with etcd, Redis and PostgreSQL, where they are installed',
+  async (t) => {
+    const { status, out, err } = await called(
+      'keyspace',
+      '--only=cluster,hot,million',
+      '--quick',
+      '--rounds=1',
+      '--json',
+    )
 
-  t.is(status, 0, err)
-  const { workloads, summary, notes } = JSON.parse(out)
-  t.true(workloads.writes[64].keyspace.perSecond > 0)
-  t.is(summary.writesVsRedis > 0, !notes.some((note: string) => note.startsWith('redis')))
-  t.is(summary.readsVsEtcd > 0, !notes.some((note: string) => note.startsWith('etcd')))
-})
+    t.is(status, 0, err)
+    const { workloads, summary, notes, hot, million } = JSON.parse(out)
+    t.true(workloads.writes[64].keyspace.perSecond > 0)
+    t.is(hot.vsPostgres > 0, !notes.some((note: string) => note.startsWith('postgres')))
+    t.true(million['lmdb.restartCpuMs'].now > 0)
+    t.is(summary.writesVsRedis > 0, !notes.some((note: string) => note.startsWith('redis')))
+    t.is(summary.readsVsEtcd > 0, !notes.some((note: string) => note.startsWith('etcd')))
+  },
+)
 
 slowTest('the bench of entities measures the chosen figures, also with spread: false', async (t) => {
   const only = '--only=followers,hops,saved,transfers'

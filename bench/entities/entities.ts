@@ -1,7 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Bench, chosen, listOf, median, type Report, type RunOptions, rotated } from '../bench.ts'
 import { type Bundle, bundle, COMMIT } from '../bundle.ts'
-import { Variant, type VariantName } from './variant.ts'
+import type { Load } from '../replication/load.ts'
+import { Postgres, Variant, type VariantName } from './variant.ts'
 import type { Request } from './work.ts'
 
 /** Changes before the first round. It is a number and not a time, so the code is as well compiled on a busy machine. */
@@ -17,6 +18,8 @@ interface Measurement {
   readonly isSteady?: boolean
   /** Whether it is also made with `spread: false`. */
   readonly comparesSpread?: boolean
+  /** The figure that PostgreSQL has too, and its load. */
+  readonly postgres?: readonly [figure: string, kind: Load['kind']]
   run(variant: Variant, quick: boolean): Promise<Sample>
 }
 
@@ -55,10 +58,22 @@ const MEASUREMENTS: Readonly<Record<string, Measurement>> = {
         return { followedBy1CpuMs: one, followedBy50CpuMs: fifty, followedBy50Vs1: median(fifty) / median(one) }
       }),
   },
+  'idle-types': {
+    needsCluster: false,
+    isSteady: true,
+    run: (variant, quick) =>
+      variant.alone(async () => {
+        const cpuOf = (types: number): Promise<number> =>
+          variant.ask('alone', 'idle', { types, forMs: quick ? 100 : 4_000 })
+        const [few, many] = [await cpuOf(3), await cpuOf(30)]
+        return { idle3CpuMsPerSecond: few, idle30CpuMsPerSecond: many, idle30Vs3: many / few }
+      }),
+  },
   hops: { needsCluster: false, isSteady: true, run: (variant) => variant.hops() },
   saved: {
     needsCluster: true,
     comparesSpread: true,
+    postgres: ['savedPerSecond', 'increments'],
     async run(variant, quick) {
       const { perSecond, cpuUs, syncs } = await load(variant, 'add', 256, quick)
       return { savedPerSecond: perSecond, savedCpuUs: cpuUs, savedSyncsPer1000: 1_000 * syncs }
@@ -66,6 +81,7 @@ const MEASUREMENTS: Readonly<Record<string, Measurement>> = {
   },
   reads: {
     needsCluster: true,
+    postgres: ['readsPerSecond', 'reads'],
     async run(variant, quick) {
       const many = await load(variant, 'get', 256, quick)
       const single = async (what: Request): Promise<number> => (await load(variant, what, 1, quick)).perSecond
@@ -116,6 +132,7 @@ export const entities: Bench = {
     const bundles: Bundle[] = []
     const variants: Variant[] = []
     const samples: Samples = new Map()
+    let postgres: Postgres | null | undefined
     try {
       for (const name of ['now', 'together', 'before'] as const) {
         if (name === 'before' && extra.before === undefined) continue
@@ -125,22 +142,27 @@ export const entities: Bench = {
         variants.push(new Variant(name, built.dir, commit))
       }
       for (const name of chosen(Object.keys(MEASUREMENTS), extra.only)) {
-        const { needsCluster, isSteady, comparesSpread, run } = MEASUREMENTS[name]!
+        const { needsCluster, isSteady, comparesSpread, postgres: [figure, kind] = [], run } = MEASUREMENTS[name]!
+        if (kind !== undefined && postgres === undefined) postgres = await Postgres.start()
         const compared = variants.filter(({ name }) => name !== 'together' || comparesSpread)
         for (const variant of variants)
           if (!compared.includes(variant)) await variant.kill()
           else if (needsCluster) await variant.cluster()
         if (needsCluster && !quick) await warmUp(compared)
         // Round -1 warms up.
-        for (let round = isSteady || quick ? 0 : -1; round < (isSteady ? 1 : rounds); round++)
+        for (let round = isSteady || quick ? 0 : -1; round < (isSteady ? 1 : rounds); round++) {
+          const perSecond = kind && (await postgres?.perSecond({ kind, inFlight: 256, forMs: quick ? 50 : 1_500 }))
+          if (round >= 0 && perSecond !== undefined) record(samples, 'postgres', { [figure!]: perSecond })
           for (const variant of rotated(compared, round + 1)) {
             const sample = await run(variant, quick)
             if (round >= 0) record(samples, variant.name, sample)
           }
+        }
       }
       return report(samples, variants)
     } finally {
       await Promise.all(variants.map((variant) => variant.kill()))
+      await postgres?.stop()
       for (const built of bundles) built.remove()
     }
   },
@@ -176,10 +198,12 @@ async function load(
   }
 }
 
-/** The samples of each figure, by variant. */
-type Samples = Map<string, Partial<Record<VariantName, number[]>>>
+type Column = VariantName | 'postgres'
 
-function record(samples: Samples, variant: VariantName, sample: Sample): void {
+/** The samples of each figure, by variant. */
+type Samples = Map<string, Partial<Record<Column, number[]>>>
+
+function record(samples: Samples, variant: Column, sample: Sample): void {
   for (const [figure, values] of Object.entries(sample)) {
     const known = samples.get(figure)
     samples.set(figure, { ...known, [variant]: (known?.[variant] ?? []).concat(values) })
@@ -188,7 +212,7 @@ function record(samples: Samples, variant: VariantName, sample: Sample): void {
 
 /** The figures of this checkout are at the top level of the JSON, those of the other variants under their names. */
 function report(samples: Samples, variants: readonly Variant[]): Report {
-  const figuresOf = ({ name }: Variant): Readonly<Record<string, number>> =>
+  const figuresOf = ({ name }: { readonly name: Column }): Readonly<Record<string, number>> =>
     Object.fromEntries(
       [...samples].flatMap(([figure, { [name]: values }]) => {
         if (values === undefined) return []
@@ -197,16 +221,17 @@ function report(samples: Samples, variants: readonly Variant[]): Report {
       }),
     )
   const [now = {}, together = {}, before] = variants.map(figuresOf)
+  const postgres = figuresOf({ name: 'postgres' })
   const line = (head: string, cells: readonly string[]): string =>
     (head.padEnd(22) + cells.map((cell) => cell.padStart(15)).join('')).trimEnd()
   const lines = Object.entries(now).map(([figure, value]) => {
     const old = before?.[figure]
-    const cells = [value, together[figure], old, old === undefined ? undefined : value / old]
+    const cells = [value, together[figure], postgres[figure], old, old === undefined ? undefined : value / old]
     return line(
       figure,
       cells.map((cell) => cell?.toFixed(2) ?? ''),
     )
   })
-  const heads = ['now', 'spread: false', ...(before === undefined ? [] : ['before', 'now / before'])]
-  return { json: { ...now, together, before }, text: [line('', heads), ...lines].join('\n') }
+  const heads = ['now', 'spread: false', 'PostgreSQL', ...(before === undefined ? [] : ['before', 'now / before'])]
+  return { json: { ...now, together, postgres, before }, text: [line('', heads), ...lines].join('\n') }
 }

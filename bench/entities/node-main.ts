@@ -66,6 +66,8 @@ const board = entity(protocol<Board>('board'), (ctx) => {
 })
 const boards = port === null ? entities(system, board) : null
 
+/** All types but `boards`. */
+const counts = [all, leased]
 let outages: Promise<readonly number[]> = Promise.resolve([])
 
 const works: Works = {
@@ -118,6 +120,14 @@ const works: Works = {
     const eachMs = (cpuMs() - startMs) / changes
     await Promise.all(followed.map((versions) => versions.return()))
     return eachMs
+  },
+  async idle({ types, forMs }) {
+    while (counts.length + 1 < types) counts.push(entities(system, count, { name: `idle-${counts.length}` }))
+    await Promise.all(counts.map((type) => type.get('0').ask('add', 1, PATIENT)))
+    await sleep(forMs)
+    const startMs = cpuMs()
+    await sleep(forMs)
+    return (1_000 * (cpuMs() - startMs)) / forMs
   },
   async outage() {
     const where = await all.get('0').ask('where', undefined, PATIENT)

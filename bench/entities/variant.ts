@@ -1,9 +1,11 @@
-import { type ChildProcess, execFile } from 'node:child_process'
+import { type ChildProcess, execFile, spawnSync } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { freePort } from '../../scripts/free-port.ts'
-import { bundle } from '../bundle.ts'
+import { type Bundle, bundle } from '../bundle.ts'
+import { stopClient } from '../replication/contest.ts'
+import type { Load, Sample } from '../replication/load.ts'
 import { answerOf, killAll, start } from '../replication/processes.ts'
 import type { Counters, NodeOptions, Works } from './work.ts'
 
@@ -92,5 +94,41 @@ export class Variant {
     const seeds = this.#ports.map((port) => `ws://127.0.0.1:${port}`)
     const options: NodeOptions = { ...own, seeds, spread: this.name !== 'together' }
     this.#running.set(own.name, await start(join(this.#dir, 'node-main.js'), JSON.stringify(options)))
+  }
+}
+
+/** The column of a single PostgreSQL: a row for each counter, and a client in a process of its own. */
+export class Postgres {
+  readonly #built: Bundle
+  readonly #client: ChildProcess
+
+  private constructor(built: Bundle, client: ChildProcess) {
+    this.#built = built
+    this.#client = client
+  }
+
+  /** @returns null if it is not installed */
+  static async start(): Promise<Postgres | null> {
+    if (spawnSync('initdb', ['--version']).status !== 0) {
+      console.error('postgres is skipped: there is no initdb on the path')
+      return null
+    }
+    const built = await bundle('replication/process-main.ts')
+    const folder = join(built.dir, 'data')
+    mkdirSync(folder)
+    const postgres = new Postgres(built, await start(join(built.dir, 'process-main.js'), 'client', 'postgres', folder))
+    // Reads need rows.
+    await postgres.perSecond({ kind: 'writes', inFlight: 256, forMs: 200 })
+    return postgres
+  }
+
+  async perSecond(load: Load): Promise<number> {
+    this.#client.send(load)
+    return (await answerOf<Sample>(this.#client)).perSecond
+  }
+
+  async stop(): Promise<void> {
+    await stopClient(this.#client)
+    this.#built.remove()
   }
 }

@@ -56,7 +56,7 @@ export async function contest(names: readonly ContestantName[], options: Contest
     }
     for (let round = -1; round < rounds; round++) await measure(round, clients, quick ? 50 : 1_000, results)
   } finally {
-    await Promise.all([...clients.values()].map(stop))
+    await Promise.all([...clients.values()].map(stopClient))
     for (const each of bundles) each.remove()
   }
   return results
@@ -84,7 +84,7 @@ async function measure(
   }
 }
 
-async function stop(client: ChildProcess): Promise<void> {
+export async function stopClient(client: ChildProcess): Promise<void> {
   if (client.exitCode !== null || client.signalCode !== null) return
   client.send('stop')
   await once(client, 'exit')

@@ -4,8 +4,8 @@ export interface Store {
   put(key: string, value: string): Promise<void>
   /** Reads a state that includes every earlier acknowledged write. */
   get(key: string): Promise<string | undefined>
-  /** Adds 1 to one counter, atomically and durably. Only the stores of the load `updates` have it. @returns the new value */
-  increment?(): Promise<number>
+  /** Adds 1 to a counter, atomically and durably. Only the stores of `updates` and `increments` have it. @returns the new value */
+  increment?(key: string): Promise<number>
   stop(): Promise<void>
 }
 

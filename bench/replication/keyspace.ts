@@ -1,6 +1,6 @@
 import { type Bench, chosen, listOf, type Report, type RunOptions } from '../bench.ts'
 import { COMMIT } from '../bundle.ts'
-import { type ContestOptions, contest } from './contest.ts'
+import { type Column, type ContestOptions, contest } from './contest.ts'
 import { restarts } from './restarts.ts'
 
 /** Number of requests in flight for the ratios in `summary`. */
@@ -26,10 +26,15 @@ const MEASUREMENTS: Readonly<Record<string, (options: ContestOptions) => Promise
     return { json: { hot: { ...results.workloads, vsPostgres } }, text: results.table }
   },
   async alone(options) {
-    const results = await contest(['alone', 'postgres'], { ...options, inFlight: [1] })
-    const writesVsPostgres = results.ratio('writes', 1, 'alone', 'postgres')
-    const readsVsPostgres = results.ratio('reads', 1, 'alone', 'postgres')
-    return { json: { alone: { ...results.workloads, writesVsPostgres, readsVsPostgres } }, text: results.table }
+    const results = await contest(['embedded', 'alone', 'postgres'], { ...options, inFlight: [1] })
+    const versus = (column: Column) => ({
+      writes: results.ratio('writes', 1, column, 'postgres'),
+      reads: results.ratio('reads', 1, column, 'postgres'),
+    })
+    const vsPostgres = { embedded: versus('embedded'), alone: versus('alone') }
+    const { writes, reads } = vsPostgres.alone
+    const line = writes === null ? '' : `\n\nalone/postgres: writes ${writes.toFixed(2)}, reads ${reads!.toFixed(2)}`
+    return { json: { alone: { ...results.workloads, vsPostgres } }, text: results.table + line }
   },
   restart: (options) => restarts('restart', { ...options, rows: 100, starts: { memory: { rowsIn: 'memory' } } }),
   million: (options) =>

@@ -2,7 +2,8 @@ import type { Store } from './contestant.ts'
 
 /** A load: `inFlight` requests at a time for `forMs`. */
 export interface Load {
-  readonly kind: 'writes' | 'reads' | 'updates'
+  /** `updates` increment one counter, and `increments` all of them in turn. */
+  readonly kind: 'writes' | 'reads' | 'updates' | 'increments'
   readonly inFlight: number
   readonly forMs: number
 }
@@ -15,6 +16,7 @@ export interface Sample {
   readonly clientCores: number
 }
 
+export const COUNTERS = 1_000
 const KEYS = 10_000
 const VALUE_BYTES = 100
 
@@ -24,6 +26,7 @@ export class Loader {
   #writes = 0
   #reads = 0
   #updates = 0
+  #increments = 0
   #highest = 0
 
   constructor(store: Store) {
@@ -31,7 +34,12 @@ export class Loader {
   }
 
   async run({ kind, inFlight, forMs }: Load): Promise<Sample> {
-    const request = { writes: () => this.#write(), reads: () => this.#read(), updates: () => this.#update() }[kind]
+    const request = {
+      writes: () => this.#write(),
+      reads: () => this.#read(),
+      updates: () => this.#update(),
+      increments: () => this.#store.increment!(String(this.#increments++ % COUNTERS)),
+    }[kind]
     const timesMs: number[] = []
     const cpuBefore = process.cpuUsage()
     const startMs = performance.now()
@@ -62,7 +70,7 @@ export class Loader {
   }
 
   async #update(): Promise<void> {
-    const count = await this.#store.increment!()
+    const count = await this.#store.increment!('0')
     this.#updates++
     this.#highest = Math.max(this.#highest, count)
   }

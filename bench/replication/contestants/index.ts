@@ -11,6 +11,7 @@ export const CONTESTANTS = {
   raft: { program: null, load: () => import('./raft.ts') },
   keyspace: { program: null, load: () => import('./keyspace.ts') },
   alone: { program: null, load: () => import('./alone.ts') },
+  embedded: { program: null, load: () => import('./embedded.ts') },
   postgres: { program: 'initdb', load: () => import('./postgres.ts') },
   redis: { program: 'redis-server', load: () => import('./redis.ts') },
   etcd: { program: 'etcd', load: () => import('./etcd.ts') },

@@ -45,7 +45,7 @@ export async function startKeyspace(folder: string, names: readonly string[]): P
   return {
     put: async (key, value) => void (await rows.put(key, value)),
     get: async (key) => (await rows.get(key))?.value,
-    increment: async () => Number(await rows.update('hot', (count = '0') => String(Number(count) + 1))),
+    increment: async (key) => Number(await rows.update(key, (count = '0') => String(Number(count) + 1))),
     async stop() {
       await system.stop()
       await killAll(members)

@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { freePort } from '../../../scripts/free-port.ts'
 import type { Contestant } from '../contestant.ts'
+import { COUNTERS } from '../load.ts'
 import { spawnServer } from '../processes.ts'
 
 /** The part of `pg` that is used here. The package has no types. */
@@ -44,14 +45,15 @@ export const contestant: Contestant = {
       if (error === null) break
       if (performance.now() > endMs) throw error
     }
-    await pool.query({ text: "INSERT INTO counts VALUES ('hot', 0)" })
+    await pool.query({ text: `INSERT INTO counts SELECT i::text, 0 FROM generate_series(0, ${COUNTERS - 1}) i` })
     const put = 'INSERT INTO rows VALUES ($1, $2) ON CONFLICT (key) DO UPDATE SET value = $2'
     const get = 'SELECT value FROM rows WHERE key = $1'
-    const increment = "UPDATE counts SET value = value + 1 WHERE key = 'hot' RETURNING value"
+    const increment = 'UPDATE counts SET value = value + 1 WHERE key = $1 RETURNING value'
     return {
       put: async (key, value) => void (await pool.query({ name: 'put', text: put, values: [key, value] })),
       get: async (key) => (await pool.query({ name: 'get', text: get, values: [key] })).rows[0]?.value,
-      increment: async () => Number((await pool.query({ name: 'increment', text: increment })).rows[0]!.value),
+      increment: async (key) =>
+        Number((await pool.query({ name: 'increment', text: increment, values: [key] })).rows[0]!.value),
       async stop() {
         await pool.end()
         // An immediate shutdown, which also ends the other processes of the server.
