@@ -114,7 +114,7 @@ export class BackupReader {
   async head(): Promise<BackupHead> {
     try {
       const signature = await this.#read(SIGNATURE.length)
-      if (signature.length === 0 || signature.some((byte, i) => byte !== SIGNATURE[i]))
+      if (signature.some((byte, i) => byte !== SIGNATURE[i]))
         throw new BackupError('corrupt', 'this is not a backup of Troupe; `troupe backup` makes one')
       const format = viewOf(await this.#readAll(4)).getUint32(0)
       if (format > FORMAT) throw new NewerFormatError('the backup', format, FORMAT)

@@ -160,8 +160,8 @@ function holdingsOf({ number: shard, machine }: StoppedShard): readonly Holding[
 
 /** Whether one of these replicas has each acknowledged write of a shard. */
 function hasAllWrites({ terms }: ShardMap, { copies }: Shard, replicas: readonly string[]): boolean {
-  if (terms.replicate.startsWith('multi-writer/')) return copies.length === 1
   const found = copies.filter(({ id }) => replicas.includes(id)).length
+  if (terms.replicate.startsWith('multi-writer/')) return copies.length === 1 && found === 1
   const hasQuorums = /^(consensus|voting)/.test(terms.replicate)
   const isStable = copies.every(({ isJoining, isLeaving }) => !isJoining && !isLeaving)
   return hasQuorums && isStable ? 2 * found >= copies.length : found === copies.length

@@ -1,6 +1,13 @@
 import { type Disk, FileInUseError, NewerFormatError } from '@troupe/core'
 import { toError } from '@troupe/core/internal'
-import { type EntryId, type RaftStorage, replayRaft, sharedRaftLog } from '@troupe/strategies/consensus'
+import {
+  type EntryId,
+  type RaftStorage,
+  RaftStorageDamagedError,
+  replayRaft,
+  type SharedRaftLog,
+  sharedRaftLog,
+} from '@troupe/strategies/consensus'
 import { byColumn } from '../columns/by-column.ts'
 import { columnGroups } from '../columns/column-groups.ts'
 import { MapMachine, type ShardMap, type Terms } from '../control/shard-map.ts'
@@ -28,7 +35,7 @@ interface Replica {
 export interface StoppedShard {
   readonly number: number
   readonly machine: RowsMachine
-  /** The ids of the replicas that were compared. */
+  /** The ids of the intact replicas that were compared. */
   readonly replicas: readonly string[]
 }
 
@@ -45,6 +52,8 @@ export class StoppedKeyspace {
   readonly #replicas: Replica[] = []
   /** By folder. */
   readonly #maps = new Map<string, ShardMap>()
+  /** The folders whose log was read up to a corrupt part. */
+  readonly #cut = new Set<string>()
 
   constructor(name: string) {
     this.#name = name
@@ -58,7 +67,7 @@ export class StoppedKeyspace {
       const disk = new ScratchDisk(real, files)
       await this.#attempt(folder, () => this.#readRecord(folder, disk))
       const log = sharedRaftLog(disk, { name: `keyspace-${this.#name}` })
-      for (const file of (await this.#attempt(folder, () => log.groups())) ?? []) {
+      for (const file of (await this.#attempt(folder, () => this.#groupsIn(folder, disk, log))) ?? []) {
         const storage = log.storage(file)
         const stored = await this.#attempt(folder, () => storage.load())
         if (stored === null) await storage.close()
@@ -70,6 +79,25 @@ export class StoppedKeyspace {
 
   async close(): Promise<void> {
     for (const { storage } of this.#replicas.splice(0)) await storage.close()
+  }
+
+  /** The beginning of a corrupt log has the shards as of an earlier moment, which may be all that is left of them. */
+  async #groupsIn(folder: string, disk: ScratchDisk, log: SharedRaftLog): Promise<readonly string[]> {
+    try {
+      return await log.groups()
+    } catch (error) {
+      if (!(error instanceof RaftStorageDamagedError) || error.intactBytes === null) throw error
+      const { file, intactBytes } = error
+      this.#cut.add(folder)
+      this.warnings.add(`${file} in ${folder} is corrupt from byte ${intactBytes} on: its later writes are left out`)
+      const prefix = file.replace(/\d+$/, '')
+      const numberOf = (name: string): number => (name.startsWith(prefix) ? Number(name.slice(prefix.length)) : 0)
+      for (const name of await disk.list()) if (numberOf(name) > numberOf(file)) await disk.remove(name)
+      const segment = await disk.open(file)
+      await segment.truncate(intactBytes)
+      await segment.close()
+      return log.groups()
+    }
   }
 
   async #readRecord(folder: string, disk: Disk): Promise<void> {
@@ -96,7 +124,12 @@ export class StoppedKeyspace {
       return await read()
     } catch (error) {
       if (error instanceof FileInUseError || error instanceof NewerFormatError) throw error
-      this.warnings.add(`${folder} has files of "${this.#name}" that cannot be used: ${toError(error).message}`)
+      // The message advises to delete the files, which is for a cluster that has other replicas.
+      const why =
+        error instanceof RaftStorageDamagedError
+          ? `${error.file} is corrupt or missing`
+          : toError(error).message.split(';')[0]
+      this.warnings.add(`${folder} has files of "${this.#name}" that cannot be used: ${why}`)
       return null
     }
   }
@@ -131,7 +164,14 @@ export class StoppedKeyspace {
           return this.#replicated(map.terms, machine, idOf(replica))
         }
         if ((await this.#attempt(replica.folder, () => replayRaft(replica.storage, make))) !== true) continue
-        yield { number, machine, replicas: replicas.slice(i).map(idOf) }
+        yield {
+          number,
+          machine,
+          replicas: replicas
+            .slice(i)
+            .filter(({ folder }) => !this.#cut.has(folder))
+            .map(idOf),
+        }
         break
       }
     }

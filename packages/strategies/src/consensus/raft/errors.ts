@@ -111,12 +111,15 @@ export class RaftStorageDamagedError extends TroupeError {
   override readonly name = 'RaftStorageDamagedError'
   readonly code = 'RAFT_STORAGE_DAMAGED'
   readonly file: string
+  /** For a corrupt file of the log: the length of its intact beginning. Otherwise null. */
+  readonly intactBytes: number | null
 
-  constructor(file: string, what: string) {
+  constructor(file: string, what: string, intactBytes: number | null = null) {
     super(
       `"${file}" of a Raft member ${what}: it may have lost its vote, or entries it has acknowledged; remove the member from ` +
         'its group, delete all its files, and add it again under a new id. Do not restore a backup: that loses them as well',
     )
     this.file = file
+    this.intactBytes = intactBytes
   }
 }
