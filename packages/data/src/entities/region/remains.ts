@@ -3,25 +3,21 @@ import type { StandIn } from '@troupe/core/internal'
 import { pathOf } from '../messages.ts'
 import type { ClaimedShard } from './claimed-shard.ts'
 
-/** The parts of one entity that no row has, and that its next activation needs. */
-interface Kept {
-  readonly address: StandIn | undefined
-  /** The encoded fields of its state that are not saved. */
-  readonly defaults: Uint8Array | null
-}
-
-/** The memory of one shard's remains. Beyond it the oldest ones go, as they would in a move. */
-const MAX_BYTES = 8 * 1024 * 1024
-/** That of one entry without its key and its defaults. */
+/** Limits of one shard. Beyond them the oldest entries end, as they would in a move. */
+const MAX_ADDRESSES = 50_000
+const MAX_DEFAULTS_BYTES = 8 * 1024 * 1024
+/** The memory of an entry of defaults without its key and its bytes. */
 const ENTRY_BYTES = 128
+/** Entries go until this part of a limit is left: each new iterator of a map passes over all entries that were deleted before it. */
+const LOW_WATER = 0.9
 
-/** Makes evictions invisible. It keeps the address and the unsaved defaults of an entity until its claim ends. */
+/** Makes evictions invisible. It keeps the address and the unsaved defaults of an entity, which no row has, until its claim ends. */
 export class Remains {
   readonly #shard: ClaimedShard
-  /** The addresses of entities in memory, for those that have used `ctx.self`. */
+  /** The addresses of the entities that have used `ctx.self`, by key. The one that has left memory first comes first. */
   readonly #addresses = new Map<string, StandIn>()
-  /** By key, the oldest first. */
-  readonly #kept = new Map<string, Kept>()
+  /** The encoded fields that evicted entities have not saved, by key, the oldest first. */
+  readonly #defaults = new Map<string, Uint8Array>()
   #bytes = 0
 
   constructor(shard: ClaimedShard) {
@@ -30,69 +26,60 @@ export class Remains {
 
   /** The ref behind `ctx.self`. */
   addressOf(key: string): AnyRef {
-    const known = this.#addresses.get(key) ?? this.#kept.get(key)?.address
-    if (known !== undefined) return known.ref
     const shard = this.#shard
-    const address = shard.region.types.carrier.standIn(pathOf(shard.region.type, key), {
-      current: () => shard.activations.get(key)?.runner.actor ?? null,
-      wake: (started) => shard.activationOf(key).start(started),
-    })
+    const address =
+      this.#addresses.get(key) ??
+      shard.region.types.carrier.standIn(pathOf(shard.region.type, key), {
+        current: () => shard.activations.get(key)?.runner.actor ?? null,
+        wake: (started) => shard.activationOf(key).start(started),
+      })
     this.#addresses.set(key, address)
-    // A callback of an evicted entity has asked for it.
-    if (!shard.activations.has(key)) this.keep(key, null)
     return address.ref
   }
 
-  /** An entity leaves memory. */
+  /** An entity has left memory. */
   keep(key: string, defaults: Uint8Array | null): void {
-    const before = this.#take(key)
-    const kept = {
-      address: this.#addresses.get(key) ?? before?.address,
-      defaults: defaults ?? before?.defaults ?? null,
+    const address = this.#addresses.get(key)
+    if (address !== undefined) this.#keepAddress(key, address)
+    if (defaults === null) return
+    this.takeDefaults(key)
+    this.#defaults.set(key, defaults)
+    this.#bytes += ENTRY_BYTES + key.length + defaults.length
+    if (this.#bytes <= MAX_DEFAULTS_BYTES) return
+    for (const oldest of this.#defaults.keys()) {
+      this.takeDefaults(oldest)
+      if (this.#bytes <= LOW_WATER * MAX_DEFAULTS_BYTES) return
     }
+  }
+
+  #keepAddress(key: string, address: StandIn): void {
+    const { activations } = this.#shard
     this.#addresses.delete(key)
-    if (kept.address === undefined && kept.defaults === null) return
-    this.#kept.set(key, kept)
-    this.#bytes += bytesOf(key, kept)
-    if (this.#bytes <= MAX_BYTES) return
-    // Many go together: each new iterator passes over all entries that were deleted before it.
-    for (const oldest of this.#kept.keys()) {
-      if (this.#shard.activations.has(oldest)) this.restore(oldest)
-      else this.#take(oldest)!.address?.end('stopped')
-      if (this.#bytes <= 0.9 * MAX_BYTES) return
+    this.#addresses.set(key, address)
+    if (this.#addresses.size - activations.size <= MAX_ADDRESSES) return
+    for (const oldest of this.#addresses.keys()) {
+      if (!activations.has(oldest)) this.end(oldest, 'stopped')
+      if (this.#addresses.size - activations.size <= LOW_WATER * MAX_ADDRESSES) return
     }
   }
 
-  /** An entity takes its state. @returns the defaults that it had when it left memory */
-  restore(key: string): Uint8Array | null {
-    const kept = this.#take(key)
-    if (kept?.address !== undefined) this.#addresses.set(key, kept.address)
-    return kept?.defaults ?? null
+  /** @returns the defaults that an entity had when it left memory */
+  takeDefaults(key: string): Uint8Array | null {
+    const defaults = this.#defaults.get(key)
+    if (defaults === undefined) return null
+    this.#defaults.delete(key)
+    this.#bytes -= ENTRY_BYTES + key.length + defaults.length
+    return defaults
   }
 
-  #take(key: string): Kept | undefined {
-    const kept = this.#kept.get(key)
-    if (kept === undefined) return undefined
-    this.#kept.delete(key)
-    this.#bytes -= bytesOf(key, kept)
-    return kept
-  }
-
-  /** The actor of an entity in memory has ended permanently. */
+  /** The actor of an entity has ended permanently. */
   end(key: string, reason: TerminationReason): void {
-    this.restore(key)
+    this.takeDefaults(key)
     this.#addresses.get(key)?.end(reason)
     this.#addresses.delete(key)
   }
 
   endAll(): void {
-    for (const address of this.#addresses.values()) address.end('stopped')
-    for (const { address } of this.#kept.values()) address?.end('stopped')
-    this.#addresses.clear()
-    this.#kept.clear()
+    for (const key of this.#addresses.keys()) this.end(key, 'stopped')
   }
-}
-
-function bytesOf(key: string, { defaults }: Kept): number {
-  return ENTRY_BYTES + key.length + (defaults?.length ?? 0)
 }

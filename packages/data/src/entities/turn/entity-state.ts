@@ -48,7 +48,7 @@ export class EntityState {
   /** Gives the fields that are not saved the values that they had before an eviction. A default may be random, or a time. */
   #restore({ shard, key }: Activation): void {
     const { types } = shard.region
-    const bytes = shard.remains.restore(key)
+    const bytes = shard.remains.takeDefaults(key)
     if (bytes === null) return
     for (const [name, field] of Object.entries(types.decode(bytes) as object)) {
       // An equal value may have a class, which the decoded one has lost.

@@ -173,6 +173,22 @@ withAnyIdleMs('a subscription of a handler brings later notices', async (t, star
   t.is(counts.at(-1), 1)
 })
 
+test('a shard drops the oldest defaults beyond 8 MiB, and keeps the address of their entity', async (t) => {
+  const cell = (ctx) => {
+    const state = ctx.state({ id: ctx.random.next(), text: 'x'.repeat(900_000) })
+    return { id: () => state.id, self: () => ctx.self }
+  }
+  const cluster = await EntityCluster.start({ cell }, { idleMs: 1 })
+  const self = await cluster.ask('0', 'self')
+  const ids = []
+  for (let key = 0; key < 10; key++) {
+    ids.push(await cluster.ask(`${key}`, 'id'))
+    await cluster.world.advance(20)
+  }
+  t.is(await cluster.ask('9', 'id'), ids[9])
+  t.not(await cluster.during(self.ask('id')), ids[0])
+})
+
 test('a busy child of the set-up keeps its entity in memory (E10)', async (t) => {
   const setUp = (ctx) => {
     const { self } = ctx
