@@ -1,6 +1,6 @@
 import type { ActorSystem, Logger } from '@troupe/core'
 import type { Partition } from '../rows/partition.ts'
-import { Checksums, type ReadDigest } from './checksums.ts'
+import { Checksums } from './checksums.ts'
 import { CONTROL, type ControlClient } from './control-group.ts'
 import { type HostView, hasEnded } from './hosts.ts'
 import { type Holder, type LeaderOptions, LeaderPlacement } from './leader-placement.ts'
@@ -31,11 +31,11 @@ export interface Situation {
  * epoch, and groups change their members one step at a time.
  */
 export class Controller {
+  readonly checksums: Checksums
   readonly #system: ActorSystem
   readonly #options: ControllerOptions
   readonly #log: Logger
   readonly #leaders: LeaderPlacement
-  readonly #checksums: Checksums
   readonly #moves: Moves
   readonly #splitMerge: SplitMerge
   /** The replicas that each group is known to consist of, by its number. */
@@ -44,14 +44,13 @@ export class Controller {
   readonly #awaySinceMs = new Map<string, number>()
   #isPlacing = false
   #isResizing = false
-  #isComparing = false
 
   constructor(system: ActorSystem, options: ControllerOptions, log: Logger) {
     this.#system = system
     this.#options = options
     this.#log = log
     this.#leaders = new LeaderPlacement(system, options)
-    this.#checksums = new Checksums(system, options, log)
+    this.checksums = new Checksums(system, options, log)
     this.#moves = new Moves(options.name, log)
     this.#splitMerge = new SplitMerge(system, options)
   }
@@ -63,6 +62,7 @@ export class Controller {
    */
   place({ map, hosts, control }: Situation, mayBootstrap: boolean): void {
     this.#moves.observe(control === null ? null : map, hosts, this.#system.clock.now())
+    if (control === null) this.#awaySinceMs.clear()
     if (control === null || this.#isPlacing) return
     this.#isPlacing = true
     this.#leaders.observe(map, hosts[0]!.node, holdersOf(hosts))
@@ -104,19 +104,9 @@ export class Controller {
       })
   }
 
-  /** Takes the next step of the comparison of replicas. Call it every second. @returns a difference that needs an operator */
-  compare({ map, hosts, control }: Situation, read: ReadDigest): string | null {
-    if (control === null) return null
-    if (!this.#isComparing) {
-      this.#isComparing = true
-      this.#checksums
-        .step(control, map, hosts, read)
-        .catch((error) => this.#log.debug('the replicas of a shard are compared in the next pass', error))
-        .finally(() => {
-          this.#isComparing = false
-        })
-    }
-    return this.#checksums.problem
+  /** Whether a node is away or recovering, so that replicas or leaders are to move when some time has passed. */
+  get isBusy(): boolean {
+    return this.#awaySinceMs.size > 0 || this.#leaders.isWaiting
   }
 
   get slowMoves(): readonly SlowMove[] {
@@ -130,7 +120,7 @@ export class Controller {
       .map(({ node }) => node)
     const named = [...new Set([...map.draining, ...nodesOf(map)])]
     const away = this.#awaySinceMs
-    for (const node of away.keys()) if (present.includes(node)) away.delete(node)
+    for (const node of away.keys()) if (present.includes(node) || !named.includes(node)) away.delete(node)
     for (const node of named) if (!present.includes(node) && !away.has(node)) away.set(node, nowMs)
     // Only the name of a node without a disk is that of its run.
     const hasDisks = hosts.some(({ hasDisk }) => hasDisk === true)

@@ -65,6 +65,11 @@ export class LeaderPlacement {
     for (const [node, atMs] of this.#unhealthyMs) if (nowMs - atMs >= RECOVERY_MS) this.#unhealthyMs.delete(node)
   }
 
+  /** Whether a node is unhealthy, or has been so recently. */
+  get isWaiting(): boolean {
+    return this.#unhealthyMs.size > 0
+  }
+
   /** Orders the initial members of the first shards so that their first leaders need no moves, which would restart entities. */
   withFirstLeaders(map: ShardMap): ShardMap {
     if (this.#options.replicate.lead === undefined) return map

@@ -186,6 +186,12 @@ export function withDraining(map: ShardMap, node: string, isDraining: boolean): 
   return { ...map, draining: isDraining ? [...others, node] : others, unreplaced }
 }
 
+/** Whether replicas or spans are moving. */
+export function isChanging({ transfers, control, shards }: ShardMap): boolean {
+  const isMoving = ({ copies }: Group): boolean => copies.some(({ isJoining, isLeaving }) => isJoining || isLeaving)
+  return transfers.length > 0 || isMoving(control) || shards.some(isMoving)
+}
+
 /** The nodes that have replicas. */
 export function nodesOf(map: ShardMap): ReadonlySet<string> {
   return new Set(groupsOf(map).flatMap(({ copies }) => copies.map(({ node }) => node)))

@@ -85,6 +85,10 @@ export class Feeds {
     for (const waiter of waiters) this.#read(shard, waiter)
   }
 
+  get hasWaiters(): boolean {
+    return this.#waiting.size > 0
+  }
+
   /** Sends watchers to other hosts if no changes may come here, and ends long polls, whose watchers may have gone. Call it every second. */
   look(): void {
     const nowMs = this.#ctx.clock.now()

@@ -17,7 +17,15 @@ import { ControlledViews, changeMap, MapEditor } from '../control/control-group.
 import { Controller, type ControllerOptions, type Situation } from '../control/controller.ts'
 import type { HostFacts, HostView, MapVersion } from '../control/hosts.ts'
 import type { LedShard } from '../control/leads.ts'
-import { type Group, groupName, type ShardMap, termsOf, withDraining, withLeaving } from '../control/shard-map.ts'
+import {
+  type Group,
+  groupName,
+  isChanging,
+  type ShardMap,
+  termsOf,
+  withDraining,
+  withLeaving,
+} from '../control/shard-map.ts'
 import { type KeyspaceStatus, lagOf, type PresentNode, statusOf } from '../control/status.ts'
 import { KeyspaceFolderError, KeyspaceOptionsError, notBegun } from '../errors.ts'
 import type { Digest } from '../rows/digest.ts'
@@ -25,6 +33,7 @@ import { Feeds } from './feeds.ts'
 import { Identity, type Refusal } from './identity.ts'
 import { type HostMessages, type Introduction, type Met, Peers } from './peers.ts'
 import { Problems } from './problems.ts'
+import { POLL_MS, Quiescence } from './quiescence.ts'
 import { Readiness } from './readiness.ts'
 import { type EndedReplica, Replicas, type ReplicasOptions } from './replicas.ts'
 import { Shutdown } from './shutdown.ts'
@@ -106,8 +115,18 @@ export function host(system: ActorSystem, options: HostOptions, listener: HostLi
       const node = new HostNode(ctx, system, options, listener)
       ctx.subscribe<Host>(token, '$hosts')
       ctx.subscribe<Host>(token, '$connected', { reachable: true })
-      ctx.every(TICK_MS, '$tick')
-      ctx.every(LOOK_MS, '$look')
+      const quiescence = new Quiescence(system, {
+        start: () => (ctx.signal.aborted ? [] : [ctx.every(TICK_MS, '$tick'), ctx.every(LOOK_MS, '$look')]),
+        isBusy: () => node.isBusy(),
+        poll: () => ctx.self.tell('$tick') && ctx.self.tell('$look'),
+      })
+      const waking =
+        <T, R>(handle: (payload: T) => R) =>
+        (payload: T): R => {
+          quiescence.wake()
+          return handle(payload)
+        }
+      ctx.onStop(() => quiescence.close())
       ctx.register(token)
       ctx.self.tell('$load')
       ctx.onStop(() => node.close())
@@ -116,20 +135,24 @@ export function host(system: ActorSystem, options: HostOptions, listener: HostLi
         $loaded: (map) => node.loaded(map),
         $notLoaded: (error) => node.notLoaded(error),
         drain: (request) => node.drain(request),
-        leave: () => node.leave(),
+        leave: () => {
+          quiescence.wake()
+          return node.leave()
+        },
         status: () => node.status(),
         health: () => node.health,
         leaders: () => node.replicas.leaders,
         $introduce: (known) => node.introduce(known),
-        $map: (map) => node.adopt(map),
-        $hosts: (refs) => node.update(refs),
-        $connected: (refs) => node.peers.setConnected(refs),
+        $map: waking((map: ShardMap) => node.adopt(map)),
+        $hosts: waking((refs: readonly Ref<Host>[]) => node.update(refs)),
+        $connected: waking((refs: readonly Ref<Host>[]) => node.peers.setConnected(refs)),
         $met: (host) => node.meet(host),
         $saved: (map) => node.saved(map),
         $notSaved: (error) => node.notSaved(error),
         $ended: (copy) => node.ended(copy),
         $tick: () => node.tick(),
         $look: () => node.look(),
+        $wake: () => quiescence.wake(),
         $loads: () => node.replicas.loads,
         $digest: ({ shard, round }) => {
           const reply = ctx.reply<Digest | null>()
@@ -437,6 +460,15 @@ class HostNode {
 
   // Periodic work
 
+  /** Whether the periodic work is needed. Then the other hosts are woken too, which learn the facts of this one by asking. */
+  isBusy(): boolean {
+    const map = this.#map
+    const isSteady = map !== null && map === this.#saved && this.#readiness.hasCaughtUp && this.#problem === null
+    const hasWork = this.replicas.hasWork(2 * POLL_MS) || !isSteady || this.#shutdown !== null || isChanging(map)
+    if (hasWork) this.peers.wake()
+    return hasWork || this.feeds.hasWaiters || this.#controller.isBusy || this.peers.hasOldHosts
+  }
+
   tick(): void {
     this.#stepShutdown()
     this.#checkIdentity()
@@ -483,7 +515,8 @@ class HostNode {
     ]
     const situation = this.#situation(this.#map, this.#hosts)
     this.#controller.balance(situation, (shard) => replicas.leaderOf(shard), loads)
-    const difference = this.#controller.compare(situation, (node, shard, round) =>
+    const current = (): Situation | null => (this.#map === null ? null : this.#situation(this.#map, this.#hosts))
+    const difference = this.#controller.checksums.check(current, (node, shard, round) =>
       node === this.#identity.node ? replicas.digest(shard, round) : peers.digest(node, shard, round),
     )
     if (difference !== null) this.#problems.report(difference)

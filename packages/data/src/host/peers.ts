@@ -13,6 +13,8 @@ export interface HostMessages extends FeedMessages {
   $map: (map: ShardMap) => void
   /** The load of the shards that are led from there. */
   $loads: () => readonly ShardLoad[]
+  /** The sender has work or a problem: see `Quiescence`. Hosts of the first release do not know it. */
+  $wake: () => void
   /** See `ReadDigest`. Hosts of the first release do not know it. */
   $digest: (request: { readonly shard: number; readonly round: string }) => Digest | null
 }
@@ -131,6 +133,16 @@ export class Peers {
     const earlier = this.#known.get(host.ref.id)?.keyspace ?? null
     if (this.#refs.some(({ id }) => id === host.ref.id))
       this.#known.set(host.ref.id, { ...host, keyspace: keyspace ?? earlier })
+  }
+
+  /** Whether a host of the first release takes part, which wakes no other one. */
+  get hasOldHosts(): boolean {
+    return this.known.some(({ standing }) => standing === undefined)
+  }
+
+  wake(): void {
+    for (const { ref, standing } of this.#known.values())
+      if (standing !== undefined && this.#connected.has(ref.id)) ref.tell('$wake')
   }
 
   tell(map: ShardMap): void {

@@ -75,6 +75,8 @@ export class Replicas {
   /** The files of removed copies, from the start of their hand-over until they are deleted. */
   readonly #handing = new Set<string>()
   #handOvers = 0
+  /** Whether rows or leaders have changed since the last call of `hasWork`. */
+  #hasChanged = false
   /** The files that the log had at the start. */
   #stored: readonly string[] = []
   #isChecking = false
@@ -86,7 +88,10 @@ export class Replicas {
     viewsOf: (group: number) => ViewStore,
     changed: (shard: number) => void,
   ) {
-    this.#changed = changed
+    this.#changed = (shard) => {
+      this.#hasChanged = true
+      changed(shard)
+    }
     this.#ctx = ctx
     this.#options = options
     this.#viewsOf = viewsOf
@@ -149,6 +154,7 @@ export class Replicas {
       onLeader: (leader: string | null): void => {
         const running = this.#running.get(number)
         if (running === undefined) return
+        this.#hasChanged = true
         running.leader = leader
         running.leads = leader === id
         if (number !== 0) this.#options.lead(number, running.leads)
@@ -347,6 +353,18 @@ export class Replicas {
     return ((await this.get(shard)?.ask('staleRead', { kind: 'digest', round })) ?? null) as Digest | null
   }
 
+  /** Whether a replica is in use, is not in order, or has rows that expire within a time. */
+  hasWork(withinMs: number): boolean {
+    const hasChanged = this.#hasChanged
+    this.#hasChanged = false
+    if (hasChanged || this.#handing.size > 0) return true
+    for (const { state, isBehind, meter } of this.#running.values()) {
+      if (state !== 'running' || isBehind || meter?.isRead === true) return true
+      if (meter?.nextExpiryMs != null && meter.nextExpiryMs - this.#options.clock.wall() < withinMs) return true
+    }
+    return false
+  }
+
   /** The load of the shards that are led from here. */
   get loads(): readonly ShardLoad[] {
     return [...this.#running.values()].flatMap(({ leads, meter }) => (leads && meter !== null ? [meter.load] : []))
@@ -376,6 +394,8 @@ export class Replicas {
 /** Measures a shard over some seconds. */
 class Meter {
   load: ShardLoad
+  /** Whether rows were read between the last two measurements. */
+  isRead = false
   #last: Load | null = null
   #atMs = 0
 
@@ -383,20 +403,26 @@ class Meter {
     this.load = { shard, rows: 0, bytes: 0, writesPerSecond: 0, readsPerSecond: 0 }
   }
 
+  get nextExpiryMs(): number | null {
+    return this.#last?.nextExpiryMs ?? null
+  }
+
   add(load: Load, nowMs: number): void {
     const last = this.#last ?? load
     const tookMs = Math.max(1, nowMs - this.#atMs)
-    const smooth = (before: number, count: number): number => before + SMOOTHING * ((1_000 * count) / tookMs - before)
+    const weight = 1 - (1 - SMOOTHING) ** (tookMs / 1_000)
+    const smooth = (before: number, count: number): number => before + weight * ((1_000 * count) / tookMs - before)
     const { rows, bytes, writes, reads } = load
     const writesPerSecond = smooth(this.load.writesPerSecond, Math.max(0, writes - last.writes))
     const readsPerSecond = smooth(this.load.readsPerSecond, reads - last.reads)
     this.load = { ...this.load, rows, bytes, writesPerSecond, readsPerSecond, isRestoring: load.isRestoring }
+    this.isRead = reads !== last.reads
     this.#last = load
     this.#atMs = nowMs
   }
 }
 
-/** Weight of one measurement, made each second: a burst of a few seconds changes little. */
+/** The weight of one second: a burst of a few seconds changes little. */
 const SMOOTHING = 0.1
 
 /** The name of a copy on the disk of its node, short enough for every disk. */

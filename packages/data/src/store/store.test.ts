@@ -133,7 +133,7 @@ for (const copies of [3, 2])
     tables
       .at(-1)
       .rows.set('k999', { ...row, value: row.value.map((byte, i, all) => byte ^ Number(i === all.length - 1)) })
-    await cluster.world.advance(45_000)
+    await cluster.world.advance(110_000)
     const { nodes, missing } = await cluster.during(cluster.store('b').status())
     if (copies === 2) t.regex(nodes.map(({ problem }) => problem).join(), /differ, and no majority agrees/)
     else {
@@ -141,3 +141,22 @@ for (const copies of [3, 2])
       t.deepEqual([tables.at(-1).rows.get('k999')?.value, missing], [row.value, 0])
     }
   })
+
+test('20 idle keyspaces cause at most twice the events of 2, and a node that is lost is still replaced', async (t) => {
+  const events = async (count) => {
+    const keyspaces = Object.fromEntries(Array.from({ length: count }, (_, i) => [`k${i}`, { replaceAfterMs: 5_000 }]))
+    const cluster = await StoreCluster.start('abcd', { keyspaces })
+    await cluster.fill('a', 1, 'k0')
+    await cluster.world.advance(12_000)
+    const before = cluster.world.trace.count
+    await cluster.world.advance(30_000)
+    return { cluster, events: cluster.world.trace.count - before }
+  }
+  const [few, many] = [await events(2), await events(20)]
+  t.log(few.events, many.events)
+  t.true(many.events < 2 * few.events)
+  const { cluster } = few
+  cluster.world.crash('d')
+  await cluster.world.advance(20_000)
+  t.is((await cluster.during(cluster.store('a').status())).missing, 0)
+})

@@ -106,6 +106,11 @@ export class ClaimedShard {
     this.alarms.set(0)
   }
 
+  /** Whether it has entities in memory, or something to tidy. */
+  get hasWork(): boolean {
+    return this.activations.size + this.evicted.size + this.sideRows.size > 0
+  }
+
   /** Drops the records and streams that nobody needs, and the side rows after an update. */
   tidy(wallMs: number): void {
     let left = this.region.claims.hasOldMembers ? 0 : SIDE_ROWS_PER_TIDY

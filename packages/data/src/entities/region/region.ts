@@ -12,6 +12,7 @@ import {
 } from '@troupe/core'
 import { type ActorRef, type KeyedActor, type Origin, spawnedActor, warnLimited } from '@troupe/core/internal'
 import { type ClusterClock, clusterClockOf } from '../../host/cluster-clock.ts'
+import { Quiescence } from '../../host/quiescence.ts'
 import { isIn } from '../../rows/ownership.ts'
 import type { Entity } from '../entity.ts'
 import {
@@ -120,7 +121,12 @@ export class RegionNode {
         ctx.register({ id: updatedProtocol(this.type).id })
         ctx.register(token)
         ctx.subscribe<Region>(token, '$regions')
-        ctx.every(Math.min(this.#options.idleMs / 4, TIDY_MS), '$sweep')
+        const quiescence = new Quiescence(this.types.system, {
+          start: () => (ctx.signal.aborted ? [] : [ctx.every(Math.min(this.#options.idleMs / 4, TIDY_MS), '$sweep')]),
+          isBusy: () => [...claims.claimed.values()].some(({ hasWork }) => hasWork),
+          poll: () => ctx.self.tell('$sweep'),
+        })
+        ctx.onStop(() => quiescence.close())
         ctx.onStop(() => claims.endAll())
         this.shards.start(claims)
         // These answers outlive the handler, and cost less without a deferred reply.

@@ -1,0 +1,73 @@
+import { type ActorSystem, type Cancellable, type Extension, extension } from '@troupe/core'
+
+/** The timers stop after this time without work. */
+const IDLE_MS = 4_000
+/** Stopped timers are replaced by one poll in this time, which makes up for lost messages. */
+export const POLL_MS = 30_000
+const CHECK_MS = 1_000
+
+/** The periodic work of an actor. */
+export interface PeriodicWork {
+  /** Starts the timers. */
+  start(): readonly Cancellable[]
+  /** Whether the timers are needed. It is called every second, so it has to be cheap. */
+  isBusy(): boolean
+  /** Does the work of the timers once. */
+  poll(): void
+}
+
+/**
+ * Stops the timers of an actor while it has no work, so that idle keyspaces and entity types cost next to nothing. One timer of the
+ * node checks all of them, and wakes them when the members of the cluster change.
+ */
+export class Quiescence {
+  readonly #system: ActorSystem
+  readonly #work: PeriodicWork
+  /** Null while the actor is quiescent. */
+  #timers: readonly Cancellable[] | null = null
+  /** The time of the latest work, or of the latest poll. */
+  #sinceMs = 0
+
+  constructor(system: ActorSystem, work: PeriodicWork) {
+    this.#system = system
+    this.#work = work
+    system.extension(watched).add(this)
+    this.wake()
+  }
+
+  wake(): void {
+    this.#sinceMs = this.#system.clock.now()
+    this.#timers ??= this.#work.start()
+  }
+
+  check(nowMs: number): void {
+    if (this.#work.isBusy()) this.wake()
+    else if (nowMs - this.#sinceMs >= (this.#timers === null ? POLL_MS : IDLE_MS)) {
+      for (const timer of this.#timers ?? []) timer.cancel()
+      this.#timers = null
+      this.#sinceMs = nowMs
+      this.#work.poll()
+    }
+  }
+
+  /** Call it when the actor stops. */
+  close(): void {
+    this.#system.extension(watched).delete(this)
+  }
+}
+
+const watched: Extension<Set<Quiescence>> = /* @__PURE__ */ extension('quiescence', (system) => {
+  const all = new Set<Quiescence>()
+  let known = ''
+  const check = (): void => {
+    system.after(CHECK_MS, check)
+    const members = system.members.map(({ uid, state, reachable }) => `${uid} ${state} ${reachable}`).join()
+    const nowMs = system.clock.now()
+    for (const one of all)
+      if (members === known) one.check(nowMs)
+      else one.wake()
+    known = members
+  }
+  system.after(CHECK_MS, check)
+  return all
+})
