@@ -19,9 +19,9 @@ import { firstMap, type ShardMap, type Terms } from './shard-map.ts'
 /** The wait for members that have not joined the keyspace yet. */
 const PATIENCE_MS = 2_000
 /** The same for a member without a witness, which cannot be asked for its folders. */
-const SILENT_MS = 20_000
+const SILENT_MS = 12_000
 /** After this time the log names the members for which the bootstrap waits. */
-const LATE_MS = 10_000
+const LATE_MS = 15_000
 const TESTIFY = { timeoutMs: 2_000 } as const
 
 /** Decides when a keyspace gets its first map and its first shards. */

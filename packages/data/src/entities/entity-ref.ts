@@ -27,6 +27,8 @@ import { copyOf } from './values.ts'
 
 /** The uid of no actor. */
 const NOBODY = -1
+/** The first asks wait longer, as those of a keyspace do: the other nodes may still be starting. */
+const FIRST: AskOptions = { timeoutMs: 60_000 }
 const DEFAULTS: AskOptions = {}
 
 /**
@@ -81,7 +83,8 @@ export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
 
   /** The options of an ask without `id`. The first release ignored unknown ones, so they are a warning and no error. @internal */
   waitOptionsOf(options: EntityAskOptions | undefined): AskOptions {
-    if (options === undefined) return DEFAULTS
+    const defaults = this.#router?.isStarting === true ? FIRST : DEFAULTS
+    if (options === undefined) return defaults
     for (const name in options)
       if (name !== 'timeoutMs' && name !== 'signal' && name !== 'id')
         warnLimited(
@@ -90,7 +93,7 @@ export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
           undefined,
           name,
         )
-    return { timeoutMs: options.timeoutMs, signal: options.signal } as AskOptions
+    return { timeoutMs: options.timeoutMs ?? defaults.timeoutMs, signal: options.signal } as AskOptions
   }
 
   /** Sends an ask that has begun. @internal */

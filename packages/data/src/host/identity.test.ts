@@ -154,7 +154,7 @@ for (const what of ['reads its disk', 'joins the keyspace'])
             isThere.then(() => disk[call](...all)),
       })
     }
-    await cluster.start('a', what === 'reads its disk' ? { lateMs: 1, disk: slow } : { lateMs: 15_000 })
+    await cluster.start('a', what === 'reads its disk' ? { lateMs: 1, disk: slow } : { lateMs: 10_000 })
     await cluster.start('bc')
     t.is(await cluster.count('b'), 30)
   })

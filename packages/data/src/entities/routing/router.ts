@@ -61,6 +61,11 @@ export class Router {
     this.type = type
   }
 
+  /** Whether this node waits for its cluster to have the first shards. */
+  get isStarting(): boolean {
+    return this.#layout.ranges.length === 0 && this.types.system.members.length > 0
+  }
+
   /** @param payload a copy that nobody changes */
   ask(to: Target, name: string, payload: unknown, ask: PendingAsk, id?: string): void {
     const trace = this.types.carrier.traceOf(name, 'ask', to)
