@@ -177,7 +177,7 @@ test('a backup under load has each write that was acknowledged before one that i
     longestMs = Math.max(longestMs, node.system.clock.now() - sinceMs)
     await sleep(node.system, 15)
   })
-  for (let i = 0; i < 8; i++) {
+  for (let i = 0; i < 14; i++) {
     await world.advance(330)
     const lines = await exported(await backup('abc'[i % 3]))
     for (const loop of '012') {

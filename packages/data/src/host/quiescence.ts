@@ -24,20 +24,23 @@ export class Quiescence {
   readonly #system: ActorSystem
   readonly #work: PeriodicWork
   /** Null while the actor is quiescent. */
-  #timers: readonly Cancellable[] | null = null
+  #timers: readonly Cancellable[] | null
   /** The time of the latest work, or of the latest poll. */
-  #sinceMs = 0
+  #sinceMs: number
 
   constructor(system: ActorSystem, work: PeriodicWork) {
     this.#system = system
     this.#work = work
     system.extension(watched).add(this)
-    this.wake()
+    this.#timers = work.start()
+    this.#sinceMs = system.clock.now()
   }
 
   wake(): void {
     this.#sinceMs = this.#system.clock.now()
-    this.#timers ??= this.#work.start()
+    if (this.#timers !== null) return
+    this.#timers = this.#work.start()
+    this.#work.poll()
   }
 
   check(nowMs: number): void {
