@@ -35,8 +35,12 @@ export function placed(map: ShardMap, { copies, present, lost }: PlanOptions): S
   const holders = new Set([control, ...shards].flatMap(({ copies }) => copies.map(({ node }) => node)))
   const draining = map.draining.filter((node) => holders.has(node) || !lost.has(node))
   const before = map.unreplaced ?? []
-  const unreplaced = [...new Set([...before, ...[...nodesOf(map)].filter((node) => lost.has(node))])]
-    .filter((node) => !present.includes(node) && !map.draining.includes(node))
+  const earlier = nodesOf(map)
+  const newlyLost = [...earlier].filter((node) => lost.has(node) && !map.draining.includes(node))
+  // Each node that gets its first replica takes the place of one.
+  const unreplaced = [...new Set([...before, ...newlyLost])]
+    .filter((node) => !usable.includes(node))
+    .slice([...holders].filter((node) => !earlier.has(node) && !before.includes(node)).length)
     .slice(0, Math.max(0, Math.max(copies, controlCopies(0)) - placement.nodes))
   if (isSame && draining.length === map.draining.length && unreplaced.join() === before.join()) return map
   const next = { ...map, control, shards, draining, lastNumber: placement.lastNumber }

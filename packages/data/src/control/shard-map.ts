@@ -24,7 +24,7 @@ export interface ShardMap {
   readonly draining: readonly string[]
   /** The names of the systems of the nodes above, for those that are away. Absent in the first release. */
   readonly names?: readonly (readonly [node: string, name: string])[]
-  /** Lost nodes whose replicas no other node could take. They count as missing until one joins, or they are drained. */
+  /** Lost or stopped nodes whose replicas no other node could take. They count as missing until one joins, or they are drained. */
   readonly unreplaced?: readonly string[]
 }
 

@@ -110,7 +110,9 @@ export function statusOf(
   )
   // The same nodes that the map itself is placed on.
   const usable = nodes.filter(
-    ({ id, isDraining }) => !isDraining && (holding.includes(id) || present.get(id)?.holdsCopies !== false),
+    ({ id, isDraining }) =>
+      map?.unreplaced?.includes(id) ||
+      (!isDraining && (holding.includes(id) || present.get(id)?.holdsCopies !== false)),
   )
   const wantedOf = (group: Group): number => (group === map?.control ? controlCopies(usable.length) : wanted)
   const deferredOf = (group: Group): number => Math.min(pending.length, neverPlaced(group, wantedOf(group)))

@@ -330,6 +330,22 @@ test('a lost node that no other one can replace stays missing until it is draine
   t.deepEqual([after.missing, after.nodes.length], [0, 2])
 })
 
+for (const names of [ABC, ['a', 'b']])
+  test(`one of ${names.length} nodes without disks that has stopped is missing until another one joins`, async (t) => {
+    const { world, on, during, add } = await simulated<number>(names, () => ({}), false)
+    await world.advance(5_000)
+    await during(world.nodes.get('b')!.system.stop())
+    for (const waitMs of [0, 20_000]) {
+      await world.advance(waitMs)
+      t.is((await during(on('a').status())).missing, 2)
+    }
+
+    await add('d')
+    await world.advance(10_000)
+    const { missing, nodes } = await during(on('a').status())
+    t.deepEqual([missing, nodes.length], [0, names.length])
+  })
+
 test('shards have no majority in the status while two of three nodes are paused', async (t) => {
   const { world, on, during } = await simulated<number>(ABC, () => ({}), true, { stableAfterMs: 60_000 })
   await world.advance(5_000)

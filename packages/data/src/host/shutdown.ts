@@ -54,7 +54,7 @@ export class Shutdown {
       .map(({ node }) => node)
     if (staying.length === 0) return true
     if (!this.#hasDisk) {
-      if (!map.draining.includes(node)) this.#editor.propose('drain', (latest) => withDraining(latest, node, true))
+      if (!map.draining.includes(node)) this.#editor.propose('drain', (latest) => withStopped(latest, node))
       return false
     }
     if (this.#answered === null) return false
@@ -73,4 +73,10 @@ function isMissed({ copies }: Group, node: string, others: readonly string[]): b
   const left = voting.filter((copy) => others.includes(copy.node)).length
   const isSpare = others.some((other) => voting.every((copy) => copy.node !== other))
   return isSpare && 2 * left <= voting.length && voting.some((copy) => copy.node === node)
+}
+
+/** A stop is no removal: the node counts as missing until another one takes its place. */
+function withStopped(map: ShardMap, node: string): ShardMap {
+  const drained = withDraining(map, node, true)
+  return { ...drained, unreplaced: [...(drained.unreplaced ?? []), node] }
 }
