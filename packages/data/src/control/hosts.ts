@@ -60,6 +60,10 @@ export interface HostView extends HostFacts {
   readonly isAvailable: boolean
 }
 
+export function versionOf(map: MapVersion | null): MapVersion | null {
+  return map === null ? null : { id: map.id, epoch: map.epoch }
+}
+
 /** The members that have not ended. */
 export function liveMembers(members: readonly Member[]): readonly Member[] {
   return members.filter(({ state }) => state !== 'down' && state !== 'removed')

@@ -7,7 +7,7 @@ import { type EntitiesOptions, entity } from '../index.ts'
 import { joinKeyspace } from '../keyspace.ts'
 import { simulatedEntities } from '../testing/simulated-entities.ts'
 import type { LeaderOptions } from './leader-placement.ts'
-import { type LedShard, spreadMoves } from './leads.ts'
+import { type LedShard, spreadMoves } from './leader-placement.ts'
 import { firstMap, type ShardMap } from './shard-map.ts'
 
 const NODES = ['a', 'b', 'c']

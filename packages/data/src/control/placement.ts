@@ -1,7 +1,7 @@
 import { type Copy, copyId, type Group, leaving, nodesOf, type Shard, type ShardMap } from './shard-map.ts'
 
 /** Most groups that may get a new copy only to spread the load. Lost copies are replaced at once. */
-const MOST_MOVES = 4
+const MAX_MOVES = 4
 
 export interface PlanOptions {
   /** Copies of each shard. */
@@ -25,7 +25,7 @@ export function placed(map: ShardMap, { copies, present, lost }: PlanOptions): S
   const control = placement.repaired(map.control, controlCopies(placement.nodes))
   let shards: readonly Shard[] = map.shards.map((shard) => placement.repaired(shard, copies))
   // One change at a time, so that a full node is not emptied by each of them.
-  for (let moves = inMotion(shards); moves < MOST_MOVES; moves++) {
+  for (let moves = inMotion(shards); moves < MAX_MOVES; moves++) {
     const next = placement.balanced(shards)
     if (next === null) break
     shards = next

@@ -1,17 +1,8 @@
 import type { ActorSystem, Ref } from '@troupe/core'
 import type { Replication, RowsClient } from '../replication/replication.ts'
+import type { Span } from '../rows/operations.ts'
 import { type ControlClient, changeMap } from './control-group.ts'
-import {
-  mergeBegun,
-  type ResizeLimits,
-  type ShardLoad,
-  spanMoved,
-  splitBegun,
-  toMerge,
-  toSplit,
-  transferEnded,
-} from './resize.ts'
-import { groupName, type ShardMap, type SpanTransfer } from './shard-map.ts'
+import { copyId, groupName, type Range, type ShardMap, type SpanTransfer } from './shard-map.ts'
 import { cancelTransfer, type ShardClient, transferSpan } from './span-transfer.ts'
 
 export interface SplitMergeOptions extends ResizeLimits {
@@ -87,4 +78,115 @@ export class SplitMerge {
       await Promise.all(refs.map((ref) => this.#system.stop(ref)))
     }
   }
+}
+
+/** Counts by the leader of a shard. */
+export interface ShardLoad {
+  readonly shard: number
+  readonly rows: number
+  readonly bytes: number
+  readonly writesPerSecond: number
+  readonly readsPerSecond: number
+  /** Whether a restore has locked the shard. Nodes of the first release leave it out. */
+  readonly isRestoring?: boolean
+}
+
+export interface ResizeLimits {
+  /** A shard with more bytes, or more writes, is split. */
+  readonly bytes: number
+  readonly writesPerSecond: number
+  /** Number of shards that are never merged further. */
+  readonly shards: number
+}
+
+/** Neighbours are merged if they have less than this part of a limit together. Far below 1, so that no split follows. */
+const SMALL = 0.25
+
+/** The shard that most needs to be split; null if none does. One that cannot be split further has a single row. */
+export function toSplit(loads: readonly ShardLoad[], limits: ResizeLimits): number | null {
+  const excess = ({ bytes, writesPerSecond, rows }: ShardLoad): number =>
+    rows < 2 ? 0 : Math.max(bytes / limits.bytes, writesPerSecond / limits.writesPerSecond)
+  const [first] = [...loads].sort((a, b) => excess(b) - excess(a))
+  return first !== undefined && excess(first) > 1 ? first.shard : null
+}
+
+/** Two small shards with neighbouring ranges; null if there are none. */
+export function toMerge(
+  { ranges, shards }: ShardMap,
+  loads: readonly ShardLoad[],
+  limits: ResizeLimits,
+): readonly [source: number, target: number] | null {
+  if (shards.length <= limits.shards) return null
+  const loadOf = new Map(loads.map((load) => [load.shard, load]))
+  for (const [i, { shard }] of ranges.entries()) {
+    const next = ranges[i + 1]?.shard
+    const [a, b] = [loadOf.get(shard), loadOf.get(next ?? -1)]
+    if (next === undefined || next === shard || a === undefined || b === undefined) continue
+    const isSmall =
+      a.bytes + b.bytes < SMALL * limits.bytes && a.writesPerSecond + b.writesPerSecond < SMALL * limits.writesPerSecond
+    if (isSmall) return [next, shard]
+  }
+  return null
+}
+
+/** Begins to split a shard at a position. The new one has its copies on the same nodes. */
+export function splitBegun(map: ShardMap, number: number, at: string): ShardMap {
+  const span = spanOf(map, number, at)
+  const shard = map.shards.find((one) => one.number === number)
+  if (span === null || shard === undefined) return map
+  const target = map.lastNumber + 1
+  const copies = shard.copies
+    .filter(({ isLeaving }) => isLeaving !== true)
+    .map(({ node }, i) => ({ node, id: copyId(node, target + 1 + i) }))
+  const lastNumber = target + copies.length + 1
+  const created = { number: target, founders: copies.map(({ id }) => id), copies, first: null }
+  const transfer: SpanTransfer = { transfer: lastNumber, span, source: number, target }
+  return { ...map, lastNumber, shards: [...map.shards, created], transfers: [...map.transfers, transfer] }
+}
+
+/** Begins to give all that a shard owns in one range to its neighbour. */
+export function mergeBegun(map: ShardMap, source: number, target: number): ShardMap {
+  const range = map.ranges.find(({ shard }) => shard === source)
+  const span = range === undefined ? null : spanOf(map, source, range.from)
+  if (span === null) return map
+  const lastNumber = map.lastNumber + 1
+  return { ...map, lastNumber, transfers: [...map.transfers, { transfer: lastNumber, span, source, target }] }
+}
+
+/** The part of a shard's range from `at` on. */
+function spanOf({ ranges }: ShardMap, shard: number, at: string): Span | null {
+  const i = ranges.findIndex(
+    (range, i) => range.shard === shard && range.from <= at && at < (ranges[i + 1]?.from ?? END),
+  )
+  return i === -1 ? null : { from: at, to: ranges[i + 1]?.from ?? null }
+}
+
+/** After every position that a key can have. */
+const END = '\uffff'.repeat(600)
+
+/** Sends requests for the span of a transfer to its target, while the source still deletes its rows. */
+export function spanMoved(map: ShardMap, moved: SpanTransfer): ShardMap {
+  if (!map.transfers.some(({ transfer }) => transfer === moved.transfer)) return map
+  return { ...map, ranges: reassigned(map.ranges, moved.span, moved.target) }
+}
+
+/** Ends a transfer. Shards that own nothing then end too. @param isMoved whether the target owns the span */
+export function transferEnded(map: ShardMap, ended: SpanTransfer, isMoved: boolean): ShardMap {
+  if (!map.transfers.some(({ transfer }) => transfer === ended.transfer)) return map
+  const ranges = isMoved ? reassigned(map.ranges, ended.span, ended.target) : map.ranges
+  const transfers = map.transfers.filter(({ transfer }) => transfer !== ended.transfer)
+  const isUsed = (number: number): boolean =>
+    ranges.some(({ shard }) => shard === number) || transfers.some(({ target }) => target === number)
+  return { ...map, ranges, transfers, shards: map.shards.filter(({ number }) => isUsed(number)) }
+}
+
+function reassigned(ranges: readonly Range[], { from, to }: Span, shard: number): readonly Range[] {
+  const behind = to === null ? undefined : ranges.findLast((range) => range.from <= to)
+  const next = [
+    ...ranges.filter((range) => range.from < from),
+    { from, shard },
+    ...(to === null || behind === undefined ? [] : [{ from: to, shard: behind.shard }]),
+    ...ranges.filter((range) => to !== null && range.from > to),
+  ]
+  return next.filter((range, i) => range.shard !== next[i - 1]?.shard)
 }

@@ -1,8 +1,8 @@
 import type { Context, Member, Ref } from '@troupe/core'
 import type { HostFacts, HostView, MapVersion } from '../control/hosts.ts'
-import type { LedShard } from '../control/leads.ts'
-import type { ShardLoad } from '../control/resize.ts'
+import type { LedShard } from '../control/leader-placement.ts'
 import type { ShardMap } from '../control/shard-map.ts'
+import type { ShardLoad } from '../control/split-merge.ts'
 import type { Digest } from '../rows/digest.ts'
 import type { FeedMessages } from './feeds.ts'
 

@@ -1,8 +1,8 @@
 import { type ActorSystem, type Context, type Disk, hash32, type Ref } from '@troupe/core'
 import { type SharedRaftLog, sharedRaftLog, type ViewStore } from '@troupe/strategies/consensus'
 import { CONTROL } from '../control/control-group.ts'
-import type { ShardLoad } from '../control/resize.ts'
 import { type Copy, type Group, groupName, groupsOf, MapMachine, type ShardMap } from '../control/shard-map.ts'
+import type { ShardLoad } from '../control/split-merge.ts'
 import type { Replication, RowsClient, RowsCopyOptions } from '../replication/replication.ts'
 import type { Digest } from '../rows/digest.ts'
 import { RowsMachine } from '../rows/machine.ts'
@@ -65,6 +65,8 @@ export interface EndedReplica {
 
 /** The copies on one node, by the number of their group. */
 export class Replicas {
+  /** Whether replicas are still reading their rows from the disk. They vote late meanwhile, and answer nothing. */
+  isStarting = false
   readonly #ctx: Context<ReplicaMessages>
   readonly #options: ReplicasOptions
   readonly #viewsOf: (group: number) => ViewStore
@@ -288,19 +290,19 @@ export class Replicas {
     return true
   }
 
-  /** Resolves when the copies that run now have applied their logs, or have ended. */
-  async loaded(): Promise<void> {
+  /** The replicas that run now come from the disk: they have to apply their logs, and may have missed writes. */
+  restarted(): void {
+    for (const running of this.#running.values()) running.isBehind = true
+    this.isStarting = true
     const shards = [...this.#running.values()].filter(({ number }) => number !== 0)
     const load = async ({ ref, number, id }: Running): Promise<void> => {
       const { revision } = (await (ref as ShardRef).ask('staleRead', { kind: 'load' }, { timeoutMs: LOAD_MS })) as Load
       this.#options.revisions.loaded(number, this.#revisionOf(id, revision))
     }
-    await Promise.allSettled(shards.map(load))
-  }
-
-  /** The copies that run now come from the disk, and may have missed writes. */
-  restarted(): void {
-    for (const running of this.#running.values()) running.isBehind = true
+    // A replica that ends meanwhile counts as broken.
+    void Promise.allSettled(shards.map(load)).then(() => {
+      this.isStarting = false
+    })
   }
 
   /** Numbers of the groups whose copy has not caught up since the restart. */
