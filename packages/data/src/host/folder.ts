@@ -7,6 +7,7 @@ const NO_LOGS: LogRange = { first: 0, last: 0 }
 
 /**
  * The files of one keyspace on a disk: the record of the node, and the log of its replicas. Each proves that the other must exist.
+ * An empty marker proves it of both, because one careless `rm keyspace-NAME.*` deletes them together.
  *
  * Invariants: the record has a map before the first log file exists, and it names a log file before a write to that file is durable.
  */
@@ -21,6 +22,7 @@ export class Folder {
   /** Null until `open`, and after `close`. */
   #record: NodeRecord | null = null
   #found: LogRange = NO_LOGS
+  #hasMarker = false
 
   constructor(disk: Disk, keyspace: string) {
     this.#disk = disk
@@ -57,6 +59,8 @@ export class Folder {
       const record = stored ?? { node, map: null, logs: NO_LOGS }
       // Before others learn its name: if they put replicas on it and it came back as another node, these would be lost.
       if (stored === null) await this.#file.write(record)
+      this.#hasMarker = files.includes(this.#marker)
+      await this.#mark(record)
       this.#record = record
       return record
     })
@@ -97,7 +101,15 @@ export class Folder {
       const record = await change(this.#record)
       if (record !== this.#record) await this.#file.write(record)
       this.#record = record
+      await this.#mark(record)
     })
+  }
+
+  /** The record is durable by now. The marker needs no sync: the next `open` creates it again. */
+  async #mark({ map }: NodeRecord): Promise<void> {
+    if (this.#hasMarker || map === null || map.shards.length === 0) return
+    await (await this.#disk.open(this.#marker)).close()
+    this.#hasMarker = true
   }
 
   /**
@@ -120,6 +132,10 @@ export class Folder {
     })
   }
 
+  get #marker(): string {
+    return `store-has.${this.#keyspace}`
+  }
+
   get #logPrefix(): string {
     return `keyspace-${this.#keyspace}.groups.`
   }
@@ -131,11 +147,11 @@ export class Folder {
     return { first: sorted[0] ?? 0, last: sorted.at(-1) ?? 0 }
   }
 
-  /** One of the log or snapshot files. */
+  /** One of the log or snapshot files, or else the marker. */
   #dataIn(files: readonly string[]): string | undefined {
-    return files.find(
-      (file) => file.startsWith(`keyspace-${this.#keyspace}.`) && /\.(groups|snapshot)\.\d+$/.test(file),
-    )
+    const isData = (file: string): boolean =>
+      file.startsWith(`keyspace-${this.#keyspace}.`) && /\.(groups|snapshot)\.\d+$/.test(file)
+    return files.find(isData) ?? files.find((file) => file === this.#marker)
   }
 
   #incomplete(what: string): KeyspaceFolderError {

@@ -56,6 +56,11 @@ async function staging(): Promise<Files> {
 
 for (const [what, change, message] of [
   ['the record of the node', without(/\.node$/), /but not the file keyspace-rows\.node/],
+  [
+    'all files of the keyspace',
+    without(/^keyspace-rows\./),
+    /has store-has\.rows, but not the file keyspace-rows\.node/,
+  ],
   ['its log files', without(/\.groups\./), /lacks the file keyspace-rows\.groups\.1/],
   [
     'the end of its record',
