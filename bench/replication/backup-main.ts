@@ -20,8 +20,9 @@ export interface BackupFigures {
   readonly bytes: number
   readonly backupMs: number
   readonly restoreMs: number
-  readonly before: Writes
   readonly during: Writes
+  /** For the same time, without a backup. */
+  readonly after: Writes
   /** By node: its live memory in the middle of a backup, less that after its end. The first one coordinates it. */
   readonly growthBytes: readonly number[]
 }
@@ -101,13 +102,13 @@ async function measure(folder: string, count: number): Promise<BackupFigures> {
   const whileMs = Math.min(5_000, count / 10)
   // The first writes meet the splits and snapshots of the filling.
   await write(rows, count, sleep(4 * whileMs))
-  const before = await write(rows, count, sleep(whileMs))
   let backupMs = 0
   const timed = async (): Promise<void> => {
     await sleep(whileMs / 10)
     backupMs = await timeOf(ask(nodes[0]!, 'backup', file))
   }
   const during = await write(rows, count, timed())
+  const after = await write(rows, count, sleep(whileMs / 10 + backupMs))
   const bytes = statSync(file).size
 
   // Apart from the timed backup, because collecting the garbage pauses the nodes.
@@ -115,14 +116,14 @@ async function measure(folder: string, count: number): Promise<BackupFigures> {
   const memory = (): Promise<number[]> => Promise.all(nodes.map((node) => ask(node, 'memory')))
   const held = await memory()
   await ask(nodes[0]!, 'end')
-  const growthBytes = (await memory()).map((after, i) => held[i]! - after)
+  const growthBytes = (await memory()).map((left, i) => held[i]! - left)
   await stop()
 
   const restored = await cluster(join(folder, 'new'))
   const restoreMs = await timeOf(ask(restored.nodes[0]!, 'restore', file))
   if ((await restored.rows.get(`key ${count - 1}`))?.value !== VALUE) throw new Error('the last row was not restored')
   await restored.stop()
-  return { rows: count, bytes, backupMs, restoreMs, before, during, growthBytes }
+  return { rows: count, bytes, backupMs, restoreMs, during, after, growthBytes }
 }
 
 async function timeOf(work: Promise<unknown>): Promise<number> {

@@ -26,14 +26,14 @@ export const backup: Bench = {
   },
 }
 
-function textOf({ rows, bytes, backupMs, restoreMs, before, during, growthBytes }: BackupFigures): string {
+function textOf({ rows, bytes, backupMs, restoreMs, during, after, growthBytes }: BackupFigures): string {
   const mib = (bytes: number): string => `${(bytes / 2 ** 20).toFixed(1)} MiB`
   const told = ({ count, failed, pauseMs, slowestMs }: Writes): string =>
     `${failed} of ${count} failed, longest pause ${pauseMs.toFixed(0)} ms, slowest write ${slowestMs.toFixed(0)} ms`
   return [
     `backup of ${rows} rows: ${mib(bytes)} in ${(backupMs / 1_000).toFixed(1)} s`,
-    `writes before it: ${told(before)}`,
     `writes during it: ${told(during)}`,
+    `writes for the same time after it: ${told(after)}`,
     `live memory half way through a second one, beside that after it: ${growthBytes.map(mib).join(', ')} more on the nodes`,
     `restore on three new nodes: ${(restoreMs / 1_000).toFixed(1)} s`,
   ].join('\n')
