@@ -38,7 +38,7 @@ async function perform({ kind, rows: count, rowsIn, lists = false, settles = fal
       await Promise.all(
         keysOf(first, Math.min(AT_A_TIME, count - first)).map((key) => rows.put(key, valueFor(key), PATIENT)),
       )
-    return {}
+    return { cpuMs: cpuMs() - startCpuMs }
   }
   const probes = keysOf(count - PROBES, PROBES)
   const found = await Promise.all(probes.map((key) => rows.get(key, PATIENT)))

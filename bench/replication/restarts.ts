@@ -20,15 +20,18 @@ export async function restarts(name: string, { rounds, before, rows, starts }: R
   try {
     for (const commit of before === undefined ? [undefined] : [undefined, before])
       bundles.push(await bundle('replication/restart-main.ts', commit))
-    for (const { dir } of bundles) await run(dir, { kind: 'fill', rows, rowsIn: 'memory' })
+    const measure = async (label: string, work: Work, round: number): Promise<void> => {
+      for (const [column, { dir }] of rotated([...bundles.entries()], round))
+        for (const [figure, value] of Object.entries(await run(dir, work))) {
+          const columns = samples.get(`${label}.${figure}`) ?? bundles.map((): number[] => [])
+          samples.set(`${label}.${figure}`, columns)
+          columns[column]!.push(value)
+        }
+    }
+    await measure('load', { kind: 'fill', rows, rowsIn: 'memory' }, 0)
     for (let round = 0; round < rounds; round++)
       for (const [label, work] of Object.entries(starts))
-        for (const [column, { dir }] of rotated([...bundles.entries()], round))
-          for (const [figure, value] of Object.entries(await run(dir, { kind: 'restart', rows, ...work }))) {
-            const columns = samples.get(`${label}.${figure}`) ?? bundles.map((): number[] => [])
-            samples.set(`${label}.${figure}`, columns)
-            columns[column]!.push(value)
-          }
+        await measure(label, { kind: 'restart', rows, ...work }, round)
   } finally {
     for (const built of bundles) built.remove()
   }

@@ -38,3 +38,10 @@ test('a page is full also when one shard has far more than its share of the rows
     )
   }
 })
+
+test('a busy shard saves a snapshot after 8 MiB of entries', async (t) => {
+  const { world, on, during } = await simulated(['a'], () => ({}))
+  for (let i = 0; i < 9; i++) await during(on('a').put(`key ${i}`, new Uint8Array(1_000_000), ASK))
+  await world.advance(1_000)
+  t.true((await during(world.nodes.get('a').disk.list())).some((name) => name.includes('snapshot')))
+})

@@ -32,7 +32,12 @@ export class SnapshotSchedule {
     this.#index = index
   }
 
-  /** The state was replaced by that at `index`. */
+  /** The size of the entries since the last snapshot. */
+  get bytes(): number {
+    return this.#bytes
+  }
+
+  /** The state was saved, or was replaced by that at `index`. */
   restart(index: number): void {
     this.#index = index
     this.#count = 0

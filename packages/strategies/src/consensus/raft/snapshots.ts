@@ -66,7 +66,11 @@ export class Snapshots {
   applied(entries: readonly Entry[]): void {
     const { log, configuration } = this.#core
     const isDue = this.#schedule.isDue(entries, log.applied, configuration, this.#stateBytes)
-    if (isDue && !this.#isSaving) this.#ctx.task(() => this.#take(false))
+    // An entry may hold thousands of small rows, and a start replays those three times slower than it reads them from a snapshot.
+    const isLong =
+      this.#savedSize !== undefined && this.#schedule.bytes > Math.max(MIN_REPLAYED_BYTES, this.#stateBytes / 2)
+    if (isLong) this.#schedule.restart(log.applied)
+    if ((isDue || isLong) && !this.#isSaving) this.#ctx.task(() => this.#take(false))
     if (this.#isWatchingSize || this.#savedSize === undefined) return
     this.#isWatchingSize = true
     this.#ctx.task(() => this.#watchSize())
@@ -333,6 +337,8 @@ class Incoming {
 
 /** A group is quiet after this time without an entry. */
 const QUIET_MS = 4_000
+/** A shorter log is replayed soon enough. */
+const MIN_REPLAYED_BYTES = 8 * 1024 * 1024
 /** Less is not worth a snapshot. */
 const MIN_GARBAGE_BYTES = 1024 * 1024
 /** Enough for a slow disk. */
