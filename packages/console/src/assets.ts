@@ -27,6 +27,7 @@ const PAGE = [
   'keyspaces.js',
   'request.js',
   'sequence.js',
+  'signals.js',
   'trends.js',
 ]
 /** The page loads it as it is, so that nobody has to build anything. */

@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process'
 import { subscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { type IncomingMessage, request, type ServerResponse } from 'node:http'
 import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
@@ -138,6 +138,12 @@ test('/statusz names a busy entity by its key', async (t) => {
   }
   while ((await titles()).length === 0) await sleep(10)
   t.deepEqual(await titles(), ['/entities/carts/ada'])
+})
+
+test('the console serves every script of the dashboard', async (t) => {
+  const { get } = await served(t)
+  for (const name of readdirSync('packages/console/page').filter((name) => name.endsWith('.js')))
+    t.is((await get(`/${name}`)).status, 200, name)
 })
 
 test('/metrics has the counts of the system', async (t) => {
