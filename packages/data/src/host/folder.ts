@@ -105,10 +105,11 @@ export class Folder {
     })
   }
 
-  /** The record is durable by now. The marker needs no sync: the next `open` creates it again. */
+  /** Call it when the record is durable. */
   async #mark({ map }: NodeRecord): Promise<void> {
     if (this.#hasMarker || map === null || map.shards.length === 0) return
     await (await this.#disk.open(this.#marker)).close()
+    await this.#disk.sync()
     this.#hasMarker = true
   }
 
