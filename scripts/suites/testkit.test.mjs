@@ -1,5 +1,6 @@
 import '../../packages/testkit/src/checkers/checkers.test.ts'
 import '../../packages/testkit/src/explorer/explorer.test.ts'
+import '../../packages/testkit/src/nemesis/operator.test.ts'
 import '../../packages/testkit/src/nemesis/swarm.test.ts'
 import '../../packages/testkit/src/probe.test.ts'
 import '../../packages/testkit/src/simulation/clients.test.ts'

@@ -1,4 +1,4 @@
-import type { FaultOptions } from '../nemesis/fault-options.ts'
+import { type FaultOptions, MISTAKES } from '../nemesis/fault-options.ts'
 import type { Coverage } from '../simulation/coverage.ts'
 import type { Scenario } from '../simulation/scenario.ts'
 import type { Outcome, Sweep } from './sweep.ts'
@@ -39,8 +39,10 @@ export function traitsOf(scenario: Scenario): Traits {
   }
 }
 
+const GOING_DOWN = ['crash', 'wipe', 'upgrade', 'stop', ...MISTAKES.filter((kind) => kind !== 'wrong-clock')]
+
 function mayCrash({ kinds }: FaultOptions): boolean {
-  return kinds === undefined || kinds.some((kind) => kind === 'crash' || kind === 'wipe' || kind === 'upgrade')
+  return kinds === undefined || kinds.some((kind) => GOING_DOWN.includes(kind))
 }
 
 /** Maximum number of seeds that a message names. */

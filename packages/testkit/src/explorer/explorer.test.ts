@@ -393,7 +393,7 @@ test('parseRepro rejects an unknown fault, which would replay without a violatio
 })
 
 slowTest('parseRepro reads every fault that a seed can draw', (t) => {
-  const targets = { nodes: ['n1', 'n2', 'n3'], clients: ['c1'], durationMs: 30_000, hasLeader: true }
+  const targets = { nodes: ['n1', 'n2', 'n3'], clients: ['c1'], durationMs: 30_000, hasLeader: true, procedures: ['a'] }
   const ops = new Set<string>()
   for (let seed = 0; seed < 60; seed++) {
     const options = { kinds: FAULT_KINDS, versions: ['2'], meanGapMs: 300 }

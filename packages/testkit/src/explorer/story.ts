@@ -64,7 +64,7 @@ interface Change {
 
 const KINDS: ReadonlyMap<string, Change['kind']> = new Map([
   ...(['started', 'resumed', 'start', 'resume'] as const).map((kind) => [kind, 'up'] as const),
-  ...(['crashed', 'wiped', 'crash', 'wipe'] as const).map((kind) => [kind, 'down'] as const),
+  ...(['crashed', 'wiped', 'crash', 'wipe', 'stop'] as const).map((kind) => [kind, 'down'] as const),
   ...(['paused', 'pause'] as const).map((kind) => [kind, 'paused'] as const),
 ])
 

@@ -7,6 +7,8 @@ export function nemesisWords(operation: NemesisOperation): string {
   switch (operation.op) {
     case 'upgrade':
       return `upgrade ${operation.node} to ${operation.version}`
+    case 'mistake':
+      return `${operation.kind} on ${operation.node}`
     case 'fuzz':
       return `fuzz ${operation.node} with ${operation.frames} frames`
     case 'partition':

@@ -1,13 +1,14 @@
 import { sendMalformed } from '../fuzz/fuzz.ts'
 import type { World } from '../simulation/world.ts'
 import type { NemesisAction, NemesisOperation } from './nemesis.ts'
+import type { Operator } from './operator.ts'
 import { FOLLOWERS, LEADER } from './partitions.ts'
 
 /**
  * Applies a nemesis operation to a world. An operation that does not fit the current state, or names an unknown
  * machine, has no effect.
  */
-export function applyNemesis(world: World, action: NemesisAction): void {
+export function applyNemesis(world: World, action: NemesisAction, operator?: Operator): void {
   const { network } = world
   switch (action.op) {
     case 'heal':
@@ -25,12 +26,18 @@ export function applyNemesis(world: World, action: NemesisAction): void {
     case 'reset':
       if (world.has(action.from) && world.has(action.to)) network[action.op](action.from, action.to)
       return
+    case 'procedure':
+      return void operator?.run(action)
     default:
-      if (world.has(action.node)) applyToNode(world, action)
+      if (world.has(action.node)) applyToNode(world, operator, action)
   }
 }
 
-function applyToNode(world: World, action: Extract<NemesisAction, { readonly node: string }>): void {
+function applyToNode(
+  world: World,
+  operator: Operator | undefined,
+  action: Extract<NemesisAction, { readonly node: string }>,
+): void {
   switch (action.op) {
     case 'start':
       return void world.boot(action.node)
@@ -43,6 +50,12 @@ function applyToNode(world: World, action: Extract<NemesisAction, { readonly nod
       return void world.setDisk(action.node, action.changes)
     case 'fuzz':
       return void sendMalformed(world, action)
+    case 'mistake':
+      return void operator?.makeMistake(action)
+    case 'undo':
+      return void operator?.undo(action.node)
+    case 'copy-folder':
+      return void operator?.copyFolder(action.node)
     case 'slow':
       return void world.slow(action.node, action.turnMs)
     default:

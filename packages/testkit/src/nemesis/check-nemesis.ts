@@ -1,4 +1,5 @@
 import { checkDiskChanges } from '../simulation/disk/disk-model.ts'
+import { MISTAKES } from './fault-options.ts'
 
 type Check = (value: unknown) => boolean
 type Fields = Readonly<Record<string, Check>>
@@ -33,6 +34,9 @@ const OPERATIONS: ReadonlyMap<unknown, Fields> = new Map<unknown, Fields>([
   ['slow', { ...NODE, turnMs: isTime }],
   ['fuzz', { ...NODE, seed: isCount, frames: isCount, messages: maybe(isNames) }],
   ['disk', { ...NODE, changes: isDiskChange }],
+  ...['stop', 'undo', 'copy-folder'].map((op) => [op, NODE] as const),
+  ['mistake', { ...NODE, kind: (value) => MISTAKES.some((kind) => kind === value), seed: isCount }],
+  ['procedure', { name: isName }],
 ])
 
 const FAULTS: ReadonlySet<unknown> = new Set(['drop', 'duplicate', 'corrupt', 'delay'])

@@ -5,8 +5,10 @@ const MAX_MEAN_MS = 100
 const MAX_DELAY_MS = 2_000
 const MILLION = 1_000_000
 
+export type DiskFaultKind = 'slow-disk' | 'stalled-disk' | 'disk-errors' | 'disk-lies'
+
 /** Draws the settings of a faulty disk: which faults of the given kind it has, and how often each occurs. */
-export function diskFault(random: Random, kind: 'slow-disk' | 'disk-errors' | 'disk-lies'): Partial<DiskModel> {
+export function diskFault(random: Random, kind: DiskFaultKind): Partial<DiskModel> {
   switch (kind) {
     case 'slow-disk':
       return {
@@ -14,6 +16,8 @@ export function diskFault(random: Random, kind: 'slow-disk' | 'disk-errors' | 'd
         meanSyncMs: 2 + random.below(MAX_MEAN_MS),
         delayedSync: { oneIn: 1 + random.below(20), maxMs: 1 + random.below(MAX_DELAY_MS) },
       }
+    case 'stalled-disk':
+      return { isStalled: true }
     case 'disk-errors':
       return some(random, ['failedSyncPerMillion', 'failedReadPerMillion', 'failedWritePerMillion'])
     case 'disk-lies':

@@ -13,8 +13,19 @@
  * - `disk-lies`: a disk reports data as durable that is not, corrupts data, or writes it to the wrong place
  * - `upgrade`: a node crashes and starts again as another version
  * - `fuzz`: a machine outside of the cluster sends malformed frames to a node
+ * - `stalled-disk`: no disk call ends for a while
+ * - `stop`: several nodes stop gracefully at the same moment, and start again
+ * - `lost-files`, `old-folder`, `foreign-folder`: a node starts without some of its files, with an earlier copy of its folder, or
+ *   with the folder of another cluster
+ * - `wrong-options`: it starts with options that the scenario chooses when it finds this in `node.mistake`
+ * - `wrong-clock`: its wall clock is off by a minute, an hour or a day, also after a restart
+ * - `procedure`: one of the scenario's `procedures` runs
  */
 export type FaultKind = (typeof FAULT_KINDS)[number]
+
+/** Faults that an operator causes on one node, and later undoes. */
+export const MISTAKES = ['lost-files', 'old-folder', 'foreign-folder', 'wrong-options', 'wrong-clock'] as const
+export type Mistake = (typeof MISTAKES)[number]
 
 /** All kinds. Their order matters, as a seed chooses by index. */
 export const FAULT_KINDS = [
@@ -31,11 +42,22 @@ export const FAULT_KINDS = [
   'disk-lies',
   'upgrade',
   'fuzz',
+  'stalled-disk',
+  'stop',
+  'lost-files',
+  'old-folder',
+  'foreign-folder',
+  'wrong-options',
+  'wrong-clock',
+  'procedure',
 ] as const
 
 /** Limits the faults that a seed may choose. */
 export interface FaultOptions {
-  /** Default: all but `wipe`, `disk-lies` and `fuzz`; never `upgrade` where there are no `versions`. */
+  /**
+   * Default: `crash`, `pause`, `partition`, `clog`, `reset`, `clock`, `slow`, `slow-disk` and `disk-errors`; `upgrade` where there
+   * are `versions`, and `procedure` where there are `procedures`.
+   */
   readonly kinds?: readonly FaultKind[]
   /**
    * Maximum number of nodes that are down at a time. Default: a minority, which for one or two nodes is none, so that a

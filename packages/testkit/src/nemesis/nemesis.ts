@@ -1,4 +1,5 @@
 import type { DiskModel } from '../simulation/disk/disk-model.ts'
+import type { Mistake } from './fault-options.ts'
 
 /**
  * An external fault or repair at a point in time. It is plain data, so that a failed run can be saved in a file and
@@ -16,10 +17,17 @@ export type NemesisAction =
       /**
        * `crash`: the node loses its memory; its disk keeps durable data. `wipe`: a crash and an empty disk. `start`:
        * starts a node that is down. `pause`: nothing runs there until `resume`; then all overdue tasks run in order.
+       * `stop`: the node stops its system gracefully, and its process ends.
        */
-      readonly op: 'crash' | 'wipe' | 'start' | 'pause' | 'resume'
+      readonly op: 'crash' | 'wipe' | 'start' | 'pause' | 'resume' | 'stop'
       readonly node: string
     }
+  /** Makes a mistake, whose details `seed` determines. All but `wrong-clock` restart the node. */
+  | { readonly op: 'mistake'; readonly node: string; readonly kind: Mistake; readonly seed: number }
+  /** `undo`: ends the mistake of the node. `copy-folder`: keeps its files for a later `old-folder`. */
+  | { readonly op: 'undo' | 'copy-folder'; readonly node: string }
+  /** Begins one of the scenario's `procedures`. */
+  | { readonly op: 'procedure'; readonly name: string }
   /** Crashes the node and starts it as another version. */
   | { readonly op: 'upgrade'; readonly node: string; readonly version: string }
   /**

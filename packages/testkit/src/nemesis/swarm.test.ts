@@ -29,6 +29,8 @@ const ENDS: Partial<Record<NemesisOperation['op'], NemesisOperation['op']>> = {
   cut: 'heal',
   clog: 'unclog',
   hold: 'release',
+  stop: 'start',
+  mistake: 'undo',
 }
 
 test('drawNemesis returns one list for a seed, ordered by time, and another for another seed', (t) => {
@@ -74,7 +76,7 @@ test('each run has at least one kind of faults, and every kind occurs in some ru
     const runs = seen.get(op) ?? 0
     t.true(runs > 20 && runs < 180, `${op} in ${runs} of 200 runs`)
   }
-  t.false(seen.has('wipe'))
+  for (const op of ['wipe', 'stop', 'mistake', 'procedure']) t.false(seen.has(op), op)
   t.false(seen.has('upgrade'), 'there is no other version')
 })
 
@@ -93,9 +95,17 @@ test('only the allowed kinds of faults are drawn', (t) => {
     'disk-lies': ['disk'],
     upgrade: ['upgrade'],
     fuzz: ['fuzz'],
+    'stalled-disk': ['disk'],
+    stop: ['stop', 'start'],
+    'lost-files': ['mistake', 'undo'],
+    'old-folder': ['copy-folder', 'mistake', 'undo'],
+    'foreign-folder': ['mistake', 'undo'],
+    'wrong-options': ['mistake', 'undo'],
+    'wrong-clock': ['mistake', 'undo'],
+    procedure: ['procedure'],
   }
   for (const kind of FAULT_KINDS) {
-    const list = draw(7, { kinds: [kind], versions: ['2', '3'], meanGapMs: 500 })
+    const list = draw(7, { kinds: [kind], versions: ['2', '3'], meanGapMs: 500 }, { ...five, procedures: ['backup'] })
 
     t.true(list.length > 0, kind)
     t.true(

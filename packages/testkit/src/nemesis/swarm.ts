@@ -1,6 +1,6 @@
 import type { Random } from '@troupe/core'
-import { defaultsOf, diskFault } from './disk-faults.ts'
-import { FAULT_KINDS, type FaultKind, type FaultOptions } from './fault-options.ts'
+import { type DiskFaultKind, defaultsOf, diskFault } from './disk-faults.ts'
+import { FAULT_KINDS, type FaultKind, type FaultOptions, MISTAKES, type Mistake } from './fault-options.ts'
 import type { NemesisAction, NemesisOperation } from './nemesis.ts'
 import { drawPartition } from './partitions.ts'
 import { shuffled } from './shuffle.ts'
@@ -14,9 +14,11 @@ export interface Targets {
   readonly durationMs: number
   /** Whether the scenario can name a leader, which may then be isolated. */
   readonly hasLeader: boolean
+  /** Names of the scenario's procedures. */
+  readonly procedures?: readonly string[]
 }
 
-const ON_REQUEST: ReadonlySet<FaultKind> = new Set(['wipe', 'disk-lies', 'fuzz'])
+const ON_REQUEST: ReadonlySet<FaultKind> = new Set(['wipe', 'disk-lies', 'fuzz', 'stalled-disk', 'stop', ...MISTAKES])
 const MAX_WEIGHT = 100
 /** Default mean gaps between faults, in ms. Some runs have many faults, others have time to recover. */
 const MEAN_GAPS_MS = [100, 200, 500, 1_000, 2_000, 5_000] as const
@@ -24,9 +26,13 @@ const MEAN_GAPS_MS = [100, 200, 500, 1_000, 2_000, 5_000] as const
  * Minimum and maximum duration of a fault, in ms. One fault in eight lasts five times as long, to exceed long timeouts.
  */
 const DURATION_MS = [50, 5_000] as const
+/** A mistake lasts this much longer, so that its node has time to start and to join, in ms. */
+const MISTAKE_MS = 2_000
 const MAX_DRIFT_PPM = 1_000
 const MAX_STEP_MS = 60_000
 const MAX_FRAMES = 100
+/** Stands for the operator among the names of nodes. */
+const OPERATOR = ' '
 
 /**
  * Draws the nemesis operations of a run: a random subset of the kinds of faults, each with a weight, and then faults of
@@ -80,8 +86,9 @@ class Swarm {
   }
 
   #hasRoomFor(kind: FaultKind): boolean {
-    if (kind === 'crash' || kind === 'wipe' || kind === 'upgrade') return this.#maxDown > 0
-    const { nodes, clients } = this.#targets
+    if (kind === 'crash' || kind === 'wipe' || kind === 'upgrade' || kind === 'stop') return this.#maxDown > 0
+    const { nodes, clients, procedures = [] } = this.#targets
+    if (kind === 'procedure') return procedures.length > 0
     return nodes.length + clients.length > 1 || !(kind === 'partition' || kind === 'clog' || kind === 'reset')
   }
 
@@ -103,6 +110,7 @@ class Swarm {
           { op: 'slow', node, turnMs: 0 },
         ])
       case 'slow-disk':
+      case 'stalled-disk':
       case 'disk-errors':
       case 'disk-lies':
         return void this.#disk(kind, atMs, random)
@@ -118,7 +126,44 @@ class Swarm {
         const [from, to] = this.#pair(random)
         return void this.#add(atMs, { op: 'reset', from, to })
       }
+      case 'stop':
+        return void this.#stop(atMs, random)
+      case 'procedure': {
+        const { procedures = [] } = this.#targets
+        return void this.#add(atMs, { op: 'procedure', name: procedures[random.below(procedures.length)]! })
+      }
+      default:
+        return void this.#mistake(kind, atMs, random)
     }
+  }
+
+  #stop(atMs: number, random: Random): void {
+    const free = shuffled(random, this.#targets.nodes).filter((node) => this.#isFree(node, atMs))
+    for (const node of free.slice(0, 1 + random.below(this.#maxDown))) {
+      if (!this.#mayGoDown(atMs)) return
+      const endMs = atMs + drawDurationMs(random)
+      this.#until.set(node, endMs)
+      this.#downUntil.push(endMs)
+      this.#add(atMs, { op: 'stop', node })
+      this.#add(endMs, { op: 'start', node })
+    }
+  }
+
+  /** A node with a mistake counts as down, unless only its clock is wrong. */
+  #mistake(kind: Mistake, atMs: number, random: Random): void {
+    const node = this.#node(random)
+    if (!this.#isFree(node, atMs) || !this.#isFree(OPERATOR, atMs)) return
+    if (kind !== 'wrong-clock' && !this.#mayGoDown(atMs)) return
+    const endMs = atMs + MISTAKE_MS + drawDurationMs(random)
+    this.#until.set(OPERATOR, endMs)
+    if (kind !== 'wrong-clock') {
+      this.#until.set(node, endMs)
+      this.#downUntil.push(endMs)
+    }
+    const { afterMs = 0 } = this.#options
+    if (kind === 'old-folder') this.#add(afterMs + random.below(atMs - afterMs + 1), { op: 'copy-folder', node })
+    this.#add(atMs, { op: 'mistake', node, kind, seed: random.below(2 ** 32) })
+    this.#add(endMs, { op: 'undo', node })
   }
 
   #down(op: 'crash' | 'wipe', atMs: number, random: Random): void {
@@ -145,7 +190,7 @@ class Swarm {
     return this.#downUntil.length < this.#maxDown
   }
 
-  #disk(kind: 'slow-disk' | 'disk-errors' | 'disk-lies', atMs: number, random: Random): void {
+  #disk(kind: DiskFaultKind, atMs: number, random: Random): void {
     const node = this.#node(random)
     const name = `${kind} ${node}`
     if (!this.#isFree(name, atMs)) return

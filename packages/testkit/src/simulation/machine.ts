@@ -1,5 +1,6 @@
 import { type Clock, DiskFailedError, DiskFullError, type LogSink, type Random, type Signals } from '@troupe/core'
 import type { SimulatedNetwork } from '@troupe/transport-memory/simulated'
+import type { Mistake } from '../nemesis/fault-options.ts'
 import type { SimulatedDisk } from './disk/simulated-disk.ts'
 import type { EventLoop } from './event-loop.ts'
 import { Process, type Task } from './process.ts'
@@ -45,11 +46,16 @@ export class Machine {
   process: Process | null = null
   /** The node as its program sees it; null until the program has started. */
   node: SimulatedNode | null = null
+  /** For the next processes. */
+  mistake: Mistake | null = null
   readonly #context: MachineContext
   readonly #number: number
   readonly #program: Program
   #version = '1'
   #incarnation = 0
+  #clockErrorMs = 0
+  /** Resolves when the process has ended; null unless it is stopping. */
+  #stopping: { readonly ended: Promise<void>; readonly end: () => void } | null = null
   #starting: Promise<SimulatedNode> | null = null
   /** The scheduled restart of a process that has exited. */
   #restart: Task | null = null
@@ -73,6 +79,12 @@ export class Machine {
 
   /** @returns the node, when its program has started; pending for ever if the process ends before */
   boot(version?: string): Promise<SimulatedNode> {
+    if (this.#stopping !== null) {
+      const later = this.#stopping.ended.then(() => this.boot(version))
+      // That start reports its own failure.
+      later.catch(() => {})
+      return later
+    }
     if (this.process !== null && this.#starting !== null) return this.#starting
     this.#cancelRestart()
     this.#version = version ?? this.#version
@@ -80,7 +92,7 @@ export class Machine {
     const ownRandom = random.stream(`node:${this.name}:${++this.#incarnation}`)
     const offsetUs = explores ? ownRandom.stream('clock').below(MAX_CLOCK_OFFSET_US) : 0
     const ties = explores ? ownRandom.stream('ties') : null
-    const process = new Process(this.name, this.#number, new VirtualClock(loop, offsetUs), ties)
+    const process = new Process(this.name, this.#number, new VirtualClock(loop, offsetUs, this.#clockErrorMs), ties)
     this.process = process
     const node = this.#newNode(process, ownRandom)
     this.#note('started', this.#version)
@@ -101,6 +113,28 @@ export class Machine {
     this.#context.network.crash(this.name)
     this.disk.crash()
     this.#note('crashed')
+    this.#stopping?.end()
+    this.#stopping = null
+  }
+
+  /** @returns resolves when the process has ended */
+  stop(): Promise<void> {
+    const { process, node } = this
+    if (this.#stopping !== null) return this.#stopping.ended
+    // A process that is still starting has no handler of the signal.
+    if (process === null || node?.work == null) return Promise.resolve(this.crash())
+    const { loop } = this.#context
+    let end = (): void => {}
+    const ended = new Promise<void>((resolve) => (end = resolve))
+    this.#stopping = { ended, end }
+    this.#note('log', 'stops gracefully')
+    loop.at(process, loop.nowUs, () => void node.system.stop().then(() => this.process === process && this.crash()))
+    return ended
+  }
+
+  setClockError(errorMs: number): void {
+    this.process?.clock.step(errorMs - this.#clockErrorMs)
+    this.#clockErrorMs = errorMs
   }
 
   wipe(): void {
@@ -125,9 +159,10 @@ export class Machine {
   exit(process: Process, why: string): void {
     if (this.process !== process) return
     this.#note('log', `exit: ${why}`)
+    const isWanted = this.#stopping !== null
     this.crash()
     const { restartMs, later } = this.#context
-    if (restartMs !== undefined) this.#restart = later(restartMs, () => void this.boot())
+    if (restartMs !== undefined && !isWanted) this.#restart = later(restartMs, () => void this.boot())
   }
 
   #run(
@@ -178,6 +213,7 @@ export class Machine {
       random: random.stream('program'),
       version: this.#version,
       incarnation: this.#incarnation,
+      mistake: this.mistake,
       record: (f, value) => this.#context.recorded(this.name, f, value),
       outside: (make) => this.#context.outside(make),
       exit: (why) => this.exit(process, why),

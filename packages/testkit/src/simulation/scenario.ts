@@ -44,8 +44,13 @@ export interface Scenario {
   client?(client: SimulatedClient): Promise<void>
   /** Mean pause of a client between two calls, in virtual ms. Default 100. */
   readonly thinkMs?: number
-  /** The faults that a seed may choose. Default: all but wipes, disks that lie, and malformed frames. `false`: none. */
+  /** The faults that a seed may choose. Default: those of networks, processes and honest disks. `false`: none. */
   readonly faults?: FaultOptions | false
+  /**
+   * Work of an operator, by name, such as a backup or a change of the cluster's size. The fault `procedure` runs one at a time, amid
+   * the other faults. It must not reject, and must end within `convergeMs` after all faults are healed.
+   */
+  readonly procedures?: Readonly<Record<string, (cluster: SimulatedCluster) => Promise<void>>>
   /** Model of the links. Default: drawn from the seed. */
   readonly network?: LinkModel
   /**
@@ -111,6 +116,10 @@ export function scenario(options: Scenario): Scenario {
     client: is.function,
     thinkMs: is.integer(0),
     faults: (value) => (value === false ? null : is.object(value)),
+    procedures: (value) =>
+      is.object(value) === null && Object.values(value as object).every((each) => typeof each === 'function')
+        ? null
+        : 'an object of functions',
     network: is.object,
     heals: is.oneOf('all', 'majority'),
     leader: is.function,

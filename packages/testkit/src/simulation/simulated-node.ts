@@ -1,6 +1,7 @@
 import type { ActorSystem, Clock, CreateSystemOptions, Disk, LogSink, Random, Runtime, Transport } from '@troupe/core'
 import { type ClientOptions, type ClientSystem, createSystem as createClient } from '@troupe/core/client'
 import { createSystemSpeaking, DIALECT, type Dialect, type WorkAtHand, workAtHand } from '@troupe/core/testing'
+import type { Mistake } from '../nemesis/fault-options.ts'
 import { NoNodeError } from './simulation-error.ts'
 
 /** The parts of a {@link SimulatedNode}. */
@@ -14,6 +15,7 @@ export interface NodeParts {
   readonly random: Random
   readonly version: string
   readonly incarnation: number
+  readonly mistake: Mistake | null
   readonly log: LogSink
   readonly exit: (why: string) => void
   readonly record: (f: string, value: unknown) => void
@@ -37,6 +39,8 @@ export class SimulatedNode {
   readonly version: string
   /** Number of starts of the node, including this one. */
   readonly incarnation: number
+  /** The fault of the operator that this process was started with. With `wrong-options` the program has to choose some. */
+  readonly mistake: Mistake | null
   readonly #log: LogSink
   readonly #exit: (why: string) => void
   readonly #record: (f: string, value: unknown) => void
@@ -53,6 +57,7 @@ export class SimulatedNode {
     this.random = parts.random
     this.version = parts.version
     this.incarnation = parts.incarnation
+    this.mistake = parts.mistake
     this.#log = parts.log
     this.#exit = parts.exit
     this.#record = parts.record

@@ -3,6 +3,7 @@ import type { LinkModel } from '@troupe/transport-memory/simulated'
 import { applyNemesis, namedLeader } from '../nemesis/apply.ts'
 import { drawLinks } from '../nemesis/draw-links.ts'
 import type { NemesisOperation } from '../nemesis/nemesis.ts'
+import { Operator } from '../nemesis/operator.ts'
 import { shuffled } from '../nemesis/shuffle.ts'
 import { drawNemesis } from '../nemesis/swarm.ts'
 import { Clients } from './clients.ts'
@@ -10,6 +11,7 @@ import { coverageOf } from './coverage.ts'
 import { stackOf } from './crash-class.ts'
 import { DiskAtlas } from './disk/disk-atlas.ts'
 import { DEFAULT_DISK_MODEL } from './disk/disk-model.ts'
+import type { Files } from './disk/simulated-disk.ts'
 import { Judge } from './judge.ts'
 import { MessageFaults, withoutFaults } from './message-faults.ts'
 import type { Run, SimulateOptions } from './run.ts'
@@ -28,6 +30,11 @@ const CONVERGED_INTERVAL_MS = 100
 const RESTART_MS = 1_000
 /** All machines start within this time, in ms. */
 const MAX_START_MS = 50
+/** The cluster of a foreign folder has worked for this time, in ms. */
+const FOREIGN_MS = 5_000
+
+/** The folders of another cluster of each scenario, by the number of nodes. They are the same for all seeds. */
+const foreignFolders = new WeakMap<Scenario, Map<number, ReadonlyMap<string, Files>>>()
 
 /** One run of a scenario, from its seed to its end. */
 export class Simulation {
@@ -36,7 +43,7 @@ export class Simulation {
   readonly #messageFaults: MessageFaults
   readonly #random: Random
   readonly #network: LinkModel
-  readonly #atlas: DiskAtlas
+  readonly #operator: Operator
   readonly #world: World
   readonly #cluster: SimulatedCluster
   readonly #nodes: readonly string[]
@@ -58,7 +65,7 @@ export class Simulation {
     this.#random = new SeededRandom(seedOf(seed))
     this.#nodes = nodeNames(this.#random, scenario, options.nodes)
     this.#network = this.#messageFaults.without(scenario.network ?? drawnLinks(this.#random, scenario))
-    this.#atlas = new DiskAtlas({ nodes: this.#nodes })
+    const atlas = new DiskAtlas({ nodes: this.#nodes })
     this.#world = new World({
       seed,
       mode,
@@ -70,7 +77,7 @@ export class Simulation {
         observe(event)
         if (event.kind === 'linked' && !this.#isLinked) this.#isLinked = this.#areNodes(event.from, event.to)
       },
-      atlas: this.#atlas,
+      atlas,
       restartMs: RESTART_MS,
       ...(turnLimitMs === undefined ? {} : { turnLimitMs }),
       ...(runLimitMs === undefined ? {} : { runLimitMs }),
@@ -83,6 +90,7 @@ export class Simulation {
     const final = this.#clients.recorder('final')
     this.#cluster = new SimulatedCluster(this.#world, final, this.#clients)
     this.#judge = new Judge(scenario, this.#cluster, violate)
+    this.#operator = new Operator(this.#world, this.#nodes, atlas, (name) => this.#procedure(name))
   }
 
   async run(): Promise<Run> {
@@ -101,24 +109,50 @@ export class Simulation {
   /** Runs the phase with faults. Clients work, and only safety is checked. */
   async #runWithFaults(): Promise<void> {
     const world = this.#world
+    const nemesis = this.#drawnNemesis()
+    if (nemesis.some((each) => each.op === 'mistake' && each.kind === 'foreign-folder'))
+      this.#operator.foreign = await this.#foreignFolders()
     const starts = this.#random.stream('starts')
     for (const name of [...this.#nodes, ...this.#clients.names]) {
       world.at(starts.below(MAX_START_MS), () => void world.boot(name))
     }
-    for (const operation of this.#drawnNemesis()) world.at(operation.atMs, () => this.#apply(operation))
+    for (const operation of nemesis) world.at(operation.atMs, () => this.#apply(operation))
     this.#judge.watchInvariant()
     await world.run(this.#durationMs)
   }
 
+  /** Runs the scenario with another seed and without faults. */
+  async #foreignFolders(): Promise<ReadonlyMap<string, Files>> {
+    const scenario = this.#scenario
+    const nodes = this.#nodes.length
+    const bySize = foreignFolders.get(scenario) ?? new Map<number, ReadonlyMap<string, Files>>()
+    foreignFolders.set(scenario, bySize)
+    if (!bySize.has(nodes)) {
+      const other = new Simulation({ scenario, nodes, seed: 'another cluster', durationMs: FOREIGN_MS, nemesis: [] })
+      await other.#runWithFaults()
+      bySize.set(nodes, new Map(this.#nodes.map((name) => [name, other.#world.files(name)])))
+    }
+    return bySize.get(nodes)!
+  }
+
+  #procedure(name: string): Promise<void> | undefined {
+    const { procedures = {} } = this.#scenario
+    if (!Object.hasOwn(procedures, name)) return undefined
+    return (async () => procedures[name]!(this.#cluster))().catch((error) =>
+      this.#violate({ kind: 'crash', name: `procedure ${name}`, message: stackOf(error) }),
+    )
+  }
+
   #drawnNemesis(): readonly NemesisOperation[] {
     if (this.#options.nemesis !== undefined) return this.#options.nemesis
-    const { faults = {}, leader } = this.#scenario
+    const { faults = {}, leader, procedures = {} } = this.#scenario
     if (faults === false) return []
     const targets = {
       nodes: this.#nodes,
       clients: this.#clients.names,
       durationMs: this.#durationMs,
       hasLeader: leader !== undefined,
+      procedures: Object.keys(procedures),
     }
     return drawNemesis(this.#random.stream('nemesis'), targets, faults)
   }
@@ -127,12 +161,11 @@ export class Simulation {
     const leader = (): string | null => this.#scenario.leader?.(this.#cluster) ?? null
     const operation = namedLeader(drawn, this.#nodes, leader)
     if (operation === null || drawn.atMs > this.#durationMs) return
-    // Losing one more disk could destroy acknowledged data whatever the cluster does.
-    if (operation.op === 'wipe' && this.#nodes.includes(operation.node) && !this.#atlas.mayLose(operation.node)) return
+    if (!this.#operator.permits(operation)) return
     this.#nemesis.push(operation)
     const { atMs: _, ...action } = operation
     this.#world.trace.add({ atMs: this.#world.nowMs, node: '', kind: 'nemesis', text: JSON.stringify(action) })
-    applyNemesis(this.#world, operation)
+    applyNemesis(this.#world, operation, this.#operator)
     this.#judge.checkInvariant()
   }
 
@@ -143,11 +176,14 @@ export class Simulation {
     this.#world.at(this.#world.nowMs, () => this.#heal(healed))
     // `converged` is only called when all nodes are up. With no nodes, a condition on each node would hold too early.
     const missing = (): string => {
+      if (this.#operator.procedure !== null) return `the procedure ${this.#operator.procedure} has not ended`
       const down = healed.filter((name) => !this.#world.nodes.has(name))
       return down.length === 0 ? 'converged did not return true' : `start has not ended on ${down.join(' and ')}`
     }
     const hasConverged = async (): Promise<boolean> =>
-      this.#world.nodes.size === healed.length && (converged === undefined || (await converged(this.#cluster)))
+      this.#operator.procedure === null &&
+      this.#world.nodes.size === healed.length &&
+      (converged === undefined || (await converged(this.#cluster)))
     await this.#within(convergeMs, 'not-converged', missing, async () => {
       while (!(await hasConverged())) await this.#world.sleep(CONVERGED_INTERVAL_MS)
     })
@@ -163,6 +199,7 @@ export class Simulation {
   #heal(healed: readonly string[]): void {
     const world = this.#world
     world.trace.add({ atMs: world.nowMs, node: '', kind: 'nemesis', text: 'heal all' })
+    this.#operator.undo()
     world.network.heal()
     world.network.setModel(withoutFaults(this.#network))
     for (const name of this.#nodes) if (!healed.includes(name)) world.crash(name)

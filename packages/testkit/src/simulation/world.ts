@@ -1,8 +1,9 @@
 import { type Clock, type Random, SeededRandom } from '@troupe/core'
 import { type SimulatedNetwork, simulatedNetwork } from '@troupe/transport-memory/simulated'
 import type { HistoryEvent } from '../checkers/history.ts'
+import type { Mistake } from '../nemesis/fault-options.ts'
 import type { DiskModel } from './disk/disk-model.ts'
-import { SimulatedDisk } from './disk/simulated-disk.ts'
+import { type Files, SimulatedDisk } from './disk/simulated-disk.ts'
 import { EventLoop } from './event-loop.ts'
 import { Findings } from './findings.ts'
 import { Host } from './host.ts'
@@ -145,6 +146,32 @@ export class World {
   /** Crashes a machine without warning. Has no effect if it is down. */
   crash(name: string): void {
     this.#machine(name).crash()
+  }
+
+  /** Stops the system of a machine gracefully. Resolves when its process has ended; a `boot` meanwhile waits for that. */
+  stop(name: string): Promise<void> {
+    return this.#machine(name).stop()
+  }
+
+  /** Returns a copy of the files of a machine, up or down. */
+  files(name: string): Files {
+    return this.#machine(name).disk.files()
+  }
+
+  /** Crashes a machine, and replaces all its files. @throws {InvalidOptionError} for a wrong name of a file */
+  setFiles(name: string, files: Files): void {
+    this.crash(name)
+    this.#machine(name).disk.setFiles(files)
+  }
+
+  /** Sets `node.mistake` for the next starts of a machine. @internal */
+  setMistake(name: string, mistake: Mistake | null): void {
+    this.#machine(name).mistake = mistake
+  }
+
+  /** Makes the wall clock of a machine wrong by `errorMs`, also after restarts. 0 corrects it. @internal */
+  setClockError(name: string, errorMs: number): void {
+    this.#machine(name).setClockError(errorMs)
   }
 
   /** Crashes a machine, and replaces its disk by an empty one. */

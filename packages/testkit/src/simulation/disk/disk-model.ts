@@ -16,6 +16,8 @@ export interface DiskModel {
   readonly meanSyncMs: number
   /** Delays one sync in `oneIn` by up to `maxMs`. Default: none. */
   readonly delayedSync: { readonly oneIn: number; readonly maxMs: number } | null
+  /** Whether no call ends. Waiting calls end when it is false again. Default false. */
+  readonly isStalled: boolean
   /**
    * Syncs per million that fail. After a failed sync of a file, each changed page is durable or not, and later syncs
    * skip these pages. Default 0.
@@ -64,6 +66,7 @@ export const DEFAULT_DISK_MODEL: DiskModel = {
   minSyncMs: 0.5,
   meanSyncMs: 2,
   delayedSync: null,
+  isStalled: false,
   failedSyncPerMillion: 0,
   lyingSyncPerMillion: 0,
   lyingNameSyncPerMillion: 0,
@@ -119,6 +122,7 @@ const CHECKS = {
   minSyncMs: ms,
   meanSyncMs: ms,
   delayedSync: (value: unknown) => (value === null ? null : is.object(value)),
+  isStalled: is.boolean,
   failedSyncPerMillion: perMillion,
   lyingSyncPerMillion: perMillion,
   lyingNameSyncPerMillion: perMillion,

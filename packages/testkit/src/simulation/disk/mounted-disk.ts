@@ -27,6 +27,8 @@ export class MountedDisk implements Disk {
    * locks end with the process.
    */
   readonly #locks = new Map<string, (() => Promise<void>) | undefined>()
+  /** The ends of the calls that wait for a stalled disk. */
+  readonly #stalled: (() => void)[] = []
   #live = true
 
   constructor(state: DiskState, scheduler: Scheduler) {
@@ -37,6 +39,11 @@ export class MountedDisk implements Disk {
   /** Ends this incarnation. Its calls have no effect any more. */
   end(): void {
     this.#live = false
+  }
+
+  /** Ends the calls that have waited, unless the disk is still stalled. */
+  resume(): void {
+    for (const end of this.#stalled.splice(0)) this.#scheduler.after(0, end)
   }
 
   open(name: string, options?: OpenOptions): Promise<DiskFile> {
@@ -132,6 +139,7 @@ export class MountedDisk implements Disk {
       const settle = (call: Call<T>, done: () => void): void => {
         const end = (): void => {
           if (!this.#live) return
+          if (this.#state.faults.model.isStalled) return void this.#stalled.push(end)
           done()
           try {
             resolve(call.end())

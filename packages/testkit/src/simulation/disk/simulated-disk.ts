@@ -1,4 +1,4 @@
-import { type Disk, is, type Random, requireOptions, type Scheduler } from '@troupe/core'
+import { checkFileName, type Disk, is, type Random, requireOptions, type Scheduler } from '@troupe/core'
 import type { DiskAtlas } from './disk-atlas.ts'
 import type { DiskEvent } from './disk-event.ts'
 import { DiskFaults } from './disk-faults.ts'
@@ -6,6 +6,9 @@ import { changedModel, DEFAULT_DISK_MODEL, type DiskModel } from './disk-model.t
 import { MountedDisk } from './mounted-disk.ts'
 import type { DiskState } from './mounted-file.ts'
 import { StoredNames } from './stored-names.ts'
+
+/** The contents of the files of a disk, by name. */
+export type Files = ReadonlyMap<string, Uint8Array>
 
 /** Options of {@link SimulatedDisk}. */
 export interface SimulatedDiskOptions {
@@ -67,6 +70,27 @@ export class SimulatedDisk {
    */
   setModel(changes: Partial<DiskModel>): void {
     this.#state.faults.model = changedModel('SimulatedDisk.setModel', this.model, changes)
+    this.#mounted?.resume()
+  }
+
+  /** Returns a copy of all files, including the data that is not synced. */
+  files(): Files {
+    const { names } = this.#state
+    return new Map(names.list().map((name) => [name, names.get(name)!.read(0, names.get(name)!.sizeBytes)]))
+  }
+
+  /** Unmounts the disk, and replaces all its files durably. The atlas is not told. @throws {InvalidOptionError} for a wrong name */
+  setFiles(files: Files): void {
+    for (const name of files.keys()) checkFileName('setFiles', name)
+    this.#unmount()
+    const { names, faults } = this.#state
+    for (const file of names.clear()) faults.gone(file)
+    for (const [name, bytes] of files) {
+      const file = names.create(name)
+      file.append(bytes)
+      file.sync()
+    }
+    names.sync()
   }
 
   /** Size of all files together, in bytes. */
