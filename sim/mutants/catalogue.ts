@@ -15,6 +15,7 @@ import { hostileFrames } from '../scenarios/hostile-frames.ts'
 import { keyspaceMemory } from '../scenarios/keyspace-memory.ts'
 import { mailboxes } from '../scenarios/mailboxes.ts'
 import { membership } from '../scenarios/membership.ts'
+import { operatorMistakes } from '../scenarios/operator-mistakes.ts'
 import { overload } from '../scenarios/overload.ts'
 import { pairOrder } from '../scenarios/pair-order.ts'
 import { paxos } from '../scenarios/paxos.ts'
@@ -43,6 +44,7 @@ import {
   faultySupervision,
   faultyTimers,
   lossyLinks,
+  tidyingDisk,
   unsyncedDisk,
 } from './faulty-parts.ts'
 import { type AnyActor, type AnyProtocol, type Mutant, mutant } from './planting.ts'
@@ -300,6 +302,14 @@ export const catalogue: readonly Mutant[] = [
   mutant('old-fence', entityPrograms, ignoredFences),
   // Entities: a message of `ctx.tell` takes effect once.
   mutant('outbox-delivers-twice', entityPrograms, restampedMessages),
+  // Store: a folder with missing files does not become an empty one.
+  mutant('incomplete-folder-is-emptied', operatorMistakes, { disk: tidyingDisk }),
+  // Store: a wrong clock expires nothing early.
+  mutant(
+    'clocks-are-not-compared',
+    operatorMistakes,
+    faultyHandlers(({ $clocks }, ctx) => ($clocks === undefined ? {} : { $clocks: () => $clocks([ctx.self]) })),
+  ),
   // Paxos: an acceptor remembers its promises after a crash.
   {
     name: 'acceptors-forget',

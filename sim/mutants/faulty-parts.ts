@@ -146,3 +146,18 @@ export function faultyHandlers(
     }),
   }
 }
+
+/** A disk that deletes all its files at the start if it has fewer than two records of keyspaces, or no log. */
+export function tidyingDisk(disk: Disk): Disk {
+  const tidied = disk.list().then(async (names) => {
+    const count = (part: string): number => names.filter((name) => name.includes(part)).length
+    if (count('.node') < 2 || count('.groups.') === 0) for (const name of names) await disk.remove(name)
+  })
+  return {
+    open: (name, options) => tidied.then(() => disk.open(name, options)),
+    list: () => tidied.then(() => disk.list()),
+    rename: (from, to) => disk.rename(from, to),
+    remove: (name) => disk.remove(name),
+    sync: () => disk.sync(),
+  }
+}

@@ -1,0 +1,234 @@
+import { type ActorSystem, type Disk, TroupeError } from '@troupe/core'
+import {
+  byHash,
+  byRange,
+  type Entities,
+  entities,
+  type KeyChange,
+  type Keyspace,
+  type KeyspaceOptions,
+  keyspace,
+  primaryBackup,
+  type Store,
+  store,
+  synchronous,
+} from '@troupe/data'
+import type { SimulatedNode } from '@troupe/testkit'
+import { checkReadiness } from '../../packages/console/src/readiness.ts'
+import { HALF_DEFAULTS } from '../checks/members.ts'
+import { ACCOUNTS, type Account, account, type Statement } from './bank.ts'
+import type { Ledger, Write } from './ledger.ts'
+import { Site } from './site.ts'
+
+const ASK = { timeoutMs: 2_000 } as const
+/** Mean time between two requests to the whole cluster, in ms. */
+const THINK_MS = 200
+const PROBE_MS = 300
+const FAST_DISK_MS = 0.2
+/** So many writes of 1 MB make a shard save a snapshot, and fill several log files. */
+const BALLAST_WRITES = 36
+const TTLS_MS = [3_000, 20_000] as const
+const DELAYS_MS = [0, 0, 300, 3_000] as const
+
+/** Starts the application if the machine is one of its nodes. */
+export async function startNode(node: SimulatedNode): Promise<void> {
+  const site = Site.of(node)
+  const { deployed } = site
+  if (!deployed.includes(node.name)) return
+  const system = await node.createSystem({
+    seeds: deployed.filter((name) => name !== node.name).map((name) => node.address.replace(node.name, name)),
+    membership: { ...HALF_DEFAULTS, minMembers: (deployed.length >> 1) + 1, foundAfterMs: 100 },
+    exitWhenDown: true,
+  })
+  site.applications.set(node.name, new Application(node, system, site))
+}
+
+/** One process: a keyspace and accounts on one store, a watcher, and the requests of its users. */
+export class Application {
+  readonly store: Store
+  /** The keys that the watcher knows of. */
+  readonly watched: Set<string> = new Set()
+  readonly #node: SimulatedNode
+  readonly #system: ActorSystem
+  readonly #site: Site
+  readonly #ledger: Ledger
+  readonly #rows: Keyspace<number>
+  readonly #accounts: Entities<Account>
+  /** The mistake for which this node has to refuse its rows; null if it may serve. */
+  readonly #wrong: string | null
+  /** Until it has read its folder a node cannot know, and may pass on the data of the others. Only a slow disk allows that. */
+  #mayBeLoading = true
+  /** The files of its first folder that this node has deleted. A keyspace that it accepts may compact its log. */
+  readonly #removed: string[] = []
+
+  constructor(node: SimulatedNode, system: ActorSystem, site: Site) {
+    this.#node = node
+    this.#system = system
+    this.#site = site
+    this.#ledger = site.ledger
+    const { isByRange, shards, replaceAfterMs, hasSnapshots } = site.configuration
+    const option = node.mistake === 'wrong-options' ? this.#pick(['partition', 'replicate', 'copies']) : null
+    // Another number of replicas is also a step of a rolling update.
+    this.#wrong = node.mistake === 'foreign-folder' ? node.mistake : option === 'copies' ? null : option
+    const disk = this.#wrong !== null || node.mistake === 'lost-files' ? this.#guarded(node.disk) : node.disk
+    this.store = store(system, { disk, replaceAfterMs, copies: option === 'copies' ? this.#pick([1, 2, 5]) : 3 })
+    const options: KeyspaceOptions = {
+      shards,
+      partition: isByRange === (option === 'partition') ? byHash() : byRange(),
+      ...(option === 'replicate' && { replicate: this.#pick([primaryBackup, synchronous])() }),
+    }
+    this.#rows = keyspace<number>(system, 'rows', options)
+    this.#accounts = entities(system, account(site.ledger, node.name), { shards })
+    this.#rows.watch({ prefix: 'row/', initial: true, onLost: () => this.watched.clear() }, (change) =>
+      this.#onChange(change),
+    )
+    this.#repeat(
+      () => node.random.below(2 * THINK_MS * (node.others.length + 1)),
+      () => this.#request(),
+    )
+    if (hasSnapshots && node.name === 'n1' && node.incarnation === 1) this.#attempt(() => this.#forceSnapshot())
+    if (node.mistake !== null)
+      this.#repeat(
+        () => PROBE_MS,
+        () => this.#probe(),
+      )
+  }
+
+  /** The answer of `/readyz`. @returns the reasons why it is not ready */
+  async unreadiness(): Promise<string[]> {
+    const checks = await checkReadiness(this.#system, {}, false)
+    return checks.flatMap(({ name, isReady, reason }) => (isReady ? [] : `${name}: ${reason}`))
+  }
+
+  /** Gives the folders snapshots to lose. */
+  async #forceSnapshot(): Promise<void> {
+    for (let i = 0; i < BALLAST_WRITES; i++) await this.#rows.put('ballast', new Uint8Array(1_000_000) as never, ASK)
+  }
+
+  async put(ttlMs?: number): Promise<void> {
+    const write = this.#ledger.begin(null, ttlMs)
+    await this.#rows.put(write.id, this.#site.configuration.token, { ...ASK, ...(ttlMs !== undefined && { ttlMs }) })
+    this.#acknowledge(write)
+  }
+
+  async list(): Promise<void> {
+    const expected = this.#ledger.acknowledged(null)
+    const found: string[] = []
+    for await (const { key, value } of this.#rows.list({ prefix: 'row/', ...ASK }))
+      found.push(this.#checked(key, value))
+    this.#served(null)
+    this.#ledger.checkFound(this.#node.name, expected, found)
+  }
+
+  async transfer(): Promise<void> {
+    const from = this.#pick(ACCOUNTS)
+    const write = this.#ledger.begin(from)
+    const cents = 1 + this.#node.random.below(100)
+    const transfer = { id: write.id, to: this.#pick(ACCOUNTS), cents, delayMs: this.#pick(DELAYS_MS) }
+    await this.#statement(from, this.#accounts.get(from).ask('transfer', transfer, ASK))
+    this.#acknowledge(write)
+  }
+
+  statements(): Promise<Statement[]> {
+    return Promise.all(
+      ACCOUNTS.map((key) => this.#statement(key, this.#accounts.get(key).ask('statement', undefined, ASK))),
+    )
+  }
+
+  async #statement(key: string, asked: Promise<Statement>): Promise<Statement> {
+    const expected = this.#ledger.acknowledged(key)
+    const statement = await asked
+    this.#served(key)
+    this.#ledger.checkFound(this.#node.name, expected, statement.sent)
+    return statement
+  }
+
+  /** Reads the latest row, which a stale replica lacks, or any one. */
+  async #get(): Promise<void> {
+    const all = this.#ledger.acknowledged(null)
+    const write = this.#pick([all.at(-1), this.#pick(all)])
+    if (write === undefined) return
+    const row = await this.#rows.get(write.id, ASK)
+    this.#served(null)
+    this.#ledger.checkFound(this.#node.name, [write], row === undefined ? [] : [this.#checked(write.id, row.value)])
+  }
+
+  async #request(): Promise<void> {
+    if (!this.#site.isOpen) return
+    const puts = [() => this.put(), () => this.put(this.#pick(TTLS_MS))]
+    await this.#pick([...puts, () => this.#get(), () => this.list(), () => this.transfer(), () => this.transfer()])()
+  }
+
+  async #probe(): Promise<void> {
+    const reasons = await this.unreadiness()
+    const refusals = reasons.filter((reason) => reason.includes('takes no part'))
+    if (refusals.length >= (this.#wrong === 'foreign-folder' ? 2 : 1)) this.#mayBeLoading = false
+    const { name, mistake } = this.#node
+    for (const file of this.#removed)
+      if (refusals.some((reason) => file.startsWith(`${reason.split(':')[0]!.replace(' ', '-')}.`)))
+        this.#ledger.violate('a file that is not understood is deleted', name, `${file}, after ${mistake}`)
+    if (this.#wrong !== null && reasons.length === 0)
+      this.#ledger.violate('a wrong node is ready', name, `it has a wrong ${this.#wrong}`)
+  }
+
+  #onChange({ key, value }: KeyChange<number>): void {
+    const ledger = this.#ledger
+    const { name } = this.#node
+    if (this.#wrong !== null && !this.#mayBeLoading)
+      ledger.violate('a wrong node feeds a watcher', name, `${key}, with a wrong ${this.#wrong}`)
+    if (value !== undefined) return void this.watched.add(this.#checked(key, value))
+    this.watched.delete(key)
+    const { expiresMs = Number.POSITIVE_INFINITY } = ledger.writes.get(key) ?? {}
+    if (ledger.isEarly(expiresMs)) ledger.violate('something expires early', name, `a watcher sees ${key} deleted`)
+  }
+
+  #acknowledge(write: Write): void {
+    this.#served(write.account)
+    write.acknowledgedMs = this.#ledger.clock.now()
+  }
+
+  /** The options of the rows do not concern the accounts. */
+  #served(account: string | null): void {
+    if (this.#wrong === null || this.#mayBeLoading || (account !== null && this.#node.mistake === 'wrong-options'))
+      return
+    this.#ledger.violate('a wrong node serves', this.#node.name, `${account ?? 'rows'}, with a wrong ${this.#wrong}`)
+  }
+
+  #checked(key: string, value: number): string {
+    if (value !== this.#site.configuration.token || !this.#ledger.writes.has(key))
+      this.#ledger.violate('a value that nobody wrote', this.#node.name, `${key} is ${value}`)
+    return key
+  }
+
+  /** Notes the removal of a file that the folder had at the start. */
+  #guarded(disk: Disk): Disk {
+    const { clock } = this.#ledger
+    const startMs = clock.now()
+    const inherited = disk.list()
+    void inherited.then(() => (this.#mayBeLoading &&= clock.now() - startMs > FAST_DISK_MS))
+    const remove = async (file: string): Promise<void> => {
+      // The other files are unfinished writes.
+      if ((await inherited).includes(file) && /\.(node|\d+)$/.test(file)) this.#removed.push(file)
+      await disk.remove(file)
+    }
+    return new Proxy(disk, { get: (_, call: keyof Disk) => (call === 'remove' ? remove : disk[call]?.bind(disk)) })
+  }
+
+  #repeat(delayMs: () => number, work: () => Promise<void>): void {
+    this.#node.runtime.scheduler.after(delayMs(), () => {
+      this.#repeat(delayMs, work)
+      this.#attempt(work)
+    })
+  }
+
+  /** Faults make requests fail. Any error but those of Troupe is a crash. */
+  #attempt(work: () => Promise<void>): void {
+    void work().catch((error) => {
+      if (!(error instanceof TroupeError)) throw error
+    })
+  }
+
+  #pick<T>(items: readonly T[]): T {
+    return items[this.#node.random.below(Math.max(1, items.length))]!
+  }
+}

@@ -1,0 +1,77 @@
+import { type Protocol, protocol } from '@troupe/core'
+import { type Entity, entity } from '@troupe/data'
+import type { Ledger } from './ledger.ts'
+
+export interface Transfer {
+  readonly id: string
+  readonly to: string
+  readonly cents: number
+  /** An alarm pays it after this time. With 0 its turn does. */
+  readonly delayMs: number
+}
+
+export interface Statement {
+  cents: number
+  /** The ids of the transfers from this account, and to it. */
+  readonly sent: string[]
+  readonly received: string[]
+}
+
+export interface Account {
+  transfer: (transfer: Transfer) => Statement
+  deposit: (transfer: Transfer) => void
+  pay: () => void
+  statement: () => Statement
+}
+
+const Account: Protocol<Account> = protocol<Account>('account')
+export const ACCOUNTS = ['ada', 'bob', 'cy'] as const
+
+/** An account that may be overdrawn. All balances add up to 0 once no transfer is under way. */
+export function account(ledger: Ledger, node: string): Entity<Account> {
+  return entity(Account, (ctx) => {
+    const state = ctx.state({
+      cents: 0,
+      sent: [] as string[],
+      received: [] as string[],
+      waiting: [] as Transfer[],
+      dueMs: 0,
+    })
+    const send = (transfer: Transfer): void => ctx.tell(ctx.entity(Account, transfer.to), 'deposit', transfer)
+    return {
+      transfer: (transfer) => {
+        state.cents -= transfer.cents
+        state.sent.push(transfer.id)
+        if (transfer.delayMs === 0) send(transfer)
+        else if (state.waiting.push(transfer) === 1) {
+          state.dueMs = ledger.clock.now() + transfer.delayMs
+          ctx.alarm('pay', { afterMs: transfer.delayMs })
+        }
+        return state
+      },
+      pay: () => {
+        if (ledger.isEarly(state.dueMs))
+          ledger.violate('something expires early', node, `the alarm of ${ctx.key} is due at ${state.dueMs} ms`)
+        for (const transfer of state.waiting.splice(0)) send(transfer)
+      },
+      deposit: ({ id, cents }) => {
+        state.cents += cents
+        state.received.push(id)
+      },
+      statement: () => state,
+    }
+  })
+}
+
+/** @returns the difference between the statements of all accounts; null if each transfer has arrived once */
+export function imbalanceOf(statements: readonly Statement[]): string | null {
+  const ids = (side: 'sent' | 'received'): string =>
+    statements
+      .flatMap((statement) => statement[side])
+      .sort()
+      .join(' ')
+  const cents = statements.reduce((sum, statement) => sum + statement.cents, 0)
+  const isOnce = new Set(ids('sent').split(' ')).size === ids('sent').split(' ').length
+  if (cents === 0 && isOnce && ids('sent') === ids('received')) return null
+  return `the balances add up to ${cents}; sent ${ids('sent')}; received ${ids('received')}`
+}

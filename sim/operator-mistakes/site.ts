@@ -1,0 +1,54 @@
+import type { Clock } from '@troupe/core'
+import type { SimulatedCluster, SimulatedNode } from '@troupe/testkit'
+import type { Application } from './application.ts'
+import { Ledger } from './ledger.ts'
+
+/** The configuration that the operator has meant for all nodes. */
+export interface Configuration {
+  /** The value of all rows. It tells them from the rows of a foreign folder, which have the same keys. */
+  readonly token: number
+  readonly isByRange: boolean
+  readonly shards: number
+  readonly replaceAfterMs: number
+  readonly hasSnapshots: boolean
+}
+
+/** The machines of a run as their operator sees them. It lives outside of all nodes. */
+export class Site {
+  readonly ledger: Ledger
+  /** The machines that run the application. The others stay idle when they start. */
+  deployed: readonly string[] = []
+  configuration!: Configuration
+  /** The latest process of each machine, which may have ended. */
+  readonly applications: Map<string, Application> = new Map()
+  /** Whether users send requests. */
+  isOpen = true
+
+  constructor(clock: Clock) {
+    this.ledger = new Ledger(clock)
+  }
+
+  static of(node: SimulatedNode): Site {
+    const site = node.outside(newSite)
+    if (site.configuration !== undefined) return site
+    const { random } = node
+    site.deployed = Array.from({ length: node.others.length + 1 }, (_, i) => `n${i + 1}`)
+    site.configuration = {
+      token: random.below(2 ** 30),
+      isByRange: random.below(2) === 0,
+      shards: 1 + random.below(2),
+      replaceAfterMs: random.below(2) === 0 ? 3_000 : 15_000,
+      hasSnapshots: random.below(20) === 0,
+    }
+    return site
+  }
+
+  /** Also passes the violations of the ledger on. @returns null while all nodes are down */
+  static in({ nodes, world }: SimulatedCluster): Site | null {
+    const site = nodes.values().next().value?.outside(newSite) ?? null
+    world.violations.push(...(site?.ledger.violations.splice(0) ?? []))
+    return site
+  }
+}
+
+const newSite = (clock: Clock): Site => new Site(clock)

@@ -1,0 +1,40 @@
+import { scenario } from '@troupe/testkit'
+import { SITE } from '../faults/network.ts'
+import { startNode } from '../operator-mistakes/application.ts'
+import { Inspector } from '../operator-mistakes/inspection.ts'
+import { resize, restore } from '../operator-mistakes/procedures.ts'
+import { Site } from '../operator-mistakes/site.ts'
+
+/**
+ * A keyspace and entities on one store: wrong folders, options and clocks, stalled disks and simultaneous stops. Nothing
+ * acknowledged is lost or expires early, a wrong node does not serve, and the cluster recovers.
+ */
+export const operatorMistakes = scenario({
+  name: 'operator-mistakes',
+  nodes: { min: 1, max: 4 },
+  durationMs: 9_000,
+  convergeMs: 300_000,
+  network: SITE,
+  faults: {
+    kinds: [
+      ...(['crash', 'stop', 'slow-disk', 'stalled-disk', 'wrong-clock', 'procedure'] as const),
+      ...(['wipe', 'lost-files', 'old-folder', 'foreign-folder', 'wrong-options'] as const),
+    ],
+    maxDown: 3,
+    afterMs: 2_000,
+    meanGapMs: 800,
+  },
+  procedures: { resize, restore },
+  start: startNode,
+  // The ledger judges each answer when it arrives.
+  invariant(cluster) {
+    Site.in(cluster)
+    return null
+  },
+  async settle(cluster) {
+    const inspector = await Inspector.of(cluster)
+    inspector.site.isOpen = false
+    await inspector.untilHealthy()
+    await inspector.audit()
+  },
+})
