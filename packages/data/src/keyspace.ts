@@ -233,7 +233,11 @@ export function joinKeyspace<V>(
     }),
   })
   system.onStop('before-stop', `keyspace ${name}`, () =>
-    ref.ask('leave', undefined, { timeoutMs: LEAVE_MS }).catch(() => {}),
+    ref.ask('leave', undefined, { timeoutMs: LEAVE_MS }).catch(() => {
+      system.log.warn(
+        `this node stops before the others have taken over its replicas of "${name}"; see "troupe status"`,
+      )
+    }),
   )
   const front =
     partition.front === undefined
@@ -250,7 +254,7 @@ export function joinKeyspace<V>(
     host: ref,
     watch,
     isReady: () => isReady,
-    hasFront: partition.front !== undefined,
+    sharesUpdates: partition.front === undefined && replicate.validatesWrites !== true,
   })
 }
 
@@ -274,8 +278,8 @@ interface Parts<V> {
   readonly watch: (request: WatchRequest<V>) => Watch
   /** Whether the first shards exist. */
   readonly isReady: () => boolean
-  /** Whether an actor of the partition stores the rows in a form of its own. */
-  readonly hasFront: boolean
+  /** Whether queued updates may share a write. */
+  readonly sharesUpdates: boolean
 }
 
 /** Typed rows that all nodes of a cluster share. */
@@ -290,7 +294,7 @@ export class Keyspace<V> {
     this.name = name
     this.ref = ref
     this.#parts = parts
-    this.#updates = new Updates(parts.system, this, !parts.hasFront)
+    this.#updates = new Updates(parts.system, this, parts.sharesUpdates)
   }
 
   /** The first requests wait longer: the other nodes may still be starting. */

@@ -1,8 +1,9 @@
-import { protocol } from '@troupe/core'
+import { actor, protocol } from '@troupe/core'
 import { statusParts } from '@troupe/core/internal'
 import { World } from '@troupe/testkit'
 import test from 'ava'
 import { slowTest } from '../../../../scripts/slow-suite.ts'
+import { regionProtocol } from '../entities/messages.ts'
 import {
   asynchronous,
   byColumn,
@@ -209,6 +210,24 @@ test('money under way is neither lost nor doubled by a restore into other shards
     await next.during(Promise.all(KEYS.map((key) => next.nodes.a.accounts.get(key).ask('transfer', '0'))))
     t.is(await centsIn(next), 800)
   }
+})
+
+test('a restore doubles no message while the records of delivery are in side rows', async (t) => {
+  const old = await cluster(3, bank(3))
+  const { system } = old.nodes.a
+  // A region of bd99a459 registers only this protocol.
+  const region = system.spawn(actor(regionProtocol('account'), () => ({ $claimed() {}, $claims() {} })))
+  system.register(regionProtocol('account'), region)
+  await old.world.advance(2_000)
+  await old.during(system.stop(region))
+  await old.world.advance(5_000)
+  const stop = load(8, (loop, i) => old.nodes.b.accounts.get(`${loop}`).ask('transfer', `${(loop + i + 1) % 8}`))
+  await old.world.advance(70)
+  const chunks = await old.backup()
+  await old.during(stop())
+  const next = await cluster(1, bank(2), 2)
+  await next.restore(chunks)
+  t.is(await centsIn(next), 800)
 })
 
 test('a restore keeps events, alarms and request ids, and fences grow', async (t) => {

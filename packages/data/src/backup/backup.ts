@@ -2,9 +2,11 @@
  * A backup freezes the rows of each shard on its leader, and then reads the revisions of all shards again. If none has changed, all
  * views were current at the moment between the two steps. A short pause of the writes makes that likely.
  */
+
 import { type ActorSystem, AskError, checkOptions, is, type Ref } from '@troupe/core'
 import { BackupError, reasonOf } from '../errors.ts'
 import type { Span } from '../rows/operations.ts'
+import { sleep } from '../sleep.ts'
 import { BackupAgent, backupNode, type KnownKeyspace, nameAt, refuseOldNodes } from './agent.ts'
 import { type BackupHead, type SavedKeyspace, writeBackup } from './format.ts'
 import type { ShardView } from './views.ts'
@@ -109,7 +111,7 @@ async function attempt(system: ActorSystem): Promise<readonly [BackupHead, Cut] 
   const missing = missingIn(cut).map((name) => `"${name}"`)
   if (missing.length > 0) {
     release(cut)
-    return `a shard of ${missing.join(', ')} has no leader, is being restored, or did not stand still for a moment`
+    return `a shard of ${missing.join(', ')} has no leader, is being restored, or had writes under way in each attempt`
   }
   const saved = ({ name, id, partition }: KnownKeyspace): SavedKeyspace => {
     const revision = cut.views.reduce((max, view) => (view.keyspace === name ? Math.max(max, view.revision) : max), 0)
@@ -173,8 +175,4 @@ function coversAll(spans: readonly Span[]): boolean {
     next = to
   }
   return next === null
-}
-
-export function sleep(system: ActorSystem, ms: number): Promise<void> {
-  return new Promise((resolve) => void system.after(ms, resolve))
 }

@@ -8,19 +8,21 @@
  *
  * Another restore begins anew, or completes step 3 if that has begun.
  */
+
 import { type ActorSystem, checkOptions, InvalidOptionError, is, type Ref } from '@troupe/core'
 import { groupName, rangeAt, type ShardMap } from '../control/shard-map.ts'
 import { withStorageIds } from '../entities/storage/entity-row.ts'
-import { byEntity, keyOf, stateRow } from '../entities/storage/row-keys.ts'
+import { byEntity, keyOf, SIDE_ROWS, stateRow } from '../entities/storage/row-keys.ts'
 import { entityTypesOf } from '../entities/types.ts'
 import { BackupError, reasonOf } from '../errors.ts'
 import type { Replication, RowsClient } from '../replication/replication.ts'
 import type { ExportedRow, Holdings, RowResult, Span, TransferOperation } from '../rows/operations.ts'
 import type { Partition } from '../rows/partition.ts'
 import { isRestore, RESTORE_STEP } from '../rows/transfers.ts'
+import { sleep } from '../sleep.ts'
 import { type JoinedKeyspace, localData } from '../store/local-data.ts'
 import { BackupAgent, refuseOldNodes } from './agent.ts'
-import { type BackupOptions, sleep } from './backup.ts'
+import type { BackupOptions } from './backup.ts'
 import {
   type BackupChunks,
   BackupReader,
@@ -122,7 +124,7 @@ class Restoration {
         if (system.clock.now() >= untilMs)
           throw new BackupError(
             'unavailable',
-            `nothing was restored: "${joined.options.name}" is not initialized, or not at rest; start all nodes, and try again`,
+            `nothing was restored: "${joined.options.name}" is not initialized, or is rebalancing; start all nodes, and try again`,
           )
         await sleep(system, POLL_MS)
       }
@@ -216,8 +218,9 @@ class Restoration {
       if (destination?.saved === undefined) break
       const { map, partition, targets: byShard } = destination
       for (const [key, stored, revision, expiresAtMs] of rows) {
-        const isEntity = partition === byEntity && key === stateRow(keyOf(key))
-        const value = isEntity ? withStorageIds(stored, entityTypesOf(this.#system), this.#storageIdOf) : stored
+        const isSide = key.startsWith(SIDE_ROWS)
+        const hasMarks = partition === byEntity && (isSide || key === stateRow(keyOf(key)))
+        const value = hasMarks ? withStorageIds(stored, isSide, entityTypesOf(this.#system), this.#storageIdOf) : stored
         const size = 3 * key.length + value.length + 48
         if (bytes + size > STEP_BYTES) {
           await each(targets, (target) => target.flush())

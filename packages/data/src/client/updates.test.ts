@@ -1,7 +1,8 @@
 import { createSystem } from '@troupe/core'
 import { manualRuntime } from '@troupe/testkit'
 import test from 'ava'
-import { KeyspaceLimitError, keyspace } from '../index.ts'
+import { KeyspaceLimitError, keyspace, voting } from '../index.ts'
+import { StoreCluster } from '../testing/store-cluster.ts'
 
 /** A keyspace of one node on virtual time. `settled` lets time pass, and returns the values or errors. */
 async function alone() {
@@ -79,4 +80,26 @@ test('an abort during a shared write ends its own update as unknown, and no othe
   ])
   t.like(aborted, { outcome: 'unknown', reason: 'aborted' })
   t.is(other, 2)
+})
+
+test('voting validates the value of each queued update', async (t) => {
+  const replicate = voting({ validate: ({ value }) => value >= 0 })
+  const cluster = await StoreCluster.start('abc', { keyspaces: { rows: { replicate } } })
+  const rows = cluster.on('a')
+  await cluster.during(rows.put('k', 10))
+  const add = (amount) => rows.update('k', (count) => count + amount).catch(({ code }) => code)
+  t.deepEqual(await cluster.during(Promise.all([-50, 100, -500].map(add))), ['WRITE_REJECTED', 110, 'WRITE_REJECTED'])
+})
+
+test('an update that meets a conflict runs again before later ones', async (t) => {
+  const cluster = await StoreCluster.start('a')
+  const rows = cluster.on('a')
+  let second = null
+  const first = rows.update('k', (list = []) => {
+    if (second === null) void rows.put('k', ['other'])
+    second ??= rows.update('k', (later) => [...later, 2])
+    return [...list, 1]
+  })
+  await cluster.during(first)
+  t.deepEqual(await cluster.during(second), ['other', 1, 2])
 })

@@ -46,7 +46,7 @@ export class Updates<V> {
   /** The waiting updates of each key that has a round. */
   readonly #queues = new Map<string, Set<Update<V>>>()
 
-  /** @param canShare whether a read returns exactly the value that was put. Otherwise each round has one update */
+  /** @param canShare whether a read returns exactly the value that was put, and nobody validates each value. Otherwise each round has one update */
   constructor(system: ActorSystem, rows: Rows<V>, canShare: boolean) {
     this.#system = system
     this.#rows = rows
@@ -89,7 +89,12 @@ export class Updates<V> {
     for (let next: Update<V> | undefined = first; next !== undefined; [next] = queue) {
       queue.delete(next)
       next.stopWaiting()
-      for (const update of await this.#round(key, next, queue)) this.#add(key, update)
+      const again = await this.#round(key, next, queue)
+      if (again.length === 0) continue
+      const later = [...queue]
+      queue.clear()
+      for (const update of again) this.#add(key, update)
+      for (const update of later) queue.add(update)
     }
     this.#queues.delete(key)
   }

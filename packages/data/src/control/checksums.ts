@@ -1,6 +1,7 @@
 import type { ActorSystem, Logger } from '@troupe/core'
 import type { Replication } from '../replication/replication.ts'
 import type { Digest } from '../rows/digest.ts'
+import { sleep } from '../sleep.ts'
 import { changeMap } from './control-group.ts'
 import type { Situation } from './controller.ts'
 import { type Copy, groupName, type Shard, type ShardMap, withLeaving } from './shard-map.ts'
@@ -46,7 +47,7 @@ export class Checksums {
     this.#dueMs = Number.POSITIVE_INFINITY
     for (const { number } of shards) {
       try {
-        for (let start: string | null = ''; start !== null; await this.#sleep(PAGE_MS))
+        for (let start: string | null = ''; start !== null; await sleep(this.#system, PAGE_MS))
           start = await this.#compare(current(), number, start, read)
       } catch (error) {
         this.#log.debug(`the replicas of shard ${number} are compared in the next pass`, error)
@@ -83,19 +84,18 @@ export class Checksums {
       this.#unresolved.set(number, `the replicas ${on(digests.keys())} differ, and no majority agrees; ${wayOut}`)
       return null
     }
-    this.#log.error(
-      `the replica ${on(odd)} differs from the others, and is rebuilt; check the disk and the memory there`,
-    )
+    // It stays a problem if the rebuild cannot be started.
+    this.#unresolved.set(number, `the replica ${on(odd)} differs from the others`)
     // A new replica gets its rows from the leader.
     const intact = [...digests.keys()].find((replica) => !odd.includes(replica))!
     await replicate.lead?.(this.#system, groupName(name, map, number), intact.id)
     for (const { node } of odd)
       await changeMap(control, (latest) => withLeaving(latest, node, (group) => group.number === number))
+    this.#unresolved.delete(number)
+    this.#log.error(
+      `the replica ${on(odd)} differs from the others, and is rebuilt; check the disk and the memory there`,
+    )
     return null
-  }
-
-  #sleep(ms: number): Promise<void> {
-    return new Promise((resolve) => void this.#system.after(ms, resolve))
   }
 
   async #digests(
@@ -123,7 +123,7 @@ export class Checksums {
     }
     for (const waitMs of WAITS_MS) {
       if (digests.size === replicas.length) break
-      await this.#sleep(waitMs)
+      await sleep(this.#system, waitMs)
       await Promise.all(replicas.map(ask))
     }
     return digests

@@ -1,6 +1,7 @@
 import type { ActorSystem, Ref } from '@troupe/core'
 import type { Replication, RowsClient } from '../replication/replication.ts'
 import type { Span } from '../rows/operations.ts'
+import { sleep } from '../sleep.ts'
 import { type ControlClient, changeMap } from './control-group.ts'
 import { copyId, groupName, type Range, type ShardMap, type SpanTransfer } from './shard-map.ts'
 import { cancelTransfer, type ShardClient, transferSpan } from './span-transfer.ts'
@@ -33,7 +34,7 @@ export class SplitMerge {
     if (this.#options.replicate.hasFixedShards === true) return
     const [transfer] = map.transfers
     if (transfer !== undefined) return this.#complete(control, map, transfer)
-    // Copies on the move would be copied twice.
+    // The rows of a rebalancing replica would be copied twice.
     const isCalm = map.shards.every(({ copies }) => copies.every(({ isLeaving }) => isLeaving !== true))
     const known = loads.filter(({ shard }) => map.shards.some(({ number }) => number === shard))
     if (!isCalm) return
@@ -55,7 +56,7 @@ export class SplitMerge {
       return !(await cancelTransfer(transfer, source!, target!))
     })
     const isEmptied = isMoved && !spanMoved(map, transfer).ranges.some(({ shard }) => shard === transfer.source)
-    if (isEmptied) await new Promise<void>((resolve) => void this.#system.after(LAST_CHANGES_MS, resolve))
+    if (isEmptied) await sleep(this.#system, LAST_CHANGES_MS)
     await changeMap(control, (latest) => transferEnded(latest, transfer, isMoved))
   }
 

@@ -10,6 +10,7 @@ import {
   protocol,
   type Ref,
 } from '@troupe/core'
+import { sleep } from '../sleep.ts'
 
 /** Wall clocks that differ by less count as equal. */
 const TOLERANCE_MS = 1_000
@@ -116,7 +117,7 @@ export class ClusterClock implements Clock {
 
   /** Resolves when `isCompared` is true. */
   async compared(): Promise<void> {
-    while (!this.isCompared) await new Promise<void>((resolve) => void this.#system.after(STEP_MS / 5, resolve))
+    while (!this.isCompared) await sleep(this.#system, STEP_MS / 5)
   }
 
   #ownWall(): number {
@@ -141,9 +142,15 @@ export class ClusterClock implements Clock {
 
   #update(ctx: Context<Inner>, refs: readonly Ref<WallClock>[]): void {
     this.#refs = refs.filter(({ id }) => id !== ctx.self.id)
-    for (const id of this.#others.keys()) if (!refs.some((ref) => ref.id === id)) this.#others.delete(id)
+    // A wrong clock keeps the time of the last other node until another one has answered.
+    const hasOthers = this.#refs.some(({ id }) => this.#others.has(id))
+    if (hasOthers || (this.#early === 0 && this.#late === 0)) this.#dropEnded()
     this.#correct(this.#own)
     for (const ref of this.#refs) if (!this.#others.has(ref.id)) this.#ask(ctx, ref)
+  }
+
+  #dropEnded(): void {
+    for (const id of this.#others.keys()) if (this.#refs.every((ref) => ref.id !== id)) this.#others.delete(id)
   }
 
   #compare(ctx: Context<Inner>): void {
@@ -155,6 +162,7 @@ export class ClusterClock implements Clock {
         `the wall clock has jumped by ${seconds(stepMs)}; times to live and alarms follow it on a single node`,
       )
     const isWrong = this.#early !== 0 || this.#late !== 0
+    if (!isWrong) this.#dropEnded()
     // The others may have been set at the same moment, so a first difference is checked against all of them.
     const problem = isWrong && this.#wasWrong ? this.#described() : null
     if (problem !== null && this.#problem === null) ctx.log.warn(problem)
@@ -181,6 +189,7 @@ export class ClusterClock implements Clock {
       (wallMs) => {
         if (!Number.isFinite(wallMs) || !this.#refs.some(({ id }) => id === ref.id)) return
         this.#others.set(ref.id, [wallMs - this.now(), wallMs - sentMs])
+        this.#dropEnded()
         this.#correct(this.#clock.wall() - this.now())
         this.#isCompared = true
       },

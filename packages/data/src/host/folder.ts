@@ -7,7 +7,7 @@ const NO_LOGS: LogRange = { first: 0, last: 0 }
 
 /**
  * The files of one keyspace on a disk: the record of the node, and the log of its replicas. Each proves that the other must exist.
- * An empty marker proves it of both, because one careless `rm keyspace-NAME.*` deletes them together.
+ * An empty marker proves it of both, because a single `rm keyspace-NAME.*` deletes them together.
  *
  * Invariants: the record has a map before the first log file exists, and it names a log file before a write to that file is durable.
  */

@@ -3,8 +3,10 @@ import { actorAt, type KeyspaceView, statusParts } from '@troupe/core/internal'
 import type { RaftGroup } from '@troupe/strategies/consensus'
 import type { World } from '@troupe/testkit'
 import test from 'ava'
-import { EntityCluster } from '../testing/entity-cluster.ts'
+import { backupNode } from '../backup/agent.ts'
+import { EntityCluster, FRONT } from '../testing/entity-cluster.ts'
 import { ASK, simulated } from '../testing/simulated.ts'
+import { StoreCluster } from '../testing/store-cluster.ts'
 
 const HOUR = 3_600_000
 const ABC = ['a', 'b', 'c']
@@ -352,4 +354,48 @@ test('shards have no majority in the status while two of three nodes are paused'
   for (const name of ['b', 'c']) world.pause(name)
   await world.advance(15_000)
   t.like(await during(on('a').status()), { withoutMajority: 1, missing: 4 })
+})
+
+test('a wrong clock expires nothing while the only other node restarts', async (t) => {
+  const cluster = await StoreCluster.start('ab')
+  await cluster.during(cluster.on('a').put('lock', 1, { ttlMs: 3_600_000 }))
+  cluster.world.setClock('b', { stepMs: 7_200_000 })
+  await cluster.world.advance(10_000)
+  await cluster.stop('a')
+  await cluster.world.advance(2_000)
+  await cluster.start('a')
+  await cluster.world.advance(15_000)
+  t.is(await cluster.count('a'), 1)
+})
+
+test('a request that overload has refused does not run after a later one when the refusal is lost (E4)', async (t) => {
+  const cell = (ctx) => {
+    const state = ctx.state({ all: [] })
+    return { add: (text) => state.all.push(text), read: () => state.all }
+  }
+  const cluster = await EntityCluster.start({ cell }, { nodes: ['a', 'b'], copies: 1 })
+  const { world } = cluster
+  // A pause of the writes stands for a slow disk.
+  let resume = () => {}
+  const ended = new Promise((resolve) => {
+    resume = resolve
+  })
+  const pauses = [...'ab'].map((node) => cluster.systems.get(node).extension(backupNode).pause)
+  for (const pause of pauses) pause.ended = ended
+  for (let i = 0; i < 6; i++) void cluster.send(`large ${i}`, 'add', 'x'.repeat(900_000))
+  await world.advance(4_000)
+  for (const node of 'ab') world.network.hold(node, FRONT)
+  const first = cluster.send('x', 'add', 'first', { timeoutMs: 5_000 })
+  await world.advance(20)
+  for (const pause of pauses) pause.ended = null
+  resume()
+  await world.advance(200)
+  const second = cluster.send('x', 'add', 'second', { timeoutMs: 5_000 })
+  await world.advance(100)
+  for (const node of 'ab') {
+    world.network.reset(node, FRONT)
+    world.network.release(node, FRONT)
+  }
+  t.like(await cluster.during(Promise.all([first, second])), [{ outcome: 'not-sent', reason: 'mailbox-full' }, 1])
+  t.deepEqual(await cluster.ask('x', 'read'), ['second'])
 })

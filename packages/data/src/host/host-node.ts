@@ -64,7 +64,7 @@ export class HostNode {
   /** Null until the node is about to stop. */
   shutdown: Shutdown | null = null
   #isSaving = false
-  /** The time of the next attempt on a disk that failed, and of the next question to another host. */
+  /** The time of the next attempt on a disk that failed, and of the next poll of another host. */
   #retryAtMs = 0
 
   constructor(ctx: Context<Inner>, system: ActorSystem, options: HostOptions, listener: HostListener) {

@@ -106,7 +106,7 @@ test('a node with the folder of another cluster refuses, whether it joins later 
     if (isFirst) await cluster.stop('abcd')
     await cluster.start('d')
     if (isFirst) await cluster.start('abc')
-    await t.throwsAsync(cluster.count('d'), { instanceOf: KeyspaceFolderError, message: /created apart/ })
+    await t.throwsAsync(cluster.count('d'), { instanceOf: KeyspaceFolderError, message: /is not the same as that of/ })
     t.false((await cluster.health('d')).isReady)
     t.is(await cluster.count('a'), 30)
   }

@@ -113,7 +113,7 @@ export class Identity {
     const { name } = this.#options
     return new KeyspaceFolderError(
       'foreign',
-      `the keyspace "${name}" of this node was created apart from that of ${others}`,
+      `the keyspace "${name}" of this node is not the same as that of ${others}`,
     )
   }
 }

@@ -375,7 +375,10 @@ export class Replicas {
   /** Deletes expired rows of the shards that are led from here, and measures these. */
   look(): void {
     for (const running of this.#running.values()) {
-      if (running.leads && running.number !== 0) this.#ctx.task(() => this.#lookAt(running).catch(() => {}))
+      if (running.leads && running.number !== 0)
+        this.#ctx.task(() =>
+          this.#lookAt(running).catch((error) => this.#ctx.log.debug('a shard is measured again', error)),
+        )
       else running.meter = null
     }
   }

@@ -15,7 +15,7 @@ export class Shutdown {
   readonly #peers: Peers
   readonly #editor: MapEditor
   readonly #hasDisk: boolean
-  /** The nodes that have answered the latest round of questions; null before the end of the first one. */
+  /** The nodes that have answered the latest poll; null before the end of the first one. */
   #answered: ReadonlySet<string> | null = null
   #isAsking = false
 
@@ -28,7 +28,7 @@ export class Shutdown {
   }
 
   /**
-   * Call it again and again.
+   * Takes the next step of the stop. The host calls it on each tick.
    *
    * @param state the map is null if this node has no replicas. The first host is this node
    */

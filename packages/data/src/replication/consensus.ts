@@ -10,6 +10,7 @@ import {
   raftGuarantee,
 } from '@troupe/strategies/consensus'
 import type { Guarantee } from '@troupe/strategies/replication'
+import { sleep } from '../sleep.ts'
 import type { CopyOptions, GroupClient, Replication } from './replication.ts'
 
 /** Number of committed entries that a copy may lack when it becomes a voter. It gets them within one round trip. */
@@ -125,7 +126,7 @@ export async function isCurrentVoter(system: ActorSystem, group: string, id: str
     const { log, applied } = await member.ask('status', undefined, { timeoutMs: STATUS_MS })
     if (log.last.term !== term || log.last.index < leader.commit) return false
     if (applied >= leader.commit) return true
-    await new Promise<void>((resolve) => void system.after(STATUS_MS / CATCH_UP_TRIES, resolve))
+    await sleep(system, STATUS_MS / CATCH_UP_TRIES)
   }
   return false
 }

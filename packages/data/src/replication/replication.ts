@@ -45,6 +45,8 @@ export interface Replication {
   readonly hasFixedShards?: boolean
   /** Whether `copies` can never change, because its replicas decide by that number. Default false. */
   readonly hasFixedCopies?: boolean
+  /** Whether replicas validate each written value, so that updates must not share a write. Default false. */
+  readonly validatesWrites?: boolean
   /** The number of present copies with which a shard goes on. Default: a majority. */
   readonly neededCopies?: number
   /** An actor that holds one copy, and takes requests as well. */

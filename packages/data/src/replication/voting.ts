@@ -46,6 +46,7 @@ export function voting<V = unknown>(options: VotingReplicationOptions<V>): Repli
 class Voting implements Replication {
   readonly name = 'voting'
   readonly hasFixedCopies = true
+  readonly validatesWrites = true
   readonly guarantee: Guarantee
   readonly copies: number
   readonly #options: VotingOptions

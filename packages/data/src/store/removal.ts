@@ -2,6 +2,7 @@ import { type ActorSystem, type AskOptions, InvalidOptionError } from '@troupe/c
 import { type Group, groupsOf, nodesOf } from '../control/shard-map.ts'
 import type { KeyspaceStatus } from '../control/status.ts'
 import { KeyspaceUnavailableError, mapChanged, notBegun } from '../errors.ts'
+import { sleep } from '../sleep.ts'
 import type { JoinedKeyspace } from './local-data.ts'
 
 export interface RemoveOptions extends AskOptions {
@@ -38,7 +39,7 @@ export async function removeNode(
         const what = `${name} still has replicas after ${timeoutMs} ms, which continue to move`
         throw new KeyspaceUnavailableError('unknown', `${what}; "moves" of status() shows what they wait for`)
       }
-      await new Promise<void>((resolve) => void system.after(POLL_MS, resolve))
+      await sleep(system, POLL_MS)
     }
     // A node that is running stays drained until it has stopped. One that is away is forgotten.
     const isAway = status.nodes.some(({ id, uid }) => id === node && uid === null)

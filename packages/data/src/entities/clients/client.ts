@@ -1,4 +1,5 @@
 /** The entities of a cluster, for pages and other clients. */
+
 import {
   AskError,
   type AskOptions,
@@ -10,6 +11,7 @@ import {
 } from '@troupe/core'
 import type { ClientSystem } from '@troupe/core/client'
 import { checkKey } from '../../client/limits.ts'
+import { sleep } from '../../sleep.ts'
 import type { Seen, Shown } from '../region/followers.ts'
 import { copyOf } from '../values.ts'
 import { type EntityGate, entitiesOf } from './gateway.ts'
@@ -93,7 +95,7 @@ class Gates {
         const isOnTheWay = ON_THE_WAY.has(error.reason) || (isRepeatable && error.reason === 'link-lost')
         if (isOver || !isOnTheWay || (unknown !== null && !isRepeatable)) throw unknown ?? error
       }
-      await new Promise<void>((resolve) => void this.system.after(RETRY_MS, resolve))
+      await sleep(this.system, RETRY_MS)
     }
   }
 }
@@ -181,7 +183,7 @@ class ClientEntityRef<P> implements FollowedRef<P> {
     } catch (error) {
       if (!(error instanceof AskError) || error.outcome === 'failed' || error.reason === 'unhandled') throw error
       // The connection was lost, or there is no server yet.
-      await new Promise<void>((resolve) => void this.#gates.system.after(RETRY_MS, resolve))
+      await sleep(this.#gates.system, RETRY_MS)
       return null
     }
   }

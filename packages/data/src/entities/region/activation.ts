@@ -87,17 +87,21 @@ export class Activation {
   // Arrival
 
   /** @param isRepeated whether it may have been handled before */
-  request(request: Request, isRepeated: boolean, id: string | null): void {
+  request(request: Request, isRepeated: boolean, id: string | null, refusal: Failure | null = null): void {
     const { row } = this
     // The mailbox keeps the order of all others. These have to be compared with the row first.
-    if (row === null && (isRepeated || id !== null || (this.#extras?.early.length ?? 0) > 0)) {
-      this.#ownExtras.early.push(() => this.request(request, isRepeated, id))
+    if (row === null && (isRepeated || id !== null || refusal !== null || (this.#extras?.early.length ?? 0) > 0)) {
+      this.#ownExtras.early.push(() => this.request(request, isRepeated, id, refusal))
       return
     }
     const first = isRepeated ? row?.requests?.outcomeOf(request.sender, request.number) : undefined
     if (first !== undefined) {
       this.#open++
       this.respond(request, first ?? notKept())
+    } else if (refusal !== null) {
+      // With a record: if the refusal is lost, the repeated request must not run after a later one.
+      this.#open++
+      this.fail(request, refusal)
     } else if (id === null || this.#identify(request, id)) this.enqueue(request)
   }
 

@@ -26,7 +26,6 @@ import {
   updatedProtocol,
 } from '../messages.ts'
 import type { Router } from '../routing/router.ts'
-import { fail } from '../storage/outcome.ts'
 import type { Shards } from '../storage/shards.ts'
 import { entityActor, supervisionOf } from '../turn/entity-actor.ts'
 import type { Runner } from '../turn/runner.ts'
@@ -205,14 +204,13 @@ export class RegionNode {
     const mayReject = shard.backlog.isFull && !isRepeated && (mode === null || typeof mode === 'string')
     const refusal = mayReject ? shard.backlog.refusal(origin.remainingMs() ?? Number.POSITIVE_INFINITY) : null
     if (held != null) held.origin = origin
-    else if (refusal !== null) fail(origin, refusal)
     else if (typeof mode === 'object' && mode !== null)
       shard.activationOf(key).enqueue(new Delivery({ name, payload: payload as Uint8Array }, mode, trace, address))
     else {
       // The router of this node keeps the payload for another attempt.
       const own = client === this.types.system.uid ? copyOf(payload) : payload
       const message = new Request(name, own, trace, address, answered, mode === TELL)
-      shard.activationOf(key).request(message, isRepeated, typeof mode === 'string' ? mode : null)
+      shard.activationOf(key).request(message, isRepeated, typeof mode === 'string' ? mode : null, refusal)
     }
   }
 

@@ -1,5 +1,6 @@
 import { AskError } from '@troupe/core'
 import type { Watcher } from '@troupe/core/internal'
+import { sleep } from '../../sleep.ts'
 import { isFinal, pathOf } from '../messages.ts'
 import type { Seen, Shown } from '../region/followers.ts'
 import { positionOf } from '../storage/row-keys.ts'
@@ -58,7 +59,7 @@ export class LongPolls {
           })
       }
       if (!router.isStopped) router.askForClaims()
-      await new Promise<void>((resolve) => void system.after(RETRY_MS, resolve))
+      await sleep(system, RETRY_MS)
     }
     return null
   }

@@ -1,4 +1,5 @@
 import type { ActorSystem } from '@troupe/core'
+import { sleep } from '../../sleep.ts'
 
 /** Memory of the tells that are not handled yet. Further ones are dead letters. */
 const MAX_BYTES = 64 * 1024 * 1024
@@ -45,7 +46,7 @@ export class Tells {
       if (oldest > lastNumber || nowMs - startMs > DRAIN_MS) return
       if (progress.bytes !== this.#bytes) progress = { bytes: this.#bytes, atMs: nowMs }
       this.#isStuck = nowMs - progress.atMs > IDLE_MS
-      await new Promise<void>((resolve) => void system.after(POLL_MS, resolve))
+      await sleep(system, POLL_MS)
     }
   }
 }

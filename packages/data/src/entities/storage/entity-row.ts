@@ -94,13 +94,20 @@ export function savedState(row: unknown): Uint8Array | null {
   return (row as Stored)[1]
 }
 
-/** An encoded row whose marks name other storages of their senders. @param idOf returns the new name, or the same one */
+/**
+ * An encoded state row or side row whose marks name other storages of their senders.
+ *
+ * @param idOf returns the new name, or the same one
+ */
 export function withStorageIds(
   value: Uint8Array,
+  isSide: boolean,
   types: EntityTypes,
   idOf: (type: string, storage: string) => string,
 ): Uint8Array {
-  const [version, state, records, ...rest] = types.decode(value) as Stored
+  const fields = types.decode(value) as readonly unknown[]
+  const at = isSide ? 1 : 2
+  const records = fields[at] as readonly StoredRecord[]
   if (!records.some(([client]) => client === INBOX)) return value
   const renamed = records.map((record): StoredRecord => {
     const [client, number, keptUntilMs, answer, more] = record
@@ -108,7 +115,7 @@ export function withStorageIds(
     const [kind, type, storage, ...span] = more
     return [client, number, keptUntilMs, answer, [kind, type, idOf(type, storage), ...span]]
   })
-  return types.encodeStored([version, state, renamed, ...rest])
+  return types.encodeStored(fields.with(at, renamed))
 }
 
 /**
