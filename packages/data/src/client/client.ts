@@ -27,9 +27,9 @@ import {
   RevisionConflictError,
   WriteRejectedError,
 } from '../errors.ts'
-import type { ClusterClock } from '../host/cluster-clock.ts'
-import type { Refusal } from '../host/identity.ts'
-import type { RequestMeter } from '../host/meters.ts'
+import type { ClusterClock } from '../host/health/cluster-clock.ts'
+import type { RequestMeter } from '../host/health/meters.ts'
+import type { Refusal } from '../host/identity/identity.ts'
 import type { GroupClient, Replication } from '../replication/replication.ts'
 import { isExpired } from '../rows/machine.ts'
 import type {

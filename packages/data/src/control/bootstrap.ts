@@ -1,5 +1,5 @@
 import type { ActorSystem, Logger, Member } from '@troupe/core'
-import { Witness, type WitnessRequest } from '../host/witness.ts'
+import { Witness, type WitnessRequest } from '../host/identity/witness.ts'
 import { type HostView, hasEnded, isMajority, liveMembers } from './hosts.ts'
 import { controlCopies } from './placement.ts'
 import { Rollout } from './rollout.ts'

@@ -3,7 +3,7 @@ import { statusParts } from '@troupe/core/internal'
 import { World } from '@troupe/testkit'
 import test from 'ava'
 import { slowTest } from '../../../../scripts/slow-suite.ts'
-import type { HostHealth } from '../host/report.ts'
+import type { HostHealth } from '../host/health/report.ts'
 import { type Keyspace, type KeyspaceOptions, KeyspaceUnavailableError, keyspace } from '../index.ts'
 import type { KeyspaceStatus } from './status.ts'
 

@@ -1,6 +1,6 @@
 import { type Context, type Deferred, relayed } from '@troupe/core'
 import type { Changes, ChangesRequest, Listing, Page } from '../rows/operations.ts'
-import type { DiskMeter } from './meters.ts'
+import type { DiskMeter } from './health/meters.ts'
 import type { Replicas } from './replicas.ts'
 import type { Marks, Revisions } from './revisions.ts'
 

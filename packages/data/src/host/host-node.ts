@@ -23,13 +23,13 @@ import {
 } from '../control/shard-map.ts'
 import { KeyspaceFolderError, KeyspaceOptionsError, notBegun } from '../errors.ts'
 import { Feeds } from './feeds.ts'
+import { Problems } from './health/problems.ts'
+import { HostReport } from './health/report.ts'
 import type { DrainRequest, Host, HostListener, HostOptions, Inner } from './host.ts'
-import { Identity, type Refusal } from './identity.ts'
+import { Identity, type Refusal } from './identity/identity.ts'
 import { type Introduction, type Met, Peers } from './peers.ts'
-import { Problems } from './problems.ts'
 import { POLL_MS } from './quiescence.ts'
 import { type EndedReplica, Replicas } from './replicas.ts'
-import { HostReport } from './report.ts'
 import { Shutdown } from './shutdown.ts'
 
 /** How often a disk that failed is tried again, and how often another host is asked for its map. */

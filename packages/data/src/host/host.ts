@@ -12,12 +12,12 @@ import type { ControllerOptions } from '../control/controller.ts'
 import type { ShardMap } from '../control/shard-map.ts'
 import type { KeyspaceStatus } from '../control/status.ts'
 import type { Digest } from '../rows/digest.ts'
+import type { HostHealth } from './health/report.ts'
 import { HostNode } from './host-node.ts'
-import type { Refusal } from './identity.ts'
+import type { Refusal } from './identity/identity.ts'
 import type { HostMessages, Met } from './peers.ts'
 import { Quiescence } from './quiescence.ts'
 import type { EndedReplica, Replicas, ReplicasOptions } from './replicas.ts'
-import type { HostHealth } from './report.ts'
 
 /** The messages of the actor that holds the replicas of one node. */
 export interface Host extends HostMessages {

@@ -9,8 +9,8 @@ import { RowsMachine } from '../rows/machine.ts'
 import type { FrozenRows, Load } from '../rows/operations.ts'
 import type { Partition } from '../rows/partition.ts'
 import type { RowStore } from '../rows/table.ts'
-import type { ClusterClock } from './cluster-clock.ts'
-import type { DiskMeter } from './meters.ts'
+import type { ClusterClock } from './health/cluster-clock.ts'
+import type { DiskMeter } from './health/meters.ts'
 import type { Revisions } from './revisions.ts'
 
 export interface ReplicasOptions {

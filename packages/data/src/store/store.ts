@@ -4,7 +4,7 @@ import type { BackupChunks, BackupSummary } from '../backup/format.ts'
 import { restore } from '../backup/restore.ts'
 import type { KeyspaceStatus, NodeStatus } from '../control/status.ts'
 import { mapChanged } from '../errors.ts'
-import { nodeWitness } from '../host/witness.ts'
+import { nodeWitness } from '../host/identity/witness.ts'
 import { localData, type StoreOptions } from './local-data.ts'
 import { type RemoveOptions, removeNode } from './removal.ts'
 

@@ -11,7 +11,7 @@ import {
   type Supervision,
 } from '@troupe/core'
 import { type ActorRef, type KeyedActor, type Origin, spawnedActor, warnLimited } from '@troupe/core/internal'
-import { type ClusterClock, clusterClockOf } from '../../host/cluster-clock.ts'
+import { type ClusterClock, clusterClockOf } from '../../host/health/cluster-clock.ts'
 import { Quiescence } from '../../host/quiescence.ts'
 import { isIn } from '../../rows/ownership.ts'
 import type { Entity } from '../entity.ts'

@@ -1,7 +1,7 @@
 import { type DeadLetterReason, type Ref, SystemStoppedError } from '@troupe/core'
 import { type AbandonReason, type ActorRef, type PendingAsk, warnLimited } from '@troupe/core/internal'
 import { type Range, rangeAt } from '../../control/shard-map.ts'
-import { RequestMeter } from '../../host/meters.ts'
+import { RequestMeter } from '../../host/health/meters.ts'
 import { Fronts } from '../clients/gateway.ts'
 import {
   type AttemptFailure,

@@ -1,4 +1,4 @@
-import { clusterClockOf } from '../../host/cluster-clock.ts'
+import { clusterClockOf } from '../../host/health/cluster-clock.ts'
 import type { Change, StoredRow } from '../../rows/operations.ts'
 import type { Stamp } from '../messages.ts'
 import type { Repetition } from '../turn/alarms.ts'

@@ -1,6 +1,6 @@
 import { InvalidOptionError, is, requireOptions } from '@troupe/core'
 import { Cron } from 'croner'
-import type { ClusterClock } from '../../host/cluster-clock.ts'
+import type { ClusterClock } from '../../host/health/cluster-clock.ts'
 import type { AlarmTime } from '../entity.ts'
 import { Ring } from '../region/inbound.ts'
 import type { Alarm } from '../storage/entity-row.ts'

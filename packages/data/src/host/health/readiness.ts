@@ -1,8 +1,8 @@
 import type { ActorSystem } from '@troupe/core'
-import { type HostView, liveMembers } from '../control/hosts.ts'
-import { controlCopies } from '../control/placement.ts'
-import { type Group, groupsOf, type ShardMap } from '../control/shard-map.ts'
-import { hasTooFew } from '../control/status.ts'
+import { type HostView, liveMembers } from '../../control/hosts.ts'
+import { controlCopies } from '../../control/placement.ts'
+import { type Group, groupsOf, type ShardMap } from '../../control/shard-map.ts'
+import { hasTooFew } from '../../control/status.ts'
 
 /** A member that has the keyspace introduces itself within this time. */
 const INTRODUCTION_MS = 3_000

@@ -10,7 +10,7 @@ import {
   protocol,
   type Ref,
 } from '@troupe/core'
-import { sleep } from '../sleep.ts'
+import { sleep } from '../../sleep.ts'
 
 /** Wall clocks that differ by less count as equal. */
 const TOLERANCE_MS = 1_000

@@ -1,6 +1,6 @@
 import { checksum, DataCodec, type Disk, type DiskLock, NewerFormatError } from '@troupe/core'
-import type { ShardMap } from '../control/shard-map.ts'
-import { KeyspaceFolderError } from '../errors.ts'
+import type { ShardMap } from '../../control/shard-map.ts'
+import { KeyspaceFolderError } from '../../errors.ts'
 
 /** The facts that a node needs when it starts again, before it has reached any other. */
 export interface NodeRecord {

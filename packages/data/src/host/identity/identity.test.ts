@@ -1,7 +1,7 @@
 import { AskError, type Disk, protocol } from '@troupe/core'
 import test from 'ava'
-import { byRange, entities, entity, KeyspaceFolderError, KeyspaceOptionsError } from '../index.ts'
-import { type Program, StoreCluster } from '../testing/store-cluster.ts'
+import { byRange, entities, entity, KeyspaceFolderError, KeyspaceOptionsError } from '../../index.ts'
+import { type Program, StoreCluster } from '../../testing/store-cluster.ts'
 
 const ALONE: Program = { minMembers: 1, seeds: [] }
 type Files = ReadonlyMap<string, Uint8Array>

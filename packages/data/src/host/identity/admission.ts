@@ -1,5 +1,5 @@
 import type { ActorSystem } from '@troupe/core'
-import { type HostView, isMajority, liveMembers } from './hosts.ts'
+import { type HostView, isMajority, liveMembers } from '../../control/hosts.ts'
 
 /*
  * A keyspace is identified by the id of its map. A node that finds a map in its folder uses it only when the cluster has the same

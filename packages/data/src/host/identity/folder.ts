@@ -1,6 +1,6 @@
 import { type Disk, Serial } from '@troupe/core'
-import type { ShardMap } from '../control/shard-map.ts'
-import { KeyspaceFolderError } from '../errors.ts'
+import type { ShardMap } from '../../control/shard-map.ts'
+import { KeyspaceFolderError } from '../../errors.ts'
 import { type LogRange, type NodeRecord, NodeRecordFile } from './node-record.ts'
 
 const NO_LOGS: LogRange = { first: 0, last: 0 }

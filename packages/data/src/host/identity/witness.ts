@@ -9,8 +9,8 @@ import {
   protocol,
   Serial,
 } from '@troupe/core'
-import { hasEnded } from '../control/hosts.ts'
-import type { ShardMap } from '../control/shard-map.ts'
+import { hasEnded } from '../../control/hosts.ts'
+import type { ShardMap } from '../../control/shard-map.ts'
 import { Folder } from './folder.ts'
 
 /** Answers for a node about the keyspaces that its program has not joined, so that other nodes can bootstrap them safely. */

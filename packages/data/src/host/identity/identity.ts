@@ -1,11 +1,11 @@
 import type { ActorSystem, Logger } from '@troupe/core'
 import { RaftStorageDamagedError } from '@troupe/strategies/consensus'
-import { Admission, rivalsOf } from '../control/admission.ts'
-import type { HostFacts, HostView, Standing } from '../control/hosts.ts'
-import { areCompatible, type ShardMap, termsOf } from '../control/shard-map.ts'
-import { KeyspaceFolderError, KeyspaceOptionsError } from '../errors.ts'
+import type { HostFacts, HostView, Standing } from '../../control/hosts.ts'
+import { areCompatible, type ShardMap, termsOf } from '../../control/shard-map.ts'
+import { KeyspaceFolderError, KeyspaceOptionsError } from '../../errors.ts'
+import type { Replicas, ReplicasOptions } from '../replicas.ts'
+import { Admission, rivalsOf } from './admission.ts'
 import { Folder } from './folder.ts'
-import type { Replicas, ReplicasOptions } from './replicas.ts'
 import { nodeWitness } from './witness.ts'
 
 /** The reason why a node takes no part in a keyspace until it is restarted. */

@@ -3,10 +3,10 @@ import { actorAt, type KeyspaceView, statusParts } from '@troupe/core/internal'
 import type { RaftGroup } from '@troupe/strategies/consensus'
 import type { World } from '@troupe/testkit'
 import test from 'ava'
-import { backupNode } from '../backup/agent.ts'
-import { EntityCluster, FRONT } from '../testing/entity-cluster.ts'
-import { ASK, simulated } from '../testing/simulated.ts'
-import { StoreCluster } from '../testing/store-cluster.ts'
+import { backupNode } from '../../backup/agent.ts'
+import { EntityCluster, FRONT } from '../../testing/entity-cluster.ts'
+import { ASK, simulated } from '../../testing/simulated.ts'
+import { StoreCluster } from '../../testing/store-cluster.ts'
 
 const HOUR = 3_600_000
 const ABC = ['a', 'b', 'c']
