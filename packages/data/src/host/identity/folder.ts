@@ -50,9 +50,11 @@ export class Folder {
       const stored = await this.#file.open()
       const files = await this.#disk.list()
       this.#found = this.#logsIn(files)
-      if (stored?.map == null && this.#dataIn(files) !== undefined)
+      const data = stored?.map == null ? this.#dataIn(files) : undefined
+      const anew = data === this.#marker ? ` (to discard the keyspace on this node, delete ${data} too)` : ''
+      if (data !== undefined)
         throw this.#incomplete(
-          `has ${this.#dataIn(files)}, but not the file keyspace-${this.#keyspace}.node that belongs to it`,
+          `has ${data}, but not the file keyspace-${this.#keyspace}.node that belongs to it${anew}`,
         )
       const last = stored?.logs?.last ?? 0
       if (this.#found.last < last) throw this.#incomplete(`lacks the file ${this.#logPrefix}${last}`)

@@ -59,7 +59,7 @@ for (const [what, change, message] of [
   [
     'all files of the keyspace',
     without(/^keyspace-rows\./),
-    /has store-has\.rows, but not the file keyspace-rows\.node/,
+    /but not the file keyspace-rows\.node.* delete store-has\.rows too/,
   ],
   ['its log files', without(/\.groups\./), /lacks the file keyspace-rows\.groups\.1/],
   [
@@ -84,6 +84,14 @@ for (const [what, change, message] of [
     await cluster.start('a', ALONE)
     t.is(await cluster.count('a'), 30)
   })
+
+test('a keyspace starts anew when its marker is deleted with its files', async (t) => {
+  const cluster = await StoreCluster.start('a')
+  await cluster.fill('a', 3)
+  await changeFiles(cluster, 'a', without(/^keyspace-rows\.|^store-has\.rows$/))
+  await cluster.start('a', ALONE)
+  t.is(await cluster.count('a'), 0)
+})
 
 test('the record of another cluster beside the logs deletes none of them', async (t) => {
   const record = without(/\.groups\./)(await staging())
