@@ -3,7 +3,7 @@ import { Witness, type WitnessRequest } from '../host/identity/witness.ts'
 import { type HostView, hasEnded, isMajority, liveMembers } from './hosts.ts'
 import { controlCopies } from './placement.ts'
 import { Rollout } from './rollout.ts'
-import { firstMap, type ShardMap, type Terms } from './shard-map.ts'
+import { firstMap, nodesOf, type ShardMap, type Terms } from './shard-map.ts'
 
 /*
  * A keyspace is bootstrapped once, although messages are lost and nodes crash meanwhile:
@@ -64,13 +64,23 @@ export class Bootstrap {
     const lacking = this.#lacking(hosts)
     this.#lackingMs = new Map(lacking.map(({ uid }) => [uid, this.#lackingMs.get(uid) ?? nowMs]))
     if (lacking.length > 0) this.#askWitnesses(map)
-    const overdue = this.#suspicion(hosts) ?? this.#lateMembers(lacking)
+    const overdue = this.#awayFounders(map, hosts) ?? this.#suspicion(hosts) ?? this.#lateMembers(lacking)
     if (overdue === null) this.#completeMs = nowMs
     return nowMs - this.#completeMs > LATE_MS ? overdue : null
   }
 
   #lacking(hosts: readonly HostView[]): readonly Member[] {
     return liveMembers(this.#system.members).filter(({ uid }) => hosts.every((host) => host.uid !== uid))
+  }
+
+  /** A witness keeps only the first map. Its node cannot use the keyspace before it meets one of those that have created it. */
+  #awayFounders(map: ShardMap | null, hosts: readonly HostView[]): string | null {
+    if (map === null || hosts.some(({ node }) => nodesOf(map).has(node))) return null
+    return `the keyspace "${this.#name}" was created on nodes that are away: start them with it. ${this.#wayOut}`
+  }
+
+  get #wayOut(): string {
+    return `If its data is lost, stop all nodes and delete keyspace-${this.#name}.node in each folder, for an empty keyspace`
   }
 
   #lateMembers(lacking: readonly Member[]): string | null {
@@ -96,7 +106,12 @@ export class Bootstrap {
     }
     for (const { name, uid } of this.#lacking(hosts)) {
       const objection = this.#testimonies.get(uid)?.objection ?? null
-      if (objection !== null) return described(name, `has ${objection}`, 'start that node with the keyspace')
+      if (objection !== null)
+        return described(
+          name,
+          `has ${objection}`,
+          `start the nodes that have had the keyspace with it. ${this.#wayOut}`,
+        )
     }
     return null
   }

@@ -4,6 +4,7 @@ import { ActorRef } from '@troupe/core/internal'
 const MAX_DEPTH = 64
 /** Approximate memory of a value without its characters and bytes. */
 const VALUE_BYTES = 16
+const MAX_SEEN = 1_000
 
 /** Deep copies of plain data. Refs, functions and objects of users' classes stay the same objects: a copy could break them. */
 export class Copier {
@@ -88,6 +89,26 @@ export function lostClassIn(value: unknown): string | null {
   const name = value.constructor?.name ?? 'without a name'
   // Classes of another realm have other prototypes, and the same names.
   return /^(Object|Array|Map|Set|Date|\w+\d+(Clamped)?Array)$/.test(name) ? null : name
+}
+
+/** Whether a value has one changeable object in two places, among its first 1,000 objects. Decoding makes two of it. */
+export function hasSharedObject(value: object): boolean {
+  let seen: Set<object> | null = null
+  const visit = (outer: object): boolean => {
+    const items = outer instanceof Map || outer instanceof Set ? outer.values() : Object.values(outer)
+    for (const item of items as Iterable<unknown>) {
+      if (typeof item !== 'object' || item === null || !isContainer(item) || Object.isFrozen(item)) continue
+      seen ??= new Set()
+      if (seen.size === MAX_SEEN) return false
+      if (seen.has(item) || (seen.add(item) && visit(item))) return true
+    }
+    return false
+  }
+  return visit(value)
+}
+
+function isContainer(value: object): boolean {
+  return value.constructor === Object || Array.isArray(value) || value instanceof Map || value instanceof Set
 }
 
 export function areEqual(a: Uint8Array, b: Uint8Array): boolean {

@@ -88,13 +88,16 @@ export function declareAlarms(life: Life, declarations: readonly Declaration[]):
   for (const [i, { alarm }] of declarations.entries()) {
     if (row.declared.includes(ids[i]!)) continue
     const set = row.alarms.find(({ name }) => name === alarm.name)
-    const isOfHandler = set?.repetition === null && !row.declared.includes(idOf({ alarm: set, time: { at: set.atMs } }))
+    const setId = set === undefined ? '' : idOf({ alarm: set, time: { at: set.atMs } })
+    const isOfHandler = set?.repetition === null && !row.declared.includes(setId)
     if (isOfHandler && alarm.repetition === null) continue
-    // A schedule that is due runs before its new pattern counts.
-    const isDue =
-      set !== undefined && alarm.repetition !== null && set.atMs <= life.activation.shard.region.clock.wall()
-    turn.alarms ??= new Map()
-    turn.alarms.set(alarm.name, isDue ? { ...alarm, atMs: set.atMs } : alarm)
+    // An alarm that is due comes before its new time counts. Otherwise an `at` that is computed from the clock would never come.
+    const isDue = set !== undefined && set.atMs <= life.activation.shard.region.clock.wall()
+    if (isDue && alarm.repetition === null) ids[i] = setId
+    else {
+      turn.alarms ??= new Map()
+      turn.alarms.set(alarm.name, isDue ? { ...alarm, atMs: set.atMs } : alarm)
+    }
   }
 }
 

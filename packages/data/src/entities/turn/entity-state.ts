@@ -1,7 +1,7 @@
 import { checkOptions, InvalidOptionError, is, NewerFormatError } from '@troupe/core'
 import type { StateOptions } from '../entity.ts'
 import type { Activation } from '../region/activation.ts'
-import { areEqual, Copier, copyOf, lostClassIn } from '../values.ts'
+import { areEqual, Copier, copyOf, hasSharedObject, lostClassIn } from '../values.ts'
 import { encoded } from './limits.ts'
 import type { Turn } from './turn.ts'
 
@@ -42,7 +42,7 @@ export class EntityState {
     this.#version = version
     const bytes = this.#encode(activation).slice()
     this.#committed = state !== null && areEqual(bytes, state) ? state : bytes
-    this.#warnOfClasses(activation)
+    this.#warnOfLosses(activation)
   }
 
   /** Gives the fields that are not saved the values that they had before an eviction. A default may be random, or a time. */
@@ -101,7 +101,7 @@ export class EntityState {
     turn.isStateChanged = !areEqual(bytes, this.#committed)
     turn.state = turn.isStateChanged ? bytes.slice() : this.#committed
     turn.stateVersion = this.#version
-    if (turn.isStateChanged) this.#warnOfClasses(activation)
+    if (turn.isStateChanged) this.#warnOfLosses(activation)
     if (turn.hasEffects) turn.deleted = this.#deleted()
   }
 
@@ -124,7 +124,15 @@ export class EntityState {
     return encoded(activation, 'the state', () => activation.shard.region.types.carrier.storedCodec.encode(this.value))
   }
 
-  #warnOfClasses(activation: Activation): void {
+  #warnOfLosses(activation: Activation): void {
+    if (hasSharedObject(this.value)) {
+      const why =
+        'after an eviction or a restart these are two objects, so keep it in one place and its key in the other'
+      activation.shard.region.warn(
+        `the state of ${activation.path} has one object in two places: ${why}`,
+        'shared object',
+      )
+    }
     const name = lostClassIn(this.value)
     if (name === null) return
     const why =

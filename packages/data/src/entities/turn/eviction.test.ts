@@ -255,3 +255,28 @@ test('a timer of the set-up does not keep an entity in memory, and one of a hand
   t.deepEqual(stopped, ['idle'])
   t.regex(cluster.log.join(), /2 idle entities such as \/entities\/cell\/first exceed maxActive/)
 })
+
+withAnyIdleMs('an alarm of the set-up comes although its time is computed from the clock (E7)', async (t, start) => {
+  let rung = 0
+  const { cluster, ask } = await start({
+    cell: (ctx) => {
+      ctx.alarm('ring', { at: ctx.clock.wall() + 1_500 })
+      return { ping: () => {}, ring: () => void rung++ }
+    },
+  })
+  await ask('x', 'ping')
+  await cluster.world.advance(10_000)
+  t.is(rung, 1)
+})
+
+test('a state with one object in two places is a warning, because a load separates them (E8)', async (t) => {
+  const cell = (ctx) => {
+    const state = ctx.state({ bySeat: {}, queue: [] })
+    return { hold: (seat) => state.queue.push({ seat }), index: () => void Object.assign(state.bySeat, state.queue) }
+  }
+  const cluster = await EntityCluster.start({ cell })
+  await cluster.ask('x', 'hold', 1)
+  t.deepEqual(cluster.log, [])
+  await cluster.ask('x', 'index')
+  t.regex(cluster.log.join(), /the state of \/entities\/cell\/x has one object in two places/)
+})

@@ -190,6 +190,7 @@ test('a keyspace that one updated node has bootstrapped is not bootstrapped agai
   await cluster.stop('a')
   for (const node of 'bc') await cluster.restart(node)
   await t.throwsAsync(cluster.count('b'), { message: /has not begun/ })
+  t.regex((await cluster.health('b')).problem ?? '', /was created on nodes that are away/)
   await cluster.start('a')
   t.is(await cluster.count('b'), 30)
 })
