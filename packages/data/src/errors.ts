@@ -107,7 +107,7 @@ const WAYS_OUT = {
   incomplete:
     'put the files back and restart this node. If they are lost, start it with an empty folder, and run "troupe remove" for its old id; without other replicas use "troupe restore" or "troupe recover"',
   foreign:
-    'one side has the folders of another cluster, or has started without its folders. "troupe export" prints the rows of a folder. Restart the wrong nodes with their own folders, or with empty ones',
+    'one side has folders of other nodes, or has started without its folders. "troupe export" prints the rows of a folder. Restart the wrong nodes with their own folders, or with empty ones. If the others have lost their data, keep this folder for "troupe recover"',
 } as const
 
 /** Rejects with the reason of the keyspace, not with the ask that carried it. */

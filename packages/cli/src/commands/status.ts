@@ -140,7 +140,13 @@ function faultsOf(view: ClusterView): readonly string[] {
 }
 
 function lackOf({ missing, nodes = [] }: KeyspaceView): string {
-  const away = nodes.filter(({ name }) => name === null).map(({ id, lastName }) => plain(lastName ?? id))
+  // A node that has come back with an empty folder has its old name. `troupe remove` then needs the old id.
+  const isReused = (lastName: string): boolean => nodes.some(({ name }) => name === lastName)
+  const away = nodes
+    .filter(({ name }) => name === null)
+    .map(({ id, lastName }) =>
+      plain(lastName == null ? id : isReused(lastName) ? `${id} (the earlier ${lastName})` : lastName),
+    )
   const lack = `lacks ${missing} ${missing === 1 ? 'copy' : 'copies'}`
   return away.length === 0 ? lack : `${lack}: ${away.join(', ')} ${away.length === 1 ? 'is' : 'are'} away`
 }

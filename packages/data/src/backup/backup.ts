@@ -5,6 +5,7 @@
 
 import { type ActorSystem, AskError, checkOptions, is, type Ref } from '@troupe/core'
 import { BackupError, reasonOf } from '../errors.ts'
+import { nodeWitness } from '../host/identity/witness.ts'
 import type { Span } from '../rows/operations.ts'
 import { sleep } from '../sleep.ts'
 import { BackupAgent, backupNode, type KnownKeyspace, nameAt, refuseOldNodes } from './agent.ts'
@@ -43,7 +44,13 @@ export async function* backup(
 ): AsyncGenerator<Uint8Array, void, undefined> {
   checkOptions('backup', options, { timeoutMs: is.number(1) })
   const { timeoutMs = 30_000 } = options
+  const unjoined = await system.extension(nodeWitness).unjoined()
   const [head, cut] = await consistentCut(system, timeoutMs)
+  const omitted = unjoined.filter((name) => head.keyspaces.every((keyspace) => keyspace.name !== name))
+  if (omitted.length > 0)
+    system.log.warn(
+      `the backup lacks ${omitted.join(', ')}: the folder has this data, but no running node has joined it`,
+    )
   async function* pages(): AsyncGenerator<Uint8Array, void, undefined> {
     const unread = cut.views.map((view) => ({ view, page: 0 }))
     while (unread.length > 0) {

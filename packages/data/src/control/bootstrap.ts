@@ -56,7 +56,8 @@ export class Bootstrap {
     const { rollout } = this
     const isDone = map !== null && map.shards.length > 0
     const wasDeferred = rollout.isDeferred
-    rollout.observe(hosts, isDone)
+    const isHeldUp = !isDone && this.#lacking(hosts).some(({ uid }) => this.#testimonies.get(uid)?.objection != null)
+    rollout.observe(hosts, isDone, isHeldUp || (!isDone && this.#awayFounders(map, hosts) !== null))
     if (rollout.isDeferred !== wasDeferred)
       this.#log.info(`keyspace "${this.#name}" is new: continue the rolling update with ${rollout.pending.join(', ')}`)
     if (isDone) return null

@@ -201,7 +201,9 @@ function withCopies(map: ShardMap, hosts: readonly HostView[]): ShardMap {
 function withNames(map: ShardMap, hosts: readonly HostView[]): ShardMap {
   const stored = new Map(map.names)
   const names = [...new Set([...nodesOf(map), ...map.draining, ...(map.unreplaced ?? [])])].flatMap((node) => {
-    const name = hosts.find((host) => host.node === node)?.name ?? stored.get(node)
+    // A node with a copy of another one's folder is about to refuse.
+    const [host, twin] = hosts.filter((host) => host.node === node && host.version !== null)
+    const name = (twin === undefined ? host?.name : undefined) ?? stored.get(node)
     return name === undefined ? [] : [[node, name] as const]
   })
   return names.every(([node, name]) => stored.get(node) === name) ? map : { ...map, names }

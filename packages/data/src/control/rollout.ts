@@ -39,8 +39,11 @@ export class Rollout {
     if (shards.length > 0) this.#system.extension(signs).isUpdate = true
   }
 
-  /** @param hosts the nodes that have the keyspace, with this one */
-  observe(hosts: readonly HostView[], isBootstrapped: boolean): void {
+  /**
+   * @param hosts the nodes that have the keyspace, with this one
+   * @param isHeldUp whether a member that lacks the keyspace has data of it, as after a rollback
+   */
+  observe(hosts: readonly HostView[], isBootstrapped: boolean, isHeldUp: boolean): void {
     const { members, uid, clock } = this.#system
     const self = members.find((member) => member.uid === uid)
     if (self?.state !== 'up') return
@@ -60,7 +63,7 @@ export class Rollout {
 
     if (isBootstrapped || pending.length === 0) return
     const hasHolder = hosts.some(({ holdsCopies }) => holdsCopies)
-    this.isDeferred ||= !hasHolder || !isMajority(up.length - pending.length, members)
+    this.isDeferred ||= isHeldUp || !hasHolder || !isMajority(up.length - pending.length, members)
   }
 }
 

@@ -124,7 +124,7 @@ export class HostNode {
     if (identity.standing === 'loading' || identity.standing === 'refused') return
     const hosts = this.report.hosts
     try {
-      if (!identity.isAdmitted(hosts)) {
+      if (!identity.isAdmitted(hosts, this.map ?? this.stored)) {
         const obstacle = identity.obstacle(hosts)
         if (obstacle !== null && this.#isLate) this.problems.report(obstacle)
         return
@@ -186,7 +186,7 @@ export class HostNode {
 
   meet(host: Met): void {
     this.peers.meet(host)
-    if (this.identity.standing === 'waiting') this.#checkIdentity()
+    if (this.identity.standing === 'waiting' || host.node === this.identity.node) this.#checkIdentity()
     if (host.map !== null) this.adopt(host.map)
   }
 

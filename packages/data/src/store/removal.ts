@@ -2,11 +2,12 @@ import { type ActorSystem, type AskOptions, InvalidOptionError } from '@troupe/c
 import { type Group, groupsOf, nodesOf } from '../control/shard-map.ts'
 import type { KeyspaceStatus } from '../control/status.ts'
 import { KeyspaceUnavailableError, mapChanged, notBegun } from '../errors.ts'
+import { Witness } from '../host/identity/witness.ts'
 import { sleep } from '../sleep.ts'
 import type { JoinedKeyspace } from './local-data.ts'
 
 export interface RemoveOptions extends AskOptions {
-  /** Removes the node even if fewer nodes than `copies` remain. Default false. */
+  /** Removes the node even if fewer nodes than `copies` remain, or if it has data that its program does not use. Default false. */
   readonly force?: boolean
   /** The time for all moves. They continue after it. Default 10 min. */
   readonly timeoutMs?: number
@@ -30,6 +31,7 @@ export async function removeNode(
   { force = false, timeoutMs = 600_000, ...options }: RemoveOptions,
 ): Promise<void> {
   for (const removal of removals) check(name, removal, force)
+  if (!force) await checkUnjoined(system, name, removals)
   const untilMs = system.clock.now() + timeoutMs
   const remove = async ({ keyspace: { host, map }, node, status }: Removal): Promise<void> => {
     await mapChanged(host.ask('drain', { node, isDraining: true }, options))
@@ -70,4 +72,15 @@ function check(name: string, { keyspace, status, node }: Removal, force: boolean
   const wayOut = left === 0 ? 'add a node first' : 'add a node first, lower "copies", or give the option force'
   const expected = `a node that can be spared: "${keyspaceName}" has ${map.terms.copies} replicas of each row, and ${left} of its nodes would be left; ${wayOut}`
   throw new InvalidOptionError('remove', 'node', expected, name)
+}
+
+/** After a rollback a node may have the only replicas of a keyspace that nobody has joined. @throws {InvalidOptionError} */
+async function checkUnjoined(system: ActorSystem, name: string, [removal]: readonly Removal[]): Promise<void> {
+  const uid = removal?.status.nodes.find(({ id }) => id === removal.node)?.uid
+  const witness = system.findAll(Witness).find(({ id }) => id.startsWith(`${uid}/`))
+  const unjoined = (await witness?.ask('unjoined')) ?? []
+  if (unjoined.length === 0) return
+  const what = `its folder has replicas of ${unjoined.map((one) => `"${one}"`).join(', ')}, which its program has not joined`
+  const wayOut = 'deploy a program that has, or give the option force to give them up'
+  throw new InvalidOptionError('remove', 'node', `a node that can be spared: ${what}; ${wayOut}`, name)
 }

@@ -65,7 +65,11 @@ export class HostReport {
     const isDisconnected = (host: HostView): boolean =>
       !host.isConnected || !host.isReachable || host.standing === 'refused'
     const present = new Map<string, PresentNode>(
-      known.toReversed().map((host) => [host.node, { ...host, isDisconnected: isDisconnected(host) }]),
+      // The first host with an id counts. A refused one may have the id of another, with a copy of its folder.
+      known
+        .toSorted((a, b) => Number(a.standing === 'refused') - Number(b.standing === 'refused'))
+        .toReversed()
+        .map((host) => [host.node, { ...host, isDisconnected: isDisconnected(host) }]),
     )
     const { pending, isDeferred } = node.bootstrap.rollout
     const waitingFor = node.isBootstrapped || isDeferred ? pending : []

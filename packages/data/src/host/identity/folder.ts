@@ -1,8 +1,10 @@
-import { type Disk, Serial } from '@troupe/core'
+import { type Disk, type DiskFile, Serial } from '@troupe/core'
 import type { ShardMap } from '../../control/shard-map.ts'
 import { KeyspaceFolderError } from '../../errors.ts'
 import { type LogRange, type NodeRecord, NodeRecordFile } from './node-record.ts'
 
+/** The marker of a keyspace has its name after this prefix. */
+export const MARKER = 'store-has.'
 const NO_LOGS: LogRange = { first: 0, last: 0 }
 
 /**
@@ -23,15 +25,22 @@ export class Folder {
   #record: NodeRecord | null = null
   #found: LogRange = NO_LOGS
   #hasMarker = false
+  /** The log file that was synced last. Its number is NaN while it has a temporary name. */
+  #synced = { number: Number.NaN, bytes: 0 }
+  /** The number that it has got by a rename that is not durable yet. */
+  #renamed: number | null = null
 
   constructor(disk: Disk, keyspace: string) {
     this.#disk = disk
     this.#keyspace = keyspace
     this.#file = new NodeRecordFile(disk, `keyspace-${keyspace}.node`)
     this.logDisk = {
-      open: (name, options) => disk.open(name, options),
+      open: async (name, options) => this.#measured(name, await disk.open(name, options)),
       list: () => disk.list(),
-      rename: (from, to) => disk.rename(from, to),
+      rename: async (from, to) => {
+        await disk.rename(from, to)
+        if (to.startsWith(this.#logPrefix)) this.#renamed = this.#numberOf(to)
+      },
       remove: (name) => disk.remove(name),
       // The log syncs the folder before it relies on a new file.
       sync: () => this.#syncLogs(),
@@ -58,6 +67,7 @@ export class Folder {
         )
       const last = stored?.logs?.last ?? 0
       if (this.#found.last < last) throw this.#incomplete(`lacks the file ${this.#logPrefix}${last}`)
+      await this.#checkSize(stored?.logs ?? NO_LOGS, files)
       const record = stored ?? { node, map: null, logs: NO_LOGS }
       // Before others learn its name: if they put replicas on it and it came back as another node, these would be lost.
       if (stored === null) await this.#file.write(record)
@@ -66,6 +76,42 @@ export class Folder {
       this.#record = record
       return record
     })
+  }
+
+  async #checkSize({ last, lastBytes = 0 }: LogRange, files: readonly string[]): Promise<void> {
+    const name = `${this.#logPrefix}${last}`
+    if (lastBytes === 0 || !files.includes(name)) return
+    const file = await this.#disk.open(name, { create: false })
+    const { sizeBytes } = file
+    await file.close()
+    if (sizeBytes < lastBytes) throw this.#incomplete(`has only ${sizeBytes} of at least ${lastBytes} bytes of ${name}`)
+  }
+
+  /** Notes the durable size of a log file. */
+  #measured(name: string, file: DiskFile): DiskFile {
+    if (!name.startsWith(this.#logPrefix)) return file
+    const synced = { number: this.#numberOf(name), bytes: 0 }
+    return {
+      get sizeBytes(): number {
+        return file.sizeBytes
+      },
+      append: (bytes) => file.append(bytes),
+      read: (offset, length) => file.read(offset, length),
+      truncate: (sizeBytes) => file.truncate(sizeBytes),
+      close: () => file.close(),
+      sync: async () => {
+        const { sizeBytes } = file
+        await file.sync()
+        synced.bytes = sizeBytes
+        this.#synced = synced
+      },
+    }
+  }
+
+  /** @returns the same range unless more of its last file is durable */
+  #withSize(logs: LogRange): LogRange {
+    const { number, bytes } = this.#synced
+    return number === logs.last && bytes > (logs.lastBytes ?? 0) ? { ...logs, lastBytes: bytes } : logs
   }
 
   /**
@@ -87,14 +133,19 @@ export class Folder {
   save(map: ShardMap): Promise<void> {
     return this.#update(async (record) => {
       const { first } = this.#logsIn(await this.#disk.list())
-      return { ...record, map, logs: { first, last: record.logs?.last ?? 0 } }
+      return { ...record, map, logs: this.#withSize({ ...(record.logs ?? NO_LOGS), first }) }
     })
   }
 
   async #syncLogs(): Promise<void> {
     const logs = this.#logsIn(await this.#disk.list())
+    const [synced, renamed] = [this.#synced, this.#renamed]
     await this.#disk.sync()
-    await this.#update((record) => (logs.last > (record.logs?.last ?? 0) ? { ...record, logs } : record))
+    if (renamed !== null && Number.isNaN(synced.number)) synced.number = renamed
+    if (renamed === this.#renamed) this.#renamed = null
+    await this.#update((record) =>
+      logs.last > (record.logs?.last ?? 0) ? { ...record, logs: this.#withSize(logs) } : record,
+    )
   }
 
   #update(change: (record: NodeRecord) => NodeRecord | Promise<NodeRecord>): Promise<void> {
@@ -128,15 +179,26 @@ export class Folder {
     return map === null || map.id === except ? null : `keyspace-${this.#keyspace}.node`
   }
 
-  close(): Promise<void> {
-    return this.#serial.run(() => {
+  /** Records the size of the log, so that a cut after a graceful stop is noticed, and unlocks the folder. */
+  async close(): Promise<void> {
+    const sized = (record: NodeRecord): NodeRecord => {
+      const logs = record.logs && this.#withSize(record.logs)
+      return logs === undefined || logs === record.logs ? record : { ...record, logs }
+    }
+    // On a full disk the earlier size stays valid.
+    await this.#update(sized).catch(() => {})
+    await this.#serial.run(() => {
       this.#record = null
       return this.#file.close()
     })
   }
 
+  #numberOf(file: string): number {
+    return Number(file.slice(this.#logPrefix.length))
+  }
+
   get #marker(): string {
-    return `store-has.${this.#keyspace}`
+    return MARKER + this.#keyspace
   }
 
   get #logPrefix(): string {
@@ -144,8 +206,7 @@ export class Folder {
   }
 
   #logsIn(files: readonly string[]): LogRange {
-    const prefix = this.#logPrefix
-    const numbers = files.filter((file) => file.startsWith(prefix)).map((file) => Number(file.slice(prefix.length)))
+    const numbers = files.filter((file) => file.startsWith(this.#logPrefix)).map((file) => this.#numberOf(file))
     const sorted = numbers.filter(Number.isSafeInteger).sort((a, b) => a - b)
     return { first: sorted[0] ?? 0, last: sorted.at(-1) ?? 0 }
   }

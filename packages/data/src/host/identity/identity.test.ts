@@ -63,6 +63,12 @@ for (const [what, change, message] of [
   ],
   ['its log files', without(/\.groups\./), /lacks the file keyspace-rows\.groups\.1/],
   [
+    'the end of its log',
+    (files: Files) =>
+      new Map([...files].map(([name, bytes]) => [name, /\.groups\./.test(name) ? bytes.slice(0, -500) : bytes])),
+    /has only \d+ of at least \d+ bytes of keyspace-rows\.groups\.1/,
+  ],
+  [
     'the end of its record',
     (files: Files) =>
       new Map([...files].map(([name, bytes]) => [name, name.endsWith('.node') ? bytes.slice(0, -1) : bytes])),
@@ -209,4 +215,34 @@ test('a rolling update changes the number of replicas once all nodes ask for it'
       replicas.push(nodes.reduce((sum, { copies }) => sum + copies, 0))
     }
   t.deepEqual(replicas, [3, 3, 2, 2, 2, 3])
+})
+
+test('a node with a copy of the folder of a running node refuses', async (t) => {
+  const cluster = await StoreCluster.start('abc')
+  await cluster.fill('a', 30)
+  const copy = await changeFiles(cluster, 'a')
+  await cluster.start('a')
+  await cluster.settle()
+  await changeFiles(cluster, 'c', () => copy)
+  await cluster.start('c')
+  await cluster.world.advance(3_000)
+  await t.throwsAsync(cluster.count('c'), { instanceOf: KeyspaceFolderError, message: /is a copy of that of a/ })
+  t.is(await cluster.count('a'), 30)
+})
+
+test('a new keyspace that was rolled back is kept by remove, and deployed again in another order', async (t) => {
+  const before = { keyspaces: { old: {} }, copies: 2 }
+  const after = { keyspaces: { old: {}, rows: {} }, copies: 2 }
+  const cluster = await StoreCluster.start('abc', before)
+  await cluster.restart('a', after)
+  await cluster.fill('a', 30)
+  await cluster.restart('a', before)
+  await cluster.settle()
+  await t.throwsAsync(cluster.during(cluster.store('b').remove('a')), { message: /has replicas of "rows"/ })
+  for (const node of 'bca') {
+    await cluster.restart(node, after)
+    await cluster.world.advance(8_000)
+    t.true((await cluster.health(node)).isReady, node)
+  }
+  t.is(await cluster.count('b'), 30)
 })

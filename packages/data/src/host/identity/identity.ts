@@ -95,12 +95,27 @@ export class Identity {
    * @returns whether this node may use its keyspace
    * @throws {KeyspaceFolderError} if the cluster has another one
    */
-  isAdmitted(hosts: readonly HostView[]): boolean {
+  isAdmitted(hosts: readonly HostView[], map: ShardMap | null): boolean {
     if (this.#keyspace === null) return true
+    this.#checkTwin(hosts, map)
     this.#admission ??= new Admission(this.#system)
     const decision = this.#admission.decide(hosts)
     if (decision === 'foreign') throw this.#foreign(namesOf(rivalsOf(hosts)))
     return decision === 'admitted'
+  }
+
+  /** Of two nodes with copies of one folder, the one that the map names stays, or else the older member. */
+  #checkTwin([own, ...others]: readonly HostView[], map: ShardMap | null): void {
+    const twin = others.find(
+      ({ node, isConnected, standing }) => node === this.node && isConnected && standing !== 'refused',
+    )
+    if (twin === undefined) return
+    const named = [own!, twin].filter(({ name }) =>
+      map?.names?.some((pair) => pair[0] === this.node && pair[1] === name),
+    )
+    const older = this.#system.members.find(({ uid }) => uid === own!.uid || uid === twin.uid)
+    if ((named.length === 1 ? named[0]! : older)?.uid !== twin.uid) return
+    throw new KeyspaceFolderError('foreign', `the folder of "${this.#options.name}" is a copy of that of ${twin.name}`)
   }
 
   /** The reason why a node that is not admitted keeps waiting; null while it only waits for the others to start. */

@@ -16,6 +16,8 @@ export interface NodeRecord {
 export interface LogRange {
   readonly first: number
   readonly last: number
+  /** A size that the file `last` has had durably. */
+  readonly lastBytes?: number
 }
 
 const FORMAT = 1

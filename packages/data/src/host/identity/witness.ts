@@ -11,12 +11,14 @@ import {
 } from '@troupe/core'
 import { hasEnded } from '../../control/hosts.ts'
 import type { ShardMap } from '../../control/shard-map.ts'
-import { Folder } from './folder.ts'
+import { Folder, MARKER } from './folder.ts'
 
 /** Answers for a node about the keyspaces that its program has not joined, so that other nodes can bootstrap them safely. */
 export interface Witness {
   /** Null while the program may still be joining its keyspaces, and once it has joined this one. */
   testify: (request: WitnessRequest) => Testimony | null
+  /** The keyspaces that have data in its folders, and that its program has not joined. */
+  unjoined: () => readonly string[]
 }
 
 export interface WitnessRequest {
@@ -59,6 +61,11 @@ export class NodeWitness {
     const behaviour = actor(Witness, (ctx) => {
       ctx.register(Witness)
       return {
+        unjoined: () => {
+          const reply = ctx.reply<readonly string[]>()
+          this.unjoined().then(reply.resolve, reply.reject)
+          return reply
+        },
         testify: (request) => {
           if (this.#joined.has(request.keyspace) || ctx.clock.now() - this.#joinedMs < JOINING_MS) return null
           const reply = ctx.reply<Testimony>()
@@ -95,6 +102,12 @@ export class NodeWitness {
       if (file !== null) return `the file ${file}`
     }
     return null
+  }
+
+  async unjoined(): Promise<readonly string[]> {
+    const files = (await Promise.all([...this.#disks].map((disk) => disk.list()))).flat()
+    const names = files.filter((file) => file.startsWith(MARKER)).map((file) => file.slice(MARKER.length))
+    return [...new Set(names)].filter((name) => !this.#joined.has(name))
   }
 
   async #objectionTo({ keyspace, map, isPromise, isDurable }: WitnessRequest): Promise<string | null> {
