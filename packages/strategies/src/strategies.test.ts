@@ -527,7 +527,7 @@ const others = `
   events observe peers systemScheduler traceWith untilStopped
   HashBalancing JumpHash LeastConnections LeastLoaded RoundRobin TwoChoices balanced keyOfPayload
   Loaded WriteAround WriteThrough tiered
-  diskEntries memoryRaftStorage raftBackup raftClient raftGroup restoreRaft
+  diskEntries memoryRaftStorage raftBackup raftClient raftGroup replayRaft restoreRaft
   Fence lease Asynchronous Synchronous compareStamps
   ColumnSharding RangeSharding RendezvousSharding columnGroup columnTable keyValueShard shardedStore
 `

@@ -169,6 +169,8 @@ test('entities answer when all syncs take longer than the default timeout, and w
   cluster.world.setDisk(home, syncsOf(1_000_000))
   const sinceMs = cluster.world.nowMs
   const [count] = await add()
+  // The old owner may answer until the new leader has claimed the shard.
+  await cluster.world.advance(500)
   const [next, node] = await add()
   t.deepEqual([count, next, node === home], [3, 4, false])
   t.true(cluster.world.nowMs - sinceMs < 3_000)
