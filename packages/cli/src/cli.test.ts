@@ -287,7 +287,7 @@ slowTest('status ends with status 0 at each step of an update that adds a keyspa
   }
   const nodes = await Promise.all([start('a', '2'), start('b', '2'), start('c', '1')])
   const lines = [
-    /^keyspace seats: new, its requests wait until a majority .*; continue the rolling update with b, c$/m,
+    /^keyspace seats: new, its requests wait for further nodes; continue the rolling update with b, c$/m,
     /^keyspace seats: 4 shards, .* one more lost node stops 4 shards; continue the rolling update with c$/m,
     /^keyspace seats: 4 shards, .* one more node may be lost$/m,
   ]

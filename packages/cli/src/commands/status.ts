@@ -114,7 +114,7 @@ function summaryOf(status: KeyspaceView): string {
   const summary = `${shardsOf(shards.length)}, ${moving} copies on the move${riskOf(status)}`
   if (waitingFor.length === 0) return summary
   const next = `continue the rolling update with ${waitingFor.map(plain).join(', ')}`
-  return `${shards.length === 0 ? 'new, its requests wait until a majority of the nodes has it' : summary}; ${next}`
+  return `${shards.length === 0 ? 'new, its requests wait for further nodes' : summary}; ${next}`
 }
 
 /** Says how the loss of one more node would end. */

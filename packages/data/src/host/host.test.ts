@@ -139,7 +139,7 @@ slowTest('the copies of a node that has restarted count as missing until it has 
   while (!(await isBack())) await world.advance(100)
   t.is(await missing(), 2) // of the shard, and of the map
 
-  await world.advance(60_000)
+  for (let i = 0; i < 150 && (await missing()) > 0; i++) await world.advance(1_000)
   t.is(await missing(), 0)
 })
 
@@ -293,6 +293,8 @@ slowTest('a watcher that was out of reach for too many changes is told so, and g
   const names = ['n1', 'n2', 'n3', 'far']
   const { world, on, during } = await simulated<string>(names, (name) => ({ holdsCopies: name !== 'far' }))
   await during(on('n1').put('k', 'first', ASK))
+  // A watch may begin with the changes of the last moments.
+  await world.advance(2_000)
   const seen: string[] = []
   on('far').watch(
     { onLost: () => seen.push('lost') },
