@@ -296,6 +296,8 @@ slowTest('status ends with status 0 at each step of an update that adds a keyspa
     const status = () => called(['status'], { env: { TROUPE_CONSOLE: url } })
     let shown = await status()
     while (shown.status !== 0 || !lines[i]!.test(shown.out)) shown = await status()
+    // A node waits up to 3 s for members that lack the keyspace.
+    for (let i = 0; i < 100 && !(await fetch(`${url}/readyz`)).ok; i++) await sleep(100)
     t.is((await fetch(`${url}/readyz`)).status, 200)
   }
 })
