@@ -14,6 +14,7 @@ import { type ActorRef, type KeyedActor, type Origin, spawnedActor, warnLimited 
 import { type ClusterClock, clusterClockOf } from '../../host/health/cluster-clock.ts'
 import { Quiescence } from '../../host/quiescence.ts'
 import { isIn } from '../../rows/ownership.ts'
+import { sleep } from '../../sleep.ts'
 import type { Entity } from '../entity.ts'
 import {
   type EntityRequest,
@@ -76,6 +77,9 @@ const HELD_MS = 1_000
 const OVERDUE_MS = 5_000
 /** How long another region may take for an answer. */
 const PEER = { timeoutMs: 1_000 } as const
+/** A node that has not answered about its program for this time counts as unable to run a message. */
+const CAN_RUN_MS = 60_000
+const CAN_RUN_RETRY_MS = 100
 
 /** Runs the entities of one type that are in the shards which this node has claimed. */
 export class RegionNode {
@@ -281,15 +285,28 @@ export class RegionNode {
     const { regions } = this.router
     const region = await new Promise<Ref<Region> | null>((resolve) => {
       const offers = regions.map(async (other) => {
-        const isAble = await other
-          .ask('$canRun', [key, need], PEER)
-          .catch((error) => this.retries(`ask ${other.address} about its program`, error))
-        if (isAble) resolve(other)
+        if (await this.#canRunOn(other, shard, key, need)) resolve(other)
       })
       void Promise.all(offers).then(() => resolve(null))
     })
     if (region !== null && !shard.isOver) this.claims.lend(shard.number, region)
     return region !== null
+  }
+
+  /** Asks another node about its program, again while that node is listed: a lost answer is no refusal. */
+  async #canRunOn(other: Ref<Region>, shard: ClaimedShard, key: string, need: Need): Promise<boolean> {
+    const untilMs = this.clock.now() + CAN_RUN_MS
+    while (!shard.isOver && this.clock.now() < untilMs && this.router.regions.some(({ id }) => id === other.id)) {
+      try {
+        return await other.ask('$canRun', [key, need], PEER)
+      } catch (error) {
+        // A region of the first release does not know the message.
+        if (error instanceof AskError && error.reason === 'unhandled') return false
+        this.retries(`ask ${other.address} about its program`, error)
+      }
+      await sleep(this.types.system, CAN_RUN_RETRY_MS)
+    }
+    return false
   }
 
   // Memory

@@ -654,3 +654,23 @@ test('the status counts active and failing entities, overdue alarms and undelive
   await cluster.world.advance(6_000)
   t.like(counts(), { active: 2, overdueAlarms: 0, undelivered: 0, failing: 0 })
 })
+
+test('a tell reaches the node with its handler although the connection to that node is reset (E6)', async (t) => {
+  const handled = []
+  let owner = ''
+  const cell = (_, node) => ({
+    where: () => node,
+    ...(owner !== '' && node !== owner && { added: () => void handled.push(node) }),
+  })
+  const cluster = await EntityCluster.start({ cell }, { nodes: ['a', 'b'] })
+  owner = await cluster.ask('x', 'where')
+  const other = owner === 'a' ? 'b' : 'a'
+  const { network } = cluster.world
+  network.hold(other, owner)
+  cluster.ref('x').tell('added')
+  await cluster.world.advance(200)
+  network.reset(other, owner)
+  network.release(other, owner)
+  await cluster.world.advance(10_000)
+  t.deepEqual([handled, cluster.deadLetters], [[other], []])
+})
