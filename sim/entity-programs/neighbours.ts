@@ -1,4 +1,4 @@
-import { type ActorSystem, type AnyRef, actor, protocol, type Ref } from '@troupe/core'
+import { type ActorSystem, type AnyRef, actor, protocol, type Ref, SystemStoppedError } from '@troupe/core'
 import type { EntityContext } from '@troupe/data'
 import type { Interpreted } from './interpreter.ts'
 import type { Journal, Message, Turn } from './journal.ts'
@@ -107,7 +107,12 @@ export class Neighbours {
           late.after(n, 'view')
           return { view: () => late.register(listed) } as never
         })
-        system.spawn(idle, { name: `message-${own.id}` })
+        try {
+          system.spawn(idle, { name: `message-${own.id}` })
+        } catch (error) {
+          // The subscription ends with the node.
+          if (!(error instanceof SystemStoppedError)) throw error
+        }
         return ctx.subscribe(listed, 'listed')
       }
       case 'find':
