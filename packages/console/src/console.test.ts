@@ -627,16 +627,19 @@ async function cluster(t: ExecutionContext, idleMs?: number) {
 test('/entities finds entities of all nodes by key, and /entity shows the state of one', async (t) => {
   const { a, b, get, url } = await cluster(t)
   const names = Array.from({ length: 20 }, (_, i) => `ada ${i}`)
-  for (const name of ['ada', ...names, 'bob']) await a.carts.get(name).ask('add', 'oolong', ASK)
+  const start = (): Promise<unknown> =>
+    Promise.all(['ada', ...names, 'bob'].map((name) => a.carts.get(name).ask('add', 'oolong', { ...ASK, id: 'first' })))
 
   // One of the two runs none of them, or only some.
   const other = await serveConsole(b.system)
   let found: readonly EntityRow[] = []
   for (const from of [url, other.url]) {
     found = []
-    // The nodes may have to learn of each other.
-    while (found.length < 21)
+    // The nodes may have to learn of each other, and a new leader has no entities in memory.
+    while (found.length < 21) {
+      await start()
       found = (await (await fetch(`${from}/entities?name=cart&prefix=ada`)).json()) as readonly EntityRow[]
+    }
     t.is(found[0]?.key, 'ada')
   }
   t.deepEqual(found.map(({ key }) => key).sort(), ['ada', ...names].sort())
