@@ -129,7 +129,7 @@ export interface EntitiesView {
 
 /** Requests since the start of the node. */
 export interface RequestCounts {
-  /** Of those that were answered, also with a conflict or with the error of a handler. */
+  /** The durations of answered requests, including conflicts and errors of handlers. */
   readonly durations: Durations
   /** Those without an answer, by their outcome. */
   readonly failures: Readonly<Record<'not-sent' | 'unknown', number>>

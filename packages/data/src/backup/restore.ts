@@ -6,7 +6,7 @@
  * 2. Import: each shard receives its rows, and is sealed when the whole backup was read.
  * 3. Open: each shard owns its span again, once all are sealed.
  *
- * Another restore begins anew, or completes step 3 if that has begun.
+ * Another restore starts from step 1, or completes step 3 if that has begun.
  */
 
 import { type ActorSystem, checkOptions, InvalidOptionError, is, type Ref } from '@troupe/core'

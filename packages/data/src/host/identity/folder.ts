@@ -60,10 +60,10 @@ export class Folder {
       const files = await this.#disk.list()
       this.#found = this.#logsIn(files)
       const data = stored?.map == null ? this.#dataIn(files) : undefined
-      const anew = data === this.#marker ? ` (to discard the keyspace on this node, delete ${data} too)` : ''
+      const advice = data === this.#marker ? ` (to discard the keyspace on this node, delete ${data} too)` : ''
       if (data !== undefined)
         throw this.#incomplete(
-          `has ${data}, but not the file keyspace-${this.#keyspace}.node that belongs to it${anew}`,
+          `has ${data}, but not the file keyspace-${this.#keyspace}.node that belongs to it${advice}`,
         )
       const last = stored?.logs?.last ?? 0
       if (this.#found.last < last) throw this.#incomplete(`lacks the file ${this.#logPrefix}${last}`)

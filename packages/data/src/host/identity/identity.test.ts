@@ -91,7 +91,7 @@ for (const [what, change, message] of [
     t.is(await cluster.count('a'), 30)
   })
 
-test('a keyspace starts anew when its marker is deleted with its files', async (t) => {
+test('a keyspace starts empty when its marker is deleted with its files', async (t) => {
   const cluster = await StoreCluster.start('a')
   await cluster.fill('a', 3)
   await changeFiles(cluster, 'a', without(/^keyspace-rows\.|^store-has\.rows$/))

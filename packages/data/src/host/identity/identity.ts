@@ -104,7 +104,7 @@ export class Identity {
     return decision === 'admitted'
   }
 
-  /** Of two nodes with copies of one folder, the one that the map names stays, or else the older member. */
+  /** Refuses this node if another one has the same id. The node that the map names stays, or else the older member. */
   #checkTwin([own, ...others]: readonly HostView[], map: ShardMap | null): void {
     const twin = others.find(
       ({ node, isConnected, standing }) => node === this.node && isConnected && standing !== 'refused',

@@ -59,7 +59,7 @@ interface Request {
 
 /** After this time without an answer, another member is asked. */
 const ATTEMPT_MS = 1_000
-/** A query starts anew with each attempt, so later ones wait longer, up to this time: it may wait for a slow disk. */
+/** Each attempt restarts a query, so later ones wait longer, up to this time: it may wait for a slow disk. */
 const MAX_ATTEMPT_MS = 4_000
 const PAUSE_MS = 50
 /** Longer than it usually takes to forward a request to the leader, and to answer it. */
