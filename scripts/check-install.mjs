@@ -13,9 +13,9 @@ const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
 const folder = mkdtempSync(join(tmpdir(), 'troupe-install-'))
 process.on('exit', () => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }))
 
-const programs = ['README.md', 'docs/getting-started.md'].flatMap((page) =>
-  readFileSync(join(root, page), 'utf8').match(/(?<=^```ts\n).*?(?=^```$)/gms),
-)
+const programsOf = (page) => readFileSync(join(root, page), 'utf8').match(/(?<=^```ts\n).*?(?=^```$)/gms)
+const programs = ['README.md', 'docs/getting-started.md'].flatMap(programsOf)
+const BUN = 'bun@1.5.0'
 /** Entry points that users import, except for the engines of caches, which need a package of the engine. */
 const entries = Object.keys(manifest.exports).map((entry) => `${manifest.name}${entry.slice(1)}`)
 
@@ -32,6 +32,7 @@ for (const program of programs) checkProgram(fromTarball, program)
 checkTypes(fromTarball)
 checkEntries(fromTarball)
 checkCommand(fromTarball)
+timed('programs of the manual on Bun', () => checkBun(fromTarball))
 const leftOut = await timed('the image of the project, without Docker', () =>
   checkImage(join(fromTarball, 'shop'), join(folder, 'root')),
 )
@@ -69,8 +70,23 @@ function checkSize(home) {
   if (unwanted.length > 0) fail('the package holds what no user needs', unwanted.join('\n'))
 }
 
+function outputOf(program) {
+  return [...program.matchAll(/\/\/ → (.*)$/gm)].map(([, text]) => `${text}\n`).join('')
+}
+
+/** Entities, disks and WebSockets. Bun prints arrays in its own way, so quotes and white space do not count. */
+function checkBun(home) {
+  const plain = (text) => text.replace(/['"\s]/g, '')
+  for (const program of [programs[0], ...programsOf('docs/entities.md')]) {
+    const place = mkdtempSync(join(home, 'bun-'))
+    writeFileSync(join(place, 'program.ts'), program)
+    const output = run('a program on Bun', `npx -y -p ${BUN} -- bun program.ts`, place)
+    if (plain(output) !== plain(outputOf(program))) fail('a program on Bun', `${program}printed\n${output}`)
+  }
+}
+
 function checkProgram(home, program) {
-  const promised = [...program.matchAll(/\/\/ → (.*)$/gm)].map(([, text]) => `${text}\n`).join('')
+  const promised = outputOf(program)
   writeFileSync(join(home, 'program.ts'), program)
   compile(home, 'program.ts', { module: 'nodenext', outDir: 'out' })
   const output = run('a program of the manual', 'node out/program.js', home)

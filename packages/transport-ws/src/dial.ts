@@ -1,7 +1,8 @@
 import type { Socket } from 'node:net'
 import { type Cancellable, DialError, type Scheduler } from '@troupe/core'
-import { WebSocket } from 'ws'
+import type { WebSocket } from 'ws'
 import { dialOptionsOf, explained, type TlsOptions } from './tls.ts'
+import { wsPackage } from './ws-package.ts'
 
 export interface DialOptions {
   /** Maximum size of a received frame. */
@@ -44,6 +45,7 @@ export class Dial {
       if (this.#signal.aborted) return this.#onAbort()
       const { maxFrameBytes, handshakeTimeoutMs, tls } = this.#options
       const limits = { perMessageDeflate: false, maxPayload: maxFrameBytes, generateMask: unmasked }
+      const { WebSocket } = wsPackage()
       const socket = new WebSocket(
         this.#address,
         tls === null ? limits : { ...dialOptionsOf(tls, this.#address), ...limits },

@@ -3,9 +3,10 @@ import { createServer as createHttpsServer, Server as HttpsServer } from 'node:h
 import type { Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import { AddressInUseError, ListenError } from '@troupe/core'
-import { type WebSocket, WebSocketServer } from 'ws'
+import type { WebSocket } from 'ws'
 import type { Counters } from './counters.ts'
 import { contextOf, type TlsOptions } from './tls.ts'
+import { wsPackage } from './ws-package.ts'
 
 export interface ServerOptions {
   readonly host: string
@@ -46,6 +47,7 @@ export async function startServer(
   counters: Counters,
   accept: (socket: WebSocket, peer: string, wire: Socket, port: number) => void,
 ): Promise<Server> {
+  const { WebSocketServer } = wsPackage()
   const sockets = new WebSocketServer({
     noServer: true,
     path: options.path,

@@ -1,6 +1,10 @@
 import sorted from 'sorted-btree'
 import type { StoredRow } from './operations.ts'
 
+export type BTree<K, V> = sorted.default<K, V>
+/** The default import of this CommonJS package is its `exports` in Node, and the class itself in Bun. */
+export const BTree: typeof sorted.default = typeof sorted === 'function' ? sorted : sorted.default
+
 /** A map in the order of its keys, by UTF-16 code units. Entries must not change while they are visited. */
 export interface Table<V> {
   get(key: string): V | undefined
@@ -42,9 +46,7 @@ export function memoryTables(): RowTables {
 
 /** A B+ tree. A frozen view costs nothing until a part of the tree changes. */
 export class MemoryTable<V> implements Table<V> {
-  readonly #tree: sorted.default<string, V> = new sorted.default<string, V>(undefined, (a, b) =>
-    a < b ? -1 : a > b ? 1 : 0,
-  )
+  readonly #tree: BTree<string, V> = new BTree<string, V>(undefined, (a, b) => (a < b ? -1 : a > b ? 1 : 0))
 
   get(key: string): V | undefined {
     return this.#tree.get(key)

@@ -1,6 +1,5 @@
 import { DataCodec, hash32, NewerFormatError } from '@troupe/core'
 import type { RaftMachine } from '@troupe/strategies/consensus'
-import sorted from 'sorted-btree'
 import type {
   Batch,
   BatchResult,
@@ -12,6 +11,7 @@ import type {
   RowQuestion,
   RowResult,
 } from '../../rows/operations.ts'
+import { BTree } from '../../rows/table.ts'
 import { compareVersions, joinVersions, type MergeRule, type Versions, type Written } from './merge.ts'
 
 export type Rows = RaftMachine<RowOperation, RowResult, RowQuestion, RowAnswer>
@@ -91,9 +91,9 @@ export class MultiWriterRows
   readonly #changed: () => void
   readonly #codec = new DataCodec()
   readonly #revisions: OwnRevisions
-  #entries: sorted.default<string, Entry> = new sorted.default(undefined, compareKeys)
+  #entries: BTree<string, Entry> = new BTree(undefined, compareKeys)
   /** The key of each entry by its place. */
-  #places: sorted.default<number, string> = new sorted.default()
+  #places: BTree<number, string> = new BTree()
   #place = 0
   #stamp = 0
   /** How far the changes of other copies have arrived. */
