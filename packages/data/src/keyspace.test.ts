@@ -362,7 +362,7 @@ suite(runner('keyv') as never, Keyv as never, store as never)
 keyvIteratorTests(runner('iterator') as never, Keyv as never, store as never)
 
 test.serial('clear deletes more keys than are deleted at once, and no other namespace [real time]', async (t) => {
-  const [many, other] = ['many', 'other'].map((namespace) => new Keyv({ store: store(), namespace }))
+  const [many, other] = ['many', 'many:other'].map((namespace) => new Keyv({ store: store(), namespace }))
   const keys = Array.from({ length: 250 }, (_, i) => `${i}`)
   await Promise.all(keys.map((key) => many!.set(key, key)))
   await other!.set('0', 'kept')
@@ -372,6 +372,20 @@ test.serial('clear deletes more keys than are deleted at once, and no other name
     keys.map(() => undefined),
   )
   t.is(await other!.get('0'), 'kept')
+})
+
+test.serial('clear refuses a store that cannot tell the namespace of their Keyv [real time]', async (t) => {
+  const shared = store()
+  const [first, second] = ['first', 'second'].map(
+    (namespace) => new Keyv({ store: shared, namespace, throwOnErrors: true }),
+  )
+  await Promise.all([first!.set('a', 1), second!.set('a', 2)])
+  await t.throwsAsync(first!.clear(), { code: 'INVALID_OPTION', message: /its own new KeyvStore/ })
+  t.deepEqual([await first!.get('a'), await second!.get('a')], [1, 2])
+
+  const bare = new Keyv({ store: store(), namespace: 'bare', useKeyPrefix: false, throwOnErrors: true })
+  await bare.set('a', 3)
+  await t.throwsAsync(bare.clear(), { code: 'INVALID_OPTION', message: /useKeyPrefix/ })
 })
 
 test.serial('keyv reports a value that is too large, and set resolves to false', async (t) => {

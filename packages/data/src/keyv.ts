@@ -1,10 +1,15 @@
+import { InvalidOptionError } from '@troupe/core'
 import type { Keyspace } from './keyspace.ts'
 
-/** Requests of `clear` that are under way at the same time. */
-const CLEARED_AT_ONCE = 100
+/** The number of concurrent requests of `clear`. */
+const CLEAR_CONCURRENCY = 100
+
+/** The stores of each keyspace in this process. */
+const storesOf = new WeakMap<Keyspace<unknown>, Set<KeyvStore>>()
 
 /**
- * Lets [Keyv](https://keyv.org) store its values in a keyspace, with their time to live.
+ * Lets [Keyv](https://keyv.org) store its values in a keyspace, with their time to live. Give each namespace a `KeyvStore` of its
+ * own; they may share the keyspace.
  *
  * ```ts
  * const sessions = new Keyv({ store: new KeyvStore(keyspace(system, 'sessions')), namespace: 'web' })
@@ -17,9 +22,15 @@ export class KeyvStore {
   /** Keyv 5 sets it, and begins all keys with it. Undeclared at run time, because Keyv 6 does so only if there is none. */
   declare namespace?: string | undefined
   readonly #rows: Keyspace<unknown>
+  /** The namespaces of the instances of Keyv that have used this store before the latest one. */
+  readonly #earlier = new Set<string | undefined>()
+  #isUsed = false
+  /** Whether a key was saved without the prefix of the namespace, as with `useKeyPrefix: false`. */
+  #hasBareKeys = false
 
   constructor(rows: Keyspace<unknown>) {
     this.#rows = rows
+    storesOf.set(rows, (storesOf.get(rows) ?? new Set()).add(this))
   }
 
   async get<Value>(key: string): Promise<Value | undefined> {
@@ -27,6 +38,7 @@ export class KeyvStore {
   }
 
   async set(key: string, value: unknown, ttlMs?: number): Promise<boolean> {
+    this.#hasBareKeys ||= !key.startsWith(prefixOf(this.namespace))
     await this.#rows.put(key, value, ttlMs === undefined ? {} : { ttlMs })
     return true
   }
@@ -37,10 +49,17 @@ export class KeyvStore {
 
   /** Deletes the keys of the namespace; without one, all keys. Those that are added meanwhile may stay. */
   async clear(): Promise<void> {
+    this.#checkNamespace()
     let deletions: Promise<boolean>[] = []
-    for await (const { key } of this.#rows.list(prefixOf(this.namespace))) {
+    const prefix = prefixOf(this.namespace)
+    // The keys of the namespace `a:b` begin with the prefix of `a` too.
+    const nested = [...storesOf.get(this.#rows)!]
+      .map(({ namespace }) => prefixOf(namespace))
+      .filter((other) => prefix !== '' && other !== prefix && other.startsWith(prefix))
+    for await (const { key } of this.#rows.list(prefix)) {
+      if (nested.some((other) => key.startsWith(other))) continue
       deletions.push(this.#rows.delete(key))
-      if (deletions.length < CLEARED_AT_ONCE) continue
+      if (deletions.length < CLEAR_CONCURRENCY) continue
       await Promise.all(deletions)
       deletions = []
     }
@@ -51,9 +70,22 @@ export class KeyvStore {
     for await (const { key, value } of this.#rows.list(prefixOf(namespace))) yield [key, value as Awaited<Value>]
   }
 
-  /** There are no events: a request that fails is rejected, and Keyv reports that. */
+  /** Keyv 5 calls this once, before it sets `namespace`. There are no events: Keyv reports a request that is rejected. */
   on(): this {
+    if (this.#isUsed) this.#earlier.add(this.namespace)
+    this.#isUsed = true
     return this
+  }
+
+  /** Keyv 5 does not tell a store which instance calls it, so a shared store would clear the namespace that was set last. */
+  #checkNamespace(): void {
+    const where = 'KeyvStore.clear'
+    const namespaces = [...new Set([...this.#earlier, this.namespace])]
+    if (namespaces.length > 1) {
+      const expected = 'the same in each Keyv that uses this store: give each one its own new KeyvStore(keyspace)'
+      throw new InvalidOptionError(where, 'namespace', expected, namespaces.join(', '))
+    }
+    if (this.#hasBareKeys) throw new InvalidOptionError(where, 'useKeyPrefix', 'true in a Keyv with a namespace', false)
   }
 }
 
