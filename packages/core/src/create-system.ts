@@ -64,6 +64,7 @@ async function connect(system: LocalSystem, transport: Transport, settings: Sett
     const change = peerChange(event, remoting)
     if (change !== null) system.receptionist.tell('peerChanged', change)
     warnOfRefusal(event, system, settings)
+    if (event.type === 'peer-down' && event.advice !== undefined) system.logger('/').warn(event.advice)
     system.peerChanged(event)
     members?.peerChanged(event)
   })

@@ -137,6 +137,24 @@ for (const seed of [1, 2, 3]) {
   })
 }
 
+test('two nodes without membership that lose each other say in an event and in the log to restart one', async (t) => {
+  const { world, a } = await linked()
+  const lines = []
+  const c = await world.node('c', { log: (_level, _path, message) => lines.push(message) })
+  await world.connect(c, a)
+  world.network.cut(A, c.system.address)
+  await world.time.advance(11_000)
+  const [{ advice }] = eventsOf(c, 'peer-down')
+  t.regex(advice, /^node a was unreachable for 10000 ms.* restart it or this node/)
+  t.deepEqual(lines, [advice])
+  t.regex(eventsOf(a, 'peer-down')[0].advice, /^node c /)
+
+  world.network.restore(A, c.system.address)
+  await c.system.stop()
+  t.like(await world.connect(await world.node('c'), a), { name: 'a' })
+  await world.stop()
+})
+
 test('a node that counts as down is told so, and ends the other side too', async (t) => {
   const { world, a, b, remote } = await linked()
   const { reasons } = watcher(b, remote)

@@ -165,7 +165,16 @@ export class Association {
   giveUp(): void {
     // It was never connected, so no death is reported, and it may still start.
     if (this.links.epoch === 0 && !this.watches.watching) this.#end('unreachable', false)
-    else this.end('node-down')
+    else this.end('node-down', this.#adviceAfterGrace())
+  }
+
+  /** Members stop themselves when they are down, and clients start a new run. Other nodes need an operator. */
+  #adviceAfterGrace(): string | undefined {
+    const { role, rules, disconnectGraceMs } = this.#remoting.settings
+    if (role === 'client' || this.peer.role === 'client' || rules !== null) return undefined
+    const what = `node ${this.peer.name || this.peer.address} was unreachable for ${disconnectGraceMs} ms, and counts as down`
+    const wayOut = 'To prevent this, raise disconnectGraceMs, or use membership with exitWhenDown'
+    return `${what}. If it is still running, restart it or this node: the two do not reconnect otherwise. ${wayOut}`
   }
 
   undelivered(reason: DeadLetterReason, { target, name, payload, pending }: OutgoingMessage): void {
@@ -185,17 +194,18 @@ export class Association {
   }
 
   /** Ends this run of the peer for good, and tells all who wait for it. */
-  end(reason: 'node-down' | 'node-restarted' | 'left'): void {
+  end(reason: 'node-down' | 'node-restarted' | 'left', advice?: string): void {
     if (this.#down) return
     this.#detach(reason)
-    this.#over(reason)
+    this.#over(reason, advice)
   }
 
-  #over(reason: 'node-down' | 'node-restarted' | 'left'): void {
+  #over(reason: 'node-down' | 'node-restarted' | 'left', advice?: string): void {
     this.#end('node-down', true)
     this.watches.end(reason === 'left' ? 'node-down' : reason)
     this.weigh()
-    if (this.#parted === null) this.#remoting.emit({ type: 'peer-down', peer: this.peer, reason })
+    if (this.#parted !== null) return
+    this.#remoting.emit({ type: 'peer-down', peer: this.peer, reason, ...(advice === undefined ? {} : { advice }) })
   }
 
   #end(reason: 'node-down' | 'unreachable', forGood: boolean): void {

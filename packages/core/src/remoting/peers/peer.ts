@@ -15,8 +15,14 @@ export type PeerEvent =
   | { readonly type: 'peer-up'; readonly peer: Peer }
   /** The connection is lost. It may come back within `disconnectGraceMs`. */
   | { readonly type: 'peer-lost'; readonly peer: Peer; readonly why: string }
-  /** This run of the peer is down for good, and its watchers were told. */
-  | { readonly type: 'peer-down'; readonly peer: Peer; readonly reason: 'node-down' | 'node-restarted' | 'left' }
+  /** This run of the peer is permanently down, and its watchers were told. */
+  | {
+      readonly type: 'peer-down'
+      readonly peer: Peer
+      readonly reason: 'node-down' | 'node-restarted' | 'left'
+      /** The way out, if a node without `membership` has given up another node, which may still be running. */
+      readonly advice?: string
+    }
   /**
    * Too many system messages wait for the peer, or for its acknowledgement. It counts as down from here on, because
    * they would fill the memory of this node.
