@@ -1,5 +1,6 @@
-import type { ActorSystem, Logger, Member } from '@troupe/core'
-import { Witness, type WitnessRequest } from '../host/identity/witness.ts'
+import { type ActorSystem, AskError, type Logger, type Member } from '@troupe/core'
+import { pledges } from '@troupe/core/internal'
+import { RIVAL, type Testimony, Witness, type WitnessRequest } from '../host/identity/witness.ts'
 import { type HostView, hasEnded, isMajority, liveMembers } from './hosts.ts'
 import { controlCopies } from './placement.ts'
 import { Rollout } from './rollout.ts'
@@ -10,7 +11,7 @@ import { firstMap, nodesOf, type ShardMap, type Terms } from './shard-map.ts'
  *
  * 1. The oldest member proposes a map without shards. Each node that has none takes it over, and keeps it.
  * 2. The first shards are created when more than half of the members have the same map. So no second map gets that far. In a rolling
- *    update, members that lack the keyspace count if their witness has promised that map.
+ *    update, members that lack the keyspace count if they have promised that map: by their witness, or by a pledge if it is in memory.
  * 3. A map without shards gives way to one with shards: nothing has been stored in it.
  *
  * Steps 1 and 2 wait while a member may hold the data of the keyspace.
@@ -38,6 +39,8 @@ export class Bootstrap {
   readonly #testimonies = new Map<string, { readonly objection: string | null; readonly promised: string | null }>()
   /** The time since which each member lacks the keyspace, by uid. */
   #lackingMs = new Map<string, number>()
+  /** The uids of members whose version of Troupe has no pledges. */
+  readonly #withoutPledges = new Set<string>()
   #isAsking = false
 
   /** @param name of the keyspace */
@@ -64,7 +67,7 @@ export class Bootstrap {
     const nowMs = this.#system.clock.now()
     const lacking = this.#lacking(hosts)
     this.#lackingMs = new Map(lacking.map(({ uid }) => [uid, this.#lackingMs.get(uid) ?? nowMs]))
-    if (lacking.length > 0) this.#askWitnesses(map)
+    if (lacking.length > 0) this.#askMembers(lacking, map)
     const overdue = this.#awayFounders(map, hosts) ?? this.#suspicion(hosts) ?? this.#lateMembers(lacking)
     if (overdue === null) this.#completeMs = nowMs
     return nowMs - this.#completeMs > LATE_MS ? overdue : null
@@ -117,21 +120,37 @@ export class Bootstrap {
     return null
   }
 
-  #askWitnesses(map: ShardMap | null): void {
+  #askMembers(lacking: readonly Member[], map: ShardMap | null): void {
     const isPromise = this.rollout.isDeferred
     if (this.#isAsking || !(isPromise || this.#isDurable)) return
     this.#isAsking = true
-    const request: WitnessRequest = { keyspace: this.#name, map, isPromise, isDurable: this.#isDurable }
-    const answers = this.#system.findAll(Witness).map(async (ref) => {
-      const testimony = await ref.ask('testify', request, TESTIFY)
+    const request: WitnessRequest = { keyspace: this.#name, map, isPromise }
+    const testimonies = this.#isDurable
+      ? this.#system.findAll(Witness).map((witness) => witness.ask('testify', request, TESTIFY))
+      : lacking.map(({ uid }) => this.#pledgeOf(uid, map))
+    const answers = testimonies.map(async (answer) => {
+      const testimony = await answer
       if (testimony === null) return
       const { uid, objection } = testimony
       this.#testimonies.set(uid, { objection, promised: isPromise && objection === null ? (map?.id ?? null) : null })
     })
-    // A witness that does not answer is asked again.
+    // A member that does not answer is asked again.
     void Promise.allSettled(answers).then(() => {
       this.#isAsking = false
     })
+  }
+
+  /** A keyspace in memory has no files to look for, so any member can promise. The id of a map is the run that has proposed it. */
+  async #pledgeOf(uid: string, map: ShardMap | null): Promise<Testimony | null> {
+    const service = this.#withoutPledges.has(uid) ? null : this.#system.extension(pledges).serviceOf(uid)
+    if (service === null) return null
+    try {
+      const isGranted = await service.ask('pledge', { topic: this.#name, uid: map?.id ?? null }, TESTIFY)
+      return { uid, objection: isGranted ? null : RIVAL }
+    } catch (error) {
+      if (error instanceof AskError && error.reason === 'unhandled') this.#withoutPledges.add(uid)
+      throw error
+    }
   }
 
   /** Whether no member can hold the data of the keyspace. */

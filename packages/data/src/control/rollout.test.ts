@@ -85,6 +85,7 @@ for (const [what, names, before, hasDisk] of [
   ['a second keyspace to three nodes', THREE, ['old'], true],
   ['a second keyspace to three nodes without disks', THREE, ['old'], false],
   ['the first keyspace to three nodes', THREE, [], true],
+  ['the first keyspace to three nodes without disks', THREE, [], false],
   ['a second keyspace to five nodes', [...THREE, 'd', 'e'], ['old'], true],
 ] as const) {
   const run: typeof slowTest = before.length === 0 ? test : slowTest
@@ -98,8 +99,8 @@ for (const [what, names, before, hasDisk] of [
       const { waitingFor } = await world.during(rows.status())
       t.deepEqual(waitingFor, i < 2 ? names.slice(i + 1) : [])
       const put = world.during(rows.put(name, i, { timeoutMs: 5_000 }))
-      // A node without any keyspace has no witness, so a majority has to be updated.
-      if (before.length > 0 || 2 * (i + 1) > names.length) await put
+      // A node without a store does not know its folder, which may hold the data. So a majority has to be updated.
+      if (before.length > 0 || !hasDisk || 2 * (i + 1) > names.length) await put
       else t.is((await t.throwsAsync(put, { instanceOf: KeyspaceUnavailableError })).outcome, 'not-sent')
       await world.advance(8_000)
       t.true(await cluster.isSettled())
@@ -120,6 +121,24 @@ test('an updated node stays ready while the next one restarts and the keyspace i
   await cluster.start('b', { keyspaces: ['new'] })
   for (let i = 0; i < 200; i++, await cluster.world.advance(20)) t.true(await cluster.isReady('a'))
   t.true((await cluster.world.during(cluster.on('a', 'new').status())).isReady)
+})
+
+test('a keyspace in memory is created once, although two updated nodes cannot reach each other', async (t) => {
+  const names = [...THREE, 'd', 'e']
+  const cluster = await started(names, { keyspaces: [] })
+  const { world } = cluster
+  const updated = { keyspaces: ['new'], hasDisk: false }
+  await cluster.start('a', updated)
+  await world.during(cluster.on('a', 'new').put('k', 1, { timeoutMs: 20_000 }))
+  world.network.cut('a', 'b')
+  await cluster.start('b', updated)
+  const read = await world.during(
+    cluster
+      .on('b', 'new')
+      .get('k', { timeoutMs: 8_000 })
+      .catch(() => 'waits'),
+  )
+  t.is(read, 'waits')
 })
 
 test('a majority of updated nodes that hold no replicas is ready', async (t) => {

@@ -13,9 +13,10 @@ import { type Gossip, isGossip } from './gossip.ts'
 import type { Member, MemberEvent } from './member.ts'
 import { Membership } from './membership.ts'
 import type { MembershipSettings } from './options.ts'
+import { type PledgeRequest, type Pledging, pledges } from './pledges.ts'
 
 /** The protocol between the memberships of all nodes. Each is reached by its path. */
-interface MembershipGossip {
+interface MembershipGossip extends Pledging {
   gossip: (gossip: Gossip) => void
 }
 
@@ -86,6 +87,10 @@ export class MembershipService {
   start(): void {
     const system = this.#system
     system.spawnInternal(this.#receiver(), NAME)
+    system.extension(pledges).serviceOf = (uid) => {
+      const peer = this.#remoting.connectedPeer(uid)
+      return peer === null ? null : this.#remoting.serviceOf<Pledging>(peer, MEMBERSHIP_PATH)
+    }
     system.onStop('before-stop', NAME, () => this.#apply(this.#machine.leave(this.#nowMs)))
     this.#apply(this.#machine.tick(this.#nowMs))
     // Some peers connected before this.
@@ -156,7 +161,7 @@ export class MembershipService {
     }
   }
 
-  /** The actor that receives gossip. */
+  /** The actor that receives gossip, and requests for pledges. */
   #receiver() {
     return actor(MembershipGossip, () => ({
       gossip: (sent: unknown) => {
@@ -164,6 +169,10 @@ export class MembershipService {
         if (!(sent instanceof FromPeer) || !isGossip(sent.payload) || sent.payload.from !== sent.uid) return
         this.#apply(this.#machine.receive(sent.payload, this.#nowMs))
       },
+      pledge: (sent: unknown) =>
+        sent instanceof FromPeer &&
+        this.knows(sent.uid) &&
+        this.#system.extension(pledges).grant(sent.payload as PledgeRequest),
     }))
   }
 

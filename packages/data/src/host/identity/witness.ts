@@ -9,11 +9,10 @@ import {
   protocol,
   Serial,
 } from '@troupe/core'
-import { hasEnded } from '../../control/hosts.ts'
 import type { ShardMap } from '../../control/shard-map.ts'
 import { Folder, MARKER } from './folder.ts'
 
-/** Answers for a node about the keyspaces that its program has not joined, so that other nodes can bootstrap them safely. */
+/** Answers for a node about the durable keyspaces that its program has not joined, so that other nodes can bootstrap them safely. */
 export interface Witness {
   /** Null while the program may still be joining its keyspaces, and once it has joined this one. */
   testify: (request: WitnessRequest) => Testimony | null
@@ -27,8 +26,6 @@ export interface WitnessRequest {
   readonly map: ShardMap | null
   /** Whether the witness is to promise that it accepts no other map, as a node that has the keyspace would. */
   readonly isPromise: boolean
-  /** Whether the keyspace is on disks. Otherwise a promise ends with the run that has proposed the map. */
-  readonly isDurable: boolean
 }
 
 export interface Testimony {
@@ -42,7 +39,7 @@ export const Witness: Protocol<Witness> = /* @__PURE__ */ protocol<Witness>('tro
 
 /** A program has joined all its keyspaces when it has joined none for this time. */
 const JOINING_MS = 2_000
-const RIVAL = 'promised another proposal'
+export const RIVAL = 'promised another proposal'
 
 /** Knows the folders of a node, and answers for the keyspaces that the node has not joined. */
 export class NodeWitness {
@@ -110,13 +107,13 @@ export class NodeWitness {
     return [...new Set(names)].filter((name) => !this.#joined.has(name))
   }
 
-  async #objectionTo({ keyspace, map, isPromise, isDurable }: WitnessRequest): Promise<string | null> {
+  async #objectionTo({ keyspace, map, isPromise }: WitnessRequest): Promise<string | null> {
     const earlier = this.#promised.get(keyspace)
-    if (earlier !== undefined && earlier !== map?.id && (isDurable || !hasEnded(earlier, this.#system))) return RIVAL
-    const file = isDurable ? await this.find(keyspace, { id: map?.id }) : null
+    if (earlier !== undefined && earlier !== map?.id) return RIVAL
+    const file = await this.find(keyspace, { id: map?.id })
     if (file !== null || map === null || !isPromise) return file
     const [disk] = this.#disks
-    if (isDurable && disk !== undefined) return this.#promise(new Folder(disk, keyspace), map)
+    if (disk !== undefined) return this.#promise(new Folder(disk, keyspace), map)
     this.#promised.set(keyspace, map.id)
     return null
   }
