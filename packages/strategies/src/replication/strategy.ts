@@ -11,7 +11,11 @@ export interface ReplicationStrategy {
 
 const READS = 'From the primary: every acknowledged write, unless another primary has been appointed meanwhile.'
 
-/** The primary waits for some of its backups. If there are too few, the write fails. */
+/**
+ * The primary waits for `acks` backups. The write fails if too few acknowledge it.
+ *
+ * A building block for `replica`. For a keyspace, use `primaryBackup()` from `@troupe/data`.
+ */
 export class PrimaryBackup implements ReplicationStrategy {
   readonly name = 'primary-backup'
   readonly guarantee: Guarantee
@@ -38,7 +42,11 @@ export class PrimaryBackup implements ReplicationStrategy {
   }
 }
 
-/** The primary waits for all of its backups. One that is unreachable stops all writes until it is back or removed. */
+/**
+ * The primary waits for all backups. An unreachable backup blocks writes until it returns or is removed.
+ *
+ * A building block for `replica`. For a keyspace, use `synchronous()` from `@troupe/data`.
+ */
 export class Synchronous implements ReplicationStrategy {
   readonly name = 'synchronous'
   readonly guarantee: Guarantee = {
@@ -52,7 +60,11 @@ export class Synchronous implements ReplicationStrategy {
   }
 }
 
-/** The primary answers at once, and sends the write to the backups afterwards. */
+/**
+ * The primary acknowledges a write immediately, and replicates it afterwards.
+ *
+ * A building block for `replica`. For a keyspace, use `asynchronous()` from `@troupe/data`.
+ */
 export class Asynchronous implements ReplicationStrategy {
   readonly name = 'asynchronous'
   readonly guarantee: Guarantee = {
