@@ -1,4 +1,5 @@
 import sorted from 'sorted-btree'
+import { bulkLoad } from 'sorted-btree/extended/bulkLoad.js'
 import type { StoredRow } from './operations.ts'
 
 export type BTree<K, V> = sorted.default<K, V>
@@ -46,7 +47,27 @@ export function memoryTables(): RowTables {
 
 /** A B+ tree. A frozen view costs nothing until a part of the tree changes. */
 export class MemoryTable<V> implements Table<V> {
-  readonly #tree: BTree<string, V> = new BTree<string, V>(undefined, (a, b) => (a < b ? -1 : a > b ? 1 : 0))
+  #built: BTree<string, V> = new BTree<string, V>(undefined, compareKeys)
+  /** The entries that were appended to an empty tree, as from a snapshot. The next other use builds the tree from them. */
+  #keys: string[] = []
+  #values: V[] = []
+
+  get #tree(): BTree<string, V> {
+    if (this.#keys.length === 0) return this.#built
+    this.#built = bulkLoad(this.#keys, this.#values, this.#built.maxNodeSize, compareKeys)
+    this.#keys = []
+    this.#values = []
+    return this.#built
+  }
+
+  append(key: string, value: V): void {
+    if (this.#built.size > 0) {
+      this.#built.set(key, value)
+      return
+    }
+    this.#keys.push(key)
+    this.#values.push(value)
+  }
 
   get(key: string): V | undefined {
     return this.#tree.get(key)
@@ -75,6 +96,10 @@ export class MemoryTable<V> implements Table<V> {
   frozen(): Iterable<readonly [string, V]> {
     return this.#tree.clone().entries()
   }
+}
+
+function compareKeys(a: string, b: string): number {
+  return a < b ? -1 : a === b ? 0 : 1
 }
 
 const DIGIT = 2 ** 14

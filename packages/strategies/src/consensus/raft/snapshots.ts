@@ -114,7 +114,7 @@ export class Snapshots {
       const logBytes = isQuiet ? bytesOf(log.from(log.firstIndex, Infinity) ?? []) : 0
       const hasGarbage = (this.#savedSize ?? 0) + logBytes - size > Math.max(MIN_GARBAGE_BYTES, size)
       const replayedBytes = isQuiet ? bytesOf(log.from(this.#core.snapshot.index + 1, Infinity) ?? []) : 0
-      if (!hasGarbage && replayedBytes <= Math.max(MIN_GARBAGE_BYTES, size / 4)) continue
+      if (!hasGarbage && replayedBytes <= Math.max(MIN_GARBAGE_BYTES, size / 8)) continue
       await this.#take(isQuiet && hasGarbage)
       if (!this.#ctx.signal.aborted) await this.#storage.reclaim?.()
     }
