@@ -64,7 +64,7 @@ const MEASUREMENTS: Readonly<Record<string, Measurement>> = {
     run: (variant, quick) =>
       variant.alone(async () => {
         const cpuOf = (types: number): Promise<number> =>
-          variant.ask('alone', 'idle', { types, forMs: quick ? 100 : 4_000 })
+          variant.ask('alone', 'idle', { types, forMs: quick ? 100 : 10_000 })
         const [few, many] = [await cpuOf(3), await cpuOf(30)]
         return { idle3CpuMsPerSecond: few, idle30CpuMsPerSecond: many, idle30Vs3: many / few }
       }),

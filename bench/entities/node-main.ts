@@ -124,7 +124,8 @@ const works: Works = {
   async idle({ types, forMs }) {
     while (counts.length + 1 < types) counts.push(entities(system, count, { name: `idle-${counts.length}` }))
     await Promise.all(counts.map((type) => type.get('0').ask('add', 1, PATIENT)))
-    await sleep(forMs)
+    // The shards quiesce, and the engine collects the garbage of their start.
+    await sleep(2 * forMs)
     const startMs = cpuMs()
     await sleep(forMs)
     return (1_000 * (cpuMs() - startMs)) / forMs
