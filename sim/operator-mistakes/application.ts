@@ -56,7 +56,7 @@ export class Application {
   readonly #accounts: Entities<Account>
   /** The mistake for which this node has to refuse its rows; null if it may serve. */
   readonly #wrong: string | null
-  /** Until it has read its folder a node cannot know, and may pass on the data of the others. Only a slow disk allows that. */
+  /** Until it has read its folder a node cannot know, and may answer with the data of the others. Only a slow disk allows that. */
   #mayBeLoading = true
   /** The files of its first folder that this node has deleted. A keyspace that it accepts may compact its log. */
   readonly #removed: string[] = []
@@ -174,7 +174,7 @@ export class Application {
   #onChange({ key, value }: KeyChange<number>): void {
     const ledger = this.#ledger
     const { name } = this.#node
-    if (this.#wrong !== null && !this.#mayBeLoading)
+    if (this.#wrong !== null)
       ledger.violate('a wrong node feeds a watcher', name, `${key}, with a wrong ${this.#wrong}`)
     if (value !== undefined) return void this.watched.add(this.#checked(key, value))
     this.watched.delete(key)

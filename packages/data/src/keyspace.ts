@@ -27,7 +27,14 @@ import type { LeaderOptions } from './control/leader-placement.ts'
 import type { ShardMap } from './control/shard-map.ts'
 import type { ShardLoad } from './control/split-merge.ts'
 import type { KeyspaceStatus } from './control/status.ts'
-import { mapChanged, RevisionConflictError, reasonOf, told } from './errors.ts'
+import {
+  type KeyspaceFolderError,
+  type KeyspaceOptionsError,
+  mapChanged,
+  RevisionConflictError,
+  reasonOf,
+  told,
+} from './errors.ts'
 import { clusterClockOf } from './host/health/cluster-clock.ts'
 import { diskMeterOf, RequestMeter } from './host/health/meters.ts'
 import { type Host, type HostListener, host } from './host/host.ts'
@@ -100,6 +107,8 @@ export interface WatchOptions extends KeyRange {
    * those that do not come again. Default: a warning in the log.
    */
   readonly onLost?: () => void
+  /** Called when the watch has ended, because this node has a wrong folder or wrong options. Default: an error in the log. */
+  readonly onError?: (error: KeyspaceFolderError | KeyspaceOptionsError) => void
 }
 
 export interface GetOptions extends AskOptions {
@@ -135,7 +144,7 @@ export function keyspace<V>(system: ActorSystem, name: string, options: Keyspace
 }
 
 /** Tells actors of this node about its part in a keyspace, and says where they need the leaders. */
-export interface KeyspaceListener extends LeaderOptions, HostListener {
+export interface KeyspaceListener extends LeaderOptions, Pick<HostListener, 'follow' | 'refuse'> {
   readonly kind: JoinedKeyspace['kind']
   /** This node leads a shard, or has ceased to do so. */
   readonly lead: (shard: number, isLeading: boolean) => void
@@ -211,10 +220,12 @@ export function joinKeyspace<V>(
   const refuse = (error: Refusal): void => {
     latest = null
     refusal = error
+    watches.refuse(error)
     listener.refuse(error)
   }
   system.extension(nodeWitness).add(disk, name)
-  const ref = system.spawn(host(system, settings, { follow, refuse }), { name: `keyspace-host-${name}` })
+  const admit = (): void => watches.open()
+  const ref = system.spawn(host(system, settings, { follow, admit, refuse }), { name: `keyspace-host-${name}` })
   keyspaces.set(name, { kind: listener.kind, options: settings, host: ref, map: () => latest })
   system.extension(storeActions).store ??= store(system)
   system.extension(statusParts).add({
@@ -372,9 +383,10 @@ export class Keyspace<V> {
       initial: is.boolean,
       after: is.string,
       onLost: is.function,
+      onError: is.function,
     })
-    const { start = '', end = null, initial = false, after = null, onLost = null } = options
-    return this.#parts.watch({ start, end, initial, after, onLost, onChange })
+    const { start = '', end = null, initial = false, after = null, onLost = null, onError = null } = options
+    return this.#parts.watch({ start, end, initial, after, onLost, onError, onChange })
   }
 
   /** The nodes, and how many copies are missing or on the move, as this node knows it. */

@@ -10,6 +10,7 @@ import {
 } from '@troupe/core'
 import type { ShardMap } from '../control/shard-map.ts'
 import { type Host, hostProtocol } from '../host/host.ts'
+import type { Refusal } from '../host/identity/identity.ts'
 import type { HostMessages, Met } from '../host/peers.ts'
 import type { Revisions } from '../host/revisions.ts'
 import type { ChangeRecord, Listing, Page, StoredRow } from '../rows/operations.ts'
@@ -43,6 +44,8 @@ export interface WatchRequest<V> {
   readonly onChange: (change: KeyChange<V>) => void
   /** Changes were lost, and the current rows follow. Null to log that. */
   readonly onLost: (() => void) | null
+  /** The watch has ended, because this node refuses the keyspace. Null to log that. */
+  readonly onError: ((error: Refusal) => void) | null
 }
 
 interface WatcherMessages {
@@ -51,6 +54,7 @@ interface WatcherMessages {
   $reachable: (refs: readonly Ref<HostMessages>[]) => void
   $met: (host: Met) => void
   $tick: () => void
+  $refused: () => void
 }
 
 const TICK_MS = 1_000
@@ -68,8 +72,11 @@ export class Watches {
   readonly #system: ActorSystem
   readonly #name: string
   readonly #revisions: Revisions
-  readonly #refs = new Set<Ref<WatcherMessages>>()
+  /** Each watcher, with the function that ends it after a refusal. */
+  readonly #watches = new Map<Ref<WatcherMessages>, () => void>()
   #map: ShardMap | null = null
+  #isOpen = false
+  #refusal: Refusal | null = null
 
   constructor(system: ActorSystem, name: string, revisions: Revisions) {
     this.#system = system
@@ -80,7 +87,21 @@ export class Watches {
   /** Watchers follow the map of their own node: another host may have the folder of another cluster. */
   apply(map: ShardMap): void {
     this.#map = map
-    for (const ref of this.#refs) ref.tell('$map', map)
+    if (this.#isOpen) for (const ref of this.#watches.keys()) ref.tell('$map', map)
+  }
+
+  /** Watchers get no changes before this call. */
+  open(): void {
+    if (this.#isOpen) return
+    this.#isOpen = true
+    if (this.#map !== null) this.apply(this.#map)
+  }
+
+  /** Ends all watches with the error, also later ones. */
+  refuse(refusal: Refusal): void {
+    this.#refusal = refusal
+    this.#map = null
+    for (const end of this.#watches.values()) end()
   }
 
   /** @throws {InvalidOptionError} */
@@ -105,17 +126,29 @@ export class Watches {
         $reachable: (refs) => sources.setReachable(refs),
         $met: (host) => sources.meet(host),
         $tick: () => sources.update(null),
+        $refused: () => {
+          if (!this.#watches.has(ref)) return
+          stop()
+          own.fail(this.#refusal!)
+        },
       }
     })
-    const ref = this.#system.spawn(definition, { supervise: alwaysResume })
-    this.#refs.add(ref)
-    if (this.#map !== null) ref.tell('$map', this.#map)
+    const ref: Ref<WatcherMessages> = this.#system.spawn(definition, { supervise: alwaysResume })
+    const run = (): Run => watcher?.run ?? first
     const stop = (): void => {
-      this.#refs.delete(ref)
-      ;(watcher?.run ?? first).isOver = true
+      this.#watches.delete(ref)
+      run().isOver = true
       void this.#system.stop(ref)
     }
-    return Object.assign(stop, { position: () => (watcher?.run ?? first).position(watched) })
+    // `onError` runs in a turn of the watcher, so never before `watch` has returned.
+    const refuse = (): void => {
+      run().isOver = true
+      ref.tell('$refused')
+    }
+    this.#watches.set(ref, refuse)
+    if (this.#refusal !== null) refuse()
+    else if (this.#isOpen && this.#map !== null) ref.tell('$map', this.#map)
+    return Object.assign(stop, { position: () => run().position(watched) })
   }
 }
 
@@ -196,6 +229,12 @@ class Watcher {
     if (run.id === null) this.#begin(run, map)
     else if (run.id !== map.id) this.#restart(run)
     else this.#addNew(run, map, 'start')
+  }
+
+  fail(refusal: Refusal): void {
+    const { onError } = this.#request
+    if (onError !== null) this.#call('onError', onError, refusal)
+    else this.#ctx.log.error('a watch has ended; pass onError to handle that', refusal)
   }
 
   #begin(run: Run, map: ShardMap): void {
@@ -357,7 +396,7 @@ class Watcher {
     try {
       listener(value)
     } catch (error) {
-      this.#ctx.log.error(`${name} of a watch has thrown; the watch continues`, error)
+      this.#ctx.log.error(`${name} of a watch has thrown${this.run.isOver ? '' : '; the watch continues'}`, error)
     }
   }
 }

@@ -135,6 +135,7 @@ export class HostNode {
     }
     if (identity.standing === 'admitted') return
     identity.standing = 'admitted'
+    this.#listener.admit()
     if (this.stored !== null) {
       this.#carryOut(this.stored)
       this.adopt(this.stored)
@@ -271,8 +272,11 @@ export class HostNode {
       this.#save()
       this.#replaceBroken()
     }
-    if (this.identity.standing === 'loading' && this.#isLate && this.problems.current === null)
-      this.problems.record('this node is still reading its folder')
+    if (this.identity.standing === 'loading' && this.#isLate) {
+      // A node with a failed disk still uses the replicas of the others.
+      this.#listener.admit()
+      if (this.problems.current === null) this.problems.record('this node is still reading its folder')
+    }
     if (!this.isAdmitted) return
     const hosts = this.report.hosts
     const overdue = this.bootstrap.observe(hosts, this.map)

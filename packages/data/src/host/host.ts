@@ -59,6 +59,8 @@ export interface HostOptions extends ControllerOptions, ReplicasOptions {
 export interface HostListener {
   /** Called with each new map. */
   readonly follow: (map: ShardMap) => void
+  /** The folder of this node is accepted, or cannot be read for a long time. A refusal may still follow. May be called again. */
+  readonly admit: () => void
   /** This node takes no part in the keyspace from now on. */
   readonly refuse: (refusal: Refusal) => void
 }

@@ -46,6 +46,19 @@ const without =
   (files: Files): Files =>
     new Map([...files].filter(([name]) => !pattern.test(name)))
 
+/** A disk that answers no call for a time. */
+const hanging =
+  (cluster: StoreCluster, node: string, ms: number) =>
+  (disk: Disk): Disk => {
+    const isThere = new Promise<void>((resolve) => void cluster.system(node).after(ms, resolve))
+    return new Proxy(disk, {
+      get:
+        (_, call: 'list') =>
+        (...all: []) =>
+          isThere.then(() => disk[call](...all)),
+    })
+  }
+
 /** The folder of a cluster of one node, with 7 rows. */
 async function staging(): Promise<Files> {
   const cluster = new StoreCluster(2)
@@ -126,6 +139,42 @@ test('a node with the folder of another cluster refuses, whether it joins later 
   }
 })
 
+for (const [hangsMs, changes] of [
+  [5_000, 0],
+  [15_000, 30],
+])
+  test(`a watch ends with the refusal of a foreign folder that hangs for ${hangsMs} ms, after ${changes} changes`, async (t) => {
+    const foreign = await staging()
+    const cluster = await StoreCluster.start('abc')
+    await cluster.fill('a', 30)
+    await changeFiles(cluster, 'c', () => foreign)
+    await cluster.start('c', { lateMs: 1, disk: hanging(cluster, 'c', hangsMs) })
+    await cluster.world.advance(10)
+    const seen: string[] = []
+    const watch = (options = {}) => cluster.on('c').watch({ initial: true, ...options }, () => seen.push('change'))
+    const onError = ({ code }) => seen.push(code)
+    watch({ onError })
+    await cluster.world.advance(hangsMs + 3_000)
+    watch({ onError })
+    watch({ onError })()
+    watch()
+    await cluster.fill('a', 30)
+    await cluster.world.advance(3_000)
+    t.deepEqual(seen, [...Array(changes).fill('change'), 'KEYSPACE_FOLDER', 'KEYSPACE_FOLDER'])
+    t.is(cluster.log.filter((line) => line.startsWith('c: a watch has ended')).length, 1)
+  })
+
+test('a watch that begins while its node reads its own folder gets the changes since its call', async (t) => {
+  const cluster = await StoreCluster.start('abc')
+  await cluster.restart('c', { lateMs: 1, disk: hanging(cluster, 'c', 5_000) })
+  await cluster.world.advance(10)
+  const keys: string[] = []
+  cluster.on('c').watch('', ({ key }) => keys.push(key))
+  await cluster.fill('a', 2)
+  await cluster.world.advance(10_000)
+  t.deepEqual(keys, ['k0', 'k1'])
+})
+
 test('an entity on a node with an incomplete folder fails with the cause', async (t) => {
   const cluster = await StoreCluster.start('a', { keyspaces: {} })
   const counter = entity(protocol<{ add: () => number }>('counter'), (ctx) => {
@@ -164,16 +213,10 @@ for (const what of ['reads its disk', 'joins the keyspace'])
     const cluster = await StoreCluster.start('a')
     await cluster.fill('a', 30)
     await cluster.stop('a')
-    const slow = (disk: Disk): Disk => {
-      const isThere = new Promise<void>((resolve) => void cluster.system('a').after(40_000, resolve))
-      return new Proxy(disk, {
-        get:
-          (_, call: 'list') =>
-          (...all: []) =>
-            isThere.then(() => disk[call](...all)),
-      })
-    }
-    await cluster.start('a', what === 'reads its disk' ? { lateMs: 1, disk: slow } : { lateMs: 10_000 })
+    await cluster.start(
+      'a',
+      what === 'reads its disk' ? { lateMs: 1, disk: hanging(cluster, 'a', 40_000) } : { lateMs: 10_000 },
+    )
     await cluster.start('bc')
     t.is(await cluster.count('b'), 30)
   })
