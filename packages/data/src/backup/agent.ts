@@ -11,8 +11,6 @@ import {
   type Ref,
   relayed,
 } from '@troupe/core'
-import { BackupError } from '../errors.ts'
-import { hostProtocol } from '../host/host.ts'
 import { type JoinedKeyspace, localData } from '../store/local-data.ts'
 import { type ShardView, Views } from './views.ts'
 import { WritePause } from './write-pause.ts'
@@ -115,24 +113,4 @@ async function reassignShards({ host, options }: JoinedKeyspace): Promise<void> 
     options.lead(shard, false)
     options.lead(shard, true)
   }
-}
-
-/** @throws {BackupError} if a node of the first release has one of the keyspaces */
-export function refuseOldNodes(system: ActorSystem, keyspaces: Iterable<string>, action: string): void {
-  const updated = new Set(system.findAll(BackupAgent).map(({ address }) => address))
-  const hosts = [...keyspaces].flatMap((name) => system.findAll(hostProtocol(name)))
-  const old = new Set(
-    hosts.filter(({ address }) => !updated.has(address)).map(({ address }) => nameAt(system, address)),
-  )
-  if (old.size === 0) return
-  const names = [...old].sort().join(', ')
-  throw new BackupError(
-    'old-nodes',
-    `the version of Troupe on ${names} has no ${action}; finish the rolling update first`,
-  )
-}
-
-/** The name of the node with an address. */
-export function nameAt(system: ActorSystem, address: string): string {
-  return system.members.find((member) => member.address === address)?.name ?? (address || system.name)
 }

@@ -3,13 +3,14 @@
  * views were current at the moment between the two steps. A short pause of the writes makes that likely.
  */
 
-import { type ActorSystem, AskError, checkOptions, is, type Ref } from '@troupe/core'
+import { type ActorSystem, AskError, checkOptions, is } from '@troupe/core'
 import { BackupError, reasonOf } from '../errors.ts'
 import { nodeWitness } from '../host/identity/witness.ts'
 import type { Span } from '../rows/operations.ts'
 import { sleep } from '../sleep.ts'
-import { BackupAgent, backupNode, type KnownKeyspace, nameAt, refuseOldNodes } from './agent.ts'
+import { BackupAgent, backupNode, type KnownKeyspace } from './agent.ts'
 import { type BackupHead, type SavedKeyspace, writeBackup } from './format.ts'
+import { AGENT, type Agent, answersOf, nameAt, refuseOldNodes } from './survey.ts'
 import type { ShardView } from './views.ts'
 import { MAX_PAUSE_MS } from './write-pause.ts'
 
@@ -17,8 +18,6 @@ export interface BackupOptions {
   /** How long to wait for the shards, at the start and for each chunk. Default 30,000. */
   readonly timeoutMs?: number
 }
-
-type Agent = Ref<BackupAgent>
 
 interface HeldView extends ShardView {
   readonly agent: Agent
@@ -31,7 +30,6 @@ interface Cut {
   readonly views: readonly HeldView[]
 }
 
-const AGENT = { timeoutMs: 2_000 } as const
 /** Writes flow for this time between two pauses. */
 const RETRY_MS = 700
 /** A page waits in the queues of busy nodes, and a slow backup keeps more old rows alive. */
@@ -138,15 +136,6 @@ async function round(system: ActorSystem, agents: readonly Agent[]): Promise<Cut
   for (const [agent, held] of verified.toReversed())
     for (const view of held) views.set(`${view.keyspace}/${view.shard}`, { ...view, agent })
   return { round, agents, views: [...views.values()] }
-}
-
-/** Leaves out the nodes that do not answer. The backup needs only those that lead shards, and notices if one of these is missing. */
-async function answersOf<T>(
-  agents: readonly Agent[],
-  ask: (agent: Agent) => PromiseLike<T>,
-): Promise<readonly (readonly [Agent, T])[]> {
-  const results = await Promise.allSettled(agents.map(async (agent) => [agent, await ask(agent)] as const))
-  return results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []))
 }
 
 async function pageOf(

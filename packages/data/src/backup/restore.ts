@@ -21,7 +21,7 @@ import type { Partition } from '../rows/partition.ts'
 import { isRestore, RESTORE_STEP } from '../rows/transfers.ts'
 import { sleep } from '../sleep.ts'
 import { type JoinedKeyspace, localData } from '../store/local-data.ts'
-import { BackupAgent, refuseOldNodes } from './agent.ts'
+import { BackupAgent } from './agent.ts'
 import type { BackupOptions } from './backup.ts'
 import {
   type BackupChunks,
@@ -31,6 +31,7 @@ import {
   checked,
   type SavedKeyspace,
 } from './format.ts'
+import { refuseOldNodes } from './survey.ts'
 
 /** Revisions and fences continue this far above those of the backup: the old cluster has given out more of them since. */
 const REVISION_GAP = 1_000_000_000
