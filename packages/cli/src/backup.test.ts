@@ -97,6 +97,19 @@ test('backup, export and restore need the token and allowActions', async (t) => 
   t.false(existsSync(join(folder, 'shop.backup')))
 })
 
+test('backup and export end with 1 while the folder has data that nobody serves, unless it is omitted', async (t) => {
+  const { troupe, folder } = await served(t, { rows: 1 })
+  for (const name of ['old', 'older']) writeFileSync(join(folder, 'data', `store-has.${name}`), '')
+  for (const args of [['backup', 'shop.backup'], ['export']]) {
+    const { status, err } = await troupe(args)
+    t.deepEqual([status, /--omit old,older\)/.test(err)], [1, true])
+  }
+  t.false(existsSync(join(folder, 'shop.backup')))
+  t.regex((await troupe(['backup', 'shop.backup', '--omit', 'old,older'])).out, /^Backed up seats \(1 row\)/)
+  t.is((await exported(troupe, '--omit', 'old,older')).length, 1)
+  t.is(await exported(troupe, 'shop.backup', '--omit', 'seats'), 2)
+})
+
 test('wrong files and a terminal as the pipe are wrong calls', async (t) => {
   const { troupe } = await served(t)
   for (const args of [['restore', 'none'], ['restore', '.'], ['export', 'none'], ['recover', 'none'], ['backup']])

@@ -112,6 +112,7 @@ export async function run(
   // Commands that read data or run actors are loaded only when they are used.
   asking('backup [file]', 'save all keyspaces and entities of a cluster, by default to standard output')
     .option('--timeout <seconds>', 'how long to wait for the shards, default 30')
+    .option('--omit <names>', 'keyspaces and entity types of the cluster to leave out, with commas')
     .action(async (file: string | undefined, options: BackupCommandOptions) => {
       result = await (await import('./commands/backup.ts')).backup(file, options, terminal)
     })
@@ -128,6 +129,7 @@ export async function run(
     })
   asking('export [sources...]', 'print rows and entity states as JSON lines: of a cluster, a backup or stopped folders')
     .option('--timeout <seconds>', 'how long to wait for the shards of a cluster, default 30')
+    .option('--omit <names>', 'keyspaces and entity types of the cluster to leave out, with commas')
     .action(async (sources: string[], options: BackupCommandOptions) => {
       result = await (await import('./commands/backup.ts')).exportRows(sources, options, terminal)
     })

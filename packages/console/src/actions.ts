@@ -50,6 +50,7 @@ interface Wish {
   readonly payload?: unknown
   readonly timeoutMs?: unknown
   readonly force?: unknown
+  readonly omit?: unknown
 }
 
 /** An actor of any protocol: its messages are known to the user of the console alone. */
@@ -101,12 +102,14 @@ export class Actions {
   }
 
   async #operate(path: string, wish: Wish, response: ServerResponse): Promise<ActionAnswer | null> {
-    const { node = path === '/remove' ? null : this.#system.name, force } = wish
+    const { node = path === '/remove' ? null : this.#system.name, force, omit = [] } = wish
     const { timeoutMs = path === '/remove' ? MOST_WAITING_MS : 30_000 } = wish
     if (typeof node !== 'string') return refused(400, '"node" is the name or the id of a node.')
     if (!isTimeout(timeoutMs)) return refused(400, WRONG_TIMEOUT)
+    if (!Array.isArray(omit) || omit.some((name) => typeof name !== 'string'))
+      return refused(400, '"omit" must be an array with names of keyspaces and entity types.')
     return this.#onStore(path, response, async (store) => {
-      if (path === '/backup') return sendBackup(store, timeoutMs, response)
+      if (path === '/backup') return sendBackup(store, { timeoutMs, omit }, response)
       if (path === '/remove') await store.remove(node, { force: force === true, timeoutMs })
       else await (path === '/drain' ? store.drain(node) : store.undrain(node))
       return { node }

@@ -14,6 +14,8 @@ export interface BackupCommandOptions extends NodeOptions {
   readonly json?: boolean
   /** In seconds. */
   readonly timeout?: string
+  /** Names, with commas between them. */
+  readonly omit?: string
   readonly check?: boolean
   readonly yes?: boolean
   /** A file. */
@@ -113,6 +115,8 @@ async function chunksOf(
 ): Promise<Chunks> {
   const [first, second] = sources
   if (first === undefined) return download(options, terminal)
+  if (options.omit !== undefined)
+    throw new CommandError('--omit applies to a running cluster only. Filter the lines instead.', CALLED_WRONGLY)
   const isFolder = (await statOf(resolve(terminal.folder, first)))?.isDirectory() === true
   if (second === undefined && !isFolder) return read(first, terminal)
   const recovery = await recoveryOf(sources, terminal)
@@ -123,7 +127,8 @@ async function chunksOf(
 
 async function* download(options: BackupCommandOptions, terminal: Terminal): Chunks {
   const timeoutMs = timeoutMsOf(options.timeout ?? '30')
-  const chunks = await new ConsoleClient(options, terminal).download('/backup', { timeoutMs })
+  const omit = options.omit?.split(',').map((name) => name.trim())
+  const chunks = await new ConsoleClient(options, terminal).download('/backup', { timeoutMs, omit })
   try {
     yield* chunks
   } catch (error) {

@@ -3,7 +3,10 @@ import { extension } from './extensions.ts'
 
 /** The operations on all keyspaces and entity types that a console offers. `Store` of the package `data` has them. */
 export interface StoreActions {
-  backup(options: { readonly timeoutMs?: number }): AsyncGenerator<Uint8Array, void, undefined>
+  backup(options: {
+    readonly timeoutMs?: number
+    readonly omit?: readonly string[]
+  }): AsyncGenerator<Uint8Array, void, undefined>
   restore(read: () => AsyncIterable<Uint8Array>): Promise<unknown>
   drain(node: string): Promise<void>
   undrain(node: string): Promise<void>

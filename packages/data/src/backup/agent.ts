@@ -11,6 +11,8 @@ import {
   type Ref,
   relayed,
 } from '@troupe/core'
+import type { Trace } from '../host/identity/folder.ts'
+import { nodeWitness } from '../host/identity/witness.ts'
 import { type JoinedKeyspace, localData } from '../store/local-data.ts'
 import { type ShardView, Views } from './views.ts'
 import { WritePause } from './write-pause.ts'
@@ -18,6 +20,8 @@ import { WritePause } from './write-pause.ts'
 /** The part of each node in a backup or a restore. Nodes of the first release have none. */
 export interface BackupAgent {
   keyspaces: () => readonly KnownKeyspace[]
+  /** Describes all keyspaces of its program and of its folders. It needs the disk, which may hang. */
+  traces: () => readonly Trace[]
   pause: (owner: string) => void
   resume: (owner: string) => void
   /** Freezes the rows of the shards that this node leads. The views last until `release`, or until their owner ends. */
@@ -70,6 +74,7 @@ export class BackupNode {
       ctx.onStop(() => views.releaseAll())
       return {
         keyspaces: () => [...keyspaces].map(describe),
+        traces: () => later(tracesOn(system)),
         pause: (owner) => pause.begin(owner),
         resume: (owner) => pause.end(owner),
         freeze: ({ round, owner }) => {
@@ -105,6 +110,17 @@ function describe([name, { options, map }]: readonly [string, JoinedKeyspace]): 
     id: known?.shards.length ? known.id : null,
     partition: known?.terms.partition ?? options.partition.name,
   }
+}
+
+async function tracesOn(system: ActorSystem): Promise<readonly Trace[]> {
+  // A keyspace that is joined meanwhile is in the second list.
+  const unjoined = await system.extension(nodeWitness).traces()
+  const traceOf = async ([name, { host }]: readonly [string, JoinedKeyspace]): Promise<Trace> => {
+    const { node, standing, keyspace, elsewhere, map } = await host.ask('$introduce', null)
+    const mayHaveData = standing !== 'admitted' || keyspace != null || elsewhere != null
+    return { keyspace: name, mayHaveData, node, founders: map?.control.copies.map(({ node }) => node) ?? [] }
+  }
+  return [...unjoined, ...(await Promise.all([...system.extension(localData).keyspaces].map(traceOf)))]
 }
 
 /** Entities check their claim when their shard is assigned to the node again. */

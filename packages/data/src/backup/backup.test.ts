@@ -23,6 +23,7 @@ import {
   voting,
 } from '../index.ts'
 import { localData } from '../store/local-data.ts'
+import { StoreCluster } from '../testing/store-cluster.ts'
 import { BackupAgent, backupNode } from './agent.ts'
 
 const ASK = { timeoutMs: 60_000 }
@@ -392,6 +393,61 @@ test('backup and restore refuse while a node of the first release has a keyspace
   await t.throwsAsync(restore(await sample()), { message: /on c has no restore/ })
 })
 
+const OLD = { keyspaces: { old: {} } }
+const BOTH = { keyspaces: { old: {}, rows: {} } }
+
+async function namesInBackup(cluster, node, options = {}) {
+  const { keyspaces } = await cluster.during(checkBackup(cluster.store(node).backup({ timeoutMs: 3_000, ...options })))
+  return keyspaces.map(({ name }) => name)
+}
+
+for (const hasMarker of [true, false])
+  test(`a backup fails if only a folder ${hasMarker ? 'with' : 'without'} a marker has a keyspace, unless that is omitted`, async (t) => {
+    const cluster = await StoreCluster.start('a', BOTH)
+    await cluster.fill('a', 3)
+    await cluster.restart('a', { minMembers: 1, ...OLD })
+    await cluster.start('bc', OLD)
+    await cluster.settle()
+    await cluster.restart('a', { keyspaces: {} })
+    if (!hasMarker) await cluster.during(cluster.disk('a').remove('store-has.rows'))
+    await cluster.world.advance(3_000)
+    const error = await t.throwsAsync(namesInBackup(cluster, 'b'), { message: /"rows" \(files on a\).*--omit rows/ })
+    t.like(error, { code: 'BACKUP_FAILED', reason: 'unjoined' })
+    t.deepEqual(await namesInBackup(cluster, 'b', { omit: ['rows'] }), ['old'])
+    await t.throwsAsync(namesInBackup(cluster, 'b', { omit: 'rows' }), { code: 'INVALID_OPTION' })
+  })
+
+test('a backup fails while the only node of a new keyspace is away, whether or not the others have joined it', async (t) => {
+  const cluster = await StoreCluster.start('abc', OLD)
+  await cluster.restart('a', BOTH)
+  await cluster.fill('a', 3)
+  t.deepEqual(await namesInBackup(cluster, 'b'), ['old', 'rows'])
+  await cluster.stop('a')
+  await t.throwsAsync(namesInBackup(cluster, 'b'), { message: /would lack "rows"/ })
+  await cluster.restart('b', BOTH)
+  await cluster.world.advance(5_000)
+  await t.throwsAsync(namesInBackup(cluster, 'b'), { message: /"rows" may have data/ })
+})
+
+test('a backup skips a keyspace that was never initialized, but not one whose folder is refused', async (t) => {
+  const cluster = await StoreCluster.start('a', BOTH)
+  await cluster.fill('a', 3)
+  keyspace(cluster.system('a'), 'new', { holdsCopies: false })
+  await cluster.world.advance(1_000)
+  t.deepEqual(await namesInBackup(cluster, 'a'), ['old', 'rows'])
+  await cluster.restart('a', { minMembers: 1, keyspaces: { old: {}, rows: { partition: byRange() } } })
+  await t.throwsAsync(namesInBackup(cluster, 'a'), { message: /"rows" may have data.*--omit rows/ })
+  t.deepEqual(await namesInBackup(cluster, 'a', { omit: ['rows'] }), ['old'])
+})
+
+test('a backup succeeds on a node whose disk hangs', async (t) => {
+  const cluster = await StoreCluster.start('abc')
+  cluster.world.setDisk('c', { isStalled: true })
+  await cluster.fill('a', 3)
+  await cluster.world.advance(8_000)
+  t.deepEqual(await namesInBackup(cluster, 'c'), ['rows'])
+})
+
 test('an export keeps the values that JSON lacks', async (t) => {
   const { nodes, during, backup } = await cluster(1, withRows())
   const pairs = [
@@ -519,4 +575,16 @@ test('the only folder gives the writes before a corrupt part of its log, and say
   const numbers = (await old.during(exported(recovery.backup()))).map(({ key }) => Number(key.slice(1)))
   t.true(numbers.length > 10 && Math.max(...numbers) === numbers.length - 1, `${numbers}`)
   t.deepEqual((await old.during(filesOf(folders.a)))[name], bytes)
+})
+
+test('a recovery reports a keyspace of which only the marker is left', async (t) => {
+  const old = await cluster(1, (system) => ({ ...withRows()(system), ...bank(1)(system) }))
+  const { a } = await stopped(old, 'a')
+  for (const name of await old.during(a.list())) if (name.startsWith('keyspace-rows.')) await old.during(a.remove(name))
+  const { keyspaces, warnings } = await old.during(readFolders({ a }))
+  t.deepEqual(
+    keyspaces.map(({ name }) => name),
+    ['account'],
+  )
+  t.regex(warnings.join(), /^all rows of "rows" are lost.* a has its marker store-has\.rows/)
 })

@@ -5,18 +5,19 @@
 
 import { type ActorSystem, AskError, checkOptions, is } from '@troupe/core'
 import { BackupError, reasonOf } from '../errors.ts'
-import { nodeWitness } from '../host/identity/witness.ts'
 import type { Span } from '../rows/operations.ts'
 import { sleep } from '../sleep.ts'
 import { BackupAgent, backupNode, type KnownKeyspace } from './agent.ts'
 import { type BackupHead, type SavedKeyspace, writeBackup } from './format.ts'
-import { AGENT, type Agent, answersOf, nameAt, refuseOldNodes } from './survey.ts'
+import { AGENT, type Agent, answersOf, areEmpty, nameAt, survey } from './survey.ts'
 import type { ShardView } from './views.ts'
 import { MAX_PAUSE_MS } from './write-pause.ts'
 
 export interface BackupOptions {
   /** How long to wait for the shards, at the start and for each chunk. Default 30,000. */
   readonly timeoutMs?: number
+  /** Names of keyspaces and entity types to leave out. Default: none, and a backup that would lack data fails. */
+  readonly omit?: readonly string[]
 }
 
 interface HeldView extends ShardView {
@@ -40,15 +41,9 @@ export async function* backup(
   system: ActorSystem,
   options: BackupOptions = {},
 ): AsyncGenerator<Uint8Array, void, undefined> {
-  checkOptions('backup', options, { timeoutMs: is.number(1) })
-  const { timeoutMs = 30_000 } = options
-  const unjoined = await system.extension(nodeWitness).unjoined()
-  const [head, cut] = await consistentCut(system, timeoutMs)
-  const omitted = unjoined.filter((name) => head.keyspaces.every((keyspace) => keyspace.name !== name))
-  if (omitted.length > 0)
-    system.log.warn(
-      `the backup lacks ${omitted.join(', ')}: the folder has this data, but no running node has joined it`,
-    )
+  checkOptions('backup', options, { timeoutMs: is.number(1), omit: areNames })
+  const { timeoutMs = 30_000, omit = [] } = options
+  const [head, cut] = await consistentCut(system, timeoutMs, omit)
   async function* pages(): AsyncGenerator<Uint8Array, void, undefined> {
     const unread = cut.views.map((view) => ({ view, page: 0 }))
     while (unread.length > 0) {
@@ -65,10 +60,14 @@ export async function* backup(
   }
 }
 
-async function consistentCut(system: ActorSystem, timeoutMs: number): Promise<readonly [BackupHead, Cut]> {
+async function consistentCut(
+  system: ActorSystem,
+  timeoutMs: number,
+  omit: readonly string[],
+): Promise<readonly [BackupHead, Cut]> {
   const untilMs = system.clock.now() + timeoutMs
   for (;;) {
-    const result = await attempt(system)
+    const result = await attempt(system, omit)
     if (typeof result !== 'string') return result
     if (system.clock.now() + RETRY_MS >= untilMs)
       throw new BackupError('unavailable', `no backup was made: ${result}; check \`troupe status\`, and try again`)
@@ -77,28 +76,14 @@ async function consistentCut(system: ActorSystem, timeoutMs: number): Promise<re
 }
 
 /** @returns the obstacle, if it may pass */
-async function attempt(system: ActorSystem): Promise<readonly [BackupHead, Cut] | string> {
-  const own = system.extension(backupNode).agent
-  const others = system.findAll(BackupAgent).filter(({ id }) => id !== own.id)
-  const answers = await answersOf([own, ...others], (agent) => agent.ask('keyspaces', undefined, AGENT))
-  // A keyspace is on a majority of the nodes, so a minority may not know it.
-  if (2 * answers.length <= others.length + 1) return 'most nodes do not answer'
-  const keyspaces = new Map<string, KnownKeyspace>()
-  for (const keyspace of answers.flatMap(([, known]) => known)) {
-    const id = keyspaces.get(keyspace.name)?.id ?? null
-    if (id === null) keyspaces.set(keyspace.name, keyspace)
-    else if (keyspace.id !== null && keyspace.id !== id)
-      return `the nodes have two different keyspaces "${keyspace.name}"`
-  }
-  refuseOldNodes(system, keyspaces.keys(), 'backup')
-  if (keyspaces.size === 0) return 'no node has a keyspace or entities'
-  for (const { name, id } of keyspaces.values()) if (id === null) return `"${name}" is not initialized`
-
-  const agents = answers.map(([agent]) => agent)
+async function attempt(system: ActorSystem, omit: readonly string[]): Promise<readonly [BackupHead, Cut] | string> {
+  const found = await survey(system, omit)
+  if (typeof found === 'string') return found
+  const { agents, keyspaces, empty } = found
   const missingIn = ({ views }: Cut): string[] =>
-    [...keyspaces.keys()].filter(
-      (name) => !coversAll(views.flatMap((view) => (view.keyspace === name ? view.spans : []))),
-    )
+    keyspaces
+      .map(({ name }) => name)
+      .filter((name) => !coversAll(views.flatMap((view) => (view.keyspace === name ? view.spans : []))))
   // The first round needs no pause in a quiet cluster. It also wakes groups that have quiesced.
   let cut = await round(system, agents)
   if (missingIn(cut).length > 0) {
@@ -118,11 +103,16 @@ async function attempt(system: ActorSystem): Promise<readonly [BackupHead, Cut] 
     release(cut)
     return `a shard of ${missing.join(', ')} has no leader, is being restored, or had writes under way in each attempt`
   }
+  const atMs = Math.floor(system.clock.wall())
+  if (!(await areEmpty(system, empty))) {
+    release(cut)
+    return 'a keyspace was being initialized'
+  }
   const saved = ({ name, id, partition }: KnownKeyspace): SavedKeyspace => {
     const revision = cut.views.reduce((max, view) => (view.keyspace === name ? Math.max(max, view.revision) : max), 0)
     return { name, id: id!, partition, revision }
   }
-  return [{ atMs: Math.floor(system.clock.wall()), keyspaces: [...keyspaces.values()].map(saved) }, cut]
+  return [{ atMs, keyspaces: keyspaces.map(saved) }, cut]
 }
 
 async function round(system: ActorSystem, agents: readonly Agent[]): Promise<Cut> {
@@ -171,4 +161,8 @@ function coversAll(spans: readonly Span[]): boolean {
     next = to
   }
   return next === null
+}
+
+function areNames(value: unknown): string | null {
+  return Array.isArray(value) && value.every((name) => typeof name === 'string') ? null : 'an array of names'
 }

@@ -1,16 +1,17 @@
 import { checkOptions, type Disk, InvalidOptionError, is } from '@troupe/core'
 import type { Shard, ShardMap } from '../control/shard-map.ts'
 import { BackupError } from '../errors.ts'
+import { keyspacesIn, MARKER } from '../host/identity/folder.ts'
 import type { Holdings, Load, Span, StoredRow } from '../rows/operations.ts'
 import { isIn } from '../rows/ownership.ts'
 import type { Partition } from '../rows/partition.ts'
 import { pagesOf, type SavedKeyspace, writeBackup } from './format.ts'
-import { keyspacesIn, partitionNamed, StoppedKeyspace, type StoppedShard } from './stopped-keyspace.ts'
+import { partitionNamed, StoppedKeyspace, type StoppedShard } from './stopped-keyspace.ts'
 
 /** The data in the folders of stopped nodes. */
 export interface Recovery {
   readonly keyspaces: readonly RecoveredKeyspace[]
-  /** Files that cannot be used, and assumptions about options that the folders do not have. */
+  /** Keyspaces that are lost entirely, files that cannot be used, and assumptions about options that the folders do not have. */
   readonly warnings: readonly string[]
   /** Reads the folders again, and yields their data as a backup. */
   backup(): AsyncGenerator<Uint8Array, void, undefined>
@@ -68,12 +69,16 @@ export async function readFolders(
 ): Promise<Recovery> {
   checkOptions('readFolders', options, { partitions: is.anything })
   const names = new Set<string>()
+  /** A folder in which a keyspace has had shards, by its name. */
+  const marked = new Map<string, string>()
   const warnings: string[] = []
   for (const [folder, disk] of Object.entries(folders)) {
     if (typeof disk?.list !== 'function') throw new InvalidOptionError('readFolders', folder, 'a disk', disk)
-    const own = keyspacesIn(await disk.list())
+    const files = await disk.list()
+    const own = keyspacesIn(files)
     if (own.length === 0) warnings.push(`${folder} has no keyspace and no entities`)
     for (const name of own) names.add(name)
+    for (const name of own) if (files.includes(MARKER + name)) marked.set(name, folder)
   }
   const plans: Plan[] = []
   for (const name of [...names].sort()) {
@@ -81,8 +86,12 @@ export async function readFolders(
     try {
       await keyspace.open(folders)
       const { map } = keyspace
-      if (map === null) keyspace.warnings.add(`"${name}" is left out: no folder has its shard map`)
-      else plans.push(await planOf(name, keyspace, map, options.partitions ?? []))
+      if (map !== null) plans.push(await planOf(name, keyspace, map, options.partitions ?? []))
+      else if (!marked.has(name)) keyspace.warnings.add(`"${name}" is left out: no folder has its shard map`)
+      else {
+        const why = `${marked.get(name)} has its marker ${MARKER}${name}, but no folder has its shard map`
+        keyspace.warnings.add(`all rows of "${name}" are lost, unless you have further folders: ${why}`)
+      }
       warnings.push(...keyspace.warnings)
     } finally {
       await keyspace.close()

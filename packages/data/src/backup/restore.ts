@@ -44,7 +44,7 @@ const RECLAIM_MS = 2_000
 export async function restore(
   system: ActorSystem,
   read: () => BackupChunks,
-  options: BackupOptions = {},
+  options: Pick<BackupOptions, 'timeoutMs'> = {},
 ): Promise<BackupSummary> {
   if (typeof read !== 'function')
     throw new InvalidOptionError('restore', 'read', 'a function that opens the backup, which is read twice', read)

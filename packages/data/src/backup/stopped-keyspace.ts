@@ -13,6 +13,7 @@ import { columnGroups } from '../columns/column-groups.ts'
 import { MapMachine, type ShardMap, type Terms } from '../control/shard-map.ts'
 import { byEntity } from '../entities/storage/row-keys.ts'
 import { BackupError } from '../errors.ts'
+import { keyspacesIn } from '../host/identity/folder.ts'
 import { NodeRecordFile } from '../host/identity/node-record.ts'
 import { fileOf } from '../host/replicas.ts'
 import { MultiWriterRows, type Rows } from '../replication/multi-writer/machine.ts'
@@ -37,11 +38,6 @@ export interface StoppedShard {
   readonly machine: RowsMachine
   /** The ids of the intact replicas that were compared. */
   readonly replicas: readonly string[]
-}
-
-/** The names of the keyspaces and entity types that have files in a folder. */
-export function keyspacesIn(files: readonly string[]): readonly string[] {
-  return files.flatMap((file) => /^keyspace-([\w-]+)\.(?:node|groups\.\d+)$/.exec(file)?.[1] ?? [])
 }
 
 /** Reads one keyspace from the folders of stopped nodes, without changing them. */

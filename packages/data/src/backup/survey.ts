@@ -1,11 +1,99 @@
 import type { ActorSystem, Ref } from '@troupe/core'
 import { BackupError } from '../errors.ts'
 import { hostProtocol } from '../host/host.ts'
-import { BackupAgent } from './agent.ts'
+import { BackupAgent, backupNode, type KnownKeyspace } from './agent.ts'
 
 export type Agent = Ref<BackupAgent>
 
 export const AGENT = { timeoutMs: 2_000 } as const
+
+/** The keyspaces of a cluster. */
+export interface Survey {
+  /** The nodes that have answered. */
+  readonly agents: readonly Agent[]
+  /** The keyspaces with shards. */
+  readonly keyspaces: readonly KnownKeyspace[]
+  /** The names of the keyspaces that have never had shards. */
+  readonly empty: readonly string[]
+}
+
+const SILENT = 'most nodes do not answer, or cannot read their disks'
+
+/**
+ * Finds the keyspaces that a complete backup has.
+ *
+ * @param omit names of keyspaces that do not count
+ * @returns the obstacle, if it may pass
+ * @throws {BackupError}
+ */
+export async function survey(system: ActorSystem, omit: readonly string[]): Promise<Survey | string> {
+  const signs = await signsOfData(system)
+  const answers = signs && (await majorityOf(system, (agent) => agent.ask('keyspaces', undefined, AGENT)))
+  if (signs === null || answers === null) return SILENT
+  const joined = new Map<string, KnownKeyspace>()
+  for (const keyspace of answers.flatMap(([, known]) => known.filter(({ name }) => !omit.includes(name)))) {
+    const id = joined.get(keyspace.name)?.id ?? null
+    if (id === null) joined.set(keyspace.name, keyspace)
+    else if (keyspace.id !== null && keyspace.id !== id)
+      return `the nodes have two different keyspaces "${keyspace.name}"`
+  }
+  refuseOldNodes(system, joined.keys(), 'backup')
+  const lacking = [...signs].filter(([name]) => joined.get(name)?.id == null && !omit.includes(name))
+  const unjoined = lacking.filter(([name]) => !joined.has(name))
+  if (unjoined.length > 0) {
+    const where = unjoined.map(([name, nodes]) => `"${name}" (files on ${[...nodes].sort().join(', ')})`)
+    const what = `no backup was made: it would lack ${where.join(' and ')}, which no running node has joined`
+    const names = unjoined.map(([name]) => name)
+    throw new BackupError('unjoined', `${what}; start a node that joins it, or ${omission(names)}`)
+  }
+  const [name] = lacking[0] ?? []
+  if (name !== undefined)
+    return `"${name}" may have data, but no node serves it; start its nodes, or ${omission([name])}`
+  const keyspaces = [...joined.values()].filter(({ id }) => id !== null)
+  if (keyspaces.length === 0) return 'no keyspace or entity type is initialized'
+  const empty = [...joined.values()].flatMap(({ name, id }) => (id === null ? name : []))
+  return { agents: answers.map(([agent]) => agent), keyspaces, empty }
+}
+
+/** Whether these keyspaces have never had shards. */
+export async function areEmpty(system: ActorSystem, names: readonly string[]): Promise<boolean> {
+  if (names.length === 0) return true
+  const signs = await signsOfData(system)
+  return signs !== null && !names.some((name) => signs.has(name))
+}
+
+/**
+ * Finds the keyspaces that may have data. A majority has the first map of a keyspace before it gets shards, and its founders know
+ * first that it has. So it is empty if no node knows of shards, and all founders have answered.
+ *
+ * @returns the names of the nodes with signs, by keyspace; null without a majority
+ */
+async function signsOfData(system: ActorSystem): Promise<ReadonlyMap<string, ReadonlySet<string>> | null> {
+  const answers = await majorityOf(system, (agent) => agent.ask('traces', undefined, AGENT))
+  if (answers === null) return null
+  const answered = new Set(answers.flatMap(([, traces]) => traces.map(({ keyspace, node }) => `${keyspace}/${node}`)))
+  const signs = new Map<string, Set<string>>()
+  for (const [{ address }, traces] of answers)
+    for (const { keyspace, mayHaveData, founders } of traces)
+      if (mayHaveData || founders.some((node) => !answered.has(`${keyspace}/${node}`)))
+        signs.set(keyspace, (signs.get(keyspace) ?? new Set<string>()).add(nameAt(system, address)))
+  return signs
+}
+
+function omission(names: readonly string[]): string {
+  return `leave it out with the option omit (--omit ${names.join(',')})`
+}
+
+/** Asks all nodes, this one first. A keyspace is on a majority of them, so a minority may not know it. @returns null without a majority */
+async function majorityOf<T>(
+  system: ActorSystem,
+  ask: (agent: Agent) => PromiseLike<T>,
+): Promise<readonly (readonly [Agent, T])[] | null> {
+  const own = system.extension(backupNode).agent
+  const agents = [own, ...system.findAll(BackupAgent).filter(({ id }) => id !== own.id)]
+  const answers = await answersOf(agents, ask)
+  return 2 * answers.length > agents.length ? answers : null
+}
 
 /** Leaves out the nodes that do not answer. The backup needs only those that lead shards, and notices if one of these is missing. */
 export async function answersOf<T>(

@@ -1,4 +1,5 @@
 import { type ActorSystem, type AskOptions, checkOptions, InvalidOptionError, is } from '@troupe/core'
+import { backupNode } from '../backup/agent.ts'
 import { type BackupOptions, backup } from '../backup/backup.ts'
 import type { BackupChunks, BackupSummary } from '../backup/format.ts'
 import { restore } from '../backup/restore.ts'
@@ -43,6 +44,8 @@ export function store(system: ActorSystem, options?: StoreOptions): Store {
   }
   data.defaults = { ...options }
   system.extension(nodeWitness).add(options.disk ?? null)
+  // A backup asks for the folders of a node that joins no keyspace, too.
+  system.extension(backupNode)
   return new Store(system)
 }
 
@@ -114,7 +117,7 @@ export class Store {
    * ```ts
    * await pipeline(data.backup(), createWriteStream('shop.backup'))
    * ```
-   * @throws {BackupError} also after the first chunks, which then lack the end mark
+   * @throws {BackupError} if it would lack data that `omit` does not name. Also after the first chunks, which then lack the end mark
    */
   backup(options: BackupOptions = {}): AsyncGenerator<Uint8Array, void, undefined> {
     return backup(this.#system, options)
@@ -130,7 +133,7 @@ export class Store {
    * @param read opens the backup. It is called twice
    * @returns rejects with {@link BackupError} or {@link NewerFormatError}
    */
-  restore(read: () => BackupChunks, options: BackupOptions = {}): Promise<BackupSummary> {
+  restore(read: () => BackupChunks, options: Pick<BackupOptions, 'timeoutMs'> = {}): Promise<BackupSummary> {
     return restore(this.#system, read, options)
   }
 

@@ -7,6 +7,26 @@ import { type LogRange, type NodeRecord, NodeRecordFile } from './node-record.ts
 export const MARKER = 'store-has.'
 const NO_LOGS: LogRange = { first: 0, last: 0 }
 
+/** The signs of a keyspace on one node. */
+export interface Trace {
+  readonly keyspace: string
+  /** Whether it has had shards, or the node cannot tell. */
+  readonly mayHaveData: boolean
+  /** The id of the node in the keyspace; null if it is unknown. */
+  readonly node: string | null
+  /** The nodes with replicas of its shard map. Only these can create the first shards. */
+  readonly founders: readonly string[]
+}
+
+/** The names of the keyspaces and entity types that have files in a folder. */
+export function keyspacesIn(files: readonly string[]): readonly string[] {
+  const nameIn = (file: string): string | undefined =>
+    file.startsWith(MARKER)
+      ? /^[\w-]+$/.exec(file.slice(MARKER.length))?.[0]
+      : /^keyspace-([\w-]+)\.(?:node|(?:groups|.+\.snapshot)\.\d+)$/.exec(file)?.[1]
+  return [...new Set(files.flatMap((file) => nameIn(file) ?? []))]
+}
+
 /**
  * The files of one keyspace on a disk: the record of the node, and the log of its replicas. Each proves that the other must exist.
  * An empty marker proves it of both, because a single `rm keyspace-NAME.*` deletes them together.
@@ -177,6 +197,19 @@ export class Folder {
     if (file !== undefined) return file
     const map = (await this.#file.read())?.map ?? null
     return map === null || map.id === except ? null : `keyspace-${this.#keyspace}.node`
+  }
+
+  /** Reads the record without opening the folder. */
+  async trace(): Promise<Trace> {
+    const files = await this.#disk.list()
+    const unknown = { keyspace: this.#keyspace, mayHaveData: true, node: null, founders: [] }
+    if (files.includes(this.#marker)) return unknown
+    // A record that cannot be read may have shards. The first release wrote no marker.
+    const record = await this.#file.read().catch(() => null)
+    if (record === null) return unknown
+    const { node, map } = record
+    const mayHaveData = map === null ? this.#dataIn(files) !== undefined : map.shards.length > 0
+    return { ...unknown, mayHaveData, node, founders: map?.control.copies.map(({ node }) => node) ?? [] }
   }
 
   /** Records the size of the log, so that a cut after a graceful stop is noticed, and unlocks the folder. */

@@ -10,7 +10,7 @@ import {
   Serial,
 } from '@troupe/core'
 import type { ShardMap } from '../../control/shard-map.ts'
-import { Folder, MARKER } from './folder.ts'
+import { Folder, keyspacesIn, MARKER, type Trace } from './folder.ts'
 
 /** Answers for a node about the durable keyspaces that its program has not joined, so that other nodes can bootstrap them safely. */
 export interface Witness {
@@ -105,6 +105,15 @@ export class NodeWitness {
     const files = (await Promise.all([...this.#disks].map((disk) => disk.list()))).flat()
     const names = files.filter((file) => file.startsWith(MARKER)).map((file) => file.slice(MARKER.length))
     return [...new Set(names)].filter((name) => !this.#joined.has(name))
+  }
+
+  /** Describes the files of the keyspaces that this node has not joined. */
+  async traces(): Promise<readonly Trace[]> {
+    const traces: Trace[] = []
+    for (const disk of this.#disks)
+      for (const name of keyspacesIn(await disk.list()))
+        if (!this.#joined.has(name)) traces.push(await this.#serial.run(() => new Folder(disk, name).trace()))
+    return traces
   }
 
   async #objectionTo({ keyspace, map, isPromise }: WitnessRequest): Promise<string | null> {
