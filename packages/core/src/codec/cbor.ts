@@ -234,13 +234,14 @@ export class DataCodec {
   readonly #cbor: Cbor
   readonly #resolve: ResolveRef
 
-  /** @param resolve makes refs to what outlives actors, such as entities. Default: these are rejected too */
-  constructor(resolve?: ResolveRef) {
+  /** @param resolve makes refs to what outlives actors, such as entities, or stand-ins for them. Default: these are rejected too */
+  constructor(resolve?: (parts: RefParts) => object) {
     this.#cbor = new Cbor((ref) => {
       if (resolve !== undefined && ref instanceof ClusterRef) return ref.toWire()
       throw new Refusal('a ref, which means something to running actors only')
     })
-    this.#resolve = resolve ?? refuseData
+    // The decoder only puts the result into the value.
+    this.#resolve = (resolve as ResolveRef | undefined) ?? refuseData
   }
 
   /**

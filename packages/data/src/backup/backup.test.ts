@@ -472,6 +472,20 @@ test('an export keeps the values that JSON lacks', async (t) => {
   ])
 })
 
+test('an export has the version of each state', async (t) => {
+  const Cart = protocol('cart')
+  const cart = entity(Cart, (ctx) => {
+    const state = ctx.state({ self: null }, { version: Number(ctx.key) })
+    return { save: () => void Object.assign(state, { self: ctx.entity(Cart, ctx.key) }) }
+  })
+  const { nodes, during, backup } = await cluster(1, (system) => ({ carts: entities(system, cart, { shards: 1 }) }))
+  for (const key of '13') await during(nodes.a.carts.get(key).ask('save'))
+  t.like(sorted(await exported(await backup())), [
+    { stateVersion: 1 },
+    { stateVersion: 3, state: { self: { $entity: { type: 'cart', key: '3' } } } },
+  ])
+})
+
 test('an export has each row of byColumn once while rows change their place', async (t) => {
   const { world, nodes, during, backup } = await cluster(3, withRows({ partition: byColumn('city') }))
   await during(putAll(nodes.a.rows, 6, () => ({ city: 'start' })))

@@ -1,8 +1,8 @@
-import { type AnyRef, DataCodec } from '@troupe/core'
+import { DataCodec } from '@troupe/core'
 import { type Cell, cellKey, isCellKey, type Place, rowKeyOf } from '../columns/cells.ts'
 import { partsOf } from '../columns/column-groups.ts'
 import { entityAt } from '../entities/messages.ts'
-import { savedState } from '../entities/storage/entity-row.ts'
+import { savedState, savedStateVersion } from '../entities/storage/entity-row.ts'
 import { byEntity, keyOf, stateRow } from '../entities/storage/row-keys.ts'
 import { type BackupChunks, BackupReader, type SavedKeyspace, type SavedRow } from './format.ts'
 
@@ -11,6 +11,7 @@ interface Line {
   readonly key: string
   readonly group?: string
   readonly revision: number
+  readonly stateVersion?: number
   readonly expiresAtMs?: number | undefined
   readonly value: unknown
 }
@@ -31,7 +32,7 @@ class EntityPath {
   }
 }
 
-const codec = /* @__PURE__ */ new DataCodec(({ path }) => new EntityPath(path) as unknown as AnyRef)
+const codec = /* @__PURE__ */ new DataCodec(({ path }) => new EntityPath(path))
 
 /**
  * Yields the rows and entity states of a backup as lines of JSON, without their line breaks and in no order. A value that JSON lacks
@@ -74,8 +75,10 @@ function decoderOf({ partition }: SavedKeyspace): Decoder {
 
 function stateOf([row, value, revision]: SavedRow): Line | null {
   const key = keyOf(row)
-  const state = row === stateRow(key) ? savedState(codec.decode(value)) : null
-  return state === null ? null : { key, revision, value: codec.decode(state) }
+  if (row !== stateRow(key)) return null
+  const stored = codec.decode(value)
+  const state = savedState(stored)
+  return state === null ? null : { key, revision, stateVersion: savedStateVersion(stored), value: codec.decode(state) }
 }
 
 /** The groups of a row lie in different shards, so each gets a line. */

@@ -94,6 +94,11 @@ export function savedState(row: unknown): Uint8Array | null {
   return (row as Stored)[1]
 }
 
+/** The `version` of the program that saved the state of a decoded row. */
+export function savedStateVersion(row: unknown): number {
+  return (row as Stored)[4]
+}
+
 /**
  * An encoded state row or side row whose marks name other storages of their senders.
  *
