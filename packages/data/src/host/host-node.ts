@@ -169,7 +169,7 @@ export class HostNode {
   }
 
   async close(): Promise<void> {
-    await this.identity.folder?.close()
+    await this.identity.folder?.close(this.#ctx.log)
   }
 
   // Maps

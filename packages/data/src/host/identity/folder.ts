@@ -1,4 +1,4 @@
-import { type Disk, type DiskFile, Serial } from '@troupe/core'
+import { type Disk, type DiskFile, type Logger, Serial } from '@troupe/core'
 import type { ShardMap } from '../../control/shard-map.ts'
 import { KeyspaceFolderError } from '../../errors.ts'
 import { type LogRange, type NodeRecord, NodeRecordFile } from './node-record.ts'
@@ -213,13 +213,15 @@ export class Folder {
   }
 
   /** Records the size of the log, so that a cut after a graceful stop is noticed, and unlocks the folder. */
-  async close(): Promise<void> {
+  async close(log: Logger): Promise<void> {
     const sized = (record: NodeRecord): NodeRecord => {
       const logs = record.logs && this.#withSize(record.logs)
       return logs === undefined || logs === record.logs ? record : { ...record, logs }
     }
-    // On a full disk the earlier size stays valid.
-    await this.#update(sized).catch(() => {})
+    await this.#update(sized).catch((error) => {
+      const what = `keyspace-${this.#keyspace}.node cannot be written at the stop`
+      log.warn(`${what}; no data is lost, but the next start cannot verify the size of the log`, error)
+    })
     await this.#serial.run(() => {
       this.#record = null
       return this.#file.close()

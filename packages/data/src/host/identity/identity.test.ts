@@ -104,6 +104,21 @@ for (const [what, change, message] of [
     t.is(await cluster.count('a'), 30)
   })
 
+test('a node logs that it cannot write its record at its stop, and serves after the next start', async (t) => {
+  let isFull = false
+  const disk = (own: Disk): Disk =>
+    new Proxy(own, {
+      get: (_, call: 'rename') =>
+        isFull && call === 'rename' ? () => Promise.reject(new Error('full')) : own[call]?.bind(own),
+    })
+  const cluster = await StoreCluster.start('a', { disk })
+  await cluster.fill('a', 3)
+  isFull = true
+  await cluster.restart('a', ALONE)
+  t.regex(cluster.log.join('\n'), /^a: keyspace-rows\.node cannot be written at the stop[^\n]*$/)
+  t.is(await cluster.count('a'), 3)
+})
+
 test('a keyspace starts empty when its marker is deleted with its files', async (t) => {
   const cluster = await StoreCluster.start('a')
   await cluster.fill('a', 3)

@@ -134,7 +134,7 @@ export class NodeWitness {
       if (record.map === null) await folder.save(map)
       return record.map === null || record.map.id === map.id ? null : RIVAL
     } finally {
-      await folder.close()
+      await folder.close(this.#system.log)
     }
   }
 }
