@@ -105,7 +105,7 @@ export class KeyspaceFolderError extends TroupeError {
 
 const WAYS_OUT = {
   incomplete:
-    'put the files back and restart this node. If they are lost, start it with an empty folder, and run "troupe remove" for its old id; without other replicas use "troupe restore" or "troupe recover"',
+    'put the files back and restart this node. If they are lost, start it under its name with an empty folder, or run "troupe remove" for it; without other replicas use "troupe restore" or "troupe recover"',
   foreign:
     'one side has folders of other nodes, or has started without its folders. "troupe export" prints the rows of a folder. Restart the wrong nodes with their own folders, or with empty ones. If the others have lost their data, keep this folder for "troupe recover"',
 } as const

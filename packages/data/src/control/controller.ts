@@ -2,7 +2,7 @@ import type { ActorSystem, Logger } from '@troupe/core'
 import type { Partition } from '../rows/partition.ts'
 import { Checksums } from './checksums.ts'
 import { CONTROL, type ControlClient } from './control-group.ts'
-import { type HostView, hasEnded } from './hosts.ts'
+import { type HostView, hasEnded, successorsOf } from './hosts.ts'
 import type { LedShard } from './leader-placement.ts'
 import { type Holder, type LeaderOptions, LeaderPlacement } from './leader-placement.ts'
 import { Moves, type SlowMove } from './moves.ts'
@@ -15,6 +15,9 @@ export interface ControllerOptions extends LeaderOptions, SplitMergeOptions {
   /** The time for which a node with a disk may be away before its replicas are rebuilt on others. */
   readonly replaceAfterMs: number
 }
+
+/** Replaces `replaceAfterMs` for a node that has started again with an empty folder, if that is sooner. */
+const EMPTIED_MS = 10_000
 
 /** The cluster as this node sees it now. */
 export interface Situation {
@@ -124,9 +127,15 @@ export class Controller {
     for (const node of named) if (!present.includes(node) && !away.has(node)) away.set(node, nowMs)
     // Only the name of a node without a disk is that of its run.
     const hasDisks = hosts.some(({ hasDisk }) => hasDisk === true)
+    const successors = successorsOf(
+      map.names,
+      hosts.filter(({ isConnected }) => isConnected),
+    )
+    const patienceMs = (node: string): number =>
+      Math.min(this.#options.replaceAfterMs, successors.has(node) ? EMPTIED_MS : Number.POSITIVE_INFINITY)
     const isLost = (node: string): boolean =>
-      hasDisks ? nowMs - (away.get(node) ?? nowMs) > this.#options.replaceAfterMs : hasEnded(node, this.#system)
-    return { copies: map.terms.copies, present, lost: new Set(named.filter(isLost)) }
+      hasDisks ? nowMs - (away.get(node) ?? nowMs) > patienceMs(node) : hasEnded(node, this.#system)
+    return { copies: map.terms.copies, present, lost: new Set(named.filter(isLost)), emptied: [...successors.keys()] }
   }
 
   async #place(client: ControlClient, map: ShardMap, hosts: readonly HostView[], mayBootstrap: boolean): Promise<void> {

@@ -64,6 +64,27 @@ export function versionOf(map: MapVersion | null): MapVersion | null {
   return map === null ? null : { id: map.id, epoch: map.epoch }
 }
 
+/**
+ * Finds the nodes that have started again with an empty folder, and so under a new id. Names need not be unique, so a name counts only
+ * if a single running node has it.
+ *
+ * @param names the last names of the nodes of a map, by id
+ * @param running the nodes that are connected
+ * @returns the new id by the old one
+ */
+export function successorsOf(
+  names: Iterable<readonly [node: string, name: string]> | undefined,
+  running: readonly Pick<HostFacts, 'node' | 'name' | 'holdsCopies'>[],
+): ReadonlyMap<string, string> {
+  const successors = new Map<string, string>()
+  for (const [node, name] of names ?? []) {
+    if (running.some((host) => host.node === node)) continue
+    const [host, namesake] = running.filter((host) => host.name === name)
+    if (host?.holdsCopies === true && namesake === undefined) successors.set(node, host.node)
+  }
+  return successors
+}
+
 /** The members that have not ended. */
 export function liveMembers(members: readonly Member[]): readonly Member[] {
   return members.filter(({ state }) => state !== 'down' && state !== 'removed')

@@ -10,6 +10,8 @@ export interface PlanOptions {
   readonly present: readonly string[]
   /** Nodes whose data is lost for good, or that were away for too long. */
   readonly lost: ReadonlySet<string>
+  /** The earlier ids of nodes that have started again with an empty folder. */
+  readonly emptied?: readonly string[]
 }
 
 /**
@@ -18,14 +20,16 @@ export interface PlanOptions {
  *
  * @returns the same map if nothing has to change
  */
-export function placed(map: ShardMap, { copies, present, lost }: PlanOptions): ShardMap {
+export function placed(map: ShardMap, { copies, present, lost, emptied = [] }: PlanOptions): ShardMap {
   const usable = present.filter((node) => !map.draining.includes(node)).sort()
   if (usable.length === 0) return map
   const placement = new Placement(map, usable, lost)
   const control = placement.repaired(map.control, controlCopies(placement.nodes))
   let shards: readonly Shard[] = map.shards.map((shard) => placement.repaired(shard, copies))
+  // An emptied node is about to get the replicas of its earlier id, and needs none of the others.
+  const isRefilling = emptied.some((node) => nodesOf(map).has(node))
   // One change at a time, so that a full node is not emptied by each of them.
-  for (let moves = inMotion(shards); moves < MAX_MOVES; moves++) {
+  for (let moves = inMotion(shards); moves < MAX_MOVES && !isRefilling; moves++) {
     const next = placement.balanced(shards)
     if (next === null) break
     shards = next

@@ -1,5 +1,5 @@
 import type { Replication } from '../replication/replication.ts'
-import type { HostFacts } from './hosts.ts'
+import { type HostFacts, successorsOf } from './hosts.ts'
 import type { SlowMove } from './moves.ts'
 import { controlCopies } from './placement.ts'
 import { type Copy, type Group, groupsOf, type ShardMap } from './shard-map.ts'
@@ -108,12 +108,17 @@ export function statusOf(
       problem: present.get(id)?.problem ?? null,
     }),
   )
-  // The same nodes that the map itself is placed on.
+  const running = [...present].flatMap(([node, host]) => (host.isDisconnected ? [] : { ...host, node }))
+  const successors = successorsOf(names, running)
+  // The nodes that the map itself is placed on. One that has got a new id counts once.
   const usable = nodes.filter(
     ({ id, isDraining }) =>
-      map?.unreplaced?.includes(id) ||
-      (!isDraining && (holding.includes(id) || present.get(id)?.holdsCopies !== false)),
+      !successors.has(id) &&
+      (map?.unreplaced?.includes(id) ||
+        (!isDraining && (holding.includes(id) || present.get(id)?.holdsCopies !== false))),
   )
+  const placesOf = ({ copies }: Group): number =>
+    Math.max(1, usable.length, copies.filter(({ isJoining, isLeaving }) => !isJoining && !isLeaving).length)
   const wantedOf = (group: Group): number => (group === map?.control ? controlCopies(usable.length) : wanted)
   const deferredOf = (group: Group): number => Math.min(pending.length, neverPlaced(group, wantedOf(group)))
   const groups = map === null ? [] : groupsOf(map)
@@ -122,7 +127,7 @@ export function statusOf(
     isReady,
     shards: map?.shards.length ?? 0,
     missing: groups.reduce(
-      (sum, group) => sum + missingOf(group, Math.min(Math.max(1, usable.length), wantedOf(group) - deferredOf(group))),
+      (sum, group) => sum + missingOf(group, Math.min(placesOf(group), wantedOf(group) - deferredOf(group))),
       0,
     ),
     waitingFor: !isReady || groups.some((group) => deferredOf(group) > 0) ? pending : [],

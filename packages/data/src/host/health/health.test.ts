@@ -4,9 +4,10 @@ import type { RaftGroup } from '@troupe/strategies/consensus'
 import type { World } from '@troupe/testkit'
 import test from 'ava'
 import { backupNode } from '../../backup/agent.ts'
+import { consensus, primaryBackup } from '../../index.ts'
 import { EntityCluster, FRONT } from '../../testing/entity-cluster.ts'
 import { ASK, simulated } from '../../testing/simulated.ts'
-import { StoreCluster } from '../../testing/store-cluster.ts'
+import { type Program, StoreCluster } from '../../testing/store-cluster.ts'
 
 const HOUR = 3_600_000
 const ABC = ['a', 'b', 'c']
@@ -311,6 +312,46 @@ test('a node of a cluster that restarts one node after the other is ready before
   }
   t.is((await during(on('c').get('k')))?.value, 1)
 })
+
+/** Starts a node with an empty disk, and waits until it is ready. */
+async function replaceDisk(cluster: StoreCluster, node: string, program: Program): Promise<void> {
+  cluster.world.wipe(node)
+  await cluster.start(node, program)
+  for (const untilMs = cluster.world.nowMs + 30_000; !(await cluster.health(node)).isReady; ) {
+    if (cluster.world.nowMs > untilMs) throw new Error(`${node} is not ready`)
+    await cluster.world.advance(200)
+  }
+}
+
+for (const [names, replicate] of [
+  ['abc', consensus],
+  ['abcd', consensus],
+  ['abc', primaryBackup],
+] as const)
+  test(`${names.length} nodes with ${replicate.name} lose no row when each gets an empty disk as soon as the last one is ready`, async (t) => {
+    const program = { keyspaces: { rows: { shards: 2, replicate: replicate() } } }
+    const cluster = await StoreCluster.start(names, program)
+    await cluster.fill('a', 20)
+    for (const node of 'abc') {
+      await replaceDisk(cluster, node, program)
+      t.like(await cluster.during(cluster.store(node).status()), { missing: 0, atRisk: 0 })
+    }
+    t.is(await cluster.count('a'), 20)
+  })
+
+for (const [names, emptied] of [
+  ['ab', 'b'],
+  ['abc', 'bc'],
+])
+  test(`${emptied.length} of ${names.length} nodes with empty disks count once as missing, and hold up no start`, async (t) => {
+    const cluster = await StoreCluster.start(names)
+    for (const node of emptied) cluster.world.wipe(node)
+    await cluster.start(emptied)
+    await cluster.world.advance(20_000)
+    // One replica of the shard and one of the shard map for each.
+    for (const node of names) t.is((await cluster.during(cluster.store(node).status())).missing, 2 * emptied.length)
+    for (const node of names) t.true((await cluster.health(node)).isReady)
+  })
 
 for (const names of [['a'], ['a', 'b']])
   test(`a cluster of ${names.length} nodes has no replica missing`, async (t) => {

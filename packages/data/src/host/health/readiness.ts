@@ -1,5 +1,5 @@
 import type { ActorSystem } from '@troupe/core'
-import { type HostView, liveMembers } from '../../control/hosts.ts'
+import { type HostView, liveMembers, successorsOf } from '../../control/hosts.ts'
 import { controlCopies } from '../../control/placement.ts'
 import { type Group, groupsOf, type ShardMap } from '../../control/shard-map.ts'
 import { hasTooFew } from '../../control/status.ts'
@@ -39,7 +39,12 @@ export class Readiness {
       hosts.some(
         (host) => host.node === node && host.isConnected && host.isStalled !== true && host.standing !== 'refused',
       )
-    const lacking = groupsOf(map).filter((group) => this.#lacksReplica(map, group, hosts[0]!, isPresent))
+    const successors = successorsOf(
+      map.names,
+      hosts.filter(({ isConnected }) => isConnected),
+    )
+    const isEarlierSelf = (node: string): boolean => successors.get(node) === hosts[0]!.node
+    const lacking = groupsOf(map).filter((group) => this.#lacksReplica(map, group, hosts[0]!, isPresent, isEarlierSelf))
     const knowsAll = hasWaited || liveMembers(members).every((member) => hosts.some(({ uid }) => uid === member.uid))
     this.#hasCaughtUp = lacking.length === 0 && knowsAll
     const lacksQuorum = (group: Group): boolean => hasWaited && hasTooFew(group, undefined, isPresent)
@@ -50,15 +55,26 @@ export class Readiness {
     return knowsAll ? null : 'this node has not heard from all members yet'
   }
 
-  /** Whether a group waits for a replica on this node: a restarted one, or a new one that it needs to be complete. */
-  #lacksReplica(map: ShardMap, group: Group, own: HostView, isPresent: (node: string) => boolean): boolean {
+  /**
+   * Whether a group waits for a replica on this node: a restarted one, or a new one that it needs to be complete.
+   *
+   * @param isEarlierSelf whether this node had that id before its folder was emptied. Its replicas may be rebuilt on any node
+   */
+  #lacksReplica(
+    map: ShardMap,
+    group: Group,
+    own: HostView,
+    isPresent: (node: string) => boolean,
+    isEarlierSelf: (node: string) => boolean,
+  ): boolean {
     const mine = group.copies.find(({ node }) => node === own.node)
     if (mine !== undefined && mine.isJoining !== true)
       return mine.isLeaving !== true && own.behind?.includes(group.number) === true
     if (!own.isAvailable || map.draining.includes(own.node)) return false
     // A replica on a disk is kept while its node is away, and the group may not be able to change meanwhile.
-    if (this.#hasDisk && group.copies.some(({ node, isLeaving }) => !isPresent(node) && isLeaving !== true))
-      return false
+    const away = group.copies.filter(({ node }) => !isPresent(node))
+    if (this.#hasDisk && away.some(({ node, isLeaving }) => isLeaving !== true && !isEarlierSelf(node))) return false
+    if (this.#hasDisk && away.some(({ node }) => isEarlierSelf(node))) return true
     const others = group.copies.filter(({ node }) => node !== own.node && isPresent(node))
     const enough = mine === undefined ? others : others.filter(({ isJoining }) => isJoining !== true)
     return enough.length < (group === map.control ? controlCopies(0) : map.terms.copies)
