@@ -76,6 +76,29 @@ test('status ends with 0 for a single node with entities, and with 1 while a key
   t.regex(shown.out, /^entities carts on ada \[31m: 1 key cannot start/m)
 })
 
+test('status ends with 1 while one node is not ready, also on the console of another one', async (t) => {
+  const network = memoryNetwork()
+  const systems: ActorSystem[] = []
+  const urls: string[] = []
+  let waiting: string | null = 'this node has not heard from all members yet'
+  for (const name of 'ab') {
+    const seeds = systems.map(({ address }) => address)
+    const system = await createSystem({ name, transport: memoryTransport({ network }), seeds, log: false })
+    t.teardown(() => system.stop())
+    const read = () => ({ isReady: name === 'a' || waiting === null, waiting, missing: 0, moving: 0, shards: [] })
+    system.extension(statusParts).add({ kind: 'keyspace', name: 'seats', read })
+    systems.push(system)
+    urls.push((await serveConsole(system)).url)
+  }
+  const status = () => called(['status', '--url', urls[0]!])
+  let shown = await status()
+  while (!/^b /m.test(shown.out)) shown = await status()
+  t.is(shown.status, 1)
+  t.regex(shown.out, /^b is not ready: keyspace seats: this node has not heard/m)
+  waiting = null
+  while (shown.status !== 0) shown = await status()
+})
+
 test('status shows the phase and the error of a move that is stuck', async (t) => {
   const { system, env } = await served(t)
   const moves = [{ shard: 7, phase: 'adding', elapsedMs: 61_000, error: 'c is away' }]

@@ -2,7 +2,7 @@ import type { ClusterView, KeyspaceView, MemberView, NodeReport } from '@troupe/
 import { ConsoleClient, type NodeOptions } from '../console-client.ts'
 import { coloured, DONE, FAILED, plain, type Terminal, table } from '../terminal.ts'
 
-/** `troupe status`. @returns FAILED if a node cannot be reached or has a problem, replicas are missing, or entities cannot start */
+/** `troupe status`. @returns FAILED if a node cannot be reached, is not ready or has a problem, replicas are missing, or entities cannot start */
 export async function status(options: NodeOptions & { readonly json?: boolean }, terminal: Terminal): Promise<number> {
   const view = await new ConsoleClient(options, terminal).measured(MEASURED_MS)
   const faults = faultsOf(view)
@@ -134,9 +134,23 @@ function faultsOf(view: ClusterView): readonly string[] {
   return [
     ...lost.map(({ name }) => `${plain(name)} cannot be reached`),
     ...missing.map(([name, status]) => `keyspace ${plain(name)} ${status.isReady ? lackOf(status) : 'is not ready'}`),
+    ...unreadyOf(view),
     ...problemsOf(view),
     ...view.nodes.flatMap(entityFaultsOf),
   ]
+}
+
+/** The nodes that fail a check of `/readyz`, unless another fault says why. */
+function unreadyOf(view: ClusterView): readonly string[] {
+  const known = keyspaces(view)
+  return nodesOf(view).flatMap(({ name, state, report }) => {
+    const unready = (why: string): string => `${plain(name)} is not ready: ${why}`
+    if (report?.isStopping) return unready('it is about to stop')
+    if (!['up', 'connected', 'unreachable'].includes(state)) return unready(`its state is "${plain(state)}"`)
+    return (report === undefined ? [] : keyspacesOn(report))
+      .filter(([keyspace, { isReady, problem }]) => !isReady && !problem && known.get(keyspace)?.isReady)
+      .map(([keyspace, { waiting }]) => unready(`keyspace ${plain(keyspace)}: ${plain(waiting ?? 'it is starting')}`))
+  })
 }
 
 function lackOf({ missing, nodes = [] }: KeyspaceView): string {
