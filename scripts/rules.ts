@@ -51,7 +51,7 @@ const DIRECTIONS: Record<string, { allowed: (specifier: string) => boolean; wayO
       'strategies decide and do no I/O: import @troupe/core only, or make an adapter entry (ADAPTERS in scripts/rules.ts)',
   },
   data: {
-    allowed: (specifier) => /^(@troupe\/(core|strategies)(\/|$)|croner$|sorted-btree$)/.test(specifier),
+    allowed: (specifier) => /^(@troupe\/(core|strategies)(\/|$)|croner$|sorted-btree(\/|$))/.test(specifier),
     wayOut: 'data imports @troupe/core, @troupe/strategies, croner and sorted-btree',
   },
   console: {
