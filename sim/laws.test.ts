@@ -693,6 +693,6 @@ test('nodes that have given up each other do not each log that they have to rest
   world.network.heal()
   await world.advance(30_000)
 
-  t.regex(lines.join('\n'), /has given up this one too/)
-  t.notRegex(lines.join('\n'), /^([ab]): .* \1 counts as down/m)
+  t.regex(lines.join('\n'), /have marked each other as down/)
+  t.notRegex(lines.join('\n'), /^([ab]): .* has marked \1 as down/m)
 })

@@ -92,7 +92,7 @@ test('sim rejects unknown names and options with status 2, a suggestion and its 
   await refused('there is no scenario mine; known: active-passive, ', 'mine')
   const broken = join(folder(t), 'repro.json')
   writeFileSync(broken, '{"format":1,"scenario":"counter"}')
-  await refused(`${broken}: this is no repro.json: seed must be a text, is missing`, 'replay', broken)
+  await refused(`${broken}: not a valid repro.json: seed must be a string, got nothing`, 'replay', broken)
 })
 
 test('sim rejects a file that cannot be built, or exports no scenario, with the reason', async (t) => {
@@ -145,9 +145,9 @@ slowTest('sim fails with status 6 if no operation was answered, and says why', a
   t.regex(out, /^failed: 0 of 2 seeds passed, 12 unanswered$/m)
   t.regex(
     out,
-    /^mind: none of \d+ operations of clients was answered, so nothing was tested; the first ended with: .*typo/m,
+    /^mind: none of the \d+ client operations was answered, so nothing was tested; the first ended with: .*typo/m,
   )
-  t.regex(out, /^mind: nothing but crashes can fail: give the scenario checkers/m)
+  t.regex(out, /^mind: the scenario can only detect crashes: add checkers/m)
   t.regex(out, /^mind: no two nodes were ever connected: .*seeds: node\.others/m)
   t.regex(lastLine(out), LAST)
 })

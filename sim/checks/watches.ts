@@ -154,7 +154,7 @@ export class Watches {
     const { heartbeatMs } = this.#terms
     this.#dials.delete(this.#endsOf(note).join(' '))
     this.#lostMs.set(linkOf(note), at)
-    const silentMs = Number(/^silent for (\d+) ms/.exec(note.why)?.[1] ?? Number.NaN)
+    const silentMs = Number(/^the peer was silent for (\d+) ms/.exec(note.why)?.[1] ?? Number.NaN)
     const stalledMs = this.#stalledMs(note.run, at - silentMs, at, 2.5 * heartbeatMs)
     // Clocks may be 0.1 % too fast.
     if (!(silentMs - stalledMs < 3.9 * heartbeatMs)) return null

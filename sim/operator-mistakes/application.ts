@@ -161,7 +161,7 @@ export class Application {
 
   async #probe(): Promise<void> {
     const reasons = await this.unreadiness()
-    const refusals = reasons.filter((reason) => reason.includes('takes no part'))
+    const refusals = reasons.filter((reason) => reason.includes('is excluded from replication'))
     if (refusals.length >= (this.#wrong === 'foreign-folder' ? 2 : 1)) this.#mayBeLoading = false
     const { name, mistake } = this.#node
     for (const file of this.#removed)

@@ -48,7 +48,7 @@ test('status names a node that cannot use its folder, and why', async (t) => {
   writeFileSync(folder, '')
   keyspace(system, 'seats', { disk: nodeDisk(folder) })
   let shown = await called(['status'], { env })
-  while (!/on ada \[31m: this node holds no copies/.test(shown.out)) {
+  while (!/on ada \[31m: this node cannot load its replicas/.test(shown.out)) {
     await sleep(10)
     shown = await called(['status'], { env })
   }
@@ -178,7 +178,7 @@ test('a node that does not answer is status 3, a refusal 1, a wrong call 2', asy
 
 test('explain says what an error code or a reason means', async (t) => {
   const { out } = await called(['explain', 'ask_unknown'])
-  t.regex(out, /^ASK_UNKNOWN\n\nNo answer came\./)
+  t.regex(out, /^ASK_UNKNOWN\n\nNo answer arrived\./)
   t.regex((await called(['explain', 'mailbox-full'])).out, /^MAILBOX_FULL/)
   t.regex((await called(['explain', 'stale-ref'])).out, /^stale-ref: .*gone/)
   // The dashboard sends its readers here.
@@ -253,7 +253,7 @@ test('tell and ask send messages to an actor of any node, and drain stops a node
   t.regex((await called(['ask', 'shop', 'count'], { env })).err, /There is no actor \/user\/shop/)
   const unknown = await called(['ask', 'stock', 'burn'], { env })
   t.is(unknown.status, 1)
-  t.regex(unknown.err, /^ask "burn" to .*\/user\/stock: the actor has no handler of that name$/)
+  t.regex(unknown.err, /^ask "burn" to .*\/user\/stock: the actor has no handler with that name$/)
 
   t.is((await called(['drain', 'b'], { env })).out, 'b has stopped.')
   t.true(b.stopped)
@@ -540,7 +540,7 @@ test('README.md, compose.yaml and kubernetes.yaml have settings that the program
 
 const hasSystemd = spawnSync('systemd-analyze', ['--version']).status === 0
 
-;(hasSystemd ? test : test.skip)('systemd finds no fault in seats.service', (t) => {
+;(hasSystemd ? test : test.skip)('systemd finds no fault in seats.service [needs systemd-analyze]', (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'troupe-service-'))
   t.teardown(() => rmSync(folder, { recursive: true }))
   const file = join(folder, 'seats.service')

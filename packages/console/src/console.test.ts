@@ -112,7 +112,7 @@ test('a node that cannot read its folder says so in /readyz and /metrics, and is
     )?.[1]
 
   let before = await readiness()
-  for (; !/^this node holds no copies of the keyspace, .*: E\w+/.test(before.reason); before = await readiness())
+  for (; !/^this node cannot load its replicas, .*: E\w+/.test(before.reason); before = await readiness())
     t.is(before.status, 503)
   t.is(before.status, 503)
   while ((await gauge('problem')) !== '1') await sleep(10)
@@ -281,7 +281,7 @@ test('/explain has the advice of the manual', async (t) => {
   const { get } = await served(t)
   t.regex(
     ((await (await get('/explain?code=stuck-handler')).json()) as { text: string }).text,
-    /^stuck-handler: .*time limit/,
+    /^stuck-handler: .*timeout/,
   )
   const unknown = await get('/explain?code=ASK_LOST')
   t.is(unknown.status, 404)

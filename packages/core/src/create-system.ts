@@ -30,9 +30,9 @@ export async function createSystemSpeaking(options: CreateSystemOptions, dialect
   const { transport, seeds, discovery, membership } = settings
   if (transport === undefined) {
     if (seeds.length > 0 || discovery !== null)
-      throw new InvalidOptionError('createSystem', 'seeds', 'used with a transport', options.seeds)
+      throw new InvalidOptionError('createSystem', 'seeds', 'used together with a transport', options.seeds)
     if (membership !== null)
-      throw new InvalidOptionError('createSystem', 'membership', 'used with a transport', options.membership)
+      throw new InvalidOptionError('createSystem', 'membership', 'used together with a transport', options.membership)
   }
   const system = new LocalSystem(settings)
   if (transport !== undefined) await connect(system, transport, settings, dialect)
@@ -99,7 +99,7 @@ const taken = new WeakSet<Transport>()
 /** @returns the address of the node */
 async function listen(remoting: Remoting, transport: Transport): Promise<string> {
   if (taken.has(transport)) {
-    const expected = 'made anew for each system, and another system has used this one'
+    const expected = 'a new transport, because another system has already used this one'
     throw new InvalidOptionError('createSystem', 'transport', expected, transport)
   }
   taken.add(transport)

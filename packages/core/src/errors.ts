@@ -56,7 +56,7 @@ export class NameTakenError extends TroupeError {
   readonly code = 'NAME_TAKEN'
 
   constructor(path: string) {
-    super(`${path} is running; choose another name or stop that one first`)
+    super(`${path} already exists; choose another name, or stop the existing one first`)
   }
 }
 
@@ -68,7 +68,7 @@ export class MailboxFullError extends TroupeError {
   override readonly retryable = true
 
   constructor(path: string) {
-    super(`the mailbox of ${path} is full; send slower with offer, or give it a larger one`)
+    super(`the mailbox of ${path} is full; use offer for backpressure, or raise its capacity`)
   }
 }
 
@@ -81,8 +81,8 @@ export class StashFullError extends TroupeError {
 
   constructor(path: string, capacity: number) {
     super(
-      `the stash of ${path} is full with ${capacity} messages; unstash, answer with ctx.replyError, ` +
-        'or raise stashCapacity',
+      `the stash of ${path} is full (${capacity} messages); ` +
+        'call ctx.unstash, reject messages with ctx.replyError, or raise stashCapacity',
     )
     this.capacity = capacity
   }
@@ -97,8 +97,8 @@ export class HandlerOverdueError extends TroupeError {
 
   constructor(path: string, message: string, overdueMs: number) {
     super(
-      `${path} still handles "${message}", whose ask ended ${Math.round(overdueMs)} ms ago, while other messages wait; ` +
-        'give what the handler awaits a time limit and ctx.signal',
+      `${path} is still handling "${message}" ${Math.round(overdueMs)} ms after its ask ended, and blocks ` +
+        'other messages; pass a timeout and ctx.signal to the calls that the handler awaits',
     )
     this.messageName = message
   }
@@ -112,8 +112,9 @@ export class NoHandlersError extends TroupeError {
 
   constructor(path: string, got: unknown) {
     super(
-      `the set-up of ${path} returned ${describe(got)}: return an object with one function per ` +
-        'message, at once; start what takes time with ctx.pipe or ctx.task',
+      `the setup function of ${path} returned ${describe(got)}: ` +
+        'it must synchronously return an object with one function per message; ' +
+        'start slow work with ctx.pipe or ctx.task',
     )
   }
 }
@@ -125,7 +126,7 @@ export class NoMessageError extends TroupeError {
   readonly code = 'NO_MESSAGE'
 
   constructor(path: string, action: string) {
-    super(`${path}: ${action} without a message at hand; call it in a handler, once for each message`)
+    super(`${path}: ${action} without a current message; call it in a handler, once per message`)
   }
 }
 
@@ -139,7 +140,7 @@ export class LinkedActorError extends TroupeError {
   readonly reason: TerminationReason
 
   constructor(path: string, linked: string, reason: TerminationReason) {
-    super(`${path} is linked with ${linked}, which has ended: ${reason}; unlink it first if that is fine`)
+    super(`${path} is linked to ${linked}, which has terminated (${reason}); if that is expected, unlink it first`)
     this.linked = linked
     this.reason = reason
   }
@@ -152,7 +153,7 @@ export class UnexpectedStopError extends TroupeError {
   readonly code = 'UNEXPECTED_STOP'
 
   constructor(path: string) {
-    super(`${path} stopped by itself though it is permanent; have its parent stop it, or make it transient`)
+    super(`${path} is permanent but stopped itself; have its parent stop it, or make it transient`)
   }
 }
 
@@ -178,8 +179,8 @@ export class NotReadyError extends TroupeError {
 
   constructor(wanted: number, timeoutMs: number, members: readonly string[]) {
     super(
-      `${members.length} of ${wanted} nodes were there after ${timeoutMs} ms: ${members.join(', ') || 'none'}; ` +
-        'see whether the others run, and whether seeds lead to them',
+      `only ${members.length} of ${wanted} nodes were ready after ${timeoutMs} ms: ` +
+        `${members.join(', ') || 'none'}; check that the other nodes are running and reachable through the seeds`,
     )
     this.members = members
   }
@@ -205,7 +206,7 @@ export class ServiceNotFoundError extends TroupeError {
 
   /** @param isolation why no other node was searched, and what to do about that; null if one is connected */
   constructor(protocol: string, timeoutMs: number, isolation: string | null = null) {
-    const hint = isolation ?? 'register one, connect to its node, which must expose it to clients'
+    const hint = isolation ?? 'register one, or connect to its node (clients find only exposed protocols)'
     super(`no actor registered for protocol "${protocol}" within ${timeoutMs} ms; ${hint}`)
   }
 }
@@ -285,7 +286,7 @@ export class FrameTooLargeError extends TroupeError {
   readonly limitBytes: number
 
   constructor(sizeBytes: number, limitBytes: number) {
-    super(`message of ${sizeBytes} bytes exceeds the limit of ${limitBytes}; send it in parts`)
+    super(`a message of ${sizeBytes} bytes exceeds the limit of ${limitBytes}; split it into smaller messages`)
     this.sizeBytes = sizeBytes
     this.limitBytes = limitBytes
   }
@@ -295,7 +296,7 @@ export class FrameTooLargeError extends TroupeError {
 export function unsentAnswer(thrown: unknown): ReplyError {
   const cause = toError(thrown)
   const { message, name, code } = textsOf(cause)
-  return new ReplyError(`the handler has run, but its answer cannot be sent: ${message}`, name, code, { cause })
+  return new ReplyError(`the handler ran, but its answer cannot be sent: ${message}`, name, code, { cause })
 }
 
 /** Whether an error says that the same call may succeed later. Works for errors of other libraries too. */

@@ -12,7 +12,7 @@ export class RevisionConflictError extends TroupeError {
 
   constructor(key: string, revision: number) {
     const state = revision === 0 ? 'does not exist' : `has revision ${revision}`
-    super(`"${key}" ${state}; read it again, or use update(), which does that by itself`)
+    super(`revision conflict: "${key}" ${state}; read it again, or use update(), which retries automatically`)
     this.key = key
     this.revision = revision
   }
@@ -44,28 +44,39 @@ export class KeyspaceUnavailableError extends TroupeError {
   }
 }
 
-/** @param keyspace its name */
-export function notBegun(keyspace: string): KeyspaceUnavailableError {
-  const why = 'more than half of the nodes of the cluster have to join it'
-  return new KeyspaceUnavailableError('not-sent', `the keyspace "${keyspace}" has not begun: ${why}`)
+/** A keyspace as its user knows it: by itself, or as the storage of an entity type. */
+export interface Named {
+  readonly name: string
+  /** The function that has joined it. */
+  readonly kind: 'keyspace' | 'entities'
+}
+
+/** Names a keyspace or an entity type in a message. */
+export function titleOf({ name, kind }: Named): string {
+  return `${kind === 'entities' ? 'entity type' : 'keyspace'} "${name}"`
+}
+
+export function notInitialized(keyspace: Named): KeyspaceUnavailableError {
+  const why = `call ${keyspace.kind}(...) on a majority of the nodes`
+  return new KeyspaceUnavailableError('not-sent', `${titleOf(keyspace)} is not initialized: ${why}`)
 }
 
 export function overloaded(shard: number): KeyspaceUnavailableError {
-  const what = `shard ${shard} has more writes than it can commit within the timeout of this one, which was not sent`
-  return new KeyspaceUnavailableError('not-sent', `${what}; send fewer at a time, or raise timeoutMs`)
+  const what = `shard ${shard} is overloaded and cannot commit this write within its timeout, so it was not sent`
+  return new KeyspaceUnavailableError('not-sent', `${what}; send fewer writes concurrently, or raise timeoutMs`)
 }
 
-export function notCompared(): KeyspaceUnavailableError {
-  const what = 'this node has not compared its clock with another one yet, which a condition or a time to live needs'
-  return new KeyspaceUnavailableError('not-sent', `${what}; try again when it has joined its cluster`)
+export function clockNotChecked(): KeyspaceUnavailableError {
+  const what = 'conditional writes and TTLs need a clock check against another node, which this node has not done yet'
+  return new KeyspaceUnavailableError('not-sent', `${what}; try again after it has joined the cluster`)
 }
 
 /** @param who has copies, most of which may be gone */
 export function noAnswer(who: string, cause?: unknown): KeyspaceUnavailableError {
-  const what = `${who} did not answer in time: it may lack a majority of its copies`
+  const what = `${who} did not answer in time and may have no quorum`
   return new KeyspaceUnavailableError(
     'unknown',
-    `${what}; status() shows nodes that are missing or have a problem`,
+    `${what}; status() shows which nodes are missing or have a problem`,
     cause,
   )
 }
@@ -81,11 +92,13 @@ export class KeyspaceOptionsError extends TroupeError {
   readonly code = 'KEYSPACE_OPTIONS'
 
   /** @param own the options of this node @param first those of the keyspace */
-  constructor(keyspace: string, own: Terms, first: Terms) {
+  constructor(keyspace: string, own: Terms, first: Terms, kind: Named['kind'] = 'keyspace') {
+    const title = titleOf({ name: keyspace, kind })
     const said = ({ partition, replicate, copies }: Terms): string =>
-      `partition "${partition}", replicate "${replicate}" and ${copies} copies`
+      `partition "${partition}", replicate "${replicate}" and ${copies} replicas`
     super(
-      `this node has ${said(own)}, and the keyspace "${keyspace}" ${said(first)}; start all nodes with the same options`,
+      `this node is configured with ${said(own)}, but ${title} uses ${said(first)}; ` +
+        'start all nodes with the same options',
     )
   }
 }
@@ -105,9 +118,12 @@ export class KeyspaceFolderError extends TroupeError {
 
 const WAYS_OUT = {
   incomplete:
-    'put the files back and restart this node. If they are lost, start it under its name with an empty folder, or run "troupe remove" for it; without other replicas use "troupe restore" or "troupe recover"',
+    'restore the files and restart this node. If they are lost, start the node under the same name with an empty ' +
+    'folder, or run "troupe remove" for it. If no other replicas exist, use "troupe restore" or "troupe recover"',
   foreign:
-    'one side has folders of other nodes, or has started without its folders. "troupe export" prints the rows of a folder. Restart the wrong nodes with their own folders, or with empty ones. If the others have lost their data, keep this folder for "troupe recover"',
+    'some nodes were started with the wrong data folders, or with empty ones. ' +
+    'Inspect a folder with "troupe export", then restart the affected nodes with their own folders, or with ' +
+    'empty ones. If the other nodes have lost their data, keep this folder for "troupe recover"',
 } as const
 
 /** Rejects with the reason of the keyspace, not with the ask that carried it. */
@@ -124,7 +140,7 @@ export async function mapChanged(answer: Promise<void>): Promise<void> {
   try {
     await told(answer)
   } catch (error) {
-    throw isTimeout(error) ? noAnswer('the map of the shards', error) : error
+    throw isTimeout(error) ? noAnswer('the shard map', error) : error
   }
 }
 
@@ -142,14 +158,14 @@ export class WriteRejectedError extends TroupeError {
   readonly key: string
 
   constructor(key: string) {
-    super(`the copies have voted against a change of "${key}"; their validators decide`)
+    super(`the replicas voted against the write to "${key}"; check the value against their validators`)
     this.key = key
   }
 }
 
 /** Checks an invariant. @throws {Error} which is a bug of Troupe */
 export function assert(holds: boolean, invariant: string): asserts holds {
-  if (!holds) throw new Error(`an invariant of Troupe is broken: ${invariant}`)
+  if (!holds) throw new Error(`internal error in Troupe, please report it. Violated invariant: ${invariant}`)
 }
 
 /** A backup cannot be made, read or restored. */

@@ -224,7 +224,7 @@ else
     const { stored, lost, refusal } = JSON.parse(stdout)
     t.true(stored > 0)
     t.is(lost, 0)
-    t.regex(refusal, /its disk is full/)
+    t.regex(refusal, /the disk of the cache is full/)
   })
 
 test('a failed request that nobody awaits is an event, and the process goes on', async (t) => {
@@ -275,7 +275,7 @@ test('a node whose folder is in use takes the place of no other one, and uses th
     ['second', 0, true],
   ])
   t.is(second.errors.length, 1)
-  t.regex(second.errors[0] ?? '', /holds no copies.*FILE_IN_USE/)
+  t.regex(second.errors[0] ?? '', /cannot load its replicas.*FILE_IN_USE/)
 })
 
 /** Collects the changes of a range. Resolves with them when a key called `last` has a value. */

@@ -33,6 +33,7 @@ import {
   mapChanged,
   RevisionConflictError,
   reasonOf,
+  titleOf,
   told,
 } from './errors.ts'
 import { clusterClockOf } from './host/health/cluster-clock.ts'
@@ -157,8 +158,9 @@ export function joinKeyspace<V>(
   options: KeyspaceOptions,
   listener: KeyspaceListener,
 ): Keyspace<V> {
+  const { kind } = listener
   if (!/^[\w-]{1,32}$/.test(name))
-    throw new InvalidOptionError('keyspace', 'name', '1 to 32 characters of A-Z, a-z, 0-9, _ and -', name)
+    throw new InvalidOptionError(kind, 'name', '1 to 32 characters of A-Z, a-z, 0-9, _ and -', name)
   checkOptions('keyspace', options, {
     partition: is.object,
     replicate: is.object,
@@ -170,21 +172,21 @@ export function joinKeyspace<V>(
     replaceAfterMs: is.number(0),
   })
   if (system.members.length === 0 && system.address !== '')
-    throw new InvalidOptionError('keyspace', 'system', 'one with the option membership, as it listens', system.name)
+    throw new InvalidOptionError(
+      kind,
+      'system',
+      'a system with the "membership" option if it listens for connections',
+      system.name,
+    )
   const { defaults, keyspaces } = system.extension(localData)
   const owner = keyspaces.get(name)?.kind
-  if (owner !== undefined) throw new NameTakenError(`the ${owner === 'entities' ? 'entity type' : owner} "${name}"`)
+  if (owner !== undefined) throw new NameTakenError(titleOf({ name, kind: owner }))
   const disk = options.disk ?? defaults?.disk ?? null
   if (options.rows !== undefined && disk === null)
-    throw new InvalidOptionError(
-      'keyspace',
-      'rows',
-      'used together with disk, which keeps their snapshots',
-      options.rows,
-    )
+    throw new InvalidOptionError(kind, 'rows', 'used together with "disk", which stores the snapshots', options.rows)
   const partition = options.partition ?? byHash()
   const replicate = options.replicate ?? consensus({ copies: defaults?.copies ?? 3 })
-  const common = { name, partition, replicate, clock: clusterClockOf(system) }
+  const common = { name, kind, partition, replicate, clock: clusterClockOf(system) }
   const { pause, views } = system.extension(backupNode)
   const requests = { read: new RequestMeter(), write: new RequestMeter() }
   let refusal: Refusal | null = null
@@ -226,7 +228,7 @@ export function joinKeyspace<V>(
   system.extension(nodeWitness).add(disk, name)
   const admit = (): void => watches.open()
   const ref = system.spawn(host(system, settings, { follow, admit, refuse }), { name: `keyspace-host-${name}` })
-  keyspaces.set(name, { kind: listener.kind, options: settings, host: ref, map: () => latest })
+  keyspaces.set(name, { kind, options: settings, host: ref, map: () => latest })
   system.extension(storeActions).store ??= store(system)
   system.extension(statusParts).add({
     kind: 'keyspace',
@@ -246,7 +248,7 @@ export function joinKeyspace<V>(
   system.onStop('before-stop', `keyspace ${name}`, () =>
     ref.ask('leave', undefined, { timeoutMs: LEAVE_MS }).catch(() => {
       system.log.warn(
-        `this node stops before the others have taken over its replicas of "${name}"; see "troupe status"`,
+        `this node is stopping before other nodes have taken over its replicas of "${name}"; check "troupe status"`,
       )
     }),
   )
@@ -272,7 +274,10 @@ export function joinKeyspace<V>(
 /** @param loads of the shards that this node leads */
 function reportOf(loads: readonly ShardLoad[]): { readonly loads: readonly ShardLoad[]; readonly problem?: string } {
   if (!loads.some(({ isRestoring }) => isRestoring)) return { loads }
-  return { loads, problem: 'requests wait for a restore; if that was interrupted, run `troupe restore` again' }
+  return {
+    loads,
+    problem: 'requests are waiting for a restore to finish; if it was interrupted, run `troupe restore` again',
+  }
 }
 
 /** A shard with more writes a second is split, so that several nodes share them. */
@@ -453,7 +458,7 @@ function withoutPrefix<O extends KeyRange>(
   const { prefix, ...options } = range
   if (prefix === undefined) return options
   if (typeof prefix !== 'string' || range.start !== undefined || range.end !== undefined)
-    throw new InvalidOptionError(call, 'prefix', 'a string, without start and end', prefix)
+    throw new InvalidOptionError(call, 'prefix', 'a string, and cannot be combined with "start" or "end"', prefix)
   return { ...options, ...rangeOf(prefix) }
 }
 

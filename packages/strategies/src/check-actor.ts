@@ -3,7 +3,7 @@ import { alwaysRestart, InvalidOptionError, type Supervision } from '@troupe/cor
 /** Rejects a value that is not an actor, such as a ref, before it is spawned. @throws {InvalidOptionError} */
 export function checkActor(where: string, option: string, given: unknown): void {
   const isActor = typeof (given as { readonly setup?: unknown } | null | undefined)?.setup === 'function'
-  if (!isActor) throw new InvalidOptionError(where, option, 'made by actor(...)', given)
+  if (!isActor) throw new InvalidOptionError(where, option, 'created by actor(...)', given)
 }
 
 /** The supervision in the options of an actor. */

@@ -19,7 +19,7 @@ export function passOn(
 }
 
 export function rejectedTell(name: string): string {
-  return `rejected "${name}", whose sender does not wait for an answer`
+  return `rejected "${name}", which was sent with tell`
 }
 
 /** Rejects the present message. If its sender does not wait for an answer, the error is logged. */

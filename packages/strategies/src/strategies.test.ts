@@ -564,7 +564,7 @@ test('node, fenced and pool reject a value that is not an actor', (t) => {
     strategies.fenced,
     (odd: never) => strategies.pool(odd, { size: 1, strategy: roundRobin }),
   ])
-    t.throws(() => take(ref as never), { instanceOf: core.InvalidOptionError, message: /made by actor/ })
+    t.throws(() => take(ref as never), { instanceOf: core.InvalidOptionError, message: /created by actor/ })
 })
 
 interface Register {
@@ -968,7 +968,7 @@ test('a column in two groups, a shard without a ref and a ref without a shard ar
   const { system } = await stage()
   const ref = system.spawn(keyValueShard())
 
-  t.throws(() => new ColumnSharding({ a: ['x'], b: ['x'] }, 'rest'), { message: /"x" is in "a" too/ })
+  t.throws(() => new ColumnSharding({ a: ['x'], b: ['x'] }, 'rest'), { message: /"x" is also in "a"/ })
   t.throws(() => shardedStore(new RendezvousSharding(['a', 'b']), { a: ref }), { message: /"b" is missing/ })
   t.throws(() => shardedStore(new RendezvousSharding(['a']), { a: ref, b: ref }), { message: /"b" is unknown/ })
 })

@@ -153,7 +153,8 @@ export class ActorProbe<P> implements Probe<P> {
     const owed = this.#owed.get(received as AnyReceived)
     if (owed === undefined)
       throw new ProbeError(
-        'no answer is owed: it was already given, the probe answers by itself, or it did not receive this message',
+        'there is nothing to answer: the message was already answered, the probe answers automatically, or the ' +
+          'probe did not receive it',
       )
     this.#owed.delete(received as AnyReceived)
     return owed
@@ -169,7 +170,7 @@ export class ActorProbe<P> implements Probe<P> {
   async expectTerminated(ref: AnyRef, withinMs = 1_000): Promise<Terminated> {
     await this.watch(ref)
     if (!(await this.#until(withinMs, () => this.#terminated.has(ref.id))))
-      throw new ProbeError(`${ref.path} has not ended within ${withinMs} ms`)
+      throw new ProbeError(`${ref.path} did not terminate within ${withinMs} ms`)
     return this.#terminated.get(ref.id)!
   }
 

@@ -108,7 +108,7 @@ test('a probe answers asks as its option says', async (t) => {
   const { runtime, seen } = await stage(t, (name) => `${name}!`)
   t.is(await within(runtime, seen.ref.ask('b')), 'b!')
   const got = await seen.expect('b')
-  t.throws(() => seen.reply(got, 'late'), { instanceOf: ProbeError, message: /no answer is owed/ })
+  t.throws(() => seen.reply(got, 'late'), { instanceOf: ProbeError, message: /nothing to answer/ })
 })
 
 test('reply answers an ask later, in any order, with a value or an error, once', async (t) => {
@@ -137,7 +137,7 @@ test('expectTerminated sees the end of an actor, with the reason if it was watch
     },
   }))
   const [stopping, failing, gone] = [system.spawn(short), system.spawn(short), system.spawn(short)]
-  await fails(t, seen.expectTerminated(stopping, 20), `${stopping.path} has not ended within 20 ms`)
+  await fails(t, seen.expectTerminated(stopping, 20), `${stopping.path} did not terminate within 20 ms`)
   stopping.tell('end')
   t.like(await seen.expectTerminated(stopping), { reason: 'stopped' })
   await seen.watch(failing)
@@ -158,7 +158,7 @@ test('a probe can stop or fail like any actor', async (t) => {
   t.like(await seen.expectTerminated(others[0].ref), { reason: 'stopped' })
   t.like(await seen.expectTerminated(others[1].ref), { reason: 'failed' })
   await system.stop()
-  await fails(t, within(runtime, new Promise(() => {}), 5), 'not settled within 5 ms')
+  await fails(t, within(runtime, new Promise(() => {}), 5), 'the promise did not settle within 5 ms')
 })
 
 async function stage(
@@ -399,7 +399,7 @@ test('the actor is notified when a child stops or fails', async (t) => {
 
   await alone.child('first').fail(new Error('on purpose'))
   t.is((await audit.expect('note')).payload, `${BOSS}/first failed: on purpose`)
-  t.throws(() => alone.child('third'), { message: 'no child "third" was started; there are first, second' })
+  t.throws(() => alone.child('third'), { message: 'no child "third" was started; the children are first, second' })
 })
 
 test('a forwarded message is one effect, and its answer is that of the other actor', async (t) => {

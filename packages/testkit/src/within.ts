@@ -14,6 +14,6 @@ export async function within<T>(time: Stepper, work: Promise<T>, withinMs = 10_0
   work.then(settle, settle)
   await time.advance(0)
   for (let waitedMs = 0; !settled && waitedMs < withinMs; waitedMs++) await time.advance(1)
-  if (!settled) throw new ProbeError(`not settled within ${withinMs} ms`)
+  if (!settled) throw new ProbeError(`the promise did not settle within ${withinMs} ms`)
   return work
 }

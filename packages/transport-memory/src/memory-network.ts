@@ -60,14 +60,14 @@ class Network implements MemoryNetwork {
 
   transport(address: string = `${SCHEME}${++this.#made}`): Transport {
     if (typeof address !== 'string' || !address.startsWith(SCHEME) || address === SCHEME) {
-      throw new InvalidOptionError('memory transport', 'address', `"${SCHEME}" and a name`, address)
+      throw new InvalidOptionError('memory transport', 'address', `"${SCHEME}" followed by a name`, address)
     }
     return new MemoryTransport(this, address)
   }
 
   cut(a: string, b: string): void {
     this.#cuts.add(wire(a, b))
-    this.#listeners.get(a)?.severLinks(`the wire between ${a} and ${b} was cut`, b)
+    this.#listeners.get(a)?.severLinks(`the link between ${a} and ${b} was cut`, b)
   }
 
   restore(a: string, b: string): void {
@@ -92,9 +92,9 @@ class Network implements MemoryNetwork {
 
   /** @throws {DialError} */
   find(from: string, to: string): MemoryTransport {
-    if (this.#cuts.has(wire(from, to))) throw new DialError(to, `the wire from ${from} is cut`)
+    if (this.#cuts.has(wire(from, to))) throw new DialError(to, `the link from ${from} is cut`)
     const transport = this.#listeners.get(to)
-    if (transport === undefined) throw new DialError(to, 'no node listens there')
+    if (transport === undefined) throw new DialError(to, 'no node listens at that address')
     return transport
   }
 }

@@ -68,7 +68,7 @@ test('memoryTransport without a network creates one of its own', async (t) => {
   await other.listen(() => {}, runtime)
 
   const dialled = other.dial('memory://1', never)
-  const rejected = t.throwsAsync(dialled, { instanceOf: DialError, message: /no node listens there/ })
+  const rejected = t.throwsAsync(dialled, { instanceOf: DialError, message: /no node listens at that address/ })
   await runtime.settle()
 
   await rejected
@@ -134,7 +134,7 @@ test('cut ends the links between two addresses as lost, frames on their way incl
   await runtime.settle()
 
   t.is(server.frames.length, 0)
-  t.deepEqual(client.endings, ['lost: the wire between memory://b and memory://a was cut'])
+  t.deepEqual(client.endings, ['lost: the link between memory://b and memory://a was cut'])
   t.deepEqual(server.endings, client.endings)
   t.is(bystander.server.frames.length, 1)
   t.false(client.link.send(Uint8Array.of(3)))
@@ -145,7 +145,7 @@ test('dials fail between cut addresses until they are restored', async (t) => {
   const { runtime, dial } = await connected(network)
 
   network.cut('memory://a', 'memory://b')
-  const failed = t.throwsAsync(dial(), { instanceOf: DialError, message: /the wire from memory:\/\/a is cut/ })
+  const failed = t.throwsAsync(dial(), { instanceOf: DialError, message: /the link from memory:\/\/a is cut/ })
   await runtime.settle()
   await failed
 
@@ -161,7 +161,7 @@ test('sever ends an address for all others, and another transport may take it', 
 
   server.link.send(Uint8Array.of(1))
   network.sever('memory://b')
-  const nobody = t.throwsAsync(dial(), { instanceOf: DialError, message: /no node listens there/ })
+  const nobody = t.throwsAsync(dial(), { instanceOf: DialError, message: /no node listens at that address/ })
   await runtime.settle()
   await nobody
   t.deepEqual(client.endings, ['lost: memory://b died'])

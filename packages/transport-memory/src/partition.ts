@@ -20,7 +20,7 @@ export function partitionOf(
 ): Direction[] {
   const names = groups.flat()
   const twice = names.find((name, i) => names.indexOf(name) !== i)
-  if (twice !== undefined) throw new InvalidOptionError('partition', 'groups', 'groups without a common name', twice)
+  if (twice !== undefined) throw new InvalidOptionError('partition', 'groups', 'disjoint groups of names', twice)
   return groups.flatMap((group, i) =>
     groups.slice(i + 1).flatMap((other) => [...between(group, other), ...(oneWay ? [] : between(other, group))]),
   )

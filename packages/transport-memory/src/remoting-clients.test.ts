@@ -378,7 +378,7 @@ test('createSystem rejects wrong values of role and expose', async (t) => {
   await t.throwsAsync(start({ role: 'server' }), { instanceOf: InvalidOptionError, message: /"role"/ })
   await t.throwsAsync(start({ expose: ['desk'] }), {
     instanceOf: InvalidOptionError,
-    message: /"expose".*, and "desk" is none/,
+    message: /"expose".* \("desk" is not valid\)/,
   })
   await t.throwsAsync(start({ clientMessageBytes: 1_000 }), { instanceOf: InvalidOptionError, message: /262144/ })
   await t.throwsAsync(start({ exposed: [Desk] }), { instanceOf: UnknownOptionError, message: /did you mean "expose"/ })
@@ -653,7 +653,7 @@ test('a welcome without a proof opens no link, before the challenge or instead o
       else link.send(raw.welcome())
     }
     await t.throwsAsync(world.during(a.system.connect(raw.address, { timeoutMs: 300 })), {
-      message: /a \w+ instead of/,
+      message: /expected .*, got a \w+/,
     })
     t.deepEqual(a.system.peers, [])
     t.true(eventsOf(a, 'link-broken').length > 0)
@@ -794,14 +794,17 @@ test('a secret below 16 bytes is rejected with an error that does not contain it
 test('a client secret without a secret for nodes is rejected, as it would let in any node', async (t) => {
   const error = await t.throwsAsync(createSystem({ name: 'a', clientSecret: CLIENTS }), {
     instanceOf: InvalidOptionError,
-    message: /"clientSecret" must be used with "secret"/,
+    message: /"clientSecret" must be used together with "secret"/,
   })
   t.false(error?.message.includes(CLIENTS))
 })
 
 test('a client secret that is also a secret of nodes is rejected, as each page would be a node', async (t) => {
   const options = { name: 'a', secret: [SECRET, OTHER], clientSecret: [CLIENTS, OTHER] }
-  await t.throwsAsync(createSystem(options), { instanceOf: InvalidOptionError, message: /must be another one/ })
+  await t.throwsAsync(createSystem(options), {
+    instanceOf: InvalidOptionError,
+    message: /must be different from "secret"/,
+  })
 })
 
 type Secret = CreateSystemOptions['secret']

@@ -180,7 +180,7 @@ test('the reason that keeps a node out of a cluster is logged once', async (t) =
   await world.time.advance(40_000)
   const said = texts.filter((text) => text.startsWith('memory seeds'))
 
-  t.deepEqual(said, ['memory seeds: its own address is not among those found (memory://other)'])
+  t.deepEqual(said, ["memory seeds: this node's address is not among the discovered addresses (memory://other)"])
   t.is(a.system.members[0]!.state, 'joining')
   await world.stop()
 })
@@ -193,7 +193,7 @@ for (const names of [['a'], ['a', 'b']]) {
     for (const name of names) await world.node(name, { seeds, membership: { ...membership, minMembers: 3 }, log })
     await world.time.advance(40_000)
 
-    const waiting = `in no cluster yet: ${names.length} of the 3 nodes that minMembers asks for are here`
+    const waiting = `waiting to form a cluster: ${names.length} of the 3 nodes required by minMembers are connected`
     t.deepEqual(
       texts,
       names.map(() => waiting),
@@ -212,10 +212,13 @@ test('a node that counts as down logs which nodes it could not reach', async (t)
     [a, b].every(({ system }) => system.members.filter(({ state }) => state === 'up').length === 2),
   )
   world.kill(a)
-  await world.until('the end of b', () => texts.some((text) => text.includes('counts as down')), 60_000)
+  await world.until('the end of b', () => texts.some((text) => text.includes('is marked as down')), 60_000)
 
   // The half with the oldest member survives, and that is a.
-  t.regex(texts.at(-1)!, /^this node counts as down .*; it could not reach a\. It stops\. Start it again$/)
+  t.regex(
+    texts.at(-1)!,
+    /^this node is marked as down .*; it could not reach a\. It is stopping; restart it to rejoin$/,
+  )
   await world.stop()
 })
 
@@ -354,9 +357,9 @@ test('a second system cannot use the transport of another, unless that one has n
   await world.during(rival.system.stop())
 
   const first = await world.node('b', { transport })
-  await t.throwsAsync(world.node('c', { transport }), { instanceOf: InvalidOptionError, message: /made anew/ })
+  await t.throwsAsync(world.node('c', { transport }), { instanceOf: InvalidOptionError, message: /a new transport/ })
   await world.during(first.system.stop())
-  await t.throwsAsync(world.node('c', { transport }), { instanceOf: InvalidOptionError, message: /made anew/ })
+  await t.throwsAsync(world.node('c', { transport }), { instanceOf: InvalidOptionError, message: /a new transport/ })
   await world.stop()
 })
 
@@ -561,10 +564,10 @@ test('the error of find says that no other node is connected', async (t) => {
     return error.message
   }
 
-  t.regex(await failure(await world.node('a')), /connected to no other node: give it addresses as `seeds`, or call/)
+  t.regex(await failure(await world.node('a')), /not connected to any other node: set `seeds`, or call/)
   t.regex(await failure(await world.node('b', { seeds: ['memory://nobody'] })), /none of its `seeds` has answered/)
-  t.regex(await failure(await world.page('page')), /connected to no server/)
-  t.regex(await failure(await world.node('c', { seeds: ['memory://a'] })), /; register one, connect to its node/)
+  t.regex(await failure(await world.page('page')), /not connected to a server/)
+  t.regex(await failure(await world.node('c', { seeds: ['memory://a'] })), /; register one, or connect to its node/)
   await world.stop()
 })
 
@@ -603,12 +606,12 @@ for (const membership of [true, false]) {
 
     const late = await t.throwsAsync(world.during(system.ready({ members: 3, timeoutMs: 200 })), {
       instanceOf: NotReadyError,
-      message: /^2 of 3 nodes were there after 200 ms: a, b;/,
+      message: /^only 2 of 3 nodes were ready after 200 ms: a, b;/,
     })
     t.deepEqual(late?.members, ['a', 'b'])
     const stopped = t.throwsAsync(system.ready({ members: 3 }), {
       instanceOf: SystemStoppedError,
-      message: /wait for 3 nodes; there are: a, b$/,
+      message: /wait for 3 nodes; current nodes: a, b$/,
     })
     await world.stop()
     await stopped
@@ -621,7 +624,7 @@ test('ready counts no clients, and rejects wrong options', async (t) => {
   const { system } = await world.node('a')
   await world.connect(await world.page('page'), { system, events: [] })
 
-  await t.throwsAsync(world.during(system.ready({ members: 2, timeoutMs: 100 })), { message: /^1 of 2 nodes/ })
+  await t.throwsAsync(world.during(system.ready({ members: 2, timeoutMs: 100 })), { message: /^only 1 of 2 nodes/ })
   await t.throwsAsync(system.ready({ members: 0 }), { code: 'INVALID_OPTION' })
   await t.throwsAsync(system.ready({ member: 2 } as object), { code: 'UNKNOWN_OPTION' })
   await world.stop()
@@ -647,12 +650,11 @@ test('both nodes warn once if only one of them has the option membership', async
     t.deepEqual(
       warnings.toSorted(),
       [
-        ...[`${member}: ${other} at memory://${other} has no option membership: `],
-        ...[`${other}: ${member} at memory://${member} has the option membership, and this node has not: `],
+        ...[`${member}: ${other} at memory://${other} lacks the "membership" option: `],
+        ...[`${other}: ${member} at memory://${member} has the "membership" option, but this node does not: `],
       ]
         .map(
-          (line) =>
-            `${line}the two are connected, and are no members of one cluster; give the option to all nodes, or to none`,
+          (line) => `${line}the nodes are connected but do not form a cluster; set the option on all nodes or on none`,
         )
         .toSorted(),
     )

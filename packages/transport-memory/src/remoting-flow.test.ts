@@ -253,7 +253,7 @@ test('a peer that sends without credit, or gives credit for nothing, loses its l
   const odd = await raw.join(a.system.address, { uid: 'odd', address: '' })
   odd.batch([Kind.credit, 7, 0.5, 1])
   await world.time.advance(5)
-  t.regex(eventsOf(a, 'link-broken')[2]!.message, /a credit of 0.5 messages/)
+  t.regex(eventsOf(a, 'link-broken')[2]!.message, /invalid credit of 0.5 messages/)
   t.is(a.system.peers.length, 1)
   await world.stop()
 })
@@ -527,7 +527,7 @@ slowTest('a tell and an ask of more than 16 MiB throw, and the link stays open',
 
   t.throws(() => store.tell('put', large), {
     instanceOf: FrameTooLargeError,
-    message: /message of 167\d+ bytes exceeds the limit of 16777216; send it in parts/,
+    message: /message of 167\d+ bytes exceeds the limit of 16777216; split it into smaller messages/,
   })
   const error = await t.throwsAsync(world.during(store.ask('put', large)), { instanceOf: AskError })
   t.like(error, { outcome: 'not-sent' })
@@ -616,7 +616,7 @@ test('a peer that asks and accepts no answer for 4 heartbeats loses its link, an
     await world.time.advance(100)
   }
 
-  t.regex(eventsOf(a, 'peer-lost')[0]!.why, /accepted nothing for 4\d\d\d ms/)
+  t.regex(eventsOf(a, 'peer-lost')[0]!.why, /accepted no data for 4\d\d\d ms/)
   t.truthy(link.ended)
   t.true(eventsOf(a, 'late-reply').length > 30)
   t.true(valve.heldBytes < 3 * MIB, `${valve.heldBytes} bytes`)

@@ -453,7 +453,7 @@ test('a client with more watches than clientMemoryBytes allows is down, and othe
     links.map(({ ended }) => ended !== null),
     [false, true],
   )
-  t.like(eventsOf(a, 'peer-lost'), [{ why: 'clients use too much memory, and this one most' }])
+  t.like(eventsOf(a, 'peer-lost'), [{ why: 'clients use too much memory, and this client uses the most' }])
   t.is(eventsOf(a, 'peer-down').length, 1)
   await world.stop()
 })
@@ -504,7 +504,7 @@ slowTest(
     }
 
     t.is(links.filter(({ ended }) => ended !== null).length, 1)
-    t.like(eventsOf(a, 'peer-lost'), [{ why: 'clients use too much memory, and this one most' }])
+    t.like(eventsOf(a, 'peer-lost'), [{ why: 'clients use too much memory, and this client uses the most' }])
     t.is(eventsOf(a, 'peer-down').length, 1)
     await world.stop()
   },

@@ -64,7 +64,7 @@ test('a lost connection is reported as ended, not as a failed attempt', async (t
   world.network.cut(A, B)
   await world.time.advance(100)
 
-  for (const node of [a, b]) t.regex(eventsOf(node, 'peer-lost')[0]!.why, /^the connection ended: /)
+  for (const node of [a, b]) t.regex(eventsOf(node, 'peer-lost')[0]!.why, /^the connection closed: /)
   await world.stop()
 })
 

@@ -282,7 +282,7 @@ test('a node that claims the address of the node it dials is rejected, and ends 
   const link = await (await world.raw('raw')).join(a.system.address, { address: a.system.address })
 
   t.like(link.frames, [{ troupe: 'refusal', code: 'address' }])
-  t.regex(eventsOf(a, 'link-refused')[0]?.message ?? '', /a and raw both say that they are at memory:\/\/a/)
+  t.regex(eventsOf(a, 'link-refused')[0]?.message ?? '', /a and raw both advertise memory:\/\/a/)
   t.deepEqual(
     a.system.peers.map(({ uid }) => uid),
     [b.system.uid],
@@ -298,7 +298,7 @@ test('a node of another cluster is rejected at once, and both sides name the clu
   const error = await t.throwsAsync(world.connect(b, a), { instanceOf: RefusedError })
 
   t.is(error.reason, 'cluster')
-  t.regex(error.message, /memory:\/\/a refused.*a is of cluster "east", not "west"/)
+  t.regex(error.message, /memory:\/\/a refused.*a belongs to cluster "east", not "west"/)
   t.is(eventsOf(a, 'link-refused')[0]!.peer, 'b')
   t.is(eventsOf(b, 'link-refused')[0]!.peer, 'memory://a')
   t.true(world.time.clock.now() < 100)
@@ -316,7 +316,7 @@ test('a member with other rules is rejected, and a node without membership is ac
   t.is(error.reason, 'membership')
   t.regex(
     error.message,
-    /a is a member by other rules \(splitBrain static-quorum 2, .* than b \(splitBrain static-quorum 3, /,
+    /a has different membership options \(splitBrain static-quorum 2, .* than b \(splitBrain static-quorum 3, /,
   )
   for (const node of [same, none]) await world.connect(node, a)
   t.is(a.system.peers.length, 2)
@@ -413,7 +413,7 @@ test('connect rejects after timeoutMs with a DialError that has the reason', asy
 
   await t.throwsAsync(world.during(a.system.connect('memory://nobody', { timeoutMs: 1_000 })), {
     instanceOf: DialError,
-    message: /memory:\/\/nobody.*no node listens there/,
+    message: /memory:\/\/nobody.*no node listens at that address/,
   })
   t.true(world.time.clock.now() <= 1_001)
   await world.stop()
@@ -438,7 +438,7 @@ test('a link without an introduction is closed after handshakeTimeoutMs, on eith
   const raw = await world.raw('mute')
   const dialled = await raw.dial(a.system.address)
   const failing = t.throwsAsync(world.during(a.system.connect('memory://mute', { timeoutMs: 1_050 })), {
-    message: /no introduction within 1000 ms/,
+    message: /no handshake within 1000 ms/,
   })
   await failing
 
@@ -604,18 +604,21 @@ test('a seed without an answer is logged once with address and cause, and once m
   t.deepEqual(lines, [])
   await world.time.advance(60_000)
   const unanswered =
-    'warn / seed memory://a does not answer, and is tried again every 1000 ms: cannot connect to memory://a: no node listens there'
+    'warn / seed memory://a is unreachable, retrying every 1000 ms: cannot connect to memory://a: no node listens at that address'
   t.deepEqual(lines, [unanswered])
 
   const a = await world.node('a')
   await world.time.advance(60_000)
   t.is(lines.length, 2)
-  t.regex(lines[1]!, /^warn \/ seed memory:\/\/a is connected after 6\d failed attempts$/)
+  t.regex(lines[1]!, /^warn \/ connected to seed memory:\/\/a after 6\d failed attempts$/)
 
   // Another outage is logged again.
   world.kill(a)
   await world.time.advance(60_000)
-  t.deepEqual(lines.slice(2), [unanswered])
+  t.deepEqual(
+    lines.slice(2).filter((line) => line.includes(' seed ')),
+    [unanswered],
+  )
   await world.stop()
 })
 

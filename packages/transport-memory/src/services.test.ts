@@ -380,7 +380,9 @@ test('a node that waits for the vote of another logs its name', async (t) => {
   await world.during(first.system.stop())
   await world.until('it says so', () => texts.length > 0)
 
-  t.deepEqual(texts, ['singleton "desk" waits for silent: are they well, and do they call singleton() too?'])
+  t.deepEqual(texts, [
+    'singleton "desk" is waiting for silent; check that these nodes are healthy and also call singleton()',
+  ])
   await world.stop()
 })
 
@@ -513,7 +515,7 @@ test('an actor of a page gets published messages of all nodes through its server
 test('topic rejects a name without a protocol', async (t) => {
   const system = await createSystem({ name: 'a' })
   const name = 'news' as unknown as ReturnType<typeof topic<string>>
-  const refused = { instanceOf: InvalidOptionError, message: /must be made by topic\(\.\.\.\), got "news"/ }
+  const refused = { instanceOf: InvalidOptionError, message: /must be created by topic\(\.\.\.\), got "news"/ }
 
   t.throws(() => topics(system).publish(name, 'x'), refused)
   t.throws(() => topics(system).subscribe(name, system.spawn(actor('reader', () => ({}))), 'hear' as never), refused)
@@ -906,9 +908,7 @@ test('a consumer ends with its target, and producers take another', async (t) =>
 
   t.deepEqual(await world.during(Promise.all(answers)), [1, 2])
   t.deepEqual(handled, ['second 1', 'second 2'])
-  t.true(
-    lines.includes('warn /user/first-orders the target of this consumer has ended (failed), and so does the consumer'),
-  )
+  t.true(lines.includes('warn /user/first-orders the consumer is stopping because its target has terminated (failed)'))
   await world.stop()
 })
 
@@ -926,7 +926,7 @@ test('a consumer logs once which producers have the same id', async (t) => {
     await world.time.advance(2_000)
   }
 
-  t.deepEqual(errors, ['two producers have the id "till": give each its own'])
+  t.deepEqual(errors, ['two producers have the id "till": give each producer a unique id'])
   await world.stop()
 })
 

@@ -191,7 +191,10 @@ test('a dial to another network fails at once, and one without a listener after 
   await stage.node('a')
   await t.throwsAsync(stage.dial('a', ''), { instanceOf: DialError, message: /not an address of this network/ })
 
-  const nobody = t.throwsAsync(stage.dial('a', 'b'), { instanceOf: DialError, message: /no node listens there/ })
+  const nobody = t.throwsAsync(stage.dial('a', 'b'), {
+    instanceOf: DialError,
+    message: /no node listens at that address/,
+  })
   await stage.time.advance(20)
   await nobody
 })
@@ -636,7 +639,7 @@ test('simulatedNetwork rejects wrong options, models and names', (t) => {
   const invalid = { instanceOf: InvalidOptionError }
 
   t.throws(() => simulatedNetwork(misspelt), { instanceOf: UnknownOptionError, message: /did you mean "model"/ })
-  t.throws(() => simulatedNetwork({ random: 1 as never }), { ...invalid, message: /a source of chance/ })
+  t.throws(() => simulatedNetwork({ random: 1 as never }), { ...invalid, message: /a random number generator/ })
   t.throws(() => simulatedNetwork({} as never), { ...invalid, message: /"random"/ })
   t.throws(() => network.transport('sim://a'), { ...invalid, message: /the name of a node/ })
   t.throws(() => network.cut('a', 'a>b'), invalid)

@@ -84,7 +84,7 @@ export interface SimulatedNetwork {
  * @throws {UnknownOptionError | InvalidOptionError}
  */
 export function simulatedNetwork(options: SimulatedNetworkOptions): SimulatedNetwork {
-  const required = { random: is.objectWith('a source of chance', 'next', 'below', 'stream') }
+  const required = { random: is.objectWith('a random number generator', 'next', 'below', 'stream') }
   requireOptions('simulatedNetwork', options, required, {
     model: is.object,
     clock: is.objectWith('a clock', 'now'),

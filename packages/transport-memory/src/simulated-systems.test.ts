@@ -426,8 +426,8 @@ test('a peer that sends pieces out of order or incompletely loses its link, with
   const wrong = await raw.join(a.system.address, { uid: 'wrong', address: '' })
   wrong.batch(piece(0), piece(2_000))
   await world.time.advance(5)
-  t.regex(wrong.ended?.reason ?? '', /a piece at/)
-  t.regex(eventsOf(a, 'link-broken')[0]!.message, /a piece at 2000 instead of 1000/)
+  t.regex(wrong.ended?.reason ?? '', /a chunk at/)
+  t.regex(eventsOf(a, 'link-broken')[0]!.message, /a chunk at offset 2000 instead of 1000/)
 
   const slow = await raw.join(a.system.address, { uid: 'slow', address: '' })
   slow.batch(piece(0))
@@ -436,7 +436,7 @@ test('a peer that sends pieces out of order or incompletely loses its link, with
     await world.time.advance(500)
   }
   t.truthy(slow.ended)
-  t.regex(eventsOf(a, 'peer-lost').find(({ peer }) => peer.uid === 'slow')!.why, /nothing has come for 30000 ms/)
+  t.regex(eventsOf(a, 'peer-lost').find(({ peer }) => peer.uid === 'slow')!.why, /received no data for 30000 ms/)
   t.is(b.system.peers.length, 1)
   await world.stop()
 })

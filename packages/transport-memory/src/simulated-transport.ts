@@ -183,7 +183,7 @@ class SimulatedDial {
     if (this.#isOver) return
     if (this.#back.isBlocked) return void this.#later(() => this.#answered())
     const link = this.#link
-    if (link === null) return void this.fail('no node listens there')
+    if (link === null) return void this.fail('no node listens at that address')
     this.#end()
     this.#network.log.link('linked', this.#there.from, this.#there.to, link.id, '')
     this.#network.log.link('dialled', this.#there.from, this.#there.to, link.id, '')

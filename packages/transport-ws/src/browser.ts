@@ -42,7 +42,12 @@ export function browserTransport(options: BrowserTransportOptions = {}): Transpo
   checkOptions('browserTransport', options, checks)
   const webSocket = options.webSocket ?? (globalThis as { WebSocket?: PlatformSocketClass }).WebSocket
   if (webSocket === undefined) {
-    throw new InvalidOptionError('browserTransport', 'webSocket', 'given, as there is no global WebSocket', undefined)
+    throw new InvalidOptionError(
+      'browserTransport',
+      'webSocket',
+      'provided, because there is no global WebSocket',
+      undefined,
+    )
   }
   const { handshakeTimeoutMs = 10_000 } = options
   const links = new Map<Link, Promise<void>>()
@@ -101,7 +106,7 @@ export function browserTransport(options: BrowserTransportOptions = {}): Transpo
       if (scheduler === null) throw new NotListeningError('browserTransport')
       if (isClosed) throw new DialError(address, 'this transport is closed')
       if (!isWebSocketUrl(address))
-        throw new DialError(address, 'not a URL that starts with ws:// or wss://', { retryable: false })
+        throw new DialError(address, 'the address must be a URL that starts with ws:// or wss://', { retryable: false })
       return dial(address, signal, scheduler)
     },
     async close() {
@@ -219,7 +224,7 @@ function platformLink(
       }
       // Needed even if the peer closes, as its close may not complete either.
       terminator ??= scheduler.after(closeTimeoutMs, () =>
-        finish('lost', `no answer to a close within ${closeTimeoutMs} ms`),
+        finish('lost', `the close handshake did not finish within ${closeTimeoutMs} ms`),
       )
     },
   }
@@ -231,7 +236,7 @@ function platformLink(
     const frame = new Uint8Array(data)
     if (early !== null) earlyBytes += frame.length
     if (Math.max(earlyBytes, frame.length) > maxFrameBytes)
-      return link.close('protocol', `more than ${maxFrameBytes} bytes at once`)
+      return link.close('protocol', `a frame exceeds ${maxFrameBytes} bytes`)
     if (early === null) tell((to) => to.frame(frame))
     else early.push(frame)
   })

@@ -143,8 +143,8 @@ function peerOf(socket: Socket): string {
 
 /** Explanations of errors of the operating system, with the way out. */
 const OBSTACLES: Readonly<Record<string, string>> = {
-  EACCES: 'this user may not use the port; take one of 1024 or above',
-  EADDRNOTAVAIL: 'this machine has no such address; listen on one that it has, and put this one into advertise',
+  EACCES: 'permission denied; use a port of 1024 or above',
+  EADDRNOTAVAIL: 'this machine has no such address; listen on a local address, and set "advertise" to the public one',
   ENOTFOUND: 'the host name is unknown',
 }
 

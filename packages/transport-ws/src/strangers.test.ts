@@ -186,7 +186,7 @@ tlsTest('renewTls rejects invalid certificates, and keeps the old ones', async (
   await dialled(t, a, { tls: { ca: ours.ca } })
 
   const plain = webSocketTransport()
-  t.throws(() => plain.renewTls(ours), { instanceOf: InvalidOptionError, message: /given at the start/ })
+  t.throws(() => plain.renewTls(ours), { instanceOf: InvalidOptionError, message: /set at startup/ })
 })
 
 tlsTest('a dial of wss:// to a server without TLS rejects with a short reason', async (t, ours) => {
@@ -206,7 +206,7 @@ tlsTest('with requestClientCert a dial needs a certificate of that authority', a
   const a = await node(t, { port: 0, tls })
   const refused = [
     [{ ca: ours.ca }, /: tlsv13 alert certificate required$/],
-    [{ ...theirs, ca: ours.ca }, /perhaps it does not accept the certificate of this node, or that has expired$/],
+    [{ ...theirs, ca: ours.ca }, /may have rejected this node's certificate, for example because it has expired$/],
   ] as const
   for (const [shown, message] of refused) {
     await t.throwsAsync(dialled(t, a, { tls: shown }), { instanceOf: DialError, message })
@@ -229,14 +229,14 @@ tlsTest('a TLS port closes sockets that are silent or send plain text', async (t
 tlsTest('invalid certificates are rejected at the start, by errors that contain no key', (t, ours, theirs) => {
   const wrong: readonly (readonly [tls: object, message: RegExp])[] = [
     [{ cert: ours.cert }, /both "cert" and "key"/],
-    [{ ca: ours.ca }, /"cert" and "key" to listen/],
-    [{ cert: ours.cert, key: ours.key, requestClientCert: true }, /"ca" for "requestClientCert"/],
-    [{ cert: ours.cert, key: theirs.key }, /can be used/],
-    [{ cert: ours.cert, key: 'no key' }, /can be used/],
+    [{ ca: ours.ca }, /"cert" and "key" in order to listen/],
+    [{ cert: ours.cert, key: ours.key, requestClientCert: true }, /"ca" when "requestClientCert"/],
+    [{ cert: ours.cert, key: theirs.key }, /valid certificates/],
+    [{ cert: ours.cert, key: 'no key' }, /valid certificates/],
     [{ ...ours, requestClientCerts: true }, /did you mean "requestClientCert"/],
     [{ ...ours, serverName: '10.0.0.1' }, /a host name/],
     [{ ...ours, client: { cert: ours.cert } }, /both "cert" and "key"/],
-    [{ ...ours, client: { cert: ours.cert, key: theirs.key } }, /can be used/],
+    [{ ...ours, client: { cert: ours.cert, key: theirs.key } }, /valid certificates/],
   ]
   for (const [tls, message] of wrong) {
     const error = t.throws(() => webSocketTransport({ port: 0, tls }), { message }) as Error

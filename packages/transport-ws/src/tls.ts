@@ -46,7 +46,7 @@ const checks: Readonly<Record<keyof TlsOptions, OptionCheck>> = {
   ...identityChecks,
   client: is.object,
   serverName: (value) =>
-    typeof value === 'string' && /^[\w.-]+$/.test(value) && isIP(value) === 0 ? null : 'a host name, and no IP address',
+    typeof value === 'string' && /^[\w.-]+$/.test(value) && isIP(value) === 0 ? null : 'a host name, not an IP address',
   ca: (value) =>
     Array.isArray(value) && value.length > 0 && value.every((one) => pem(one) === null) ? null : pem(value),
   requestClientCert: is.boolean,
@@ -62,17 +62,19 @@ export function checkTls(tls: TlsOptions, listens: boolean): void {
   checkOptions('webSocketTransport.tls', tls, checks)
   if (tls.client !== undefined) checkOptions('webSocketTransport.tls.client', tls.client, identityChecks)
   for (const { cert, key, passphrase } of [tls, tls.client ?? {}]) {
-    if (passphrase !== undefined && typeof passphrase !== 'string') throw invalid(tls, 'given a passphrase as text')
-    if ((cert === undefined) !== (key === undefined)) throw invalid(tls, 'given with both "cert" and "key", or neither')
+    if (passphrase !== undefined && typeof passphrase !== 'string')
+      throw invalid(tls, 'an object whose "passphrase" is a string')
+    if ((cert === undefined) !== (key === undefined))
+      throw invalid(tls, 'an object with both "cert" and "key", or neither')
   }
-  if (listens && tls.cert === undefined) throw invalid(tls, 'given with "cert" and "key" to listen')
+  if (listens && tls.cert === undefined) throw invalid(tls, 'an object with "cert" and "key" in order to listen')
   // With the roots of Node it would accept a certificate of any public authority.
   if (tls.requestClientCert === true && tls.ca === undefined)
-    throw invalid(tls, 'given with "ca" for "requestClientCert"')
+    throw invalid(tls, 'an object with "ca" when "requestClientCert" is set')
   try {
     for (const context of [contextOf(tls), contextOf(toDial(tls))]) createSecureContext(context)
   } catch (error) {
-    throw invalid(tls, `certificates that can be used (${error instanceof Error ? error.message : String(error)})`)
+    throw invalid(tls, `valid certificates (${error instanceof Error ? error.message : String(error)})`)
   }
 }
 
@@ -81,7 +83,8 @@ export function checkTls(tls: TlsOptions, listens: boolean): void {
  * @throws {UnknownOptionError | InvalidOptionError} if they do not fit together, or the transport has none
  */
 export function renewedTls(tls: TlsOptions | null, next: TlsRenewal, listens: boolean): TlsOptions {
-  if (tls === null) throw new InvalidOptionError('webSocketTransport', 'tls', 'given at the start to be renewed', tls)
+  if (tls === null)
+    throw new InvalidOptionError('webSocketTransport', 'tls', 'set at startup in order to be renewed', tls)
   const { requestClientCert: _, ...renewable } = checks
   checkOptions('renewTls', next, renewable)
   const renewed = { ...tls, ...defined(next) }
@@ -110,16 +113,19 @@ const CLIENT_USAGES: readonly string[] = ['1.3.6.1.5.5.7.3.2', '2.5.29.37.0']
 /** The cause of an error of a TLS connection, if its text does not name it. @param code of the error of Node */
 export function explained(code: string, tls: TlsOptions | null, address: string): string | null {
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID' && tls?.serverName === undefined && hasIp(address))
-    return 'to dial by IP address with a certificate for a name, give that name as tls.serverName'
-  if (code === 'INVALID_PURPOSE') return 'the certificate of that node may not be used for servers'
+    return 'to connect by IP address to a node whose certificate has a host name, set tls.serverName to that name'
+  if (code === 'INVALID_PURPOSE') return "the remote node's certificate may not be used for servers"
   const cert = tls === null ? undefined : toDial(tls).cert
   // A server that rejects a certificate ends the connection without a reason.
   if (code !== 'ECONNRESET' || cert === undefined) return null
   // Despite its name, `keyUsage` has the extended usages. A certificate without them may be used for anything.
   const usages: readonly string[] | undefined = new X509Certificate(buffer(cert) as string | Buffer).keyUsage
   if (usages === undefined || usages.some((usage) => CLIENT_USAGES.includes(usage)))
-    return 'perhaps it does not accept the certificate of this node, or that has expired'
-  return 'the certificate of this node may not be used for clients: its extended key usage needs clientAuth, or give another one as tls.client'
+    return "the remote node may have rejected this node's certificate, for example because it has expired"
+  return (
+    'the certificate of this node may not be used for clients: ' +
+    'add clientAuth to its extended key usage, or set another certificate as tls.client'
+  )
 }
 
 /** The options of Node to listen. */
@@ -134,7 +140,7 @@ function buffer(value: unknown): unknown {
 
 function pem(value: unknown): string | null {
   const isOne = ArrayBuffer.isView(value) ? value.byteLength > 0 : typeof value === 'string' && value !== ''
-  return isOne ? null : 'PEM, as a text or bytes'
+  return isOne ? null : 'PEM data, as a string or bytes'
 }
 
 function invalid(tls: TlsOptions, expected: string): InvalidOptionError {

@@ -108,7 +108,7 @@ export class WebSocketLink implements Link {
 
   limit(bytes: number | null): void {
     this.#bound ??= new ReceivedBound(this.#wire.socket, () => {
-      this.#cause ??= { code: 'protocol', reason: 'more bytes than the peer may send at once' }
+      this.#cause ??= { code: 'protocol', reason: 'the peer sent a frame above the size limit' }
       this.#transport.sentTooMuch()
       // Not `close`: the frames that the peer sends until it answers would be kept.
       this.#socket.terminate()

@@ -64,7 +64,7 @@ test('webSocketTransport rejects wrong options', (t) => {
   t.throws(() => webSocketTransport({ port: 65_536 }), { instanceOf: InvalidOptionError, message: /"port"/ })
   t.throws(() => webSocketTransport({ path: 'troupe' }), { instanceOf: InvalidOptionError, message: /starts with \// })
   t.throws(() => webSocketTransport({ advertise: 'localhost:1' }), { instanceOf: InvalidOptionError })
-  t.throws(() => webSocketTransport({ port: 0, host: '0.0.0.0' }), { message: /"advertise" must be given when host/ })
+  t.throws(() => webSocketTransport({ port: 0, host: '0.0.0.0' }), { message: /"advertise" must be set when host/ })
   t.throws(() => webSocketTransport({ maxFrameBytes: 64 * 1024 }), { message: /from 262144 to 2147483647/ })
   t.throws(() => webSocketTransport({ maxFrameBytes: 2 ** 32 }), { message: /from 262144 to 2147483647/ })
 })
@@ -77,7 +77,7 @@ test('webSocketTransport rejects an origin that no browser sends', (t) => {
   for (const origin of ['https://a.org', 'http://a.org:8080', 'http://[::1]', 'capacitor://localhost', 'null'])
     t.notThrows(() => webSocketTransport({ port: 0, origins: [origin] }))
   for (const origin of ['https://a.org/', 'https://A.org', 'https://a.org:443', 'a.org', '*', '', 7 as never])
-    t.throws(() => webSocketTransport({ port: 0, origins: [origin] }), { message: /as browsers say them/ })
+    t.throws(() => webSocketTransport({ port: 0, origins: [origin] }), { message: /as browsers send them/ })
 })
 
 const hasIpv6 = Object.values(networkInterfaces()).some((addresses) =>
@@ -125,7 +125,7 @@ test('connect rejects an address that is no URL at once', async (t) => {
 
 test('dial rejects an address that is no WebSocket URL', async (t) => {
   for (const address of ['memory://a', 'http://127.0.0.1:1', 'ws://', '']) {
-    await t.throwsAsync(dialler(t)(address), { instanceOf: DialError, message: /not a URL/ })
+    await t.throwsAsync(dialler(t)(address), { instanceOf: DialError, message: /must be a URL/ })
   }
 })
 
@@ -220,7 +220,7 @@ test('a connection that breaks ends as lost', async (t) => {
 
   client.destroy()
 
-  t.is(await server.ended(), 'lost: the connection broke')
+  t.is(await server.ended(), 'lost: the connection was lost')
 })
 
 test('close codes of other software are understood', async (t) => {
@@ -302,7 +302,7 @@ test('malformed bytes after a handshake close their link with the reason', async
   const masked = [0x80 | 5, 1, 2, 3, 4]
   const faults: readonly (readonly [bytes: number[], ending: RegExp])[] = [
     // 2 of the 5 bytes of a binary frame.
-    [[0x82, ...masked, 9, 9], /^lost: the connection broke/],
+    [[0x82, ...masked, 9, 9], /^lost: the connection was lost/],
     [[0x82, 5, 1, 2, 3, 4, 5], /^protocol: .*MASK must be set/],
     [[0x83, ...masked, 1, 2, 3, 4, 5], /^protocol: .*invalid opcode/],
     [[0xf2, ...masked, 1, 2, 3, 4, 5], /^protocol: .*RSV/],
@@ -505,8 +505,8 @@ for (const [name, webSocket] of Object.entries(SOCKETS)) {
     server.link.send(new Uint8Array(100))
     server.link.send(new Uint8Array(101))
 
-    t.is(await client.ended(), 'protocol: more than 100 bytes at once')
-    t.is(await server.ended(), 'protocol: more than 100 bytes at once')
+    t.is(await client.ended(), 'protocol: a frame exceeds 100 bytes')
+    t.is(await server.ended(), 'protocol: a frame exceeds 100 bytes')
     t.is(client.frames.length, 1)
   })
 
@@ -514,11 +514,11 @@ for (const [name, webSocket] of Object.entries(SOCKETS)) {
     const { clientLink, server } = await unopenedLink(t, { webSocket, maxFrameBytes: 100 })
     for (let i = 0; i < 3; i++) server.link.send(new Uint8Array(40))
 
-    t.is(await server.ended(), 'protocol: more than 100 bytes at once')
+    t.is(await server.ended(), 'protocol: a frame exceeds 100 bytes')
     const client = new LinkRecorder(clientLink, runtime.scheduler)
     clientLink.open(client)
 
-    t.regex(await client.ended(), /^protocol: more than 100 bytes/)
+    t.regex(await client.ended(), /^protocol: a frame exceeds 100 bytes/)
     t.is(client.frames.length, 0)
   })
 }
@@ -542,7 +542,7 @@ test('browserTransport does not listen, and dials only WebSocket addresses', asy
 
   t.is(await transport.listen(() => {}, runtime), null)
   for (const address of ['http://127.0.0.1:1', 'memory://a', '', 'ws://a#b'])
-    t.like(await t.throwsAsync(transport.dial(address, never), { instanceOf: DialError, message: /not a URL/ }), {
+    t.like(await t.throwsAsync(transport.dial(address, never), { instanceOf: DialError, message: /must be a URL/ }), {
       retryable: false,
     })
 })

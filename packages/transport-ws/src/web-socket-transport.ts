@@ -74,7 +74,7 @@ export function webSocketTransport(options: WebSocketTransportOptions = {}): Web
   const settings = withDefaults(options)
   if (settings.tls !== null) checkTls(settings.tls, settings.port !== undefined)
   if (settings.port !== undefined && settings.advertise === undefined && WILDCARDS.has(settings.host)) {
-    const expected = `given when host is ${settings.host}, which others cannot dial`
+    const expected = `set when host is ${settings.host}, which other nodes cannot connect to`
     throw new InvalidOptionError('webSocketTransport', 'advertise', expected, undefined)
   }
   return new NodeTransport(settings)
@@ -98,7 +98,7 @@ const checks: Readonly<Record<keyof WebSocketTransportOptions, OptionCheck>> = {
   origins: (value) =>
     Array.isArray(value) && value.every(isOrigin)
       ? null
-      : 'an array of origins as browsers say them: https://example.org',
+      : 'an array of origins as browsers send them, such as https://example.org',
   maxFrameBytes: is.integer(SMALLEST_LIMIT_BYTES, LARGEST_LIMIT_BYTES),
   maxConnections: is.integer(1),
   maxPendingConnections: is.integer(1),

@@ -19,7 +19,7 @@ const BREACHES: ReadonlySet<number> = new Set([1002, 1003, 1009, PAGE_CODES.prot
 
 /** The reason for a close without one. */
 export function wordsFor(socketCode: number): string {
-  return socketCode === 1006 ? 'the connection broke' : `closed with code ${socketCode}`
+  return socketCode === 1006 ? 'the connection was lost' : `closed with code ${socketCode}`
 }
 
 /** Cuts a reason to the 123 bytes of a close frame, without splitting a character. */

@@ -309,7 +309,7 @@ test('an unhandled tell is logged, once for each name and actor; an ask is not: 
 
   t.deepEqual(
     lines.sort(),
-    ['shout', 'shout', 'whisper'].map((name) => `warn has no handler of "${name}": the message is a dead letter: `),
+    ['shout', 'shout', 'whisper'].map((name) => `warn has no handler for "${name}": the message is a dead letter: `),
   )
 })
 
@@ -407,7 +407,7 @@ test('a set-up that returns no handlers fails, and the error says what it return
     'later returned an object (Promise)',
   ]
   t.deepEqual(
-    failures.map(({ message }) => message.slice('the set-up of /user/'.length, message.indexOf(':'))),
+    failures.map(({ message }) => message.slice('the setup function of /user/'.length, message.indexOf(':'))),
     returned,
   )
   const answer = proper.ask('change')
@@ -634,7 +634,7 @@ test('a handler that does not end within stopTimeoutMs is killed then: fenced, n
   t.deepEqual(log, ['stuck killed'])
   t.like(await asked, { outcome: 'unknown', reason: 'stopped' })
   t.deepEqual(events, [
-    { type: 'actor-killed', path: '/user/stuck', why: 'a handler did not end within 300 ms' },
+    { type: 'actor-killed', path: '/user/stuck', why: 'a handler did not finish within 300 ms' },
     { type: 'stale-context', path: '/user/stuck', action: 'spawn' },
     { type: 'stale-result', path: '/user/stuck' },
   ])
@@ -698,7 +698,7 @@ test('a clean-up that throws or rejects is reported and keeps no other from runn
   await system.stop(ref)
 
   t.deepEqual(log, ['last'])
-  t.deepEqual(lines, ['error a clean-up failed: thrown', 'error a clean-up failed: rejected'])
+  t.deepEqual(lines, ['error a clean-up callback failed: thrown', 'error a clean-up callback failed: rejected'])
 })
 
 test('a drain handles all that is queued by then and stops; what comes later is a dead letter', async (t) => {
@@ -808,7 +808,7 @@ test('a name is taken while its actor lives and free when its watchers hear of t
   t.is(await ref.ask('start'), '/user/parent/only')
   const error = await refusal(t, ref.ask('start'))
   t.is((error.cause as Error).cause instanceof NameTakenError, true)
-  t.regex(error.message, /\/user\/parent\/only is running; choose another name/)
+  t.regex(error.message, /\/user\/parent\/only already exists; choose another name/)
   await runtime.settle()
   t.is(ids.length, 1)
   ref.tell('stop')
@@ -840,7 +840,7 @@ test('names are 1 to 128 of A-Z, a-z, 0-9 and ._~:-, and misspelt options are na
   const any = actor('any', () => ({}))
 
   for (const name of ['', 'a/b', 'ä', ' ', '$1', 'x'.repeat(129)])
-    t.throws(() => system.spawn(any, { name }), { instanceOf: InvalidOptionError, message: /1 to 128 of/ })
+    t.throws(() => system.spawn(any, { name }), { instanceOf: InvalidOptionError, message: /1 to 128 characters of/ })
   t.is(system.spawn(any, { name: 'x'.repeat(128) }).path.length, '/user/'.length + 128)
   t.is(system.spawn(any, { name: 'A.z_0~:-' }).path, '/user/A.z_0~:-')
   const misspelt: object = { nmae: 'x' }

@@ -442,9 +442,12 @@ for (const [way, ask] of Object.entries(forgotten)) {
 
     t.is(await bought, 'tea')
     t.like(unawaited(), { length: 1, 0: { target: mailer.path, message: 'send' } })
-    const warnings = lines.filter((line) => line.includes('nobody awaits'))
+    const warnings = lines.filter((line) => line.includes('was not awaited'))
     t.is(warnings.length, 1)
-    t.true(warnings[0]!.startsWith(`warn nobody awaits a failed ask: ask "send" to ${mailer.path}: `), warnings[0])
+    t.true(
+      warnings[0]!.startsWith(`warn an ask failed and was not awaited: ask "send" to ${mailer.path}: `),
+      warnings[0],
+    )
     if (!way.includes('option')) t.like(unawaited(), { 0: { asker: shop.path } })
     t.false(system.stopped)
   })

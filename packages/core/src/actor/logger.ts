@@ -52,7 +52,7 @@ export function guarded(sink: LogSink): LogSink {
     try {
       sink(level, path, message, data)
     } catch (error) {
-      console.error(`the log threw while logging "${message}" of ${path}:`, error)
+      console.error(`the logger threw an error while logging "${message}" for ${path}:`, error)
     }
   }
 }

@@ -17,7 +17,7 @@ export type MessageName<P> = Exclude<keyof P & string, Reserved>
 
 /** For callers without type checks: a message whose name is no text would close the connection that it is sent over. */
 export function wrongName(where: string, name: unknown): InvalidOptionError {
-  return new InvalidOptionError(where, 'name', 'the name of a message, a text', name)
+  return new InvalidOptionError(where, 'name', 'a message name (a string)', name)
 }
 
 /** @throws {InvalidOptionError} for a function, say, as `setTimeout` takes one: an actor sends itself a message instead */
@@ -92,7 +92,7 @@ export interface Protocol<P> {
 export function idOf(where: string, named: { readonly id: string }, kind: 'protocol' | 'topic' = 'protocol'): string {
   const id: unknown = Object(named).id
   if (typeof id === 'string') return id
-  throw new InvalidOptionError(where, kind, `made by ${kind}(...)`, named)
+  throw new InvalidOptionError(where, kind, `created by ${kind}(...)`, named)
 }
 
 /**

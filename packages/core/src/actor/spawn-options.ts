@@ -13,7 +13,7 @@ const NAME = /^[A-Za-z0-9._~:-]{1,128}$/
 
 const CHECKS = {
   name: (value: unknown) =>
-    typeof value === 'string' && NAME.test(value) ? null : '1 to 128 of A-Z, a-z, 0-9 and ._~:-',
+    typeof value === 'string' && NAME.test(value) ? null : '1 to 128 characters of A-Z, a-z, 0-9 and ._~:-',
   args: is.anything,
   supervise: isSupervision,
   restart: is.oneOf('permanent', 'transient', 'temporary'),
@@ -68,12 +68,12 @@ function isArgsOnly(options: AnySpawnOptions): boolean {
 /** Rejects options that have no effect without others. */
 function checkTogether(where: string, { supervise, restart, significant }: AnySpawnOptions): void {
   if (restart !== undefined && supervise === undefined)
-    throw new InvalidOptionError(where, 'restart', 'given together with supervise', restart)
+    throw new InvalidOptionError(where, 'restart', 'used together with "supervise"', restart)
   if (significant !== true) return
   if ((supervise?.shutdown ?? 'never') === 'never')
-    throw new InvalidOptionError(where, 'significant', 'false unless supervise has a shutdown', significant)
+    throw new InvalidOptionError(where, 'significant', 'false unless "supervise" sets "shutdown"', significant)
   if (restart === 'permanent')
-    throw new InvalidOptionError(where, 'significant', 'false where restart is permanent', significant)
+    throw new InvalidOptionError(where, 'significant', 'false when "restart" is permanent', significant)
 }
 
 const NONE: AnySpawnOptions = {}
@@ -81,5 +81,5 @@ const NONE: AnySpawnOptions = {}
 /** @throws {InvalidOptionError} for what `actor()` did not make: a protocol token, say, or a bare function */
 export function checkActor(where: string, definition: AnyActor): void {
   const setup: unknown = definition?.setup
-  if (typeof setup !== 'function') throw new InvalidOptionError(where, 'actor', 'made by actor(...)', definition)
+  if (typeof setup !== 'function') throw new InvalidOptionError(where, 'actor', 'created by actor(...)', definition)
 }

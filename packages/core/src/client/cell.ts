@@ -97,7 +97,7 @@ export function spawn(page: Page, parent: Cell | null, actor: AnyActor, options:
   if (parent && parent.state >= RESTARTING) throw new SystemStoppedError(parent.ref.path, 'spawn')
   if (options.name && parent?.children.some(({ ref }) => ref.path === path)) throw new NameTakenError(path)
   if (supervise && !supervise.enforcement)
-    throw new InvalidOptionError('spawn', 'supervise', 'made with an enforcement', supervise)
+    throw new InvalidOptionError('spawn', 'supervise', 'a strategy with an "enforcement"', supervise)
   const cell: Cell = {
     page,
     parent,

@@ -163,5 +163,5 @@ test('an unhandled message is logged once', async (t) => {
   await null
   await null
 
-  t.deepEqual(lines, [`${deaf.path} has no handler of "shout": the message is a dead letter`])
+  t.deepEqual(lines, [`${deaf.path} has no handler for "shout": the message is a dead letter`])
 })

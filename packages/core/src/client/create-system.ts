@@ -100,7 +100,7 @@ export async function createSystem(options: ClientOptions): Promise<ClientSystem
     log: (value) => (typeof value === 'boolean' ? null : is.function(value) && 'true, false, or a function'),
     secret: is.function,
     seeds: (value) =>
-      Array.isArray(value) && value.every((seed) => !is.string(seed)) ? null : 'an array of addresses, none empty',
+      Array.isArray(value) && value.every((seed) => !is.string(seed)) ? null : 'an array of non-empty addresses',
     role: is.oneOf('client'),
     ...Object.fromEntries(Object.keys(TIMES).map((option) => [option, is.number(1)])),
     stopTimeoutMs: is.number(0),
@@ -125,7 +125,7 @@ export async function createSystem(options: ClientOptions): Promise<ClientSystem
   }
   const log = loggerFor(sink, '/')
   const actors = new ActorLog(clock, sink)
-  const events = new SystemEvents((error) => actors.threw('a listener of system events threw', error))
+  const events = new SystemEvents((error) => actors.threw('a system event listener threw an error', error))
   const timers = new Set<Cancellable>()
   const mistakes = new Mistakes()
   let lastUid = 0
@@ -161,8 +161,10 @@ export async function createSystem(options: ClientOptions): Promise<ClientSystem
     registry: registryOf(uid, after, {
       isReachable: (node) => node === uid || (servers?.peers ?? []).some((peer) => peer.uid === node),
       get isolation() {
-        if (servers === null) return 'register one here: a page without a `transport` finds its own actors only'
-        return servers.peers.length > 0 ? null : 'this page is connected to no server: see `seeds` and `connect`'
+        if (servers === null) return 'register one on this page: without a `transport` only local actors are found'
+        return servers.peers.length > 0
+          ? null
+          : 'this page is not connected to a server: check `seeds`, or call `connect`'
       },
     }),
     known: new Map(),
@@ -177,7 +179,8 @@ export async function createSystem(options: ClientOptions): Promise<ClientSystem
     report(event) {
       const { type } = event
       if (type === 'actor-failed') actors.failed(event.path, event.directive, event.error)
-      if (type === 'restart-limit') actors.write(type, 'error', event.path, 'used up its restarts and stops', '')
+      if (type === 'restart-limit')
+        actors.write(type, 'error', event.path, 'exceeded its restart limit and is stopping', '')
       if (type === 'actor-killed') actors.write(type, 'warn', event.path, `was killed: ${event.why}`, event.why)
       if (type === 'peer-up' || type === 'peer-lost') page.registry.reachChanged()
       if (type === 'unawaited-ask') {
@@ -193,16 +196,16 @@ export async function createSystem(options: ClientOptions): Promise<ClientSystem
     undelivered(reason, target, { message, payload, own, origin, taken }) {
       taken?.()
       if (own) return
-      origin?.undelivered(reason, isStopped ? new SystemStoppedError(name, 'deliver it') : undefined)
+      origin?.undelivered(reason, isStopped ? new SystemStoppedError(name, 'deliver the message') : undefined)
       if (reason === 'unhandled' && origin === null)
-        page.warnOnce('unhandled', target, `has no handler of "${message}": the message is a dead letter`)
+        page.warnOnce('unhandled', target, `has no handler for "${message}": the message is a dead letter`)
       page.report({ type: 'dead-letter', reason, target, message, payload })
     },
   }
   const user = spawn(page, null, { id: 'user', setup: () => ({}) }, { stopTimeoutMs: 5 * stopTimeoutMs })
   const ownRef = (where: string, ref: AnyRef): PageRef<never> => {
     if (ref instanceof PageRef && ref.nodeUid === uid) return ref as PageRef<never>
-    throw new InvalidOptionError(where, 'ref', 'a ref to an actor of this node', ref)
+    throw new InvalidOptionError(where, 'ref', 'a ref to a local actor', ref)
   }
   const ended = (ref: PageRef<never>, isDraining = false): Promise<void> =>
     new Promise((resolve) => {
@@ -210,7 +213,7 @@ export async function createSystem(options: ClientOptions): Promise<ClientSystem
       if ('state' in ref.target) stop(ref.target as never, isDraining)
     })
   if (transport !== undefined) {
-    await transport.listen((link) => link.close('normal', `${name} accepts no links`), runtime)
+    await transport.listen((link) => link.close('normal', `${name} does not accept connections`), runtime)
     servers = serversOf(page, transport, { ...settings, key })
   }
   const system = {
@@ -234,7 +237,7 @@ export async function createSystem(options: ClientOptions): Promise<ClientSystem
         throw new InvalidOptionError(
           'system.spawn',
           'significant',
-          'false: an actor at the top has no parent to stop',
+          'false for a top-level actor, which has no parent to stop',
           true,
         )
       return spawn(page, user, definition, checked).ref
@@ -253,13 +256,14 @@ export async function createSystem(options: ClientOptions): Promise<ClientSystem
       page.unawaited.work('system.connect', address, async () => {
         const timeoutMs = timeoutOf('system.connect', wait, askTimeoutMs)
         if (stopping !== null) throw new SystemStoppedError(name, 'connect')
-        if (servers === null) throw new InvalidOptionError('createSystem', 'transport', 'given, to connect', transport)
+        if (servers === null)
+          throw new InvalidOptionError('createSystem', 'transport', 'set in order to connect', transport)
         return servers.connect(address, timeoutMs)
       }),
     after: (delayMs: number, task: () => void) =>
       after(
         delayOf('system.after', delayMs),
-        () => void attempt(task, (error) => actors.threw('a task of system.after threw', error)),
+        () => void attempt(task, (error) => actors.threw('a system.after callback threw an error', error)),
       ),
     async stop(ref?: AnyRef, given?: StopOptions) {
       if (ref !== undefined) return ended(ownRef('system.stop', ref), drains('system.stop', given))

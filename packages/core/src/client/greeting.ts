@@ -103,7 +103,7 @@ export function introduce(
 export function proofs(secret: string | Uint8Array): Prover {
   const key = typeof secret === 'string' ? new TextEncoder().encode(secret) : secret
   if (!(key?.length >= MIN_SECRET_BYTES))
-    throw new InvalidOptionError('proofs', 'secret', `text or bytes, ${MIN_SECRET_BYTES} bytes at least`, '...')
+    throw new InvalidOptionError('proofs', 'secret', `a string or bytes of at least ${MIN_SECRET_BYTES} bytes`, '...')
   return (hello, nonce, send) => {
     const challenge = seal({ troupe: 'challenge', min: 1, max: 1, nonce })
     let said: readonly Uint8Array[] | null = null
@@ -120,7 +120,7 @@ export function proofs(secret: string | Uint8Array): Prover {
       }
       // A refusal without proof may keep the page away, but its texts are dropped.
       const reason = code === 'busy' || code === 'protocol' ? code : 'secret'
-      throw new RefusedError('a server', reason, 'it has not proved the same secret')
+      throw new RefusedError('a server', reason, 'the secret does not match')
     }
   }
 }

@@ -117,7 +117,7 @@ export function serversOf(page: Page, transport: Transport, settings: ServersSet
     const before = at(peer.address)
     const server = servers.get(uid) ?? begin(peer)
     if (isNew && server.epoch) server.end('node-down')
-    if (server.isDown) throw new RefusedError(dialled, 'quarantined', `${name} counts as down here`)
+    if (server.isDown) throw new RefusedError(dialled, 'quarantined', `this node has marked ${name} as down`)
     for (const address of [dialled, peer.address]) uids.set(address, uid)
     if (before !== server) before?.end('node-restarted')
     server.closed(SUPERSEDED)

@@ -57,12 +57,12 @@ export function unseal(frame: Uint8Array): unknown {
   // Views of a Buffer would be Buffers.
   const bytes = new Uint8Array(frame.buffer, frame.byteOffset, frame.length)
   const [claimed, content] = decode(bytes, noRef) as readonly unknown[]
-  if (claimed !== checksum(bytes)) throw new MalformedFrameError('damaged on the way')
+  if (claimed !== checksum(bytes)) throw new MalformedFrameError('corrupted in transit')
   return content
 }
 
 function noRef(): AnyRef {
-  throw new MalformedFrameError('a ref where none is allowed')
+  throw new MalformedFrameError('a ref is not allowed here')
 }
 
 /** The same sum as `checksum` of nodes, in less code and more time. */

@@ -65,7 +65,7 @@ test('only the node with the lowest address begins a cluster, after foundAfterMs
   t.regex(founding.obstacle(view('a', 'b'), 900)!, /may still change \(a, b\)/)
   lookUp(founding, ['a', 'b'], 1_000, 1_000)
   t.is(founding.obstacle(view('a', 'b'), 1_000), null)
-  t.regex(founding.obstacle(view('b', 'a'), 1_000)!, /lowest address has to begin the cluster: a/)
+  t.regex(founding.obstacle(view('b', 'a'), 1_000)!, /lowest address to bootstrap the cluster: a/)
 })
 
 test('foundAfterMs starts again after each change and each failed lookup', (t) => {
@@ -74,7 +74,7 @@ test('foundAfterMs starts again after each change and each failed lookup', (t) =
   lookUp(founding, ['a', 'b', 'c'], 600, 1_500)
   t.regex(founding.obstacle(view('a', 'b', 'c'), 1_500)!, /may still change/)
   founding.found(null, 1_600)
-  t.regex(founding.obstacle(view('a', 'b', 'c'), 1_600)!, /lookup of addresses failed/)
+  t.regex(founding.obstacle(view('a', 'b', 'c'), 1_600)!, /address lookup failed/)
   lookUp(founding, ['a', 'b', 'c'], 1_700, 2_600)
   t.regex(founding.obstacle(view('a', 'b', 'c'), 2_600)!, /may still change/)
   lookUp(founding, ['a', 'b', 'c'], 2_700, 2_700)
@@ -105,10 +105,10 @@ test('foundAfterMs starts again after a time without lookups', (t) => {
 test('a node begins no cluster if its own address is not found', (t) => {
   const founding = new Founding(terms)
   lookUp(founding, [], 0, 2_000)
-  t.regex(founding.obstacle(view('a'), 2_000)!, /own address is not among those found \(none\)/)
+  t.regex(founding.obstacle(view('a'), 2_000)!, /address is not among the discovered addresses \(none\)/)
   lookUp(founding, ['b'], 2_100, 5_000)
 
-  t.regex(founding.obstacle(view('a', 'b'), 5_000)!, /own address is not among those found \(b\)/)
+  t.regex(founding.obstacle(view('a', 'b'), 5_000)!, /address is not among the discovered addresses \(b\)/)
 })
 
 test('a silent address delays the cluster for aloneAfterMs, then the lowest of the others begins it', (t) => {
@@ -171,7 +171,7 @@ test('a lookup that returns no list of addresses counts as failed, and the next 
   const seen = await found(...odd.map((answer) => () => Promise.resolve(answer)), () => ['memory://a'])
 
   t.deepEqual(seen.slice(odd.length, odd.length + 1), [['memory://a']])
-  for (const failure of seen.slice(0, odd.length)) t.regex(String(failure), /an array of addresses, none empty/)
+  for (const failure of seen.slice(0, odd.length)) t.regex(String(failure), /an array of non-empty addresses/)
 })
 
 test('a lookup may find 4,096 addresses; with more it counts as failed', async (t) => {

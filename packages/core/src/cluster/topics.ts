@@ -263,7 +263,7 @@ function topicHub(topic: string, subscriptions: Subscriptions): Actor<TopicHub> 
         deliver(subscription, value)
       } catch (error) {
         // A browser tab may accept smaller messages than a node. The other subscribers still get the value.
-        context.log.warn(`a value of topic "${topic}" cannot be sent to ${subscription.ref}`, error)
+        context.log.warn(`a value published to topic "${topic}" cannot be sent to ${subscription.ref}`, error)
       }
     }
     return {

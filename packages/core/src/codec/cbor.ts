@@ -139,7 +139,7 @@ export class Cbor implements RefForm {
     if (isStrange && checkedNumbers() > MOST_HASHED_NUMBERS) {
       const limit = MOST_HASHED_NUMBERS.toLocaleString('en')
       throw new MalformedFrameError(
-        `more than ${limit} numbers in sets and as keys of maps: clients send them as arrays`,
+        `more than ${limit} numbers as set members or map keys; clients must send them as arrays`,
       )
     }
     this.objects = checkedObjects()
@@ -190,7 +190,7 @@ export class Cbor implements RefForm {
         : undefined
     if (aside !== undefined) return aside
     if (this.#resolveRef === null || !Array.isArray(pieces) || pieces.length !== 4)
-      throw new MalformedFrameError('a ref where none is allowed')
+      throw new MalformedFrameError('a ref is not allowed here')
     const [address, nodeUid, path, uid] = pieces
     if (
       typeof address !== 'string' ||
@@ -198,7 +198,7 @@ export class Cbor implements RefForm {
       typeof path !== 'string' ||
       typeof uid !== 'number'
     ) {
-      throw new MalformedFrameError('a ref with wrong parts')
+      throw new MalformedFrameError('invalid ref')
     }
     return this.#resolveRef({ address, nodeUid, path, uid })
   }
@@ -223,7 +223,7 @@ function checkObjects(bytes: Uint8Array, message: string): void {
 }
 
 function refuseRef(): never {
-  throw new MalformedFrameError('a ref where none is allowed')
+  throw new MalformedFrameError('a ref is not allowed here')
 }
 
 /**
@@ -238,7 +238,7 @@ export class DataCodec {
   constructor(resolve?: (parts: RefParts) => object) {
     this.#cbor = new Cbor((ref) => {
       if (resolve !== undefined && ref instanceof ClusterRef) return ref.toWire()
-      throw new Refusal('a ref, which means something to running actors only')
+      throw new Refusal('a ref, which is valid only while its actor runs')
     })
     // The decoder only puts the result into the value.
     this.#resolve = (resolve as ResolveRef | undefined) ?? refuseData
@@ -262,7 +262,7 @@ export class DataCodec {
 }
 
 function refuseData(): never {
-  throw new MalformedFrameError('a ref among data')
+  throw new MalformedFrameError('a ref is not allowed in plain data')
 }
 
 /**

@@ -297,7 +297,7 @@ test('encode throws NotSerializableError for a value without a CBOR form, with i
     [{ a: { pattern: /x/ } }, /payload\.a\.pattern is a RegExp/],
     [{ rows: Promise.resolve(1) }, /payload\.rows is a promise \(await it first\)/],
     [[new WeakMap()], /payload\[0\] is a WeakMap/],
-    [{ cycle }, /payload\.cycle\.list\[1\] is part of itself/],
+    [{ cycle }, /payload\.cycle\.list\[1\] is a circular reference/],
     [deep, /payload(\[0\]){65} is nested deeper than 64|payload is .*nested deeper than 64/],
     [abyss, /nested deeper than 64/],
     [{ n: 1n << 9000n }, /payload\.n is over 1024 bytes long/],
@@ -411,24 +411,24 @@ test('decode rejects a ref with wrong parts, and one where none is allowed', (t)
   for (const bytes of ['d95470 01', 'd95470 80', 'd95470 84 01 02 03 04', 'd95470 83 60 60 60'])
     t.throws(() => cbor.decode(hex(bytes), noRef), {
       instanceOf: MalformedFrameError,
-      message: /a ref with wrong parts|where none is allowed/,
+      message: /invalid ref|not allowed here/,
     })
 })
 
 test('decode rejects malformed items with the reason, before cbor-x gets them', (t) => {
   const cases: readonly (readonly [what: string, bytes: string, why: RegExp])[] = [
-    ['nothing at all', '', /cut off/],
-    ['a head without its length', '19 01', /cut off/],
-    ['a string longer than the frame', '7a ffffffff 61', /beyond its end/],
-    ['bytes of 2^64 - 1', '5b ffffffffffffffff', /beyond its end/],
-    ['an array of 4 billion', '9a ffffffff', /beyond its end/],
-    ['a map of 2^63', 'bb 8000000000000000', /beyond its end/],
-    ['a map whose last value is missing', 'a2 01 02 03', /beyond its end|cut off/],
-    ['an endless array without its end', '9f 01', /cut off/],
+    ['nothing at all', '', /truncated/],
+    ['a head without its length', '19 01', /truncated/],
+    ['a string longer than the frame', '7a ffffffff 61', /exceeds the frame/],
+    ['bytes of 2^64 - 1', '5b ffffffffffffffff', /exceeds the frame/],
+    ['an array of 4 billion', '9a ffffffff', /exceeds the frame/],
+    ['a map of 2^63', 'bb 8000000000000000', /exceeds the frame/],
+    ['a map whose last value is missing', 'a2 01 02 03', /exceeds the frame|truncated/],
+    ['an endless array without its end', '9f 01', /truncated/],
     ['a string in pieces', '7f 61 61 ff', /without a length/],
     ['a break with nothing to break', 'ff', /without a length/],
     ['a reserved length', '1c', /reserved/],
-    ['a second item', '01 02', /1 bytes after its end/],
+    ['a second item', '01 02', /1 trailing bytes/],
     ['tag 27, any class by its name', 'd81b 83 66 526567457870 61 78 61 67', /tag 27 is not allowed/],
     ['tag 6, a packed reference', 'c6 00', /tag 6 is not allowed/],
     ['a record definition', 'd9dfff 83 01 02 03', /tag 57343 is not allowed/],
@@ -472,9 +472,9 @@ test('decode rejects more than 4,096 numbers in sets and as keys of maps of a cl
     t.notThrows(() => cbor.decode(cbor.encode(value, 'm'), noRef))
   }
   // A decoder may make a set of anything iterable, also of numbers in four bytes each.
-  t.throws(() => cbor.decode(hex('d90102 d846 44 01000000'), noRef), { message: /with wrong content/ })
+  t.throws(() => cbor.decode(hex('d90102 d846 44 01000000'), noRef), { message: /invalid content/ })
   // With an array behind its tag, the first map in it would get keys of any kind.
-  t.throws(() => cbor.decode(hex('d90103 81 a1 1b0000000100000000 01'), noRef), { message: /with wrong content/ })
+  t.throws(() => cbor.decode(hex('d90103 81 a1 1b0000000100000000 01'), noRef), { message: /invalid content/ })
   // 2^64 and more, with a tag of two bytes or five.
   for (const tag of ['d802', 'da00000002']) {
     const items = many.map((i) => `${tag} 4c ${Number(i).toString(16).padStart(8, '0')} 0000000000000000`)
@@ -552,8 +552,8 @@ slowTest('both sides reject a message of more than 1,048,576 arrays, maps, byte 
 
 test('decode resolves no refs after the end of its call, also if it threw', (t) => {
   const resolve = () => t.fail() as never
-  t.throws(() => cbor.decode(hex('d95470 84 01 01 01 01'), resolve), { message: /a ref with wrong parts/ })
-  t.throws(() => cbor.refOf(['memory://a', 'uid', '/user/one', 1]), { message: /a ref where none is allowed/ })
+  t.throws(() => cbor.decode(hex('d95470 84 01 01 01 01'), resolve), { message: /invalid ref/ })
+  t.throws(() => cbor.refOf(['memory://a', 'uid', '/user/one', 1]), { message: /a ref is not allowed here/ })
 })
 
 test('4,096 keys are remembered, and unused ones make room for others after a while', (t) => {
@@ -798,7 +798,7 @@ test('a page rejects a string without a length', (t) => {
     for (const around of ['', '82', 'a1', 'bbffffffffffffffff', '9f', 'd90102'])
       t.throws(() => small.decode(Uint8Array.from(Buffer.from(around + string, 'hex')), noRef), {
         instanceOf: MalformedFrameError,
-        message: /cut off/,
+        message: /truncated/,
       })
 })
 

@@ -93,7 +93,7 @@ export function itemOf(value: unknown, message: string, piecesOf: RefEncoder['pi
     if (typeof value === 'bigint' && BigInt.asIntN(8 * MAX_BIGINT_BYTES + 1, value) !== value)
       throw new Refusal(`over ${MAX_BIGINT_BYTES} bytes long`)
     if (typeof value !== 'object' || value === null) return value
-    if (above.includes(value)) throw new Refusal('part of itself (a cycle)')
+    if (above.includes(value)) throw new Refusal('a circular reference')
     above.push(value)
     const content = visitObject(value, depth)
     above.pop()
@@ -136,7 +136,7 @@ export function itemOf(value: unknown, message: string, piecesOf: RefEncoder['pi
       path.pop()
     }
     if (fields.size === 0 && hidesState(value))
-      throw new Refusal('of a class without properties to send (give it a toJSON)')
+      throw new Refusal('an instance of a class without own properties (add a toJSON method)')
     return fields
   }
   /** @returns undefined for an object without a special form */

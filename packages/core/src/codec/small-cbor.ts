@@ -113,7 +113,7 @@ export function decode(bytes: Uint8Array, refOf: (pieces: unknown) => AnyRef): u
   const lengthOf = (info: number): number => Number(argument(info))
   const run = (length: number): Uint8Array => {
     // A negative length would move back, and read the same bytes for ever.
-    if (length < 0 || at + length > bytes.length) throw new RangeError('cut off')
+    if (length < 0 || at + length > bytes.length) throw new RangeError('truncated')
     // biome-ignore lint/suspicious/noAssignInExpressions: the smallest form, and pages load it
     return bytes.subarray(at, (at += length))
   }
@@ -187,7 +187,7 @@ export function decode(bytes: Uint8Array, refOf: (pieces: unknown) => AnyRef): u
   }
   try {
     const value = read(0)
-    if (at !== bytes.length) throw new RangeError('cut off')
+    if (at !== bytes.length) throw new RangeError('truncated')
     return value
   } catch (thrown) {
     if (thrown instanceof MalformedFrameError) throw thrown

@@ -49,7 +49,7 @@ const MAP = 5
 export function checkWellFormed(bytes: Uint8Array): void {
   mayHaveHalves = bytes.includes(0xed)
   const end = skipItem(bytes, 0, 0)
-  if (end !== bytes.length) throw new MalformedFrameError(`${bytes.length - end} bytes after its end`)
+  if (end !== bytes.length) throw new MalformedFrameError(`${bytes.length - end} trailing bytes`)
 }
 
 /** Number of arrays, maps, byte strings and tags in the item that was checked last. */
@@ -83,13 +83,13 @@ export function skipItem(bytes: Uint8Array, at: number, depth: number): number {
 /** @param hashed the type that the content of a set or map must have; null for other items */
 function skip(bytes: Uint8Array, at: number, depth: number, hashed: typeof ARRAY | typeof MAP | null): number {
   if (depth > MAX_DEPTH) throw new MalformedFrameError(`nested deeper than ${MAX_DEPTH}`)
-  if (at >= bytes.length) throw new MalformedFrameError('cut off')
+  if (at >= bytes.length) throw new MalformedFrameError('truncated')
   const major = bytes[at]! >> 5
   const info = bytes[at]! & 31
-  if (hashed !== null && major !== hashed) throw new MalformedFrameError('a set or a map with wrong content')
+  if (hashed !== null && major !== hashed) throw new MalformedFrameError('invalid content in a set or map')
   if (info === 31) return indefinite(bytes, at, major, depth, hashed !== null)
   const afterHead = at + headLength(info)
-  if (afterHead > bytes.length) throw new MalformedFrameError('cut off')
+  if (afterHead > bytes.length) throw new MalformedFrameError('truncated')
   if (major <= 1 || major === 7) return afterHead
   if (major !== 3) countObject()
   const value = argument(bytes, at, info)
@@ -167,7 +167,7 @@ function indefinite(bytes: Uint8Array, at: number, major: number, depth: number,
 function headLength(info: number): number {
   if (info < 24) return 1
   if (info < 28) return 1 + (1 << (info - 24))
-  throw new MalformedFrameError('a reserved length')
+  throw new MalformedFrameError('a reserved length code')
 }
 
 function argument(bytes: Uint8Array, at: number, info: number): number {
@@ -178,6 +178,6 @@ function argument(bytes: Uint8Array, at: number, info: number): number {
 }
 
 function within(bytes: Uint8Array, at: number, length: number): number {
-  if (at + length > bytes.length) throw new MalformedFrameError(`a length of ${length} beyond its end`)
+  if (at + length > bytes.length) throw new MalformedFrameError(`a length of ${length} exceeds the frame`)
   return at + length
 }

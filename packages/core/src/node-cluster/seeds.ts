@@ -47,7 +47,7 @@ export function dnsSeeds(options: DnsSeedsOptions): Discovery {
     {
       ...nameServerChecks,
       family: (value) => (value === 4 || value === 6 ? null : '4 or 6'),
-      resolver: is.objectWith('what asks a name server', 'resolve4', 'resolve6'),
+      resolver: is.objectWith('a DNS resolver', 'resolve4', 'resolve6'),
     },
   )
   const { host, port, family, cacheMs = CACHE_MS, resolver = hostResolver() } = options
@@ -80,7 +80,7 @@ export function srvSeeds(options: SrvSeedsOptions): Discovery {
     'srvSeeds',
     options,
     { service: is.string },
-    { ...nameServerChecks, resolver: is.objectWith('what asks a name server', 'resolveSrv') },
+    { ...nameServerChecks, resolver: is.objectWith('a DNS resolver', 'resolveSrv') },
   )
   const { service, cacheMs = CACHE_MS, resolver = hostResolver() } = options
   return {

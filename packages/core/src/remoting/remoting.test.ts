@@ -151,7 +151,7 @@ test('a frame has at most 262,144 envelopes', (t) => {
     sealed([0x82, 0, 0x9a, ...[24, 16, 8, 0].map((bits) => (count >> bits) & 0xff), 0x81, Kind.ping])
 
   t.throws(() => decoded(pings(262_145)), { instanceOf: MalformedFrameError, message: /262145 envelopes/ })
-  t.throws(() => decoded(pings(262_144)), { instanceOf: MalformedFrameError, message: /no envelope/ })
+  t.throws(() => decoded(pings(262_144)), { instanceOf: MalformedFrameError, message: /expected an envelope/ })
 })
 
 test('a lone message to a known actor takes 7 bytes besides its payload, and 9 for its frame', (t) => {
@@ -428,8 +428,8 @@ async function watched(receivedBytes: number, ms: number, before = 0): Promise<s
 
 test('a link that slowly receives a large frame stays open', async (t) => {
   t.is(await watched(1_000, 100_000), null)
-  t.is(await watched(0, 100_000), 'silent for 4000 ms')
-  t.is(await watched(0, 100_000, 5_000), 'silent for 4000 ms')
+  t.is(await watched(0, 100_000), 'the peer was silent for 4000 ms')
+  t.is(await watched(0, 100_000, 5_000), 'the peer was silent for 4000 ms')
 })
 
 /** A link whose other side answers pings until `deadMs`, and what it tells those who wait for silence. */

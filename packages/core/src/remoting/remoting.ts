@@ -179,13 +179,11 @@ export class Remoting {
     if (role === 'client' || isMember === (rules !== null) || (this.runs.book.byUid(uid)?.links.epoch ?? 0) > 0) return
     const other = address === '' ? name : `${name} at ${address}`
     const who = isMember
-      ? `${other} has the option membership, and this node has not`
-      : `${other} has no option membership`
+      ? `${other} has the "membership" option, but this node does not`
+      : `${other} lacks the "membership" option`
     this.node
       .logger('/')
-      .warn(
-        `${who}: the two are connected, and are no members of one cluster; give the option to all nodes, or to none`,
-      )
+      .warn(`${who}: the nodes are connected but do not form a cluster; set the option on all nodes or on none`)
   }
 }
 

@@ -110,7 +110,7 @@ export function checkFileName(action: string, name: unknown): void {
     throw new InvalidOptionError(
       `disk.${action}`,
       'name',
-      'a name of 1 to 128 of A-Za-z0-9._~-, not with a dot first',
+      '1 to 128 characters of A-Za-z0-9._~- that do not start with a dot',
       name,
     )
 }
@@ -138,7 +138,7 @@ export class DiskFullError extends TroupeError {
   readonly file: string | null
 
   constructor(file: string | null, action: string, options?: ErrorOptions) {
-    super(`no room on the disk to ${action} ${named(file)}; make room, or write elsewhere`, options)
+    super(`not enough disk space to ${action} ${named(file)}; free some space, or use another disk`, options)
     this.file = file
   }
 }
@@ -182,8 +182,8 @@ export class FileInUseError extends TroupeError {
   constructor(file: string, action: string, owner: string | null = null) {
     super(
       owner === null
-        ? `cannot ${action} "${file}": it is open; close it first`
-        : `cannot ${action} "${file}": ${owner} uses it; stop it there first, or take another folder`,
+        ? `cannot ${action} "${file}": the file is open; close it first`
+        : `cannot ${action} "${file}": the file is in use by ${owner}; stop that first, or use another folder`,
     )
     this.file = file
     this.owner = owner
@@ -198,7 +198,7 @@ export class FileClosedError extends TroupeError {
   readonly file: string
 
   constructor(file: string, action: string) {
-    super(`cannot ${action} "${file}": it was closed; open it again`)
+    super(`cannot ${action} "${file}": the file is closed; open it again`)
     this.file = file
   }
 }
@@ -213,8 +213,8 @@ export class NewerFormatError extends TroupeError {
 
   constructor(file: string, format: number, known: number) {
     super(
-      `"${file}" was written by a newer version of Troupe, in format ${format}, and this version reads formats up to ${known}; ` +
-        'nothing is wrong with the file: start the newer version again',
+      `"${file}" was written by a newer version of Troupe in format ${format}, but this version reads formats ` +
+        `up to ${known}; the file is intact, so run the newer version again`,
     )
     this.file = file
     this.format = format

@@ -164,7 +164,7 @@ class NodeFile implements DiskFile {
         await this.#write(bytes)
       } catch (error) {
         // A part may have been written.
-        await attempt('cut back', this.name, () => this.#handle.truncate(this.sizeBytes)).catch((failure: Error) => {
+        await attempt('truncate', this.name, () => this.#handle.truncate(this.sizeBytes)).catch((failure: Error) => {
           this.#broken = failure
         })
         throw error
@@ -230,7 +230,7 @@ class NodeFile implements DiskFile {
     if (this.#closed !== null) return Promise.reject(new FileClosedError(this.name, action))
     return this.#calls.run(() => {
       if (changes && this.#broken !== null)
-        throw new DiskFailedError(this.name, action, 'an earlier call has failed', { cause: this.#broken })
+        throw new DiskFailedError(this.name, action, 'an earlier operation on the file failed', { cause: this.#broken })
       return work()
     })
   }
@@ -384,7 +384,8 @@ function warn(path: string, why: string): void {
   if (hasWarned) return
   hasWarned = true
   process.emitWarning(
-    `${path} cannot be locked (${why}). Make sure that no second process uses this folder: it would not be refused`,
+    `${path} cannot be locked (${why}); make sure that no second process uses this folder, because Troupe ` +
+      'cannot detect it',
     { code: 'TROUPE_NO_LOCK' },
   )
 }

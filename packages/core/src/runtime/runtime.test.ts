@@ -434,9 +434,9 @@ onLinux('a host without room is DISK_FULL, and where the file cannot be cut back
 
   await t.throwsAsync(file.append(Uint8Array.of(1)), { instanceOf: DiskFullError, message: /append to "full"/ })
   t.is(file.sizeBytes, 0)
-  t.regex(new DiskFullError(null, 'make').message, /no room on the disk to make the folder;/)
+  t.regex(new DiskFullError(null, 'make').message, /not enough disk space to make the folder;/)
   for (const call of [file.append(Uint8Array.of(1)), file.sync(), file.truncate(0)])
-    await t.throwsAsync(call, { instanceOf: DiskFailedError, message: /an earlier call has failed/ })
+    await t.throwsAsync(call, { instanceOf: DiskFailedError, message: /an earlier operation on the file failed/ })
   t.deepEqual(await file.read(0, 9), new Uint8Array(0))
   await file.close()
 })

@@ -93,7 +93,7 @@ export class TimerQueue {
   add(deadline: Deadline, delayMs: number): void {
     // Checks the sum, because an undefined delay becomes NaN only there.
     const due = Math.ceil(this.#clock.now() + delayMs)
-    if (Number.isNaN(due)) throw new RangeError(`a delay must be a number of ms, got ${delayMs}`)
+    if (Number.isNaN(due)) throw new RangeError(`a delay must be a number of milliseconds, got ${delayMs}`)
     this.addAt(deadline, due)
   }
 

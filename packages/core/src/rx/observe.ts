@@ -148,7 +148,7 @@ export class ActorEndedError extends TroupeError {
   readonly target: string
 
   constructor(target: string, reason: Exclude<TerminationReason, 'stopped'>) {
-    super(`${target} ended while it was observed (${reason}); find its successor and observe that one`)
+    super(`the observed actor ${target} has terminated (${reason}); look it up again and observe the new actor`)
     this.reason = reason
     this.target = target
   }

@@ -201,7 +201,7 @@ class OutputPublisher implements Publisher<unknown> {
       observer.tell('next', value)
     } catch (thrown) {
       const error = toError(thrown)
-      this.#ctx.log.warn(`output "${this.#name}" has lost an observer, which cannot be sent a value`, error)
+      this.#ctx.log.warn(`output "${this.#name}" dropped an observer because a value could not be sent to it`, error)
       this.#observers.delete(observer.id)
       observer.tell('error', error)
     }

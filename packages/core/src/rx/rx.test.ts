@@ -586,7 +586,7 @@ test('an error in a listener goes to the log, and all listeners continue', async
   await happen()
 
   t.is(heard, 2)
-  t.deepEqual(lines, Array(4).fill('error a listener of an Observable threw: Error: boom'))
+  t.deepEqual(lines, Array(4).fill('error a subscriber of an Observable threw an error: Error: boom'))
 })
 
 test('errors in listeners for complete and error go to the log, and so does an error without a listener', async (t) => {
@@ -599,10 +599,10 @@ test('errors in listeners for complete and error go to the log, and so does an e
   failing.subscribe()
 
   t.deepEqual(lines, [
-    'error a listener of an Observable threw: Error: boom',
-    'error a listener of an Observable threw: Error: boom',
-    'error an Observable failed, and nobody listened to its error: Error: the source',
-    'error an Observable failed, and nobody listened to its error: Error: the source',
+    'error a subscriber of an Observable threw an error: Error: boom',
+    'error a subscriber of an Observable threw an error: Error: boom',
+    'error an Observable failed and has no error handler: Error: the source',
+    'error an Observable failed and has no error handler: Error: the source',
   ])
 })
 
@@ -777,7 +777,7 @@ test('an error in scheduled work goes to the log, and the work is not repeated',
   scheduler.schedule(() => note('still here'), 10)
   await runtime.advance(100)
 
-  t.deepEqual(lines, ['a task of system.after threw: Error: on purpose'])
+  t.deepEqual(lines, ['a system.after callback threw an error: Error: on purpose'])
   t.deepEqual([got, failing.closed], [[['still here', 10]], true])
 })
 

@@ -222,7 +222,7 @@ class GuardedObserver<T> implements Observer<T> {
 
   error(error: unknown): void {
     if (this.#listener.error === undefined) {
-      this.#log.error('an Observable failed, and nobody listened to its error', toError(error))
+      this.#log.error('an Observable failed and has no error handler', toError(error))
       return
     }
     try {
@@ -241,7 +241,7 @@ class GuardedObserver<T> implements Observer<T> {
   }
 
   #threw(thrown: unknown): void {
-    this.#log.error('a listener of an Observable threw', toError(thrown))
+    this.#log.error('a subscriber of an Observable threw an error', toError(thrown))
   }
 }
 

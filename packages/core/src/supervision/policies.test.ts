@@ -204,12 +204,12 @@ test('spawn rejects restart and significant if the other options do not fit', as
   const { system } = await world()
   const stops = oneForOne({ shutdown: 'any-significant' })
   const wrong: [SpawnOptions | object, string][] = [
-    [{ restart: 'permanent' }, 'given together with supervise'],
+    [{ restart: 'permanent' }, 'used together with "supervise"'],
     [{ restart: 'always', supervise: atOnce }, 'one of permanent, transient, temporary'],
-    [{ significant: true }, 'false unless supervise has a shutdown'],
-    [{ significant: true, supervise: atOnce }, 'false unless supervise has a shutdown'],
-    [{ significant: true, supervise: stops, restart: 'permanent' }, 'false where restart is permanent'],
-    [{ significant: true, supervise: stops }, 'false: an actor at the top has no parent to stop'],
+    [{ significant: true }, 'false unless "supervise" sets "shutdown"'],
+    [{ significant: true, supervise: atOnce }, 'false unless "supervise" sets "shutdown"'],
+    [{ significant: true, supervise: stops, restart: 'permanent' }, 'false when "restart" is permanent'],
+    [{ significant: true, supervise: stops }, 'false for a top-level actor, which has no parent to stop'],
   ]
 
   for (const [options, message] of wrong) {

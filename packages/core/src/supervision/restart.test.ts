@@ -350,7 +350,7 @@ test('an actor that fails in each start reaches maxRestarts, however long its wa
 
       t.is(events.filter(({ type }) => type === 'actor-restarted').length, limit.maxRestarts)
       t.deepEqual(ends.log, ['/user/hopeless failed'])
-      t.true(lines.some((line) => line.startsWith('error used up its restarts')))
+      t.true(lines.some((line) => line.startsWith('error exceeded its restart limit')))
     }
 })
 
@@ -1029,7 +1029,7 @@ test('alwaysResume keeps the state of an actor, and repeats a failed set-up unti
 
 test('a warning explains how to supervise an actor that its first failure has ended, unless the parent handles childFailed', async (t) => {
   const { runtime, system, lines } = await world()
-  const hints = (): number => lines.filter((line) => /spawn it with `supervise: alwaysRestart`/.test(line)).length
+  const hints = (): number => lines.filter((line) => /pass `supervise: alwaysRestart`/.test(line)).length
   system.spawn(tally()).tell('fail')
   await runtime.settle()
   t.is(hints(), 1)

@@ -37,10 +37,10 @@ export class Extensions {
   get<T>(extension: Extension<T>): T {
     const key = extension as Extension<unknown>
     if (this.#instances.has(key)) return this.#instances.get(key) as T
-    if (this.#closed) throw new SystemStoppedError(this.#system.name, `make extension "${extension.id}"`)
+    if (this.#closed) throw new SystemStoppedError(this.#system.name, `create extension "${extension.id}"`)
     if (this.#beingMade.has(key)) {
       const circle = [...this.#beingMade, key].map(({ id }) => id).join(' -> ')
-      throw new InvalidOptionError('extension', extension.id, `free of circles (${circle})`, undefined)
+      throw new InvalidOptionError('extension', extension.id, `free of circular dependencies (${circle})`, undefined)
     }
     this.#beingMade.add(key)
     try {

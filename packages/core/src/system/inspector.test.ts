@@ -558,7 +558,7 @@ test('an actor with overdueHandlerMs fails if a handler goes on that long after 
   t.is(await waiting, 'row')
   t.is(failures.length, 1)
   t.like(failures[0], { code: 'HANDLER_OVERDUE', messageName: 'lose' })
-  t.regex(String(failures[0]), /\/user\/l still handles "lose", .* time limit and ctx\.signal/)
+  t.regex(String(failures[0]), /\/user\/l is still handling "lose" .* a timeout and ctx\.signal/)
 })
 
 const patient: Record<string, { limitMs?: number; lose: (ref: Ref<Lossy>) => unknown; others?: number }> = {

@@ -147,7 +147,12 @@ class Walk {
   behind(position: string): Cell | null {
     const uids = position.split('.').map(Number)
     if (uids[0] !== this.top.uid || uids.some((uid) => !Number.isSafeInteger(uid))) {
-      throw new InvalidOptionError('system.inspect', 'after', '`next` of an answer with the same `below`', position)
+      throw new InvalidOptionError(
+        'system.inspect',
+        'after',
+        'the `next` value of an earlier answer with the same `below`',
+        position,
+      )
     }
     let cell = this.top
     for (const uid of uids.slice(1)) {

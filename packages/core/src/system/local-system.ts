@@ -197,9 +197,9 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   }
 
   get isolation(): string | null {
-    if (this.#remote === null) return 'register one here: a system without a `transport` finds its own actors only'
+    if (this.#remote === null) return 'register one on this system: without a `transport` only local actors are found'
     if (this.#remote.peers.some(({ role }) => role !== 'client')) return null
-    return `this system is connected to no other node: ${this.#hasSeeds ? SEEDS_SILENT : NO_SEEDS}`
+    return `this system is not connected to any other node: ${this.#hasSeeds ? SEEDS_SILENT : NO_SEEDS}`
   }
 
   get stopped(): boolean {
@@ -213,7 +213,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
       throw new InvalidOptionError(
         'system.spawn',
         'significant',
-        'false: an actor at the top has no parent to stop',
+        'false for a top-level actor, which has no parent to stop',
         true,
       )
     if (this.#stopping !== null) throw new SystemStoppedError(this.name, `spawn "${checked.name ?? definition.id}"`)
@@ -246,7 +246,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
       const timeoutMs = timeoutOf('system.connect', options, this.askTimeoutMs)
       if (this.#stopping !== null) throw new SystemStoppedError(this.name, `connect to ${address}`)
       if (this.#remote === null)
-        throw new InvalidOptionError('createSystem', 'transport', 'given, to connect to other nodes', undefined)
+        throw new InvalidOptionError('createSystem', 'transport', 'set in order to connect to other nodes', undefined)
       return this.#remote.connect(address, timeoutMs)
     })
   }
@@ -265,7 +265,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
       try {
         task()
       } catch (thrown) {
-        this.#reports.threw('a task of system.after threw', toError(thrown))
+        this.#reports.threw('a system.after callback threw an error', toError(thrown))
       }
     })
   }
@@ -356,7 +356,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
    */
   #living(where: string, ref: AnyRef): Cell | null {
     if (!(ref instanceof ActorRef) || ref.nodeUid !== this.uid)
-      throw new InvalidOptionError(where, 'ref', 'a ref to an actor of this node', ref)
+      throw new InvalidOptionError(where, 'ref', 'a ref to a local actor', ref)
     // Not by its path: among many siblings without a name, that looks at each of them.
     if (ref instanceof LocalRef && ref.target instanceof Cell) return ref.target.stopped ? null : ref.target
     if (ref instanceof LocalRef && ref.target instanceof StandIn) return ref.target.cell
@@ -484,8 +484,8 @@ const SYSTEM_STOP_FACTOR = 5
 
 const guardian = actor('guardian', () => ({}))
 
-const NO_SEEDS = 'give it addresses as `seeds`, or call `system.connect(address)`'
-const SEEDS_SILENT = 'none of its `seeds` has answered; see whether they run, and at these addresses'
+const NO_SEEDS = 'set `seeds`, or call `system.connect(address)`'
+const SEEDS_SILENT = 'none of its `seeds` has answered; check that they are running at these addresses'
 
 const START_AGAIN = 'use another node, or create a new system'
 

@@ -75,5 +75,5 @@ export function stopAsSignalled(system: ActorSystem): void {
 
 export function localOf(system: ActorSystem): LocalSystem {
   if (system instanceof LocalSystem) return system
-  throw new InvalidOptionError('console', 'system', 'a result of createSystem', system)
+  throw new InvalidOptionError('console', 'system', 'a system returned by createSystem', system)
 }

@@ -38,7 +38,7 @@ export function ready(system: LocalSystem, options: ReadyOptions = {}): Promise<
       end()
       // This node may be leaving by now.
       const there = nodesOf(system, ['up', 'leaving']).join(', ') || 'none'
-      reject(new SystemStoppedError(system.name, `wait for ${members} nodes; there are: ${there}`))
+      reject(new SystemStoppedError(system.name, `wait for ${members} nodes; current nodes: ${there}`))
     })
   })
 }

@@ -33,7 +33,7 @@ export class Reports {
   constructor(system: string, clock: Clock, log: LogSink | FieldLogger | boolean = true) {
     this.#sink = guarded(sinkOf(system, clock, log))
     this.#actors = new ActorLog(clock, this.#sink)
-    this.events = new SystemEvents((error) => this.threw('a listener of system events threw', error))
+    this.events = new SystemEvents((error) => this.threw('a system event listener threw an error', error))
   }
 
   logger(path: string): Logger {
@@ -76,14 +76,14 @@ export class Reports {
   #logUnhandled(target: string, name: string): void {
     if (name.length > LONGEST_UNHANDLED) return
     if (this.#mistakes.isNew('unhandled', `${name} ${target}`))
-      this.#sink('warn', target, `has no handler of "${name}": the message is a dead letter`)
+      this.#sink('warn', target, `has no handler for "${name}": the message is a dead letter`)
   }
 
   peerChanged(event: PeerEvent): void {
     if (event.type === 'system-backlog') {
       this.counters.systemBacklogs++
       const { peer, messages } = event
-      const why = `${messages} system messages wait for ${peer.name || peer.address}: it counts as down, start it anew`
+      const why = `${peer.name || peer.address} has not acknowledged ${messages} system messages and is marked as down; restart it`
       this.#sink('error', '/', why)
     }
     this.events.emit(event)
@@ -94,7 +94,7 @@ export class Reports {
     if (event.type === 'ask-cycle') {
       const { type, paths, messages } = event
       const steps = paths.map((path, i) => `${path} asks "${messages[i]}" of`).join(' ')
-      const line = `waits for itself: ${steps} ${paths[0]}; none of them gets an answer`
+      const line = `deadlock: ${steps} ${paths[0]}; replace one of these asks with a tell`
       return void this.#actors.write(type, 'warn', paths[0]!, line, line)
     }
     if (event.type === 'unawaited-ask') {
@@ -105,12 +105,19 @@ export class Reports {
     }
     const { path, type } = event
     if (type === 'actor-failed') this.#actors.failed(path, event.directive, event.error)
-    else if (type === 'restart-limit') this.#actors.write(type, 'error', path, 'used up its restarts and stops', '')
+    else if (type === 'restart-limit')
+      this.#actors.write(type, 'error', path, 'exceeded its restart limit and is stopping', '')
     else if (type === 'actor-killed') this.#actors.write(type, 'warn', path, `was killed: ${event.why}`, event.why)
     else if (type === 'stuck-handler') {
       const { message, pendingMs, queued } = event
       const since = `has been pending for ${Math.round(pendingMs)} ms`
-      this.#actors.write(type, 'warn', path, `its handler of "${message}" ${since}, ${queued} wait behind it`, message)
+      this.#actors.write(
+        type,
+        'warn',
+        path,
+        `the handler for "${message}" ${since}, with ${queued} queued behind it`,
+        message,
+      )
     }
   }
 
@@ -122,7 +129,7 @@ export class Reports {
 
   stopTaskFailed(event: StopTaskFailed): void {
     this.counters.givenUp++
-    this.#sink('error', '/', `stop: "${event.task}" in ${event.phase} was given up`, event.error)
+    this.#sink('error', '/', `shutdown task "${event.task}" in phase ${event.phase} was abandoned`, event.error)
     this.events.emit(event)
   }
 }

@@ -47,7 +47,7 @@ export class StopPhases {
     const tasks = this.#tasks.get(phase)
     if (tasks === undefined)
       throw new InvalidOptionError('system.onStop', 'phase', `one of ${STOP_PHASES.join(', ')}`, phase)
-    if (this.#over.has(phase)) throw new SystemStoppedError(this.#system, `do "${name}" in phase ${phase}`)
+    if (this.#over.has(phase)) throw new SystemStoppedError(this.#system, `run "${name}" in phase ${phase}`)
     const entry = { name, task }
     tasks.add(entry)
     return () => void tasks.delete(entry)

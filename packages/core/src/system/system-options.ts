@@ -166,16 +166,16 @@ const ENDING_SIGNALS = [...STOP_SIGNALS, 'SIGHUP', 'SIGQUIT', 'SIGBREAK', 'SIGUS
 
 function seedsOrDiscovery(value: unknown): string | null {
   if (Array.isArray(value) && value.every((seed) => typeof seed === 'string' && seed !== '')) return null
-  const discovery = is.objectWith('a discovery with a method lookup', 'lookup')(value)
+  const discovery = is.objectWith('a discovery object with a lookup method', 'lookup')(value)
   if (discovery === null) return null
-  return `an array of addresses, none empty, or ${discovery}; a node that does not listen has no address`
+  return `an array of non-empty addresses (a node that does not listen has no address), or ${discovery}`
 }
 
 /** Checks the option `log`. */
 function isLog(value: unknown): string | null {
   if (typeof value === 'boolean' || typeof value === 'function') return null
   if (is.objectWith('', 'debug', 'info', 'warn', 'error')(value) === null) return null
-  return 'true, false, or a function that takes (level, path, message, data), or a logger such as that of pino'
+  return 'true, false, a function (level, path, message, data), or a logger such as pino'
 }
 
 const REQUIRED = { name: is.string }
@@ -194,7 +194,7 @@ const KNOWN = {
   seeds: seedsOrDiscovery,
   lookupPeriodMs: is.number(1),
   membership: (value: unknown) =>
-    typeof value === 'boolean' || is.object(value) === null ? null : 'true, false or options',
+    typeof value === 'boolean' || is.object(value) === null ? null : 'true, false or an options object',
   runtime: is.object,
   log: isLog,
   diagnostics: is.boolean,
@@ -228,18 +228,23 @@ export function checkSystemOptions(options: CreateSystemOptions): Settings {
   const runtime = options.runtime ?? realRuntime()
   const { stopOnSignals = false, exitWhenDown = false, membership = false } = options
   if (stopOnSignals !== false && runtime.signals === undefined) {
-    const where = 'left out in a browser, which has no signals'
+    const where = 'omitted in a browser, which has no signals'
     throw new InvalidOptionError('createSystem', 'stopOnSignals', where, stopOnSignals)
   }
   if (exitWhenDown && membership === false)
-    throw new InvalidOptionError('createSystem', 'exitWhenDown', 'used with membership', exitWhenDown)
+    throw new InvalidOptionError('createSystem', 'exitWhenDown', 'used together with "membership"', exitWhenDown)
   if (exitWhenDown && runtime.signals?.exit === undefined) {
-    const where = 'left out where the runtime cannot end the process'
+    const where = 'omitted when the runtime cannot exit the process'
     throw new InvalidOptionError('createSystem', 'exitWhenDown', where, exitWhenDown)
   }
   const { secret, clientSecret: _clientSecret, seeds = [], ...rest } = options
   if (membership !== false && options.role === 'client')
-    throw new InvalidOptionError('createSystem', 'membership', 'left out by a client, which is no member', membership)
+    throw new InvalidOptionError(
+      'createSystem',
+      'membership',
+      'omitted on a client, which cannot be a cluster member',
+      membership,
+    )
   return {
     cluster: 'default',
     role: 'node',
@@ -277,7 +282,7 @@ function listOf(what: string, check: OptionCheck): OptionCheck {
   return (value) => {
     if (!Array.isArray(value)) return `an array of ${what}`
     const wrong = value.findIndex((item) => check(item) !== null)
-    return wrong < 0 ? null : `an array of ${what}, and ${describe(value[wrong])} is none`
+    return wrong < 0 ? null : `an array of ${what} (${describe(value[wrong])} is not valid)`
   }
 }
 
@@ -303,7 +308,7 @@ interface OwnSecrets {
  */
 function secretsOf({ name, transport, secret, clientSecret }: SecretOptions): OwnSecrets {
   if (secret === undefined && clientSecret !== undefined) {
-    const where = 'used with "secret": without that, every client could connect as a node'
+    const where = 'used together with "secret", or else any client could connect as a node'
     throw new InvalidOptionError('createSystem', 'clientSecret', where, '...')
   }
   if (secret === undefined && transport?.needsSecret === true) throw new OpenListenerError(name, transport.name)
@@ -311,8 +316,8 @@ function secretsOf({ name, transport, secret, clientSecret }: SecretOptions): Ow
   const clientSecrets = bytesOf('clientSecret', clientSecret)
   const ofNodes = new Set(secrets.map(String))
   if (clientSecrets.some((each) => ofNodes.has(String(each)))) {
-    const other = 'another one than "secret", which is for nodes'
-    throw new InvalidOptionError('createSystem', 'clientSecret', other, 'the same')
+    const other = 'different from "secret", which authenticates nodes'
+    throw new InvalidOptionError('createSystem', 'clientSecret', other, 'the same value')
   }
   return { secrets, clientSecrets }
 }
@@ -324,11 +329,11 @@ function bytesOf(option: string, value: unknown): readonly Uint8Array[] {
   if (given.length === 0) throw invalid(option, 'none')
   return given.map((secret) => {
     if (typeof secret !== 'string' && !isBytes(secret)) {
-      throw invalid(option, `one of type ${typeof secret}`)
+      throw invalid(option, `a value of type ${typeof secret}`)
     }
     // A copy, because the caller may overwrite the bytes.
     const bytes = typeof secret === 'string' ? new TextEncoder().encode(secret) : Uint8Array.from(secret)
-    if (bytes.length < MIN_SECRET_BYTES) throw invalid(option, `one of ${bytes.length} bytes`)
+    if (bytes.length < MIN_SECRET_BYTES) throw invalid(option, `a secret of ${bytes.length} bytes`)
     return bytes
   })
 }
@@ -339,6 +344,6 @@ function isBytes(value: unknown): value is Uint8Array {
 }
 
 function invalid(option: string, found: string): InvalidOptionError {
-  const expected = `a text or bytes, ${MIN_SECRET_BYTES} bytes at least, or an array of such with one at least`
+  const expected = `a string or bytes of at least ${MIN_SECRET_BYTES} bytes, or a non-empty array of these`
   return new InvalidOptionError('createSystem', option, expected, found)
 }

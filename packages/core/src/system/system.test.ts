@@ -80,8 +80,8 @@ test('createSystem rejects an invalid value, and says what it must be and what i
     [{ name: '' }, /createSystem: option "name" must be a non-empty string, got ""/],
     [{ name: 'a', askTimeoutMs: 0 }, /option "askTimeoutMs" must be a number of at least 1, got 0/],
     [{ name: 'a', askTimeoutMs: Number.NaN }, /"askTimeoutMs" must be a number of at least 1, got NaN/],
-    [{ name: 'a', seeds: 'ws://b' }, /"seeds" must be an array of addresses.*, got "ws:\/\/b"/],
-    [{ name: 'a', log: 'loud' }, /"log" must be true, false, or a function.*, got "loud"/],
+    [{ name: 'a', seeds: 'ws://b' }, /"seeds" must be an array of non-empty addresses.*, got "ws:\/\/b"/],
+    [{ name: 'a', log: 'loud' }, /"log" must be true, false, (or )?a function.*, got "loud"/],
   ]
 
   for (const [given, message] of wrong)
@@ -151,8 +151,8 @@ test('every listener gets every event, twice if subscribed twice, until it unsub
 
   t.deepEqual(heard, ['dead-letter', 'dead-letter', 'dead-letter'])
   t.deepEqual(lines, [
-    'error a listener of system events threw',
-    'error a listener of system events threw, 2 times in a row',
+    'error a system event listener threw an error',
+    'error a system event listener threw an error, 2 times in a row',
   ])
 })
 
@@ -166,7 +166,7 @@ test('find resolves at once or later, or rejects with ServiceNotFoundError and a
   await runtime.advance(50)
   t.regex(
     (await nobody).message,
-    /no actor registered for protocol "echo" within 50 ms; register one here: a \w+ without a `transport` finds its own actors only/,
+    /no actor registered for protocol "echo" within 50 ms; register one on this \w+: without a `transport` only local actors are found/,
   )
 
   const ref = system.spawn(echo)
@@ -191,7 +191,7 @@ nodeTest('register and find reject a name in place of a protocol', async (t) => 
   const system = await createSystem({ name: 'a' })
   const ref = system.spawn(echo)
   const name = 'echo' as unknown as typeof Echo
-  const refused = { instanceOf: InvalidOptionError, message: /must be made by protocol\(\.\.\.\), got "echo"/ }
+  const refused = { instanceOf: InvalidOptionError, message: /must be created by protocol\(\.\.\.\), got "echo"/ }
 
   t.throws(() => system.register(name, ref), refused)
   t.throws(() => system.findAll(name), refused)
@@ -307,8 +307,8 @@ test('protocol, actor, createSystem and ask reject invalid arguments, and say wh
   t.throws(() => actor('x', undefined as never), {
     message: /actor "x": option "setup" must be a function that returns/,
   })
-  t.throws(() => actor({} as never, () => ({})), { message: /a name or made by protocol/ })
-  await t.throwsAsync(createSystem({ name: 'a', seeds: [''] }), { message: /an array of addresses, none empty/ })
+  t.throws(() => actor({} as never, () => ({})), { message: /a name or the result of protocol/ })
+  await t.throwsAsync(createSystem({ name: 'a', seeds: [''] }), { message: /an array of non-empty addresses/ })
   const system = await createSystem({ name: 'a', log: false })
   const ref = system.spawn(echo)
   const wrong = await t.throwsAsync(ref.ask('echo', 1, 500 as never))
@@ -391,7 +391,7 @@ test('an error in a task of system.after goes to the log, and the other tasks ru
   await runtime.advance(1)
 
   t.true(ran)
-  t.deepEqual(lines, ['error / a task of system.after threw: Error: on purpose'])
+  t.deepEqual(lines, ['error / a system.after callback threw an error: Error: on purpose'])
 })
 
 test('system.log writes to the same log as the actors, under the path /', async (t) => {
@@ -510,7 +510,7 @@ test('spawn rejects a value that is not an actor, and createSystem a missing nam
 
   t.throws(() => system.spawn(Sink as never, {} as never), {
     code: 'INVALID_OPTION',
-    message: /made by actor\(\.\.\.\)/,
+    message: /created by actor\(\.\.\.\)/,
   })
   await t.throwsAsync(createSystem({} as never), { code: 'INVALID_OPTION', message: /"name"/ })
   await t.throwsAsync(createSystem(undefined as never), { code: 'INVALID_OPTION' })
@@ -847,8 +847,8 @@ test('a listener or a task that always throws makes a short log', async (t) => {
   }
   await runtime.advance(10)
   const count = (what: string): number => lines.filter((line) => line.includes(what)).length
-  t.true(count('a listener of system events threw') > 0 && count('a listener of system events threw') < 20)
-  t.true(count('a task of system.after threw') > 0 && count('a task of system.after threw') < 20)
+  t.true(count('a system event listener threw an error') > 0 && count('a system event listener threw an error') < 20)
+  t.true(count('a system.after callback threw an error') > 0 && count('a system.after callback threw an error') < 20)
 })
 
 nodeTest('unhandled names of strangers are logged 100 times at most, and never if longer than 256 characters', (t) => {

@@ -818,7 +818,7 @@ const overLinks: Promises = {
     const error = await refusal(ref.ask('answerFunction', undefined, PATIENT))
 
     t.deepEqual([error.outcome, error.reason], ['unknown', 'not-serializable'])
-    t.true(/the handler has run, but its answer cannot be sent: .* is a function/.test(error.message), error.message)
+    t.true(/the handler ran, but its answer cannot be sent: .* is a function/.test(error.message), error.message)
     t.is(await ref.ask('echo', 'alive'), 'alive')
   },
 

@@ -64,8 +64,10 @@ export class OpenListenerError extends TroupeError {
   readonly code = 'OPEN_LISTENER'
 
   constructor(system: string, transport: string) {
-    const ways = 'give createSystem a secret, have the transport ask for client certificates, or listen on loopback'
-    super(`${system}: the ${transport} transport would let in whoever can dial it; ${ways} (or say insecure: true)`)
+    const ways = 'pass a secret to createSystem, require client certificates, or listen on loopback'
+    super(
+      `${system}: the ${transport} transport would accept unauthenticated connections; ${ways} (or set insecure: true)`,
+    )
   }
 }
 

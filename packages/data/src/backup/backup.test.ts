@@ -389,8 +389,8 @@ test('backup and restore refuse while a node of the first release has a keyspace
   const { world, nodes, during, backup, restore } = await cluster(3, withRows())
   await during(nodes.c.system.stop(nodes.c.system.extension(backupNode).agent))
   await world.advance(1_000)
-  await t.throwsAsync(backup(), { message: /on c has no backup; finish the rolling update/ })
-  await t.throwsAsync(restore(await sample()), { message: /on c has no restore/ })
+  await t.throwsAsync(backup(), { message: /on c does not support backup; finish the rolling update/ })
+  await t.throwsAsync(restore(await sample()), { message: /on c does not support restore/ })
 })
 
 const OLD = { keyspaces: { old: {} } }

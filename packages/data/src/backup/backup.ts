@@ -101,7 +101,10 @@ async function attempt(system: ActorSystem, omit: readonly string[]): Promise<re
   const missing = missingIn(cut).map((name) => `"${name}"`)
   if (missing.length > 0) {
     release(cut)
-    return `a shard of ${missing.join(', ')} has no leader, is being restored, or had writes under way in each attempt`
+    return (
+      `a shard of ${missing.join(', ')} has no leader, is being restored, or had writes in progress during ` +
+      'every attempt'
+    )
   }
   const atMs = Math.floor(system.clock.wall())
   if (!(await areEmpty(system, empty))) {

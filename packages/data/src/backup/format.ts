@@ -115,7 +115,7 @@ export class BackupReader {
     try {
       const signature = await this.#read(SIGNATURE.length)
       if (signature.some((byte, i) => byte !== SIGNATURE[i]))
-        throw new BackupError('corrupt', 'this is not a backup of Troupe; `troupe backup` makes one')
+        throw new BackupError('corrupt', 'this is not a Troupe backup; create one with `troupe backup`')
       const format = viewOf(await this.#readAll(4)).getUint32(0)
       if (format > FORMAT) throw new NewerFormatError('the backup', format, FORMAT)
       if (format === 0) throw corruptAt(SIGNATURE.length)
@@ -157,7 +157,7 @@ export class BackupReader {
     if (bytes.length === length) return bytes
     throw new BackupError(
       'corrupt',
-      `the backup is incomplete: it ends after ${this.#offset} bytes, without its end mark; use another copy of it`,
+      `the backup is incomplete: it ends after ${this.#offset} bytes, without an end marker; use another copy`,
     )
   }
 
@@ -210,7 +210,7 @@ export async function checkBackup(chunks: BackupChunks): Promise<BackupSummary> 
 }
 
 function corruptAt(offset: number): BackupError {
-  return new BackupError('corrupt', `the backup is corrupt from byte ${offset} on; use another copy of it`)
+  return new BackupError('corrupt', `the backup is corrupt from byte ${offset} on; use another copy`)
 }
 
 function viewOf({ buffer, byteOffset, length }: Uint8Array): DataView {

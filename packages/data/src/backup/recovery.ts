@@ -87,10 +87,10 @@ export async function readFolders(
       await keyspace.open(folders)
       const { map } = keyspace
       if (map !== null) plans.push(await planOf(name, keyspace, map, options.partitions ?? []))
-      else if (!marked.has(name)) keyspace.warnings.add(`"${name}" is left out: no folder has its shard map`)
+      else if (!marked.has(name)) keyspace.warnings.add(`"${name}" is skipped: no folder contains its shard map`)
       else {
         const why = `${marked.get(name)} has its marker ${MARKER}${name}, but no folder has its shard map`
-        keyspace.warnings.add(`all rows of "${name}" are lost, unless you have further folders: ${why}`)
+        keyspace.warnings.add(`all rows of "${name}" are lost, unless you have more folders: ${why}`)
       }
       warnings.push(...keyspace.warnings)
     } finally {
@@ -98,7 +98,7 @@ export async function readFolders(
     }
   }
   if (plans.length === 0)
-    throw new BackupError('mismatch', [...warnings, 'give the folders that the nodes had as their disk'].join('; '))
+    throw new BackupError('mismatch', [...warnings, 'pass the data folders of the nodes'].join('; '))
   const keyspaces = plans.map(({ name, id, partition, revision }) => ({ name, id, partition, revision }))
   return {
     keyspaces: plans.map(({ report }) => report),
@@ -118,7 +118,7 @@ async function planOf(
   if (placement === undefined)
     throw new BackupError(
       'mismatch',
-      `"${name}" has a partition of its own, "${partition}": call readFolders() with it among the partitions`,
+      `"${name}" uses the custom partition "${partition}": pass it to readFolders() in "partitions"`,
     )
   const holdings: Holding[] = []
   const sure = new Set<number>()

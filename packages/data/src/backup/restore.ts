@@ -47,7 +47,12 @@ export async function restore(
   options: Pick<BackupOptions, 'timeoutMs'> = {},
 ): Promise<BackupSummary> {
   if (typeof read !== 'function')
-    throw new InvalidOptionError('restore', 'read', 'a function that opens the backup, which is read twice', read)
+    throw new InvalidOptionError(
+      'restore',
+      'read',
+      'a function that opens the backup, because the backup is read twice',
+      read,
+    )
   checkOptions('restore', options, { timeoutMs: is.number(1) })
   const backup = await checked(read())
   const restoration = new Restoration(system, backup, options.timeoutMs ?? 30_000)
@@ -91,7 +96,9 @@ class Restoration {
       if (error instanceof BackupError && !this.#hasLocked) throw error
       const cause = reasonOf(error)
       const why = cause instanceof Error ? cause.message : String(cause)
-      const state = this.#hasLocked ? 'is incomplete, and the cluster serves no partial data' : 'has changed nothing'
+      const state = this.#hasLocked
+        ? 'is incomplete, and the cluster does not serve partial data'
+        : 'has changed nothing'
       const reason = cause instanceof BackupError ? cause.reason : 'unavailable'
       throw new BackupError(reason, `the restore ${state}; run it again (${why})`, cause)
     }
@@ -111,12 +118,13 @@ class Restoration {
       if (own === undefined)
         throw new BackupError(
           'mismatch',
-          `the backup has "${name}", which this node has not joined: call ${call} for it`,
+          `the backup contains "${name}", which this node has not joined: call ${call} for it`,
         )
       if (own !== partition && ![own, partition].every((one) => one === 'hash' || one === 'range'))
         throw new BackupError(
           'mismatch',
-          `"${name}" has the partition "${partition}" in the backup and "${own}" here; start the new cluster with the former`,
+          `"${name}" uses the partition "${partition}" in the backup, but "${own}" in this cluster; ` +
+            `start the new cluster with "${partition}"`,
         )
     }
     const untilMs = system.clock.now() + this.#timeoutMs
@@ -247,8 +255,8 @@ class Restoration {
 }
 
 function hasData({ keyspace }: Target): BackupError {
-  const wayOut = 'restore into a new cluster with empty folders, before its program writes'
-  return new BackupError('has-data', `nothing was restored: "${keyspace}" has data; ${wayOut}`)
+  const wayOut = 'restore into a new cluster with empty folders, before the application writes to it'
+  return new BackupError('has-data', `nothing was restored: "${keyspace}" already has data; ${wayOut}`)
 }
 
 /** Rejects only when all have ended, so that none outlives the restore. */

@@ -85,7 +85,7 @@ export class StoppedKeyspace {
       if (!(error instanceof RaftStorageDamagedError) || error.intactBytes === null) throw error
       const { file, intactBytes } = error
       this.#cut.add(folder)
-      this.warnings.add(`${file} in ${folder} is corrupt from byte ${intactBytes} on: its later writes are left out`)
+      this.warnings.add(`${file} in ${folder} is corrupt from byte ${intactBytes} on: later writes in it are skipped`)
       const prefix = file.replace(/\d+$/, '')
       const numberOf = (name: string): number => (name.startsWith(prefix) ? Number(name.slice(prefix.length)) : 0)
       for (const name of await disk.list()) if (numberOf(name) > numberOf(file)) await disk.remove(name)
@@ -136,8 +136,8 @@ export class StoppedKeyspace {
     const [latest, ...others] = maps.sort(([, a], [, b]) => b.epoch - a.epoch)
     const foreign = others.find(([, { id }]) => id !== latest?.[1].id)
     if (latest === undefined || foreign === undefined) return latest?.[1] ?? null
-    const what = `${latest[0]} and ${foreign[0]} have "${this.#name}" of different clusters`
-    throw new BackupError('mismatch', `${what}; leave out the folders of the wrong one`)
+    const what = `${latest[0]} and ${foreign[0]} contain "${this.#name}" from different clusters`
+    throw new BackupError('mismatch', `${what}; pass only the folders of one cluster`)
   }
 
   /** Replays one shard after another, also those that the map does not have yet, or no longer has. */
@@ -146,7 +146,9 @@ export class StoppedKeyspace {
     for (const replica of this.#replicas) {
       const number = Number(replica.file.split('-')[1])
       if (!replica.file.startsWith(fileOf(map, number, '')))
-        this.warnings.add(`${replica.folder} has replicas of another cluster's "${this.#name}", which are left out`)
+        this.warnings.add(
+          `${replica.folder} contains replicas of "${this.#name}" from another cluster, which are skipped`,
+        )
       else if (number !== 0) byShard.set(number, [...(byShard.get(number) ?? []), replica])
     }
     for (const [number, replicas] of byShard) {
@@ -183,7 +185,9 @@ export class StoppedKeyspace {
     if (!replicate.startsWith('multi-writer/')) return rows
     const rule = [lastWriter(), counters(), sets()].find(({ name }) => replicate === `multi-writer/${name}`)
     if (rule === undefined)
-      this.warnings.add(`the latest conflicts in "${this.#name}" keep the later value, without your merge function`)
+      this.warnings.add(
+        `the latest conflicts in "${this.#name}" are resolved by last writer wins, not by your merge function`,
+      )
     return new MultiWriterRows(rows, id, rule ?? lastWriter(), unchanged) as Rows
   }
 }

@@ -17,7 +17,7 @@ export interface Survey {
   readonly empty: readonly string[]
 }
 
-const SILENT = 'most nodes do not answer, or cannot read their disks'
+const SILENT = 'most nodes are not responding, or cannot read their disks'
 
 /**
  * Finds the keyspaces that a complete backup has.

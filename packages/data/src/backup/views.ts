@@ -79,7 +79,8 @@ export class Views {
   page(id: string, index: number, number: number): Uint8Array | null {
     const round = this.#rounds.get(id)
     const view = round?.views[index]
-    if (round === undefined || view === undefined) throw new Error('the node has released the rows of this backup')
+    if (round === undefined || view === undefined)
+      throw new Error('the node has already released its snapshot for this backup')
     round.usedMs = this.#system.clock.now()
     if (number <= view.last[0] || view.source === null) return view.last[1]
     try {

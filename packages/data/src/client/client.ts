@@ -15,14 +15,15 @@ import {
 import { MAX_PAUSE_MS, type WritePause } from '../backup/write-pause.ts'
 import { groupName, rangeAt, type ShardMap } from '../control/shard-map.ts'
 import {
+  clockNotChecked,
   isTimeout,
   KeyspaceFolderError,
   KeyspaceLimitError,
   KeyspaceOptionsError,
   KeyspaceUnavailableError,
+  type Named,
   noAnswer,
-  notBegun,
-  notCompared,
+  notInitialized,
   overloaded,
   RevisionConflictError,
   WriteRejectedError,
@@ -60,8 +61,7 @@ import type {
 } from './protocol.ts'
 import { MAX_BATCH_BYTES, MAX_REQUESTS, WriteWindow } from './write-window.ts'
 
-export interface ClientOptions {
-  readonly name: string
+export interface ClientOptions extends Named {
   readonly partition: Partition
   readonly replicate: Replication
   /** The reason why this node cannot use the keyspace; null while it can. */
@@ -200,7 +200,7 @@ class Client {
     if (requests.length === 0) throw new KeyspaceLimitError('batch', 'a batch needs at least one change')
     const changes = requests.map((request) => this.#changeOf(request))
     if (new Set(changes.map(({ key }) => key)).size < changes.length)
-      throw new KeyspaceLimitError('batch', 'a batch names a key twice; leave out the earlier change')
+      throw new KeyspaceLimitError('batch', 'a batch contains the same key twice; remove the earlier change')
     return this.#write(changes, ({ revision }) => revision)
   }
 
@@ -223,7 +223,7 @@ class Client {
     let bytes = 0
     for (const { key, value } of batch) bytes += key.length + (value?.length ?? 0)
     if (bytes > MAX_BATCH_BYTES)
-      throw new KeyspaceLimitError('batch', `a batch of ${bytes} bytes; at most 2 MiB are allowed`)
+      throw new KeyspaceLimitError('batch', `a batch has ${bytes} bytes, but at most 2 MiB are allowed; split it`)
     // Named one by one: a spread takes a quarter of the CPU time of a write on a single node, and of a read.
     const { position, reply, sinceMs, untilMs } = this.#request(batch[0]!.key)
     const request: WriteRequest = { position, reply, sinceMs, untilMs, batch, bytes, answer }
@@ -290,7 +290,7 @@ class Client {
     const { clock, replicate } = this.#options
     // Replicas that accept writes by themselves do so without other nodes too.
     if (!clock.isCompared && replicate.handOver === undefined && writes.some(needsTime)) {
-      this.#writes = this.#unexpired(writes, notCompared)
+      this.#writes = this.#unexpired(writes, clockNotChecked)
       return void this.#tryLater()
     }
     const valid = writes.filter((request) => this.#isInOneShard(map, request))
@@ -331,8 +331,8 @@ class Client {
 
   /** Rejects requests whose time is over before the first shards exist. */
   #wait(): void {
-    this.#writes = this.#unexpired(this.#writes, () => this.#notBegun)
-    this.#reads = this.#unexpired(this.#reads, () => this.#notBegun)
+    this.#writes = this.#unexpired(this.#writes, () => this.#notInitialized)
+    this.#reads = this.#unexpired(this.#reads, () => this.#notInitialized)
     if (this.#writes.length + this.#reads.length > 0) this.#tryLater()
   }
 
@@ -345,8 +345,8 @@ class Client {
     return requests.filter(({ untilMs }) => untilMs > nowMs)
   }
 
-  get #notBegun(): KeyspaceUnavailableError {
-    return notBegun(this.#options.name)
+  get #notInitialized(): KeyspaceUnavailableError {
+    return notInitialized(this.#options)
   }
 
   /** Rejects a batch that no shard can make as a whole. */
@@ -355,8 +355,8 @@ class Client {
     const shardOf = (at: string): number => map.ranges[rangeAt(map, at)]!.shard
     const other = batch.find(({ key }) => shardOf(this.#options.partition.positionOf(key)) !== shardOf(position))
     if (other === undefined) return true
-    const what = `the keys "${batch[0]!.key}" and "${other.key}" of a batch lie in different shards`
-    reply.reject(new KeyspaceLimitError('shards', `${what}; change them one by one, or keep both values under one key`))
+    const what = `the keys "${batch[0]!.key}" and "${other.key}" of a batch are in different shards`
+    reply.reject(new KeyspaceLimitError('shards', `${what}; write them separately, or store both values under one key`))
     return false
   }
 
@@ -492,7 +492,7 @@ class Client {
   page({ column, columns, ...listing }: PageRequest): Deferred<unknown> {
     checkColumns(columns)
     if (column !== undefined)
-      throw new InvalidOptionError('list', 'column', 'left out: only a keyspace with byColumn() has it', column)
+      throw new InvalidOptionError('list', 'column', 'omitted unless the keyspace uses byColumn()', column)
     if (this.#refusal !== null) throw this.#refusal
     const sinceMs = this.#ctx.clock.now()
     const untilMs = this.#deadline(sinceMs)
@@ -511,7 +511,7 @@ class Client {
         meter.answered.add(this.#ctx.clock.now() - sinceMs)
         return reply.resolve({ rows, next: page.next })
       }
-      throw this.#map?.shards.length ? noAnswer('a shard') : this.#notBegun
+      throw this.#map?.shards.length ? noAnswer('a shard') : this.#notInitialized
     }
     attempt().catch((error) => {
       meter.failures[outcomeOf(error)]++
@@ -535,7 +535,7 @@ class Client {
 
 function checkColumns(columns: readonly string[] | undefined): void {
   if (columns !== undefined)
-    throw new InvalidOptionError('get', 'columns', 'left out: only a keyspace with columnGroups() has it', columns)
+    throw new InvalidOptionError('get', 'columns', 'omitted unless the keyspace uses columnGroups()', columns)
 }
 
 function byShard<R extends Request>(map: ShardMap, requests: readonly R[]): Map<number, R[]> {

@@ -10,7 +10,7 @@ export const FRONT_SPARE = 128
 /** @throws {KeyspaceLimitError} */
 export function checkKey(key: unknown, spare = 0): asserts key is string {
   if (typeof key !== 'string' || key.length > MAX_KEY_LENGTH + spare)
-    throw new KeyspaceLimitError('key', `a key has to be a string of at most ${MAX_KEY_LENGTH} characters`)
+    throw new KeyspaceLimitError('key', `a key must be a string of at most ${MAX_KEY_LENGTH} characters`)
 }
 
 /** @returns a part of a larger buffer: copy it if it is to stay in memory @throws {KeyspaceLimitError} */
@@ -21,6 +21,9 @@ export function encodedValue(
 ): Uint8Array {
   const bytes = codec.encode(value)
   if (bytes.length > MAX_VALUE_BYTES + spare)
-    throw new KeyspaceLimitError('value', `the value of "${key}" has ${bytes.length} bytes; at most 1 MiB is allowed`)
+    throw new KeyspaceLimitError(
+      'value',
+      `the value of "${key}" has ${bytes.length} bytes, but at most 1 MiB is allowed; split it over several keys`,
+    )
   return bytes
 }

@@ -45,9 +45,9 @@ export function decodePosition(watched: Watched, saved: string): Position {
     typeof lastNumber !== 'number' ||
     (id !== null && typeof id !== 'string')
   )
-    throw invalid('a result of position() of an earlier watch')
+    throw invalid('the position() of an earlier watch')
   if (name !== watched.name) throw invalid(`a position in the keyspace "${watched.name}"`)
-  if (start !== watched.start || end !== watched.end) throw invalid('the position of a watch of the same keys')
+  if (start !== watched.start || end !== watched.end) throw invalid('the position of a watch on the same keys')
   return { id, lastNumber, cursors, given }
 }
 

@@ -268,7 +268,8 @@ class Watcher {
     this.#begin(this.run, this.#sources.map!)
     const { onLost } = this.#request
     if (onLost !== null) this.#call('onLost', onLost, undefined)
-    else this.#ctx.log.warn('a watch has lost changes, and gives all current rows now; pass onLost to handle that')
+    else
+      this.#ctx.log.warn('a watch missed changes and now delivers all current rows again; pass onLost to handle this')
   }
 
   async #follow(run: Run, shard: number): Promise<void> {
@@ -396,7 +397,10 @@ class Watcher {
     try {
       listener(value)
     } catch (error) {
-      this.#ctx.log.error(`${name} of a watch has thrown${this.run.isOver ? '' : '; the watch continues'}`, error)
+      this.#ctx.log.error(
+        `the ${name} callback of a watch threw an error${this.run.isOver ? '' : '; the watch continues'}`,
+        error,
+      )
     }
   }
 }

@@ -98,7 +98,7 @@ export class ColumnClient implements Front {
     if (column === undefined)
       throw new KeyspaceLimitError(
         'column',
-        `"${key}" has to be an object whose column "${this.#column}" is a string, a number, a boolean or null`,
+        `the value of "${key}" must be an object whose column "${this.#column}" is a string, a number, a boolean or null`,
       )
     const row = encodedValue(this.#codec, { key, value })
     const expiresAtMs = ttlMs === undefined ? {} : { expiresAtMs: this.#clock.wall() + ttlMs }

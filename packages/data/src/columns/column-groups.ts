@@ -34,11 +34,11 @@ export function columnGroups(groups: Readonly<Record<string, readonly string[]>>
         'named by 1 to 32 characters of A-Z, a-z, 0-9, _ and -',
         name,
       )
-    if (!Array.isArray(columns)) throw new InvalidOptionError('columnGroups', name, 'an array of columns', columns)
+    if (!Array.isArray(columns)) throw new InvalidOptionError('columnGroups', name, 'an array of column names', columns)
     for (const column of columns) {
       const other = groupOf.get(column)
       if (other !== undefined)
-        throw new InvalidOptionError('columnGroups', 'groups', `disjoint: "${column}" is in "${other}" too`, name)
+        throw new InvalidOptionError('columnGroups', 'groups', `disjoint, but "${column}" is also in "${other}"`, name)
       groupOf.set(column, name)
     }
   }
@@ -185,7 +185,10 @@ class GroupClient implements Front {
   #partsOf({ key, value, ...options }: PutRequest<unknown>): readonly PutRequest<Uint8Array>[] {
     checkKey(key)
     if (typeof value !== 'object' || value === null || Array.isArray(value))
-      throw new KeyspaceLimitError('column', `"${key}" has to be an object, because its columns are in groups`)
+      throw new KeyspaceLimitError(
+        'column',
+        `the value of "${key}" must be an object, because the keyspace uses columnGroups()`,
+      )
     const columns = Object.entries(value)
     const groups = new Set(columns.map(([column]) => this.#groups.groupOf(column)))
     // An empty row exists too.
@@ -210,8 +213,8 @@ class GroupClient implements Front {
 }
 
 function severalGroups(key: string): KeyspaceLimitError {
-  const what = `"${key}": the groups of its columns have revisions of their own, and change apart`
-  return new KeyspaceLimitError('column', `${what}; read and write the columns of one: get(key, { columns })`)
+  const what = `"${key}" has a separate revision for each column group`
+  return new KeyspaceLimitError('column', `${what}; read and write one group at a time with get(key, { columns })`)
 }
 
 /** Names the row in a conflict, not what is stored of it. */

@@ -49,7 +49,7 @@ test('rows are found by key, and listed by the value of their column [real time]
   t.deepEqual(await keys(rows, { start: 'al' }), ['alan', 'emmy'])
   await t.throwsAsync(rows.put('ada', { city: 'Paris', name: 'Ada' }, { revision }), {
     instanceOf: RevisionConflictError,
-    message: `"ada" has revision ${moved}; read it again, or use update(), which does that by itself`,
+    message: `revision conflict: "ada" has revision ${moved}; read it again, or use update(), which retries automatically`,
   })
 
   t.true(await rows.delete('ada'))
@@ -118,7 +118,7 @@ test('a batch changes rows that keep their column, and refuses others [real time
 test('a row without a usable column, or that is too large, is refused with a way out [real time]', async (t) => {
   const rows = await guests(t)
   await t.throwsAsync(rows.put('a', { city: {} as never, name: '' }), {
-    message: '"a" has to be an object whose column "city" is a string, a number, a boolean or null',
+    message: 'the value of "a" must be an object whose column "city" is a string, a number, a boolean or null',
   })
   await t.throwsAsync(rows.put('a', 1 as never), { instanceOf: KeyspaceLimitError })
   await t.throwsAsync(rows.put('k'.repeat(513), { name: '' }), { instanceOf: KeyspaceLimitError })
@@ -175,7 +175,7 @@ test('a change of several groups takes no revision, because each has its own [re
   await t.throwsAsync(rows.put('ada', { name: 'Eve', visits: 1 }, { revision }), { instanceOf: KeyspaceLimitError })
   await t.throwsAsync(
     rows.update('ada', () => ({ visits: 1 })),
-    { message: /change apart; read and write the columns of one: get\(key, { columns }\)$/ },
+    { message: /each column group; read and write one group at a time with get\(key, { columns }\)$/ },
   )
   t.deepEqual((await rows.get('ada'))?.value, { name: 'Ada' })
 })
@@ -207,7 +207,7 @@ test('shards belong to one group each', (t) => {
   t.is(starts[0], '')
   t.is(starts.filter((start) => start.startsWith('counters/')).length, 2)
   t.true(groups.positionOf('counters/ada') > 'counters/')
-  t.throws(() => columnGroups({ a: ['x'], b: ['x'] }), { message: /"x" is in "a" too/ })
+  t.throws(() => columnGroups({ a: ['x'], b: ['x'] }), { message: /"x" is also in "a"/ })
   t.throws(() => columnGroups({ 'a/b': ['x'] }), { code: 'INVALID_OPTION' })
 })
 

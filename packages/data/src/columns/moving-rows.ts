@@ -152,7 +152,7 @@ export class MovingRows {
     if (sight === undefined || row === undefined || (at !== null && at !== sight.place.value.at))
       throw new KeyspaceLimitError(
         'batch',
-        `"${key}" would be added or moved: with byColumn() a batch changes rows that exist and keep their column; use put()`,
+        `a batch cannot insert "${key}" or change its partition column in a keyspace with byColumn(); use put()`,
       )
     return isSettled(sight.cell) && sight.place.value.arrival === undefined ? sight.cell : null
   }

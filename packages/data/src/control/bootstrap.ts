@@ -1,5 +1,6 @@
 import { type ActorSystem, AskError, type Logger, type Member } from '@troupe/core'
 import { pledges } from '@troupe/core/internal'
+import { type Named, titleOf } from '../errors.ts'
 import { RIVAL, type Testimony, Witness, type WitnessRequest } from '../host/identity/witness.ts'
 import { type HostView, hasEnded, isMajority, liveMembers } from './hosts.ts'
 import { controlCopies } from './placement.ts'
@@ -29,7 +30,7 @@ const TESTIFY = { timeoutMs: 2_000 } as const
 export class Bootstrap {
   readonly rollout: Rollout
   readonly #system: ActorSystem
-  readonly #name: string
+  readonly #keyspace: Named
   readonly #isDurable: boolean
   readonly #log: Logger
   readonly #startedMs: number
@@ -43,10 +44,9 @@ export class Bootstrap {
   readonly #withoutPledges = new Set<string>()
   #isAsking = false
 
-  /** @param name of the keyspace */
-  constructor(system: ActorSystem, name: string, isDurable: boolean, log: Logger) {
+  constructor(system: ActorSystem, keyspace: Named, isDurable: boolean, log: Logger) {
     this.#system = system
-    this.#name = name
+    this.#keyspace = keyspace
     this.#isDurable = isDurable
     this.#log = log
     this.rollout = new Rollout(system)
@@ -62,7 +62,9 @@ export class Bootstrap {
     const isHeldUp = !isDone && this.#lacking(hosts).some(({ uid }) => this.#testimonies.get(uid)?.objection != null)
     rollout.observe(hosts, isDone, isHeldUp || (!isDone && this.#awayFounders(map, hosts) !== null))
     if (rollout.isDeferred !== wasDeferred)
-      this.#log.info(`keyspace "${this.#name}" is new: continue the rolling update with ${rollout.pending.join(', ')}`)
+      this.#log.info(
+        `${titleOf(this.#keyspace)} is new: continue the rolling update with ${rollout.pending.join(', ')}`,
+      )
     if (isDone) return null
     const nowMs = this.#system.clock.now()
     const lacking = this.#lacking(hosts)
@@ -80,32 +82,32 @@ export class Bootstrap {
   /** A witness keeps only the first map. Its node cannot use the keyspace before it meets one of those that have created it. */
   #awayFounders(map: ShardMap | null, hosts: readonly HostView[]): string | null {
     if (map === null || hosts.some(({ node }) => nodesOf(map).has(node))) return null
-    return `the keyspace "${this.#name}" was created on nodes that are away: start them with it. ${this.#wayOut}`
+    return `${titleOf(this.#keyspace)} was created on nodes that are offline: start them with a program that uses it. ${this.#wayOut}`
   }
 
   get #wayOut(): string {
-    return `If its data is lost, stop all nodes and delete keyspace-${this.#name}.node in each folder, for an empty keyspace`
+    return `If its data is lost, stop all nodes and delete keyspace-${this.#keyspace.name}.node in each folder to start empty`
   }
 
   #lateMembers(lacking: readonly Member[]): string | null {
     const names = lacking.filter(({ state }) => state === 'up').map(({ name }) => name)
     if (names.length === 0 || this.rollout.isDeferred) return null
-    return `the keyspace "${this.#name}" has not begun: call keyspace(system, "${this.#name}") on ${names.sort().join(', ')} too`
+    return `${titleOf(this.#keyspace)} is not initialized: also call ${this.#keyspace.kind}(...) on ${names.sort().join(', ')}`
   }
 
   /** Describes a member that has data of the keyspace, or cannot tell. @returns null if there is none */
   #suspicion(hosts: readonly HostView[]): string | null {
     const described = (name: string, why: string, advice: string): string =>
-      `the keyspace "${this.#name}" is not created, because ${name} ${why}: ${advice}`
+      `${titleOf(this.#keyspace)} cannot be created yet, because ${name} ${why}: ${advice}`
     for (const { name, standing, keyspace, elsewhere } of hosts) {
       if (standing === 'loading')
-        return described(name, 'cannot read its disk yet, which may hold it', 'see the log of that node')
-      if (keyspace != null) return described(name, 'has data of it', 'see the log of that node')
+        return described(name, 'has not read its disk, which may contain existing data', 'see the log of that node')
+      if (keyspace != null) return described(name, 'has existing data for it', 'see the log of that node')
       if (elsewhere != null)
         return described(
           name,
           `has ${elsewhere} in another folder`,
-          'give it that folder, or delete the file for an empty keyspace',
+          'start that node with that folder, or delete the file to start empty',
         )
     }
     for (const { name, uid } of this.#lacking(hosts)) {
@@ -114,7 +116,7 @@ export class Bootstrap {
         return described(
           name,
           `has ${objection}`,
-          `start the nodes that have had the keyspace with it. ${this.#wayOut}`,
+          `start the nodes that stored it, with a program that uses it. ${this.#wayOut}`,
         )
     }
     return null
@@ -124,7 +126,7 @@ export class Bootstrap {
     const isPromise = this.rollout.isDeferred
     if (this.#isAsking || !(isPromise || this.#isDurable)) return
     this.#isAsking = true
-    const request: WitnessRequest = { keyspace: this.#name, map, isPromise }
+    const request: WitnessRequest = { keyspace: this.#keyspace.name, map, isPromise }
     const testimonies = this.#isDurable
       ? this.#system.findAll(Witness).map((witness) => witness.ask('testify', request, TESTIFY))
       : lacking.map(({ uid }) => this.#pledgeOf(uid, map))
@@ -145,7 +147,7 @@ export class Bootstrap {
     const service = this.#withoutPledges.has(uid) ? null : this.#system.extension(pledges).serviceOf(uid)
     if (service === null) return null
     try {
-      const isGranted = await service.ask('pledge', { topic: this.#name, uid: map?.id ?? null }, TESTIFY)
+      const isGranted = await service.ask('pledge', { topic: this.#keyspace.name, uid: map?.id ?? null }, TESTIFY)
       return { uid, objection: isGranted ? null : RIVAL }
     } catch (error) {
       if (error instanceof AskError && error.reason === 'unhandled') this.#withoutPledges.add(uid)

@@ -1,4 +1,5 @@
 import type { ActorSystem, Logger } from '@troupe/core'
+import { type Named, titleOf } from '../errors.ts'
 import type { Replication } from '../replication/replication.ts'
 import type { Digest } from '../rows/digest.ts'
 import { sleep } from '../sleep.ts'
@@ -19,7 +20,7 @@ const WAITS_MS = [0, 50, 200, 1_000] as const
 /** Compares the rows of all replicas, one page at a time, and has a replica rebuilt that differs from a majority. */
 export class Checksums {
   readonly #system: ActorSystem
-  readonly #options: { readonly name: string; readonly replicate: Replication }
+  readonly #options: Named & { readonly replicate: Replication }
   readonly #log: Logger
   /** Describes replicas that differ without a majority, by shard. */
   readonly #unresolved = new Map<number, string>()
@@ -27,7 +28,7 @@ export class Checksums {
   #dueMs: number
   #rounds = 0
 
-  constructor(system: ActorSystem, options: { readonly name: string; readonly replicate: Replication }, log: Logger) {
+  constructor(system: ActorSystem, options: Named & { readonly replicate: Replication }, log: Logger) {
     this.#system = system
     this.#options = options
     this.#log = log
@@ -50,7 +51,7 @@ export class Checksums {
         for (let start: string | null = ''; start !== null; await sleep(this.#system, PAGE_MS))
           start = await this.#compare(current(), number, start, read)
       } catch (error) {
-        this.#log.debug(`the replicas of shard ${number} are compared in the next pass`, error)
+        this.#log.debug(`the replicas of shard ${number} will be compared in the next pass`, error)
       }
     }
     this.#dueMs = this.#system.clock.now() + (this.#unresolved.size > 0 ? FIRST_MS : PASS_MS)
@@ -78,9 +79,10 @@ export class Checksums {
     }
     const { name, replicate } = this.#options
     const on = (some: Iterable<Copy>): string =>
-      `of shard ${number} of the keyspace "${name}" on ${[...some].map(({ node }) => new Map(map.names).get(node) ?? node).join(', ')}`
+      `of shard ${number} of ${titleOf(this.#options)} on ` +
+      `${[...some].map(({ node }) => new Map(map.names).get(node) ?? node).join(', ')}`
     if (2 * votes(common) <= shard.copies.length) {
-      const wayOut = 'compare their folders with "troupe export", and remove the wrong node'
+      const wayOut = 'compare their folders with "troupe export", and remove the node with the wrong data'
       this.#unresolved.set(number, `the replicas ${on(digests.keys())} differ, and no majority agrees; ${wayOut}`)
       return null
     }
@@ -93,7 +95,7 @@ export class Checksums {
       await changeMap(control, (latest) => withLeaving(latest, node, (group) => group.number === number))
     this.#unresolved.delete(number)
     this.#log.error(
-      `the replica ${on(odd)} differs from the others, and is rebuilt; check the disk and the memory there`,
+      `the replica ${on(odd)} differs from the others and is being rebuilt; check the disk and memory of that node`,
     )
     return null
   }

@@ -51,7 +51,7 @@ export class MapEditor {
     if (this.#client === null || this.#proposed.has(purpose)) return
     this.#proposed.add(purpose)
     changeMap(this.#client, change)
-      .catch((error) => this.#ctx.log.debug(`a change of the shard map (${purpose}) is tried again`, error))
+      .catch((error) => this.#ctx.log.debug(`retrying a change of the shard map (${purpose})`, error))
       .finally(() => this.#proposed.delete(purpose))
   }
 }
@@ -76,7 +76,7 @@ export class ControlledViews implements ViewStore {
 
   async replace(view: GroupView): Promise<GroupView> {
     const valid = await this.#control.ask('write', { group: this.#group, view }, { timeoutMs: TIMEOUT_MS })
-    if (valid === null) throw new Error(`group ${this.#group} has ended`)
+    if (valid === null) throw new Error(`group ${this.#group} has stopped`)
     return valid as GroupView
   }
 

@@ -1,4 +1,5 @@
 import type { ActorSystem, Logger } from '@troupe/core'
+import type { Named } from '../errors.ts'
 import type { Partition } from '../rows/partition.ts'
 import { Checksums } from './checksums.ts'
 import { CONTROL, type ControlClient } from './control-group.ts'
@@ -10,7 +11,7 @@ import { type PlanOptions, placed } from './placement.ts'
 import { type Copy, type Group, groupName, groupsOf, nodesOf, type Shard, type ShardMap } from './shard-map.ts'
 import { SplitMerge, type SplitMergeOptions } from './split-merge.ts'
 
-export interface ControllerOptions extends LeaderOptions, SplitMergeOptions {
+export interface ControllerOptions extends Named, LeaderOptions, SplitMergeOptions {
   readonly partition: Partition
   /** The time for which a node with a disk may be away before its replicas are rebuilt on others. */
   readonly replaceAfterMs: number
@@ -54,7 +55,7 @@ export class Controller {
     this.#log = log
     this.#leaders = new LeaderPlacement(system, options)
     this.checksums = new Checksums(system, options, log)
-    this.#moves = new Moves(options.name, log)
+    this.#moves = new Moves(options, log)
     this.#splitMerge = new SplitMerge(system, options)
   }
 
@@ -70,7 +71,7 @@ export class Controller {
     this.#isPlacing = true
     this.#leaders.observe(map, hosts[0]!.node, holdersOf(hosts))
     this.#place(control, map, hosts, mayBootstrap)
-      .catch((error) => this.#log.debug('a step of the keyspace is tried again', error))
+      .catch((error) => this.#log.debug('retrying a step of the controller', error))
       .finally(() => {
         this.#isPlacing = false
       })
@@ -88,9 +89,7 @@ export class Controller {
     loads: () => Promise<readonly LedShard[]>,
   ): void {
     this.#leaders.observe(map, hosts[0]!.node, holdersOf(hosts))
-    this.#leaders
-      .takeOver(map, leaderOf)
-      .catch((error) => this.#log.debug('a transfer of leadership is tried again', error))
+    this.#leaders.takeOver(map, leaderOf).catch((error) => this.#log.debug('retrying a leadership transfer', error))
     if (control === null || this.#isResizing) return
     this.#isResizing = true
     loads()
@@ -100,7 +99,7 @@ export class Controller {
       })
       .catch((error) => {
         for (const { source } of map.transfers) this.#moves.failed(source, error)
-        this.#log.debug('a split or merge of shards is tried again', error)
+        this.#log.debug('retrying a shard split or merge', error)
       })
       .finally(() => {
         this.#isResizing = false

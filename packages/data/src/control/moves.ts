@@ -1,4 +1,5 @@
 import type { Logger } from '@troupe/core'
+import { type Named, titleOf } from '../errors.ts'
 import type { HostView } from './hosts.ts'
 import { type Group, groupsOf, type ShardMap } from './shard-map.ts'
 
@@ -30,14 +31,13 @@ const STUCK_MS = 30_000
 
 /** Keeps the phase and the last error of each move, on the controller. */
 export class Moves {
-  readonly #name: string
+  readonly #keyspace: Named
   readonly #log: Logger
   /** By the number of the group. */
   readonly #moves = new Map<number, Move>()
 
-  /** @param name of the keyspace */
-  constructor(name: string, log: Logger) {
-    this.#name = name
+  constructor(keyspace: Named, log: Logger) {
+    this.#keyspace = keyspace
     this.#log = log
   }
 
@@ -60,7 +60,7 @@ export class Moves {
       if (move.isLogged || error === null || nowMs - move.sinceMs < STUCK_MS) continue
       move.isLogged = true
       this.#log.warn(
-        `a move of group ${group.number} of the keyspace "${this.#name}" is stuck in the phase "${phase}": ${error}`,
+        `a replica move in group ${group.number} of ${titleOf(this.#keyspace)} is stuck in phase "${phase}": ${error}`,
       )
     }
   }
@@ -75,7 +75,7 @@ export class Moves {
     return [...this.#moves]
       .filter(([, { sinceMs }]) => nowMs - sinceMs >= SLOW_MS)
       .map(([shard, move]) => ({
-        keyspace: this.#name,
+        keyspace: this.#keyspace.name,
         shard,
         phase: move.phase,
         elapsedMs: Math.round(nowMs - move.sinceMs),
@@ -91,6 +91,6 @@ function phaseOf({ transfers }: ShardMap, { number, copies }: Group): SlowMove['
 }
 
 function errorOf({ away, failure }: Move): string | null {
-  const reasons = [away.length > 0 ? `its replicas on ${away.join(', ')} are away` : null, failure]
+  const reasons = [away.length > 0 ? `the replicas on ${away.join(', ')} are offline` : null, failure]
   return reasons.filter((reason) => reason !== null).join('; ') || null
 }

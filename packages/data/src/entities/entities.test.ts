@@ -440,7 +440,7 @@ test('an alarm with a cron pattern comes again and again, once for all times tha
   const delivered = (): Promise<readonly string[]> => during(on('a').get('x').ask('delivered', undefined, ASK))
   const subscribe = (time: AlarmTime): Promise<void> => during(on('a').get('x').ask('subscribe', time, ASK))
   await t.throwsAsync(subscribe({ cron: '61 * * * *' }), { message: /Invalid value for minute/ })
-  await t.throwsAsync(subscribe({ cron: '0 0 30 2 *' }), { message: /a pattern with a next time/ })
+  await t.throwsAsync(subscribe({ cron: '0 0 30 2 *' }), { message: /a cron pattern that matches a future time/ })
   await t.throwsAsync(subscribe({ cron: '* * * * *', timeZone: 'Mars/One' }), { message: /Mars\/One/ })
   await subscribe({ cron: '*/2 * * * *', timeZone: 'Europe/Berlin' })
   await world.advance(120_000)
@@ -625,7 +625,7 @@ test('a message that changes the state cannot be followed [real time]', async (t
   const error = await new Promise<unknown>((resolve) => {
     ada.follow('write', 'again').subscribe({ error: resolve })
   })
-  t.regex(String(((error as Error).cause as Error).message), /must be a message that changes nothing/)
+  t.regex(String(((error as Error).cause as Error).message), /must be a read-only message/)
   t.deepEqual(await ada.ask('notes'), [])
 })
 

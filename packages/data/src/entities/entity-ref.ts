@@ -106,7 +106,7 @@ export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
   }
 
   get #notJoined(): string {
-    return `this node has not joined the entities "${this.type}": call entities() for them on every node`
+    return `this node has not joined the entity type "${this.type}": call entities(...) for it on every node`
   }
 
   /** Sends a message. It has no deadline, is sent again if the entity moves, and is handled once. @returns true */

@@ -21,7 +21,7 @@ import {
   withDraining,
   withLeaving,
 } from '../control/shard-map.ts'
-import { KeyspaceFolderError, KeyspaceOptionsError, notBegun } from '../errors.ts'
+import { KeyspaceFolderError, KeyspaceOptionsError, notInitialized } from '../errors.ts'
 import { Feeds } from './feeds.ts'
 import { Problems } from './health/problems.ts'
 import { HostReport } from './health/report.ts'
@@ -36,7 +36,7 @@ import { Shutdown } from './shutdown.ts'
 const RETRY_MS = 1_000
 /** A node that is not admitted after this time has a problem. */
 const LATE_MS = 10_000
-const REFUSED = 'this node takes no part in the keyspace'
+const REFUSED = 'this node is excluded from replication'
 
 /** Exchanges the shard map with other nodes, saves it, and runs the replicas that it names. */
 export class HostNode {
@@ -68,7 +68,7 @@ export class HostNode {
   #retryAtMs = 0
 
   constructor(ctx: Context<Inner>, system: ActorSystem, options: HostOptions, listener: HostListener) {
-    const { name, disk } = options
+    const { disk } = options
     this.#ctx = ctx
     this.#system = system
     this.#options = options
@@ -85,7 +85,7 @@ export class HostNode {
       (shard) => this.feeds.changed(shard),
     )
     this.feeds = new Feeds(ctx, this.replicas, options.revisions, options.diskMeter)
-    this.bootstrap = new Bootstrap(system, name, disk !== null, ctx.log)
+    this.bootstrap = new Bootstrap(system, options, disk !== null, ctx.log)
     this.controller = new Controller(system, options, ctx.log)
     this.report = new HostReport(system, options, this)
     const replicas = `${ctx.self.path}/copy-`
@@ -114,7 +114,7 @@ export class HostNode {
       this.#refuse(error)
       return
     }
-    this.problems.report('this node holds no copies of the keyspace, and tries its disk again every second', error)
+    this.problems.report('this node cannot load its replicas, and retries reading its disk every second', error)
     this.#ctx.after(RETRY_MS, '$load')
   }
 
@@ -234,7 +234,7 @@ export class HostNode {
   /** The next attempt follows a while later. */
   notSaved(error: Error): void {
     this.#isSaving = false
-    this.problems.report('this node cannot follow changes of the keyspace: its disk cannot be written', error)
+    this.problems.report('this node cannot apply the new shard map, because its disk is not writable', error)
   }
 
   #carryOut(map: ShardMap): void {
@@ -275,7 +275,7 @@ export class HostNode {
     if (this.identity.standing === 'loading' && this.#isLate) {
       // A node with a failed disk still uses the replicas of the others.
       this.#listener.admit()
-      if (this.problems.current === null) this.problems.record('this node is still reading its folder')
+      if (this.problems.current === null) this.problems.record('this node is still reading its data folder')
     }
     if (!this.isAdmitted) return
     const hosts = this.report.hosts
@@ -299,7 +299,7 @@ export class HostNode {
     if (!this.replicas.isStarting) void replicas.checkBehind(this.#system)
     if (this.map === null || !this.isAdmitted) return
     if (this.#options.diskMeter?.isStalled === true)
-      this.#resign(this.map).catch((error) => this.#ctx.log.debug('a transfer of leadership is tried again', error))
+      this.#resign(this.map).catch((error) => this.#ctx.log.debug('retrying a leadership transfer', error))
     const loads = async (): Promise<readonly LedShard[]> => [
       ...replicas.loads.map((load) => ({ ...load, leader: this.identity.node })),
       ...(await peers.loads()),
@@ -342,7 +342,8 @@ export class HostNode {
     if (broken.length === 0 || !this.isAdmitted) return
     const { node } = this.identity
     this.problems.record(
-      `the replicas of groups ${broken.join(', ')} have stopped, and the log says why. Other nodes rebuild them if they have a majority; otherwise put the files back, or use "troupe restore"`,
+      `the replicas of groups ${broken.join(', ')} have stopped (see the log). ` +
+        'They are rebuilt if the other nodes have a quorum; otherwise restore the files, or use "troupe restore"',
     )
     const isBroken = ({ number, copies }: Group): boolean =>
       broken.includes(number) && copies.some((copy) => copy.node !== node && !copy.isLeaving)
@@ -355,10 +356,12 @@ export class HostNode {
   drain({ node, isDraining }: DrainRequest): Deferred<void> | Forwarded {
     const control = this.#editor.client
     if (control === null || this.#refusal !== null)
-      return this.#ctx.replyError(this.#refusal ?? notBegun(this.#options.name))
+      return this.#ctx.replyError(this.#refusal ?? notInitialized(this.#options))
     const ids = this.report.status().nodes.map(({ id }) => id)
     if (!ids.includes(node))
-      return this.#ctx.replyError(new InvalidOptionError('drain', 'node', `an id of status(): ${ids.join(', ')}`, node))
+      return this.#ctx.replyError(
+        new InvalidOptionError('drain', 'node', `a node id from status() (${ids.join(', ')})`, node),
+      )
     const reply = this.#ctx.reply<void>()
     changeMap(control, (map) => withDraining(map, node, isDraining)).then(reply.resolve, (error) =>
       reply.reject(relayed(error)),

@@ -3,6 +3,7 @@ import { type SharedRaftLog, sharedRaftLog, type ViewStore } from '@troupe/strat
 import { CONTROL } from '../control/control-group.ts'
 import { type Copy, type Group, groupName, groupsOf, MapMachine, type ShardMap } from '../control/shard-map.ts'
 import type { ShardLoad } from '../control/split-merge.ts'
+import type { Named } from '../errors.ts'
 import type { Replication, RowsClient, RowsCopyOptions } from '../replication/replication.ts'
 import type { Digest } from '../rows/digest.ts'
 import { RowsMachine } from '../rows/machine.ts'
@@ -13,8 +14,7 @@ import type { ClusterClock } from './health/cluster-clock.ts'
 import type { DiskMeter } from './health/meters.ts'
 import type { Revisions } from './revisions.ts'
 
-export interface ReplicasOptions {
-  readonly name: string
+export interface ReplicasOptions extends Named {
   readonly partition: Partition
   readonly replicate: Replication
   readonly clock: ClusterClock
@@ -234,7 +234,9 @@ export class Replicas {
       this.#options.rows?.drop(`${this.#options.name}/${file}`)
       this.#handing.delete(file)
     } catch (error) {
-      this.#ctx.log.warn(`the data of a copy that has moved away cannot be deleted, tried again: ${String(error)}`)
+      this.#ctx.log.warn(
+        `cannot delete the data of a replica that has moved to another node, retrying: ${String(error)}`,
+      )
       this.#ctx.after(RETRY_MS, '$ended', copy)
     }
   }
@@ -377,7 +379,7 @@ export class Replicas {
     for (const running of this.#running.values()) {
       if (running.leads && running.number !== 0)
         this.#ctx.task(() =>
-          this.#lookAt(running).catch((error) => this.#ctx.log.debug('a shard is measured again', error)),
+          this.#lookAt(running).catch((error) => this.#ctx.log.debug('retrying to measure the size of a shard', error)),
         )
       else running.meter = null
     }

@@ -44,9 +44,9 @@ export function multiWriter<V = unknown>(options: MultiWriterOptions<V> = {}): R
 class MultiWriter implements Replication {
   readonly name: string
   readonly guarantee: Guarantee = {
-    acknowledged: 'One copy has it in its storage, and sends it to the others.',
-    reads: 'From one copy: the writes that it has received. Copies that can reach each other come to the same values.',
-    losesWhen: 'That copy loses its storage before another one has the write.',
+    acknowledged: 'One replica has it in its storage, and sends it to the others.',
+    reads: 'From one replica: the writes that it has received. Connected replicas converge to the same values.',
+    losesWhen: 'That replica loses its storage before another one has the write.',
   }
   readonly copies: number
   readonly neededCopies = 1

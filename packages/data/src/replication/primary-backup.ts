@@ -29,12 +29,12 @@ export function primaryBackup(options: PrimaryBackupOptions = {}): Replication {
   const check = { copies: is.integer(1, 9), acks: is.integer(1), reads: is.oneOf('primary', 'any') }
   checkOptions('primaryBackup', options, check)
   const { copies = 3, acks = 1, reads = 'primary' } = options
-  if (acks >= copies) throw new InvalidOptionError('primaryBackup', 'acks', `less than copies (${copies})`, acks)
-  const others = acks === 1 ? 'one other copy' : `${acks} other copies`
+  if (acks >= copies) throw new InvalidOptionError('primaryBackup', 'acks', `less than "copies" (${copies})`, acks)
+  const others = acks === 1 ? 'one other replica' : `${acks} other replicas`
   return new ArbitratedReplication('primary-backup', copies, acks, reads === 'any' ? 'staleRead' : 'read', {
-    acknowledged: `The primary and ${others} have it in their storage; all copies, while there are fewer nodes than that.`,
+    acknowledged: `The primary and ${others} have it in their storage; all replicas, while there are fewer nodes than that.`,
     reads: reads === 'any' ? ANY : CURRENT,
-    losesWhen: `More than ${acks === 1 ? 'one copy loses its' : `${acks} copies lose their`} storage at once.`,
+    losesWhen: `More than ${acks === 1 ? 'one replica loses its' : `${acks} replicas lose their`} storage at the same time.`,
   })
 }
 
@@ -48,9 +48,10 @@ export function primaryBackup(options: PrimaryBackupOptions = {}): Replication {
 export function synchronous(options: { readonly copies?: number } = {}): Replication {
   checkOptions('synchronous', options, { copies: is.integer(1, 9) })
   return new ArbitratedReplication('synchronous', options.copies ?? 2, 'all', 'followerRead', {
-    acknowledged: 'Every copy has it in its storage, except those that were given up because they did not answer.',
+    acknowledged:
+      'Every replica has it in its storage, except those that were removed from the view because they did not answer.',
     reads: CURRENT,
-    losesWhen: 'All copies that were not given up lose their storage.',
+    losesWhen: 'All replicas in the view lose their storage.',
   })
 }
 
@@ -63,18 +64,18 @@ export function synchronous(options: { readonly copies?: number } = {}): Replica
 export function asynchronous(options: { readonly copies?: number } = {}): Replication {
   checkOptions('asynchronous', options, { copies: is.integer(1, 9) })
   return new ArbitratedReplication('asynchronous', options.copies ?? 2, 0, 'staleRead', {
-    acknowledged: 'The primary has it in its storage, and sends it to the other copies.',
+    acknowledged: 'The primary has it in its storage, and sends it to the other replicas.',
     reads: ANY,
     losesWhen: 'The primary crashes or is cut off: the writes of the last seconds may be lost.',
   })
 }
 
-const CURRENT = 'Current: a state that has every write acknowledged before the question was asked.'
+const CURRENT = 'Current: a state that has every write acknowledged before the read started.'
 /**
  * A copy answers for at most 0.6 s after it has heard the primary. One that is cut off together with the primary hears it for 2 s
  * more, until that one has given up.
  */
-const ANY = 'From any copy. An answer may lack writes of the last 5 s, even those of the same client.'
+const ANY = 'From any replica. An answer may lack writes of the last 5 s, even those of the same client.'
 
 /** Copies in a group whose leader and voters the control group of the keyspace decides. */
 class ArbitratedReplication implements Replication {

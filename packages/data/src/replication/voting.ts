@@ -39,7 +39,7 @@ export function voting<V = unknown>(options: VotingReplicationOptions<V>): Repli
   requireOptions('voting', options, { validate: is.function }, check)
   const { copies = 3, validate } = options
   const { threshold = Math.floor(copies / 2) + 1 } = options
-  if (threshold > copies) throw new InvalidOptionError('voting', 'threshold', `at most copies (${copies})`, threshold)
+  if (threshold > copies) throw new InvalidOptionError('voting', 'threshold', `at most "copies" (${copies})`, threshold)
   return new Voting({ copies, threshold }, validate as Validator)
 }
 
@@ -59,7 +59,7 @@ class Voting implements Replication {
     this.#validate = validate
     this.#consensus = new Consensus(options.copies)
     const { acknowledged, reads, losesWhen } = this.#consensus.guarantee
-    const agreed = `${options.threshold} of ${options.copies} copies have agreed to it, knowing the values that it replaces.`
+    const agreed = `${options.threshold} of ${options.copies} replicas have agreed to it, knowing the values that it replaces.`
     this.guarantee = { acknowledged: `${agreed} ${acknowledged}`, reads, losesWhen }
   }
 
@@ -108,7 +108,7 @@ function proposer(consensus: Consensus, group: string): Actor<RowsClient> {
           const outcomes = (await answer) ?? null
           if (outcomes !== null) return outcomes
           next++
-          if (ctx.clock.now() >= untilMs) throw new Error('the copies have not decided in time')
+          if (ctx.clock.now() >= untilMs) throw new Error('the replicas did not finish voting in time')
           await ctx.sleep(RETRY_MS)
         }
       }

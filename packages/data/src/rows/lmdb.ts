@@ -13,7 +13,7 @@ export class LmdbMissingError extends TroupeError {
   readonly code = 'LMDB_MISSING'
 
   constructor(options?: ErrorOptions) {
-    super('rows on disk need the package lmdb: npm install lmdb', options)
+    super('lmdbRows requires the package lmdb: run npm install lmdb', options)
   }
 }
 
@@ -37,7 +37,7 @@ export async function lmdbRows(options: { readonly path: string }): Promise<RowS
     mkdirSync(path, { recursive: true })
     for (const name of readdirSync(path)) if (/^rows\.[\da-f]+\.mdb(-lock)?$/.test(name)) rmSync(join(path, name))
   } catch (error) {
-    throw new InvalidOptionError('lmdbRows', 'path', `a folder that can be written (${String(error)})`, path)
+    throw new InvalidOptionError('lmdbRows', 'path', `a writable folder (${String(error)})`, path)
   }
   const files = new Map<string, LmdbTables[]>()
   return {

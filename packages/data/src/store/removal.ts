@@ -1,7 +1,7 @@
 import { type ActorSystem, type AskOptions, InvalidOptionError } from '@troupe/core'
 import { type Group, groupsOf, nodesOf } from '../control/shard-map.ts'
 import type { KeyspaceStatus } from '../control/status.ts'
-import { KeyspaceUnavailableError, mapChanged, notBegun } from '../errors.ts'
+import { KeyspaceUnavailableError, mapChanged, notInitialized } from '../errors.ts'
 import { Witness } from '../host/identity/witness.ts'
 import { sleep } from '../sleep.ts'
 import type { JoinedKeyspace } from './local-data.ts'
@@ -38,8 +38,11 @@ export async function removeNode(
     for (let latest = map(); latest === null || nodesOf(latest).has(node); latest = map()) {
       options.signal?.throwIfAborted()
       if (system.clock.now() >= untilMs) {
-        const what = `${name} still has replicas after ${timeoutMs} ms, which continue to move`
-        throw new KeyspaceUnavailableError('unknown', `${what}; "moves" of status() shows what they wait for`)
+        const what = `${name} still has replicas after ${timeoutMs} ms, and rebalancing continues`
+        throw new KeyspaceUnavailableError(
+          'unknown',
+          `${what}; "moves" in status() shows what each move is waiting for`,
+        )
       }
       await sleep(system, POLL_MS)
     }
@@ -54,7 +57,7 @@ export async function removeNode(
 function check(name: string, { keyspace, status, node }: Removal, force: boolean): void {
   const map = keyspace.map()
   const { name: keyspaceName, replicate } = keyspace.options
-  if (map === null) throw notBegun(keyspaceName)
+  if (map === null) throw notInitialized(keyspace.options)
   if (!nodesOf(map).has(node)) return
   const present = status.nodes.filter(({ holdsCopies }) => holdsCopies)
   const isStuck = ({ number, copies }: Group): boolean => {
@@ -64,13 +67,15 @@ function check(name: string, { keyspace, status, node }: Removal, force: boolean
     return left < Math.min(needed, voters.length)
   }
   if (groupsOf(map).some(isStuck)) {
-    const what = `${name} cannot be removed, because shards of "${keyspaceName}" lack a majority of their replicas`
-    throw new KeyspaceUnavailableError('not-sent', `${what}; start the nodes that are away, or use "troupe recover"`)
+    const what = `${name} cannot be removed, because shards of "${keyspaceName}" have no quorum`
+    throw new KeyspaceUnavailableError('not-sent', `${what}; start the offline nodes, or use "troupe recover"`)
   }
   const left = present.filter(({ id, isDraining }) => id !== node && !isDraining).length
   if (left >= (force ? 1 : map.terms.copies)) return
-  const wayOut = left === 0 ? 'add a node first' : 'add a node first, lower "copies", or give the option force'
-  const expected = `a node that can be spared: "${keyspaceName}" has ${map.terms.copies} replicas of each row, and ${left} of its nodes would be left; ${wayOut}`
+  const wayOut = left === 0 ? 'add a node first' : 'add a node first, lower "copies", or set "force"'
+  const expected =
+    `a node that is safe to remove: "${keyspaceName}" needs ${map.terms.copies} replicas of each row, but ` +
+    `only ${left} of its nodes would be left; ${wayOut}`
   throw new InvalidOptionError('remove', 'node', expected, name)
 }
 
@@ -80,7 +85,9 @@ async function checkUnjoined(system: ActorSystem, name: string, [removal]: reado
   const witness = system.findAll(Witness).find(({ id }) => id.startsWith(`${uid}/`))
   const unjoined = (await witness?.ask('unjoined')) ?? []
   if (unjoined.length === 0) return
-  const what = `its folder has replicas of ${unjoined.map((one) => `"${one}"`).join(', ')}, which its program has not joined`
-  const wayOut = 'deploy a program that has, or give the option force to give them up'
-  throw new InvalidOptionError('remove', 'node', `a node that can be spared: ${what}; ${wayOut}`, name)
+  const what =
+    `its folder contains replicas of ${unjoined.map((one) => `"${one}"`).join(', ')}, which its program has ` +
+    'not joined'
+  const wayOut = 'deploy a program that joins them, or set "force" to discard them'
+  throw new InvalidOptionError('remove', 'node', `a node that is safe to remove: ${what}; ${wayOut}`, name)
 }

@@ -30,8 +30,11 @@ test('store rejects options after the first keyspace, and a name clash names its
   const system = await createSystem({ name: 'a' })
   t.teardown(() => system.stop())
   entities(system, counter)
-  t.throws(() => store(system, { copies: 1 }), { instanceOf: InvalidOptionError, message: /"counter" is joined/ })
-  t.throws(() => keyspace(system, 'counter'), { instanceOf: NameTakenError, message: /^the entity type "counter"/ })
+  t.throws(() => store(system, { copies: 1 }), {
+    instanceOf: InvalidOptionError,
+    message: /"counter" is already joined/,
+  })
+  t.throws(() => keyspace(system, 'counter'), { instanceOf: NameTakenError, message: /^entity type "counter"/ })
 })
 
 test('one drain empties a node in all keyspaces, also in one that it has joined in a later run', async (t) => {
@@ -70,7 +73,7 @@ test('a cluster grows from one node to three and shrinks to one, which remove al
   await cluster.settle()
   const data = cluster.store('c')
   await t.throwsAsync(cluster.during(data.remove('a')), {
-    message: /3 replicas of each row, and 2 of its nodes would be left/,
+    message: /3 replicas of each row, but only 2 of its nodes would be left/,
   })
   t.false((await cluster.during(data.status())).nodes.some(({ isDraining }) => isDraining))
   for (const node of 'ab') {
@@ -109,9 +112,9 @@ test('a move that cannot end shows its phase and its cause, and remove refuses w
   await cluster.world.advance(35_000)
   for (const node of 'ab') {
     const { moves } = await cluster.during(cluster.store(node).status())
-    t.like(moves, [{ keyspace: 'rows', phase: 'adding', error: 'its replicas on c are away' }])
+    t.like(moves, [{ keyspace: 'rows', phase: 'adding', error: 'the replicas on c are offline' }])
   }
-  t.is(cluster.log.filter((line) => line.includes('is stuck in the phase "adding"')).length, 1)
+  t.is(cluster.log.filter((line) => line.includes('is stuck in phase "adding"')).length, 1)
   await cluster.start('c', { copies: 1, keyspaces: { rows: { shards: 3 } } })
   await cluster.settle()
   await cluster.world.advance(1_000)
@@ -137,7 +140,7 @@ for (const copies of [3, 2])
     const { nodes, missing } = await cluster.during(cluster.store('b').status())
     if (copies === 2) t.regex(nodes.map(({ problem }) => problem).join(), /differ, and no majority agrees/)
     else {
-      t.is(cluster.log.filter((line) => line.includes('on a differs from the others, and is rebuilt')).length, 1)
+      t.is(cluster.log.filter((line) => line.includes('on a differs from the others and is being rebuilt')).length, 1)
       t.deepEqual([tables.at(-1).rows.get('k999')?.value, missing], [row.value, 0])
     }
   })

@@ -35,12 +35,12 @@ export function store(system: ActorSystem, options?: StoreOptions): Store {
     replaceAfterMs: is.number(0),
   })
   if (options.rows !== undefined && options.disk === undefined)
-    throw new InvalidOptionError('store', 'rows', 'used together with disk, which keeps their snapshots', options.rows)
+    throw new InvalidOptionError('store', 'rows', 'used together with "disk", which stores the snapshots', options.rows)
   const data = system.extension(localData)
   const [joined] = data.keyspaces.keys()
   if (data.defaults !== null || joined !== undefined) {
-    const before = joined === undefined ? '' : `, before keyspace() and entities(): "${joined}" is joined already`
-    throw new InvalidOptionError('store', 'options', `given once${before}`, options)
+    const before = joined === undefined ? '' : `, before keyspace() and entities() ("${joined}" is already joined)`
+    throw new InvalidOptionError('store', 'options', `set only once${before}`, options)
   }
   data.defaults = { ...options }
   system.extension(nodeWitness).add(options.disk ?? null)
@@ -197,6 +197,6 @@ function find(call: string, name: string, nodes: readonly StoreNode[]): StoreNod
   const choices = listed.map(
     ({ id, name, lastName }) => `${id} (${lastName ?? 'no name'}${name === null ? ', away' : ''})`,
   )
-  const expected = node === undefined ? 'the name or id of a node' : 'an id, because several nodes have that name'
+  const expected = node === undefined ? 'the name or id of a node' : 'a node id, because several nodes have that name'
   throw new InvalidOptionError(call, 'node', `${expected}: ${choices.join(', ')}`, name)
 }

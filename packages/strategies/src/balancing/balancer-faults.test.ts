@@ -183,7 +183,7 @@ test('idempotent requests are sent again within a budget that balancers can shar
   const [answer, error] = (await within(runtime, Promise.all(last))).sort((x) => (x === 'b' ? -1 : 1))
   t.is(answer, 'b')
   t.like(error, { cause: { causeCode: 'ASK_UNKNOWN' } })
-  t.regex(error.message, /not asked again: the retry budget is used up/)
+  t.regex(error.message, /not retried: the retry budget is exhausted/)
   t.like(await report(fronts[1]!), { retries: { spent: 2, refused: 1, left: 0 } })
 })
 

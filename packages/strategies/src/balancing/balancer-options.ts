@@ -116,7 +116,7 @@ export function balancerSettings<P>(options: BalancerOptions<P>): BalancerSettin
 }
 
 function isPart(value: unknown): string | null {
-  return typeof value === 'object' && value !== null ? null : value === false ? null : 'an object of options, or false'
+  return typeof value === 'object' && value !== null ? null : value === false ? null : 'an options object, or false'
 }
 
 function areNames(value: unknown): string | null {

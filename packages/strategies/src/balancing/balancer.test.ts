@@ -363,7 +363,7 @@ test('a node logs an unknown control message whose sender does not wait for an a
   )
   ref.tell('$drian')
   await runtime.settle()
-  t.deepEqual(lines, ['warn rejected "$drian", whose sender does not wait for an answer'])
+  t.deepEqual(lines, ['warn rejected "$drian", which was sent with tell'])
   await within(runtime, system.stop())
 })
 

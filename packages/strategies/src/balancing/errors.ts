@@ -8,7 +8,10 @@ export class NodeFullError extends TroupeError {
   override readonly retryable = true
 
   constructor(path: string, maxInFlight: number, maxQueued: number) {
-    super(`${path} has ${maxInFlight} requests in service and ${maxQueued} queued; ask another node, or later`)
+    super(
+      `${path} is at capacity, with ${maxInFlight} requests in flight and ${maxQueued} queued; ` +
+        'use another node, or try again later',
+    )
   }
 }
 
@@ -20,7 +23,7 @@ export class NodeDrainingError extends TroupeError {
   override readonly retryable = true
 
   constructor(path: string) {
-    super(`${path} is draining and takes no new requests; ask another node`)
+    super(`${path} is draining and accepts no new requests; use another node`)
   }
 }
 
@@ -33,7 +36,7 @@ export class QueueFullError extends TroupeError {
 
   /** @param held what waits already: `1000 requests`, or bytes of them */
   constructor(path: string, held: string, targets: number) {
-    super(`${path}: none of ${targets} targets is available and ${held} wait already; ask later`)
+    super(`${path}: none of ${targets} targets is available, and the queue is full (${held}); try again later`)
   }
 }
 
@@ -45,7 +48,7 @@ export class QueueTimeoutError extends TroupeError {
   override readonly retryable = true
 
   constructor(path: string, waitedMs: number, targets: number) {
-    super(`${path}: none of ${targets} targets became available within ${Math.round(waitedMs)} ms; ask later`)
+    super(`${path}: none of ${targets} targets became available within ${Math.round(waitedMs)} ms; try again later`)
   }
 }
 
@@ -57,7 +60,7 @@ export class QueueClosedError extends TroupeError {
   override readonly retryable = true
 
   constructor(path: string) {
-    super(`${path} has ended with the request still in its queue; ask its successor`)
+    super(`${path} stopped while the request was queued; look it up again and resend the request`)
   }
 }
 
@@ -69,7 +72,7 @@ export class NoRouteesError extends TroupeError {
   override readonly retryable = true
 
   constructor(path: string) {
-    super(`${path} has no routees at present; ask later, or use a balancer, which waits for one`)
+    super(`${path} currently has no routees; try again later, or use a balancer, which queues requests`)
   }
 }
 
@@ -80,7 +83,7 @@ export class StrategyFailedError extends TroupeError {
   readonly code = 'STRATEGY_FAILED'
 
   constructor(strategy: string, cause: unknown) {
-    super(`the balancing strategy "${strategy}" threw: ${cause}; mend it, or use another one`, { cause })
+    super(`the balancing strategy "${strategy}" threw: ${cause}; fix it, or use another strategy`, { cause })
   }
 }
 
@@ -91,6 +94,6 @@ export class UnknownControlError extends TroupeError {
   readonly code = 'UNKNOWN_CONTROL'
 
   constructor(path: string, name: string) {
-    super(`${path} knows no control message "${name}"; those that begin with $ are not passed on`)
+    super(`${path} has no control message "${name}"; messages that start with $ are not forwarded`)
   }
 }

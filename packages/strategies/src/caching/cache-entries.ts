@@ -73,7 +73,7 @@ export class CacheEntries {
    */
   entry(value: unknown, { ttlMs = this.#ttlMs, tags }: ValueOptions, storedAtMs: number): Cached {
     if (!(ttlMs >= Number.NEGATIVE_INFINITY)) throw new InvalidOptionError('cache value', 'ttlMs', 'a number', ttlMs)
-    if (!Array.isArray(tags ?? [])) throw new InvalidOptionError('cache value', 'tags', 'an array of texts', tags)
+    if (!Array.isArray(tags ?? [])) throw new InvalidOptionError('cache value', 'tags', 'an array of strings', tags)
     const lifeMs = value === undefined ? this.#absentTtlMs : ttlMs
     const part = this.#ttlJitter === 0 ? 1 : 1 - (this.#ttlJitter * this.#ctx.random.below(2 ** 20)) / 2 ** 20
     return { value, storedAtMs, freshUntilMs: this.now() + lifeMs * part, tags: tags?.length ? tags : null }

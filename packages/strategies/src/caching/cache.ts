@@ -92,7 +92,7 @@ export class CacheActor {
       this.#counts[cause] += times
       if (onEvent === undefined) return
       // An error of the listener must not fail a get or a set.
-      const failed = (error: unknown): void => warnLimited(ctx, 'onEvent failed', error)
+      const failed = (error: unknown): void => warnLimited(ctx, 'the onEvent callback failed', error)
       try {
         for (let i = 0; i < times; i++) {
           const heard: unknown = onEvent(cause, key)
@@ -153,8 +153,7 @@ export class CacheActor {
       writer = this.#isBehind ? null : this.#ctx.reply<void>()
       this.#saves.write(key, cached, writer)
     } catch (error) {
-      if (this.#ctx.remainingMs === null)
-        warnLimited(this.#ctx, 'a write was rejected, and its sender does not wait for an answer', error)
+      if (this.#ctx.remainingMs === null) warnLimited(this.#ctx, 'a write sent with tell was rejected', error)
       return this.#ctx.replyError(error)
     }
     return writer ?? this.#done(this.#replace(key, cached))

@@ -64,7 +64,7 @@ test('a store, a listener or a source that always fails makes a short log', asyn
   const store: CacheStore = { ...brokenStore, get: broken, set: () => Promise.reject(new Error('no disk')) }
   const cases: [string, CacheStore, CacheOptions<string>][] = [
     ['the broken store failed', store, { load: async (key) => key }],
-    ['onEvent failed', new MemoryStore(), { load: async (key) => key, onEvent: broken }],
+    ['the onEvent callback failed', new MemoryStore(), { load: async (key) => key, onEvent: broken }],
     [
       '"0" is not saved yet',
       new MemoryStore(),

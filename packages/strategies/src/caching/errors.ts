@@ -8,7 +8,7 @@ export class CacheLoadTimeoutError extends TroupeError {
   override readonly retryable = true
 
   constructor(key: string, timeoutMs: number) {
-    super(`loading "${key}" took longer than ${timeoutMs} ms; raise loadTimeoutMs, or see what the source is busy with`)
+    super(`loading "${key}" took longer than ${timeoutMs} ms; raise loadTimeoutMs, or check why the source is slow`)
   }
 }
 
@@ -20,7 +20,7 @@ export class CacheSaveTimeoutError extends TroupeError {
   override readonly retryable = true
 
   constructor(key: string, timeoutMs: number) {
-    super(`saving "${key}" took longer than ${timeoutMs} ms; raise saveTimeoutMs, or see what the source is busy with`)
+    super(`saving "${key}" took longer than ${timeoutMs} ms; raise saveTimeoutMs, or check why the source is slow`)
   }
 }
 
@@ -33,7 +33,8 @@ export class CacheWritesFullError extends TroupeError {
 
   constructor(key: string, maxPending: number) {
     super(
-      `"${key}" was not written: ${maxPending} keys wait to be saved; see why the source is slow, or raise maxPending`,
+      `"${key}" was not written: ${maxPending} keys are waiting to be saved; ` +
+        'check why the source is slow, or raise maxPending',
     )
   }
 }
@@ -46,6 +47,6 @@ export class NoCachesError extends TroupeError {
   override readonly retryable = true
 
   constructor() {
-    super('no cache is known that owns this key; see what `caches` gives, and ask later')
+    super('no cache owns this key; check that `caches` is not empty, and try again later')
   }
 }

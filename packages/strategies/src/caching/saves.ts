@@ -232,7 +232,10 @@ export class Saves {
     const ends = await Promise.allSettled(this.#hurry())
     const lost = ends.filter((end) => end.status === 'rejected')
     if (lost.length === 0) return
-    this.#ctx.log.error(`${lost.length} of ${ends.length} writes were lost: the source rejects them`, lost[0]!.reason)
+    this.#ctx.log.error(
+      `${lost.length} of ${ends.length} writes were lost because the source rejected them`,
+      lost[0]!.reason,
+    )
   }
 }
 

@@ -407,7 +407,7 @@ test('a client that finds no member logs it once', async (t) => {
   await t.throwsAsync(within(runtime, client.ask('write', 1)), { message: /no reply within 5000 ms/ })
 
   t.deepEqual(lines, [
-    'warn raft/list does not answer, tried again: this node knows of no member; start some, and connect it with their nodes',
+    'warn raft/list is not responding, retrying: this node knows no member of the group; start the members, and connect this node to theirs',
   ])
 })
 

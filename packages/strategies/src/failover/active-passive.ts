@@ -46,7 +46,7 @@ export class NotActiveError extends TroupeError {
   override readonly retryable = true
 
   constructor(owner: string) {
-    super(`"${owner}" is a standby; ask the active one, or wait until this one takes over`)
+    super(`"${owner}" is on standby; ask the active candidate, or wait until this one takes over`)
   }
 }
 
@@ -174,7 +174,7 @@ class Candidate {
       // Do not restart the service here: another candidate may succeed, and each start needs its own epoch.
       this.#service = this.#ctx.spawn(this.#options.service(epoch), { supervise: stopOnFailure })
     } catch (error) {
-      this.#ctx.log.error(`the service of epoch ${epoch} could not be made`, error)
+      this.#ctx.log.error(`the service for epoch ${epoch} could not be created`, error)
       this.#options.lease.tell('release', { owner: this.#options.owner, epoch })
       return
     }

@@ -60,7 +60,7 @@ export function fenced(resource: Actor<AnyProtocol>, options: FencedOptions = {}
   checkActor('fenced', 'resource', resource)
   checkOptions('fenced', options, {
     highest: is.integer(0),
-    supervise: is.objectWith('a supervision, such as oneForOne()', 'supervise'),
+    supervise: is.objectWith('a supervision strategy, such as oneForOne()', 'supervise'),
   })
   const token: Protocol<Fenced<Ended>> = { id: resource.id }
   return actor(
@@ -112,7 +112,7 @@ export class StaleEpochError extends TroupeError {
   readonly current: number
 
   constructor(what: string, epoch: number, current: number) {
-    super(`${what}: epoch ${epoch} is over, the present one is ${current}; stop acting in the old one`)
+    super(`${what}: epoch ${epoch} is stale, the current epoch is ${current}; stop using the old epoch`)
     this.epoch = epoch
     this.current = current
   }

@@ -8,7 +8,7 @@ export class NotPrimaryError extends TroupeError {
   override readonly retryable = true
 
   constructor(path: string, epoch: number) {
-    super(`${path} is not the primary in epoch ${epoch}; ask the one that was appointed, or appoint one`)
+    super(`${path} is not the primary in epoch ${epoch}; ask the current primary, or appoint one`)
   }
 }
 
@@ -22,8 +22,8 @@ export class NotReplicatedError extends TroupeError {
   readonly outcome: 'not-sent' | 'unknown'
 
   constructor(strategy: string, needed: number, backups: number, outcome: 'not-sent' | 'unknown', why: string) {
-    const effect = outcome === 'unknown' ? 'it may show later nevertheless' : 'nothing was done'
-    super(`${needed} of ${backups} backups must have a write (${strategy}), and ${why}; ${effect}`)
+    const effect = outcome === 'unknown' ? 'the write may still take effect' : 'nothing was changed'
+    super(`${needed} of ${backups} backups must acknowledge a write (${strategy}), but ${why}; ${effect}`)
     this.outcome = outcome
     this.retryable = outcome === 'not-sent'
   }
@@ -38,7 +38,8 @@ export class NotAppointedError extends TroupeError {
 
   constructor(epoch: number, answered: number, minimum: number, why: string) {
     super(
-      `no primary for epoch ${epoch}: ${answered} replicas answered, ${minimum} must${why === '' ? '' : ` (${why})`}`,
+      `cannot appoint a primary for epoch ${epoch}: ${answered} replicas answered, but ${minimum} are ` +
+        `required${why === '' ? '' : ` (${why})`}`,
     )
   }
 }
@@ -52,8 +53,9 @@ export class EntriesDamagedError extends TroupeError {
 
   constructor(file: string, at: number) {
     super(
-      `"${file}" of a replica is damaged at byte ${at}: it may have forgotten what it acknowledged, and must not answer again ` +
-        'as the one it was; see docs/errors.md',
+      `the replica file "${file}" is corrupt at byte ${at}: ` +
+        'the replica may have lost acknowledged writes, so do not restart it; ' +
+        'see ENTRIES_DAMAGED in docs/errors.md',
     )
     this.file = file
   }

@@ -54,7 +54,7 @@ export class Primary {
     // There are too few backups, and nothing was done yet.
     if (needed > backups) {
       return this.#ctx.replyError(
-        new NotReplicatedError(this.#strategy.name, needed, backups, 'not-sent', 'there are too few'),
+        new NotReplicatedError(this.#strategy.name, needed, backups, 'not-sent', 'too few are available'),
       )
     }
     const sequence = this.#copy.position.sequence + 1

@@ -232,7 +232,7 @@ export function registerReplica(options: RegisterReplicaOptions = {}): Actor<Reg
 /** Rejects malformed stamps. An entry with a stamp like NaN could never be replaced. */
 function checkStamp(entry: Stamp): void {
   if (!Number.isSafeInteger(entry?.counter) || typeof entry.writer !== 'string')
-    throw new InvalidOptionError('replica', 'entry', 'stamped with a number and its writer', entry)
+    throw new InvalidOptionError('replica', 'entry', 'stamped with a sequence number and a writer', entry)
 }
 
 function isNewer(entry: RegisterEntry, known: RegisterEntry | undefined): boolean {

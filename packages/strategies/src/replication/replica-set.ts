@@ -42,7 +42,7 @@ export class ReplicaSet<P> {
     // With a size that is too small, two majorities may have no replica in common, and miss each other's writes.
     if (this.#met.size > this.#size) {
       const ids = [...this.#met].join(', ')
-      throw new InvalidOptionError(this.#owner, 'size', `the number of all replicas, which are ${ids}`, this.#size)
+      throw new InvalidOptionError(this.#owner, 'size', `the total number of replicas (${ids})`, this.#size)
     }
     return answers
   }
@@ -69,9 +69,10 @@ export class NoMajorityError extends TroupeError {
     count: { readonly unavailable: number; readonly needed: number; readonly size: number },
     options?: ErrorOptions,
   ) {
-    const effect = outcome === 'unknown' ? '; the write may or may not show later' : ''
+    const effect = outcome === 'unknown' ? '; the write may still take effect' : ''
     super(
-      `${what}: ${count.unavailable} of ${count.size} replicas do not answer, ${count.needed} must${effect}`,
+      `${what}: no quorum, ${count.unavailable} of ${count.size} replicas are not responding and ` +
+        `${count.needed} are required${effect}`,
       options,
     )
     this.outcome = outcome

@@ -114,7 +114,7 @@ test('synchronous: a write fails while a backup is unreachable, and may be appli
   const refusal = await group.refusal(group.ask(0, 'a'), 600)
 
   t.is(refusal?.causeCode, 'NOT_REPLICATED')
-  t.regex(String(refusal?.message), /2 of 2 backups must have a write.*may show later/)
+  t.regex(String(refusal?.message), /2 of 2 backups must acknowledge a write.*may still take effect/)
   t.deepEqual(await group.read(0), [], 'not acknowledged, not shown by the primary')
   group.restore(0, 2)
   await group.advance(20_000)
@@ -157,7 +157,7 @@ test('primary-backup: a write fails and changes nothing when there are fewer bac
   const refusal = await group.refusal(group.ask(0, 'a'), 10)
 
   t.is(refusal?.causeCode, 'NOT_REPLICATED')
-  t.regex(String(refusal?.message), /3 of 2 backups.*nothing was done/)
+  t.regex(String(refusal?.message), /3 of 2 backups.*nothing was changed/)
   t.deepEqual(await group.read(0), [])
 })
 
@@ -632,7 +632,7 @@ test('a replica whose file was cut short stops with one error, at any length tha
     await runtime.advance(60_000)
 
     t.is(errors.length, 1, `${length} of ${whole.length}`)
-    await t.throwsAsync(settle(ref.ask('read', 'a')), { message: /has stopped/ })
+    await t.throwsAsync(settle(ref.ask('read', 'a')), { message: /the actor (has )?stopped/ })
     await settle(system.stop())
   }
 })

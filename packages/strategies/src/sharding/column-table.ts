@@ -156,7 +156,12 @@ export class ColumnSharding {
       for (const column of columns) {
         const other = this.#groupOf.get(column)
         if (other !== undefined)
-          throw new InvalidOptionError('ColumnSharding', 'groups', `disjoint: "${column}" is in "${other}" too`, group)
+          throw new InvalidOptionError(
+            'ColumnSharding',
+            'groups',
+            `disjoint, but "${column}" is also in "${other}"`,
+            group,
+          )
         this.#groupOf.set(column, group)
       }
     }

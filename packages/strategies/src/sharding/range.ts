@@ -23,7 +23,12 @@ export class RangeSharding implements ShardingStrategy {
     const ascending =
       Array.isArray(ranges) && ranges.every(({ start }, i) => (i === 0 ? start === '' : ranges[i - 1]!.start < start))
     if (!ascending || ranges.length === 0)
-      throw new InvalidOptionError('RangeSharding', 'ranges', "ascending by start, the first from ''", ranges)
+      throw new InvalidOptionError(
+        'RangeSharding',
+        'ranges',
+        "sorted by start, with the first range starting at ''",
+        ranges,
+      )
     this.#starts = ranges.map(({ start }) => start)
     this.shards = ranges.map(({ shard }) => shard)
     if (new Set(this.shards).size < this.shards.length)

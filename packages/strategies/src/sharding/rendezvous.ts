@@ -20,7 +20,7 @@ export class RendezvousSharding {
     const distinct = new Set(shards)
     // A string passes the other checks: it has distinct letters.
     if (!Array.isArray(shards) || distinct.size === 0 || distinct.size < shards.length)
-      throw new InvalidOptionError('RendezvousSharding', 'shards', 'one or more ids, each only once', shards)
+      throw new InvalidOptionError('RendezvousSharding', 'shards', 'one or more unique ids', shards)
     // Sorted, so that every caller has the same order for shards with equal hashes.
     this.shards = [...distinct].sort()
     this.#seeds = this.shards.map((shard) => hash32(shard))

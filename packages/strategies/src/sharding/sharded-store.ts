@@ -60,7 +60,7 @@ export function refsOf<R>(
   ids: readonly string[] | undefined,
   refs: Readonly<Record<string, R>>,
 ): Map<string, R> {
-  if (ids === undefined) throw new InvalidOptionError(where, 'strategy', 'given first, before the refs', ids)
+  if (ids === undefined) throw new InvalidOptionError(where, 'strategy', 'passed before the refs', ids)
   const found = new Map(Object.entries(refs ?? {}))
   const missing = ids.filter((id) => !found.has(id))
   const stray = [...found.keys()].filter((id) => !ids.includes(id))

@@ -132,7 +132,9 @@ export class Stage<P> implements Alone<P>, Recorder {
     const child = this.#children.get(name)
     if (child === undefined) {
       const names = [...this.#children.keys()].join(', ')
-      throw new ProbeError(`no child "${name}" was started; ${names === '' ? 'there is none' : `there are ${names}`}`)
+      throw new ProbeError(
+        `no child "${name}" was started; ${names === '' ? 'there are no children' : `the children are ${names}`}`,
+      )
     }
     return child as Probe<Q>
   }

@@ -18,7 +18,7 @@ function text(value: unknown, depth: number): string {
   if (typeof value === 'string') return JSON.stringify(value)
   if (typeof value === 'bigint') return `${value}n`
   if (typeof value !== 'object' || value === null) return Object.is(value, -0) ? '0' : String(value)
-  if (depth > MAX_DEPTH) throw new HistoryError(`a value is nested deeper than ${MAX_DEPTH}, or part of itself`)
+  if (depth > MAX_DEPTH) throw new HistoryError(`a value is circular, or nested deeper than ${MAX_DEPTH}`)
   if (value instanceof Date) return `date[${value.getTime()}]`
   if (value instanceof Error) return `error[${JSON.stringify([value.name, value.message])}]`
   const inner = (member: unknown): string => text(member, depth + 1)

@@ -237,7 +237,7 @@ test('setFull: an element missing from later reads is lost, and the conflict is 
 
   t.is(result.verdict, 'illegal')
   if (result.verdict !== 'illegal') return
-  t.is(result.message, '1 is lost: a read that began after it was known to be there lacks it')
+  t.is(result.message, '1 is lost: a read that started after the element was confirmed does not contain it')
   t.deepEqual(result.conflict, [...history.slice(0, 2), ...history.slice(6, 8)])
 })
 
@@ -247,7 +247,7 @@ test('setFull: an element that appears late is allowed unless the set must be li
   t.is(setFull().check(history).verdict, 'ok')
   t.like(setFull({ linearizable: true }).check(history), {
     verdict: 'illegal',
-    message: '1 was missing for a while: a read that began after it was known to be there lacks it',
+    message: '1 was missing for a while: a read that started after the element was confirmed does not contain it',
   })
   t.deepEqual(elementFates(history), [
     { element: 1, fate: 'stable', knownAtMs: 10, stableAfterMs: 10, lostAfterMs: null },
@@ -304,7 +304,7 @@ test('setFull: other operations, and reads that return no list, are rejected', (
     code: 'HISTORY_INVALID',
   })
   t.throws(() => setFull().check([invokeOnSet('read'), { process: 1, type: 'ok', f: 'read', value: 1 }]), {
-    message: 'a read of a set answers a list',
+    message: 'a read of a set must return a list',
   })
 })
 
@@ -362,12 +362,12 @@ test('sessions: repeated values, reads that return no list and other operations 
   const refused = (...history: readonly HistoryEvent[]): string =>
     t.throws(() => sessions().check(history), { instanceOf: HistoryError }).message
 
-  t.is(refused(...add('a', 1), ...add('b', 1)), '1 is written twice; each write needs a value of its own')
+  t.is(refused(...add('a', 1), ...add('b', 1)), '1 is written twice; each write needs a unique value')
   t.is(
     refused(invoke('a', 'read'), end('a', 'ok', 'read', 3)),
-    'a read answers the list of all values written, not 3 as to process a',
+    'a read must return the list of all written values, but process a got 3',
   )
-  t.is(refused(invoke('a', 'pop'), end('a', 'ok', 'pop')), 'sessions know add, write and read, not pop')
+  t.is(refused(invoke('a', 'pop'), end('a', 'ok', 'pop')), 'the sessions checker supports add, write and read, not pop')
   t.throws(() => sessions({ guarantees: ['monotonic'] } as object), { code: 'INVALID_OPTION' })
 })
 
@@ -504,9 +504,9 @@ test('versionedSessions: an option says where the version is, and answers withou
 
   t.is(pair.check([...read(['x', 2]), ...read(null), ...read(['x', 1])]).verdict, 'illegal')
   t.is(versionedSessions().check([...read(['x', 2]), ...read(['x', 1])]).verdict, 'ok')
-  t.throws(() => pair.check(read(['x', 'y'])), { message: /^a version is a number, or null .* not NaN$/ })
+  t.throws(() => pair.check(read(['x', 'y'])), { message: /^a version must be a number or null, not NaN$/ })
   const field = versionedSessions({ version: (output) => (output as { rev: number }).rev })
-  t.throws(() => field.check([...read({ rev: 1 }), ...read({})]), { message: /or null .* not undefined$/ })
+  t.throws(() => field.check([...read({ rev: 1 }), ...read({})]), { message: /or null, not undefined$/ })
 })
 
 function versioned(process: string, f: string, version: number, key?: string): HistoryEvent[] {
@@ -554,7 +554,7 @@ test('canonical: values that are circular or nested too deep are rejected with t
   const deep = JSON.parse('['.repeat(20_000) + ']'.repeat(20_000))
 
   for (const value of [self, deep]) {
-    t.throws(() => canonical(value), { instanceOf: HistoryError, message: /nested deeper than 500, or part of itself/ })
+    t.throws(() => canonical(value), { instanceOf: HistoryError, message: /circular, or nested deeper than 500/ })
   }
 })
 
@@ -833,7 +833,7 @@ test('an invalid history, or an operation unknown to the model, is an error with
   t.is(thrown([...call(1, 'read'), ...call(1, 'read')]), 'event 1: process 1 is busy since 0')
   t.is(thrown([ok(1, 'read')]), 'event 0: process 1 has invoked nothing')
   t.is(thrown([...call(1, 'read'), ok(1, 'write')]), 'event 1: process 1 ends write, but invoked read')
-  t.is(thrown([...call(1, 'pop'), ok(1, 'pop')]), 'a register knows read, write and cas, not pop')
+  t.is(thrown([...call(1, 'pop'), ok(1, 'pop')]), 'a register supports read, write and cas, not pop')
   t.throws(() => checkLinearizable([], registerModel(), { maxStep: 1 } as object), {
     message: /did you mean "maxSteps"/,
   })
@@ -952,15 +952,17 @@ test('an operation unknown to a model is an error that lists the known ones', (t
   for (const model of [registerModel(), keyValueModel(), queueModel(), lockModel(), counterModel(), setModel()]) {
     t.throws(() => verdictBy(model as Model<unknown>, ['p', 'jump', null, null]), {
       instanceOf: HistoryError,
-      message: /knows? .* and .*, not jump$/,
+      message: /supports .* and .*, not jump$/,
     })
   }
-  t.throws(() => verdictBy(registerModel(), ['p', 'cas', 3, null]), { message: 'the value of a cas is [from, to]' })
-  t.throws(() => verdictBy(keyValueModel(), ['p', 'put', 3, null]), {
-    message: 'put and append take a text, not number',
+  t.throws(() => verdictBy(registerModel(), ['p', 'cas', 3, null]), {
+    message: 'the value of a cas must be [from, to]',
   })
-  t.throws(() => verdictBy(counterModel(), ['p', 'add', 0.5, null]), { message: 'add takes an integer' })
-  t.throws(() => verdictBy(setModel(), ['p', 'read', null, 3]), { message: 'a read of a set answers a list' })
+  t.throws(() => verdictBy(keyValueModel(), ['p', 'put', 3, null]), {
+    message: 'the value of put and append must be a string, not number',
+  })
+  t.throws(() => verdictBy(counterModel(), ['p', 'add', 0.5, null]), { message: 'the value of add must be an integer' })
+  t.throws(() => verdictBy(setModel(), ['p', 'read', null, 3]), { message: 'a read of a set must return a list' })
 })
 
 /** Sequential operations: process, f, input, output. */

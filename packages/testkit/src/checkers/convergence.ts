@@ -48,7 +48,7 @@ export function convergence(options: ConvergenceOptions = {}): Checker {
 
 function isWrite({ f }: Operation): boolean {
   if (f !== 'write' && f !== 'delete' && f !== 'contents' && f !== 'read')
-    throw new HistoryError(`convergence knows write, delete, read and contents, not ${f}`)
+    throw new HistoryError(`the convergence checker supports write, delete, read and contents, not ${f}`)
   return f === 'write' || f === 'delete'
 }
 
@@ -120,11 +120,11 @@ function digestOf(output: unknown): string {
 function contentsOf(output: unknown): ReadonlyMap<string, string> | null {
   if (typeof output === 'string') return null
   if (typeof output !== 'object' || output === null)
-    throw new HistoryError('contents are a map, an object, a list of pairs, or a text for their digest')
+    throw new HistoryError('contents must be a map, an object, a list of pairs, or a digest string')
   const pairs: Iterable<unknown> = Symbol.iterator in output ? (output as Iterable<unknown>) : Object.entries(output)
   return new Map(
     [...pairs].map((pair) => {
-      if (!Array.isArray(pair) || pair.length !== 2) throw new HistoryError('contents are pairs of a key and a value')
+      if (!Array.isArray(pair) || pair.length !== 2) throw new HistoryError('contents must be key-value pairs')
       return [String(pair[0]), canonical(pair[1])]
     }),
   )

@@ -93,12 +93,12 @@ class RunningSum {
 }
 
 function isAdd({ f }: Operation): boolean {
-  if (f !== 'add' && f !== 'read') throw new HistoryError(`a counter knows add and read, not ${f}`)
+  if (f !== 'add' && f !== 'read') throw new HistoryError(`a counter supports add and read, not ${f}`)
   return f === 'add'
 }
 
 function deltaOf({ input }: Operation): number {
   const delta = input ?? 1
-  if (!Number.isSafeInteger(delta)) throw new HistoryError('add takes an integer')
+  if (!Number.isSafeInteger(delta)) throw new HistoryError('the value of add must be an integer')
   return Number(delta)
 }

@@ -93,10 +93,10 @@ class Collection {
       }
       return
     }
-    if (f !== 'add' && f !== 'write') throw new HistoryError(`sessions know add, write and read, not ${f}`)
+    if (f !== 'add' && f !== 'write')
+      throw new HistoryError(`the sessions checker supports add, write and read, not ${f}`)
     const value = canonical(input)
-    if (this.#writes.has(value))
-      throw new HistoryError(`${value} is written twice; each write needs a value of its own`)
+    if (this.#writes.has(value)) throw new HistoryError(`${value} is written twice; each write needs a unique value`)
     this.#writes.set(value, step)
     if (outcome === 'ok') session.acknowledged.push({ value, operation })
   }
@@ -157,7 +157,7 @@ class Collection {
 function valuesOf({ output, process }: Operation): Set<string> {
   if (!Array.isArray(output) && !(output instanceof Set))
     throw new HistoryError(
-      `a read answers the list of all values written, not ${canonical(output)} as to process ${process}`,
+      `a read must return the list of all written values, but process ${process} got ${canonical(output)}`,
     )
   return new Set([...output].map(canonical))
 }

@@ -109,7 +109,8 @@ function follow(history: readonly HistoryEvent[]): {
   for (const operation of operations(history)) {
     if (operation.f === 'read') {
       if (operation.outcome === 'ok') reads.push(operation)
-    } else if (operation.f !== 'add') throw new HistoryError(`a grow-only set knows add and read, not ${operation.f}`)
+    } else if (operation.f !== 'add')
+      throw new HistoryError(`a grow-only set supports add and read, not ${operation.f}`)
     else if (operation.outcome !== 'refused') {
       const value = canonical(operation.input)
       const element = elements.get(value) ?? unknown(operation)
@@ -165,11 +166,11 @@ function wasMissing(element: Element): boolean {
 function missing(history: readonly HistoryEvent[], element: Element, what: string): CheckResult {
   const { add, knownBy, lastAbsent, lostFrom } = element
   const shown = [add, knownBy, lostFrom ?? lastAbsent].filter((operation) => operation !== null)
-  const message = `${canonical(add.input)} ${what}: a read that began after it was known to be there lacks it`
+  const message = `${canonical(add.input)} ${what}: a read that started after the element was confirmed does not contain it`
   return { verdict: 'illegal', message, conflict: eventsOf(history, shown) }
 }
 
 function valuesOf({ output }: Operation): Set<string> {
-  if (!Array.isArray(output) && !(output instanceof Set)) throw new HistoryError('a read of a set answers a list')
+  if (!Array.isArray(output) && !(output instanceof Set)) throw new HistoryError('a read of a set must return a list')
   return new Set([...output].map(canonical))
 }

@@ -56,7 +56,7 @@ function firstBroken(
     const version = versionOf(operation.output, operation)
     if (version === null) continue
     if (typeof version !== 'number' || Number.isNaN(version))
-      throw new HistoryError(`a version is a number, or null for an answer without one, not ${String(version)}`)
+      throw new HistoryError(`a version must be a number or null, not ${String(version)}`)
     const seen = sessions.get(operation.process) ?? { read: null, written: null }
     sessions.set(operation.process, seen)
     const isRead = operation.f === 'read'

@@ -63,21 +63,21 @@ export function caveatsOf(
   const { passed, unanswered, lacking } = seeds
   const caveats: Caveat[] = []
   if (ok === 0 && fail + info > 0) {
-    const why = error === null ? 'they never ended' : `the first ended with: ${error}`
+    const why = error === null ? 'they never completed' : `the first ended with: ${error}`
     caveats.push({
       name: 'unanswered',
       isFatal: true,
-      message: `none of ${fail + info} operations of clients was answered, so nothing was tested; ${why}`,
+      message: `none of the ${fail + info} client operations was answered, so nothing was tested; ${why}`,
     })
   } else if (unanswered.length > 0) {
     const named = `${unanswered.slice(0, MAX_NAMED).join(', ')}${unanswered.length > MAX_NAMED ? ', ...' : ''}`
     const cause =
       passed === 0 && error !== null
         ? `the first error was: ${error}`
-        : 'give the cluster time to form: raise durationMs, set faults.afterMs, or fix a faster network'
+        : 'give the cluster time to form: raise durationMs, set faults.afterMs, or configure a faster network'
     const result =
       lacking > 0
-        ? `so ${passed} of the ${passed + lacking} seeds asked for passed`
+        ? `so ${passed} of the ${passed + lacking} requested seeds passed`
         : 'which do not count as passed and are replaced by further seeds'
     caveats.push({
       name: 'unanswered',
@@ -87,8 +87,8 @@ export function caveatsOf(
   }
   if (ok + fail + info + notes === 0 && (hasClients || hasCheckers)) {
     const message = hasClients
-      ? 'clients have recorded no operation: does client reach client.operation(...), and does it find its target?'
-      : 'there is no history to check: give the scenario clients and a client that calls client.operation(...)'
+      ? 'the clients recorded no operation: check that "client" finds its target and calls client.operation(...)'
+      : 'there is no history to check: set "clients" in the scenario, and a "client" that calls client.operation(...)'
     // Only checkers need a history.
     caveats.push({ name: 'unrecorded', isFatal: hasCheckers, message })
   }
@@ -96,14 +96,14 @@ export function caveatsOf(
     caveats.push({
       name: 'unjudged',
       isFatal: false,
-      message: 'nothing but crashes can fail: give the scenario checkers, an invariant, converged or settle',
+      message: 'the scenario can only detect crashes: add checkers, an invariant, converged or settle',
     })
   }
   if (!isAlone && !isLinked) {
     caveats.push({
       name: 'unlinked',
       isFatal: false,
-      message: 'no two nodes were ever connected: does start give createSystem({ seeds: node.others })?',
+      message: 'no two nodes were ever connected: check that "start" calls createSystem({ seeds: node.others })',
     })
   }
   if (undecided !== null) {
@@ -114,7 +114,8 @@ export function caveatsOf(
       name: 'uncrashed',
       isFatal: false,
       message:
-        'no node ever crashes, as fewer than three nodes have no minority to lose: give faults: { maxDown: 1 } or more nodes',
+        'no node ever crashes, because fewer than three nodes cannot lose one and keep a majority: set faults: { ' +
+        'maxDown: 1 }, or add nodes',
     })
   }
   return caveats

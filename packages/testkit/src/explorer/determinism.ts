@@ -36,10 +36,12 @@ function violation(first: Run, second: Run): Violation {
   const other = second.trace[at]
   const difference =
     one !== undefined
-      ? `the first that differs: ${line(one)}, and ${line(other)}; does state survive from run to run, such as a variable of a module?`
+      ? `the first differing events: ${line(one)}, and ${line(other)}; ` +
+        'check for state that survives between runs, such as module-level variables'
       : second.trace.length > first.trace.length
-        ? `the first that differs: nothing, and ${line(second.trace[first.trace.length])}`
-        : 'the recorded events are the same: look at state that survives from run to run, such as variables of a module, at the bytes in messages, and at turns of actors'
+        ? `the first differing events: none, and ${line(second.trace[first.trace.length])}`
+        : 'the recorded events are the same: check for state that survives between runs (such as module-level ' +
+          'variables), and compare message bytes and actor turns'
   const event = one ?? other
   return {
     kind: 'nondeterminism',

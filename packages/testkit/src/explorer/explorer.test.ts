@@ -285,14 +285,11 @@ test('assertNoViolations throws if nothing was tested, with the reason and a way
 
   t.is(
     await exploring({ info: 3, error: 'x is no function' }, { clients: 1, invariant }),
-    'toy, 2 seeds: none of 6 operations of clients was answered, so nothing was tested; the first ended with: x is no function',
+    'toy, 2 seeds: none of the 6 client operations was answered, so nothing was tested; the first ended with: x is no function',
   )
-  t.regex(String(await exploring({ info: 1 }, { clients: 1, invariant })), /they never ended/)
-  t.regex(
-    String(await exploring({}, { clients: 1, checkers })),
-    /clients have recorded no operation: does client reach/,
-  )
-  t.regex(String(await exploring({}, { checkers })), /no history to check: give the scenario clients/)
+  t.regex(String(await exploring({ info: 1 }, { clients: 1, invariant })), /they never completed/)
+  t.regex(String(await exploring({}, { clients: 1, checkers })), /clients recorded no operation: check that "client"/)
+  t.regex(String(await exploring({}, { checkers })), /no history to check: set "clients"/)
   t.deepEqual(await exploring({ ok: 1, isLinked: true }, { clients: 1, checkers, nodes: 2 }), [])
   t.deepEqual(await exploring({ ok: 1 }, { clients: 1, checkers, nodes: { min: 1, max: 2 } }), ['unlinked'])
   t.deepEqual(await exploring({ ok: 1 }, { clients: 1, checkers, nodes: ['a'] }), [])
@@ -347,10 +344,10 @@ test('parseRepro rejects an invalid file with the reason', (t) => {
   const refused = (change: object, message: RegExp): void => {
     t.throws(() => parseRepro(JSON.stringify({ ...repro, ...change })), { instanceOf: ReproFormatError, message })
   }
-  refused({ format: 2 }, /format is 2, which a newer version of Troupe wrote/)
-  refused({ seed: 3 }, /seed must be a text, is 3/)
+  refused({ format: 2 }, /format 2, written by a newer version of Troupe/)
+  refused({ seed: 3 }, /seed must be a string, got 3/)
   refused({ nemesis: {} }, /nemesis must be a list/)
-  refused({ nodes: undefined }, /nodes must be a number from 1 to 1,000, is missing/)
+  refused({ nodes: undefined }, /nodes must be a number from 1 to 1,000, got nothing/)
   refused({ nemesis: [{ op: 'crash', node: 'n1' }] }, /nemesis: atMs must be a time/)
   for (const operation of [
     { op: 'toString', node: 'n1' },
@@ -369,22 +366,22 @@ test('parseRepro rejects an invalid file with the reason', (t) => {
     refused({ nemesis: [{ atMs: 1, ...operation }] }, /nemesis: /)
   refused({ messageFaults: [{ link: 'n1>n2', n: 1, fault: 'constructor' }] }, /messageFaults must be a list/)
   for (const network of [{ latencyMs: 5 }, { minLatencyMs: 'x' }, { minLatencyMs: 5, meanLatencyMs: 1 }])
-    refused({ network }, /network must be a model of links/)
+    refused({ network }, /network must be a link model/)
   refused({ nodes: 1e15 }, /nodes must be a number from 1 to 1,000/)
   refused({ nodes: 0 }, /nodes must be a number from 1/)
-  refused({ durationMs: 0.5 }, /durationMs must be a whole number from 1/)
+  refused({ durationMs: 0.5 }, /durationMs must be a positive integer/)
   refused({ messageFaults: {} }, /messageFaults must be a list/)
   refused({ hash: 'x' }, /hash must be 16/)
   t.throws(() => parseRepro('[1]'), { message: /must be an object/ })
-  t.throws(() => parseRepro('{'), { code: 'REPRO_FORMAT', message: /this is no repro.json: / })
+  t.throws(() => parseRepro('{'), { code: 'REPRO_FORMAT', message: /not a valid repro.json: / })
 })
 
 test('parseRepro rejects an unknown fault, which would replay without a violation', (t) => {
   const refused = (item: unknown, message: RegExp): void => {
     t.throws(() => parseRepro(JSON.stringify({ ...repro, nemesis: [item] })), { code: 'REPRO_FORMAT', message })
   }
-  refused({ op: 'crash' }, /nemesis: atMs must be a time in ms, is \{"op":"crash"\}/)
-  refused({ atMs: 1, op: 'partitoin', groups: [] }, /nemesis: op must be one of crash, .*partition.*, is \{/)
+  refused({ op: 'crash' }, /nemesis: atMs must be a time in ms, got \{"op":"crash"\}/)
+  refused({ atMs: 1, op: 'partitoin', groups: [] }, /nemesis: op must be one of crash, .*partition.*, got \{/)
   refused({ atMs: 1, op: 'partition', group: [['n1']] }, /nemesis: partition has groups, oneWay, and no group,/)
   refused({ atMs: 1, op: 'partition', groups: 'n1' }, /nemesis: partition needs groups/)
   refused({ atMs: 1, op: 'crash' }, /nemesis: crash needs node/)

@@ -29,7 +29,7 @@ export class ReproFormatError extends TroupeError {
   readonly code = 'REPRO_FORMAT'
 
   constructor(problem: string, options?: ErrorOptions) {
-    super(`this is no repro.json: ${problem}`, options)
+    super(`not a valid repro.json: ${problem}`, options)
   }
 }
 
@@ -62,16 +62,16 @@ function checkRepro(value: unknown): asserts value is Repro {
   if (!isObject(value)) throw new ReproFormatError('it must be an object')
   if (Number(value.format) > 1)
     throw new ReproFormatError(
-      `its format is ${value.format}, which a newer version of Troupe wrote; replay it with that version`,
+      `it has format ${value.format}, written by a newer version of Troupe; replay it with that version`,
     )
-  if (value.format !== 1) throw new ReproFormatError(`its format is ${JSON.stringify(value.format)}, and must be 1`)
+  if (value.format !== 1) throw new ReproFormatError(`its format must be 1, got ${JSON.stringify(value.format)}`)
   for (const [field, expected, holds] of FIELDS) {
-    if (!holds(value[field])) throw new ReproFormatError(`${field} must be ${expected}, is ${short(value[field])}`)
+    if (!holds(value[field])) throw new ReproFormatError(`${field} must be ${expected}, got ${short(value[field])}`)
   }
   // An unknown fault would do nothing, and the bug would seem fixed.
   for (const item of value.nemesis as readonly unknown[]) {
     const problem = nemesisProblem(item)
-    if (problem !== null) throw new ReproFormatError(`nemesis: ${problem}, is ${short(item)}`)
+    if (problem !== null) throw new ReproFormatError(`nemesis: ${problem}, got ${short(item)}`)
   }
 }
 
@@ -85,14 +85,14 @@ const isDuration = (value: unknown): boolean => isCount(value) && value !== 0
 const FIELDS: readonly (readonly [field: string, expected: string, holds: (value: unknown) => boolean])[] = [
   ['scenario', 'a name', isText],
   ['file', 'a path', (value) => value === undefined || isText(value)],
-  ['seed', 'a text', isText],
+  ['seed', 'a string', isText],
   ['nodes', 'a number from 1 to 1,000', (value) => isFew(value) && value !== 0],
   ['clients', 'a number up to 1,000', isFew],
   ['operations', 'a number', isCount],
   ['leftOut', 'a list of numbers', (value) => value === undefined || (Array.isArray(value) && value.every(isCount))],
-  ['durationMs', 'a whole number from 1', isDuration],
+  ['durationMs', 'a positive integer', isDuration],
   ['mode', 'fifo or explore', (value) => value === 'fifo' || value === 'explore'],
-  ['network', 'a model of links', (value) => value === undefined || isLinkModel(value)],
+  ['network', 'a link model', (value) => value === undefined || isLinkModel(value)],
   ['nemesis', 'a list of { atMs, op, ... }', Array.isArray],
   ['messageFaults', 'a list of { link, n, fault }', (value) => Array.isArray(value) && value.every(isMessageFault)],
   ['violation', '{ kind, name, ... }', (value) => isObject(value) && isText(value.kind) && isText(value.name)],
@@ -104,7 +104,7 @@ function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
 }
 
 function short(value: unknown): string {
-  const text = JSON.stringify(value) ?? 'missing'
+  const text = JSON.stringify(value) ?? 'nothing'
   return text.length > 60 ? `${text.slice(0, 57)}...` : text
 }
 

@@ -112,7 +112,7 @@ test('a procedure excludes mistakes, ends before settle, and fails the run if it
   t.like(await run('slow'), { violations: [], nemesis: { length: 1 } })
   t.deepEqual(calls, ['slow', 'settle'])
   t.like((await run('broken')).violations, [{ kind: 'crash', name: 'procedure broken' }])
-  t.regex((await run('endless')).violations[0].message, /the procedure endless has not ended/)
+  t.regex((await run('endless')).violations[0].message, /the procedure endless did not finish/)
   t.throws(() => scenario({ name: 'a', start() {}, procedures: { backup: true } }), {
     message: /procedures.*functions/,
   })

@@ -20,10 +20,10 @@ export type OnAmbientCall = (error: AmbientCallError) => void
 
 type Callable = (...args: unknown[]) => unknown
 
-const TIME = 'take the time from clock.now() or clock.wall()'
-const TIMER = 'use timers of the runtime, or context.after and context.every'
-const CHANCE = 'draw from random of the runtime, or take its ids'
-const FILE = 'use disk of the runtime'
+const TIME = 'use clock.now() or clock.wall()'
+const TIMER = "use the runtime's timers, or context.after and context.every"
+const CHANCE = "use the runtime's random numbers or ids"
+const FILE = "use the runtime's disk"
 const OUTSIDE = 'a simulation cannot use the network or other processes of the host'
 /** Stands for all plain functions of a module. */
 const ALL = null
@@ -48,13 +48,13 @@ const AMBIENT: readonly Ambient[] = [
   { owner: globalThis.performance, prefix: 'performance.', names: ['now', 'mark', 'measure', 'toJSON'], wayOut: TIME },
   { owner: globalThis.performance, prefix: 'performance.', names: ['eventLoopUtilization'], wayOut: HOST },
   { owner: Math, prefix: 'Math.', names: ['random'], wayOut: CHANCE },
-  { owner: process, prefix: 'process.', names: ['nextTick'], wayOut: 'use defer of the runtime' },
+  { owner: process, prefix: 'process.', names: ['nextTick'], wayOut: "use the runtime's defer" },
   // Must precede its owner, which is replaced together with its properties.
   { owner: process.hrtime, prefix: 'process.hrtime.', names: ['bigint'], wayOut: TIME },
   { owner: process, prefix: 'process.', names: ['hrtime', 'uptime', 'cpuUsage', 'resourceUsage'], wayOut: TIME },
   { owner: process.memoryUsage, prefix: 'process.memoryUsage.', names: ['rss'], wayOut: HOST },
   { owner: process, prefix: 'process.', names: ['memoryUsage'], wayOut: HOST },
-  { owner: process, prefix: 'process.', names: ['exit', 'abort', 'kill'], wayOut: 'use exit of the node' },
+  { owner: process, prefix: 'process.', names: ['exit', 'abort', 'kill'], wayOut: "use the node's exit" },
   { owner: os, prefix: 'os.', names: ['uptime', 'freemem', 'loadavg'], wayOut: HOST },
   // Garbage collection is not deterministic.
   { owner: WeakRef.prototype, prefix: 'WeakRef.', names: ['deref'], wayOut: HOST },

@@ -59,7 +59,7 @@ test('real clients take the options of a page', async (t) => {
   const unproven = await explore(knocking({ realClients: true }, ofNode), { seeds: 1 })
 
   t.deepEqual([proven.passed, unproven.passed], [1, 0])
-  t.throws(() => knocking({ realClients: 'yes' }), { message: /realClients.*true, false, or options of a client/ })
+  t.throws(() => knocking({ realClients: 'yes' }), { message: /realClients.*true, false, or client options/ })
 })
 
 test('real clients run the same for a seed under all faults, and find a restarted node', async (t) => {
@@ -89,7 +89,7 @@ test('an exploration fails if further seeds are unanswered too, even if settle g
 
   const exploration = await withNodeDown((seed) => seed > 2, { settle })
 
-  const message = /in 20 of 23 seeds .* so 3 of the 4 seeds asked for passed/
+  const message = /in 20 of 23 seeds .* so 3 of the 4 requested seeds passed/
   t.throws(() => assertNoViolations(exploration), { code: 'NOTHING_TESTED', message })
 })
 

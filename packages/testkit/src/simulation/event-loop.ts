@@ -220,7 +220,10 @@ export class EventLoop {
     this.#instantMs += tookMs
     if (this.#instantMs <= this.#turnLimitMs) return
     this.#instantMs = 0
-    throw new LivelockError(tooLong('turns at one instant', this.#turnLimitMs), this.current?.clock.watch.last ?? null)
+    throw new LivelockError(
+      tooLong('the turns of one instant', this.#turnLimitMs),
+      this.current?.clock.watch.last ?? null,
+    )
   }
 
   #countTurn(process: Process): void {

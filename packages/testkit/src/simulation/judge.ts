@@ -39,7 +39,9 @@ export class Judge {
     if (typeof wrong === 'string') this.#violate({ kind: 'safety', name: 'invariant', message: wrong })
     else if (isWrong(wrong)) this.#violate({ kind: 'safety', name: 'invariant', ...wrong })
     else {
-      const message = `the invariant returned ${String(wrong)}; it must return null if it holds, else a text or { message, conflict }`
+      const message =
+        `the invariant returned ${String(wrong)}; it must return null if it holds, and otherwise a string or { ` +
+        'message, conflict }'
       this.#violate({ kind: 'crash', name: 'invariant: no text', message })
     }
   }

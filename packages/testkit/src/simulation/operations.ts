@@ -13,7 +13,7 @@ export interface OperationOptions {
 
 /** Checked at run time, as scenarios run with their types stripped. */
 const CHECKS = {
-  key: (value: unknown) => (typeof value === 'string' ? null : 'a text'),
+  key: (value: unknown) => (typeof value === 'string' ? null : 'a string'),
   value: is.anything,
   read: is.boolean,
 } as const

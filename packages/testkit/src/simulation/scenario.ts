@@ -112,7 +112,7 @@ export function scenario(options: Scenario): Scenario {
     start: is.function,
     clients: is.integer(0),
     realClients: (value) =>
-      typeof value === 'boolean' || is.object(value) === null ? null : 'true, false, or options of a client',
+      typeof value === 'boolean' || is.object(value) === null ? null : 'true, false, or client options',
     client: is.function,
     thinkMs: is.integer(0),
     faults: (value) => (value === false ? null : is.object(value)),
@@ -139,16 +139,16 @@ export function scenario(options: Scenario): Scenario {
     })
   }
   if (options.client !== undefined && options.clients === undefined) {
-    throw new InvalidOptionError('scenario', 'clients', 'given, as there is a client: how many of them', undefined)
+    throw new InvalidOptionError('scenario', 'clients', 'the number of clients when "client" is set', undefined)
   }
   if ((options.clients ?? 0) > 0 && options.client === undefined) {
-    throw new InvalidOptionError('scenario', 'client', 'given, as there are clients', undefined)
+    throw new InvalidOptionError('scenario', 'client', 'set when "clients" is set', undefined)
   }
   return options
 }
 
 function checkNodes(value: unknown): string | null {
-  const expected = 'a number of at least 1, names that differ, or { min, max }'
+  const expected = 'a number of at least 1, a list of unique names, or { min, max }'
   if (typeof value === 'number') return is.integer(1)(value) === null ? null : expected
   if (Array.isArray(value)) {
     const names = value.every((name) => is.string(name) === null) && new Set(value).size === value.length
@@ -161,12 +161,12 @@ function checkNodes(value: unknown): string | null {
 function checkCheckers(value: unknown): string | null {
   const isChecker = (each: unknown): boolean => is.objectWith('a checker', 'check')(each) === null
   if (Array.isArray(value) && value.every(isChecker)) return null
-  return 'a list of checkers, such as [linearizable(registerModel())] or [sessions()]: each has a method check'
+  return 'a list of checkers (objects with a check method), such as [linearizable(registerModel())] or [sessions()]'
 }
 
 function kindsOf(known: readonly string[]): (value: unknown) => string | null {
   return (value) => {
-    const expected = `some of ${known.join(', ')}`
+    const expected = `a subset of ${known.join(', ')}`
     if (!Array.isArray(value)) return expected
     const unknown = value.find((kind) => !known.includes(kind))
     return unknown === undefined ? null : `${expected}, and not "${String(unknown)}"`

@@ -310,7 +310,7 @@ test('a cluster that does not converge, and final work that fails or hangs, are 
     /^converged failed: Error: oops\n/,
   )
   const starting = await violationOf({ nodes: 2, start: ({ name }) => (name === 'n2' ? new Promise(() => {}) : null) })
-  t.regex(messageOf(starting), /^start has not ended on n2 within /)
+  t.regex(messageOf(starting), /^start did not finish on n2 within /)
   t.like(await violationOf({ settle: () => new Promise(() => {}) }), { kind: 'liveness', name: 'not-settled' })
 })
 
@@ -453,7 +453,7 @@ slowTest(
     })
     const { violations } = await simulate({ scenario: heavy, seed: 1, turnLimitMs: 200 })
     t.like(violations, [{ kind: 'crash', name: 'livelock', node: 'n1' }])
-    t.regex(violations[0]!.message, /turns at one instant without an end within 200 ms/)
+    t.regex(violations[0]!.message, /the turns of one instant did not finish within 200 ms/)
     t.like(
       await violationOf({
         start({ runtime: { clock } }) {
@@ -492,7 +492,7 @@ test('an endless loop, or an endless chain of promises, is aborted, with the sam
     t.like(run.violations[0], { kind: 'crash', name: 'livelock', node: 'n1' })
     t.regex(
       run.violations[0]!.message,
-      /a turn without an end within 300 ms of real time, the last by \/user\/one with "a?sync"/,
+      /a turn did not finish within 300 ms of real time, the last by \/user\/one with "a?sync"/,
     )
     t.deepEqual([again.hash, again.events, again.simulatedMs], [run.hash, run.events, run.simulatedMs])
   }
@@ -620,7 +620,7 @@ test('simulate rejects invalid options', async (t) => {
   t.throws(() => scenario(alone({ faults: { kinds: ['quake'] } } as never)), { message: /crash, wipe/ })
   t.throws(() => scenario(alone({ faults: { kinds: ['quake'] } } as never)), { message: /and not "quake"/ })
   t.throws(() => scenario(alone({ client: async () => {} })), {
-    message: /"clients" must be given, as there is a client/,
+    message: /"clients" must be the number of clients/,
   })
   t.throws(() => scenario(alone({ checkers: [registerModel()] } as never)), { message: /linearizable\(registerModel/ })
   t.throws(() => scenario({ name: 'nobody' } as never), { instanceOf: InvalidOptionError, message: /"start"/ })

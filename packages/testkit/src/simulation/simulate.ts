@@ -12,7 +12,7 @@ import { Simulation } from './simulation.ts'
  */
 export async function simulate(options: SimulateOptions): Promise<Run> {
   const seed = (value: unknown): string | null =>
-    typeof value === 'number' ? is.integer(0)(value) : is.string(value) && 'a number of at least 0, or any text'
+    typeof value === 'number' ? is.integer(0)(value) : is.string(value) && 'a number of at least 0, or a string'
   requireOptions(
     'simulate',
     options,

@@ -31,7 +31,7 @@ export class LivelockError extends TroupeError {
 
   constructor(what: string, last: string | null) {
     const who = last === null ? '' : `, the last by ${last}`
-    super(`${what}${who}: virtual time cannot advance; does an actor send itself messages without a pause?`)
+    super(`${what}${who}: virtual time cannot advance; check for an actor that sends itself messages without a delay`)
     this.last = last
   }
 }
@@ -45,7 +45,7 @@ export class RunLimitError extends TroupeError {
 
   constructor(limitMs: number) {
     super(
-      `the run has not ended within ${limitMs} ms of real time, and was abandoned; raise runLimitMs, or shorten the run`,
+      `the run did not finish within ${limitMs} ms of real time and was aborted; raise runLimitMs, or shorten the run`,
     )
     this.limitMs = limitMs
   }

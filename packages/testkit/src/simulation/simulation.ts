@@ -176,9 +176,9 @@ export class Simulation {
     this.#world.at(this.#world.nowMs, () => this.#heal(healed))
     // `converged` is only called when all nodes are up. With no nodes, a condition on each node would hold too early.
     const missing = (): string => {
-      if (this.#operator.procedure !== null) return `the procedure ${this.#operator.procedure} has not ended`
+      if (this.#operator.procedure !== null) return `the procedure ${this.#operator.procedure} did not finish`
       const down = healed.filter((name) => !this.#world.nodes.has(name))
-      return down.length === 0 ? 'converged did not return true' : `start has not ended on ${down.join(' and ')}`
+      return down.length === 0 ? 'converged did not return true' : `start did not finish on ${down.join(' and ')}`
     }
     const hasConverged = async (): Promise<boolean> =>
       this.#operator.procedure === null &&
@@ -191,7 +191,7 @@ export class Simulation {
     await this.#within(
       convergeMs,
       'not-settled',
-      () => 'settle has not ended',
+      () => 'settle did not finish',
       () => settle(this.#cluster),
     )
   }

@@ -145,7 +145,7 @@ function generateKey(run: RunServices, original: Callable, args: unknown[]): Pro
 
 function unlessRandomized(algorithm: unknown, others: string): string | null {
   const name = nameOf(algorithm)
-  return RANDOMIZED.test(name) ? `${name} draws random numbers of the host: use ${others} in a simulation` : null
+  return RANDOMIZED.test(name) ? `${name} uses the host's random numbers: use ${others} in a simulation` : null
 }
 
 function nameOf(algorithm: unknown): string {

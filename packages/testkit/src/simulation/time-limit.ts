@@ -3,7 +3,7 @@ import { LivelockError } from './simulation-error.ts'
 
 /** Describes an operation that did not end in time. */
 export function tooLong(what: string, limitMs: number): string {
-  return `${what} without an end within ${limitMs} ms of real time`
+  return `${what} did not finish within ${limitMs} ms of real time`
 }
 
 interface Script {

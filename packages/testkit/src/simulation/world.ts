@@ -244,7 +244,7 @@ export class World {
       settled = true
     }
     work.then(settle, settle)
-    await this.until('the work was not done', () => settled, withinMs)
+    await this.until('the work did not finish', () => settled, withinMs)
     return work
   }
 

@@ -19,9 +19,9 @@ export interface UnawaitedAsk {
 export function describeUnawaited({ message, target, error }: UnawaitedAsk): string {
   const what = `"${message}" to ${target}`
   const said = textsOf(error).message
-  if (message.startsWith('system.')) return `nobody awaits a failed ${message}: ${said}`
+  if (message.startsWith('system.')) return `${message} failed and was not awaited: ${said}`
   // Errors of asks and offers begin with it.
-  return `nobody awaits a failed ask: ${said.includes(what) ? said : `ask ${what}: ${said}`}; await it, or use tell`
+  return `an ask failed and was not awaited: ${said.includes(what) ? said : `ask ${what}: ${said}`}; await it, or use tell`
 }
 
 /** The promise of an answer. It knows whether anybody awaits it. */

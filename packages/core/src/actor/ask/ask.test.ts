@@ -289,7 +289,7 @@ test('an actor that asks itself is told so at once, by either way of asking: not
     })),
   )
 
-  const message = /call a function of its own instead, or tell itself|errors\.md/
+  const message = /call a function directly, or use tell|errors\.md/
   for (const name of ['sync', 'later'] as const) t.regex(await asking.ask(name), message)
   for (const name of ['sync', 'later'] as const) t.regex(await asking.ask(name), /^not-sent self-ask false/)
   t.deepEqual(events, [])
@@ -334,9 +334,9 @@ async function reportsOneCircle(t: ExecutionContext, options: Partial<CreateSyst
   const cycles = events.filter((event) => event.type === 'ask-cycle')
   t.deepEqual(cycles, [{ type: 'ask-cycle', paths: ['/user/c', '/user/a', '/user/b'], messages: ['go', 'go', 'go'] }])
   t.deepEqual(
-    lines.filter((line) => line.includes('waits for itself')),
+    lines.filter((line) => line.includes('deadlock')),
     [
-      'warn waits for itself: /user/c asks "go" of /user/a asks "go" of /user/b asks "go" of /user/c; none of them gets an answer: ',
+      'warn deadlock: /user/c asks "go" of /user/a asks "go" of /user/b asks "go" of /user/c; replace one of these asks with a tell: ',
     ],
   )
 }

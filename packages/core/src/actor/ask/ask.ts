@@ -91,28 +91,28 @@ const CODES = { 'not-sent': 'ASK_NOT_SENT', unknown: 'ASK_UNKNOWN', failed: 'ASK
 /** Why a message reached no handler, in words. */
 export const UNDELIVERED: Readonly<Record<DeadLetterReason, string>> = {
   'not-found': 'no such actor',
-  'stale-ref': 'that actor is gone; its name may be in use again, so find the new one',
-  stopping: 'the actor is stopping and takes no new messages',
+  'stale-ref': 'the actor has stopped and this ref is stale; look the actor up again',
+  stopping: 'the actor is stopping and accepts no new messages',
   stopped:
-    'the actor has stopped before it got to the message; if it failed, in its set-up for example, the log and the ' +
-    'event actor-failed say why',
-  unhandled: 'the actor has no handler of that name',
-  rejected: 'the entity has refused it, or has kept failing',
-  'mailbox-full': 'its mailbox is full; ask slower, or give it a larger one',
+    'the actor stopped before it handled the message; ' +
+    'if it failed, for example during setup, see the log or the event actor-failed',
+  unhandled: 'the actor has no handler with that name',
+  rejected: 'the entity rejected the message, or failed on it repeatedly',
+  'mailbox-full': "the actor's mailbox is full; send more slowly, or raise its capacity",
   'not-serializable': 'the message cannot be encoded',
-  'outbound-full': 'too much is queued for that node; send slower or wait for replies',
-  'node-down': 'that node is down; find the actor on another one, or wait until one is registered again',
+  'outbound-full': 'the send queue for the remote node is full; send more slowly, or wait for replies',
+  'node-down': "the actor's node is down; find the actor on another node, or wait until it is registered again",
   unreachable: 'no connection to the node where the actor runs; try again later',
-  'link-lost': 'the connection was lost when a part of the message had been sent',
+  'link-lost': 'the connection was lost while the message was being sent',
 }
 
 /** Why no answer comes, in words. */
 export const ABANDONED: Readonly<Record<AbandonReason, string>> = {
   stopped: 'the actor ended before it answered',
-  'link-lost': 'the connection ended before the answer came',
-  'node-down': 'that node went down before the answer came',
-  timeout: 'the actor got no reply in time from another one that it needed',
-  'not-serializable': 'the handler has run, but its answer cannot be sent',
+  'link-lost': 'the connection closed before the answer arrived',
+  'node-down': 'the remote node went down before the answer arrived',
+  timeout: 'the actor timed out while waiting for a reply from another actor',
+  'not-serializable': 'the handler ran, but its answer cannot be sent',
 }
 
 const CHECKS = {

@@ -88,7 +88,10 @@ export class NestedAsk extends PendingAsk {
     const leftMs = Math.min(toAsker ?? Number.POSITIVE_INFINITY, toEnd ?? Number.POSITIVE_INFINITY)
     if (leftMs <= this.timeoutMs) this.limit(leftMs)
     if (leftMs === 0) {
-      this.giveUp('timeout', 'the message it is asked for has no time left; ref.ask after an await takes its own time')
+      this.giveUp(
+        'timeout',
+        'the deadline inherited from the current message has passed; for a separate timeout, call ref.ask after an await',
+      )
       return
     }
     this.startNow(timers)
@@ -141,5 +144,5 @@ function abortAsksOf(asker: Asker, turn: number): void {
 /** An incarnation has ended: nobody is there any more to get the answers. */
 export function endAsksOf(asker: Asker): void {
   for (let ask = asker.newestAsk; ask !== null; ask = asker.newestAsk)
-    ask.giveUp('aborted', 'the actor that asked has stopped or restarted')
+    ask.giveUp('aborted', 'the asking actor has stopped or restarted')
 }

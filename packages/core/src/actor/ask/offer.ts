@@ -112,8 +112,8 @@ export class PendingOffer extends Deadline {
     if (!this.#end()) return
     const details: Readonly<Record<OfferFailureReason, string>> = {
       ...UNDELIVERED,
-      timeout: `no room within ${this.timeoutMs} ms; raise timeoutMs, or find what the actor is busy with`,
-      aborted: 'aborted by the caller before there was room',
+      timeout: `the mailbox had no room within ${this.timeoutMs} ms; raise timeoutMs, or check why the actor is busy`,
+      aborted: 'aborted by the caller before the message was queued',
     }
     const detail = reason === 'not-serializable' && cause instanceof Error ? cause.message : details[reason]
     const options = cause === undefined ? undefined : { cause }

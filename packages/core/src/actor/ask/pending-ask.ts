@@ -171,7 +171,7 @@ export class PendingAsk implements Origin, LazyTimeout {
   /** The ask that waits for the asker was aborted. That is no failure of the asker. */
   abortWithAsker(): void {
     this.#state |= ABORTED_WITH_ASKER
-    this.giveUp('aborted', 'whoever waited for the asker has aborted')
+    this.giveUp('aborted', 'aborted by an upstream caller')
   }
 
   /** Calls `task` once the ask is over, whichever way: frees what its carrier keeps for the answer. */
@@ -258,9 +258,9 @@ export class PendingAsk implements Origin, LazyTimeout {
   expire(dueMs: number): void {
     const limited = (this.#state & LIMITED) !== 0
     const within = limited
-      ? 'in the time left to whoever waits for the asker'
+      ? 'before the deadline inherited from the upstream caller'
       : `within ${Math.ceil(this.timeoutMs)} ms`
-    const why = this.#more?.whyLate ?? 'raise timeoutMs, or find what the actor is busy with'
+    const why = this.#more?.whyLate ?? 'raise timeoutMs, or check why the actor is busy'
     this.giveUp('timeout', `no reply ${within}; ${why}`, undefined, dueMs)
   }
 

@@ -864,7 +864,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
 
   spawn(actor: AnyActor, options: AnySpawnOptions): Cell {
     if (this.state >= RESTARTING)
-      throw new SystemStoppedError(this.path, `start "${options.name ?? actor.id}" below it`)
+      throw new SystemStoppedError(this.path, `spawn the child "${options.name ?? actor.id}"`)
     const { ownLife } = this
     ownLife.children ??= new Children()
     const { children } = ownLife

@@ -9,8 +9,7 @@ import { ActorRef } from '../ref.ts'
 import type { Watcher } from '../watcher.ts'
 import type { CellHost, LocalTarget } from './cell-host.ts'
 
-export const SELF_ASK =
-  'an actor that waits for itself waits for ever; call a function of its own instead, or tell itself and go on'
+export const SELF_ASK = 'an actor cannot ask itself, because that would deadlock; call a function directly, or use tell'
 
 /** A ref to an actor on this node: a tell is a push into its mailbox. No `#methods`, as in cells: there are as many. */
 export class LocalRef<P> extends ActorRef<P> {

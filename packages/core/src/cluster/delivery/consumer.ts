@@ -172,12 +172,12 @@ class Consuming {
     if (error !== null && ++producer.attempts < this.#settings.maxAttempts) {
       if (producer.attempts === 1) {
         const what = `message ${number} of producer "${id}"`
-        const again = `and is tried again each ${this.#settings.retryMs} ms: ${error.message}`
+        const again = `and is retried every ${this.#settings.retryMs} ms: ${error.message}`
         warnLimited(this.#context, `${what} was not handled, ${again}`, undefined, 'unhandled')
       }
       return void this.#rest(producer)
     }
-    if (error !== null) this.#context.log.error(`message ${number} of producer "${id}" is given up`, error)
+    if (error !== null) this.#context.log.error(`giving up on message ${number} of producer "${id}"`, error)
     producer.attempts = 0
     producer.handled++
     this.#buffer.shift(producer)
@@ -196,7 +196,7 @@ class Consuming {
 
   $ended({ reason }: Terminated): void {
     // Producers take another consumer as soon as this one is not registered any more.
-    this.#context.log.warn(`the target of this consumer has ended (${reason}), and so does the consumer`)
+    this.#context.log.warn(`the consumer is stopping because its target has terminated (${reason})`)
     this.#context.stop()
   }
 
@@ -206,7 +206,7 @@ class Consuming {
     // A session that replaces its successor belongs to a second producer with the same id.
     const isBack = before !== undefined && before.replaced === session
     if (isBack && !before.isDoubled) {
-      this.#context.log.error(`two producers have the id "${id}": give each its own`)
+      this.#context.log.error(`two producers have the id "${id}": give each producer a unique id`)
     }
     return {
       producer,

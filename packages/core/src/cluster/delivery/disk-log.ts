@@ -90,7 +90,7 @@ class FileLog<T> implements DeliveryLog<T> {
     let refs = 0
     this.#codec.encodePartNoting(value, 'send', () => void refs++)
     if (refs > 0)
-      throw new InvalidOptionError('diskDeliveryLog', 'value', 'without refs, which do not survive a restart', value)
+      throw new InvalidOptionError('diskDeliveryLog', 'value', 'free of refs, which do not survive a restart', value)
     this.#appended = seq
     return this.#write(['sent', seq, value])
   }
@@ -301,7 +301,7 @@ function recordsBetween(codec: Cbor, file: Uint8Array, from: number, end: number
 }
 
 function noRef(): never {
-  throw new MalformedFrameError('a ref where there can be none')
+  throw new MalformedFrameError('a ref is not allowed here')
 }
 
 /** The head of a batch. A batch is written when the one before it is durable. */

@@ -66,8 +66,9 @@ export class DeliveryLogDamagedError extends TroupeError {
   /** @param at where the damage begins, in bytes */
   constructor(file: string, at: number, unconfirmed: readonly unknown[]) {
     super(
-      `the delivery log "${file}" is damaged at byte ${at}, where it was durable; restore a copy of the file, or move it ` +
-        `away and send the messages again that can still be read: \`unconfirmed\` has ${unconfirmed.length} messages`,
+      `the delivery log "${file}" is corrupt at byte ${at}; ` +
+        `restore the file from a backup, or move it away and resend the ${unconfirmed.length} readable messages ` +
+        `in \`unconfirmed\``,
     )
     this.file = file
     this.#unconfirmed = unconfirmed

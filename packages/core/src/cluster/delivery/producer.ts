@@ -72,7 +72,7 @@ export function producer(options: ProducerOptions<unknown>): Actor<Inner> {
     {
       capacity: is.integer(1),
       resendMs: is.number(1),
-      log: is.objectWith('a log of deliveries', 'load', 'begin', 'append', 'confirmed'),
+      log: is.objectWith('a delivery log', 'load', 'begin', 'append', 'confirmed'),
     },
   )
   const settings: Settings = {
@@ -221,8 +221,9 @@ class Producing {
   #beginAnew(handled: number): void {
     const { log, self } = this.#context
     log.error(
-      `the log of producer "${this.#settings.id}" ends at message ${this.#loaded}, and the consumer has handled ${handled}: it ` +
-        'was cut short, or replaced by an older copy. Messages that were accepted since that copy may be lost',
+      `the log of producer "${this.#settings.id}" ends at message ${this.#loaded}, but the consumer has ` +
+        `handled ${handled}: the log was truncated or replaced by an older copy, so messages accepted since then ` +
+        'may be lost',
     )
     this.#confirm(this.#loaded)
     this.#session = `${self.id}.${handled}`
@@ -352,8 +353,6 @@ export class DeliveryBufferFullError extends TroupeError {
   override readonly retryable = true
 
   constructor(id: string, capacity: number) {
-    super(
-      `producer "${id}" has ${capacity} messages that are not confirmed; wait for some of its answers, then try again`,
-    )
+    super(`producer "${id}" has ${capacity} unconfirmed messages; wait for some confirmations, then try again`)
   }
 }

@@ -30,7 +30,7 @@ export interface Discovery {
  */
 export function staticSeeds(addresses: readonly string[]): Discovery {
   if (!Array.isArray(addresses) || !addresses.every((address) => typeof address === 'string' && address !== ''))
-    throw new InvalidOptionError('staticSeeds', 'addresses', 'an array of addresses, none empty', addresses)
+    throw new InvalidOptionError('staticSeeds', 'addresses', 'an array of non-empty addresses', addresses)
   const found = [...addresses]
   return { name: 'static seeds', lookup: () => Promise.resolve(found) }
 }

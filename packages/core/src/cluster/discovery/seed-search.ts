@@ -171,7 +171,7 @@ export class SeedFinder {
 /** Checks what users' code has returned. */
 function checked(found: readonly string[]): readonly string[] {
   const isList = Array.isArray(found) && found.every((address) => typeof address === 'string' && address !== '')
-  if (!isList) throw new TypeError('the lookup did not return an array of addresses, none empty')
+  if (!isList) throw new TypeError('the lookup did not return an array of non-empty addresses')
   if (found.length <= MAX_ADDRESSES) return found
   throw new RangeError(`the lookup found ${found.length} addresses, more than ${MAX_ADDRESSES}`)
 }
@@ -236,17 +236,18 @@ export class Founding {
   /** The reason why this node must not begin a cluster, for the log; null when it may. */
   obstacle(view: FoundingView, nowMs: number): string | null {
     const found = this.#found
-    if (found === null) return 'the lookup of addresses failed'
+    if (found === null) return 'the address lookup failed'
     const own = found.find((address) => view.isSelf(address))
-    if (own === undefined) return `its own address is not among those found (${found.join(', ') || 'none'})`
+    if (own === undefined)
+      return `this node's address is not among the discovered addresses (${found.join(', ') || 'none'})`
     // After `cacheMs` all nodes find this one and connect to it, also those that it does not find itself.
     const settledMs = Math.max(this.#sinceMs, this.#foundSinceMs.get(own)! + this.#times.cacheMs)
     const waitMs = settledMs + this.#times.foundAfterMs - nowMs
     const { silent, lost } = this.#silent(found, view, nowMs)
-    if (waitMs > 0) return `the addresses found may still change (${found.join(', ')})`
+    if (waitMs > 0) return `the discovered addresses may still change (${found.join(', ')})`
     if (silent.length > 0) return `no answer yet from ${silent.join(', ')}`
     const lowest = found.find((address) => !lost.has(address)) ?? own
-    return lowest === own ? null : `the node with the lowest address has to begin the cluster: ${lowest}`
+    return lowest === own ? null : `waiting for the node with the lowest address to bootstrap the cluster: ${lowest}`
   }
 
   /** The addresses that do not answer. The `lost` have been silent for so long that this node does not wait for them. */

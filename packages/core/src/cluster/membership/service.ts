@@ -30,12 +30,12 @@ const WARN_AFTER_MS = 10_000
 
 /** For the log of a node that stops. */
 const SELF_DOWN: Readonly<Record<SelfDownReason, string>> = {
-  partition: 'its side of a partition does not continue',
-  'lease-refused': 'its side of a partition did not get the lease',
-  'lease-lost': 'it could not keep the lease of its cluster',
-  'declared-down': 'the other members decided it',
-  refused: 'another member refuses it',
-  'gave-up-member': 'it gave up the connection to a member',
+  partition: 'it is on the losing side of a network partition',
+  'lease-refused': 'its side of a network partition did not acquire the lease',
+  'lease-lost': 'it could not renew the cluster lease',
+  'declared-down': 'the other members removed it',
+  refused: 'another member refuses its connections',
+  'gave-up-member': 'it quarantined another member',
   'not-admitted': 'members became unreachable while it was joining',
 }
 
@@ -222,7 +222,7 @@ export class MembershipService {
     const why = downReason === null ? '' : `: ${SELF_DOWN[downReason]}`
     const missed = this.members.filter(({ reachable, state }) => !reachable && state !== 'down').map(({ name }) => name)
     const whom = missed.length === 0 ? '' : `; it could not reach ${missed.join(', ')}`
-    this.#log.error(`this node counts as down in its cluster${why}${whom}. It stops. Start it again`)
+    this.#log.error(`this node is marked as down in its cluster${why}${whom}. It is stopping; restart it to rejoin`)
     this.#system.stopAsDown()
   }
 
@@ -264,6 +264,8 @@ export class MembershipService {
     const { length } = this.members
     const { minMembers } = this.#settings
     if (length < minMembers && this.members.every(({ state }) => state === 'joining'))
-      this.#log.warn(`in no cluster yet: ${length} of the ${minMembers} nodes that minMembers asks for are here`)
+      this.#log.warn(
+        `waiting to form a cluster: ${length} of the ${minMembers} nodes required by minMembers are connected`,
+      )
   }
 }

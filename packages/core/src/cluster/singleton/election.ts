@@ -42,7 +42,8 @@ export class Campaign {
     if (candidacy === null || ++candidacy.rounds !== WARN_AFTER) return
     const names = this.#missing(candidacy.granted).map(({ name }) => name)
     this.#context.log.warn(
-      `singleton "${this.#singleton}" waits for ${names.join(', ')}: are they well, and do they call singleton() too?`,
+      `singleton "${this.#singleton}" is waiting for ${names.join(', ')}; ` +
+        'check that these nodes are healthy and also call singleton()',
     )
   }
 

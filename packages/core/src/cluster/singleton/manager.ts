@@ -201,7 +201,7 @@ class Managing {
     this.#tenure = null
     if (!isHandedOver) {
       this.#candidates.giveUp(tenure.cannotStart)
-      this.#context.log.error(`singleton "${name}" ended by itself: this node does not host it again`)
+      this.#context.log.error(`singleton "${name}" stopped itself; this node will not host it again`)
     }
     const reason = isHandedOver ? 'handed-over' : 'gave-up'
     this.#post.system.events.emit({ type: 'singleton-stopped', singleton: name, fence: tenure.fence, reason })
@@ -247,7 +247,7 @@ class Managing {
     const service = hosted(
       incarnations(this.#settings, tenure, (fence) => {
         this.#post.system.events.emit({ type: 'singleton-started', singleton: name, fence })
-        this.#context.log.info(`singleton "${name}" starts here, with fence ${fence}`)
+        this.#context.log.info(`singleton "${name}" is starting on this node with fencing token ${fence}`)
       }),
     )
     const supervise = this.#settings.supervise ?? service.options?.supervise ?? this.#supervision(tenure)

@@ -41,7 +41,7 @@ export function checkSingletonOptions<P>(options: SingletonOptions<P>): Singleto
     { name: isName, service: is.function },
     {
       role: is.string,
-      supervise: is.objectWith('a supervision, such as oneForOne()', 'supervise'),
+      supervise: is.objectWith('a supervision strategy, such as oneForOne()', 'supervise'),
       bufferMessages: is.integer(0),
       bufferBytes: is.integer(0),
       handOverMs: is.number(1),
@@ -60,7 +60,7 @@ export function checkSingletonOptions<P>(options: SingletonOptions<P>): Singleto
 
 function isName(value: unknown): string | null {
   const isOne = typeof value === 'string' && /^[\w.~-]{1,64}$/.test(value)
-  return isOne ? null : '1 to 64 of A-Z, a-z, 0-9 and ._~-'
+  return isOne ? null : '1 to 64 characters of A-Z, a-z, 0-9 and ._~-'
 }
 
 /** A start or stop of a singleton on this node, as a system event. */
@@ -89,6 +89,6 @@ export class SingletonBufferFullError extends TroupeError {
   override readonly retryable = true
 
   constructor(singleton: string) {
-    super(`no node hosts singleton "${singleton}" at present, and the buffer of this node is full; ask again later`)
+    super(`no node currently hosts singleton "${singleton}", and this node's buffer is full; try again later`)
   }
 }

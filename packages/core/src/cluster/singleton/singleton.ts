@@ -26,7 +26,7 @@ import { SingletonRoute, singletonProxy } from './proxy.ts'
 export function singleton<P>(system: ActorSystem, options: SingletonOptions<P>): Ref<P> {
   const settings = checkSingletonOptions(options)
   if (!(system instanceof LocalSystem) || system.members.length === 0)
-    throw new InvalidOptionError('singleton', 'system', 'a system with the option membership', system)
+    throw new InvalidOptionError('singleton', 'system', 'a system with the "membership" option', system)
   const { name, handOverMs, bufferMessages, bufferBytes } = settings
   const route = new SingletonRoute()
   // With these prefixes the proxy of one singleton never has the name of another one's manager.

@@ -148,7 +148,7 @@ export class LeaseKeeper {
         },
         (error) => {
           late.cancel()
-          this.#options.log.warn(`the lease of this cluster cannot be reached: ${toError(error).message}`)
+          this.#options.log.warn(`the cluster lease is unreachable: ${toError(error).message}`)
           resolve(null)
         },
       )

@@ -18,7 +18,7 @@ import {
 } from './greeting.ts'
 import { type AcceptorProofs, clientUid, type Guard } from './proofs.ts'
 
-const NO_CLIENT = 'a node has proved a secret for clients'
+const NO_CLIENT = 'a node cannot authenticate with a client secret'
 
 /** An accepted link whose other side has not been introduced yet. */
 class Introduction implements GreetingHandler {
@@ -75,8 +75,8 @@ export class Acceptor {
     for (const host of hosts) counts.set(host, (counts.get(host) ?? 0) + 1)
     const most = Math.max(...counts.values())
     const { connection } = [...this.#pending][hosts.findIndex((host) => counts.get(host) === most)]!
-    this.#emitRefused(connection.peer, this.#anonymous('busy', 'too many links were being introduced'))
-    this.#refuse(connection, this.#anonymous('busy', 'too many links are being introduced'))
+    this.#emitRefused(connection.peer, this.#anonymous('busy', 'too many handshakes were in progress'))
+    this.#refuse(connection, this.#anonymous('busy', 'too many handshakes are in progress'))
   }
 
   over(introduction: Introduction): void {
@@ -99,7 +99,7 @@ export class Acceptor {
     if (theirs.troupe === 'hello') return void this.#reject(by, 'secret', ONE_SECRET)
     if (theirs.troupe !== 'challenge') throw misplaced(theirs, 'a challenge')
     if (commonVersion(theirs, this.#settings.dialect.versions) === null)
-      return void this.#reject(by, 'protocol', 'no version in common')
+      return void this.#reject(by, 'protocol', 'no common protocol version')
     by.proofs = guard.accept(bytes)
     by.connection.send(by.proofs.challenge)
   }
@@ -199,35 +199,35 @@ export class Acceptor {
     if (this.#remoting.runs.closed) return this.#refusal('stopping', `${name} is stopping`)
     if (hello.uid === uid) return this.#refusal('self', `${name} dialled itself`)
     if (hello.role !== 'client' && hello.address !== '' && hello.address === address) {
-      const why = `${name} and ${hello.name} both say that they are at ${address}: each needs an address of its own`
+      const why = `${name} and ${hello.name} both advertise ${address}; give each node its own address`
       return this.#refusal('address', why)
     }
     if (hello.role === 'client' && clientUid(hello.key ?? '') !== hello.uid) {
-      return this.#refusal('identity', `${hello.name} has not proved that it is the client ${hello.uid}`)
+      return this.#refusal('identity', `${hello.name} could not authenticate as client ${hello.uid}`)
     }
     if (hello.role === 'client' && connection.isScarce) {
-      return this.#refusal('busy', `${name} accepts no more clients`)
+      return this.#refusal('busy', `${name} has reached its maximum number of clients`)
     }
     if (hello.cluster !== cluster) {
-      return this.#refusal('cluster', `${name} is of cluster "${cluster}", not "${hello.cluster}"`)
+      return this.#refusal('cluster', `${name} belongs to cluster "${cluster}", not "${hello.cluster}"`)
     }
     if (rules !== null && hello.rules !== undefined && hello.rules !== rules) {
-      const why = `${name} is a member by other rules (${rules}) than ${hello.name} (${hello.rules})`
+      const why = `${name} has different membership options (${rules}) than ${hello.name} (${hello.rules})`
       return this.#refusal('membership', why)
     }
     if (this.#remoting.runs.quarantine.has(hello.uid)) {
-      return this.#refusal('quarantined', `${hello.name} counts as down at ${name}; restart it`)
+      return this.#refusal('quarantined', `${name} has marked ${hello.name} as down; restart ${hello.name}`)
     }
     // If the run still exists, it tries again over a younger connection.
     if (hello.role !== 'client' && this.#remoting.runs.isOver(hello, connection)) {
       return this.#refusal('busy', `${hello.name} has restarted`)
     }
     const known = this.#remoting.runs.book.byUid(hello.uid)
-    if (known?.isUnknownTo(hello)) return this.#refusal('duplicate', 'there is a link already')
+    if (known?.isUnknownTo(hello)) return this.#refusal('duplicate', 'the nodes are already connected')
     if (!known?.connected && uid < hello.uid && this.#remoting.dialer.isIntroducing(hello.address)) {
       // Both nodes dial at the same time, and the link of the node with the lower uid is kept. A refusal is right only
       // while that link is being introduced: a dial without an answer must not keep the other side away.
-      return this.#refusal('duplicate', 'a link is being made the other way')
+      return this.#refusal('duplicate', 'a connection in the opposite direction is being established')
     }
     return null
   }

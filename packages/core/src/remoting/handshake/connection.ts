@@ -92,7 +92,7 @@ export class Connection implements LinkHandlers {
     this.#greeting = greeting
     this.#link.limit?.(STRANGER_BYTES)
     this.#deadline = this.#remoting.node.timers.after(timeoutMs, () =>
-      this.#break(new DialError(this.peer, `no introduction within ${timeoutMs} ms`)),
+      this.#break(new DialError(this.peer, `no handshake within ${timeoutMs} ms`)),
     )
     this.#link.open(this)
   }
@@ -142,7 +142,7 @@ export class Connection implements LinkHandlers {
   }
 
   close(_code: CloseCode, reason: string): void {
-    const why = `the connection ended: ${reason || 'no reason given'}`
+    const why = `the connection closed: ${reason || 'no reason given'}`
     this.#ended(new DialError(this.peer, why), why)
   }
 

@@ -99,7 +99,7 @@ export class Dialer {
     const known = runs.book.byAddress(address)
     if (known?.connected) {
       // The other side was faster. A hello that knows its link would replace that, and lose what is on its way.
-      link.close('normal', 'there is a link already')
+      link.close('normal', 'the nodes are already connected')
       return Promise.resolve(known.peer)
     }
     const connection = new Connection(link, this.#remoting)
@@ -126,11 +126,11 @@ export class Dialer {
     if (!introductions.understands(welcome)) return this.#mismatch({ min: version, max: version }, address)
     const stopped = this.#remoting.stoppedError(address)
     if (stopped !== null) return stopped
-    if (uid === own) return new RefusedError(address, 'self', `${name} has the uid of this node`)
+    if (uid === own) return new RefusedError(address, 'self', `${name} has the same uid as this node`)
     const known = runs.book.byUid(uid)
     if (welcome.isNew && known !== null && known.links.epoch > 0) known.end('node-down')
     if (runs.quarantine.has(uid)) {
-      const error = new RefusedError(address, 'quarantined', `${name} counts as down here; restart it`)
+      const error = new RefusedError(address, 'quarantined', `this node has marked ${name} as down; restart ${name}`)
       // A client never hears that from a server that waits longer for it.
       if (this.#isClient) this.#emitRefused(address, error.reason, error.message)
       return error
@@ -141,7 +141,7 @@ export class Dialer {
     runs.book.answersAt(address, uid, peer.address)
     if (this.#isClient) this.#letIn.add(address)
     const terms = linkTerms(welcome, introductions.dialect, { epoch, dialler: own })
-    if (known?.links.prefers(terms)) return new RefusedError(address, 'duplicate', 'linked already')
+    if (known?.links.prefers(terms)) return new RefusedError(address, 'duplicate', 'the nodes are already connected')
     if (welcome.rules !== undefined) this.#remoting.checkMembership(peer, welcome.rules)
     return runs.open(peer, connection, terms)
   }
@@ -152,8 +152,7 @@ export class Dialer {
       // A node that resumes after a pause gives up the healthy ones, and its advice to restart them is wrong.
       const isMutual =
         answer.code === 'quarantined' && !this.#isClient && this.#remoting.runs.quarantine.has(answer.uid)
-      const mutual =
-        'that node counts as down here, and has given up this one too; the one that was paused or cut off has to start again'
+      const mutual = 'the two nodes have marked each other as down; restart the one that was paused or partitioned'
       this.#emitRefused(address, answer.code, isMutual ? mutual : answer.message)
       if (answer.code === 'quarantined') this.#remoting.settings.judge?.refusedBy(answer.uid)
       // Behind a balancer, another node than the last one may have refused. An address of its own leads to one node only.
@@ -246,6 +245,6 @@ function introduce(
 /** Removes uid and text of a refusal without a proof. It may still keep this node away. */
 function unproven(answer: Refusal, why: string): Refusal {
   const { code } = answer
-  if (code === 'protocol' || code === 'busy') return refusal('', code, 'it has not proved the secret', answer)
+  if (code === 'protocol' || code === 'busy') return refusal('', code, 'the secret does not match', answer)
   return refusal('', 'secret', why, answer)
 }

@@ -141,17 +141,18 @@ export function encodeGreeting(cbor: Cbor, greeting: Greeting): Uint8Array {
 
 /** @throws {MalformedFrameError} for anything but a greeting */
 export function decodeGreeting(cbor: Cbor, frame: Uint8Array): Greeting {
-  if (frame.length > MAX_GREETING_BYTES) throw new MalformedFrameError(`a greeting of ${frame.length} bytes`)
+  if (frame.length > MAX_GREETING_BYTES)
+    throw new MalformedFrameError(`a handshake message of ${frame.length} bytes is too large`)
   const greeting = unseal(cbor, frame, () => {
-    throw new MalformedFrameError('a ref in a greeting')
+    throw new MalformedFrameError('a ref is not allowed in a handshake')
   })
   if (typeof greeting !== 'object' || greeting === null || !('troupe' in greeting))
-    throw new MalformedFrameError('no greeting')
+    throw new MalformedFrameError('expected a handshake message')
   const fields = typeof greeting.troupe === 'string' ? FIELDS.get(greeting.troupe) : undefined
-  if (fields === undefined) throw new MalformedFrameError('an unknown greeting')
+  if (fields === undefined) throw new MalformedFrameError('unknown handshake message')
   for (const field in fields) {
     const check = fields[field]!
-    if (!check(Reflect.get(greeting, field))) throw new MalformedFrameError(`field "${field}" of a greeting`)
+    if (!check(Reflect.get(greeting, field))) throw new MalformedFrameError(`invalid handshake field "${field}"`)
   }
   return greeting as Greeting
 }
@@ -224,7 +225,7 @@ export function refusal(uid: string, code: RefusalCode, message: string, { min, 
 
 /** The error for a greeting at the wrong time. */
 export function misplaced({ troupe }: Greeting, due: string): MalformedFrameError {
-  return new MalformedFrameError(`a ${troupe} instead of ${due}`)
+  return new MalformedFrameError(`expected ${due}, got a ${troupe}`)
 }
 
 export function challenge(nonce: string, { min, max }: VersionRange): Challenge {

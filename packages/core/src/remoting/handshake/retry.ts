@@ -281,7 +281,7 @@ export class Seeds {
     if (this.#isOver(seed) || ++seed.failures !== FAILURES_TO_WARN) return
     this.#remoting.node
       .logger('/')
-      .warn(`seed ${seed.address} does not answer, and is tried again every ${RETRY_MS} ms: ${error.message}`)
+      .warn(`seed ${seed.address} is unreachable, retrying every ${RETRY_MS} ms: ${error.message}`)
   }
 
   /**
@@ -290,7 +290,7 @@ export class Seeds {
   #reached(seed: Seed): void {
     seed.refusedMs = RETRY_MS
     if (seed.failures >= FAILURES_TO_WARN) {
-      this.#remoting.node.logger('/').warn(`seed ${seed.address} is connected after ${seed.failures} failed attempts`)
+      this.#remoting.node.logger('/').warn(`connected to seed ${seed.address} after ${seed.failures} failed attempts`)
     }
     seed.failures = 0
   }

@@ -108,7 +108,7 @@ export class Receiver {
       case Kind.credit:
         return void sender.credit(envelope[1], envelope[2], envelope[3])
       default:
-        throw new MalformedFrameError('a piece of a message that is complete')
+        throw new MalformedFrameError('a chunk of an already complete message')
     }
   }
 

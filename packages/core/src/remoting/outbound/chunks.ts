@@ -211,14 +211,15 @@ export class Reassembly {
     }
     if (envelope[0] !== Kind.join) return envelope
     this.#joining = this.#streams[envelope[1]] ?? null
-    if (this.#joining === null) throw new MalformedFrameError(`the end of message ${envelope[1]}, which has not begun`)
+    if (this.#joining === null)
+      throw new MalformedFrameError(`the last chunk of message ${envelope[1]}, which was never started`)
     this.#streams[envelope[1]] = null
     return null
   }
 
   /** @throws {MalformedFrameError} if an announced end of a message is missing */
   frameEnds(): void {
-    if (this.#joining !== null) throw new MalformedFrameError('the end of a message without a message')
+    if (this.#joining !== null) throw new MalformedFrameError('a last chunk without a message')
   }
 
   /** The connection is over. Incomplete messages are dropped. */
@@ -232,17 +233,22 @@ export class Reassembly {
   #add(number: number, totalBytes: number, offset: number, piece: Encoded): void {
     const known = this.#streams[number]
     if (known === undefined)
-      throw new MalformedFrameError(`a piece of message ${number}: 0 to ${STREAMS - 1} may be open`)
+      throw new MalformedFrameError(`a chunk of message ${number}, but only 0 to ${STREAMS - 1} may be open`)
     if (!Number.isInteger(totalBytes) || totalBytes < 1 || totalBytes > this.#mostBytes)
       throw new MalformedFrameError(`a message of ${totalBytes} bytes, above the limit of ${this.#mostBytes}`)
     const stream = known ?? new Partial(totalBytes)
     if (totalBytes !== stream.totalBytes)
-      throw new MalformedFrameError(`a message of ${stream.totalBytes} bytes has ${totalBytes} all at once`)
-    if (offset !== stream.length) throw new MalformedFrameError(`a piece at ${offset} instead of ${stream.length}`)
+      throw new MalformedFrameError(
+        `the declared size of a message changed from ${stream.totalBytes} to ${totalBytes} bytes`,
+      )
+    if (offset !== stream.length)
+      throw new MalformedFrameError(`a chunk at offset ${offset} instead of ${stream.length}`)
     const length = piece.end - piece.start
     // The last piece comes with the envelope.
     if (length === 0 || offset + length >= totalBytes)
-      throw new MalformedFrameError(`a piece of ${length} bytes at ${offset} of ${totalBytes}`)
+      throw new MalformedFrameError(
+        `a chunk of ${length} bytes at offset ${offset} does not fit a message of ${totalBytes}`,
+      )
     stream.add(piece)
     stream.lastMs = this.#timers.nowMs()
     this.#streams[number] = stream
@@ -252,10 +258,10 @@ export class Reassembly {
   #joined(stream: Partial, envelope: Envelope): Envelope {
     this.#joining = null
     const last = payloadOf(envelope)
-    if (last === null) throw new MalformedFrameError('the end of a message without a message')
+    if (last === null) throw new MalformedFrameError('a last chunk without a message')
     const length = last.end - last.start
     if (stream.length + length !== stream.totalBytes)
-      throw new MalformedFrameError(`a message of ${stream.totalBytes} bytes has ${stream.length + length}`)
+      throw new MalformedFrameError(`a message declared ${stream.totalBytes} bytes but has ${stream.length + length}`)
     stream.add(last)
     return withPayload(envelope, stream.whole)
   }
@@ -266,7 +272,7 @@ export class Reassembly {
     if (open.length === 0) return
     const firstMs = Math.min(...open.map(({ lastMs }) => lastMs))
     const leftMs = firstMs + IDLE_MS - this.#timers.nowMs()
-    if (leftMs <= 0) this.#onStuck(`a message of which nothing has come for ${IDLE_MS} ms`)
+    if (leftMs <= 0) this.#onStuck(`an incomplete message received no data for ${IDLE_MS} ms`)
     else this.#check = this.#timers.after(leftMs, () => this.#look())
   }
 }

@@ -94,7 +94,7 @@ export class Lanes {
    */
   credit(to: number, messages: number, payloadBytes: number): void {
     if (!Number.isInteger(messages) || !Number.isInteger(payloadBytes))
-      throw new MalformedFrameError(`a credit of ${messages} messages and ${payloadBytes} bytes`)
+      throw new MalformedFrameError(`invalid credit of ${messages} messages and ${payloadBytes} bytes`)
     if (to === EVERYBODY) return void this.#forgetEarlier()
     const lane = this.known(to)
     if (lane === null || !lane.credit(messages, payloadBytes))

@@ -532,26 +532,21 @@ const toldTo1: Envelope = [Kind.tell, 1, 'put', { bytes: new Uint8Array(10), sta
 const join: Envelope = [Kind.join, 0]
 
 const hostile: readonly (readonly [what: string, words: RegExp, ...envelopes: Envelope[]])[] = [
-  ['out of order', /a piece at 200 instead of 100/, piece(0, MIB, 0, 100), piece(0, MIB, 200, 100)],
-  ['that overlap', /a piece at 50 instead of 100/, piece(0, MIB, 0, 100), piece(0, MIB, 50, 100)],
-  ['that come again', /a piece at 0 instead of 100/, piece(0, MIB, 0, 100), piece(0, MIB, 0, 100)],
-  ['that begin in the middle', /a piece at 100 instead of 0/, piece(0, MIB, 100, 100)],
-  [
-    'of a message that changes its length',
-    /of 1048576 bytes has 7 all at once/,
-    piece(0, MIB, 0, 1),
-    piece(0, 7, 1, 1),
-  ],
-  ['of more than was said', /a piece of 101 bytes at 0 of 100/, piece(0, 100, 0, 101)],
-  ['without bytes', /a piece of 0 bytes at 0/, piece(0, 100, 0, 0)],
+  ['out of order', /a chunk at offset 200 instead of 100/, piece(0, MIB, 0, 100), piece(0, MIB, 200, 100)],
+  ['that overlap', /a chunk at offset 50 instead of 100/, piece(0, MIB, 0, 100), piece(0, MIB, 50, 100)],
+  ['that come again', /a chunk at offset 0 instead of 100/, piece(0, MIB, 0, 100), piece(0, MIB, 0, 100)],
+  ['that begin in the middle', /a chunk at offset 100 instead of 0/, piece(0, MIB, 100, 100)],
+  ['of a message that changes its length', /changed from 1048576 to 7 bytes/, piece(0, MIB, 0, 1), piece(0, 7, 1, 1)],
+  ['of more than was said', /a chunk of 101 bytes at offset 0 does not fit a message of 100/, piece(0, 100, 0, 101)],
+  ['without bytes', /a chunk of 0 bytes at offset 0/, piece(0, 100, 0, 0)],
   ['of a message above 16 MiB', /16777217 bytes, above the limit of 16777216/, piece(0, 16 * MIB + 1, 0, 1)],
   ['of a message of -1 bytes', /a message of -1 bytes/, piece(0, -1, 0, 1)],
-  ['of a fifth message', /a piece of message 4: 0 to 3 may be open/, piece(4, MIB, 0, 1)],
-  ['of message 0.5', /a piece of message 0.5/, piece(0.5, MIB, 0, 1)],
-  ['that end too early', /of 1048576 bytes has 110/, piece(0, MIB, 0, 100), join, toldTo1],
-  ['whose last one is too long', /of 105 bytes has 110/, piece(0, 105, 0, 100), join, toldTo1],
-  ['of which only the end comes', /message 0, which has not begun/, join, toldTo1],
-  ['that end in no message', /the end of a message without a message/, piece(0, 110, 0, 100), join, [Kind.ping]],
+  ['of a fifth message', /a chunk of message 4, but only 0 to 3 may be open/, piece(4, MIB, 0, 1)],
+  ['of message 0.5', /a chunk of message 0.5/, piece(0.5, MIB, 0, 1)],
+  ['that end too early', /declared 1048576 bytes but has 110/, piece(0, MIB, 0, 100), join, toldTo1],
+  ['whose last one is too long', /declared 105 bytes but has 110/, piece(0, 105, 0, 100), join, toldTo1],
+  ['of which only the end comes', /message 0, which was never started/, join, toldTo1],
+  ['that end in no message', /a last chunk without a message/, piece(0, 110, 0, 100), join, [Kind.ping]],
 ]
 
 for (const [what, message, ...envelopes] of hostile) {
@@ -584,7 +579,7 @@ test('a message without a new piece for 30 s is given up', async (t) => {
   t.deepEqual(stuck, [])
 
   await time.advance(2)
-  t.deepEqual(stuck, ['a message of which nothing has come for 30000 ms'])
+  t.deepEqual(stuck, ['an incomplete message received no data for 30000 ms'])
 })
 
 test('four messages of 16 MiB use memory only for what has arrived', (t) => {

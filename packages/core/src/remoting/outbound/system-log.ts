@@ -96,7 +96,7 @@ export class SystemLog {
    * @throws {MalformedFrameError} if an earlier one is missing, or it has no number
    */
   received(number: number | undefined): boolean {
-    if (number === undefined) throw new MalformedFrameError('a system message without a number')
+    if (number === undefined) throw new MalformedFrameError('a system message without a sequence number')
     this.#isDue = true
     if (number <= this.#received) return false
     if (number !== this.#received + 1) {

@@ -172,7 +172,7 @@ export class Association {
   #adviceAfterGrace(): string | undefined {
     const { role, rules, disconnectGraceMs } = this.#remoting.settings
     if (role === 'client' || this.peer.role === 'client' || rules !== null) return undefined
-    const what = `node ${this.peer.name || this.peer.address} was unreachable for ${disconnectGraceMs} ms, and counts as down`
+    const what = `node ${this.peer.name || this.peer.address} was unreachable for ${disconnectGraceMs} ms, and is marked as down`
     const wayOut = 'To prevent this, raise disconnectGraceMs, or use membership with exitWhenDown'
     return `${what}. If it is still running, restart it or this node: the two do not reconnect otherwise. ${wayOut}`
   }
@@ -190,7 +190,7 @@ export class Association {
 
   /** Too many bytes of answers wait for the peer. */
   answersOverflow(): void {
-    if (this.#link !== null) this.closed(this.#link.connection, 'too many bytes of answers are waiting')
+    if (this.#link !== null) this.closed(this.#link.connection, 'too many bytes of answers are queued')
   }
 
   /** Ends this run of the peer for good, and tells all who wait for it. */
@@ -247,7 +247,7 @@ export class Association {
 
   /** Closes this client: all clients together use too much memory, and it uses most. Only its end frees that. */
   overLimit(): void {
-    const why = 'clients use too much memory, and this one most'
+    const why = 'clients use too much memory, and this client uses the most'
     if (this.#link !== null) {
       this.#detach(why)
       this.#remoting.emit({ type: 'peer-lost', peer: this.peer, why })

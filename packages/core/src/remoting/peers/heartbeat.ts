@@ -85,8 +85,8 @@ export class Heartbeat extends Deadline {
     const silentMs = nowMs - this.#lastHeardMs
     const fullMs = nowMs - (this.#fullMs ?? nowMs)
     const limitMs = MOST_PERIODS * this.#periodMs
-    if (silentMs >= limitMs) return void this.#pulse.dead(`silent for ${Math.round(silentMs)} ms`)
-    if (fullMs >= limitMs) return void this.#pulse.dead(`accepted nothing for ${Math.round(fullMs)} ms`)
+    if (silentMs >= limitMs) return void this.#pulse.dead(`the peer was silent for ${Math.round(silentMs)} ms`)
+    if (fullMs >= limitMs) return void this.#pulse.dead(`the peer accepted no data for ${Math.round(fullMs)} ms`)
     this.#node.timers.add(this, this.#periodMs)
     // Sent also while part of a frame arrives. The other side's own pings wait behind that frame, and it hears nothing
     // else.

@@ -36,24 +36,24 @@ export function decodeBatch(
   frame = bytes
   at = CONTENT_AT
   names = over
-  if (readHead(4, 'no batch') !== 2) throw new MalformedFrameError('no batch')
+  if (readHead(4, 'expected a batch') !== 2) throw new MalformedFrameError('expected a batch')
   const acknowledged = readNumber()
-  const count = readHead(4, 'no batch')
+  const count = readHead(4, 'expected a batch')
   if (count > MOST_ENVELOPES) throw new MalformedFrameError(`${count} envelopes, above the limit of ${MOST_ENVELOPES}`)
   const envelopes: Envelope[] = []
   // Each envelope takes at least a byte, so a wrong count is found early.
   for (let i = 0; i < count; i++) envelopes.push(readEnvelope())
-  if (at !== frame.length) throw new MalformedFrameError(`${frame.length - at} bytes after its end`)
+  if (at !== frame.length) throw new MalformedFrameError(`${frame.length - at} trailing bytes`)
   onAcknowledged(acknowledged)
   return envelopes
 }
 
 /** Skips additional fields, which a later version may have added. */
 function readEnvelope(): Envelope {
-  const length = readHead(4, 'no envelope')
-  const kind = length === 0 ? -1 : readHead(0, 'an unknown kind of envelope')
+  const length = readHead(4, 'expected an envelope')
+  const kind = length === 0 ? -1 : readHead(0, 'unknown envelope kind')
   const fields = FIELDS[kind]
-  if (fields === undefined) throw new MalformedFrameError('an unknown kind of envelope')
+  if (fields === undefined) throw new MalformedFrameError('unknown envelope kind')
   if (length <= fields) throw new MalformedFrameError(`an envelope of kind ${kind} with ${length - 1} fields`)
   const isNumbered = length > fields + 1 && NUMBERED.has(kind)
   const envelope = readFields(kind, isNumbered)
@@ -125,28 +125,28 @@ function readTo(): To {
   if (major === 3) return readName()
   if (major !== 4) return readNumber()
   // The number of a path is in an array. A plain number is the uid of an actor.
-  if (readHead(4, '') !== 1 || majorHere() !== 0) throw new MalformedFrameError('a field that is no address')
+  if (readHead(4, '') !== 1 || majorHere() !== 0) throw new MalformedFrameError('expected an address field')
   return readName()
 }
 
 /** Reads a text, or the number of one that was sent before. */
 function readName(): string {
   if (majorHere() === 0) return names.get(readHead(0, 'a name'))
-  const length = readHead(3, 'a field that is no text')
+  const length = readHead(3, 'expected a string field')
   const name = textHere(length)
   names.read(name, length)
   return name
 }
 
 function readBytes(): Encoded {
-  const length = readHead(2, 'a field that is no bytes')
+  const length = readHead(2, 'expected a bytes field')
   const start = at
   advance(length)
   return { bytes: frame, start, end: at }
 }
 
 function readText(): string {
-  return textHere(readHead(3, 'a field that is no text'))
+  return textHere(readHead(3, 'expected a string field'))
 }
 
 function textHere(length: number): string {
@@ -165,11 +165,11 @@ function readTextOrNull(): string | null {
 function readNumber(): number {
   const major = majorHere()
   if (major === 1) return -1 - readHead(1, '')
-  if (major !== 7) return readHead(0, 'a field that is no number')
-  if (frame[at] !== 0xfb || at + 9 > frame.length) throw new MalformedFrameError('a field that is no number')
+  if (major !== 7) return readHead(0, 'expected a number field')
+  if (frame[at] !== 0xfb || at + 9 > frame.length) throw new MalformedFrameError('expected a number field')
   const value = new DataView(frame.buffer, frame.byteOffset + at + 1, 8).getFloat64(0)
   at += 9
-  if (Number.isNaN(value)) throw new MalformedFrameError('a field that is not a number')
+  if (Number.isNaN(value)) throw new MalformedFrameError('expected a number field')
   return value
 }
 
@@ -187,7 +187,7 @@ function readHead(major: number, otherwise: string): number {
 }
 
 function advance(length: number): void {
-  if (at + length > frame.length) throw new MalformedFrameError(`a length of ${length} beyond its end`)
+  if (at + length > frame.length) throw new MalformedFrameError(`a length of ${length} exceeds the frame`)
   at += length
 }
 

@@ -113,7 +113,7 @@ function ofEntity(
   return new AskError(path, name, outcome, reason, detail, { cause })
 }
 
-const HINT = 'no server in reach lets clients use them: see whether one is connected, and has them in `expose`'
+const HINT = 'no reachable server exposes this entity type; check that a server is connected and lists it in `expose`'
 
 /** Reasons of failures that lie between this client and a server. */
 const ON_THE_WAY: ReadonlySet<string> = new Set([

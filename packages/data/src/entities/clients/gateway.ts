@@ -121,7 +121,9 @@ function problemOf(request: unknown): Error | null {
     return error as Error
   }
   const isMessage = typeof name === 'string' && !name.startsWith('$') && !RESERVED.has(name)
-  return isMessage ? null : new InvalidOptionError('entities', 'name', 'the name of a message, without $', name)
+  return isMessage
+    ? null
+    : new InvalidOptionError('entities', 'name', 'a message name that does not start with $', name)
 }
 
 function checkedSeen(seen: unknown): Seen | null {

@@ -148,14 +148,14 @@ function guarded<T>(observer: LiveObserver<T>, log: Logger): Required<LiveObserv
     try {
       listener()
     } catch (thrown) {
-      log.error('a follower of an entity threw', thrown)
+      log.error('a follow callback of an entity threw an error', thrown)
     }
   }
   // Called as methods: an observer may be an object of a class.
   return {
     next: (value) => call(() => observer.next?.(value)),
     error: (error) => {
-      if (observer.error === undefined) log.error('an entity cannot be followed any more', error)
+      if (observer.error === undefined) log.error('an entity can no longer be followed', error)
       else call(() => observer.error?.(error))
     },
     complete: () => call(() => observer.complete?.()),

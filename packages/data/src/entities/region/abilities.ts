@@ -17,7 +17,8 @@ export function canRun(definition: Entity<never>, types: EntityTypes, key: strin
   } catch {
     return false
   } finally {
-    const report = (error: unknown): void => types.system.log.error(`a clean-up of the entity "${key}" failed`, error)
+    const report = (error: unknown): void =>
+      types.system.log.error(`a clean-up callback of entity "${key}" failed`, error)
     for (const cleanUp of trial.cleanUps.reverse()) (async () => cleanUp())().catch(report)
   }
 }

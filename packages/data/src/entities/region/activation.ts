@@ -354,5 +354,7 @@ export class Activation {
 }
 
 function reused(id: string, name: string): Failure {
-  return failureOf(new InvalidOptionError('ask', 'id', `a new id: this one belongs to a request "${name}"`, id))
+  return failureOf(
+    new InvalidOptionError('ask', 'id', `unique, but this id was already used for a "${name}" request`, id),
+  )
 }

@@ -58,11 +58,11 @@ export class Backlog {
     const [oldest] = this.#operations
     const waitMs = Math.max(this.#cost * this.#msPerCost, oldest === undefined ? 0 : this.#clock.now() - oldest.sinceMs)
     if (MARGIN * waitMs < remainingMs) return null
-    const what = 'the shard of the entity has more writes than it can commit within the timeout of this request'
+    const what = "the entity's shard is overloaded and cannot commit this request within its timeout"
     return {
       outcome: 'not-sent',
       reason: 'mailbox-full',
-      cause: new Error(`${what}; send fewer at a time, or raise timeoutMs`),
+      cause: new Error(`${what}; send fewer requests concurrently, or raise timeoutMs`),
     }
   }
 }

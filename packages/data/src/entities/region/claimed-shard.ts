@@ -169,7 +169,7 @@ export class ClaimedShard {
     if (this.isOver) return
     this.isOver = true
     this.alarms.end()
-    const moved = new MovedError('another node may run the entity now')
+    const moved = new MovedError('the entity may have moved to another node')
     for (const { held } of this.streams.values()) for (const request of held.values()) request.move(moved)
     for (const activation of this.activations.values()) activation.end(moved)
     this.activations.clear()

@@ -268,7 +268,7 @@ export class RegionNode {
   /** Logs a failure that the caller recovers from. Failed asks are usual in a failover; any other error is a warning. */
   retries(what: string, error: unknown): null {
     const { system } = this.types
-    const line = `the entities "${this.type}" could not ${what}, and try again`
+    const line = `entity type "${this.type}" could not ${what}; retrying`
     if (error instanceof AskError || this.isStopping) system.log.debug(line, error)
     else warnLimited(system, line, error, `${this.type} retry`)
     return null
@@ -302,7 +302,7 @@ export class RegionNode {
       } catch (error) {
         // A region of the first release does not know the message.
         if (error instanceof AskError && error.reason === 'unhandled') return false
-        this.retries(`ask ${other.address} about its program`, error)
+        this.retries(`ask ${other.address} which handlers and state version it supports`, error)
       }
       await sleep(this.types.system, CAN_RUN_RETRY_MS)
     }
@@ -337,8 +337,8 @@ export class RegionNode {
     // An entity that is busy with messages can leave soon.
     const held = count > maxActive ? all.filter((one) => one.usedMs <= nowMs - HELD_MS && one.isActive) : []
     if (held.length <= maxActive) return
-    const why = 'tasks, followers, timers, children, watches or ctx.become keep them in memory'
-    const way = 'end these, use ctx.alarm and the state, or raise maxActive'
+    const why = 'tasks, followers, timers, children, watches or ctx.become prevent their eviction'
+    const way = 'stop those, use ctx.alarm and ctx.state instead, or raise maxActive'
     this.warn(`${held.length} idle entities such as ${held[0]!.path} exceed maxActive: ${why}; ${way}`, 'maxActive')
   }
 

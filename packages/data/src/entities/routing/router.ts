@@ -32,7 +32,7 @@ const RETRY_MS = 50
 const EXPLAIN_MS = 500
 /** Failures that are further apart are no series: the requests have waited in their entities meanwhile. */
 const SERIES_MS = 60_000
-const NO_NODE = 'no node could run the entity in time; its shard may lack a majority of its replicas'
+const NO_NODE = 'no node could run the entity in time; its shard may have no quorum'
 
 /** Sends the requests for one type of entities to the nodes that run them, in order, until they are answered. */
 export class Router {
@@ -77,7 +77,13 @@ export class Router {
     const copy = copier.copy(payload)
     const { bytes } = copier
     if (!this.tells.hasRoom(bytes)) {
-      this.#deadLetter(to.key, name, payload, 'outbound-full', '64 MiB of tells wait already; use offer or ask')
+      this.#deadLetter(
+        to.key,
+        name,
+        payload,
+        'outbound-full',
+        '64 MiB of tells are already queued; use offer or ask for backpressure',
+      )
       return
     }
     const trace = this.types.carrier.traceOf(name, 'tell', to)
@@ -176,7 +182,9 @@ export class Router {
     if (version === undefined) {
       if (typeof mode === 'string') route.heldKeys.add(key)
       if (pending.courier !== null || route.heldKeys.has(key)) {
-        pending.ask?.explain('the entity is on a node of an older Troupe, which knows no ids')
+        pending.ask?.explain(
+          'the entity runs on a node with an older version of Troupe, which does not support request ids',
+        )
         this.#poll(route)
         return
       }
@@ -340,8 +348,9 @@ export class Router {
     this.#remove(pending)
     if (courier !== null) courier.ended(false)
     else if (ask === null) {
-      const why = reason === 'stopped' ? 'this node stops' : (this.#refusal?.message ?? 'its shard is out of reach')
-      this.#deadLetter(key, name, payload, reason, isSent ? `${why}; it may have been handled` : why)
+      const why =
+        reason === 'stopped' ? 'this node is stopping' : (this.#refusal?.message ?? "the entity's shard is unreachable")
+      this.#deadLetter(key, name, payload, reason, isSent ? `${why}; the message may have been handled` : why)
     } else if (this.#refusal !== null && !isSent) ask.undelivered('unreachable', this.#refusal)
     else {
       const cause = this.#refusal ?? new SystemStoppedError(this.types.system.name, `wait for "${name}"`)

@@ -94,7 +94,7 @@ async function isDelivered(shard: ClaimedShard, { type, from, to }: Mark, receiv
     const { region } = shard
     const span: Span | null = await claim.region
       .ask('$delivered', [claim.shard, position, receiver])
-      .catch((error) => region.retries(`ask whether ${receiver} still needs its records of delivery`, error))
+      .catch((error) => region.retries(`ask whether ${receiver} still needs its deduplication records`, error))
     if (span === null) return false
     position = span.to
   }

@@ -108,7 +108,7 @@ test('after a move a deferred reply is unknown if its turn was saved, and runs a
   cluster.world.crash(node)
   t.is(await cluster.ask('x', 'wake'), 1)
   t.like(await cluster.during(waits), [{ outcome: 'unknown' }, 'awake'])
-  t.regex((await waits)[0].message, /its outcome was not kept/)
+  t.regex((await waits)[0].message, /its outcome is no longer stored/)
   t.deepEqual(await cluster.ask('x', 'read'), ['saved'])
 })
 
@@ -183,7 +183,7 @@ test('a request with an id gets the first outcome from any node, after restarts 
   t.like(await cluster.during(ask('b', 'take', undefined, 'take')), { outcome: 'failed', cause: { message: 'empty' } })
   t.like(await cluster.during(ask('a', 'flaky', undefined, 'flaky')), { outcome: 'failed' })
   t.is(await cluster.during(ask('b', 'flaky', undefined, 'flaky')), 2)
-  t.regex((await cluster.during(ask('c', 'clear', undefined, 'push'))).message, /belongs to a request "push"/)
+  t.regex((await cluster.during(ask('c', 'clear', undefined, 'push'))).message, /already used for a "push" request/)
   t.like(await cluster.during(ask('c', 'clear', undefined, '')), { outcome: 'not-sent' })
   await cluster.ask('x', 'forget')
   await cluster.restart(['a', 'b', 'c', 'front'], 23 * 3_600_000)
@@ -309,7 +309,7 @@ test('a durable message without a handler is a dead letter, unless its program w
   isNew = false
   await cluster.restart()
   await cluster.world.advance(100_000)
-  t.regex(cluster.log.join(), /the message "added" of \/entities\/list\/y waits/)
+  t.regex(cluster.log.join(), /the message "added" of \/entities\/list\/y is waiting/)
   isNew = true
   await cluster.restart()
   await cluster.world.advance(3_000)
@@ -557,7 +557,7 @@ test('an alarm without a handler waits for a program that has one (E7)', async (
   await cluster.restart()
   await cluster.world.advance(10_000)
   t.is(await cluster.ask('x', 'push', 'works'), 1)
-  t.regex(cluster.log.join(), /the alarm "remind" of \/entities\/list\/x waits/)
+  t.regex(cluster.log.join(), /the alarm "remind" of \/entities\/list\/x is waiting/)
   isNew = true
   await cluster.restart()
   await cluster.world.advance(3_000)
@@ -620,7 +620,7 @@ test('a newer state, a ref to a new type and a message to it pass through nodes 
   t.true(others.includes(await cluster.ask('other', 'where')))
   await cluster.ask('other', 'greet')
   t.like(await cluster.ask('newer', 'add', undefined, { timeoutMs: 2_000 }), { reason: 'timeout' })
-  t.regex(cluster.log.join(), /\/entities\/cell\/newer has version 2.*start that program again/)
+  t.regex(cluster.log.join(), /\/entities\/cell\/newer has version 2.*deploy that again/)
   await cluster.restart([kept])
   t.is(await cluster.ask('newer', 'add'), 2)
   updated.add(others[0])

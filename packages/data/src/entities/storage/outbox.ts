@@ -215,7 +215,8 @@ export class Outbox {
     void region.lend(this.#shard, sender, { type }).then((isLent) => {
       if (!isLent)
         region.warn(
-          `messages to ${channel.receiver} wait: no node that runs "${region.type}" has joined "${type}"`,
+          `messages to ${channel.receiver} are delayed: no node that runs "${region.type}" has joined "${type}"; ` +
+            'call entities(...) for both types',
           type,
         )
       this.#shard.after(UNJOINED_MS, () => this.#resume(channel))

@@ -42,7 +42,7 @@ export function unknown(why: string, reason: AbandonReason = 'stopped'): Failure
 }
 
 export function notKept(): Failure {
-  return unknown('the request was handled before, and its outcome was not kept', 'not-serializable')
+  return unknown('the request was already handled, but its outcome is no longer stored', 'not-serializable')
 }
 
 export function fail(origin: Origin, { outcome, reason, cause }: Failure): void {

@@ -97,7 +97,7 @@ export class ReplicatedShards implements Shards {
     if (known !== undefined) return known
     const ctx = this.#ctx
     if (ctx === null || this.#map?.shards.some(({ number }) => number === shard) !== true)
-      throw new Error(`the entities "${this.#name}" have no shard ${shard}`)
+      throw new Error(`entity type "${this.#name}" has no shard ${shard}`)
     const group = raftGroup(groupName(this.#name, this.#map, shard))
     const client = (reads: 'read' | 'staleRead'): Ref<RowsClient> =>
       ctx.spawn(raftClient(group, { reads })) as unknown as Ref<RowsClient>

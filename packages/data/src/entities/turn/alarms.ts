@@ -28,9 +28,16 @@ export function dueTime(time: AlarmTime, clock: ClusterClock): Due {
     requireOptions('ctx.alarm', time, { cron: is.string }, { timeZone: is.string })
     const repetition: Repetition = [time.cron, time.timeZone ?? 'UTC']
     const { valid, message } = checked(repetition)
-    if (!valid) throw new InvalidOptionError('ctx.alarm', 'cron', `a pattern with a next time (${message})`, time.cron)
+    if (!valid)
+      throw new InvalidOptionError(
+        'ctx.alarm',
+        'cron',
+        `a cron pattern that matches a future time (${message})`,
+        time.cron,
+      )
     const atMs = nextTime(repetition, clock.wall())
-    if (atMs === null) throw new InvalidOptionError('ctx.alarm', 'cron', 'a pattern with a next time', time.cron)
+    if (atMs === null)
+      throw new InvalidOptionError('ctx.alarm', 'cron', 'a cron pattern that matches a future time', time.cron)
     return { atMs, repetition }
   }
   if ('at' in time) {

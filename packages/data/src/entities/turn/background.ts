@@ -66,7 +66,7 @@ export async function cleanUp(life: Life, run: () => unknown): Promise<void> {
   const { path, shard } = life.activation
   if (!wasChanged && life.hasChanges())
     shard.region.warn(
-      `what ctx.onStop has changed in the state of ${path} is not saved: change it in a handler`,
+      `changes to the state of ${path} in ctx.onStop are not saved; change the state in a handler`,
       'onStop',
     )
 }

@@ -199,7 +199,7 @@ export class LifeContext {
         throw new InvalidOptionError(
           'ctx.entity',
           'protocol',
-          'one that this node has joined by entities()',
+          'an entity type that this node has joined with entities(...)',
           protocol?.id,
         )
       checkKey(key)

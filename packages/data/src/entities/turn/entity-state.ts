@@ -75,14 +75,21 @@ export class EntityState {
   extend(activation: Activation, initial: object, options: StateOptions<object>, isInSetUp: boolean): void {
     const { version = this.#version } = check(activation, initial, options)
     if (version !== this.#version)
-      throw new InvalidOptionError(`ctx.state of ${activation.path}`, 'version', 'that of the first call', version)
+      throw new InvalidOptionError(
+        `ctx.state of ${activation.path}`,
+        'version',
+        'the same as in the first call',
+        version,
+      )
     const wasChanged = this.isChanged(activation)
     const defaults = defaultsOf(initial, this.#fields)
     Object.assign(this.value, { ...defaults, ...this.value })
     this.#fields = activation.shard.region.fieldsOf([...this.#fields, ...Object.keys(defaults)])
     if (!wasChanged) this.#committed = this.#encode(activation).slice()
     if (!isInSetUp) return
-    const line = `${activation.path} calls ctx.state or ctx.events twice: both return one object with all fields, so call it once`
+    const line =
+      `${activation.path} calls ctx.state or ctx.events twice; ` +
+      'both calls return the same object with all fields, so call it once'
     activation.shard.region.warn(line, 'second state')
   }
 
@@ -127,17 +134,17 @@ export class EntityState {
   #warnOfLosses(activation: Activation): void {
     if (hasSharedObject(this.value)) {
       const why =
-        'after an eviction or a restart these are two objects, so keep it in one place and its key in the other'
+        'after an eviction or a restart they become two separate objects, so store the object once and refer to it by key'
       activation.shard.region.warn(
-        `the state of ${activation.path} has one object in two places: ${why}`,
+        `the state of ${activation.path} references the same object in two places: ${why}`,
         'shared object',
       )
     }
     const name = lostClassIn(this.value)
     if (name === null) return
     const why =
-      'it comes back without its class and methods after a restart, and keys may share it, so keep plain data there'
-    activation.shard.region.warn(`the state of ${activation.path} has an object of the class ${name}: ${why}`, name)
+      'it loses its class and methods after a restart, and may be shared between keys, so store plain data only'
+    activation.shard.region.warn(`the state of ${activation.path} contains an instance of ${name}: ${why}`, name)
   }
 }
 
@@ -153,8 +160,11 @@ function migrated(activation: Activation, migrate: () => unknown, version: numbe
     return copyOf(migrate())
   } catch (error) {
     const { path, row, shard } = activation
-    const what = `migrate has thrown for ${path}, from version ${row!.stateVersion} to ${version}`
-    shard.region.warn(`${what}: the state is unchanged, and the key fails until a program can migrate it`, 'migrate')
+    const what = `migrate threw an error for ${path} (version ${row!.stateVersion} to ${version})`
+    shard.region.warn(
+      `${what}: the state is unchanged, and requests to this key fail until you fix the migration`,
+      'migrate',
+    )
     throw error
   }
 }
@@ -183,6 +193,8 @@ function isFields(value: unknown): value is object {
 
 function newerState({ path }: Activation, saved: number, known: number): NewerFormatError {
   const error = new NewerFormatError(`the state of ${path}`, saved, known)
-  error.message = `the state of ${path} has version ${saved}, and this program knows versions up to ${known}; no node has the newer program, so its messages wait: start that program again`
+  error.message =
+    `the state of ${path} has version ${saved}, but this program supports versions up to ${known}; ` +
+    'its messages wait until a node runs the newer program, so deploy that again'
   return error
 }

@@ -278,5 +278,5 @@ test('a state with one object in two places is a warning, because a load separat
   await cluster.ask('x', 'hold', 1)
   t.deepEqual(cluster.log, [])
   await cluster.ask('x', 'index')
-  t.regex(cluster.log.join(), /the state of \/entities\/cell\/x has one object in two places/)
+  t.regex(cluster.log.join(), /the state of \/entities\/cell\/x references the same object in two places/)
 })

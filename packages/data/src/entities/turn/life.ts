@@ -97,7 +97,8 @@ export class Life {
   turnFor(what: string): Turn {
     if (this.phase === 'over') {
       const { path, shard } = this.activation
-      const why = 'the entity has restarted, moved or left memory; do such work in ctx.task, and end it by its signal'
+      const why =
+        'the entity has restarted, moved or been evicted; do background work in ctx.task, and stop when its signal aborts'
       shard.region.warn(`${what} of ${path} has no effect: ${why}`, what)
       return new Turn()
     }
@@ -221,7 +222,7 @@ export class Life {
     if (ending !== null && message !== null && !(message instanceof Query)) turn[ending] = true
     this.state?.addTo(turn, activation)
     if (message instanceof Query && turn.hasEffects && !isShared)
-      throw new InvalidOptionError('follow', 'name', 'a message that changes nothing', message.name)
+      throw new InvalidOptionError('follow', 'name', 'a read-only message', message.name)
     activation.commit(turn)
     this.state?.committed(turn)
     this.#replies?.committed(turn)
@@ -246,7 +247,7 @@ export class Life {
     }
     if (this.#background?.isWorking === true)
       region.warn(
-        `a handler of ${activation.path} has failed: its tasks end, and their latest changes are dropped`,
+        `a handler of ${activation.path} failed: the entity's tasks are aborted, and their unsaved changes are discarded`,
         'tasks',
       )
     this.end(failure)
@@ -268,7 +269,7 @@ export class Life {
     const { message, activation, runner } = this
     const { region, isOver } = activation.shard
     if (this.phase === 'idle' && (this.#turn?.hasEffects === true || (this.isUnchecked && this.hasChanges())))
-      region.warn(`${activation.path} has stopped or moved before the latest changes of a task were saved`, 'task')
+      region.warn(`${activation.path} stopped or moved before the latest changes of a task were saved`, 'task')
     this.phase = 'over'
     this.message = null
     this.#turn = null
@@ -278,11 +279,10 @@ export class Life {
         if (open instanceof DirectAsk) open.respond(unknown('the entity has stopped or moved'), region.types)
       return
     }
-    if (message !== null)
-      runner.failed(message, failure ?? unknown('the entity has restarted before its handler ended'))
+    if (message !== null) runner.failed(message, failure ?? unknown('the entity restarted before its handler finished'))
     for (const deferred of this.#replies?.deferred ?? []) {
-      const cause = failure?.cause.message ?? 'it was stopped or forgotten, or a task has failed, which the log says'
-      activation.fail(deferred, unknown(`the entity has restarted before it answered: ${cause}`))
+      const cause = failure?.cause.message ?? 'it was stopped or deleted, or one of its tasks failed (see the log)'
+      activation.fail(deferred, unknown(`the entity restarted before it answered: ${cause}`))
     }
     // Stashed messages are handled by the next incarnation.
     runner.mailbox.unstash()

@@ -75,7 +75,7 @@ export function measure(
   otherBytes += idBytes
   check(
     activation,
-    'a turn and the records of requests',
+    'a turn and the deduplication records',
     rowBytes + otherBytes + RESERVED_BYTES,
     MAX_WRITE_BYTES / MIB,
     'batch',

@@ -207,7 +207,7 @@ export class Runner {
     const failure: Failure = {
       outcome: 'not-sent',
       reason: 'unhandled',
-      cause: new Error('the entity has no handler of that name'),
+      cause: new Error('the entity has no handler with that name'),
     }
     const giveUp = (): void => {
       message.failures++
@@ -216,7 +216,10 @@ export class Runner {
       else if (message instanceof Delivery && (isKnown || this.#isMistake(message))) activation.settle(message, failure)
       else {
         const what = `the ${message instanceof Ring ? 'alarm' : 'message'} "${message.name}" of ${path}`
-        shard.region.warn(`${what} waits: no node has its handler, so deploy a program that has one`, message.name)
+        shard.region.warn(
+          `${what} is waiting because no node has a handler for it; deploy a program that has one`,
+          message.name,
+        )
         this.#retry(message)
       }
     }

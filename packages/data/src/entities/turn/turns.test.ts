@@ -149,8 +149,8 @@ test('a change in a clean-up, and one of a task that a stop ends, are warnings (
   await cluster.ask('y', 'task')
   await cluster.world.advance(5)
   await cluster.during(cluster.system.stop())
-  t.regex(cluster.log.join(), /ctx.onStop has changed in the state of \/entities\/cell\/x/)
-  t.regex(cluster.log.join(), /\/entities\/cell\/y has stopped or moved before/)
+  t.regex(cluster.log.join(), /changes to the state of \/entities\/cell\/x in ctx.onStop/)
+  t.regex(cluster.log.join(), /\/entities\/cell\/y stopped or moved before/)
 })
 
 test('an alarm that is too deep for its row fails its own turn (E9)', async (t) => {
@@ -253,7 +253,7 @@ test('a second ctx.state and an object of a class are warnings, and an array is 
   t.deepEqual(await cluster.ask('twice/x', 'add'), [2, 2])
   t.regex(cluster.log.join(), /\/entities\/twice\/x calls ctx.state or ctx.events twice/)
   t.is(await cluster.ask('money/x', 'add'), 1)
-  t.regex(cluster.log.join(), /\/entities\/money\/x has an object of the class Money/)
+  t.regex(cluster.log.join(), /\/entities\/money\/x contains an instance of Money/)
   t.regex((await cluster.ask('list/x', 'state')).message, /ctx.state of \/entities\/list\/x.*\{ items: \[\] \}/)
 })
 
@@ -525,5 +525,5 @@ test('a clean-up that fails after a trial of the set-up is logged', async (t) =>
   }
   const cluster = await EntityCluster.start({ cell }, { nodes: ['a', 'b'] })
   t.like(await cluster.ask('x', 'unknown'), { reason: 'unhandled' })
-  t.regex(cluster.log.join(), /a clean-up of the entity "x" failed/)
+  t.regex(cluster.log.join(), /a clean-up callback of entity "x" failed/)
 })

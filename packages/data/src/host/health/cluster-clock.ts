@@ -158,9 +158,7 @@ export class ClusterClock implements Clock {
     const stepMs = this.#own - this.#ownBefore
     this.#ownBefore = this.#own
     if (this.#others.size === 0 && Math.abs(stepMs) > TOLERANCE_MS)
-      ctx.log.warn(
-        `the wall clock has jumped by ${seconds(stepMs)}; times to live and alarms follow it on a single node`,
-      )
+      ctx.log.warn(`the wall clock jumped by ${seconds(stepMs)}; on a single node this shifts TTLs and alarms`)
     const isWrong = this.#early !== 0 || this.#late !== 0
     if (!isWrong) this.#dropEnded()
     // The others may have been set at the same moment, so a first difference is checked against all of them.
@@ -177,10 +175,8 @@ export class ClusterClock implements Clock {
     const behindMs = this.#early === 0 ? this.#late : this.#early
     const way = `${seconds(Math.abs(behindMs))} ${behindMs > 0 ? 'behind' : 'ahead of'}`
     const effect =
-      this.#early === this.#late
-        ? 'Times to live and alarms follow the others'
-        : 'Times to live and alarms may end late'
-    return `the wall clock of this node is ${way} the others; synchronize the clocks with NTP. ${effect}`
+      this.#early === this.#late ? "TTLs and alarms use the other nodes' time" : 'TTLs and alarms may fire late'
+    return `the wall clock of this node is ${way} the other nodes; synchronize the clocks with NTP. ${effect}`
   }
 
   #ask(ctx: Context<Inner>, ref: Ref<WallClock>): void {
@@ -193,7 +189,7 @@ export class ClusterClock implements Clock {
         this.#correct(this.#clock.wall() - this.now())
         this.#isCompared = true
       },
-      (error) => ctx.log.debug('a node has not told its time, and is asked again later', error),
+      (error) => ctx.log.debug('a node did not report its time; retrying later', error),
     )
   }
 }

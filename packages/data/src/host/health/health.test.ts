@@ -36,7 +36,7 @@ for (const names of [ABC, ['a', 'b']])
       const way = stepMs > 0 ? 'ahead of' : 'behind'
       t.deepEqual(
         log.map((line) => line.split(';')[0]),
-        names.map((name) => `${name}: the wall clock of this node is 7200 s ${way} the others`),
+        names.map((name) => `${name}: the wall clock of this node is 7200 s ${way} the other nodes`),
       )
     })
 
@@ -67,7 +67,7 @@ test('a single node logs a jump of its clock', async (t) => {
   await during(on('a').put('key', 'value'))
   world.setClock('a', { stepMs: HOUR })
   await world.advance(5_000)
-  t.regex(log.join('\n'), /^a: the wall clock has jumped by 3600 s[^\n]*$/)
+  t.regex(log.join('\n'), /^a: the wall clock jumped by 3600 s[^\n]*$/)
 })
 
 test('an entity on a node whose clock is ahead gets no alarm early, and keeps the ids of requests', async (t) => {

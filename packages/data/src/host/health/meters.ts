@@ -96,7 +96,8 @@ export class DiskMeter {
     if (!this.isSlow) return null
     const seconds = (this.#slow.tookMs / 1_000).toFixed(this.isStalled ? 0 : 1)
     return this.isStalled
-      ? `the disk of this node hangs: a write has not ended for ${seconds} s; check the disk, and stop no other node meanwhile`
+      ? `the disk of this node hangs: a write has been pending for ${seconds} s; ` +
+          'check the disk, and do not stop other nodes in the meantime'
       : `the disk of this node is slow: a write took at least ${seconds} s; check the disk and its load`
   }
 
@@ -169,7 +170,7 @@ export class DiskMeter {
     try {
       this.#room = await this.#real.room!()
     } catch (error) {
-      log.debug('the disk does not tell its room', error)
+      log.debug('cannot read the free disk space', error)
     }
     this.#roomAtMs = clock.now()
   }

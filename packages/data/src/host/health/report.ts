@@ -86,7 +86,7 @@ export class HostReport {
     const isWhole = isAdmitted && !replicas.isStarting && replicas.broken.length === 0
     // A node that was ready before the bootstrap stays so.
     const catchingUp = isDeferred ? null : this.#waiting()
-    const waiting = replicas.isStarting ? 'this node is reading its replicas from its disk' : catchingUp
+    const waiting = replicas.isStarting ? 'this node is loading its replicas from disk' : catchingUp
     const lag = this.#options.replicate.revisionOf === undefined ? lagOf(this.hosts) : 0
     return {
       isReady: isWhole && (isBootstrapped || isDeferred) && waiting === null,

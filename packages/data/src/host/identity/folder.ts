@@ -1,6 +1,6 @@
 import { type Disk, type DiskFile, type Logger, Serial } from '@troupe/core'
 import type { ShardMap } from '../../control/shard-map.ts'
-import { KeyspaceFolderError } from '../../errors.ts'
+import { KeyspaceFolderError, type Named, titleOf } from '../../errors.ts'
 import { type LogRange, type NodeRecord, NodeRecordFile } from './node-record.ts'
 
 /** The marker of a keyspace has its name after this prefix. */
@@ -38,6 +38,7 @@ export class Folder {
   readonly logDisk: Disk
   readonly #disk: Disk
   readonly #keyspace: string
+  readonly #title: string
   readonly #file: NodeRecordFile
   /** Runs the calls of `#file` one after another. */
   readonly #serial = new Serial()
@@ -50,7 +51,8 @@ export class Folder {
   /** The number that it has got by a rename that is not durable yet. */
   #renamed: number | null = null
 
-  constructor(disk: Disk, keyspace: string) {
+  constructor(disk: Disk, keyspace: string, kind: Named['kind'] = 'keyspace') {
+    this.#title = titleOf({ name: keyspace, kind })
     this.#disk = disk
     this.#keyspace = keyspace
     this.#file = new NodeRecordFile(disk, `keyspace-${keyspace}.node`)
@@ -80,10 +82,10 @@ export class Folder {
       const files = await this.#disk.list()
       this.#found = this.#logsIn(files)
       const data = stored?.map == null ? this.#dataIn(files) : undefined
-      const advice = data === this.#marker ? ` (to discard the keyspace on this node, delete ${data} too)` : ''
+      const advice = data === this.#marker ? ` (to discard this data on this node, delete ${data} too)` : ''
       if (data !== undefined)
         throw this.#incomplete(
-          `has ${data}, but not the file keyspace-${this.#keyspace}.node that belongs to it${advice}`,
+          `contains ${data}, but the matching file keyspace-${this.#keyspace}.node is missing${advice}`,
         )
       const last = stored?.logs?.last ?? 0
       if (this.#found.last < last) throw this.#incomplete(`lacks the file ${this.#logPrefix}${last}`)
@@ -145,7 +147,8 @@ export class Folder {
     const { logs, map } = this.#record!
     if (groups.length === 0 || map?.shards.length === 0) return
     const what = `lacks the log of ${groups.map((group) => (group === 0 ? 'the shard map' : `shard ${group}`)).join(', ')}`
-    if (hasStrangers) throw this.#incomplete(`${what}, and has logs that keyspace-${this.#keyspace}.node does not name`)
+    if (hasStrangers)
+      throw this.#incomplete(`${what}, and contains logs that keyspace-${this.#keyspace}.node does not list`)
     const isCut = logs === undefined ? this.#found.last === 0 : this.#found.first > Math.max(1, logs.first)
     if (isCut) throw this.#incomplete(`${what}: files ${this.#logPrefix}N are missing`)
   }
@@ -219,7 +222,7 @@ export class Folder {
       return logs === undefined || logs === record.logs ? record : { ...record, logs }
     }
     await this.#update(sized).catch((error) => {
-      const what = `keyspace-${this.#keyspace}.node cannot be written at the stop`
+      const what = `keyspace-${this.#keyspace}.node cannot be written during shutdown`
       log.warn(`${what}; no data is lost, but the next start cannot verify the size of the log`, error)
     })
     await this.#serial.run(() => {
@@ -254,6 +257,6 @@ export class Folder {
   }
 
   #incomplete(what: string): KeyspaceFolderError {
-    return new KeyspaceFolderError('incomplete', `the folder of the keyspace "${this.#keyspace}" ${what}`)
+    return new KeyspaceFolderError('incomplete', `the data folder of ${this.#title} ${what}`)
   }
 }

@@ -68,11 +68,11 @@ async function staging(): Promise<Files> {
 }
 
 for (const [what, change, message] of [
-  ['the record of the node', without(/\.node$/), /but not the file keyspace-rows\.node/],
+  ['the record of the node', without(/\.node$/), /but the matching file keyspace-rows\.node/],
   [
     'all files of the keyspace',
     without(/^keyspace-rows\./),
-    /but not the file keyspace-rows\.node.* delete store-has\.rows too/,
+    /but the matching file keyspace-rows\.node.* delete store-has\.rows too/,
   ],
   ['its log files', without(/\.groups\./), /lacks the file keyspace-rows\.groups\.1/],
   [
@@ -115,7 +115,7 @@ test('a node logs that it cannot write its record at its stop, and serves after 
   await cluster.fill('a', 3)
   isFull = true
   await cluster.restart('a', ALONE)
-  t.regex(cluster.log.join('\n'), /^a: keyspace-rows\.node cannot be written at the stop[^\n]*$/)
+  t.regex(cluster.log.join('\n'), /^a: keyspace-rows\.node cannot be written during shutdown[^\n]*$/)
   t.is(await cluster.count('a'), 3)
 })
 
@@ -133,7 +133,7 @@ test('the record of another cluster beside the logs deletes none of them', async
   await cluster.fill('a', 30)
   const whole = await changeFiles(cluster, 'a', (files) => new Map([...files, ...record]))
   await cluster.start('a', ALONE)
-  await t.throwsAsync(cluster.count('a'), { instanceOf: KeyspaceFolderError, message: /does not name/ })
+  await t.throwsAsync(cluster.count('a'), { instanceOf: KeyspaceFolderError, message: /does not list/ })
   await changeFiles(cluster, 'a', (files) => new Map([...files, ...without(/\.groups\./)(whole)]))
   await cluster.start('a', ALONE)
   t.is(await cluster.count('a'), 30)
@@ -148,7 +148,10 @@ test('a node with the folder of another cluster refuses, whether it joins later 
     if (isFirst) await cluster.stop('abcd')
     await cluster.start('d')
     if (isFirst) await cluster.start('abc')
-    await t.throwsAsync(cluster.count('d'), { instanceOf: KeyspaceFolderError, message: /is not the same as that of/ })
+    await t.throwsAsync(cluster.count('d'), {
+      instanceOf: KeyspaceFolderError,
+      message: /belongs to a different cluster/,
+    })
     t.false((await cluster.health('d')).isReady)
     t.is(await cluster.count('a'), 30)
   }
@@ -203,7 +206,20 @@ test('an entity on a node with an incomplete folder fails with the cause', async
   await cluster.start('a', { ...ALONE, keyspaces: {} })
   const error = await t.throwsAsync(add(), { instanceOf: AskError })
   t.is(error.outcome, 'not-sent')
-  t.regex(error.message, /but not the file keyspace-counter\.node/)
+  t.regex(error.message, /entity type "counter" contains .* but the matching file keyspace-counter\.node/)
+})
+
+test('the errors of an entity type name it and entities(...), not its keyspace', async (t) => {
+  const cluster = await StoreCluster.start('abc', { keyspaces: {} })
+  const counter = entity(protocol<{ get: () => number }>('counter'), () => ({ get: () => 0 }))
+  const counters = entities(cluster.system('a'), counter)
+  await cluster.world.advance(20_000)
+
+  await t.throwsAsync(cluster.during(counters.drain('b')), {
+    message: 'entity type "counter" is not initialized: call entities(...) on a majority of the nodes',
+  })
+  t.regex(cluster.log.join(), /entity type "counter" is not initialized: also call entities\(\.\.\.\) on b, c/)
+  t.throws(() => entities(cluster.system('a'), counter), { message: /^entity type "counter" already exists/ })
 })
 
 test('a node that is restarted with another partition runs no replica, and is not ready', async (t) => {
@@ -253,8 +269,8 @@ test('a keyspace that one updated node has bootstrapped is not bootstrapped agai
   await cluster.fill('a', 30)
   await cluster.stop('a')
   for (const node of 'bc') await cluster.restart(node)
-  await t.throwsAsync(cluster.count('b'), { message: /has not begun/ })
-  t.regex((await cluster.health('b')).problem ?? '', /was created on nodes that are away/)
+  await t.throwsAsync(cluster.count('b'), { message: /is not initialized/ })
+  t.regex((await cluster.health('b')).problem ?? '', /was created on nodes that are offline/)
   await cluster.start('a')
   t.is(await cluster.count('b'), 30)
 })
@@ -284,7 +300,7 @@ test('a node with a copy of the folder of a running node refuses', async (t) => 
   await changeFiles(cluster, 'c', () => copy)
   await cluster.start('c')
   await cluster.world.advance(3_000)
-  await t.throwsAsync(cluster.count('c'), { instanceOf: KeyspaceFolderError, message: /is a copy of that of a/ })
+  await t.throwsAsync(cluster.count('c'), { instanceOf: KeyspaceFolderError, message: /is a copy of the folder of a/ })
   t.is(await cluster.count('a'), 30)
 })
 
@@ -296,7 +312,7 @@ test('a new keyspace that was rolled back is kept by remove, and deployed again 
   await cluster.fill('a', 30)
   await cluster.restart('a', before)
   await cluster.settle()
-  await t.throwsAsync(cluster.during(cluster.store('b').remove('a')), { message: /has replicas of "rows"/ })
+  await t.throwsAsync(cluster.during(cluster.store('b').remove('a')), { message: /contains replicas of "rows"/ })
   for (const node of 'bca') {
     await cluster.restart(node, after)
     await cluster.world.advance(8_000)

@@ -2,7 +2,7 @@ import type { ActorSystem, Logger } from '@troupe/core'
 import { RaftStorageDamagedError } from '@troupe/strategies/consensus'
 import type { HostFacts, HostView, Standing } from '../../control/hosts.ts'
 import { areCompatible, type ShardMap, termsOf } from '../../control/shard-map.ts'
-import { KeyspaceFolderError, KeyspaceOptionsError } from '../../errors.ts'
+import { KeyspaceFolderError, KeyspaceOptionsError, titleOf } from '../../errors.ts'
 import type { Replicas, ReplicasOptions } from '../replicas.ts'
 import { Admission, rivalsOf } from './admission.ts'
 import { Folder } from './folder.ts'
@@ -32,7 +32,7 @@ export class Identity {
     this.#system = system
     this.#options = options
     this.node = system.uid
-    this.folder = options.disk === null ? null : new Folder(options.disk, options.name)
+    this.folder = options.disk === null ? null : new Folder(options.disk, options.name, options.kind)
   }
 
   get facts(): Pick<HostFacts, 'node' | 'standing' | 'keyspace' | 'elsewhere'> {
@@ -61,7 +61,7 @@ export class Identity {
       folder.checkAbsent(absent, strangers.length > 0)
       if (strangers.length > 0)
         log.warn(
-          `keyspace "${name}" keeps logs that keyspace-${name}.node does not name, and does not use them: ${strangers.join(', ')}`,
+          `${titleOf(this.#options)} ignores logs that keyspace-${name}.node does not list: ${strangers.join(', ')}`,
         )
       await replicas.sweep(map, node)
       return map
@@ -71,7 +71,7 @@ export class Identity {
       if (!isCorrupt) throw error
       throw new KeyspaceFolderError(
         'incomplete',
-        `the file ${error.file} of the keyspace "${name}" is missing or corrupt`,
+        `the file ${error.file} of ${titleOf(this.#options)} is missing or corrupt`,
         error,
       )
     }
@@ -79,14 +79,14 @@ export class Identity {
 
   /** Call it for each map that this node is to use. @throws {Refusal} */
   accept(map: ShardMap): void {
-    const { name, partition, replicate } = this.#options
+    const { name, kind, partition, replicate } = this.#options
     if (map.shards.length > 0) {
       // The folder was read after the map of the cluster had arrived.
       if (this.#keyspace !== null && this.#keyspace !== map.id) throw this.#foreign('the other nodes')
       this.#keyspace = map.id
     }
     const terms = termsOf(partition, replicate)
-    if (!areCompatible(map.terms, terms, replicate)) throw new KeyspaceOptionsError(name, terms, map.terms)
+    if (!areCompatible(map.terms, terms, replicate)) throw new KeyspaceOptionsError(name, terms, map.terms, kind)
   }
 
   /**
@@ -115,7 +115,10 @@ export class Identity {
     )
     const older = this.#system.members.find(({ uid }) => uid === own!.uid || uid === twin.uid)
     if ((named.length === 1 ? named[0]! : older)?.uid !== twin.uid) return
-    throw new KeyspaceFolderError('foreign', `the folder of "${this.#options.name}" is a copy of that of ${twin.name}`)
+    throw new KeyspaceFolderError(
+      'foreign',
+      `the data folder of ${titleOf(this.#options)} is a copy of the folder of ${twin.name}`,
+    )
   }
 
   /** The reason why a node that is not admitted keeps waiting; null while it only waits for the others to start. */
@@ -125,10 +128,9 @@ export class Identity {
   }
 
   #foreign(others: string): KeyspaceFolderError {
-    const { name } = this.#options
     return new KeyspaceFolderError(
       'foreign',
-      `the keyspace "${name}" of this node is not the same as that of ${others}`,
+      `this node's data for ${titleOf(this.#options)} belongs to a different cluster than the data of ${others}`,
     )
   }
 }

@@ -315,7 +315,7 @@ export class MultiWriterRows
   async restoreRows(rows: AsyncIterable<unknown>): Promise<void> {
     const source = rows[Symbol.asyncIterator]()
     const header = (await source.next()).value as Header
-    if (header.version > VERSION) throw new NewerFormatError('a copy with several writers', header.version, VERSION)
+    if (header.version > VERSION) throw new NewerFormatError('a multi-writer replica', header.version, VERSION)
     for (let i = 0; i < header.entries; i++) {
       const [key, entry] = (await source.next()).value as readonly [string, Entry]
       this.#entries.set(key, entry)
@@ -332,7 +332,7 @@ export class MultiWriterRows
   }
 
   restore(): void {
-    throw new Error('a snapshot of several writers consists of rows')
+    throw new Error('a multi-writer snapshot must consist of rows')
   }
 }
 

@@ -156,7 +156,7 @@ export function handOver(options: RowsCopyOptions, rule: MergeRule): Actor<HandO
         $attempt: async () => {
           const ref = writers[ctx.random.below(Math.max(1, writers.length))]
           const failed = (error: unknown): boolean => {
-            ctx.log.debug('the hand-over of a removed copy is tried again', error)
+            ctx.log.debug('retrying the handover of a removed replica', error)
             return false
           }
           const isDone = ref !== undefined && (await sendAll(ref).catch(failed))

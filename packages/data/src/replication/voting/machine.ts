@@ -156,7 +156,7 @@ export class VotingRows
   async restoreRows(rows: AsyncIterable<unknown>): Promise<void> {
     const source = rows[Symbol.asyncIterator]()
     const { version, lastId, open, outcomes } = (await source.next()).value as Header
-    if (version > VERSION) throw new NewerFormatError('a copy that votes', version, VERSION)
+    if (version > VERSION) throw new NewerFormatError('a voting replica', version, VERSION)
     await this.#rows.restoreRows!({ [Symbol.asyncIterator]: () => source })
     this.#lastId = lastId
     for (const proposal of open) this.#open.set(proposal.id, proposal)
@@ -168,6 +168,6 @@ export class VotingRows
   }
 
   restore(): void {
-    throw new Error('a snapshot of a copy that votes consists of rows')
+    throw new Error('the snapshot of a voting replica must consist of rows')
   }
 }

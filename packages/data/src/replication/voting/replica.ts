@@ -174,7 +174,7 @@ class Booth {
       const answers = await Promise.all(ballots.map((ballot) => this.#validate(ballot)))
       return { id, round, isYes: answers.every((answer) => answer === true) }
     } catch (error) {
-      this.#ctx.log.error('the validator of a keyspace failed, which counts as a vote against the change', error)
+      this.#ctx.log.error("the keyspace's validator threw an error, which counts as a vote against the write", error)
       return { id, round, isYes: false }
     }
   }

@@ -241,8 +241,8 @@ export class Sender {
     if (!isSeen(verdict) || !request.idempotent) return ''
     const { budget, limits } = this.#parts
     if (!limits.admits('retries', request.priority))
-      return `${limits.limitOf('retries')} requests are with a second target already; raise limits.retries`
-    if (!budget.spend(this.#ctx.clock.now())) return 'the retry budget is used up; raise the option retry'
+      return `${limits.limitOf('retries')} retries are already in flight; raise limits.retries`
+    if (!budget.spend(this.#ctx.clock.now())) return 'the retry budget is exhausted; raise the option "retry"'
     request.isRetry = true
     return null
   }
@@ -281,7 +281,7 @@ export class Sender {
 
 function notRetried(error: unknown, obstacle: string): unknown {
   if (obstacle === '' || !(error instanceof TroupeError)) return relayed(error)
-  const message = `${error.message}; not asked again: ${obstacle}`
+  const message = `${error.message}; not retried: ${obstacle}`
   return relayed(error, new ReplyError(message, error.name, error.code, { cause: error }))
 }
 

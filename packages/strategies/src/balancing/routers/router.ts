@@ -145,7 +145,7 @@ export class Router {
 
   #broadcast(message: Message<AnyProtocol>): number | Promise<number> | Forwarded {
     if (!Array.isArray(message) || typeof message[0] !== 'string') {
-      const expected = 'an array of a name and its payload'
+      const expected = 'an array of a message name and its payload'
       return refuse(this.#ctx, '$broadcast', new InvalidOptionError('$broadcast', 'message', expected, message))
     }
     return this.whenOpen(() => {

@@ -176,7 +176,7 @@ test('balancers that start together do not pick the same targets in step', (t) =
 test('strategies that need a Random reject construction without one', (t) => {
   const missing = undefined as unknown as Random
   for (const Strategy of [RandomChoice, TwoChoices, LeastRequest, PeakEwma, Prequal, LeastLoaded]) {
-    const message = `${Strategy.name}: option "random" must be given, as by (random) => new ${Strategy.name}(random), got undefined`
+    const message = `${Strategy.name}: option "random" must be provided, as in (random) => new ${Strategy.name}(random), got undefined`
     t.throws(() => new Strategy(missing), { code: 'INVALID_OPTION', message })
   }
 })

@@ -116,9 +116,7 @@ export class Zones implements BalancingStrategy {
 
 function areZones(value: unknown): string | null {
   const areNames = Array.isArray(value) && value.length > 0 && value.every((zone) => is.string(zone) === null)
-  return areNames && new Set(value).size === value.length
-    ? null
-    : 'an array of names of zones, each once, the nearest first'
+  return areNames && new Set(value).size === value.length ? null : 'an array of unique zone names, nearest first'
 }
 
 /**

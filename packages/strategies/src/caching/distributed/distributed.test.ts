@@ -108,7 +108,7 @@ test('a user loads the keys of a stopped owner itself, and sends changes to the 
   }
   const strict = user({ failover: false })
   await t.throwsAsync(within(runtime, strict.ask('delete', lost[0]!)), { instanceOf: AskError })
-  await t.throwsAsync(within(runtime, user({ caches: {} }).ask('delete', 'k')), { message: /no cache is known/ })
+  await t.throwsAsync(within(runtime, user({ caches: {} }).ask('delete', 'k')), { message: /no cache owns this key/ })
 })
 
 test('gets without a loader find what was set at the next owner while the first one was silent', async (t) => {

@@ -250,7 +250,7 @@ export function strategiesOf({ reads = [] }: CacheOptions<unknown>): readonly Re
 
 /** @throws {InvalidOptionError} if it is not a map */
 function eachOf(values: LoadedMany<unknown>): ValueOf {
-  const wrong = is.objectWith('a function that answers a Map', 'get')(values)
+  const wrong = is.objectWith('a function that returns a Map', 'get')(values)
   if (wrong !== null) throw new InvalidOptionError('cache', 'loadMany', wrong, values)
   return (key) => values.get(key)
 }

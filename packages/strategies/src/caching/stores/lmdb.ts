@@ -36,7 +36,7 @@ export class LmdbMissingError extends TroupeError {
   readonly code = 'LMDB_MISSING'
 
   constructor(options?: ErrorOptions) {
-    super('the disk cache needs the package lmdb: npm install lmdb', options)
+    super('the disk cache requires the package lmdb: run npm install lmdb', options)
   }
 }
 
@@ -138,7 +138,7 @@ export class LmdbStore<V = unknown> implements CacheStore<V> {
     } catch (error) {
       if (error instanceof NewerFormatError) throw error
       const why = error instanceof Error ? error.message : String(error)
-      throw new InvalidOptionError('LmdbStore', 'path', `a folder that can be written (${why})`, path)
+      throw new InvalidOptionError('LmdbStore', 'path', `a writable folder (${why})`, path)
     }
   }
 
@@ -497,7 +497,7 @@ function checkRoom(folder: string): void {
   mkdirSync(folder, { recursive: true })
   const { bavail, blocks, bsize } = statfsSync(folder)
   // File systems without a size have no blocks.
-  if (blocks > 0 && bavail * bsize < ROOM_BYTES) throw new Error('its disk is full')
+  if (blocks > 0 && bavail * bsize < ROOM_BYTES) throw new Error('the disk of the cache is full; free some space')
 }
 
 /** Deletes the file, so that the cache starts empty. */

@@ -34,7 +34,7 @@ export class MemcachedStore<V = unknown> extends ServerStore<V> {
   constructor(options: MemcachedStoreOptions) {
     const isNamespace = (value: unknown): string | null =>
       /^[\w.:-]{1,100}$/.test(String(value)) ? null : '1 to 100 letters, digits and ._:-'
-    const client = is.objectWith('a client of memjs', 'get', 'set', 'delete')
+    const client = is.objectWith('a memjs client', 'get', 'set', 'delete')
     requireOptions('MemcachedStore', options, { client }, { ...serverStoreChecks, namespace: isNamespace })
     super('memcached', new MemcachedServer(options.client, options.namespace ?? 'cache:'), options)
   }

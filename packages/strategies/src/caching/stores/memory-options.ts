@@ -57,11 +57,11 @@ export function memoryStoreSettings<V>(options: MemoryStoreOptions<V>): MemorySt
 
 /** The error for `maxSizeBytes` without `sizeOf`: the limit would never be reached. */
 export function withoutSizes(where: string): InvalidOptionError {
-  return new InvalidOptionError(where, 'sizeOf', 'given with maxSizeBytes', undefined)
+  return new InvalidOptionError(where, 'sizeOf', 'set together with maxSizeBytes', undefined)
 }
 
 function isPolicy(value: unknown): string | null {
   if (typeof value === 'function') return null
   const expected = is.oneOf(...Object.keys(evictionPolicies))(value)
-  return expected === null ? null : `${expected}, or a function that makes a policy`
+  return expected === null ? null : `${expected}, or a function that creates a policy`
 }

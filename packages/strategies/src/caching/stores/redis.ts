@@ -40,7 +40,7 @@ export class RedisStore<V = unknown> extends ServerStore<V> {
     const isClient = (value: unknown): string | null =>
       is.objectWith('', 'callBuffer')(value) === null || is.objectWith('', 'sendCommand')(value) === null
         ? null
-        : 'a client of ioredis, iovalkey or redis'
+        : 'an ioredis, iovalkey or redis client'
     requireOptions('RedisStore', options, { client: isClient }, { ...serverStoreChecks, namespace: is.string })
     super('redis', new RedisServer(options.client, options.namespace ?? 'cache:'), options)
   }

@@ -103,7 +103,7 @@ export function paxosAcceptor(options: PaxosAcceptorOptions = {}): Actor<PaxosAc
 function checkBallots(...ballots: readonly Ballot[]): void {
   for (const ballot of ballots)
     if (!Number.isSafeInteger(ballot.counter) || typeof ballot.writer !== 'string')
-      throw new InvalidOptionError('acceptor', 'ballot', 'a number and its proposer', ballot)
+      throw new InvalidOptionError('acceptor', 'ballot', 'a ballot with a number and a proposer', ballot)
 }
 
 /** The durable state of an acceptor for one key. */

@@ -158,8 +158,11 @@ export class ConflictLostError extends TroupeError {
   readonly outcome: 'not-sent' | 'unknown'
 
   constructor(key: string, outcome: 'not-sent' | 'unknown') {
-    const effect = outcome === 'unknown' ? 'the change may show nevertheless' : 'nothing was done'
-    super(`change "${key}": other proposers were faster each time; ${effect}. Let one proposer change a busy key`)
+    const effect = outcome === 'unknown' ? 'the change may still take effect' : 'nothing was changed'
+    super(
+      `cannot change "${key}": competing proposers won every round; ${effect}. ` +
+        'Use a single proposer for a contended key',
+    )
     this.outcome = outcome
     this.retryable = outcome === 'not-sent'
   }

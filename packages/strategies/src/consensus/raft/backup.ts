@@ -60,7 +60,7 @@ export async function* raftBackup<O, R, Q, A>(
       unread = saved?.state ?? null
       // A member compacts only entries that are in a newer snapshot.
       if (saved === null || saved.snapshot.index <= last)
-        throw new InvalidOptionError('raftBackup', 'storage', 'that of the member, which has to have run', storage)
+        throw new InvalidOptionError('raftBackup', 'storage', 'the storage of a member that has run before', storage)
       const from = saved.snapshot.index + 1
       entries = member === undefined ? (stored?.entries ?? []) : await entriesOf(member, from, to)
     }
@@ -149,7 +149,7 @@ export async function restoreRaft(storage: RaftStorage, backup: StateChunks, id:
   try {
     const stored = await storage.load()
     if (stored !== null && !isUnfinished(stored))
-      throw new InvalidOptionError('restoreRaft', 'storage', 'empty: it has the log of a member', storage)
+      throw new InvalidOptionError('restoreRaft', 'storage', 'empty, but it contains the log of a member', storage)
     const rows = rowsIn(backup)
     const { format, snapshot: old } = (await rows.next()).value!.row as Head
     if (format > FORMAT) throw new NewerFormatError('the backup', format, FORMAT)
@@ -166,7 +166,12 @@ export async function restoreRaft(storage: RaftStorage, backup: StateChunks, id:
       ...entries.flatMap(({ change }) => change?.steps.map((step) => step.id) ?? []),
     ]
     if (former.includes(id))
-      throw new InvalidOptionError('restoreRaft', 'id', `new: the old group had ${former.join(', ')}`, id)
+      throw new InvalidOptionError(
+        'restoreRaft',
+        'id',
+        `different from the members of the old group (${former.join(', ')})`,
+        id,
+      )
 
     // Without voters, so that the member does nothing if this process ends before the entries are written.
     // The storage would ignore a snapshot older than that of a call that has failed.
@@ -243,7 +248,7 @@ async function* rowsIn(backup: StateChunks): Rows {
   /** Where that record begins in the backup. */
   let place = 0
   const damaged = (): InvalidOptionError =>
-    new InvalidOptionError('restoreRaft', 'backup', `complete; it is damaged or cut off at byte ${place}`, backup)
+    new InvalidOptionError('restoreRaft', 'backup', `complete, but it is corrupt or truncated at byte ${place}`, backup)
   for await (const piece of backup) {
     // A copy, because the source may use its buffer again.
     parts.push(new Uint8Array(piece))

@@ -211,7 +211,7 @@ class Client {
     const { kind, payload } = request
     const member = this.#memberFor(request)
     if (member === undefined) {
-      this.#noAnswer('this node knows of no member; start some, and connect it with their nodes')
+      this.#noAnswer('this node knows no member of the group; start the members, and connect this node to theirs')
       return void this.#later(number)
     }
     const attemptMs = kind === 'write' ? ATTEMPT_MS : Math.max(1, request.timeouts) * ATTEMPT_MS
@@ -333,7 +333,7 @@ class Client {
     if (nowMs - this.#silentSinceMs < SILENCE_MS || nowMs - this.#loggedMs < LOG_EVERY_MS) return
     this.#loggedMs = nowMs
     this.#silentSinceMs = Infinity
-    this.#ctx.log.warn(`${this.#group} does not answer, tried again: ${why}`)
+    this.#ctx.log.warn(`${this.#group} is not responding, retrying: ${why}`)
   }
 
   #later(number: number): void {

@@ -8,7 +8,7 @@ export class LeaderLostError extends TroupeError {
   override readonly retryable = true
 
   constructor(id: string, what: string) {
-    super(`"${id}" lost the lead before ${what}; nothing was done, ask again`)
+    super(`"${id}" lost leadership before ${what}; nothing was changed, so try again`)
   }
 }
 
@@ -32,25 +32,26 @@ export class RaftRefusedError extends TroupeError {
     | 'no-arbiter'
 
   constructor(id: string, reason: RaftRefusedError['reason']) {
-    super(`"${id}" refuses this: ${WORDS[reason]}`)
+    super(`"${id}" rejected the request: ${WORDS[reason]}`)
     this.reason = reason
     this.retryable = !FINAL.has(reason)
   }
 }
 
 const WORDS: Readonly<Record<RaftRefusedError['reason'], string>> = {
-  full: 'too many operations wait for it; ask again later, and send fewer at once',
-  transferring: 'another member is about to lead; ask again in a moment',
-  changing: 'another change of the members is in progress; ask again when it has ended',
-  'no-member': 'it is not, or not yet, a member of the group; ask another one',
+  full: 'too many operations are pending; try again later, and send fewer concurrently',
+  transferring: 'a leadership transfer is in progress; try again shortly',
+  changing: 'another membership change is in progress; try again when it has finished',
+  'no-member': 'it is not, or not yet, a member of the group; ask another member',
   unreachable:
-    'a majority of the new voters cannot be reached, so the group would stand still; start new members first, and remove lost ones',
+    'a majority of the new voters is unreachable, so the group would lose its quorum; ' +
+    'start new members first, and remove lost ones',
   refused: 'there would be no voters left, or there is no joint configuration to leave',
   'too-large': 'an operation may have at most 4 MiB when encoded; split it',
   malformed: 'the message does not match its type',
-  outdated: 'it has not heard from a leader for a while; ask another one',
-  arbiter: 'an arbiter decides who its members are; use settle',
-  'no-arbiter': 'it has no arbiter; use change',
+  outdated: 'it has not heard from a leader recently; ask another member',
+  arbiter: 'an arbiter controls the membership of this group; use "settle"',
+  'no-arbiter': 'the group has no arbiter; use "change"',
 }
 
 const FINAL: ReadonlySet<RaftRefusedError['reason']> = new Set([
@@ -69,9 +70,11 @@ export class HistoryLostError extends TroupeError {
 
   constructor(id: string, options: ErrorOptions) {
     super(
-      `"${id}" lacks entries that it had acknowledged: its storage was emptied or replaced by an older copy, its first ` +
-        '"members" differ from those of the others, or with acks 0 a new leader lacks its last entries; remove it from the group, ' +
-        'and add it under a new id with an empty storage, as a keyspace does by itself',
+      `"${id}" is missing entries that it had acknowledged. ` +
+        'Either its storage was wiped or replaced by an older copy, its initial "members" differ from those of ' +
+        'the other members, or (with acks 0) a new leader lacks its last entries. ' +
+        'Remove it from the group, and add it under a new id with empty storage; ' +
+        'a keyspace does this automatically',
       options,
     )
   }
@@ -85,7 +88,7 @@ export class SessionExpiredError extends TroupeError {
 
   constructor(session: number) {
     super(
-      `session ${session} has expired; its last operation may have been applied: read the state before you repeat it`,
+      `session ${session} has expired; its last operation may have been applied, so read the state before you retry`,
     )
   }
 }
@@ -98,9 +101,10 @@ export class FoundersDifferError extends TroupeError {
 
   constructor(id: string, own: readonly string[], other: string, founders: readonly string[]) {
     super(
-      `"${id}" began with the members ${own.join(', ')}, "${other}" with ${founders.join(', ')}: these are two groups. ` +
-        'Stop the wrong one, remove its storage, and start it with the members of the others. If the group is in use already, ' +
-        'start it without members, and add it by a change',
+      `"${id}" was bootstrapped with the members ${own.join(', ')}, but "${other}" with ` +
+        `${founders.join(', ')}, so they form two groups. ` +
+        'Stop the misconfigured member, delete its storage, and start it with the same members as the others. ' +
+        'If the group is already in use, start it without members, and add it with "change"',
     )
   }
 }
@@ -116,8 +120,9 @@ export class RaftStorageDamagedError extends TroupeError {
 
   constructor(file: string, what: string, intactBytes: number | null = null) {
     super(
-      `"${file}" of a Raft member ${what}: it may have lost its vote, or entries it has acknowledged; remove the member from ` +
-        'its group, delete all its files, and add it again under a new id. Do not restore a backup: that loses them as well',
+      `the Raft file "${file}" ${what}, so the member may have lost its vote or acknowledged entries; ` +
+        'remove the member from its group, delete all its files, and add it again under a new id. ' +
+        'Do not restore a backup, which loses them too',
     )
     this.file = file
     this.intactBytes = intactBytes

@@ -44,7 +44,7 @@ export class EventReporter {
       try {
         onEvent(event)
       } catch (error) {
-        log.warn('onEvent failed', error)
+        log.warn('the onEvent callback failed', error)
       }
     }
   }

@@ -262,7 +262,7 @@ export class Member {
   changeAgain(awaited: AwaitedChange): void {
     const { change, reply, untilMs } = awaited
     const { id, role } = this.#core
-    if (role !== 'leader') return void reply.reject(new LeaderLostError(id, 'this was done'))
+    if (role !== 'leader') return void reply.reject(new LeaderLostError(id, 'the operation was committed'))
     if (!this.#keepsMajority(change)) {
       if (this.#clock.now() >= untilMs) return void reply.reject(new RaftRefusedError(id, 'unreachable'))
       this.#ctx.after(this.#heartbeatMs, '$change', awaited)
@@ -547,7 +547,7 @@ export class Member {
     for (const tag of lostReads) this.queries.lost(tag)
     if (role === null) return
     this.#writes.roleChanged(this.#clock.now())
-    this.#ctx.log.info(`${role.role} in term ${this.#core.term}, led by ${role.leader ?? 'nobody'}`)
+    this.#ctx.log.info(`${role.role} in term ${this.#core.term}, leader: ${role.leader ?? 'none'}`)
     if (role.role === 'leader') for (const client of this.#clients.values()) this.#announce(client)
     if (role.leader !== null) this.#ctx.unstash()
   }

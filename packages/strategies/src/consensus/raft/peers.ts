@@ -54,7 +54,9 @@ export class Peers {
         if (!this.#registered.has(ref.id) || !isIntroduction(other)) return
         const { id } = other
         if (id === this.#ownId)
-          return this.#ctx.log.error(`${ref} is member "${id}" too: stop one of them, or the group may lose data`)
+          return this.#ctx.log.error(
+            `${ref} also runs as member "${id}": stop one of the two, or the group may lose data`,
+          )
         if (this.#hasForgotten(ref, other)) return
         this.#refs.set(id, ref)
         this.#met(other)
@@ -78,8 +80,8 @@ export class Peers {
     if (!this.#replacements.has(storage ?? id)) return false
     this.#ctx.log.error(
       this.#refs.has(id)
-        ? `${ref} is a second member "${id}", with an empty storage: stop it`
-        : `"${id}" has lost its storage and returned under its old id: remove it, and add it under a new one`,
+        ? `${ref} is a duplicate of member "${id}" with empty storage: stop it`
+        : `"${id}" lost its storage and rejoined under its old id: remove it, and add it under a new id`,
     )
     ref.tell('$forgotten', storage)
     return true

@@ -55,7 +55,8 @@ export class Proposals {
     if (proposed === undefined) return
     const { term, request, replies } = proposed
     // The entry of another leader has taken its place, so this one will never be applied.
-    const valid = term === entry.term ? outcome : { error: new LeaderLostError(this.#id, 'this was done') }
+    const valid =
+      term === entry.term ? outcome : { error: new LeaderLostError(this.#id, 'the operation was committed') }
     for (const reply of replies) settle(reply, valid)
     if (valid !== outcome || request?.startsWith(OPENING) !== true) return
     if (this.#opened.set(request, outcome).size > MAX_OPENED) this.#opened.delete(this.#opened.keys().next().value!)

@@ -168,7 +168,7 @@ slowTest(
     await world.during(world.boot(late))
     await world.advance(3_000)
     t.is(errors.length, 1)
-    t.regex(errors[0]!, /cannot read the stored snapshot.* is damaged at byte/)
+    t.regex(errors[0]!, /cannot read the stored snapshot.* is corrupt at byte/)
 
     world.setDisk(id, { corruptedReadPerMillion: 0 })
     for (let i = 41; i <= 60; i++) await world.during(client.ask('write', i))
@@ -334,8 +334,8 @@ test('restoreRaft refuses a damaged backup, a used storage and a former id, and 
   const damaged = Uint8Array.from(bytes, (byte, i) => (i === bytes.length >> 1 ? byte ^ 1 : byte))
 
   for (const wrong of [bytes.subarray(0, 10), bytes.subarray(0, -1), damaged, new Uint8Array(0)])
-    await t.throwsAsync(restoreRaft(restored, [wrong], 'b'), { message: /damaged or cut off at byte \d+/ })
-  await t.throwsAsync(restoreRaft(restored, [bytes], 'a'), { message: /the old group had a/ })
+    await t.throwsAsync(restoreRaft(restored, [wrong], 'b'), { message: /corrupt or truncated at byte \d+/ })
+  await t.throwsAsync(restoreRaft(restored, [bytes], 'a'), { message: /the old group \(a/ })
   t.is(await restored.load(), null)
 
   await restoreRaft(restored, [bytes], 'b')
@@ -445,7 +445,7 @@ test('a change that would leave the group without a majority is refused, and the
   for (const steps of changes) {
     const changed = refs.get(id)!.ask('change', { steps, transition: 'auto' }, { timeoutMs: 4_000 })
     const error = await t.throwsAsync(world.during(changed))
-    t.regex(String(error.cause), /a majority of the new voters cannot be reached/)
+    t.regex(String(error.cause), /a majority of the new voters is unreachable/)
     t.is(typeof (await world.during(client.ask('write', 1))), 'number')
   }
 
@@ -779,7 +779,7 @@ test('a group with an arbiter rejects a change of its members, and one without r
   const { world } = await arbitrated(['a', 'b'], 1)
   const [member] = world.nodes.get('a')!.system.findAll(List)
   const change = member!.ask('change', { steps: [{ to: 'removed', id: 'b' }], transition: 'auto' })
-  await t.throwsAsync(world.during(change), { message: /use settle/ })
+  await t.throwsAsync(world.during(change), { message: /use "settle"/ })
 })
 
 // Slow storages

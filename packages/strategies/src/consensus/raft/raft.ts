@@ -159,7 +159,7 @@ export function raft(
   )
   const { arbiter = null, ...settings } = { ...DEFAULTS, ...defined(options) }
   if (settings.heartbeatMs >= settings.electionMs[0])
-    throw new InvalidOptionError('raft', 'heartbeatMs', 'less than the shorter of electionMs', settings.heartbeatMs)
+    throw new InvalidOptionError('raft', 'heartbeatMs', 'less than the lower bound of electionMs', settings.heartbeatMs)
   const storage = options.storage ?? memoryRaftStorage()
   const clients = new Map<string, Ref<LeaderListener>>()
   const token: Protocol<Inner> = { id: group.id }
@@ -240,13 +240,15 @@ function isFounders(id: string): (value: unknown) => string | null {
   return (value) => {
     const isList = Array.isArray(value) && value.every((one) => is.string(one) === null)
     const isSet = isList && new Set(value).size === value.length
-    return isSet && (value.length === 0 || value.includes(id)) ? null : `names, each once, "${id}" among them; or none`
+    return isSet && (value.length === 0 || value.includes(id))
+      ? null
+      : `empty, or a list of unique names that includes "${id}"`
   }
 }
 
 function isRange(value: unknown): string | null {
   const isOne = Array.isArray(value) && value.length === 2 && value.every(Number.isSafeInteger) && value[0] >= 1
-  return isOne && value[1] > value[0] ? null : 'two whole times in ms, the first one smaller'
+  return isOne && value[1] > value[0] ? null : 'two integers in ms, in ascending order'
 }
 
 /** The guarantees of a Raft group. */

@@ -62,7 +62,12 @@ export class SessionMachine {
     this.#founders = founders
     const { rows, restoreRows } = this.#machine
     if (rows !== undefined && restoreRows === undefined)
-      throw new InvalidOptionError('raft', 'machine', 'one with restoreRows, as it has rows', this.#machine)
+      throw new InvalidOptionError(
+        'raft',
+        'machine',
+        'a state machine with restoreRows, because it has rows',
+        this.#machine,
+      )
   }
 
   get founders(): readonly string[] {
@@ -166,7 +171,7 @@ export class SessionMachine {
       throw new InvalidOptionError(
         'raft',
         'machine',
-        'one with restoreRows, as the snapshot consists of rows',
+        'a state machine with restoreRows, because the snapshot consists of rows',
         next.#machine,
       )
     await next.#machine.restoreRows(rows)

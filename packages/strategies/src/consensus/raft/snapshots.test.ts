@@ -119,13 +119,15 @@ test('a machine without rows and an older version refuse a snapshot with the rea
   const pieces = await saved(machineOf(table))
   await t.throwsAsync(readState(machineOf(plain), codec, pieces, pause), { message: /restoreRows/ })
   await t.throwsAsync(readState(machineOf(table), codec, [pieces[0]!.subarray(0, -1)], pause), {
-    message: /ends within/,
+    message: /ends in the middle of a row/,
   })
 
   const newer = codec.encode({ version: 2 })
   const state = [Uint8Array.of(0, 0, 0, newer.length, ...newer)]
   await t.throwsAsync(readState(machineOf(table), codec, state, pause), { message: /newer version of Troupe/ })
-  t.throws(() => machineOf(() => ({ ...plain(), rows: () => [] })), { message: /with restoreRows, as it has rows/ })
+  t.throws(() => machineOf(() => ({ ...plain(), rows: () => [] })), {
+    message: /with restoreRows, because it has rows/,
+  })
 })
 
 slowTest('other work goes on after each 10,000 rows of a large state', async (t) => {

@@ -132,7 +132,7 @@ export class Snapshots {
   }
 
   #cannotEncode(error: unknown): void {
-    this.#ctx.log.error(`cannot encode a snapshot of the state, so the log grows until it can: ${String(error)}`, error)
+    this.#ctx.log.error(`cannot encode a snapshot of the state, so the log is not compacted: ${String(error)}`, error)
   }
 
   /**
@@ -150,7 +150,7 @@ export class Snapshots {
       return true
     } catch (error) {
       if (error instanceof DiskFullError)
-        this.#ctx.log.warn(`cannot store a snapshot, so the log grows until there is room: ${error.message}`)
+        this.#ctx.log.warn(`cannot store a snapshot, so the log grows until there is disk space: ${error.message}`)
       else if (error !== this.#encodingError) throw error
       else if (!this.#ctx.signal.aborted) this.#cannotEncode(error)
       return false
@@ -220,7 +220,7 @@ export class Snapshots {
   #cannotRead({ index }: SnapshotId, error: unknown): void {
     if (this.#ctx.signal.aborted || index === this.#unreadable) return
     this.#unreadable = index
-    const what = 'cannot read the stored snapshot, so members that are far behind stay there until the next one'
+    const what = 'cannot read the stored snapshot, so lagging members cannot catch up until the next snapshot'
     this.#ctx.log.error(`${what}: ${String(error)}`, error)
   }
 
@@ -235,7 +235,7 @@ export class Snapshots {
   take({ from, term, place, bytes, isLast, ...piece }: SnapshotPiece): void | Promise<void> | Forwarded {
     const snapshot = { ...piece.snapshot, storage: this.#name }
     // The leader sends it again.
-    if (this.#core.log.isInstalling) return this.#ctx.replyError(new Error('installs a snapshot'))
+    if (this.#core.log.isInstalling) return this.#ctx.replyError(new Error('the member is installing a snapshot'))
     if (place === 0) {
       this.#incoming?.abort()
       this.#incoming = new Incoming(from, snapshot, this.#storage)
@@ -244,7 +244,7 @@ export class Snapshots {
     const incoming = this.#incoming
     const fits = incoming?.from === from && incoming.snapshot.index === snapshot.index
     // A piece was lost or late: the leader starts again from the first.
-    if (!fits || incoming.place !== place) return this.#ctx.replyError(new Error('a piece is missing'))
+    if (!fits || incoming.place !== place) return this.#ctx.replyError(new Error('a chunk of the snapshot is missing'))
     const added = incoming.add(bytes.slice())
     if (!isLast) return added
     this.#incoming = null

@@ -150,7 +150,7 @@ async function* valuesIn(
     neededBytes = end - at
     await pause()
   }
-  if (size > 0) throw new Error('the snapshot ends within a row')
+  if (size > 0) throw new Error('the snapshot ends in the middle of a row')
 }
 
 /** The end of the value at `at`, or that of its length if this is not complete. */

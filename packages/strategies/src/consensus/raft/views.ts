@@ -52,7 +52,7 @@ export function isArbiter(value: unknown): string | null {
     requireOptions('arbiter', value as ArbiterOptions, { views: is.object, acks: isAcks })
     return null
   } catch {
-    return '{ views, acks }, with acks a number of members or "all"'
+    return '{ views, acks }, where acks is a number of members or "all"'
   }
 }
 
@@ -180,7 +180,7 @@ export class Views {
   #run(work: () => Promise<void>): void {
     this.#isBusy = true
     work()
-      .catch((error) => this.#ctx.log.debug('the arbiter does not answer', error))
+      .catch((error) => this.#ctx.log.debug('the arbiter is not responding', error))
       .finally(() => {
         this.#isBusy = false
         if (!this.#ctx.signal.aborted) this.#wake()
@@ -276,7 +276,7 @@ export class Views {
     const { term } = this.#core
     this.#isSent = true
     const valid = await this.#arbiter.views.replace(next).catch((error) => {
-      this.#ctx.log.debug('the arbiter does not answer', error)
+      this.#ctx.log.debug('the arbiter is not responding', error)
       return null
     })
     if (this.#ctx.signal.aborted || this.#core.role !== 'leader' || this.#core.term !== term) return

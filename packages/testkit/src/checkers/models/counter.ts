@@ -10,9 +10,9 @@ export function counterModel(initial = 0): Model<number> {
     isRead: (f) => f === 'read',
     step(state, { f, input, output }) {
       if (f === 'read') return output === state ? { state } : null
-      if (f !== 'add') throw new HistoryError(`a counter knows add and read, not ${f}`)
+      if (f !== 'add') throw new HistoryError(`a counter supports add and read, not ${f}`)
       const delta = input ?? 1
-      if (!Number.isSafeInteger(delta)) throw new HistoryError('add takes an integer')
+      if (!Number.isSafeInteger(delta)) throw new HistoryError('the value of add must be an integer')
       return { state: state + Number(delta) }
     },
   }

@@ -15,12 +15,13 @@ export function keyValueModel(): Model<string> {
       if (f === 'get') return (output ?? '') === state ? { state } : null
       if (f === 'put') return { state: text(input) }
       if (f === 'append') return { state: state + text(input) }
-      throw new HistoryError(`a key-value store knows get, put and append, not ${f}`)
+      throw new HistoryError(`a key-value store supports get, put and append, not ${f}`)
     },
   }
 }
 
 function text(input: unknown): string {
-  if (typeof input !== 'string') throw new HistoryError(`put and append take a text, not ${typeof input}`)
+  if (typeof input !== 'string')
+    throw new HistoryError(`the value of put and append must be a string, not ${typeof input}`)
   return input
 }

@@ -45,10 +45,10 @@ export function lockModel(options: { readonly fencing?: boolean } = {}): Model<L
 
 function operationOf({ f }: Action): 'acquire' | 'release' {
   if (f === 'acquire' || f === 'release') return f
-  throw new HistoryError(`a lock knows acquire and release, not ${f}`)
+  throw new HistoryError(`a lock supports acquire and release, not ${f}`)
 }
 
 function token(output: unknown): number {
   if (typeof output === 'number') return output
-  throw new HistoryError(`with fencing, an acquire that is ok carries a number, not ${typeof output}`)
+  throw new HistoryError(`with fencing, a successful acquire must return a number, not ${typeof output}`)
 }

@@ -14,7 +14,7 @@ export function queueModel(): Model<readonly unknown[]> {
     isRead: () => false,
     step(state, { f, input, output, outcome }) {
       if (f === 'enqueue') return { state: [...state, input] }
-      if (f !== 'dequeue') throw new HistoryError(`a queue knows enqueue and dequeue, not ${f}`)
+      if (f !== 'dequeue') throw new HistoryError(`a queue supports enqueue and dequeue, not ${f}`)
       if (outcome !== 'unknown' && canonical(output ?? null) !== canonical(state[0] ?? null)) return null
       return { state: state.slice(1) }
     },

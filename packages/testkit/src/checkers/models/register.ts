@@ -27,8 +27,8 @@ export function registerModel(initial: unknown = null): Model<unknown> {
 }
 
 function pair({ f, input }: Action): readonly unknown[] {
-  if (f !== 'cas') throw new HistoryError(`a register knows read, write and cas, not ${f}`)
-  if (!Array.isArray(input) || input.length !== 2) throw new HistoryError('the value of a cas is [from, to]')
+  if (f !== 'cas') throw new HistoryError(`a register supports read, write and cas, not ${f}`)
+  if (!Array.isArray(input) || input.length !== 2) throw new HistoryError('the value of a cas must be [from, to]')
   return input
 }
 

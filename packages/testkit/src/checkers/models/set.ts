@@ -19,14 +19,14 @@ export function setModel(): Model<ReadonlySet<string>> {
       const changed = new Set(state)
       if (f === 'add') changed.add(element)
       else if (f === 'remove') changed.delete(element)
-      else throw new HistoryError(`a set knows add, remove, contains and read, not ${f}`)
+      else throw new HistoryError(`a set supports add, remove, contains and read, not ${f}`)
       return { state: changed }
     },
   }
 }
 
 function isAll(state: ReadonlySet<string>, output: unknown): boolean {
-  if (!Array.isArray(output) && !(output instanceof Set)) throw new HistoryError('a read of a set answers a list')
+  if (!Array.isArray(output) && !(output instanceof Set)) throw new HistoryError('a read of a set must return a list')
   const elements = new Set([...output].map(canonical))
   return elements.size === state.size && [...elements].every((element) => state.has(element))
 }

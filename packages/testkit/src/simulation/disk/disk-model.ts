@@ -101,7 +101,7 @@ export function changedModel(where: string, model: DiskModel, changes: Partial<D
     {
       meanLatencyMs: is.number(changed.minLatencyMs),
       meanSyncMs: is.number(changed.minSyncMs),
-      crash: () => (sumOf(changed.crash) > 0 ? null : 'kept, dropped and torn: integers, not all 0'),
+      crash: () => (sumOf(changed.crash) > 0 ? null : 'integers for kept, dropped and torn, not all 0'),
     },
   )
   return changed

@@ -96,7 +96,7 @@ export class MountedDisk implements Disk {
       const fault = fails ? 'failed' : lies ? 'lied' : delayed ? 'delayed' : null
       observe({ kind: 'sync-names', file: null, sizeBytes: 0, fault })
       const end = (): void => {
-        if (fails) throw new DiskFailedError(null, 'sync', 'the simulated disk fails')
+        if (fails) throw new DiskFailedError(null, 'sync', 'simulated disk failure')
         if (lies) return
         for (const file of names.sync()) faults.gone(file)
         faults.namesSynced()
@@ -128,7 +128,7 @@ export class MountedDisk implements Disk {
       const fails = kind !== 'list' && faults.failsWrite()
       const latencyMs = faults.latencyMs(0)
       observe({ kind, file, sizeBytes: 0, fault: fails ? 'failed' : null })
-      if (fails) return failedCall(latencyMs, new DiskFailedError(file, kind, 'the simulated disk fails'))
+      if (fails) return failedCall(latencyMs, new DiskFailedError(file, kind, 'simulated disk failure'))
       const result = work()
       return { latencyMs, end: () => result }
     })

@@ -99,7 +99,7 @@ export class MountedFile implements DiskFile {
         if (fails) {
           this.#file.failSync()
           this.#syncFailed = true
-          throw new DiskFailedError(this.#file.name, 'sync', 'the simulated disk fails')
+          throw new DiskFailedError(this.#file.name, 'sync', 'simulated disk failure')
         }
         if (lies) return
         this.#file.sync()
@@ -121,14 +121,14 @@ export class MountedFile implements DiskFile {
     if (this.#closed !== null) return Promise.reject(new FileClosedError(this.#file.name, action))
     return this.#run(this.#calls, () => {
       if (this.#syncFailed && action !== 'read')
-        throw new DiskFailedError(this.#file.name, action, 'an earlier sync has failed')
+        throw new DiskFailedError(this.#file.name, action, 'an earlier sync failed')
       return begin()
     })
   }
 
   #fail(kind: DiskEvent['kind'], action: string, latencyMs: number): Call<never> {
     this.#observe(kind, 0, 'failed')
-    return failedCall(latencyMs, new DiskFailedError(this.#file.name, action, 'the simulated disk fails'))
+    return failedCall(latencyMs, new DiskFailedError(this.#file.name, action, 'simulated disk failure'))
   }
 
   #observe(kind: DiskEvent['kind'], sizeBytes: number, fault: DiskFault | null): void {

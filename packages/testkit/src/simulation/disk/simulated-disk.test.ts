@@ -901,7 +901,7 @@ test('a damaged delivery log stays unchanged, rejects appends, and names the way
   const log = open<string>()
   const error = await t.throwsAsync(run(log.load()), {
     instanceOf: DeliveryLogDamagedError,
-    message: /"outbox" is damaged at byte \d+, .* 99 messages/,
+    message: /"outbox" is corrupt at byte \d+; .* 99 readable messages/,
   })
   disk.setModel({ corruptedReadPerMillion: 0 })
 
@@ -935,7 +935,7 @@ test('a delivery log on disk rejects refs', async (t) => {
   await run(log.load())
   t.throws(() => log.append(1, { from: system.spawn(actor('one', () => ({ a: () => {} }))) }), {
     instanceOf: InvalidOptionError,
-    message: /must be without refs, which do not survive a restart/,
+    message: /must be free of refs, which do not survive a restart/,
   })
   await run(system.stop())
 })

@@ -43,7 +43,7 @@ export class SimulatedDisk {
 
   /** @throws {UnknownOptionError | InvalidOptionError} */
   constructor(options: SimulatedDiskOptions) {
-    const required = { random: is.objectWith('a source of chance', 'below', 'stream') }
+    const required = { random: is.objectWith('a random number generator', 'below', 'stream') }
     requireOptions('SimulatedDisk', options, required, {
       model: is.object,
       node: is.string,

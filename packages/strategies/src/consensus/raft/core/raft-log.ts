@@ -140,7 +140,7 @@ export class RaftLog {
   #replaceFrom(entries: readonly Entry[]): void {
     const { index } = entries[0]!
     if (index <= this.#committed)
-      throw new RangeError(`entry ${index} is committed, but the leader has sent another one`)
+      throw new RangeError(`entry ${index} is committed, but the leader sent a conflicting entry`)
     this.#entries.length = index - this.firstIndex
     for (const entry of entries) this.#entries.push(entry)
     this.#persisted = Math.min(this.#persisted, index - 1)

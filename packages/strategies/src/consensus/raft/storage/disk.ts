@@ -87,5 +87,5 @@ const SMALL_BYTES = 16 * 1024
 function isName(value: unknown): string | null {
   return typeof value === 'string' && /^[A-Za-z0-9_~-][A-Za-z0-9._~-]{0,49}$/.test(value)
     ? null
-    : 'a name of 1 to 50 of A-Za-z0-9._~-, not with a dot first'
+    : '1 to 50 characters of A-Za-z0-9._~- that do not start with a dot'
 }

@@ -40,7 +40,7 @@ export async function readLog(disk: Disk, log: string, files: readonly string[])
     const { steps, end, isDamaged } = readSteps(codec, bytes, name)
     // Each segment but the last was on disk as a whole: a crash cannot have torn it.
     if (isDamaged || (i < numbers.length - 1 && end < bytes.length))
-      throw new RaftStorageDamagedError(name, `is damaged at byte ${end}`, end)
+      throw new RaftStorageDamagedError(name, `is corrupt at byte ${end}`, end)
     segments.push({ number, sizeBytes: end })
     lastBytes = bytes.subarray(0, end)
     for (const step of steps) {

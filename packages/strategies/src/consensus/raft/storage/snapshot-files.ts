@@ -166,7 +166,7 @@ export class SnapshotFiles {
     // Do not read a large file because of a damaged length.
     const isPossible = length !== null && length <= 2 * MAX_PIECE_BYTES
     const record = isPossible ? recordAt(this.#codec, await file.read(at, length), 0, at) : null
-    if (record === null) throw new RaftStorageDamagedError(name, `is damaged at byte ${at}`)
+    if (record === null) throw new RaftStorageDamagedError(name, `is corrupt at byte ${at}`)
     return { ...record, end: at + record.end }
   }
 
