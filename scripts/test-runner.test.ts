@@ -43,6 +43,27 @@ test('--retry fails the run for a marked test that fails again', async (t) => {
   t.deepEqual(lines.slice(-2), ['real-time tests repeated: 2, of which 1 passed', '1 passed, 1 failed'])
 })
 
+test('skipped tests are summed up by reason, with the command that installs the missing programs', async (t) => {
+  const reasons = ['needs promtool', 'needs redis-server 7', 'needs redis-server', 'needs IPv6', 'TRACES is not set']
+  const skips = [...reasons, 'has no clock', 'npm run test:slow'].map(
+    (reason) => `test.skip('a [${reason}]', () => {})`,
+  )
+  const file = ["import test from 'ava'", "test('one', (t) => t.pass())", ...skips].join('\n')
+  const { status, lines } = await run(t, { a: file }, { ...process.env, PATH: '' })
+
+  t.is(status, 0)
+  t.deepEqual(lines.filter(Boolean), [
+    '3 skipped, programs not installed: promtool, redis-server',
+    '  on Debian or Ubuntu: sudo apt-get install --no-install-recommends prometheus redis-server',
+    '1 skipped, not available here: IPv6',
+    '1 skipped, variables not set: TRACES',
+    '1 skipped for other reasons, which --verbose lists',
+    '1 more tests, and more runs of others: npm run test:slow',
+    'real-time tests repeated: 0, of which 0 passed',
+    '1 passed, 0 failed, 6 skipped',
+  ])
+})
+
 test('anyOf passes at the first measurement below the limit, and fails after five', async (t) => {
   const measurements = [9, 9, 1, 9]
   await anyOf(t, 5, () => measurements.shift())
@@ -54,7 +75,7 @@ test('anyOf passes at the first measurement below the limit, and fails after fiv
 })
 
 /** Runs a copy of the runner with `--retry`, in a project that has these test files. */
-async function run(t, files) {
+async function run(t, files, env = process.env) {
   const root = mkdtempSync(join(tmpdir(), 'troupe-runner-'))
   t.teardown(() => rmSync(root, { recursive: true }))
   mkdirSync(join(root, 'scripts'))
@@ -65,7 +86,7 @@ async function run(t, files) {
   for (const [name, text] of Object.entries(files)) writeFileSync(join(root, `${name}.test.mjs`), text)
 
   return new Promise((resolve) => {
-    execFile(process.execPath, [join(root, 'scripts/test.mjs'), '--retry'], (error, out) =>
+    execFile(process.execPath, [join(root, 'scripts/test.mjs'), '--retry'], { env }, (error, out) =>
       resolve({ status: error?.code ?? 0, lines: out.trimEnd().split('\n') }),
     )
   })

@@ -1,5 +1,5 @@
-// Runs AVA, shows what it prints except for the tests that pass, and ends with `N passed, N failed[, N skipped]`, alone on
-// the last line.
+// Runs AVA, shows what it prints except for passed and skipped tests, and sums up why tests were skipped. It ends with
+// `N passed, N failed[, N skipped]`, alone on the last line.
 //
 //   npm test                                 everything
 //   npm test -- packages/core                a folder, a file (`x.test.ts:12` for the test at line 12) or a glob
@@ -15,7 +15,7 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, readFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { delimiter, dirname, join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { stripVTControlCharacters } from 'node:util'
@@ -39,6 +39,20 @@ const END_OF_TESTS = /^ {2}─$/
 const SLOW = /\[npm run test:slow\]$/
 /** Marks a test that depends on real time: in its title, or as a comment in the first line of its file. */
 const REAL_TIME = '[real time]'
+/** The reason in the title of a skipped test that lacks something, such as `[needs redis-server 7]` or `[needs IPv6]`. */
+const NEEDS = /\[needs (([^ \]]+)[^\]]*)\]/
+const UNSET = /\[(\w+) is not set\]/
+/** The Debian package of each program that tests use. */
+const PACKAGES = new Map([
+  ['cadaver', 'cadaver'],
+  ['litmus', 'litmus'],
+  ['memcached', 'memcached'],
+  ['openssl', 'openssl'],
+  ['promtool', 'prometheus'],
+  ['rclone', 'rclone'],
+  ['redis-cli', 'redis-tools'],
+  ['redis-server', 'redis-server'],
+])
 
 const LONGEST_LISTED = 30
 /** More failures than this are no accident. */
@@ -51,7 +65,8 @@ if (problem !== null) {
 }
 
 const isTerminal = process.stdout.isTTY === true
-const counts = { passed: 0, failed: 0, skipped: 0, slow: 0, pending: 0, timedOut: 0, repeated: 0, flaky: 0 }
+const counts = { passed: 0, failed: 0, slow: 0, pending: 0, timedOut: 0, repeated: 0, flaky: 0 }
+const skippedTitles = []
 const durations = [] // { ms, title }
 const failedTests = [] // `folder › file › title`, perhaps with a message behind it
 const failedTitles = new Set() // The same as AVA repeats them above the failures, without a message
@@ -103,9 +118,9 @@ function report(line) {
   if (hiddenLine !== '' && LOG.test(text)) show(hiddenLine)
   hiddenLine = ''
   if (SKIPPED.test(text)) {
-    const isSlow = SLOW.test(text)
-    counts[isSlow ? 'slow' : 'skipped']++
-    if (isSlow && !verbose) return
+    if (SLOW.test(text)) counts.slow++
+    else skippedTitles.push(text)
+    if (!verbose) return
   } else if (TIMED_OUT.test(text)) counts.timedOut++
   else if (PENDING.test(text)) counts.pending++
   else if (FAILED.test(text)) {
@@ -169,10 +184,38 @@ function conclude(status) {
   let failed = counts.failed + Math.max(counts.pending, counts.timedOut)
   if (failed === 0 && status !== 0 && counts.flaky === 0) failed = 1
   if (timings) showDurations()
+  showSkipped()
   if (counts.slow > 0) show(`${counts.slow} more tests, and more runs of others: npm run test:slow`)
   if (retry) show(`real-time tests repeated: ${counts.repeated}, of which ${counts.flaky} passed`)
-  show(`${counts.passed} passed, ${failed} failed${counts.skipped > 0 ? `, ${counts.skipped} skipped` : ''}`)
+  const skipped = skippedTitles.length > 0 ? `, ${skippedTitles.length} skipped` : ''
+  show(`${counts.passed} passed, ${failed} failed${skipped}`)
   process.exitCode = failed === 0 && counts.passed > 0 ? 0 : 1
+}
+
+/** Prints a line for each kind of reason, and the command that installs the missing programs. */
+function showSkipped() {
+  const [programs, variables, needs, others] = [[], [], [], []]
+  for (const title of skippedTitles) {
+    const [, need, program] = NEEDS.exec(title) ?? []
+    const variable = UNSET.exec(title)?.[1]
+    if (PACKAGES.has(program) && !isInstalled(program)) programs.push(program)
+    else if (need !== undefined) needs.push(need)
+    else if (variable !== undefined) variables.push(variable)
+    else others.push(title)
+  }
+  const unique = (names) => [...new Set(names)].sort()
+  if (programs.length > 0) {
+    show(`${programs.length} skipped, programs not installed: ${unique(programs).join(', ')}`)
+    const packages = unique(programs.map((program) => PACKAGES.get(program)))
+    show(`  on Debian or Ubuntu: sudo apt-get install --no-install-recommends ${packages.join(' ')}`)
+  }
+  if (needs.length > 0) show(`${needs.length} skipped, not available here: ${unique(needs).join(', ')}`)
+  if (variables.length > 0) show(`${variables.length} skipped, variables not set: ${unique(variables).join(', ')}`)
+  if (others.length > 0) show(`${others.length} skipped for other reasons, which --verbose lists`)
+}
+
+function isInstalled(program) {
+  return (process.env.PATH ?? '').split(delimiter).some((folder) => existsSync(join(folder, program)))
 }
 
 /** AVA writes `(1m 2.5s)` or `(120ms)` behind a title, from 100 ms on. */

@@ -349,7 +349,7 @@ test('ioredis stores bytes, counts, scans and sees keys expire', async (t) => {
 })
 
 const withClients = has('redis-cli') && has('redis-benchmark') ? test : test.skip
-withClients('redis-cli and redis-benchmark work with the server [needs both]', async (t) => {
+withClients('redis-cli and redis-benchmark work with the server [needs redis-cli]', async (t) => {
   const run = async (program: string, ...args: string[]): Promise<string> =>
     (await promisify(execFile)(program, ['-p', String(server.port), ...args])).stdout
 

@@ -270,7 +270,7 @@ test('the page of a folder sorts by size, and folders come first', async (t) => 
 const withProgram =
   (name: string) =>
   (title: string, body: Implementation<[]>): void =>
-    spawnSync('which', [name]).status === 0 ? test.serial(title, body) : test.skip(`${title} [no ${name}]`, body)
+    spawnSync('which', [name]).status === 0 ? test.serial(title, body) : test.skip(`${title} [needs ${name}]`, body)
 
 /** Runs a program in a folder that is deleted after the test. Returns its output. */
 async function printed(t: ExecutionContext, command: string, args: readonly string[], input = ''): Promise<string> {

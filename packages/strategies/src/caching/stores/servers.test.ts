@@ -501,7 +501,7 @@ function testWith({ program, process }: Engine): typeof test.serial {
   const run = (title: string, body: () => void): void =>
     process !== null
       ? test.serial(`${program}: ${title}`, body)
-      : test.skip(`${program}: ${title} [not installed]`, body)
+      : test.skip(`${program}: ${title} [needs ${program}]`, body)
   return run as typeof test.serial
 }
 
