@@ -31,6 +31,7 @@ export {
   measureLoad,
   stopAsSignalled,
   traceMessages,
+  uptimeOf,
 } from './system/observation.ts'
 export {
   type DiskView,

@@ -23,6 +23,8 @@ export interface Circumstances {
   readonly escalations: number
   /** Whether the handler of a message from others failed. Default false. */
   readonly byRequest?: boolean
+  /** The name of the message whose handler failed. */
+  readonly message?: string
 }
 
 /** The minimum wait after a failed set-up, in ms, whatever the backoff: the actor must not spin. */
@@ -158,9 +160,9 @@ export function reportFailure(
   error: Error,
   directive: Directive,
   delayMs: number,
-  { escalations }: Circumstances,
+  { escalations, message }: Circumstances,
 ): void {
-  host.report({ type: 'actor-failed', error, directive, delayMs, escalations, ...standing })
+  host.report({ type: 'actor-failed', error, directive, delayMs, escalations, message, ...standing })
 }
 
 /**

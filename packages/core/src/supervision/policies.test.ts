@@ -673,7 +673,7 @@ test('a parent can resume after an escalated set-up of a child', async (t) => {
   t.is(await home.ask('children'), 0)
 })
 
-test('actor-failed events name the supervision, the number of restarts and the delay', async (t) => {
+test('actor-failed events name the message, the supervision, the number of restarts and the delay', async (t) => {
   const { runtime, system, events } = await world()
   const ref = system.spawn(child, { name: 'child', supervise: oneForOne({ backoff: { minMs: 40, jitter: 0 } }) })
 
@@ -685,7 +685,7 @@ test('actor-failed events name the supervision, the number of restarts and the d
   t.like(
     events.filter((event) => event.type === 'actor-failed'),
     [
-      { path: '/user/child', supervision: 'one-for-one', restarts: 0, delayMs: 40, escalations: 0 },
+      { path: '/user/child', message: 'fail', supervision: 'one-for-one', restarts: 0, delayMs: 40, escalations: 0 },
       { path: '/user/child', supervision: 'one-for-one', restarts: 1, delayMs: 80, escalations: 0 },
     ],
   )

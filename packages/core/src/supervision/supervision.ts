@@ -133,6 +133,8 @@ export type SupervisionEvent =
       readonly type: 'actor-failed'
       readonly path: string
       readonly error: Error
+      /** The name of the message whose handler failed. Undefined for other failures, and in browsers. */
+      readonly message?: string | undefined
       readonly directive: Directive
       /** Name of the supervision that decided. */
       readonly supervision: string

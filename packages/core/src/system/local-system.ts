@@ -79,6 +79,8 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   readonly waits: WaitGraph | null
   readonly unawaited: UnawaitedAsks
   readonly clock: Clock
+  /** The time of its start, by `clock.now()`. */
+  readonly startedMs: number
   readonly #reports: Reports
   readonly #root: Cell
   /** The parent of all that users spawn. */
@@ -130,6 +132,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     this.registry = new Receptionist(this.timers, this)
     this.unawaited = new UnawaitedAsks((delayMs, task) => this.timers.after(delayMs, task), report)
     this.clock = clockOf(clock, this.unawaited)
+    this.startedMs = clock.now()
     const stopTimeoutMs = SYSTEM_STOP_FACTOR * settings.stopTimeoutMs
     this.#root = new Cell(this, null, guardian, { name: '', stopTimeoutMs })
     this.#internal = this.#root.spawn(guardian, { name: 'system', stopTimeoutMs })

@@ -68,6 +68,11 @@ export function askTimeoutOf(system: ActorSystem): number {
   return localOf(system).askTimeoutMs
 }
 
+/** The time since the start of a system, in ms. */
+export function uptimeOf(system: ActorSystem): number {
+  return system.clock.now() - localOf(system).startedMs
+}
+
 /** Stops a system for an operator. With `stopOnSignals` its process ends as well. */
 export function stopAsSignalled(system: ActorSystem): void {
   localOf(system).stopAsSignalled()

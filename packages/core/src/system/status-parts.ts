@@ -84,6 +84,8 @@ export interface KeyspaceView {
 
 export interface KeyspaceNode {
   readonly id: string
+  /** The `uid` of its system; null while it is not there. */
+  readonly uid?: string | null
   /** Null while it is not there. */
   readonly name: string | null
   /** Its name when it was there last. */

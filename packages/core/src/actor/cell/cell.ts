@@ -487,7 +487,9 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     if (head !== null) this.host.hooks?.handled(head, error)
     if (interruption !== null) return
     const isRequest = typeof handled === 'string' || (handled as Origin | null)?.own === false
-    lifecycle.failed(this, error, isRequest ? BY_A_REQUEST : IN_A_TURN)
+    const circumstances = isRequest ? BY_A_REQUEST : IN_A_TURN
+    const failed = head ?? (handled as Head | null | undefined)
+    lifecycle.failed(this, error, failed == null ? circumstances : { ...circumstances, message: nameOf(failed) })
   }
 
   private awaitTurn(promise: Promise<unknown>): void {
