@@ -35,7 +35,7 @@ async function commandOf(request: IncomingMessage): Promise<Readonly<Record<stri
     chunks.push(chunk)
   }
   try {
-    return Object(JSON.parse(Buffer.concat(chunks).toString('utf8')))
+    return Object(JSON.parse(new TextDecoder().decode(Buffer.concat(chunks))))
   } catch {
     throw badRequest('it is no JSON')
   }

@@ -1,4 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import { visible } from '../commands/format.ts'
 import { FileSystemError } from '../file-system-error.ts'
 import { answerDuringUpload } from './request-body.ts'
 
@@ -8,7 +9,8 @@ export function answerError(request: IncomingMessage, response: ServerResponse, 
   if (request.destroyed && !request.complete) return void response.destroy()
   if (response.headersSent) return void response.destroy()
   const error = thrown instanceof FileSystemError ? thrown : internal(thrown)
-  const body = `${JSON.stringify({ error: { code: error.code, message: error.message, advice: error.advice } })}\n`
+  const { code, message, advice } = error
+  const body = `${visible(JSON.stringify({ error: { code, message, advice } }))}\n`
   if (error.status === 503) response.setHeader('Retry-After', '2')
   response.statusCode = error.status
   response.setHeader('Content-Type', 'application/json')

@@ -1,4 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import { visible } from '../commands/format.ts'
 import type { FileSystem } from '../file-system.ts'
 import { FileSystemError } from '../file-system-error.ts'
 import { isFolderName, pathOfName } from '../names/file-name.ts'
@@ -10,6 +11,12 @@ import { conditionsOf, isSameVersion, judgeConditions, preconditionFailed, type 
 import { bodyOf } from './request-body.ts'
 import { checkIfAndLocks } from './webdav/if-header.ts'
 import { depthOf } from './webdav/xml.ts'
+
+/**
+ * Types that browsers show in a viewer which fails in a sandbox. All other files get one: a stored page or SVG image must not run
+ * scripts, which could read and delete every file.
+ */
+const HAS_VIEWER = /^(?:application\/pdf$|audio\/|video\/)/
 
 /** Sends a file or a part of it, as fast as the client reads. */
 export async function answerGet({ files, name, request, response }: Exchange): Promise<void> {
@@ -26,6 +33,7 @@ export async function answerGet({ files, name, request, response }: Exchange): P
   response.setHeader('ETag', validators.etag)
   response.setHeader('Last-Modified', new Date(manifest.modifiedMs).toUTCString())
   response.setHeader('Accept-Ranges', 'bytes')
+  if (!HAS_VIEWER.test(manifest.type)) response.setHeader('Content-Security-Policy', 'sandbox')
   if (verdict === 'unmodified') return void response.writeHead(304).end()
   // Only GET has ranges: RFC 9110, section 14.2.
   const isWhole = request.method === 'HEAD' || !isSameVersion(request.headers['if-range'], validators)
@@ -42,19 +50,26 @@ export async function answerGet({ files, name, request, response }: Exchange): P
 export async function answerPut(exchange: Exchange): Promise<void> {
   const { files, name, query, request, response } = exchange
   checkContent(request)
-  const only = await conditionsOn(exchange)
+  const isMet = await conditionsOn(exchange)
+  let isNew = true
+  // The last call sees the version that the write replaces.
+  const only = (now: Manifest | undefined): boolean => {
+    isNew = now === undefined
+    return isMet?.(now) ?? true
+  }
   const checkLocks = (): Promise<void> =>
     checkIfAndLocks(exchange, async () => [{ name, isMember: (await findOrNone(exchange)) === undefined }])
   await checkLocks()
   const content = followedBy(bodyOf(request, response), checkLocks)
   const makeFolders = query.has('parents') || 'implied'
   const manifest = await files.put(name, content, mediaTypeOf(name), { only, makeFolders })
-  const body = JSON.stringify({ name, sizeBytes: manifest.sizeBytes, sha256: manifest.sha256 })
-  response.writeHead(201, {
+  const body = visible(JSON.stringify({ name, sizeBytes: manifest.sizeBytes, sha256: manifest.sha256 }))
+  // RFC 9110, section 9.3.4.
+  response.writeHead(isNew ? 201 : 200, {
     'Content-Type': 'application/json',
     'Content-Length': Buffer.byteLength(body) + 1,
     ETag: validatorsOf(manifest).etag,
-    Location: pathOfName(name),
+    ...(isNew && { Location: pathOfName(name) }),
   })
   response.end(`${body}\n`)
 }

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
-import { formatBytes } from '../commands/format.ts'
+import { formatBytes, visible } from '../commands/format.ts'
 import { pathOfName } from '../names/file-name.ts'
 import type { Exchange } from './exchange.ts'
 import { afterOf, type EntryJson, entriesOf } from './folder-json.ts'
@@ -9,6 +9,8 @@ import { afterOf, type EntryJson, entriesOf } from './folder-json.ts'
 const ROWS = 200
 /** Folders with more entries are shown in the order of their names: any other order needs all of them at once. */
 const MAX_SORTED = 10_000
+/** Ancestors that the heading links. Each link has a whole path, so all of them would take quadratic space. */
+const MAX_BREADCRUMBS = 16
 
 type Column = 'name' | 'size' | 'modified'
 
@@ -103,10 +105,14 @@ function queryOf(column: Column, isDescending: boolean): string {
 
 function breadcrumbs(folder: string): string {
   const parts = folder.split('/').slice(0, -1)
-  const links = parts.map((part, i) => {
-    const path = escapeHtml(pathOfName(`${parts.slice(0, i + 1).join('/')}/`))
-    return i === parts.length - 1 ? escapeHtml(part) : `<a href="${path}">${escapeHtml(part)}</a>`
+  const first = Math.max(0, parts.length - MAX_BREADCRUMBS)
+  const links = parts.slice(first).map((part, i) => {
+    const depth = first + i + 1
+    const path = escapeHtml(pathOfName(`${parts.slice(0, depth).join('/')}/`))
+    const name = `<bdi>${escapeHtml(part)}</bdi>`
+    return depth === parts.length ? name : `<a href="${path}">${name}</a>`
   })
+  if (first > 0) links.unshift('…')
   return [parts.length === 0 ? 'Files' : '<a href="/">Files</a>', ...links].join(' <span>/</span> ')
 }
 
@@ -150,12 +156,14 @@ let loaded: Promise<Assets> | undefined
 
 /** Script and style stand in the page itself: every other path may be the name of a file. */
 function assets(): Promise<Assets> {
-  const read = (name: string): Promise<string> => readFile(new URL(`../page/${name}`, import.meta.url), 'utf8')
+  // Browsers turn every line end into LF before they compute the hash.
+  const read = async (name: string): Promise<string> =>
+    (await readFile(new URL(`../page/${name}`, import.meta.url), 'utf8')).replace(/\r\n?/g, '\n')
   const hash = (text: string): string => `'sha256-${createHash('sha256').update(text).digest('base64')}'`
   loaded ??= Promise.all([read('folder.js'), read('folder.css')]).then(([script, style]) => ({
     script,
     style,
-    policy: `default-src 'none'; script-src ${hash(script)}; style-src ${hash(style)}; connect-src 'self'; base-uri 'none'`,
+    policy: `default-src 'none'; script-src ${hash(script)}; style-src ${hash(style)}; connect-src 'self'; base-uri 'none'; frame-ancestors 'none'`,
   }))
   return loaded
 }
@@ -169,5 +177,5 @@ const ESCAPES: ReadonlyMap<string, string> = new Map([
 ])
 
 function escapeHtml(text: string): string {
-  return text.replace(/[&<>"']/g, (character) => ESCAPES.get(character)!)
+  return visible(text).replace(/[&<>"']/g, (character) => ESCAPES.get(character)!)
 }

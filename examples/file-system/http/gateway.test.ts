@@ -69,7 +69,7 @@ test('conditions are judged on every method (RFC 9110, section 13.2.2)', async (
     ['PUT', '/if/a', { 'If-Unmodified-Since': ANCIENT }, 412],
     ['DELETE', '/if/a', { 'If-Match': OTHER }, 412],
     ['DELETE', '/if/a', { 'If-Unmodified-Since': ANCIENT }, 412],
-    ['PUT', '/if/a', { 'If-Match': etag, 'If-Unmodified-Since': ANCIENT }, 201],
+    ['PUT', '/if/a', { 'If-Match': etag, 'If-Unmodified-Since': ANCIENT }, 200],
     ['PUT', '/if/b', { 'If-None-Match': '*' }, 201],
     ['DELETE', '/if/a', { 'If-Match': '*', 'If-None-Match': OTHER }, 204],
   ]
@@ -91,7 +91,47 @@ test('exactly one of several clients with the same condition stores its file', a
 
   t.deepEqual(await race({ 'If-None-Match': '*' }), [201, 412, 412, 412])
   const { etag } = (await ask('HEAD', '/race/a')).headers
-  t.deepEqual(await race({ 'If-Match': etag }), [201, 412, 412, 412])
+  t.deepEqual(await race({ 'If-Match': etag }), [200, 412, 412, 412])
+})
+
+test('exactly one of several PUTs creates a file, and the others replace it (RFC 9110, section 9.3.4)', async (t) => {
+  const answers = await Promise.all(['a', 'b', 'c'].map((body) => ask('PUT', '/replaced/a', {}, body)))
+  t.deepEqual(answers.map(({ status, headers }) => `${status} ${headers.location}`).sort(), [
+    '200 undefined',
+    '200 undefined',
+    '201 /replaced/a',
+  ])
+})
+
+test('a stored file that could run scripts is served in a sandbox', async (t) => {
+  const policyOf = async (name: string) => {
+    await ask('PUT', `/sandbox/${name}`, {}, '<script>1</script>')
+    return (await ask('GET', `/sandbox/${name}`)).headers['content-security-policy']
+  }
+  for (const name of ['a.html', 'a.HTM', 'a.svg', 'a.xml', 'a']) t.is(await policyOf(name), 'sandbox', name)
+  t.is(await policyOf('a.pdf'), undefined)
+})
+
+test('listings and errors escape line separators, control characters and direction marks, and keep the names', async (t) => {
+  const names = ['a\u2028b', 'b\u2029c', 'c\u009b2J', 'd\u202etxt.exe', 'e\u0085\u2066']
+  for (const name of names) await ask('PUT', `/odd/${encodeURIComponent(name)}`, {}, 'x')
+  const json = await ask('GET', '/odd/?json')
+  const page = await ask('GET', '/odd/', { Accept: 'text/html' })
+  const error = await ask('GET', `/odd/${encodeURIComponent(names.join(''))}`)
+
+  t.deepEqual(
+    JSON.parse(json.body).entries.map(({ name }: EntryJson) => name),
+    names,
+  )
+  for (const { body } of [json, page, error]) t.notRegex(body, /[\u0080-\u009f\u2028-\u202e\u2066]/)
+  t.true(page.body.includes('href="/odd/d%E2%80%AEtxt.exe">d\\u202etxt.exe</a>'))
+})
+
+test('a destination in UTF-8 without percent-encoding is read as UTF-8', async (t) => {
+  await ask('PUT', '/raw/a', {}, 'a')
+  t.is((await ask('COPY', '/raw/a', { Destination: Buffer.from('/raw/ü').toString('latin1') })).status, 201)
+  t.is((await ask('GET', '/raw/%C3%BC')).body, 'a')
+  t.is((await ask('COPY', '/raw/a', { Destination: '/raw/\xfc' })).status, 400)
 })
 
 test('ranges are for GET, for the version that the client has, and for files with bytes', async (t) => {
@@ -117,7 +157,7 @@ test('a body that is not the whole file is refused, and changes nothing', async 
 
   t.is((await ask('PUT', '/part/a', { 'Content-Range': 'bytes 6-9/10' }, 'ghij')).status, 400)
   t.is((await ask('PUT', '/part/a', { 'Content-Encoding': 'gzip' }, 'ghij')).status, 415)
-  t.is((await ask('PUT', '/part/a', { 'Content-Encoding': 'identity' }, 'abcdefghij')).status, 201)
+  t.is((await ask('PUT', '/part/a', { 'Content-Encoding': 'identity' }, 'abcdefghij')).status, 200)
   t.is((await ask('GET', '/part/a')).body, 'abcdefghij')
 })
 
@@ -407,12 +447,12 @@ slowTest('a lock holds on every gateway, and ends by itself', async (t) => {
   const token = String(headers['lock-token'])
 
   t.is(await put(), 423)
-  t.is(await put({ If: `(${token})` }), 201)
+  t.is(await put({ If: `(${token})` }), 200)
   t.is(await put({ If: '(<lock:another>)' }), 412)
   t.is(await put({ If: 'nonsense' }), 400)
   t.is((await ask('DELETE', '/locked/')).status, 423)
   t.is((await ask('LOCK', '/locked/a', { If: `(${token})`, Timeout: 'Second-1' })).status, 200)
-  await until('the lock has ended', async () => (await put()) === 201)
+  await until('the lock has ended', async () => (await put()) === 200)
   t.is((await ask('UNLOCK', '/locked/a', { 'Lock-Token': token })).status, 409)
 })
 

@@ -55,9 +55,10 @@ export class Locks {
 
   /** Keeps a lock for another while. @returns undefined if none of the tokens has one on this name */
   async refresh(name: string, tokens: readonly string[], timeoutMs: number): Promise<Lock | undefined> {
+    const sent = new Set(tokens)
     let found: Lock | undefined
     await this.#change((locks) => {
-      found = locks.find((lock) => tokens.includes(lock.token) && covers(lock, name))
+      found = locks.find((lock) => sent.has(lock.token) && covers(lock, name))
       if (found === undefined) return locks
       const next = { ...found, timeoutMs, expiresAtMs: Date.now() + timeoutMs }
       const others = locks.filter((lock) => lock !== found)
@@ -102,10 +103,10 @@ export class Locks {
  */
 export function checkLocks(locks: readonly Lock[], tokens: readonly string[], touched: readonly Touched[]): void {
   const inTheWay = locks.filter((lock) => touched.some((change) => protects(lock, change)))
-  for (const lock of inTheWay) {
-    const together = inTheWay.filter(({ name }) => name === lock.name)
-    if (!together.some(({ token }) => tokens.includes(token))) throw locked(lock)
-  }
+  const sent = new Set(tokens)
+  const unlocked = new Set(inTheWay.filter(({ token }) => sent.has(token)).map(({ name }) => name))
+  const other = inTheWay.find(({ name }) => !unlocked.has(name))
+  if (other !== undefined) throw locked(other)
 }
 
 /** Whether a lock is on this name, itself or by a folder around it. */

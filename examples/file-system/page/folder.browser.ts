@@ -49,10 +49,21 @@ test.serial('a dropped file is stored, and replaces another one only if somebody
   t.is((await read(client, 'docs/old.txt')).toString(), 'replaced')
 })
 
-test.serial('on a phone the page is as wide as the screen, shows the state of the copies, and sorts', async (t) => {
+test.serial('a stored page or image runs no script, and has no access to the gateway', async (t) => {
+  const { page, client, cluster } = await stage(t, [], 1_000)
+  const script = '<script>document.documentElement.id = "ran"</script>'
+  const files = { 'a.html': script, 'a.svg': `<svg xmlns="http://www.w3.org/2000/svg">${script}</svg>` }
+  for (const [name, content] of Object.entries(files)) {
+    await client.put(name, [Buffer.from(content)], null)
+    await page.goto(`${cluster.url}/${name}`, PATIENCE)
+    t.deepEqual(await page.evaluate('[document.documentElement.id, origin]'), ['', 'null'], name)
+  }
+})
+
+test.serial('on a phone the page is as wide as the screen, shows the state of the replicas, and sorts', async (t) => {
   const { page } = await stage(t, ['a', 'b', `${'long'.repeat(50)}.txt`], 360)
 
-  await page.locator('#health:text("copies"):text("on 5 storage nodes")').waitFor(PATIENCE)
+  await page.locator('#health:text("replicas"):text("on 5 storage nodes")').waitFor(PATIENCE)
   t.is(await page.evaluate('document.documentElement.scrollWidth'), 360)
   await page.locator('th a:text-is("Size")').click(PATIENCE)
   await page.locator('th[aria-sort="ascending"] a:text-is("Size")').waitFor(PATIENCE)

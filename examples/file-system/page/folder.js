@@ -20,15 +20,15 @@ for (const time of document.querySelectorAll('time'))
 
 void showHealth()
 
-/** Says whether all files have all their copies. */
+/** Says whether all files have all their replicas. */
 async function showHealth() {
   const answer = await fetch('/?cluster').catch(() => null)
   const { nodes, isWhole } = answer?.ok ? await answer.json() : { nodes: [], isWhole: false }
   const health = byId('health')
   const up = `${nodes.length} storage ${nodes.length === 1 ? 'node' : 'nodes'}`
   if (nodes.length === 0) health.textContent = 'The storage nodes do not answer'
-  else if (isWhole) health.textContent = `Each file has three copies, on ${up}`
-  else health.textContent = `Some copies are missing and being made, on ${up}`
+  else if (isWhole) health.textContent = `Each file has three replicas, on ${up}`
+  else health.textContent = `Missing replicas are being rebuilt, on ${up}`
   health.classList.toggle('damaged', !isWhole)
   health.hidden = false
   if (!isWhole) setTimeout(showHealth, 3_000)
@@ -100,8 +100,8 @@ async function storeAll() {
 async function store(/** @type {Upload} */ upload, /** @type {boolean} */ isReplacing) {
   show(0)
   const { status, text } = await send(upload, isReplacing)
-  if (status === 201) stored++
-  else if (status === 412) complain(upload, 'is there already.', 'Replace', true)
+  if (status === 200 || status === 201) stored++
+  else if (status === 412) complain(upload, 'already exists.', 'Replace', true)
   else complain(upload, `was not stored: ${reasonIn(text)}`, 'Try again', isReplacing)
   show(0)
 }

@@ -20,10 +20,11 @@ export async function checkIfAndLocks(exchange: Exchange, touched: () => Promise
     const entry = await findOrNone({ files: exchange.files, name })
     if (entry !== undefined && 'sha256' in entry) tags.set(name, `"${entry.sha256}"`)
   }
+  const byToken = new Map(locks.map((lock) => [lock.token, lock]))
   const isMet = lists.some(({ name = exchange.name, all }) =>
     all.every(({ kind, value, isNegated }) => {
-      const holds =
-        kind === 'etag' ? tags.get(name) === value : locks.some((lock) => lock.token === value && covers(lock, name))
+      const lock = byToken.get(value)
+      const holds = kind === 'etag' ? tags.get(name) === value : lock !== undefined && covers(lock, name)
       return holds !== isNegated
     }),
   )

@@ -73,8 +73,8 @@ function lockAnswer(lock: Lock): string {
   return `<D:prop xmlns:D="DAV:"><D:lockdiscovery>${activeLock(lock)}</D:lockdiscovery></D:prop>`
 }
 
-/** `Infinite, Second-600`: the first one counts, up to the maximum. */
+/** `Infinite, Second-600`: the first one counts, from one second up to the maximum. */
 function timeoutOf({ headers }: IncomingMessage): number {
   const seconds = /^\s*Second-(\d+)/i.exec(String(headers.timeout ?? ''))?.[1]
-  return seconds === undefined ? MAX_LOCK_MS : Math.min(Number(seconds) * 1000, MAX_LOCK_MS)
+  return seconds === undefined ? MAX_LOCK_MS : Math.min(Math.max(1, Number(seconds)) * 1000, MAX_LOCK_MS)
 }

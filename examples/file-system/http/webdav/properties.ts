@@ -45,34 +45,52 @@ export function wantedOf(request: Element | undefined): Wanted {
     request.children.find((element) => element.namespace === DAV && element.name === name)
   if (request.namespace === DAV && request.name === 'propfind') {
     if (child('propname') !== undefined) return 'names'
-    if (child('allprop') !== undefined) return { isAll: true, properties: child('include')?.children ?? [] }
+    if (child('allprop') !== undefined) return { isAll: true, properties: distinct(child('include')?.children ?? []) }
     const properties = child('prop')?.children
-    if (properties !== undefined) return { isAll: false, properties }
+    if (properties !== undefined) return { isAll: false, properties: distinct(properties) }
   }
   const advice = 'Send <propfind xmlns="DAV:"> with allprop, propname or prop in it.'
   throw new FileSystemError('BAD_REQUEST', 'the XML is no propfind', advice)
+}
+
+/** Properties that one request may name. The answer repeats them, with their namespaces, for each entry of a folder. */
+const MAX_NAMED = 256
+
+/** The last element of each name. @throws {FileSystemError} BAD_REQUEST for too many */
+function distinct(properties: readonly Element[]): readonly Element[] {
+  checkCount(properties.length)
+  return [...new Map(properties.map((property) => [keyOf(property), property])).values()]
+}
+
+function checkCount(count: number): void {
+  if (count <= MAX_NAMED) return
+  const advice = `Name at most ${MAX_NAMED} properties in one request.`
+  throw new FileSystemError('BAD_REQUEST', 'the request names too many properties', advice)
 }
 
 /** The answer for one file or folder. */
 export function describe(entry: Entry | Folder, wanted: Wanted, locks: readonly Lock[]): string {
   const found: string[] = []
   const missing: string[] = []
-  const live = [...LIVE]
-    .map(([name, read]) => [name, read(entry, locks)] as const)
-    .filter(([, text]) => text !== undefined)
+  const live = new Map<string, string>()
+  for (const [name, read] of LIVE) {
+    const isWanted = wanted === 'names' || wanted.isAll || wanted.properties.some((one) => one.name === name)
+    const text = isWanted ? read(entry, locks) : undefined
+    if (text !== undefined) live.set(name, text)
+  }
   if (wanted === 'names') {
-    found.push(...live.map(([name]) => emptyElement(DAV, name)))
+    found.push(...Array.from(live.keys(), (name) => emptyElement(DAV, name)))
     for (const key of Object.keys(entry.properties)) {
       const { namespace, name } = nameOfKey(key)
       found.push(emptyElement(namespace, name))
     }
   } else {
     if (wanted.isAll) {
-      found.push(...live.map(([name, text]) => `<D:${name}>${text}</D:${name}>`))
+      found.push(...Array.from(live, ([name, text]) => `<D:${name}>${text}</D:${name}>`))
       found.push(...Object.values(entry.properties))
     }
     for (const { namespace, name } of wanted.properties) {
-      const text = namespace === DAV ? live.find(([known]) => known === name)?.[1] : undefined
+      const text = namespace === DAV ? live.get(name) : undefined
       const key = keyOf({ namespace, name })
       if (text !== undefined) found.push(`<D:${name}>${text}</D:${name}>`)
       else if (Object.hasOwn(entry.properties, key)) found.push(entry.properties[key]!)
@@ -101,7 +119,7 @@ export function updateOf(request: Element | undefined): PropertyUpdate {
   for (const { namespace, name, children } of request.children) {
     if (namespace !== DAV || (name !== 'set' && name !== 'remove')) continue
     for (const property of children.flatMap((prop) => prop.children)) {
-      names.push(property)
+      checkCount(names.push(property))
       change.set(keyOf(property), name === 'set' ? property.xml : null)
     }
   }
@@ -115,10 +133,11 @@ export function updateOf(request: Element | undefined): PropertyUpdate {
   return { change: undefined, answer: (name) => responseOf(name, groups.join('')) }
 }
 
-export function activeLock({ name, token, isExclusive, isDeep, owner, timeoutMs }: Lock): string {
+export function activeLock({ name, token, isExclusive, isDeep, owner, expiresAtMs }: Lock): string {
   const scope = `<D:lockscope><D:${isExclusive ? 'exclusive' : 'shared'}/></D:lockscope>`
   const depth = `<D:depth>${isDeep ? 'infinity' : '0'}</D:depth>`
-  const timeout = `<D:timeout>Second-${Math.round(timeoutMs / 1000)}</D:timeout>`
+  // The time that is left: RFC 4918, section 14.29.
+  const timeout = `<D:timeout>Second-${Math.max(0, Math.ceil((expiresAtMs - Date.now()) / 1000))}</D:timeout>`
   const places = `<D:locktoken>${href(token)}</D:locktoken><D:lockroot>${href(pathOfName(name))}</D:lockroot>`
   return `<D:activelock>${WRITE}${scope}${depth}${owner}${timeout}${places}</D:activelock>`
 }

@@ -41,8 +41,8 @@ async function answerPropfind({ files, name, request, response }: Exchange): Pro
     let after: string | undefined
     do {
       const page = await files.list(entry.name, { after, limit: PAGE })
-      const text = [...page.folders, ...page.files].map((child) => describe(child, wanted, present)).join('')
-      if (!response.write(text)) await drained(response)
+      for (const child of [...page.folders, ...page.files])
+        if (!response.destroyed && !response.write(describe(child, wanted, present))) await drained(response)
       after = page.next ?? undefined
     } while (after !== undefined && !response.destroyed)
   }

@@ -18,6 +18,20 @@ export const DAV = 'DAV:'
 /** Larger documents are refused, in bytes, and deeper ones. */
 const MAX_BYTES = 256 * 1024
 const MAX_DEPTH = 32
+/** Namespace declarations and languages around one element, and the characters of each. Every stored property repeats them. */
+const MAX_INHERITED = 64
+const MAX_INHERITED_LENGTH = 512
+
+type Attribute = readonly [name: string, value: string]
+
+/** An element whose end tag has not been read yet. */
+interface OpenElement {
+  readonly children: Element[]
+  /** Its own namespace declarations and language, after those of its ancestors. */
+  readonly inherited: readonly Attribute[]
+  /** The position of its content. */
+  readonly start: number
+}
 
 /** The document in the body of a request, undefined if it has none. @throws {FileSystemError} TOO_LARGE | BAD_REQUEST */
 export async function readXml(request: IncomingMessage, response: ServerResponse): Promise<Element | undefined> {
@@ -37,38 +51,49 @@ async function* limited(body: AsyncIterable<Uint8Array>, error: Error): AsyncGen
   }
 }
 
-async function parseXml(bytes: Uint8Array): Promise<Element> {
+/** Takes time and memory linear in the size of the document. @throws {FileSystemError} BAD_REQUEST */
+export async function parseXml(bytes: Uint8Array): Promise<Element> {
   // Loaded with the first document: most clients send none.
   const { SaxesParser } = await import('saxes')
   try {
     const text = new TextDecoder(encodingOf(bytes), { fatal: true }).decode(bytes)
-    const parser = new SaxesParser({ xmlns: true })
+    // Answers are XML 1.0, and contain stored properties. Those must not have the control characters of XML 1.1.
+    const parser = new SaxesParser({ xmlns: true, defaultXMLVersion: '1.0', forceXMLVersion: true })
     const root: Element[] = []
-    const open: {
-      readonly children: Element[]
-      readonly scope: ReadonlyMap<string, string>
-      readonly start: number
-    }[] = [{ children: root, scope: new Map(), start: 0 }]
+    const open: OpenElement[] = [{ children: root, inherited: [], start: 0 }]
+    let declared: Attribute[] = []
     // Declared entities can make a short document very long.
     parser.on('doctype', () => {
       throw new Error('it has a DOCTYPE')
     })
-    parser.on('opentag', ({ attributes }) => {
-      if (open.length > MAX_DEPTH) throw new Error(`it has more than ${MAX_DEPTH} elements in one another`)
-      const scope = new Map(open.at(-1)!.scope)
-      for (const { name, value } of Object.values(attributes)) if (isInherited(name)) scope.set(name, value)
-      open.push({ children: [], scope, start: parser.position })
+    // Before `opentag`: by then the parser has joined each attribute with its namespace.
+    parser.on('attribute', ({ name, value }) => {
+      if (!isInherited(name)) return
+      if (name.length + value.length > MAX_INHERITED_LENGTH)
+        throw new Error(`a namespace or language has more than ${MAX_INHERITED_LENGTH} characters`)
+      if (declared.push([name, value]) + open.at(-1)!.inherited.length > MAX_INHERITED)
+        throw new Error(`more than ${MAX_INHERITED} namespaces are declared around one element`)
+    })
+    parser.on('opentag', () => {
+      if (open.length > MAX_DEPTH) throw new Error(`its elements are nested more than ${MAX_DEPTH} deep`)
+      const around = open.at(-1)!.inherited
+      const inherited = declared.length === 0 ? around : [...around, ...declared]
+      open.push({ children: [], inherited, start: parser.position })
+      declared = []
     })
     parser.on('closetag', ({ name, local, uri, attributes, isSelfClosing }) => {
-      const { children, scope, start } = open.pop()!
-      const own = Object.values(attributes).filter((attribute) => !isInherited(attribute.name))
-      const written = [...scope, ...own.map((attribute) => [attribute.name, attribute.value] as const)]
-        .map(([key, value]) => ` ${key}="${escapeXml(value)}"`)
-        .join('')
-      const inner = isSelfClosing ? '' : text.slice(start, text.lastIndexOf('</', parser.position - 1))
-      open
-        .at(-1)!
-        .children.push({ namespace: uri, name: local, children, xml: `<${name}${written}>${inner}</${name}>` })
+      const { children, inherited, start } = open.pop()!
+      const end = isSelfClosing ? start : text.lastIndexOf('</', parser.position - 1)
+      open.at(-1)!.children.push({
+        namespace: uri,
+        name: local,
+        children,
+        get xml() {
+          const own = Object.values(attributes).map(({ name, value }): Attribute => [name, value])
+          const written = Array.from(new Map([...inherited, ...own]), ([key, value]) => ` ${key}="${escapeXml(value)}"`)
+          return `<${name}${written.join('')}>${text.slice(start, end)}</${name}>`
+        },
+      })
     })
     parser.write(text).close()
     return root[0]!
@@ -83,9 +108,15 @@ function isInherited(attribute: string): boolean {
   return attribute === 'xml:lang' || attribute === 'xmlns' || attribute.startsWith('xmlns:')
 }
 
-function encodingOf([first, second]: Uint8Array): string {
+/** By the byte-order mark, or the XML declaration. */
+function encodingOf(bytes: Uint8Array): string {
+  const [first, second] = bytes
   if (first === 0xfe && second === 0xff) return 'utf-16be'
-  return first === 0xff && second === 0xfe ? 'utf-16le' : 'utf-8'
+  if (first === 0xff && second === 0xfe) return 'utf-16le'
+  const start = String.fromCharCode(...bytes.subarray(0, 100))
+  const declared = /^<\?xml\s[^>]*encoding\s*=\s*["']([\w.-]+)/.exec(start)?.[1] ?? 'utf-8'
+  // A declaration that can be read as ASCII is not in UTF-16, whatever it says.
+  return /^utf-?16/i.test(declared) ? 'utf-8' : declared
 }
 
 const ESCAPES: ReadonlyMap<string, string> = new Map([
@@ -93,10 +124,14 @@ const ESCAPES: ReadonlyMap<string, string> = new Map([
   ['<', '&lt;'],
   ['>', '&gt;'],
   ['"', '&quot;'],
+  // A parser turns these into spaces in the value of an attribute.
+  ['\t', '&#9;'],
+  ['\n', '&#10;'],
+  ['\r', '&#13;'],
 ])
 
 export function escapeXml(text: string): string {
-  return text.replace(/[&<>"]/g, (character) => ESCAPES.get(character)!)
+  return text.replace(/[&<>"\t\n\r]/g, (character) => ESCAPES.get(character)!)
 }
 
 /** An element without content, to name a property. */
