@@ -16,6 +16,7 @@ import {
 } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { embedConsole } from './embed-console.mjs'
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
 const compiler = join(root, 'node_modules', 'typescript', 'bin', 'tsc')
@@ -27,7 +28,7 @@ const FOLDERS = new Map([
     .filter(([folder]) => existsSync(join(root, folder))),
   [join('examples', 'file-system'), 'demo'],
 ])
-/** Served as they are. Their servers find them beside their own folders. */
+/** Copied as they are. The demonstration reads its page from there; the console contains its own. */
 const PAGES = new Map([
   [join('packages', 'console', 'page'), 'page'],
   [join('examples', 'file-system', 'page'), join('demo', 'page')],
@@ -51,6 +52,7 @@ function build() {
   try {
     compile(entries(), staging)
     for (const [folder, name] of FOLDERS) place(join(staging, folder), name)
+    embedConsole(join(dist, 'console'))
     for (const [page, target] of PAGES)
       cpSync(join(root, page), join(dist, target), {
         recursive: true,
@@ -70,7 +72,13 @@ function lastChangeMs() {
     folder,
     ...readdirSync(join(root, folder), { recursive: true }).map((file) => join(folder, file)),
   ])
-  const others = ['package.json', 'tsconfig.base.json', 'scripts/build-package.mjs']
+  const others = [
+    'package.json',
+    'tsconfig.base.json',
+    'scripts/build-package.mjs',
+    'scripts/embed-console.mjs',
+    'docs/errors.md',
+  ]
   return Math.max(...[...files, ...others].map((file) => statSync(join(root, file)).mtimeMs))
 }
 

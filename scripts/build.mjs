@@ -3,6 +3,7 @@ import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { embedConsole } from './embed-console.mjs'
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
 for (const name of readdirSync(join(root, 'packages'))) {
@@ -20,6 +21,8 @@ for (const name of readdirSync(join(root, 'packages'))) {
   // tsc's notes live in dist so that deleting dist deletes them too, but no user has a use for them.
   if (existsSync(dist)) writeFileSync(join(dist, '.npmignore'), '.tsbuildinfo\n')
 }
+const built = join(root, 'packages', 'console', 'dist')
+if (existsSync(join(built, 'files.js'))) embedConsole(built)
 process.exit(status ?? 1)
 
 function orphan(dist, src) {

@@ -5,6 +5,7 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, wr
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
+import { buildSync } from 'esbuild'
 import { commitPackage, packRoot } from './built-branch.mjs'
 import { checkImage } from './check-image.mjs'
 
@@ -31,6 +32,7 @@ checkSize(fromTarball)
 for (const program of programs) checkProgram(fromTarball, program)
 checkTypes(fromTarball)
 checkEntries(fromTarball)
+checkBundle(fromTarball)
 checkCommand(fromTarball)
 timed('programs of the manual on Bun', () => checkBun(fromTarball))
 const leftOut = await timed('the image of the project, without Docker', () =>
@@ -125,6 +127,26 @@ function checkEntries(home) {
   run('import of each entry', 'node import.js', home)
   writeFileSync(join(home, 'require.cjs'), entries.map((entry) => `require('${entry}')\n`).join(''))
   run('require of each entry', 'node require.cjs', home)
+}
+
+/** The bundle runs outside the project, so it cannot read a file of the package. */
+function checkBundle(home) {
+  const contents = `
+    import { createSystem } from 'troupe'
+    import { serveConsole } from 'troupe/console'
+    createSystem({ name: 'a' }).then(async (system) => {
+      const { url } = await serveConsole(system)
+      for (const path of ['', 'main.js', 'lit-html.js', 'statusz', 'explain?code=ASK_UNKNOWN'])
+        if (!(await fetch(url + '/' + path)).ok) throw new Error('GET /' + path)
+      await system.stop()
+    })`
+  buildSync({
+    stdin: { contents, resolveDir: home },
+    bundle: true,
+    platform: 'node',
+    outfile: join(folder, 'server.cjs'),
+  })
+  run('a bundled server with its dashboard', 'node server.cjs', folder)
 }
 
 function checkCommand(home) {

@@ -258,11 +258,11 @@ export function escapes(sources: readonly Source[]): string[] {
   })
 }
 
-/** Node runs the sources as they are, so an import names the file that exists. */
+/** Node runs the sources as they are, so an import names the file that exists. Only the scripts of pages are `.js`. */
 export function extensions(sources: readonly Source[]): string[] {
   return each(sources, (source, report) => {
     for (const { specifier, line } of source.imports) {
-      if (specifier.startsWith('.') && !/\.(ts|mjs|json)$/.test(specifier))
+      if (specifier.startsWith('.') && !/\.(ts|mjs|json)$|\/page\/[\w-]+\.js$/.test(specifier))
         report(line, `${specifier} has no extension Node can run; write .ts`)
     }
   })

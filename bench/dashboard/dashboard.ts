@@ -98,14 +98,14 @@ async function view(url: string): Promise<() => Promise<void>> {
 /** Returns the size of all files of the page, in bytes of gzip. */
 async function sizeOf(url: string): Promise<number> {
   const seen = new Set<string>()
-  const open = ['/']
+  const open = ['']
   let bytes = 0
   for (let path = open.pop(); path !== undefined; path = open.pop()) {
     if (seen.has(path)) continue
     seen.add(path)
-    const text = await (await fetch(`${url}${path}`)).text()
+    const text = await (await fetch(`${url}/${path}`)).text()
     bytes += gzipSync(text, { level: 9 }).length
-    for (const [, next] of text.matchAll(/(?:href|src|from)\s*=?\s*["']\.?(\/[\w-]+\.(?:js|css|svg))["']/g))
+    for (const [, next] of text.matchAll(/(?:href|src|from)\s*=?\s*["'](?:\.\/)?([\w-]+\.(?:js|css|svg))["']/g))
       open.push(next!)
   }
   return bytes

@@ -15,14 +15,14 @@ const cluster = await startProcessCluster({ folder, size: 5, port: 0 })
 const browser = await chromium.launch({ executablePath: CHROMIUM, args: ['--no-sandbox', '--disable-dev-shm-usage'] })
 try {
   const { url } = await serveConsole(cluster.observer)
-  const page = await browser.newPage({ viewport: { width: 1_100, height: 640 }, deviceScaleFactor: 1.5 })
+  const page = await browser.newPage({ viewport: { width: 1_100, height: 720 }, deviceScaleFactor: 1.5 })
   await page.goto(url)
   const client = new GatewayClient(cluster.url)
   let isOver = false
   const storing = (async () => {
     for (let i = 0; !isOver; i++) await client.put(`picture/${i}`, [randomBytes(1_000_000)], 1_000_000).catch(() => {})
   })()
-  await page.waitForTimeout(5_000)
+  await page.waitForTimeout(15_000)
   await cluster.kill('s3')
   await page.locator('.node.unreachable').waitFor()
   await page.screenshot({ path: file })

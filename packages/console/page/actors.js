@@ -1,5 +1,6 @@
+import { query as fetchJson } from './connection.js'
 import { count, percent, shortName } from './format.js'
-import { html } from './lit-html.js'
+import { html } from './html.js'
 import { requestSection, showSoon } from './request.js'
 
 /** @import { ActorSnapshot } from '@troupe/core' */
@@ -12,7 +13,7 @@ const SORTS = /** @type {const} */ ([
   ['queued', 'Longest queue'],
   ['restarts', 'Most restarts'],
 ])
-const MOST_ROWS = 100
+const MAX_ROWS = 100
 /** The shown actor is fetched again after this time, in ms. */
 const STALE_MS = 2_000
 
@@ -32,7 +33,9 @@ let rows = []
 /** @param {ClusterView} view @param {URLSearchParams} query @param {() => void} draw */
 export function actorsPage(view, query, draw) {
   const { nodes } = view
-  const node = query.get('node')
+  // A node has another uid after a restart.
+  const isGone = ![...nodes, ...(view.silent ?? [])].some(({ uid }) => uid === query.get('node'))
+  const node = isGone ? null : query.get('node')
   const sort = SORTS.find(([key]) => key === query.get('sort'))?.[0] ?? 'load'
   /** @type {Row[]} */
   const all = nodes.flatMap((report) =>
@@ -45,7 +48,7 @@ export function actorsPage(view, query, draw) {
       (a, b) =>
         (sort === 'load' ? 0 : b[sort] - a[sort]) || percentOf(b) - percentOf(a) || a.title.localeCompare(b.title),
     )
-    .slice(0, MOST_ROWS)
+    .slice(0, MAX_ROWS)
   // Rows keep their places while the keyboard is on one: otherwise Enter could open another actor.
   const isHeld = document.querySelector('.actors :focus-visible') !== null
   rows = isHeld
@@ -108,7 +111,7 @@ export function actorsPage(view, query, draw) {
         </div>
         <p class="dim">${
           rows.length === 0
-            ? 'No such actor is among the busiest ones.'
+            ? 'None of the busiest actors matches.'
             : 'The busiest actors of each node, those with the longest queues, and those that were restarted most often.'
         }</p>
       </section>
@@ -130,13 +133,13 @@ function percentOf({ load }) {
 function details({ nodes }, query, link, draw) {
   const [path, node] = [query.get('path'), query.get('at')]
   if (path === null || node === null) return null
-  const key = `/actor?${new URLSearchParams({ node, path })}`
+  const key = `actor?${new URLSearchParams({ node, path })}`
   if (detail.key !== key) {
     Object.assign(detail, { key, answer: null, askedMs: -Infinity, hasEnded: false })
     showSoon('.detail')
   }
   if (!detail.hasEnded && performance.now() - detail.askedMs > STALE_MS) void load(key, draw)
-  const name = nodes.find(({ uid }) => uid === node)?.name ?? 'a node that is gone'
+  const name = nodes.find(({ uid }) => uid === node)?.name ?? 'a node that does not answer'
   return html`<section class="detail" tabindex="-1">
     <h2>${rows.find((row) => row.path === path && row.node.uid === node)?.title ?? path}</h2>
     <p class="tools">
@@ -165,7 +168,7 @@ function facts(answer) {
     <h3>State</h3>
     ${
       JSON.stringify(state) === '{}'
-        ? html`<p class="dim">None is visible from outside. A handler named <code>[inspect]</code> can return it.</p>`
+        ? html`<p class="dim">The actor exposes no state. An <code>[inspect]</code> method can return it.</p>`
         : html`<pre tabindex="0">${JSON.stringify(state, null, 2)}</pre>`
     }
   `
@@ -173,12 +176,10 @@ function facts(answer) {
 
 /** @param {string} key @param {() => void} draw */
 async function load(key, draw) {
-  detail.askedMs = performance.now()
-  const response = await fetch(key).catch(() => null)
-  // A proxy may have answered with a page of its own.
-  const answer = (await response?.json().catch(() => null)) ?? { error: 'No connection with this node.' }
+  // No further request until this one has ended: a browser has few connections.
+  detail.askedMs = Infinity
+  const { status, body } = await fetchJson(key)
   if (detail.key !== key) return
-  detail.answer = answer
-  detail.hasEnded = response?.status === 404
+  Object.assign(detail, { answer: body, askedMs: performance.now(), hasEnded: status === 404 })
   draw()
 }

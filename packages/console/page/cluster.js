@@ -1,7 +1,7 @@
 import { count, duration, percent, shortName, size, time } from './format.js'
+import { html, svg } from './html.js'
 import { healthOf, keyspacesOf, silentNodes, together } from './keyspaces.js'
-import { html, svg } from './lit-html.js'
-import { figure, remember } from './trends.js'
+import { figure, remember, trend } from './trends.js'
 
 /** @import { ClusterView } from '../src/live.ts' */
 /** @import { EventRow, MemberView, NodeReport } from '../src/report.ts' */
@@ -14,6 +14,7 @@ import { figure, remember } from './trends.js'
  * @property {string} name
  * @property {'up' | 'joining' | 'leaving' | 'down' | 'unreachable'} state
  * @property {NodeReport | undefined} report
+ * @property {boolean} isSilent whether it has a console that did not answer
  * @property {number} x
  * @property {number} y
  */
@@ -24,9 +25,9 @@ const RADIUS = 27
 /** Half the axes of the ellipse on which the nodes stand. */
 const [ACROSS, DOWN] = [175, 115]
 /** With more nodes names would be too small to read, and the links would cover everything. */
-const MOST_NAMED = 16
+const MAX_NAMED = 16
 
-const MOST_EVENTS = 60
+const MAX_EVENTS = 60
 /** All nodes report that one was lost: within this time it is one line, in ms. */
 const SAME_MS = 15_000
 const BAD = new Set([
@@ -40,7 +41,7 @@ const BAD = new Set([
 ])
 const GOOD = new Set(['peer-up', 'member-joined', 'member-up', 'member-reachable'])
 
-/** Keeps the figures of a picture, for lines over time. @param {ClusterView} view */
+/** Adds the figures of a snapshot to the curves. @param {ClusterView} view */
 export function rememberFigures(view) {
   if (view.nodes.length === 0) return
   for (const [name, value] of Object.entries(figuresOf(view))) remember(name, value)
@@ -49,9 +50,9 @@ export function rememberFigures(view) {
 /** @param {ClusterView} view */
 function figuresOf({ nodes }) {
   return {
-    Messages: nodes.reduce((sum, { messagesPerSecond }) => sum + messagesPerSecond, 0),
-    Processor: busiest(nodes).process.cpu,
-    Delay: slowest(nodes).process.delayMs,
+    'Messages/s': nodes.reduce((sum, { messagesPerSecond }) => sum + messagesPerSecond, 0),
+    CPU: busiest(nodes).process.cpu,
+    'Event loop delay': slowest(nodes).process.delayMs,
   }
 }
 
@@ -71,7 +72,7 @@ export function clusterPage(view) {
   return html`
     <section class="figures" aria-label="Figures">${figures(view, spots)}</section>
     <div class="pair">
-      <section class="map" aria-label="Map of the cluster">${map(spots)}<p class="dim">A ring shows how much of a core its node uses.</p></section>
+      <section class="map" aria-label="Map of the cluster">${map(spots)}<p class="dim">Each ring shows the CPU usage of a node.</p></section>
       <section>
         <h2>Events</h2>
         <ol class="events">${events(view)}</ol>
@@ -83,7 +84,7 @@ export function clusterPage(view) {
         <table>
           <thead>
             <tr>
-              <th>Node</th><th>State</th><th>CPU</th><th title="How late the event loop is, 99 of 100 times">Delay</th>
+              <th>Node</th><th>State</th><th>Uptime</th><th>Version</th><th>CPU</th><th title="Event loop delay, 99th percentile">Delay</th>
               <th>Memory</th><th>Messages/s</th><th>Actors</th><th>Clients</th>
             </tr>
           </thead>
@@ -98,39 +99,40 @@ export function clusterPage(view) {
 function figures(view, spots) {
   const { nodes } = view
   if (nodes.length === 0) return html`<p class="dim">No node answers.</p>`
-  const up = spots.filter(({ state }) => state === 'up').length
-  const { Messages, Processor, Delay } = figuresOf(view)
+  const up = spots.filter(({ state, isSilent }) => state === 'up' && !isSilent).length
   const silent = silentNodes(view)
   const keyspaces = [...keyspacesOf(view).values()]
   const health = keyspaces.length === 0 ? undefined : healthOf(together(keyspaces), silent)
   return [
     figure('Nodes', `${up} of ${spots.length}`, 'up', up < spots.length),
-    health === undefined ? null : figure('Copies', health.copies, health.risk, health.severity > 0),
-    figure('Messages', count(Messages), 'a second'),
-    figure('Processor', percent(Processor), `on ${shortName(busiest(nodes).name, 14)}`),
-    figure('Delay', duration(Delay), `on ${shortName(slowest(nodes).name, 14)}`),
+    health === undefined ? null : figure('Replicas', health.copies, health.risk, health.severity > 0),
+    trend('Messages/s', '', count, 10),
+    trend('CPU', `on ${shortName(busiest(nodes).name, 14)}`, percent, 0.1),
+    trend('Event loop delay', `on ${shortName(slowest(nodes).name, 14)}`, duration, 10),
   ]
 }
 
 /** Members of the cluster and nodes that describe themselves, around a circle. @param {ClusterView} view @returns {Spot[]} */
-function place({ nodes, self }) {
+function place({ nodes, self, silent = [] }) {
   const members = nodes.find(({ uid }) => uid === self)?.members ?? []
   const reports = new Map(nodes.map((node) => [node.uid, node]))
   const known = members.filter(
     ({ state, uid }) => state !== 'removed' && (state !== 'down' || !isReplaced(uid, members)),
   )
-  const others = nodes.filter(({ uid }) => !members.some((member) => member.uid === uid))
+  const others = [...nodes, ...silent].filter(({ uid }) => !members.some((member) => member.uid === uid))
   const all = [
     ...known,
     ...others.map(({ uid, name }) => /** @type {MemberView} */ ({ uid, name, state: 'up', isReachable: true })),
   ]
-  all.sort((a, b) => (a.name < b.name ? -1 : 1))
+  all.sort((a, b) => a.name.localeCompare(b.name) || a.uid.localeCompare(b.uid))
   return all.map(({ uid, name, state, isReachable }, i) => {
     const angle = (2 * Math.PI * i) / all.length - Math.PI / 2
     const spread = all.length === 1 ? 0 : 1
+    const isSilent = silent.some((node) => node.uid === uid)
     return {
       uid,
       name,
+      isSilent,
       state: state === 'up' && !isReachable ? 'unreachable' : /** @type {Spot['state']} */ (state),
       report: reports.get(uid),
       x: WIDTH / 2 + spread * ACROSS * Math.cos(angle),
@@ -147,7 +149,7 @@ function isReplaced(uid, members) {
 
 /** @param {Spot[]} spots */
 function map(spots) {
-  const isCrowded = spots.length > MOST_NAMED
+  const isCrowded = spots.length > MAX_NAMED
   const links = spots.flatMap((a, i) => spots.slice(i + 1).map((b) => link(a, b, isCrowded)))
   // Neighbours are closest at the ends of the long axis.
   const scale = Math.min(1, (0.4 * 2 * Math.PI * DOWN) / spots.length / RADIUS)
@@ -155,7 +157,7 @@ function map(spots) {
   return svg`<svg viewBox="0 0 ${WIDTH} ${HEIGHT}" role="img" class=${isCrowded ? 'crowded' : ''}>${links}${circles}</svg>`
 }
 
-/** @param {Spot} a @param {Spot} b @param {boolean} isCrowded only what is cut is drawn */
+/** @param {Spot} a @param {Spot} b @param {boolean} isCrowded then only broken links are drawn */
 function link(a, b, isCrowded) {
   if (a.report === undefined || b.report === undefined) return null
   const isWhole = a.report.peers.includes(b.uid) && b.report.peers.includes(a.uid)
@@ -165,11 +167,18 @@ function link(a, b, isCrowded) {
   </line>`
 }
 
-/** The ring shows the use of the processor. @param {Spot} spot @param {number} scale @param {boolean} isCrowded */
-function circle({ uid, name, state, report, x, y }, scale, isCrowded) {
+/** The ring shows the CPU usage. @param {Spot} spot @param {number} scale @param {boolean} isCrowded */
+function circle({ uid, name, state, report, isSilent, x, y }, scale, isCrowded) {
   const cpu = Math.min(1, report?.process.cpu ?? 0)
   const length = 2 * Math.PI * RADIUS
-  const figure = report === undefined ? (state === 'unreachable' ? 'lost' : state) : percent(report.process.cpu)
+  const figure =
+    report === undefined
+      ? state === 'unreachable'
+        ? 'lost'
+        : isSilent
+          ? 'silent'
+          : state
+      : percent(report.process.cpu)
   const texts = svg`<text y="5">${figure}</text><text class="name" y=${RADIUS + 18}>${shortName(name, 12)}</text>`
   return svg`<a href="#actors?node=${uid}" class="node ${state}" aria-label="Actors of ${name}, ${state}" transform="translate(${x} ${y}) scale(${scale})">
     <title>${name}: ${figure}</title>
@@ -180,12 +189,14 @@ function circle({ uid, name, state, report, x, y }, scale, isCrowded) {
 }
 
 /** @param {Spot} spot */
-function row({ uid, name, state, report }) {
+function row({ uid, name, state, report, isSilent }) {
   const shown = report?.isStopping ? 'stopping' : state
   const figures =
     report === undefined
-      ? html`<td colspan="6" class="dim">${state === 'up' ? 'no console' : 'no answer'}</td>`
+      ? html`<td colspan="8" class="dim">${state === 'up' && !isSilent ? 'no console' : 'no answer'}</td>`
       : html`
+          <td>${report.uptimeMs === undefined ? '–' : duration(report.uptimeMs)}</td>
+          <td>${report.version ?? '–'} <span class="dim">${report.runtime}</span></td>
           <td>${percent(report.process.cpu)}</td>
           <td>${duration(report.process.delayMs)}</td>
           <td>${size(report.process.memoryBytes)}</td>
@@ -204,9 +215,9 @@ function row({ uid, name, state, report }) {
 function events({ nodes }) {
   const all = nodes.flatMap((node) => node.events.map((event) => ({ ...event, node: node.name })))
   all.sort((a, b) => b.atMs - a.atMs)
-  if (all.length === 0) return html`<li class="dim">Nothing has happened yet.</li>`
+  if (all.length === 0) return html`<li class="dim">No events yet.</li>`
   return joined(all)
-    .slice(0, MOST_EVENTS)
+    .slice(0, MAX_EVENTS)
     .map(({ event: { atMs, subject, text, type }, by, times }) => {
       const [node = '', ...others] = by
       const who = others.length > 0 ? `seen by ${by.size} nodes` : `on ${shortName(node, 24)}`
@@ -218,7 +229,7 @@ function events({ nodes }) {
 }
 
 /**
- * One entry for what several nodes report, or one reports again and again.
+ * Merges equal events, of several nodes or repeated by one.
  *
  * @param {readonly (EventRow & { readonly node: string })[]} events the newest first
  */

@@ -1,3 +1,6 @@
+import { once } from 'node:events'
+import { createServer, request } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { type ActorSystem, actor, alwaysRestart, createSystem, protocol } from '@troupe/core'
 import { entities, entity, keyspace } from '@troupe/data'
 import { memoryNetwork, memoryTransport } from '@troupe/transport-memory'
@@ -110,21 +113,21 @@ test.serial('the map keeps the nodes of a large cluster apart', async (t) => {
   }
 })
 
-test.serial('the dashboard shows where the copies of a keyspace are', async (t) => {
+test.serial('the dashboard shows where the replicas of a keyspace are', async (t) => {
   const { url } = await stage(t)
   const page = await open(t, `${url}/#data`, 1_280)
-  await page.getByText('all copies are there').waitFor(PATIENCE)
-  t.is(await page.getByRole('img', { name: 'whole' }).count(), 15) // four shards and their map
+  await page.getByText('Replicas: complete').waitFor(PATIENCE)
+  t.is(await page.getByRole('img', { name: 'current' }).count(), 15) // four shards and their map
   t.is(await page.locator('table.signals tbody tr').count(), 3)
 })
 
 test.serial('the first page says what the loss of one more node would do', async (t) => {
   const { url, systems } = await stage(t)
   const page = await open(t, url, 1_280)
-  const copies = page.locator('.figure', { hasText: 'Copies' })
-  await copies.getByText('one more node may be lost').waitFor(PATIENCE)
+  const replicas = page.locator('.figure', { hasText: 'Replicas' })
+  await replicas.getByText('tolerates one more failed node').waitFor(PATIENCE)
   await systems[2]!.stop()
-  await copies.getByText('one more lost node stops 4 shards').waitFor(PATIENCE)
+  await replicas.getByText('one more failed node stops 4 shards').waitFor(PATIENCE)
   t.pass()
 })
 
@@ -149,7 +152,7 @@ test.serial('an entity is found by its key, and shown with its state', async (t)
   for (const name of ['ada', 'bob']) await carts!.get(name).ask('add', `tea of ${name}`, PATIENCE_OF_ASKS)
 
   const page = await open(t, `${url}/#data`, 360)
-  await page.getByRole('link', { name: 'Entities by key' }).click(PATIENCE)
+  await page.getByRole('link', { name: 'Entities of carts' }).click(PATIENCE)
   await page.getByRole('row', { name: /^bob / }).waitFor(PATIENCE)
   await page.getByRole('searchbox').fill('ad', PATIENCE)
   await page.getByRole('row', { name: /^bob / }).waitFor({ ...PATIENCE, state: 'detached' })
@@ -157,11 +160,85 @@ test.serial('an entity is found by its key, and shown with its state', async (t)
   await page.locator('.detail pre', { hasText: 'tea of ada' }).waitFor(PATIENCE)
 
   await page.getByRole('link', { name: 'Follow the next request' }).click(PATIENCE)
-  await page.getByText('Waits for the next message').waitFor(PATIENCE)
+  await page.getByText('Waiting for the next message').waitFor(PATIENCE)
   await carts!.get('ada').ask('add', 'more', PATIENCE_OF_ASKS)
-  await page.getByText('1 message. Nothing more has followed.').waitFor(PATIENCE)
+  await page.getByText('1 message. The trace is complete.').waitFor(PATIENCE)
   t.is(await page.evaluate(() => document.documentElement.scrollWidth), 360)
 })
+
+test.serial('a failure is shown with its stack, its message and the key of its entity', async (t) => {
+  const system = await createSystem({ name: 'a', log: false })
+  t.teardown(() => system.stop())
+  const { url } = await serveConsole(system)
+  const cart = entity(protocol<{ pay: () => void }>('carts'), () => ({
+    pay: function chargeCard() {
+      throw new Error('declined')
+    },
+  }))
+  const carts = entities(system, cart, { shards: 1 })
+  for (const key of ['ada\u202e', 'bob']) await t.throwsAsync(carts.get(key).ask('pay', undefined, PATIENCE_OF_ASKS))
+
+  const page = await open(t, `${url}/#problems`, 360)
+  const problem = page.getByRole('listitem').filter({ hasText: 'while handling “pay”' })
+  await problem.getByRole('link', { name: /^ada\Wu202e$/ }).click(PATIENCE)
+  await page.getByRole('heading', { name: /^Failures of ada\Wu202e$/ }).waitFor(PATIENCE)
+  await problem.getByText('Stack', { exact: true }).click(PATIENCE)
+  t.regex(String(await problem.locator('pre').textContent()), /^Error: declined\n +at .*chargeCard/)
+  t.is(await page.evaluate(() => document.documentElement.scrollWidth), 360)
+})
+
+test.serial(
+  'below the prefix of a proxy the dashboard opens from a link, and reconnects after a 502 and a restart',
+  async (t) => {
+    const start = async (name: string, token: string): Promise<string> => {
+      const system = await createSystem({ name, log: false })
+      t.teardown(() => system.stop())
+      return (await serveConsole(system, { token })).url
+    }
+    let target: string | null = await start('first', 'secret')
+    const proxy = createServer(({ url = '', headers }, response) => {
+      const link = `<a href="http://127.0.0.1:${port}/ops/?token=secret">console</a>`
+      if (!url.startsWith('/ops')) response.writeHead(200, { 'content-type': 'text/html' }).end(link)
+      else if (target === null) response.writeHead(502).end()
+      else
+        request(target + url.slice('/ops'.length), { headers }, (answer) => {
+          answer.pipe(response.writeHead(answer.statusCode!, answer.headers))
+        })
+          .on('error', () => response.destroy())
+          .end()
+    }).listen(0, '127.0.0.1')
+    await once(proxy, 'listening')
+    const { port } = proxy.address() as AddressInfo
+    t.teardown(() => proxy.close().closeAllConnections())
+    const switchTo = (url: string | null): void => {
+      target = url
+      proxy.closeAllConnections()
+    }
+
+    // For the browser `localhost` is another site.
+    const page = await open(t, `http://localhost:${port}/wiki`, 1_280)
+    await page.getByRole('link').click(PATIENCE)
+    await page.getByRole('row', { name: /^first up \d+ m?s source Node \d+/ }).waitFor(PATIENCE)
+    await page.getByRole('img', { name: /^CPU over the last \d+ s, on a scale from 0 to \d+ %$/ }).waitFor(PATIENCE)
+    page.removeAllListeners('console') // The browser reports each failed request.
+    await page.goto(`http://127.0.0.1:${port}/ops#actors`, { ...PATIENCE, waitUntil: 'commit' })
+    await page.getByRole('option', { name: 'first' }).waitFor({ ...PATIENCE, state: 'attached' })
+
+    const refused = page.waitForResponse((response) => response.status() === 502, PATIENCE)
+    switchTo(null)
+    await refused
+    await page.getByRole('alert').waitFor(PATIENCE)
+    switchTo(await start('second', 'secret'))
+    await page.getByRole('option', { name: 'second' }).waitFor({ ...PATIENCE, state: 'attached' })
+    t.is(await page.getByRole('alert').count(), 0)
+
+    switchTo(await start('third', 'changed'))
+    await page.getByLabel('Console token').fill('changed', PATIENCE)
+    await page.keyboard.press('Enter')
+    await page.locator('nav').waitFor(PATIENCE)
+    t.is(new URL(page.url()).pathname, '/ops/')
+  },
+)
 
 test.serial('a request is followed from one node to another, by keyboard', async (t) => {
   const { url, a } = await stage(t)
@@ -174,10 +251,10 @@ test.serial('a request is followed from one node to another, by keyboard', async
   const page = await open(t, `${url}/#actors?${new URLSearchParams({ at: a.uid, path: '/user/desk' })}`, 360)
   await page.getByRole('link', { name: 'Follow the next request' }).focus(PATIENCE)
   await page.keyboard.press('Enter')
-  await page.getByText('Waits for the next message').waitFor(PATIENCE)
+  await page.getByText('Waiting for the next message').waitFor(PATIENCE)
   await desk.ask('order')
 
-  await page.getByText('2 messages. Nothing more has followed.').waitFor(PATIENCE)
+  await page.getByText('2 messages. The trace is complete.').waitFor(PATIENCE)
   await page.getByRole('row', { name: /make .* \/user\/desk on a \/user\/monthly on b/ }).waitFor(PATIENCE)
   t.is(await page.locator('.sequence .bar').count(), 2)
   t.is(await page.evaluate(() => document.documentElement.scrollWidth), 360)
@@ -212,7 +289,7 @@ test.serial(
 test.serial('the pages fit on a phone, and say when the node is gone', async (t) => {
   const { url, a } = await stage(t)
   const page = await open(t, url, 360)
-  for (const name of ['Cluster', 'Data', 'Actors', 'Problems']) {
+  for (const name of ['Cluster', 'Data', 'Entities', 'Actors', 'Problems']) {
     await page
       .getByRole('link', { name, exact: true })
       .or(page.getByRole('link', { name: new RegExp(`^${name} \\d`) }))
@@ -222,5 +299,5 @@ test.serial('the pages fit on a phone, and say when the node is gone', async (t)
   }
   page.removeAllListeners('console') // The browser reports each failed attempt to connect.
   await a.stop()
-  await page.getByText('No connection with this node').waitFor(PATIENCE)
+  await page.getByText('No connection to this node').waitFor(PATIENCE)
 })

@@ -1,29 +1,28 @@
-import { entitiesOf } from './entities.js'
 import { count, duration, shortName, size } from './format.js'
-import { healthOf, keyspacesOf, silentNodes } from './keyspaces.js'
-import { html } from './lit-html.js'
-import { requestSection } from './request.js'
-import { signals } from './signals.js'
+import { html } from './html.js'
+import { healthOf, isSilent, keyspacesOf, silentNodes } from './keyspaces.js'
+import { storageSignals } from './signals.js'
 
 /** @import { ClusterView } from '../src/live.ts' */
+/** @import { NodeReport } from '../src/report.ts' */
 /** @import { KeyspaceView, ReplicaView, ShardLoadView } from '@troupe/core/internal' */
 
-/** @typedef {ShardLoadView & { leader: string }} LedShard */
+/** @typedef {ShardLoadView & { leader: NodeReport }} LedShard */
 
 /** A shard is hot with so many times the requests of the average one, and at least so many a second. */
 const HOT_FACTOR = 2
 const HOT_REQUESTS = 10
 
-/** @param {ClusterView} view @param {URLSearchParams} query @param {() => void} draw */
-export function dataPage(view, query, draw) {
+/** @param {ClusterView} view */
+export function dataPage(view) {
   const { nodes } = view
   const keyspaces = keyspacesOf(view)
   /** @type {Map<string, Map<number, LedShard>>} */
   const loads = new Map()
   const entities = new Set()
   const silent = silentNodes(view)
-  for (const { parts, name: leader } of nodes) {
-    for (const { kind, name, status } of parts) {
+  for (const leader of nodes) {
+    for (const { kind, name, status } of leader.parts) {
       if (kind === 'entities') entities.add(name)
       if (kind !== 'keyspace') continue
       const led = loads.get(name) ?? new Map()
@@ -33,28 +32,27 @@ export function dataPage(view, query, draw) {
   }
   if (keyspaces.size === 0)
     return html`<section><p class="notice">No node has a keyspace. See "Data" in the manual of Troupe.</p></section>`
-  const sections = [...keyspaces].map(
+  return [...keyspaces].map(
     ([name, status]) => html`<section>
       ${keyspace(name, status, loads.get(name) ?? new Map(), silent)}
-      ${signals(name, nodes)}
-      ${entities.has(name) ? entitiesOf(name, view, query, draw) : null}
+      ${storageSignals(name, nodes)}
+      ${entities.has(name) ? html`<p><a href="#entities?${new URLSearchParams({ name })}">Entities of ${name}</a></p>` : null}
     </section>`,
   )
-  return [requestSection(view, draw), ...sections]
 }
 
 /** @param {string} name @param {KeyspaceView} status @param {ReadonlyMap<number, LedShard>} loads @param {ReadonlySet<string>} silent */
 function keyspace(name, status, loads, silent) {
-  const { severity, risk } = healthOf(status, silent)
-  const { isReady, missing, moving, nodes: unsorted = [], shards, mapCopies = [], transfers = [], moves = [] } = status
+  const { severity, copies: amount, risk } = healthOf(status, silent)
+  const { isReady, moving, nodes: unsorted = [], shards, mapCopies = [], transfers = [], moves = [] } = status
   const nodes = unsorted.toSorted((a, b) => (a.lastName ?? a.id).localeCompare(b.lastName ?? b.id))
-  /** @param {readonly ReplicaView[]} copies @param {string} [leader] */
+  /** @param {readonly ReplicaView[]} copies @param {NodeReport} [leader] */
   const cells = (copies, leader) =>
-    nodes.map(({ id, name }) =>
+    nodes.map((holder) =>
       cell(
-        copies.find(({ node }) => node === id),
-        name === leader,
-        name === null || silent.has(name),
+        copies.find(({ node }) => node === holder.id),
+        holder.uid === undefined ? holder.name === leader?.name : holder.uid === leader?.uid,
+        holder.name === null || isSilent(holder, silent),
       ),
     )
   const all = [...loads.values()].map(requestsOf)
@@ -63,9 +61,9 @@ function keyspace(name, status, loads, silent) {
   return html`
     <h2>${name}</h2>
     <p>
-      <span class="state ${severity === 0 ? 'up' : 'unreachable'}">${isReady ? health(missing) : 'waits for its first copies'}${isReady ? `, ${risk}` : ''}</span><br>
-      <span class="dim">${shards.length} ${shards.length === 1 ? 'shard' : 'shards'}, ${moving === 0 ? 'none on the move' : `${moving} copies on the move`}</span>
-      ${transfers.map(({ source, target }) => html`<span class="dim">, keys move from shard ${source} to ${target}</span>`)}
+      <span class="state ${severity === 0 ? 'up' : 'unreachable'}">${isReady ? `Replicas: ${amount}` : 'Not initialized'}, ${risk}</span><br>
+      <span class="dim">${shards.length} ${shards.length === 1 ? 'shard' : 'shards'}, ${moving === 0 ? 'not rebalancing' : `rebalancing ${moving} ${moving === 1 ? 'replica' : 'replicas'}`}</span>
+      ${transfers.map(({ source, target }) => html`<span class="dim">, moving keys from shard ${source} to ${target}</span>`)}
     </p>
     ${nodes.map(({ name, problem }) => (problem ? html`<p class="error">${name}: ${problem}</p>` : null))}
     ${moves.map(({ shard, phase, elapsedMs, error }) => html`<p class=${error === null ? 'dim' : 'error'}>${shard === 0 ? 'map' : `shard ${shard}`}: ${phase} for ${duration(elapsedMs)}${error === null ? '' : `: ${error}`}</p>`)}
@@ -74,7 +72,7 @@ function keyspace(name, status, loads, silent) {
         <thead>
           <tr><th>Shard</th><th>Requests/s</th>${nodes.map(
             ({ id, name, lastName, isDraining }) =>
-              html`<th title=${name ?? 'away'}>${shortName(name ?? lastName ?? id.slice(0, 6), 14)}${name === null ? ' (away)' : isDraining ? ' (draining)' : ''}</th>`,
+              html`<th title=${name ?? 'offline'}>${shortName(name ?? lastName ?? id.slice(0, 6), 14)}${name === null ? ' (offline)' : isDraining ? ' (draining)' : ''}</th>`,
           )}<th>Writes/s</th><th>Rows</th><th>Size</th></tr>
         </thead>
         <tbody>
@@ -87,12 +85,12 @@ function keyspace(name, status, loads, silent) {
               ${load === undefined ? html`<td colspan="3"></td>` : html`<td>${count(load.writesPerSecond)}</td><td>${count(load.rows)}</td><td>${size(load.bytes)}</td>`}
             </tr>`
           })}
-          <tr><th title="Says which shard has a key, and where its copies are">map</th><td></td>${cells(mapCopies)}<td colspan="3"></td></tr>
-          <tr><th>copies</th><td></td>${nodes.map(({ id, copies }) => html`<td>${copies + mapCopies.filter(({ node }) => node === id).length}</td>`)}<td colspan="3"></td></tr>
+          <tr><th title="The shard map: the key range and the replicas of each shard">map</th><td></td>${cells(mapCopies)}<td colspan="3"></td></tr>
+          <tr><th>replicas</th><td></td>${nodes.map(({ id, copies }) => html`<td>${copies + mapCopies.filter(({ node }) => node === id).length}</td>`)}<td colspan="3"></td></tr>
         </tbody>
       </table>
     </div>
-    <p class="dim">A dot marks the copy that leads its shard. Loads are averages of about ten seconds.</p>
+    <p class="dim">A dot marks the leader of each shard. Loads are averages over about ten seconds.</p>
   `
 }
 
@@ -104,21 +102,15 @@ function requestsOf({ writesPerSecond, readsPerSecond }) {
 /** @param {number} requests @param {number} hottest @param {boolean} isHot */
 function heat(requests, hottest, isHot) {
   return html`<td>
-    <progress class=${isHot ? 'hot' : ''} .value=${requests} max=${hottest} aria-label="requests a second"></progress>
+    <progress class=${isHot ? 'hot' : ''} .value=${requests} max=${hottest} aria-label="requests per second"></progress>
     ${count(Math.round(requests))}${isHot ? html` <b class="hot">hot</b>` : null}
   </td>`
 }
 
-/** @param {number} missing */
-function health(missing) {
-  if (missing === 0) return 'all copies are there'
-  return missing === 1 ? '1 copy is missing' : `${missing} copies are missing`
-}
-
-/** @param {ReplicaView | undefined} copy @param {boolean} leads @param {boolean} isAway */
-function cell(copy, leads, isAway) {
+/** @param {ReplicaView | undefined} copy @param {boolean} leads @param {boolean} isOffline */
+function cell(copy, leads, isOffline) {
   if (copy === undefined) return html`<td></td>`
-  const state = isAway ? 'away' : copy.isJoining ? 'joining' : copy.isLeaving ? 'leaving' : 'whole'
-  const label = leads ? `${state}, leads` : state
+  const state = isOffline ? 'offline' : copy.isJoining ? 'joining' : copy.isLeaving ? 'leaving' : 'current'
+  const label = leads ? `${state}, leader` : state
   return html`<td><span class="copy ${state} ${leads ? 'leads' : ''}" role="img" aria-label=${label} title=${label}></span></td>`
 }

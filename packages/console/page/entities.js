@@ -1,135 +1,150 @@
+import { query as fetchJson } from './connection.js'
 import { count, duration, shortName } from './format.js'
-import { html } from './lit-html.js'
-import { showSoon } from './request.js'
+import { html } from './html.js'
+import { entityLink, groupsOf, problemList } from './problems.js'
+import { requestSection, showSoon } from './request.js'
+import { entitySignals } from './signals.js'
 
 /** @import { EntityRow, EntityView } from '../src/entities.ts' */
 /** @import { ClusterView } from '../src/live.ts' */
 /** @import { NodeReport } from '../src/report.ts' */
 
-/** What is on the screen is fetched again after this time, in ms. */
+/** The list and the state are fetched again after this time, in ms. */
 const STALE_MS = 2_000
 
-/** The list that is shown: entities of that name whose keys begin with `prefix`. */
+/** The list that is shown: entities of that name whose keys start with `prefix`. */
 const list = {
   name: '',
   prefix: '',
-  /** @type {readonly EntityRow[] | null} */
-  rows: null,
+  /** @type {readonly EntityRow[] | { error: string } | null} */
+  answer: null,
   askedMs: -Infinity,
 }
 /** The entity that is shown with its state. */
-const detail = { path: '', text: '', askedMs: -Infinity }
+const detail = {
+  path: '',
+  /** @type {EntityView | { error: string } | null} */
+  answer: null,
+  askedMs: -Infinity,
+}
 
-/**
- * @param {string} name
- * @param {ClusterView} view
- * @param {URLSearchParams} query
- * @param {() => void} draw
- */
-export function entitiesOf(name, { nodes, self }, query, draw) {
-  const isOpen = query.get('entities') === name
-  if (!isOpen) return html`<p><a href="#data?${new URLSearchParams({ entities: name })}">Entities by key</a></p>`
-  if (list.name !== name) Object.assign(list, { name, prefix: '', rows: null, askedMs: -Infinity })
-  if (performance.now() - list.askedMs > STALE_MS) void load(draw)
-  const { rows } = list
+/** @param {ClusterView} view @param {URLSearchParams} query @param {() => void} draw */
+export function entitiesPage(view, query, draw) {
+  const parts = view.nodes.flatMap(({ parts }) => parts.filter((part) => part.kind === 'entities'))
+  const names = [...new Set(parts.map(({ name }) => name))].sort()
+  const name = query.get('name') ?? names[0]
+  if (name === undefined)
+    return html`<section><p class="notice">No node has entities. See "Entities" in the manual of Troupe.</p></section>`
+  if (list.name !== name) Object.assign(list, { name, prefix: '', answer: null, askedMs: -Infinity })
+  if (performance.now() - list.askedMs > STALE_MS) void loadList(draw)
+  const key = query.get('key')
+  const path = `/entities/${name}/${key ?? ''}`
+  const failures = groupsOf(view, ({ subject }) => (key === null ? subject.startsWith(path) : subject === path))
+  /** @param {string} type */
+  const active = (type) => parts.reduce((sum, part) => sum + (part.name === type ? (part.status.active ?? 0) : 0), 0)
   return html`
-    <h3>Entities</h3>
-    <div class="tools">
-      <label>Key begins with <input type="search" .value=${list.prefix} @input=${(/** @type {Event} */ event) => {
-        list.prefix = /** @type {HTMLInputElement} */ (event.target).value
-        void load(draw)
-      }}></label>
-      <a class="close" href="#data">Close</a>
+    ${requestSection(view, draw)}
+    <section>
+      <nav class="sorts" aria-label="Entity types">${names.map(
+        (type) =>
+          html`<a href="#entities?${new URLSearchParams({ name: type })}" aria-current=${type === name}>${type} <span class="dim">${count(active(type))}</span></a>`,
+      )}</nav>
+      ${entitySignals(name, view.nodes)}
+    </section>
+    <div class=${key === null ? 'pair alone' : 'pair'}>
+      ${key === null ? null : details(name, key, view, draw)}
+      <section>
+        <div class="tools">
+          <label>Key starts with <input type="search" .value=${list.prefix} @input=${(/** @type {Event} */ event) => {
+            list.prefix = /** @type {HTMLInputElement} */ (event.target).value
+            void loadList(draw)
+          }}></label>
+        </div>
+        ${found(name, key, view)}
+      </section>
     </div>
-    <div class=${query.has('key') ? 'pair' : 'pair alone'}>
-      ${state(name, query.get('key'), nodes, self, draw)}
-      <div>${rows === null ? html`<p class="dim">Loading…</p>` : rows.length === 0 ? nobody(name) : table(name, rows, nodes)}</div>
-    </div>
+    ${failures.length === 0 ? null : html`<section><h2>Failures of ${key ?? name}</h2>${problemList(failures, draw)}</section>`}
   `
 }
 
-/** @param {string} name */
-function nobody(name) {
-  if (list.prefix === '') return html`<p class="dim">No entity is in memory.</p>`
-  return html`<p>No such entity is in memory. <a href=${linkTo(name, list.prefix)}>Look for the saved state of “${list.prefix}”</a></p>`
-}
-
-/** @param {string} name @param {readonly EntityRow[]} rows @param {readonly NodeReport[]} nodes */
-function table(name, rows, nodes) {
+/** @param {string} name @param {string | null} chosen @param {ClusterView} view */
+function found(name, chosen, { nodes, silent = [] }) {
+  const { answer, prefix } = list
+  if (answer === null) return html`<p class="dim">Loading…</p>`
+  if ('error' in answer) return html`<p class="error">${answer.error}</p>`
+  const rows = answer.map(
+    ({ key, node, shard, idleMs, waiting }) => html`<tr class=${key === chosen ? 'chosen' : ''}>
+      <th title=${key}><a href=${entityLink(name, key)}>${key}</a></th>
+      <td>${shortName(nameOf(node, nodes), 16)}</td>
+      <td class="more">${shard}</td>
+      <td>${duration(idleMs)} ago</td>
+      <td>${count(waiting)}</td>
+    </tr>`,
+  )
+  const isListed = prefix === '' || answer[0]?.key === prefix
   return html`
-    <div class="scroll low">
-      <table>
-        <thead><tr><th>Key</th><th>Node</th><th class="more">Shard</th><th>Last request</th><th>Unanswered</th></tr></thead>
-        <tbody>
-          ${rows.map(
-            ({ key, node, shard, idleMs, waiting }) => html`<tr>
-              <th><a href=${linkTo(name, key)}>${key}</a></th>
-              <td>${shortName(nameOf(node, nodes), 16)}</td>
-              <td class="more">${shard}</td>
-              <td>${duration(idleMs)} ago</td>
-              <td>${count(waiting)}</td>
-            </tr>`,
-          )}
-        </tbody>
-      </table>
-    </div>
-    <p class="dim">Those with the latest requests, at most 50.</p>
+    ${
+      rows.length === 0
+        ? html`<p class="dim">No such entity is in memory.</p>`
+        : html`<div class="scroll low">
+            <table class="keys">
+              <thead><tr><th>Key</th><th>Node</th><th class="more">Shard</th><th>Last request</th><th>Pending</th></tr></thead>
+              <tbody>${rows}</tbody>
+            </table>
+          </div>
+          <p class="dim">The most recently used entities in memory, at most 50.</p>`
+    }
+    ${isListed ? null : html`<p><a href=${entityLink(name, prefix)}>Show the saved state of “${prefix}”</a></p>`}
+    ${silent.length === 0 ? null : html`<p class="error">No answer from ${silent.map(({ name }) => name).join(', ')}: the list may be incomplete.</p>`}
   `
 }
 
-/**
- * @param {string} name
- * @param {string | null} key
- * @param {readonly NodeReport[]} nodes
- * @param {string} self
- * @param {() => void} draw
- */
-function state(name, key, nodes, self, draw) {
-  if (key === null) return null
-  const path = `/entity?${new URLSearchParams({ name, key })}`
+/** @param {string} name @param {string} key @param {ClusterView} view @param {() => void} draw */
+function details(name, key, { nodes, self }, draw) {
+  const path = `entity?${new URLSearchParams({ name, key })}`
   if (detail.path !== path) {
-    Object.assign(detail, { path, text: 'Loading…', askedMs: -Infinity })
+    Object.assign(detail, { path, answer: null, askedMs: -Infinity })
     showSoon('.detail')
   }
-  if (performance.now() - detail.askedMs > STALE_MS) void show(path, nodes, draw)
-  return html`<div class="detail" tabindex="-1">
-    <h3>${key}</h3>
+  if (performance.now() - detail.askedMs > STALE_MS) void loadState(path, draw)
+  const follow = new URLSearchParams({ path: `/entities/${name}/${key}`, at: self, follow: '1' })
+  return html`<section class="detail" tabindex="-1">
+    <h2>${key}</h2>
     <p class="tools">
-      <a href="${linkTo(name, key)}&${new URLSearchParams({ path: `/entities/${name}/${key}`, at: self, follow: '1' })}">Follow the next request</a>
+      <a href="${entityLink(name, key)}&${follow}">Follow the next request</a>
+      <a class="close" href="#entities?${new URLSearchParams({ name })}">Close</a>
     </p>
-    <pre tabindex="0">${detail.text}</pre>
-  </div>`
+    ${state(detail.answer, nodes)}
+  </section>`
+}
+
+/** @param {EntityView | { error: string } | null} answer @param {readonly NodeReport[]} nodes */
+function state(answer, nodes) {
+  if (answer === null) return html`<p class="dim">Loading…</p>`
+  if ('error' in answer) return html`<p class="error">${answer.error}</p>`
+  const place =
+    answer.node === null ? 'Not in memory. This is the saved state.' : `In memory on ${nameOf(answer.node, nodes)}.`
+  return html`<p class="dim">${place}</p><pre tabindex="0">${JSON.stringify(answer.state, null, 2)}</pre>`
 }
 
 /** @param {() => void} draw */
-async function load(draw) {
+async function loadList(draw) {
   const { name, prefix } = list
-  list.askedMs = performance.now()
-  const response = await fetch(`/entities?${new URLSearchParams({ name, prefix })}`).catch(() => null)
-  if (response?.ok !== true || name !== list.name || prefix !== list.prefix) return
-  list.rows = await response.json().catch(() => list.rows)
+  // No further request until this one has ended: a browser has few connections.
+  list.askedMs = Infinity
+  const { body } = await fetchJson(`entities?${new URLSearchParams({ name, prefix })}`)
+  if (name !== list.name || prefix !== list.prefix) return
+  Object.assign(list, { answer: body, askedMs: performance.now() })
   draw()
 }
 
-/** @param {string} path @param {readonly NodeReport[]} nodes @param {() => void} draw */
-async function show(path, nodes, draw) {
-  detail.askedMs = performance.now()
-  const response = await fetch(path).catch(() => null)
-  const answer = (await response?.json().catch(() => null)) ?? { error: 'No connection with this node.' }
+/** @param {string} path @param {() => void} draw */
+async function loadState(path, draw) {
+  detail.askedMs = Infinity
+  const { body } = await fetchJson(path)
   if (detail.path !== path) return
-  detail.text = answer.error ?? textOf(answer, nodes)
+  Object.assign(detail, { answer: body, askedMs: performance.now() })
   draw()
-}
-
-/** @param {EntityView} entity @param {readonly NodeReport[]} nodes */
-function textOf({ node, state }, nodes) {
-  const place = node === null ? 'saved, and in no memory' : `in the memory of ${nameOf(node, nodes)}`
-  return `${place}\n${JSON.stringify(state, null, 2)}`
-}
-
-/** @param {string} name @param {string} key */
-function linkTo(name, key) {
-  return `#data?${new URLSearchParams({ entities: name, key })}`
 }
 
 /** @param {string} uid @param {readonly NodeReport[]} nodes */

@@ -1,11 +1,12 @@
 /** @import { ClusterView } from '../src/live.ts' */
-/** @import { KeyspaceView } from '@troupe/core/internal' */
+/** @import { KeyspaceNode, KeyspaceView } from '@troupe/core/internal' */
 
-/** The keyspaces by name, as a node sees them that has them already. @param {ClusterView} view */
-export function keyspacesOf({ nodes }) {
+/** The keyspaces by name, as the console's own node sees them, or else another node that is ready. @param {ClusterView} view */
+export function keyspacesOf({ nodes, self }) {
+  const ownFirst = nodes.toSorted((a, b) => Number(b.uid === self) - Number(a.uid === self))
   /** @type {Map<string, KeyspaceView>} */
   const keyspaces = new Map()
-  for (const { kind, name, status } of nodes.flatMap(({ parts }) => parts))
+  for (const { kind, name, status } of ownFirst.flatMap(({ parts }) => parts))
     if (kind === 'keyspace' && !keyspaces.get(name)?.isReady) {
       // A node is ready while a rolling update adds a keyspace, which has no shards yet.
       keyspaces.set(name, { ...status, isReady: status.isReady && status.shards.length > 0 })
@@ -13,10 +14,17 @@ export function keyspacesOf({ nodes }) {
   return keyspaces
 }
 
-/** Names of nodes that do not answer, and may still come back: a keyspace counts their copies. @param {ClusterView} view */
+/** The uids and names of the members that are unreachable, and may come back. @param {ClusterView} view */
 export function silentNodes({ nodes, self }) {
   const members = nodes.find(({ uid }) => uid === self)?.members ?? []
-  return new Set(members.filter(({ state, isReachable }) => state === 'up' && !isReachable).map(({ name }) => name))
+  return new Set(
+    members.filter(({ state, isReachable }) => state === 'up' && !isReachable).flatMap(({ uid, name }) => [uid, name]),
+  )
+}
+
+/** Several nodes may have one name, but the first release reports no uid. @param {KeyspaceNode} node @param {ReadonlySet<string>} silent */
+export function isSilent({ uid, name }, silent) {
+  return silent.has(uid ?? name ?? '')
 }
 
 /** The sums of several keyspaces. @param {readonly KeyspaceView[]} keyspaces @returns {KeyspaceView} */
@@ -30,7 +38,7 @@ export function together(keyspaces) {
     sum('withoutMajority'),
     sum('atRisk'),
   ]
-  // Lost copies are more urgent than a keyspace that has not begun.
+  // Lost replicas are more urgent than a keyspace that is not initialized.
   const isReady = ready.length === keyspaces.length || missing > 0
   return {
     isReady,
@@ -44,26 +52,22 @@ export function together(keyspaces) {
 }
 
 /**
- * Whether copies are missing, and what one more lost node would do.
+ * The number of missing replicas, and the effect of one more failed node.
  *
  * @param {KeyspaceView} status
  * @param {ReadonlySet<string>} silent
  */
 export function healthOf({ isReady, missing, withoutMajority = 0, atRisk = 0, nodes = [] }, silent) {
-  if (!isReady) return { severity: 1, copies: 'none yet', risk: 'waits for more nodes' }
-  const copies = missing === 0 ? 'complete' : `${missing} missing`
-  if (withoutMajority > 0) return { severity: 3, copies, risk: `${shards(withoutMajority)} out of service` }
-  const holders = nodes.filter(({ name, copies }) => name !== null && silent.has(name) && copies > 0)
-  if (holders.length > 0) {
-    const out = Math.max(
-      missing,
-      holders.reduce((sum, { copies }) => sum + copies, 0),
-    )
-    const who = [...new Set(holders.map(({ name }) => name))].join(', ')
-    return { severity: 2, copies: `${out} missing`, risk: `no answer from ${who}` }
-  }
-  if (atRisk > 0) return { severity: missing === 0 ? 0 : 2, copies, risk: `one more lost node stops ${shards(atRisk)}` }
-  return { severity: missing === 0 ? 0 : 1, copies, risk: 'one more node may be lost' }
+  if (!isReady) return { severity: 1, copies: 'none yet', risk: 'waiting for more nodes' }
+  const holders = nodes.filter((node) => isSilent(node, silent) && node.copies > 0)
+  // `missing` includes the replicas of unreachable nodes, unless the node that reports it has not noticed the loss yet.
+  const lost = missing > 0 ? missing : holders.reduce((sum, { copies }) => sum + copies, 0)
+  const copies = lost === 0 ? 'complete' : `${lost} missing`
+  if (withoutMajority > 0) return { severity: 3, copies, risk: `${shards(withoutMajority)} without a quorum` }
+  if (holders.length > 0)
+    return { severity: 2, copies, risk: `no answer from ${[...new Set(holders.map(({ name }) => name))].join(', ')}` }
+  if (atRisk > 0) return { severity: lost === 0 ? 0 : 2, copies, risk: `one more failed node stops ${shards(atRisk)}` }
+  return { severity: lost === 0 ? 0 : 1, copies, risk: 'tolerates one more failed node' }
 }
 
 /** @param {number} count */

@@ -1,18 +1,18 @@
 import { actorsPage } from './actors.js'
 import { clusterPage, rememberFigures } from './cluster.js'
+import { connect } from './connection.js'
 import { dataPage } from './data.js'
-import { html, render } from './lit-html.js'
+import { entitiesPage } from './entities.js'
+import { html, render } from './html.js'
 import { groupsOf, problemsPage } from './problems.js'
 import { followFrom } from './request.js'
 
 /** @import { ClusterView } from '../src/live.ts' */
 
-/** The server sends a picture each second. */
-const SILENT_MS = 4_000
-
 const PAGES = /** @type {const} */ ([
   ['cluster', 'Cluster', clusterPage],
   ['data', 'Data', dataPage],
+  ['entities', 'Entities', entitiesPage],
   ['actors', 'Actors', actorsPage],
   ['problems', 'Problems', problemsPage],
 ])
@@ -22,7 +22,7 @@ let view = null
 let isConnected = false
 const app = /** @type {HTMLElement} */ (document.querySelector('#app'))
 
-/** What stands behind `#` in the address: `#actors?node=x&sort=queued`. */
+/** The page and its query, from the fragment of the URL: `#actors?node=x&sort=queued`. */
 function place() {
   const [name = '', query = ''] = location.hash.slice(1).split('?')
   return { name: name || 'cluster', query: new URLSearchParams(query) }
@@ -33,7 +33,9 @@ function draw() {
   const current = place()
   followFrom(current.query, draw)
   const page = PAGES.find(([name]) => name === current.name) ?? PAGES[0]
-  const lost = isConnected ? null : html`<p class="banner" role="alert">No connection with this node. Trying again…</p>`
+  const lost = isConnected
+    ? null
+    : html`<p class="banner" role="alert">No connection to this node: the data below is stale. Reconnecting…</p>`
   render(
     html`
       <header>
@@ -64,24 +66,14 @@ function badge(name) {
   return problems === 0 ? null : html` <span class="badge">${problems}</span>`
 }
 
-function connect() {
-  const source = new EventSource('/live')
-  let lastMs = performance.now()
-  source.addEventListener('message', ({ data }) => {
-    // What the page says until then.
-    if (view === null) app.replaceChildren()
-    lastMs = performance.now()
-    isConnected = true
-    const latest = /** @type {ClusterView} */ (JSON.parse(data))
-    rememberFigures(latest)
-    view = latest
-    draw()
-  })
-  setInterval(() => {
-    if (performance.now() - lastMs < SILENT_MS || !isConnected) return
-    isConnected = false
-    draw()
-  }, 1_000)
+/** @param {ClusterView} latest */
+function show(latest) {
+  // Removes the notice "Connecting…".
+  if (view === null) app.replaceChildren()
+  isConnected = true
+  rememberFigures(latest)
+  view = latest
+  draw()
 }
 
 addEventListener('hashchange', draw)
@@ -91,4 +83,7 @@ addEventListener('keydown', ({ key, target }) => {
   const close = document.querySelector('a.close')
   if (close instanceof HTMLAnchorElement) close.click()
 })
-connect()
+connect(show, () => {
+  isConnected = false
+  draw()
+})

@@ -1,4 +1,4 @@
-import { html } from './lit-html.js'
+import { html } from './html.js'
 import { sequence } from './sequence.js'
 
 /** @import { ClusterView } from '../src/live.ts' */
@@ -18,7 +18,7 @@ const followed = {
 export function followFrom(query, draw) {
   const [path, node] = [query.get('path'), query.get('at')]
   const key =
-    query.has('follow') && path !== null && node !== null ? `/follow?${new URLSearchParams({ node, path })}` : ''
+    query.has('follow') && path !== null && node !== null ? `follow?${new URLSearchParams({ node, path })}` : ''
   if (key !== followed.key) follow(key, draw)
 }
 
@@ -59,7 +59,7 @@ export function requestSection({ nodes }, draw) {
   const names = new Map(nodes.map(({ uid, name }) => [uid, name]))
   const messages = request?.messages ?? []
   return html`<section class="request" tabindex="-1">
-    <h2>The way of a request</h2>
+    <h2>Request trace</h2>
     <p role="status">
       ${status(request, hasFailed)}
       ${request?.state === 'over' || hasFailed ? html`<button type="button" @click=${() => follow(key, draw)}>Follow the next one</button>` : null}
@@ -70,11 +70,11 @@ export function requestSection({ nodes }, draw) {
 
 /** @param {FollowedRequest | null} request @param {boolean} hasFailed */
 function status(request, hasFailed) {
-  if (hasFailed) return 'It has ended, or its node does not answer.'
+  if (hasFailed) return 'The actor has stopped, or its node does not answer.'
   // Before that, a message might be missed.
-  if (request === null) return 'Asks the nodes to record…'
-  if (request.state === 'waiting') return 'Waits for the next message to it…'
+  if (request === null) return 'Starting the trace…'
+  if (request.state === 'waiting') return 'Waiting for the next message…'
   const { length } = request.messages
   const count = length === 1 ? '1 message' : `${length} messages`
-  return request.state === 'over' ? `${count}. Nothing more has followed.` : `${count} so far…`
+  return request.state === 'over' ? `${count}. The trace is complete.` : `${count} so far…`
 }

@@ -1,5 +1,5 @@
 import { shortName } from './format.js'
-import { html, nothing, svg } from './lit-html.js'
+import { html, nothing, svg } from './html.js'
 
 /** @import { FollowedMessage, Station } from '../src/follow.ts' */
 
@@ -19,14 +19,14 @@ import { html, nothing, svg } from './lit-html.js'
 const AXIS = 72
 const HEAD = 44
 const ROW = 22
-/** Least and most distance between lanes: few of them use the width of the page. */
-const [LEAST_LANE, MOST_LANE] = [104, 240]
+/** Minimum and maximum distance between lanes: few of them use the width of the page. */
+const [MIN_LANE, MAX_LANE] = [104, 240]
 /** Width of a character. */
 const LETTER = 7.5
 /** Distance between the lanes of the diagram that is being drawn. */
-let laneWidth = LEAST_LANE
+let laneWidth = MIN_LANE
 /** More are in the table only. */
-const MOST_ARROWS = 200
+const MAX_ARROWS = 200
 
 /**
  * Time runs down, and each step has a row of its own: some take microseconds, others seconds.
@@ -35,14 +35,14 @@ const MOST_ARROWS = 200
  * @param {ReadonlyMap<string, string>} names of nodes
  */
 export function sequence(messages, names) {
-  const { lanes, arrows, times } = layOut(messages.slice(0, MOST_ARROWS))
+  const { lanes, arrows, times } = layOut(messages.slice(0, MAX_ARROWS))
   const room = (document.querySelector('main')?.clientWidth ?? 0) - 80 - AXIS
-  laneWidth = Math.min(MOST_LANE, Math.max(LEAST_LANE, room / lanes.length))
+  laneWidth = Math.min(MAX_LANE, Math.max(MIN_LANE, room / lanes.length))
   const width = AXIS + lanes.length * laneWidth
   const height = HEAD + (times.length + 1) * ROW
   return html`
     <div class="scroll" tabindex="0" role="region" aria-label="Sequence diagram">
-      <svg class="sequence" width=${width} height=${height} viewBox="0 0 ${width} ${height}" role="img" aria-label="The table below has the same">
+      <svg class="sequence" width=${width} height=${height} viewBox="0 0 ${width} ${height}" role="img" aria-label="The table below has the same data">
         ${times.map((ms, row) => svg`<text class="time" x=${AXIS - 12} y=${y(row) + 4}>${shortMs(ms)}</text>`)}
         ${lanes.map((lane, i) => head(lane, x(i), height, names))}
         ${arrows.map(bar)}
@@ -99,7 +99,7 @@ function y(row) {
 /** @param {Station} station @param {number} at @param {number} height @param {ReadonlyMap<string, string>} names */
 function head({ node, actor }, at, height, names) {
   return svg`<g>
-    <title>${actor || 'outside of actors'}</title>
+    <title>${actor || 'outside any actor'}</title>
     <line class="lane" x1=${at} x2=${at} y1=${HEAD} y2=${height}></line>
     <text class="actor" x=${at} y="16">${cut(nameOf(actor))}</text>
     <text class="node" x=${at} y="32">${shortName(names.get(node) ?? '', Math.floor(laneWidth / LETTER))}</text>
@@ -146,7 +146,7 @@ function tip(x1, y1, x2, y2, isSelf) {
 /** @param {readonly FollowedMessage[]} messages @param {ReadonlyMap<string, string>} names */
 function table(messages, names) {
   const station = (/** @type {Station} */ { node, actor }) =>
-    actor === '' ? 'outside of actors' : names.has(node) ? `${actor} on ${names.get(node)}` : actor
+    actor === '' ? 'outside any actor' : names.has(node) ? `${actor} on ${names.get(node)}` : actor
   return html`<div class="scroll">
     <table>
       <thead><tr><th>Message</th><th>Sent at</th><th>Waited</th><th>Took</th><th>From</th><th>To</th></tr></thead>

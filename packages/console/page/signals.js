@@ -1,69 +1,81 @@
 import { count, duration, shortName, size } from './format.js'
-import { html } from './lit-html.js'
+import { html } from './html.js'
 
-/** @import { Durations, EntitiesView, KeyspaceView, RequestCounts } from '@troupe/core/internal' */
+/** @import { Durations, RequestCounts } from '@troupe/core/internal' */
 /** @import { NodeReport } from '../src/report.ts' */
 
-/** Latencies are those of this time, in ms. */
+/** The window of latencies, in ms. */
 const WINDOW_MS = 10_000
+const LEGEND = 'Latencies are the median and the 99th percentile of the last ten seconds.'
 
 /** Recent readings of each histogram, the oldest first. @type {Map<string, { atMs: number, counts: readonly number[] }[]>} */
 const readings = new Map()
 
 /** The figures of a keyspace on each node. @param {string} name @param {readonly NodeReport[]} nodes */
-export function signals(name, nodes) {
-  const rows = nodes.flatMap((node) => {
-    const parts = node.parts.filter((part) => part.name === name)
-    const keyspace = parts.find((part) => part.kind === 'keyspace')?.status
-    const entities = parts.find((part) => part.kind === 'entities')?.status
-    return keyspace === undefined ? [] : [{ node, keyspace, entities }]
-  })
-  const hasEntities = rows.some(({ entities }) => entities !== undefined)
-  const headings = hasEntities ? ['Asks', 'Entities', 'Failing', 'Overdue alarms', 'Undelivered'] : ['Reads', 'Writes']
+export function storageSignals(name, nodes) {
   return html`
-    <div class="scroll">
-      <table class="signals">
-        <thead><tr>${['Node', ...headings, 'Unanswered', 'Syncs', 'Lag', 'Free disk'].map((text) => html`<th>${text}</th>`)}</tr></thead>
-        <tbody>
-          ${rows
-            .toSorted((a, b) => a.node.name.localeCompare(b.node.name))
-            .map(
-              ({ node, keyspace, entities }) => html`<tr>
-                <th title=${node.name}>${shortName(node.name, 14)}</th>
-                ${cellsOf(`${node.uid} ${name}`, node.atMs, keyspace, hasEntities ? (entities ?? {}) : null).map((text) => html`<td>${text}</td>`)}
-              </tr>`,
-            )}
-        </tbody>
-      </table>
-    </div>
-    <p class="dim">Times are the median and the 99th percentile of the last ten seconds. Lag is in revisions.</p>
+    ${table(['Read latency', 'Write latency', 'Unanswered', 'Sync latency', 'Lag', 'Free disk'], nodes, (node) => {
+      const part = node.parts.find((part) => part.kind === 'keyspace' && part.name === name)
+      if (part?.kind !== 'keyspace') return null
+      const { requests, disk, lag } = part.status
+      return [
+        times(node, `${name} read`, requests?.read.durations),
+        times(node, `${name} write`, requests?.write.durations),
+        unanswered(requests),
+        times(node, `${name} sync`, disk?.syncs),
+        number(lag),
+        disk?.room ? size(disk.room.freeBytes) : '–',
+      ]
+    })}
+    <p class="dim">${LEGEND} Lag is in revisions.</p>
   `
 }
 
-/** @param {string} key @param {number} atMs @param {KeyspaceView} keyspace @param {EntitiesView | null} entities */
-function cellsOf(key, atMs, { requests, disk, lag }, entities) {
-  /** @param {string} kind @param {Durations | undefined} durations */
-  const times = (kind, durations) =>
-    durations === undefined ? '–' : percentiles(recent(`${key} ${kind}`, atMs, durations), durations)
-  /** @param {number | undefined} value */
-  const number = (value) => (value === undefined ? '–' : count(value))
-  /** @type {readonly RequestCounts[]} */
-  const all = Object.values((entities === null ? requests : entities.requests) ?? {})
-  const failures = all.reduce((sum, { failures }) => sum + failures['not-sent'] + failures.unknown, 0)
-  const own =
-    entities === null
-      ? [times('read', requests?.read.durations), times('write', requests?.write.durations)]
-      : [
-          times('ask', entities.requests?.ask.durations),
-          ...[entities.active, entities.failing, entities.overdueAlarms, entities.undelivered].map(number),
-        ]
-  return [
-    ...own,
-    count(failures),
-    times('sync', disk?.syncs),
-    number(lag),
-    disk?.room ? size(disk.room.freeBytes) : '–',
-  ]
+/** The figures of an entity type on each node. @param {string} name @param {readonly NodeReport[]} nodes */
+export function entitySignals(name, nodes) {
+  return html`
+    ${table(['In memory', 'Ask latency', 'Unanswered', 'Failing', 'Overdue alarms', 'Undelivered'], nodes, (node) => {
+      const part = node.parts.find((part) => part.kind === 'entities' && part.name === name)
+      if (part?.kind !== 'entities') return null
+      const { active, requests, failing, overdueAlarms, undelivered } = part.status
+      const asks = times(node, `${name} ask`, requests?.ask.durations)
+      return [number(active), asks, unanswered(requests), ...[failing, overdueAlarms, undelivered].map(number)]
+    })}
+    <p class="dim">${LEGEND} Failing entities cannot start. Undelivered messages wait in an outbox.</p>
+  `
+}
+
+/**
+ * @param {readonly string[]} headings
+ * @param {readonly NodeReport[]} nodes
+ * @param {(node: NodeReport) => readonly string[] | null} cellsOf null for a node without a row
+ */
+function table(headings, nodes, cellsOf) {
+  const rows = nodes.map((node) => {
+    const cells = cellsOf(node)?.map((text) => html`<td>${text}</td>`)
+    return cells && html`<tr><th title=${node.name}>${shortName(node.name, 14)}</th>${cells}</tr>`
+  })
+  return html`<div class="scroll">
+    <table class="signals">
+      <thead><tr>${['Node', ...headings].map((text) => html`<th>${text}</th>`)}</tr></thead>
+      <tbody>${rows}</tbody>
+    </table>
+  </div>`
+}
+
+/** @param {number | undefined} value */
+function number(value) {
+  return value === undefined ? '–' : count(value)
+}
+
+/** @param {Readonly<Record<string, RequestCounts>>} [requests] */
+function unanswered(requests = {}) {
+  return count(Object.values(requests).reduce((sum, { failures }) => sum + failures['not-sent'] + failures.unknown, 0))
+}
+
+/** @param {NodeReport} node @param {string} histogram @param {Durations | undefined} durations */
+function times({ uid, atMs }, histogram, durations) {
+  return durations === undefined ? '–' : percentiles(recent(`${uid} ${histogram}`, atMs, durations), durations)
 }
 
 /** The counts since the oldest reading of the window. @param {string} key @param {number} atMs @param {Durations} durations */

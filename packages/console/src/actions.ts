@@ -11,7 +11,7 @@ import {
   type Ref,
   TroupeError,
 } from '@troupe/core'
-import { actorAt, type StoreActions, stopAsSignalled, storeActions } from '@troupe/core/internal'
+import { actorAt, type StoreActions, stopAsSignalled, storeActions, textsOf } from '@troupe/core/internal'
 import { entityAt } from './entities.ts'
 import { nodeOf } from './report.ts'
 import { BACKUP_TYPE, receiveBackup, sendBackup } from './store-routes.ts'
@@ -43,7 +43,7 @@ export interface ActionAnswer {
 }
 
 /** The action of a request. `node` is a uid; by default it is the node of the console. */
-interface Wish {
+interface Action {
   readonly node?: unknown
   readonly path?: unknown
   readonly message?: unknown
@@ -56,8 +56,10 @@ interface Wish {
 /** An actor of any protocol: its messages are known to the user of the console alone. */
 type Anything = Ref<{ [message: string]: (payload: unknown) => unknown }>
 
-const MOST_BYTES = 1024 * 1024
-const MOST_WAITING_MS = 600_000
+const MAX_BYTES = 1024 * 1024
+const MAX_WAITING_MS = 600_000
+/** How long a node may take to find an actor, in ms. */
+const LOOKUP_MS = 4_000
 
 const STORE_PATHS: readonly string[] = ['/backup', '/restore', '/drain', '/undrain', '/remove']
 
@@ -79,7 +81,7 @@ export class Actions {
 
   /** @param request from somebody who may use the console @returns null if the answer was streamed to `response` */
   async perform(path: string, request: IncomingMessage, response: ServerResponse): Promise<ActionAnswer | null> {
-    if (!this.#areAllowed) return refused(403, `This console only shows. ${WAY_OUT}`)
+    if (!this.#areAllowed) return refused(403, `This console is read-only. ${WAY_OUT}`)
     if (path === '/restore')
       return request.headers['content-type'] === BACKUP_TYPE
         ? this.#onStore(path, response, (store) => receiveBackup(store, request))
@@ -87,24 +89,24 @@ export class Actions {
     // A page of another site cannot send this type without asking first.
     if (!/^application\/json\b/i.test(request.headers['content-type'] ?? ''))
       return refused(415, 'Send JSON, with "content-type: application/json".')
-    const text = await contentOf(request)
-    if (text === null) return refused(413, `A request has at most ${MOST_BYTES} bytes.`)
-    const wish = parsed(text)
-    if (wish === null) return refused(400, 'The content is no JSON object.')
-    if (STORE_PATHS.includes(path)) return this.#operate(path, wish, response)
-    const { node = this.#system.uid } = wish
+    const body = await contentOf(request)
+    if (body === null) return refused(413, `The request body is larger than ${MAX_BYTES} bytes.`)
+    const action = parsed(body)
+    if (typeof action === 'string') return refused(400, action)
+    if (STORE_PATHS.includes(path)) return this.#operate(path, action, response)
+    const { node = this.#system.uid } = action
     const agent = this.#system.findAll(ActionAgent).find((ref) => nodeOf(ref) === node)
-    if (agent === undefined) return refused(403, `There is no such node that allows actions. ${WAY_OUT}`)
-    if (path !== '/stop') return this.#send(agent, path === '/ask', wish)
+    if (agent === undefined) return refused(403, `No node with that uid allows actions. ${WAY_OUT}`)
+    if (path !== '/stop') return this.#send(agent, path === '/ask', action)
     this.#system.log.info(`console: stops node ${node}`)
     agent.tell('stop')
     return { status: 202, body: { node } }
   }
 
-  async #operate(path: string, wish: Wish, response: ServerResponse): Promise<ActionAnswer | null> {
-    const { node = path === '/remove' ? null : this.#system.name, force, omit = [] } = wish
-    const { timeoutMs = path === '/remove' ? MOST_WAITING_MS : 30_000 } = wish
-    if (typeof node !== 'string') return refused(400, '"node" is the name or the id of a node.')
+  async #operate(path: string, action: Action, response: ServerResponse): Promise<ActionAnswer | null> {
+    const { node = path === '/remove' ? null : this.#system.name, force, omit = [] } = action
+    const { timeoutMs = path === '/remove' ? MAX_WAITING_MS : 30_000 } = action
+    if (typeof node !== 'string') return refused(400, '"node" must be the name or the id of a node.')
     if (!isTimeout(timeoutMs)) return refused(400, WRONG_TIMEOUT)
     if (!Array.isArray(omit) || omit.some((name) => typeof name !== 'string'))
       return refused(400, '"omit" must be an array with names of keyspaces and entity types.')
@@ -122,7 +124,8 @@ export class Actions {
     work: (store: StoreActions) => Promise<unknown>,
   ): Promise<ActionAnswer | null> {
     const { store } = this.#system.extension(storeActions)
-    if (store === null) return refused(404, 'This node has no keyspace and no entities. Ask one that has.')
+    if (store === null)
+      return refused(404, 'This node has no keyspace and no entities. Use the console of a node that has them.')
     this.#system.log.info(`console: ${path.slice(1)} of the store`)
     try {
       const body = await work(store)
@@ -133,13 +136,13 @@ export class Actions {
     }
   }
 
-  async #send(agent: Ref<ActionAgent>, isAsk: boolean, wish: Wish): Promise<ActionAnswer> {
-    const { path, message, payload, timeoutMs = 5_000 } = wish
+  async #send(agent: Ref<ActionAgent>, isAsk: boolean, action: Action): Promise<ActionAnswer> {
+    const { path, message, payload, timeoutMs = 5_000 } = action
     if (typeof path !== 'string' || typeof message !== 'string')
-      return refused(400, 'Name the actor as "path", and the message as "message".')
+      return refused(400, 'The request needs two strings: the "path" of the actor and the name of the "message".')
     if (!isTimeout(timeoutMs)) return refused(400, WRONG_TIMEOUT)
     try {
-      const found = (await agent.ask('actor', path)) as Anything | null
+      const found = (await agent.ask('actor', path, { timeoutMs: LOOKUP_MS })) as Anything | null
       if (found === null)
         return refused(404, `There is no actor ${path} on this node. "/actors" and "npx troupe tree" list them.`)
       this.#system.log.info(`console: ${isAsk ? 'asks' : 'tells'} ${found} ${JSON.stringify(message)}`)
@@ -156,10 +159,10 @@ export class Actions {
 
 const WAY_OUT = 'Start the console of the node with "allowActions: true".'
 
-const WRONG_TIMEOUT = `"timeoutMs" is a number from 1 to ${MOST_WAITING_MS}.`
+const WRONG_TIMEOUT = `"timeoutMs" must be a number from 1 to ${MAX_WAITING_MS}.`
 
 function isTimeout(ms: unknown): ms is number {
-  return typeof ms === 'number' && ms >= 1 && ms <= MOST_WAITING_MS
+  return typeof ms === 'number' && ms >= 1 && ms <= MAX_WAITING_MS
 }
 
 function refused(status: number, error: string): ActionAnswer {
@@ -167,25 +170,35 @@ function refused(status: number, error: string): ActionAnswer {
 }
 
 /** @returns null if there is too much */
-async function contentOf(request: IncomingMessage): Promise<string | null> {
-  if (Number(request.headers['content-length'] ?? 0) > MOST_BYTES) return null
+async function contentOf(request: IncomingMessage): Promise<Uint8Array | null> {
+  if (Number(request.headers['content-length'] ?? 0) > MAX_BYTES) return null
   const chunks: Buffer[] = []
   let bytes = 0
   for await (const chunk of request as AsyncIterable<Buffer>) {
     bytes += chunk.length
-    if (bytes > MOST_BYTES) return null
+    if (bytes > MAX_BYTES) return null
     chunks.push(chunk)
   }
-  return Buffer.concat(chunks).toString()
+  return Buffer.concat(chunks)
 }
 
-function parsed(text: string): Wish | null {
+/** @returns the reason if the body cannot be read exactly */
+function parsed(body: Uint8Array): Action | string {
+  let text: string
+  let value: unknown
   try {
-    const value: unknown = JSON.parse(text)
-    return typeof value === 'object' && value !== null && !Array.isArray(value) ? value : null
-  } catch {
-    return null
+    text = new TextDecoder('utf-8', { fatal: true }).decode(body)
+    value = JSON.parse(text)
+  } catch (error) {
+    return `The request body is not JSON in UTF-8: ${textsOf(error).message}`
   }
+  if (typeof value !== 'object' || value === null || Array.isArray(value))
+    return 'The request body must be a JSON object.'
+  // With the escapes gone, every quote starts or ends a string.
+  for (const [token] of text.replace(/\\./g, '').matchAll(/"[^"]*"|\d[\d.eE+-]*/g))
+    if (/^\d{16,}$/.test(token) && String(Number(token)) !== token)
+      return `The integer ${token.slice(0, 40)} would be rounded. Send it as a string.`
+  return value
 }
 
 /** Converts values that JSON lacks to the closest form. */

@@ -19,13 +19,19 @@ import {
   type KeyedActor,
   type LoadMeter,
   measureLoad,
+  type PartRow,
   readPart,
+  type StatusPart,
   statusParts,
+  textsOf,
+  uptimeOf,
 } from '@troupe/core/internal'
 import { type EntityQuery, ownEntities } from './entities.ts'
+import { VERSION } from './files.ts'
 import { History } from './history.ts'
 import { Recorder, type Recording } from './recorder.ts'
 import type { ActorRow, NodeReport, ProcessFigures } from './report.ts'
+import { within } from './time-limit.ts'
 
 /** The messages of consoles to a node. */
 export interface ConsoleAgent {
@@ -48,13 +54,16 @@ export const ConsoleAgent: Protocol<ConsoleAgent> = protocol<ConsoleAgent>('trou
 
 /** Measuring stops when no console has asked for so long, in ms. */
 const IDLE_MS = 5_000
+/** How long a keyspace may take for its status, in ms: less than other nodes wait for the report. */
+const PART_MS = 1_500
 /** Actors of each kind in a report: the busiest, the fullest, the most often restarted. */
 const ROWS = 20
 const EVENTS = 50
 /** Kinds of actors that a program does not start itself. */
 const OF_RUNTIME = /^(?:troupe[./]|raft(?:-client$|\/)|keyspace|entities\/)/
-/** Those are of interest from this share of a processor on. */
+/** Their load is of interest from this share of a CPU on. */
 const MUCH = 0.05
+const RUNTIME = process.versions.bun === undefined ? `Node ${process.versions.node}` : `Bun ${process.versions.bun}`
 
 /** The agent of this node. It is started at the first use. */
 export const nodeAgent: Extension<NodeAgent> = extension('console-agent', (system) => new NodeAgent(system))
@@ -85,18 +94,22 @@ export class NodeAgent {
     return this.#isStopping
   }
 
-  async report(): Promise<NodeReport> {
+  /** @param partMs how long each keyspace may take for its status */
+  async report(partMs: number): Promise<NodeReport> {
     const system = this.#system
+    const parts = await Promise.all([...system.extension(statusParts)].map((part) => this.#read(part, partMs)))
     const stats = system.stats()
     this.#measurement ??= new Measurement(system, () => this.#endMeasurement())
     const { loads, tookMs, messages, process } = this.#measurement.take(stats.messagesHandled)
-    const parts = [...system.extension(statusParts)].map(readPart)
     const nodes = system.peers.filter(({ role }) => role !== 'client')
     return {
       uid: system.uid,
       name: system.name,
       address: system.address,
       atMs: system.clock.wall(),
+      version: VERSION,
+      runtime: RUNTIME,
+      uptimeMs: uptimeOf(system),
       isStopping: this.#isStopping,
       process,
       messagesPerSecond: (1_000 * messages) / tookMs,
@@ -107,9 +120,25 @@ export class NodeAgent {
       actors: this.#rows(loads, tookMs),
       events: this.history.latest(EVENTS),
       problems: this.history.problems,
-      // A part that fails is shown as missing, and the rest of the report all the same.
-      parts: (await Promise.allSettled(parts)).flatMap((part) => (part.status === 'fulfilled' ? [part.value] : [])),
+      parts: parts.flat(),
     }
+  }
+
+  /** A part that fails or hangs is left out of the report, and becomes a problem. */
+  async #read(part: StatusPart, timeoutMs: number): Promise<readonly PartRow[]> {
+    const missing = (why: string): readonly PartRow[] => {
+      this.history.addProblem({
+        type: 'no-status',
+        code: '',
+        subject: `${part.kind} ${part.name}`,
+        text: `no status: ${why}`,
+      })
+      return []
+    }
+    const read = readPart(part).then((row) => [row])
+    return within(this.#system, timeoutMs, read, () => missing('no answer in time')).catch((error: unknown) =>
+      this.#isStopping ? [] : missing(textsOf(error).message),
+    )
   }
 
   actors(options: InspectOptions): Inspection {
@@ -205,12 +234,17 @@ class Measurement {
 }
 
 function agentActor(agent: NodeAgent): Actor<ConsoleAgent> {
-  return actor(ConsoleAgent, () => ({
-    report: () => agent.report(),
-    actors: (options) => agent.actors(options),
-    actor: (path) => agent.actor(path),
-    entities: (query) => agent.entities(query),
-    follow: ({ request, awaited }) => agent.recorder.read(request, awaited),
-    unfollow: (request) => agent.recorder.end(request),
-  }))
+  return actor(
+    ConsoleAgent,
+    () => ({
+      report: () => agent.report(PART_MS),
+      actors: (options) => agent.actors(options),
+      actor: (path) => agent.actor(path),
+      entities: (query) => agent.entities(query),
+      follow: ({ request, awaited }) => agent.recorder.read(request, awaited),
+      unfollow: (request) => agent.recorder.end(request),
+    }),
+    // A report that waits for a keyspace must not delay other queries.
+    { interleave: ['report', 'actors', 'actor', 'entities', 'follow', 'unfollow'] },
+  )
 }

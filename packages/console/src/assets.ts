@@ -1,10 +1,10 @@
-import { readFile } from 'node:fs/promises'
-import { fileURLToPath } from 'node:url'
+import { createHash } from 'node:crypto'
+import { files } from './files.ts'
 
 /** A file of the dashboard. */
 export interface Asset {
   readonly type: string
-  readonly content: Uint8Array
+  readonly content: string
 }
 
 const TYPES: Readonly<Record<string, string>> = {
@@ -13,43 +13,23 @@ const TYPES: Readonly<Record<string, string>> = {
   js: 'text/javascript; charset=utf-8',
   svg: 'image/svg+xml',
 }
-const PAGE = [
-  'index.html',
-  'style.css',
-  'icon.svg',
-  'main.js',
-  'cluster.js',
-  'data.js',
-  'actors.js',
-  'problems.js',
-  'entities.js',
-  'format.js',
-  'keyspaces.js',
-  'request.js',
-  'sequence.js',
-  'signals.js',
-  'trends.js',
-]
-/** The page loads it as it is, so that nobody has to build anything. */
-const LIBRARY = 'lit-html.js'
 
-const read = new Map<string, Promise<Asset>>()
+/** All addresses in the pages are relative, so that a proxy may serve them below a prefix. That needs a slash after the prefix. */
+const ADD_SLASH = String.raw`if (!/\/(index\.html)?$/.test(location.pathname)) location.pathname += '/'`
+
+/** The pages load only their own files, and no other page can show them in a frame. */
+export const POLICY: string = [
+  "default-src 'self'",
+  `script-src 'self' 'sha256-${createHash('sha256').update(ADD_SLASH).digest('base64')}'`,
+  "frame-ancestors 'none'",
+].join('; ')
 
 /** @returns null if the dashboard has no such file */
-export function assetAt(path: string): Promise<Asset> | null {
+export function assetAt(path: string): Asset | null {
   const name = path === '/' ? 'index.html' : path.slice(1)
-  if (name !== LIBRARY && !PAGE.includes(name)) return null
-  let asset = read.get(name)
-  if (asset === undefined) {
-    const type = TYPES[name.slice(name.lastIndexOf('.') + 1)]!
-    asset = readFile(fileURLToPath(placeOf(name))).then((content) => ({ type, content }))
-    read.set(name, asset)
-  }
-  return asset
-}
-
-function placeOf(name: string): URL {
-  if (name !== LIBRARY) return new URL(`../page/${name}`, import.meta.url)
-  // Node itself gets another file of that package, in a folder below.
-  return new URL(import.meta.resolve('lit-html').replace(/\/lit-html\/(?!.*\/lit-html\/).*/, `/lit-html/${name}`))
+  const type = /^[\w-]+\.(html|css|js|svg)$/.exec(name)?.[1]
+  const content = type === undefined ? undefined : files().page[name]
+  if (type === undefined || content === undefined) return null
+  const script = `</title><script>${ADD_SLASH}</script>`
+  return { type: TYPES[type]!, content: type === 'html' ? content.replace('</title>', () => script) : content }
 }

@@ -9,15 +9,21 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type ActorSystem, actor, alwaysRestart, createSystem, protocol, type Ref } from '@troupe/core'
-import { statusParts } from '@troupe/core/internal'
+import { pathToFileURL } from 'node:url'
+import { type ActorSystem, actor, alwaysRestart, alwaysResume, createSystem, protocol, type Ref } from '@troupe/core'
+import { actorAt, statusParts } from '@troupe/core/internal'
 import { nodeDisk } from '@troupe/core/node-disk'
 import { manualRuntime } from '@troupe/core/testing'
 import { type Entities, entities, entity, keyspace } from '@troupe/data'
 import { memoryNetwork, memoryTransport } from '@troupe/transport-memory'
 import test, { type ExecutionContext } from 'ava'
+import { embedConsole } from '../../../scripts/embed-console.mjs'
+import { healthOf, silentNodes, together } from '../page/keyspaces.js'
+import { nodeAgent } from './agent.ts'
 import type { EntityRow, EntityView } from './entities.ts'
+import { files } from './files.ts'
 import type { FollowedMessage, FollowedRequest } from './follow.ts'
+import { History } from './history.ts'
 import { appearInConsole, type CheckResult, type ClusterView, type ConsoleOptions, serveConsole } from './index.ts'
 
 const ASK = { timeoutMs: 60_000 } as const
@@ -244,17 +250,17 @@ test('/statusz shows each node that appears in consoles, and a node that blocks 
   t.is(busiest?.path, '/user/slow')
   const actorOf = async (path: string) => (await fetch(`${url}/actor?node=${b.uid}&path=${path}`)).json()
   t.like(await actorOf('/user/slow'), { kind: 'worker', status: 'running' })
-  t.deepEqual(await actorOf('/user/none'), { error: 'This actor has ended.' })
+  t.deepEqual(await actorOf('/user/none'), { error: 'This actor has stopped, or never existed.' })
 })
 
 test('the dashboard asks for all its modules at once', async (t) => {
   const { get } = await served(t)
   const html = await (await get('/')).text()
-  const asked = [...html.matchAll(/(?:href|src)="\/([\w-]+\.js)"/g)].map(([, name]) => name!)
+  const asked = [...html.matchAll(/(?:href|src)="([\w-]+\.js)"/g)].map(([, name]) => name!)
   const imported = new Set<string>()
   for (const name of asked) {
     const script = await (await get(`/${name}`)).text()
-    for (const [, module] of script.matchAll(/^import .* from '\.\/([\w-]+\.js)'$/gm)) imported.add(module!)
+    for (const [, module] of script.matchAll(/^(?:im|ex)port .* from '\.\/([\w-]+\.js)'$/gm)) imported.add(module!)
   }
   t.deepEqual([...imported, 'main.js'].sort(), asked.sort())
 })
@@ -304,8 +310,130 @@ test('/cluster/events continues after the last event that a reader has seen', as
     return [...received.matchAll(/^id: (\d+)$/gm)].map(([, id]) => id!)
   }
   // On a busy machine events of slow turns may follow.
-  t.deepEqual((await read({}, 2)).slice(0, 2), ['1', '2'])
-  t.is((await read({ 'last-event-id': '1' }, 1))[0], '2')
+  const [first, second] = await read({}, 2)
+  t.is((await read({ 'last-event-id': first }, 1))[0], second)
+  for (const id of ['1', '400', `${first}0`, 'nonsense']) t.is((await read({ 'last-event-id': id }, 1))[0], first, id)
+})
+
+/** Nodes on virtual time. The first has a console. */
+async function simulated(t: ExecutionContext, ...names: string[]) {
+  const runtime = manualRuntime()
+  const network = memoryNetwork()
+  const systems = await Promise.all(
+    names.map((name) => {
+      const transport = memoryTransport({ network, address: `memory://${name}` })
+      return createSystem({ name, transport, runtime, log: false, supervise: alwaysResume, askTimeoutMs: 3_600_000 })
+    }),
+  )
+  t.teardown(async () => {
+    const stopped = Promise.all(systems.map((system) => system.stop()))
+    await runtime.advance(120_000)
+    await stopped
+  })
+  /** Lets virtual time pass until a request has ended. */
+  const passing = async <T>(request: Promise<T>): Promise<T> => {
+    while ((await Promise.race([request.then(() => true), sleep(1, false)])) === false) await runtime.advance(100)
+    return request
+  }
+  return { runtime, systems, passing, url: (await serveConsole(systems[0]!)).url }
+}
+
+test('ids of events grow across a restart, so a reader of the earlier run misses none', (t) => {
+  const run = (startMs: number): History => {
+    const history = new History(() => startMs)
+    for (let i = 0; i < 3; i++) history.add({ type: 'actor-restarted', path: '/user/a', restarts: i })
+    return history
+  }
+  const [earlier, later] = [run(1_800_000_000_000), run(1_800_000_000_001)]
+  for (const { id } of earlier.after(0)) t.deepEqual([later.isOwn(id), later.after(id).length], [false, 3])
+})
+
+test('a quiet event stream gets comments, and an event is one line whatever its text has', async (t) => {
+  const { runtime, systems, url } = await simulated(t, 'a')
+  const reader = (await fetch(`${url}/cluster/events`)).body!.pipeThrough(new TextDecoderStream()).getReader()
+  await runtime.advance(10_000)
+  t.is((await reader.read()).value, ':\n')
+
+  const message = 'a\u2028b\u2029c\u0085d\u202ee\r\n\u009b\u001b'
+  systems[0]!.spawn(actor('desk', () => ({ fail: () => Promise.reject(new Error(message)) }))).tell('fail')
+  await runtime.advance(1)
+  const [, data] = /^id: \d+\ndata: ([ -~]+)\n\n/.exec((await reader.read()).value!)!
+  t.is(JSON.parse(data!).text, `failed (resume): ${message}`)
+  await reader.cancel()
+})
+
+test('a reader that falls behind the history is told how many events it has missed', async (t) => {
+  const { systems, url } = await simulated(t, 'a')
+  const { body } = await fetch(`${url}/cluster/events`)
+  const { history } = systems[0]!.extension(nodeAgent)
+  const path = `/user/${'a'.repeat(290)}`
+  for (let i = 0; i < 10_000; i++) history.add({ type: 'actor-restarted', path, restarts: i })
+  history.add({ type: 'actor-restarted', path: '/user/last', restarts: 0 })
+
+  let received = ''
+  for await (const chunk of body!.pipeThrough(new TextDecoderStream())) {
+    received += chunk
+    if (received.slice(-200).includes('/user/last')) break
+  }
+  const dropped = Number(/"(\d+) events were dropped/.exec(received)?.[1])
+  t.is(received.split(path).length - 1 + dropped, 10_000)
+})
+
+test('a node or a keyspace that does not answer delays no route for long, and is named', async (t) => {
+  const { runtime, systems, passing, url } = await simulated(t, 'a', 'b', 'c')
+  const [a, b, c] = systems
+  for (const system of [b, c]) appearInConsole(system)
+  await passing(Promise.all([b.connect(a.address), c.connect(a.address)]))
+  await runtime.advance(1_000)
+  b.suspend(actorAt(b, '/user/troupe-console'))
+  for (const system of [a, c])
+    system.extension(statusParts).add({ kind: 'keyspace', name: 'seats', read: () => new Promise(() => {}) })
+
+  const view = await (await passing(fetch(`${url}/statusz`))).json()
+  t.deepEqual(view.silent, [{ uid: b.uid, name: 'b' }])
+  t.is(view.nodes.length, 2)
+  for (const { problems } of view.nodes) t.like(problems, [{ type: 'no-status', subject: 'keyspace seats' }])
+  for (const route of ['actors', 'actor', 'follow'])
+    t.is((await passing(fetch(`${url}/${route}?node=${b.uid}&path=/user`))).status, 504, route)
+  t.regex(await (await passing(fetch(`${url}/metrics`))).text(), /^troupe_keyspace_ready\S+ 0$/m)
+  t.true(a.clock.now() < 600_000)
+})
+
+test('/statusz has the message and the stack of a failure, and the version and uptime of the node', async (t) => {
+  const { runtime, systems, url } = await simulated(t, 'a')
+  function connectToBank(): never {
+    throw new Error(`${'x'.repeat(300)}${'\nlong'.repeat(1_000)}`, { cause: new RangeError('no route') })
+  }
+  const desk = actor('desk', () => ({ pay: connectToBank }))
+  for (const name of ['one', 'two']) systems[0]!.spawn(desk, { name }).tell('pay')
+  await runtime.advance(60_000)
+
+  const [node] = ((await (await fetch(`${url}/statusz`)).json()) as ClusterView).nodes
+  t.like(node, { version: 'source', runtime: `Node ${process.versions.node}`, uptimeMs: 60_000 })
+  t.like(node.problems, [
+    { subject: '/user/two', message: 'pay', text: 'x'.repeat(300) },
+    { subject: '/user/one', message: 'pay', stack: undefined },
+  ])
+  t.regex(node.problems[0].stack, /^Error: x+\n +at .*connectToBank.*\nCaused by RangeError: no route\n +at /s)
+})
+
+test('the dashboard counts each missing replica once, also if nodes have the same name', (t) => {
+  const members = ['1', '2', '3'].map((uid) => ({ uid, name: 'node', state: 'up', isReachable: uid !== '3' }))
+  const nodes = members.map(({ uid, name }) => ({ id: uid, uid, name, copies: 4 }))
+  const silent = silentNodes({ self: '1', nodes: [{ uid: '1', members }] })
+  const shown = (...counts: number[]): string =>
+    healthOf(together(counts.map((missing) => ({ isReady: true, missing, nodes }))), silent).copies
+  t.deepEqual([shown(5), shown(5, 5), shown(2), shown(0)], ['5 missing', '10 missing', '2 missing', '4 missing'])
+})
+
+test('the build embeds the same files that a checkout reads', async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'troupe-console-'))
+  t.teardown(() => rmSync(folder, { recursive: true }))
+  writeFileSync(join(folder, 'package.json'), '{ "type": "module" }')
+  embedConsole(folder)
+  const built = await import(pathToFileURL(join(folder, 'files.js')).href)
+  t.deepEqual(built.files(), files())
+  t.is(built.VERSION, JSON.parse(readFileSync('packages/console/package.json', 'utf8')).version)
 })
 
 test('a token keeps others out, except from health checks', async (t) => {
@@ -316,13 +444,13 @@ test('a token keeps others out, except from health checks', async (t) => {
   t.deepEqual(await (await get('/readyz')).json(), { isReady: true })
 
   const login = await fetch(`${url}/?token=secret`, { redirect: 'manual' })
-  t.is(login.headers.get('location'), '/')
+  t.is(login.headers.get('location'), './')
   const cookie = login.headers.get('set-cookie')!.split(';')[0]!
   t.is((await get('/', { cookie })).status, 200)
   t.is((await fetch(`${url}/?token=wrong`)).status, 403)
   const page = await get('/', { accept: 'text/html' })
   t.is(page.status, 401)
-  t.regex(await page.text(), /<form action="\/">.*name="token"/s)
+  t.regex(await page.text(), /<form action="\.\/">.*name="token"/s)
 })
 
 test('serveConsole refuses to listen for other machines without a token', async (t) => {
@@ -340,7 +468,7 @@ test('a page of another origin cannot read a console without a token by a name o
       .end()
   })
   t.is(response.statusCode, 401)
-  t.regex(await text(response), /Open it by its IP address/)
+  t.regex(await text(response), /Open the console by its IP address/)
 })
 
 test('actions need the token, the type JSON, which other sites cannot send, and at most 1 MiB', async (t) => {
@@ -348,7 +476,7 @@ test('actions need the token, the type JSON, which other sites cannot send, and 
   t.teardown(() => system.stop())
   // As it is read from a file.
   const { url } = await serveConsole(system, { token: 'secret\n', allowActions: true })
-  const post = async (headers: Record<string, string>, body: string): Promise<number> =>
+  const post = async (headers: Record<string, string>, body: string | Uint8Array): Promise<number> =>
     (await fetch(`${url}/stop`, { method: 'POST', headers, body })).status
   const authorization = 'Bearer secret'
   const json = { authorization, 'content-type': 'application/json' }
@@ -357,8 +485,10 @@ test('actions need the token, the type JSON, which other sites cannot send, and 
   t.is(await post({ authorization, 'content-type': 'text/plain' }, '{}'), 415)
   t.is(await post(json, `"${'a'.repeat(1024 * 1024)}"`), 413)
   t.is(await post(json, '[]'), 400)
+  t.is(await post(json, '{"payload":9007199254740993}'), 400)
+  t.is(await post(json, Buffer.from('{"payload":"ü"}', 'latin1')), 400)
   t.false(system.stopped)
-  t.is(await post(json, '{}'), 202)
+  t.is(await post(json, '\ufeff{"a":"\\"9007199254740993","b":0.90071992547409931}'), 202)
 })
 
 const PICTURE_BYTES = 3_000_000

@@ -1,10 +1,10 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import { type AddressInfo, isIP } from 'node:net'
-import { type ActorSystem, type AnyRef, type Clock, checkOptions, InvalidOptionError, is, type Ref } from '@troupe/core'
+import { type ActorSystem, type AnyRef, AskError, checkOptions, InvalidOptionError, is, type Ref } from '@troupe/core'
 import type { Registry } from 'prom-client'
 import { Actions } from './actions.ts'
 import { ConsoleAgent, type NodeAgent, nodeAgent } from './agent.ts'
-import { type Asset, assetAt } from './assets.ts'
+import { type Asset, assetAt, POLICY } from './assets.ts'
 import { dataMetrics } from './data-metrics.ts'
 import { type EntityQuery, findEntities, viewEntity } from './entities.ts'
 import { followRequest } from './follow.ts'
@@ -15,13 +15,15 @@ import { metricsOf } from './metrics.ts'
 import { checkReadiness, type ReadinessCheck } from './readiness.ts'
 import { isEntity } from './recorder.ts'
 import { nodeOf } from './report.ts'
+import { json, streamEvents, streamLatest, text } from './responses.ts'
+import { within } from './time-limit.ts'
 
 export interface ConsoleOptions {
   /** Default 0: any free port. */
   readonly port?: number
   /** The interface to listen on. Default 127.0.0.1. Others need a `token`. */
   readonly host?: string
-  /** Everything but `/livez` and `/readyz` asks for it. Default: none. */
+  /** Required by all routes except `/livez` and `/readyz`. Default: none. */
   readonly token?: string
   /** Checks that must pass before this node takes requests, by name. `/readyz` answers 503 as long as one of them fails. */
   readonly checks?: Readonly<Record<string, ReadinessCheck>>
@@ -36,7 +38,7 @@ export interface ConsoleOptions {
 export interface Console {
   /** As `http://127.0.0.1:9090`. */
   readonly url: string
-  /** Ends it before its system. */
+  /** Closes the console before its system stops. */
   close(): Promise<void>
 }
 
@@ -58,9 +60,9 @@ export async function serveConsole(system: ActorSystem, options: ConsoleOptions 
   const { port = 0, host = '127.0.0.1', checks = {}, allowActions = false } = options
   // One that was read from a file ends with a line break, which no header can carry.
   const token = options.token?.trim()
-  if (token === '') throw new InvalidOptionError('serveConsole', 'token', 'a text, or left out', token)
+  if (token === '') throw new InvalidOptionError('serveConsole', 'token', 'a string that is not empty', token)
   if (token === undefined && !isLoopback(host))
-    throw new InvalidOptionError('serveConsole', 'token', `given, as other machines can reach ${host}`, token)
+    throw new InvalidOptionError('serveConsole', 'token', `set, because other machines can reach ${host}`, token)
   const agent = system.extension(nodeAgent)
   const routes = new Routes(system, agent, checks, new Guard(token), new Actions(system, allowActions))
   const server = createServer((request, response) => void routes.answer(request, response))
@@ -102,13 +104,19 @@ function closed(server: Server): Promise<void> {
   })
 }
 
-/** The page loads only its own files, and nothing else can show it in a frame. */
 const HEADERS = {
-  'content-security-policy': "default-src 'self'; frame-ancestors 'none'",
+  'content-security-policy': POLICY,
   'x-content-type-options': 'nosniff',
   'referrer-policy': 'no-referrer',
   'cache-control': 'no-store',
 }
+
+/** How long a node may take to answer a query, in ms. */
+const QUERY_MS = 4_000
+const QUERY = { timeoutMs: QUERY_MS } as const
+
+const NO_NODE = 'No node with that uid has a console. "/statusz" lists the nodes.'
+const NO_ACTOR = 'This actor has stopped, or never existed.'
 
 class Routes {
   readonly #system: ActorSystem
@@ -139,14 +147,18 @@ class Routes {
     try {
       await this.#route(request, response)
     } catch (error) {
-      this.#system.log.warn(`console: ${request.method} ${request.url} failed`, error)
+      const isUnanswered = error instanceof AskError && error.outcome !== 'failed'
+      // The query may contain the token.
+      if (!isUnanswered) this.#system.log.warn(`console: ${request.method} ${request.url?.split('?')[0]} failed`, error)
       if (response.headersSent) response.destroy()
+      else if (isUnanswered) json(response, 504, { error: `The node did not answer (${error.reason}).` })
       else json(response, 500, { error: error instanceof Error ? error.message : String(error) })
     }
   }
 
   async #route(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const { pathname, searchParams } = new URL(request.url ?? '/', 'http://console')
+    // A proxy that strips a prefix may leave two slashes, which would start a host name.
+    const { pathname, searchParams } = new URL((request.url ?? '/').replace(/^\/+/, '/'), 'http://console')
     if (request.method === 'POST' && this.#actions.has(pathname)) {
       const refusal = this.#guard.refusal(request)
       if (refusal !== null) return json(response, 401, { error: refusal })
@@ -155,26 +167,24 @@ class Routes {
     }
     if (request.method !== 'GET' && request.method !== 'HEAD') {
       response.setHeader('allow', 'GET, HEAD')
-      return json(response, 405, { error: 'The console only shows. Use GET.' })
+      return json(response, 405, { error: `${pathname} is read-only. Use GET.` })
     }
     if (pathname === '/livez') return text(response, 200, 'ok\n')
     const refusal = this.#guard.refusal(request)
     if (pathname === '/readyz') return this.#answerReadiness(response, refusal === null)
     const token = searchParams.get('token')
     if (pathname === '/' && token !== null && this.#guard.accepts(token)) {
-      // Out of the address bar, and of the history.
-      response.writeHead(303, { location: '/', 'set-cookie': cookieOf(token) })
+      // Removes the token from the address bar and the history.
+      response.writeHead(303, { location: './', 'set-cookie': cookieOf(token) })
       return void response.end()
     }
     if (refusal !== null) {
       const status = token === null ? 401 : 403
       const isPage = pathname === '/' && this.#guard.asksForToken && /\btext\/html\b/.test(request.headers.accept ?? '')
-      return isPage
-        ? text(response, status, LOGIN, 'text/html; charset=utf-8')
-        : json(response, status, { error: refusal })
+      return isPage ? sendAsset(response, status, assetAt('/login.html')!) : json(response, status, { error: refusal })
     }
     const asset = assetAt(pathname)
-    if (asset !== null) return send(response, await asset)
+    if (asset !== null) return sendAsset(response, 200, asset)
     switch (pathname) {
       case '/metrics': {
         this.#metrics ??= metricsOf(this.#system)
@@ -186,9 +196,9 @@ class Routes {
       case '/cluster/members':
         return json(response, 200, this.#system.members)
       case '/cluster/events':
-        return this.#followEvents(request, response)
+        return streamEvents(response, this.#system, this.#agent.history, Number(request.headers['last-event-id']))
       case '/live':
-        return showLatest(response, this.#system.clock, (show) => this.#live.subscribe(show))
+        return streamLatest(response, this.#system, (show) => this.#live.subscribe(show))
       case '/actors':
         return this.#answerActors(response, searchParams)
       case '/actor':
@@ -204,7 +214,7 @@ class Routes {
       case '/follow':
         return this.#followRequest(response, searchParams)
       default:
-        return json(response, 404, { error: `There is no ${pathname} here.` })
+        return json(response, 404, { error: `The console has no route ${pathname}.` })
     }
   }
 
@@ -215,34 +225,27 @@ class Routes {
     json(response, isReady ? 200 : 503, isTrusted ? { isReady, checks } : { isReady })
   }
 
-  #followEvents(request: IncomingMessage, response: ServerResponse): void {
-    const { history } = this.#agent
-    const last = Number(request.headers['last-event-id'] ?? 0)
-    stream(response, (send) => {
-      for (const event of history.after(Number.isFinite(last) ? last : 0)) send(event, event.id)
-      return history.subscribe((event) => send(event, event.id))
-    })
-  }
-
   async #answerActors(response: ServerResponse, query: URLSearchParams): Promise<void> {
     const agent = this.#agentOf(query.get('node'))
     if (agent === null) return json(response, 404, { error: NO_NODE })
     const [below, after] = [query.get('below'), query.get('after')]
     const options = { ...(below !== null && { below }), ...(after !== null && { after }) }
-    json(response, 200, await agent.ask('actors', options))
+    json(response, 200, await agent.ask('actors', options, QUERY))
   }
 
   async #answerActor(response: ServerResponse, query: URLSearchParams): Promise<void> {
     const agent = this.#agentOf(query.get('node'))
     if (agent === null) return json(response, 404, { error: NO_NODE })
-    const actor = await agent.ask('actor', query.get('path') ?? '/')
-    if (actor === null) return json(response, 404, { error: 'This actor has ended.' })
+    const actor = await agent.ask('actor', query.get('path') ?? '/', QUERY)
+    if (actor === null) return json(response, 404, { error: NO_ACTOR })
     json(response, 200, actor)
   }
 
   async #answerEntity(response: ServerResponse, query: URLSearchParams): Promise<void> {
-    const entity = await viewEntity(this.#system, this.#agents, entityQuery(query, 'key'))
-    if (entity === null) return json(response, 404, { error: 'There is no state for this key.' })
+    const view = viewEntity(this.#system, this.#agents, entityQuery(query, 'key'))
+    const entity = await within(this.#system, QUERY_MS, view, () => undefined)
+    if (entity === undefined) return json(response, 504, { error: 'The shard of this entity did not answer.' })
+    if (entity === null) return json(response, 404, { error: 'No entity with this key has a saved state.' })
     json(response, 200, entity)
   }
 
@@ -254,10 +257,10 @@ class Routes {
     const agent = this.#agentOf(query.get('node'))
     if (agent === null) return json(response, 404, { error: NO_NODE })
     const path = query.get('path') ?? ''
-    if (!isEntity(path) && (await agent.ask('actor', path)) === null)
-      return json(response, 404, { error: 'This actor has ended.' })
+    if (!isEntity(path) && (await agent.ask('actor', path, QUERY)) === null)
+      return json(response, 404, { error: NO_ACTOR })
     const target = { node: nodeOf(agent), path }
-    showLatest(response, this.#system.clock, (show) => followRequest(this.#system, this.#agent, target, show))
+    streamLatest(response, this.#system, (show) => followRequest(this.#system, this.#agent, target, show))
   }
 
   #agentOf(node: string | null): Ref<ConsoleAgent> | null {
@@ -270,77 +273,6 @@ function entityQuery(query: URLSearchParams, prefix: string): EntityQuery {
   return { name: query.get('name') ?? '', prefix: query.get(prefix) ?? '' }
 }
 
-const NO_NODE = 'There is no such node with a console. "/statusz" lists them.'
-
-const MOST_BUFFERED_BYTES = 1024 * 1024
-/** A viewer that has read nothing for so long is gone, in ms. */
-const STUCK_MS = 30_000
-
-/**
- * Sends pictures, each of which takes the place of the one before. A slow viewer gets fewer of them: one is on its way, and the
- * latest one waits.
- *
- * @param subscribe returns what ends the subscription
- */
-function showLatest(
-  response: ServerResponse,
-  clock: Clock,
-  subscribe: (show: (picture: object) => void) => () => void,
-): void {
-  let latest: object | null = null
-  let sinceMs = 0
-  stream(response, (send) => {
-    response.on('drain', () => {
-      if (latest !== null) send(latest)
-      latest = null
-    })
-    return subscribe((picture) => {
-      if (!response.writableNeedDrain) return send(picture)
-      if (latest === null) sinceMs = clock.now()
-      else if (clock.now() - sinceMs > STUCK_MS) response.destroy()
-      latest = picture
-    })
-  })
-}
-
-/** Sends messages as they come, until the viewer is gone. @param subscribe returns what ends the subscription */
-function stream(
-  response: ServerResponse,
-  subscribe: (send: (message: unknown, id?: number) => void) => () => void,
-): void {
-  response.writeHead(200, { 'content-type': 'text/event-stream; charset=utf-8' })
-  response.flushHeaders()
-  const end = subscribe((message, id) => {
-    // A viewer that does not keep up misses messages, instead of filling the memory of this node.
-    if (response.writableLength > MOST_BUFFERED_BYTES) return
-    response.write(`${id === undefined ? '' : `id: ${id}\n`}data: ${JSON.stringify(message)}\n\n`)
-  })
-  response.on('close', end)
-}
-
-/** For browsers, which send no header by themselves. */
-const LOGIN = `<!doctype html>
-<html lang="en">
-<meta charset="utf-8">
-<meta name="viewport" content="width=device-width, initial-scale=1">
-<meta name="color-scheme" content="light dark">
-<title>Troupe</title>
-<form action="/">
-  <p><label>Token of this console: <input type="password" name="token" required autofocus></label> <button>Open</button></p>
-</form>
-</html>
-`
-
-function json(response: ServerResponse, status: number, value: unknown): void {
-  text(response, status, `${JSON.stringify(value)}\n`, 'application/json; charset=utf-8')
-}
-
-function text(response: ServerResponse, status: number, content: string, type = 'text/plain; charset=utf-8'): void {
-  response.writeHead(status, { 'content-type': type, 'content-length': Buffer.byteLength(content) })
-  response.end(content)
-}
-
-function send(response: ServerResponse, { type, content }: Asset): void {
-  response.writeHead(200, { 'content-type': type, 'content-length': content.length })
-  response.end(content)
+function sendAsset(response: ServerResponse, status: number, { type, content }: Asset): void {
+  text(response, status, content, type)
 }

@@ -8,6 +8,10 @@ import {
   readPart,
   statusParts,
 } from '@troupe/core/internal'
+import { within } from './time-limit.ts'
+
+/** How long a keyspace may take for its status, in ms. Prometheus gives up on a scrape after 10 s. */
+const STATUS_MS = 5_000
 
 type Labels = Readonly<Record<string, string | number>>
 
@@ -39,13 +43,13 @@ const DEFINITIONS: readonly Definition[] = [
   ofKeyspace('problem', '1 while this node has a problem, else 0', ({ problem }) =>
     Number(typeof problem === 'string'),
   ),
-  ofKeyspace('missing_copies', 'Replicas that shards lack', ({ missing }) => missing),
+  ofKeyspace('missing_copies', 'Missing replicas', ({ missing }) => missing),
   ofKeyspace('moving_copies', 'Replicas that are rebalancing', ({ moving }) => moving),
   ofKeyspace('shards', 'Shards of the keyspace', ({ shards }) => shards.length),
-  ofKeyspace('shards_at_risk', 'Shards that one more lost node would stop', ({ atRisk }) => atRisk),
-  ofKeyspace('shards_without_majority', 'Shards that answer no requests', ({ withoutMajority }) => withoutMajority),
+  ofKeyspace('shards_at_risk', 'Shards that lose their quorum if one more node fails', ({ atRisk }) => atRisk),
+  ofKeyspace('shards_without_majority', 'Shards without a quorum', ({ withoutMajority }) => withoutMajority),
   ofKeyspace('replica_lag', 'Revisions by which the replicas of this node are behind others', ({ lag }) => lag),
-  ofKeyspace('disk_free_bytes', 'Free room on the disk of the keyspace', ({ disk }) => disk?.room?.freeBytes),
+  ofKeyspace('disk_free_bytes', 'Free space on the disk of the keyspace', ({ disk }) => disk?.room?.freeBytes),
   ofKeyspace('disk_size_bytes', 'Size of the disk of the keyspace', ({ disk }) => disk?.room?.totalBytes),
   [
     'keyspace_sync_duration_seconds',
@@ -69,8 +73,8 @@ const DEFINITIONS: readonly Definition[] = [
   ],
   ofEntities('active', 'Entities in the memory of this node', ({ active }) => active),
   ofEntities('failing', 'Entities of this node that cannot start', ({ failing }) => failing),
-  ofEntities('overdue_alarms', 'Alarms that should have come', ({ overdueAlarms }) => overdueAlarms),
-  ofEntities('undelivered_messages', 'Messages between entities that wait', ({ undelivered }) => undelivered),
+  ofEntities('overdue_alarms', 'Alarms that are overdue', ({ overdueAlarms }) => overdueAlarms),
+  ofEntities('undelivered_messages', 'Undelivered messages between entities', ({ undelivered }) => undelivered),
 ]
 
 /**
@@ -92,9 +96,10 @@ export async function dataMetrics(system: ActorSystem): Promise<string> {
 }
 
 async function partsOf(system: ActorSystem): Promise<readonly Part[]> {
-  const parts = [...system.extension(statusParts)].map((part) =>
-    readPart(part).catch((): Part[] => (part.kind === 'keyspace' ? [{ kind: 'silent', name: part.name }] : [])),
-  )
+  const parts = [...system.extension(statusParts)].map((part) => {
+    const silent = (): Part[] => (part.kind === 'keyspace' ? [{ kind: 'silent', name: part.name }] : [])
+    return within(system, STATUS_MS, readPart(part), silent).catch(silent)
+  })
   return (await Promise.all(parts)).flat()
 }
 

@@ -4,9 +4,9 @@ import type { ConsoleAgent } from './agent.ts'
 import { nodeOf } from './report.ts'
 
 /** Entities in an answer. */
-const MOST_ENTITIES = 50
+const MAX_ENTITIES = 50
 /** How long a node may take for its part, in ms. */
-const FIND_MS = 2_000
+const FIND_MS = 1_500
 
 /** A search for entities of that name whose keys begin with `prefix`. */
 export interface EntityQuery {
@@ -23,7 +23,7 @@ export interface EntityRow extends KeyedActor {
 /** One entity with its state. */
 export interface EntityView {
   readonly key: string
-  /** Null while it is in no memory: then the state is the saved one. */
+  /** Null while it is not in memory: then `state` is the saved state. */
   readonly node: string | null
   /** As plain data, within the limits of `system.snapshot`. */
   readonly state: unknown
@@ -42,7 +42,7 @@ export function entityAt(system: ActorSystem, path: string): AnyRef | null {
 
 /** The entities of this node that a query means. */
 export function ownEntities(system: ActorSystem, { name, prefix }: EntityQuery): Promise<readonly KeyedActor[]> {
-  return partOf(system, name)?.keyed?.find(prefix, MOST_ENTITIES) ?? Promise.resolve([])
+  return partOf(system, name)?.keyed?.find(prefix, MAX_ENTITIES) ?? Promise.resolve([])
 }
 
 /** The entities of all nodes that a query means: the one with that key, and then the most recently used ones. */
@@ -58,7 +58,7 @@ export async function findEntities(
   )
   const rows = found.flatMap((part) => (part.status === 'fulfilled' ? part.value : []))
   const isExact = ({ key }: EntityRow): number => Number(key === query.prefix)
-  return rows.sort((a, b) => isExact(b) - isExact(a) || a.idleMs - b.idleMs).slice(0, MOST_ENTITIES)
+  return rows.sort((a, b) => isExact(b) - isExact(a) || a.idleMs - b.idleMs).slice(0, MAX_ENTITIES)
 }
 
 /** Looks at an entity without starting it. @returns null if there is none with that key */

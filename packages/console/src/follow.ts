@@ -13,7 +13,7 @@ const QUIET_MS = 500
 /** The same if a message has no end: its node is gone, or it waits for long. */
 const STUCK_MS = 10_000
 /** Longer than that nothing is followed: an actor may send itself one message after the other, in ms. */
-const MOST_MS = 60_000
+const MAX_MS = 60_000
 
 /** The way of a request through the actors of a cluster. */
 export interface FollowedRequest {
@@ -106,7 +106,7 @@ export function followRequest(
       hasBegun = messages.length > 0
       if (hasBegun) begunMs ??= nowMs
       const isQuiet = nowMs - changedMs >= (isDone ? QUIET_MS : STUCK_MS)
-      const isOver = begunMs !== null && (isQuiet || nowMs - begunMs >= MOST_MS)
+      const isOver = begunMs !== null && (isQuiet || nowMs - begunMs >= MAX_MS)
       if (text !== last || isOver)
         send({ state: isOver ? 'over' : messages.length > 0 ? 'running' : 'waiting', messages })
       last = text
@@ -115,7 +115,7 @@ export function followRequest(
     }
   }
   run().catch((error: unknown) => {
-    system.log.warn('console: a request is not followed any more', error)
+    system.log.warn('console: stopped tracing a request', error)
     end()
   })
   return end

@@ -4,9 +4,9 @@ import { isIP } from 'node:net'
 
 const COOKIE = 'troupe-console'
 
-/** Decides who may use a console. */
+/** Authenticates requests to a console. */
 export class Guard {
-  /** Null if whoever reaches it may use it. */
+  /** Null if the console needs no token. */
   readonly #token: Buffer | null
 
   constructor(token: string | undefined) {
@@ -21,8 +21,8 @@ export class Guard {
   refusal(request: IncomingMessage): string | null {
     if (this.#token === null) return isKnownHost(request.headers.host) ? null : WRONG_HOST
     const { authorization = '', cookie = '' } = request.headers
-    const given = /^Bearer +(.+)$/i.exec(authorization)?.[1] ?? cookieValue(cookie)
-    return given !== undefined && this.accepts(given) ? null : NO_TOKEN
+    const bearer = /^Bearer +(\S.*)$/i.exec(authorization)?.[1]
+    return (bearer === undefined ? tokensIn(cookie) : [bearer]).some((token) => this.accepts(token)) ? null : NO_TOKEN
   }
 
   accepts(token: string): boolean {
@@ -31,29 +31,29 @@ export class Guard {
 }
 
 const NO_TOKEN = 'Send the token as "Authorization: Bearer TOKEN", or open /?token=TOKEN in a browser.'
-const WRONG_HOST = 'Open it by its IP address or as localhost. Any other name needs the option "token".'
+const WRONG_HOST = 'Open the console by its IP address or as localhost. Any other host name needs the option "token".'
 
-/** A web page could give a name of its own the address of this machine, and would then count as the same origin. */
+/** Prevents DNS rebinding: a web page could point its own host name at this machine, and would then have the same origin. */
 function isKnownHost(host = ''): boolean {
   const name = host.replace(/:\d+$/, '').replace(/^\[|\]$/g, '')
   return isIP(name) !== 0 || name === 'localhost' || name.endsWith('.localhost')
 }
 
-/** The header that makes a browser remember the token. */
+/**
+ * The cookie that keeps the token. Without a `Path` it applies to the prefix below which a proxy serves the console. `Lax` lets a link
+ * on another site open the dashboard; actions need a POST, which gets no cookie from there.
+ */
 export function cookieOf(token: string): string {
-  return `${COOKIE}=${encodeURIComponent(token)}; HttpOnly; SameSite=Strict; Path=/`
+  return `${COOKIE}=${encodeURIComponent(token)}; HttpOnly; SameSite=Lax`
 }
 
-function cookieValue(cookies: string): string | undefined {
-  const value = cookies.split(/; */).find((cookie) => cookie.startsWith(`${COOKIE}=`))
-  try {
-    return value === undefined ? undefined : decodeURIComponent(value.slice(COOKIE.length + 1))
-  } catch {
-    return undefined
-  }
+/** A browser sends several if there are consoles below several prefixes. */
+function tokensIn(cookies: string): readonly string[] {
+  const own = cookies.split(/; */).filter((cookie) => cookie.startsWith(`${COOKIE}=`))
+  return own.map((cookie) => new URLSearchParams(cookie).get(COOKIE) ?? '')
 }
 
-/** Both sides have one length then. */
+/** `timingSafeEqual` needs equal lengths. */
 function hashOf(token: string): Buffer {
   return createHash('sha256').update(token).digest()
 }

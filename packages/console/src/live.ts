@@ -2,10 +2,12 @@ import type { ActorSystem } from '@troupe/core'
 import { ConsoleAgent, type NodeAgent } from './agent.ts'
 import { type NodeReport, nodeOf } from './report.ts'
 
-/** How often viewers get a new picture, in ms. */
+/** How often viewers get a new snapshot, in ms. */
 const PERIOD_MS = 1_000
 /** How long a node may take for its report, in ms. */
 const REPORT_MS = 2_000
+/** How long this node waits for the status of its own keyspaces, in ms. */
+const OWN_PARTS_MS = 4_000
 
 /** The cluster, as its nodes describe themselves. */
 export interface ClusterView {
@@ -15,6 +17,8 @@ export interface ClusterView {
   readonly self: string
   /** The answering nodes, in the order of their names. */
   readonly nodes: readonly NodeReport[]
+  /** The nodes with a console that did not answer in time. The first release leaves this field out. */
+  readonly silent?: readonly { readonly uid: string; readonly name: string }[]
 }
 
 /** Asks all nodes with a console or `appearInConsole` for a report. */
@@ -22,20 +26,26 @@ export async function clusterView(system: ActorSystem, agent: NodeAgent): Promis
   const others = system.findAll(ConsoleAgent).filter((ref) => nodeOf(ref) !== system.uid)
   const reports = await Promise.allSettled([
     // Without a message: this node answers even when its actors are stopping.
-    agent.report(),
+    agent.report(OWN_PARTS_MS),
     ...others.map((ref) => ref.ask('report', undefined, { timeoutMs: REPORT_MS })),
   ])
+  if (reports[0].status === 'rejected') system.log.warn('console: the report of this node failed', reports[0].reason)
   const nodes = reports.flatMap((report) => (report.status === 'fulfilled' ? [report.value] : []))
-  return { version: 1, self: system.uid, nodes: nodes.sort((a, b) => (a.name < b.name ? -1 : 1)) }
+  nodes.sort((a, b) => (a.name < b.name || (a.name === b.name && a.uid < b.uid) ? -1 : 1))
+  const names = new Map([...system.peers, ...system.members].map(({ uid, name }) => [uid, name]))
+  const silent = others
+    .filter((_, i) => reports[i + 1]!.status === 'rejected')
+    .map((ref) => ({ uid: nodeOf(ref), name: names.get(nodeOf(ref)) ?? nodeOf(ref) }))
+  return { version: 1, self: system.uid, nodes, silent }
 }
 
-/** Sends pictures of the cluster to viewers. Without a viewer it does nothing. */
+/** Sends snapshots of the cluster to viewers. Without a viewer it does nothing. */
 export class Live {
   readonly #system: ActorSystem
   readonly #agent: NodeAgent
   readonly #viewers = new Set<(view: ClusterView) => void>()
   #isRunning = false
-  /** The last picture, as long as there are viewers: a new one need not wait for the next. */
+  /** The last snapshot, as long as there are viewers: a new one need not wait for the next. */
   #latest: ClusterView | null = null
 
   constructor(system: ActorSystem, agent: NodeAgent) {

@@ -1,21 +1,16 @@
-import { existsSync, readFileSync } from 'node:fs'
-
-/** Where the manual is: in the package `troupe`, in a package of its own, and in a checkout. */
-const PLACES = ['../../docs/', '../docs/', '../../../docs/']
+import { files } from './files.ts'
 
 /** The advice of the manual for an error, the reason of a dead letter, or an event of a slow actor. */
 export interface Explanation {
-  /** Null if it says nothing. */
+  /** Null if the manual has no advice. */
   readonly text: string | null
-  /** Then: what may be meant. */
+  /** Similar codes, if there is no advice. */
   readonly hint: string
 }
 
 /** @param code as `ASK_UNKNOWN` or `mailbox-full`, in any case */
 export function explain(code: string): Explanation {
-  const place = PLACES.map((path) => new URL(`${path}errors.md`, import.meta.url)).find((file) => existsSync(file))
-  if (place === undefined) return { text: null, hint: 'The page errors.md is missing. Install the package again.' }
-  const manual = readFileSync(place, 'utf8')
+  const { manual } = files()
   const text = sectionOf(manual, code.toUpperCase().replaceAll('-', '_')) ?? reasonOf(manual, code)
   return { text, hint: text === null ? `The manual has no "${code}". ${similar(manual, code)}` : '' }
 }

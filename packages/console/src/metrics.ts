@@ -2,7 +2,7 @@ import type { ActorSystem } from '@troupe/core'
 import { Counter, collectDefaultMetrics, Gauge, Registry } from 'prom-client'
 
 /** Mailboxes that are counted by kind of actor, the fullest first. */
-const MOST_MAILBOXES = 1_000
+const MAX_MAILBOXES = 1_000
 
 /** Metrics of a node for Prometheus. They are read from the system when Prometheus asks, and cost nothing in between. */
 export function metricsOf(system: ActorSystem): Registry {
@@ -34,7 +34,7 @@ export function metricsOf(system: ActorSystem): Registry {
     })
   }
 
-  gauge('troupe_actors', 'Actors that live now', () => system.stats().actors)
+  gauge('troupe_actors', 'Running actors', () => system.stats().actors)
   counter('troupe_actors_started_total', 'Actors started', () => system.stats().actorsStarted)
   counter('troupe_messages_handled_total', 'Messages handled by all actors', () => system.stats().messagesHandled)
   counter('troupe_actor_failures_total', 'Handlers and set-ups that failed', () => system.stats().failures)
@@ -63,12 +63,12 @@ export function metricsOf(system: ActorSystem): Registry {
   })
   new Gauge({
     name: 'troupe_mailbox_messages',
-    help: `Messages in the ${MOST_MAILBOXES} fullest mailboxes, by kind of actor`,
+    help: `Messages in the ${MAX_MAILBOXES} fullest mailboxes, by kind of actor`,
     labelNames: ['kind'],
     registers,
     collect() {
       this.reset()
-      const { actors } = system.inspect({ busiest: true, limit: MOST_MAILBOXES })
+      const { actors } = system.inspect({ busiest: true, limit: MAX_MAILBOXES })
       for (const { kind, queued } of actors) this.inc({ kind }, queued)
     },
   })

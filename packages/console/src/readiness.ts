@@ -1,7 +1,8 @@
 import type { ActorSystem } from '@troupe/core'
 import { type KeyspaceView, statusParts } from '@troupe/core/internal'
+import { within } from './time-limit.ts'
 
-/** Says whether something that the program needs is there. A text, an error and `false` mean that it is not. */
+/** Checks a dependency of the program. A string, an error or `false` means that it is unavailable. */
 export type ReadinessCheck = () => boolean | string | undefined | Promise<boolean | string | undefined>
 
 /** The result of one check. */
@@ -25,7 +26,7 @@ export async function checkReadiness(
   checks: Readonly<Record<string, ReadinessCheck>>,
   isStopping: boolean,
 ): Promise<readonly CheckResult[]> {
-  const own: Record<string, ReadinessCheck> = { running: () => !isStopping || 'this node is about to stop' }
+  const own: Record<string, ReadinessCheck> = { running: () => !isStopping || 'this node is stopping' }
   if (system.members.length > 0) own.member = () => isUp(system)
   for (const part of system.extension(statusParts))
     own[`${part.kind} ${part.name}`] = async () => part.kind !== 'keyspace' || isKeyspaceReady(await part.read())
@@ -44,17 +45,11 @@ function isKeyspaceReady({ isReady, problem, waiting }: KeyspaceView): true | st
 }
 
 async function run(system: ActorSystem, name: string, check: ReadinessCheck): Promise<CheckResult> {
-  let timer = { cancel: () => {} }
-  const late = new Promise<string>((resolve) => {
-    timer = system.after(CHECK_MS, () => resolve(`no answer within ${CHECK_MS} ms`))
-  })
   try {
-    const result = await Promise.race([check(), late])
+    const result = await within(system, CHECK_MS, check(), () => `no answer within ${CHECK_MS} ms`)
     if (result === true || result === undefined) return { name, isReady: true, reason: '' }
-    return { name, isReady: false, reason: result === false ? 'the check says no' : result }
+    return { name, isReady: false, reason: result === false ? 'the check returned false' : result }
   } catch (error) {
     return { name, isReady: false, reason: error instanceof Error ? error.message : String(error) }
-  } finally {
-    timer.cancel()
   }
 }

@@ -5,9 +5,9 @@ import { isInternal, type TracedMessage, type Tracer, traceMessages } from '@tro
 /** A recording ends when no console has asked for it for so long, in ms. */
 const IDLE_MS = 3_000
 /** Steps that a node keeps of one request. */
-const MOST_STEPS = 1_000
+const MAX_STEPS = 1_000
 /** Requests that are followed at once on a node. One more ends the oldest. */
-const MOST_RECORDINGS = 16
+const MAX_RECORDINGS = 16
 /** Characters of a name or path. */
 const TEXT_LENGTH = 300
 
@@ -93,7 +93,7 @@ export class Recorder implements Tracer {
   }
 
   #begin(request: string, awaited: string | null): Request {
-    if (this.#requests.size >= MOST_RECORDINGS) this.end(this.#requests.keys().next().value!)
+    if (this.#requests.size >= MAX_RECORDINGS) this.end(this.#requests.keys().next().value!)
     const begun = new Request(awaited)
     this.#requests.set(request, begun)
     this.#stop ??= traceMessages(this.#system, this)
@@ -152,7 +152,7 @@ export class Recorder implements Tracer {
     { kind, to }: TracedMessage,
   ): void {
     const steps = this.#requests.get(request)?.steps
-    if (steps === undefined || steps.length >= MOST_STEPS) return
+    if (steps === undefined || steps.length >= MAX_STEPS) return
     steps.push({
       what,
       message,

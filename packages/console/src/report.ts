@@ -1,12 +1,17 @@
 import type { ActorInfo, AnyRef, MemberState, SystemStats } from '@troupe/core'
 import type { PartRow } from '@troupe/core/internal'
 
-/** A node as it describes itself. Times are in ms, `atMs` by the wall clock of the node. */
+/** A node as it describes itself. Times are in ms, `atMs` by the wall clock of the node. The first release leaves out the optional fields. */
 export interface NodeReport {
   readonly uid: string
   readonly name: string
   readonly address: string
   readonly atMs: number
+  /** The version of Troupe. */
+  readonly version?: string
+  /** As `Node 22.18.0`. */
+  readonly runtime?: string
+  readonly uptimeMs?: number
   /** Whether it is about to stop. */
   readonly isStopping: boolean
   readonly process: ProcessFigures
@@ -30,10 +35,10 @@ export interface NodeReport {
 
 /** Figures of the operating system and of Node about the process. */
 export interface ProcessFigures {
-  /** Used time of a core since the last report, from 0 to the number of cores. */
+  /** CPU usage since the last report, from 0 to the number of cores. */
   readonly cpu: number
   readonly memoryBytes: number
-  /** How late the event loop was, 99 of 100 times, since the last report. */
+  /** The 99th percentile of the event loop delay since the last report. */
   readonly delayMs: number
 }
 
@@ -69,9 +74,13 @@ export interface Problem {
   readonly type: string
   /** The reason of a dead letter, or the code of an error; empty if it has none. */
   readonly code: string
-  /** The actor that it is about. */
+  /** The path of the actor; `/entities/NAME/KEY` for an entity. */
   readonly subject: string
   readonly text: string
+  /** The name of the message whose handler failed. */
+  readonly message?: string
+  /** The stack of the latest error, with its causes. Left out if a later problem of the node has the same one. */
+  readonly stack?: string
   readonly count: number
   readonly lastMs: number
 }

@@ -34,7 +34,7 @@ export async function receiveBackup(store: StoreActions, request: IncomingMessag
   const path = join(tmpdir(), `troupe-restore-${randomUUID()}`)
   const failed = (cause: Error): never => {
     const what = `nothing was restored: the node cannot receive the backup in ${tmpdir()} (${cause.message})`
-    throw new Error(`${what}; TMPDIR names another folder`, { cause })
+    throw new Error(`${what}; set TMPDIR to another folder`, { cause })
   }
   const file = await open(path, 'wx+', 0o600).catch(failed)
   try {
