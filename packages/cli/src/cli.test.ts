@@ -180,7 +180,7 @@ test('explain says what an error code or a reason means', async (t) => {
   const { out } = await called(['explain', 'ask_unknown'])
   t.regex(out, /^ASK_UNKNOWN\n\nNo answer arrived\./)
   t.regex((await called(['explain', 'mailbox-full'])).out, /^MAILBOX_FULL/)
-  t.regex((await called(['explain', 'stale-ref'])).out, /^stale-ref: .*gone/)
+  t.regex((await called(['explain', 'stale-ref'])).out, /^stale-ref: .*no longer exists/)
   // The dashboard sends its readers here.
   for (const event of ['slow-turn', 'stuck-handler', 'high-water', 'ask-cycle'])
     t.regex((await called(['explain', event])).out, new RegExp(`^${event}: .*\\. `))
