@@ -1,13 +1,13 @@
 import { AskError, ReplyError, TroupeError } from '@troupe/core'
 import type { Terms } from './control/shard-map.ts'
 
-/** A key has another revision than the one required. Nothing was changed. */
+/** The revision of a key differs from the required one. Nothing was changed. */
 export class RevisionConflictError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.RevisionConflictError')
   override readonly name = 'RevisionConflictError'
   readonly code = 'REVISION_CONFLICT'
   readonly key: string
-  /** The present revision; 0 if the key does not exist. */
+  /** The current revision; 0 if the key does not exist. */
   readonly revision: number
 
   constructor(key: string, revision: number) {
@@ -31,7 +31,7 @@ export class KeyspaceLimitError extends TroupeError {
   }
 }
 
-/** Too few copies can be reached for an answer. A change may have been made, or may still be. */
+/** Too few replicas are reachable to answer. A write may have been applied, or may still be. */
 export class KeyspaceUnavailableError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.KeyspaceUnavailableError')
   override readonly name = 'KeyspaceUnavailableError'
@@ -44,10 +44,10 @@ export class KeyspaceUnavailableError extends TroupeError {
   }
 }
 
-/** A keyspace as its user knows it: by itself, or as the storage of an entity type. */
+/** Identifies a keyspace, or the entity type that it stores, in messages. */
 export interface Named {
   readonly name: string
-  /** The function that has joined it. */
+  /** The function that joined it. */
   readonly kind: 'keyspace' | 'entities'
 }
 
@@ -71,7 +71,7 @@ export function clockNotChecked(): KeyspaceUnavailableError {
   return new KeyspaceUnavailableError('not-sent', `${what}; try again after it has joined the cluster`)
 }
 
-/** @param who has copies, most of which may be gone */
+/** @param who a replica group that may have lost its quorum */
 export function noAnswer(who: string, cause?: unknown): KeyspaceUnavailableError {
   const what = `${who} did not answer in time and may have no quorum`
   return new KeyspaceUnavailableError(
@@ -85,13 +85,13 @@ export function isTimeout(error: unknown): boolean {
   return error instanceof AskError && error.reason === 'timeout'
 }
 
-/** This node has other options than the nodes that created the keyspace, and takes no part in it. */
+/** The options of this node differ from those that the keyspace was created with. The node runs no replicas of it. */
 export class KeyspaceOptionsError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.KeyspaceOptionsError')
   override readonly name = 'KeyspaceOptionsError'
   readonly code = 'KEYSPACE_OPTIONS'
 
-  /** @param own the options of this node @param first those of the keyspace */
+  /** @param own the options of this node @param first the options of the keyspace */
   constructor(keyspace: string, own: Terms, first: Terms, kind: Named['kind'] = 'keyspace') {
     const title = titleOf({ name: keyspace, kind })
     const said = ({ partition, replicate, copies }: Terms): string =>
@@ -103,7 +103,7 @@ export class KeyspaceOptionsError extends TroupeError {
   }
 }
 
-/** The folder of this node lacks files of a keyspace, or belongs to another cluster. The node takes no part, and deletes nothing. */
+/** This node's folder lacks files of a keyspace, or belongs to another cluster. The node runs no replicas, and deletes nothing. */
 export class KeyspaceFolderError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.KeyspaceFolderError')
   override readonly name = 'KeyspaceFolderError'
@@ -126,7 +126,7 @@ const WAYS_OUT = {
     'empty ones. If the other nodes have lost their data, keep this folder for "troupe recover"',
 } as const
 
-/** Rejects with the reason of the keyspace, not with the ask that carried it. */
+/** Rejects with the keyspace's own error instead of the `AskError` that wraps it. */
 export async function told<T>(answer: Promise<T>): Promise<T> {
   try {
     return await answer
@@ -135,7 +135,7 @@ export async function told<T>(answer: Promise<T>): Promise<T> {
   }
 }
 
-/** Waits for a change of the shard map. Rejects with the reason of the keyspace, also after a timeout. */
+/** Waits for a change of the shard map. Rejects with the keyspace's own error, also after a timeout. */
 export async function mapChanged(answer: Promise<void>): Promise<void> {
   try {
     await told(answer)
@@ -144,13 +144,13 @@ export async function mapChanged(answer: Promise<void>): Promise<void> {
   }
 }
 
-/** The error of the keyspace that an ask has carried; otherwise `error` itself. */
+/** Unwraps the keyspace's error from an `AskError`. Returns any other error unchanged. */
 export function reasonOf(error: unknown): unknown {
   const answer = error instanceof AskError ? error.cause : undefined
   return answer instanceof ReplyError && answer.cause instanceof TroupeError ? answer.cause : error
 }
 
-/** Too few copies have agreed to a write. Nothing was changed. */
+/** Too few replicas voted for a write. Nothing was changed. */
 export class WriteRejectedError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.WriteRejectedError')
   override readonly name = 'WriteRejectedError'
@@ -163,12 +163,12 @@ export class WriteRejectedError extends TroupeError {
   }
 }
 
-/** Checks an invariant. @throws {Error} which is a bug of Troupe */
+/** Checks an invariant. @throws {Error} if it is violated, which is a bug in Troupe */
 export function assert(holds: boolean, invariant: string): asserts holds {
   if (!holds) throw new Error(`internal error in Troupe, please report it. Violated invariant: ${invariant}`)
 }
 
-/** A backup cannot be made, read or restored. */
+/** A backup cannot be created, read or restored. */
 export class BackupError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.BackupError')
   override readonly name = 'BackupError'

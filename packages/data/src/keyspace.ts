@@ -52,25 +52,25 @@ import { store } from './store/store.ts'
 
 /** `disk`, `rows`, `replaceAfterMs` and the number of replicas default to those of the node's `store`. */
 export interface KeyspaceOptions {
-  /** Which keys lie together. Default `byHash()`. */
+  /** Assigns keys to shards. Default `byHash()`. */
   readonly partition?: Partition
-  /** How the copies of a shard agree. Default `consensus({ copies: 3 })`. */
+  /** The replication strategy of each shard. Default `consensus({ copies: 3 })`. */
   readonly replicate?: Replication
-  /** `nodeDisk(folder)` of `troupe/node-disk`. Default: copies are in memory, and a node that restarts gets them from others. */
+  /** `nodeDisk(folder)` of `troupe/node-disk`. Default: replicas are in memory, and a restarted node gets them from other nodes. */
   readonly disk?: Disk
   /** `await lmdbRows({ path })` of `troupe/data/lmdb`, for more rows than memory. Needs `disk`. Default: rows are in memory. */
   readonly rows?: RowStore
-  /** Whether this node holds copies. Default true; false for one that only uses the keyspace. */
+  /** Whether this node holds replicas. Default true; false for a node that only uses the keyspace. */
   readonly holdsCopies?: boolean
-  /** Number of shards at the beginning. Default 4. */
+  /** The initial number of shards. Default 4. */
   readonly shards?: number
-  /** A shard with more bytes of keys and values is split. Default 64 MiB. */
+  /** A shard is split when its keys and values exceed this size. Default 64 MiB. */
   readonly maxShardBytes?: number
-  /** How long a node with a disk may be away before its copies are made anew on others. Default 5 min. */
+  /** How long a node with a disk may be offline before its replicas are rebuilt on other nodes. Default 5 min. */
   readonly replaceAfterMs?: number
 }
 
-/** Options of a change. */
+/** Options of a write. */
 export interface PutOptions extends AskOptions {
   /** The revision that the key must have now; 0 if it must not exist. Default: any. */
   readonly revision?: number
@@ -79,33 +79,33 @@ export interface PutOptions extends AskOptions {
 }
 
 export interface KeyRange {
-  /** Only keys that begin with it. Not together with `start` or `end`. Default: all. */
+  /** Only keys that start with this prefix. Cannot be combined with `start` or `end`. Default: all keys. */
   readonly prefix?: string
-  /** The first key. Default: the first of all. */
+  /** The first key, inclusive. Default: unbounded. */
   readonly start?: string
-  /** The first key that is not included. Default: none. */
+  /** The end key, exclusive. Default: unbounded. */
   readonly end?: string
 }
 
 export interface ListOptions extends KeyRange, AskOptions {
-  /** Number of rows. Default: all. */
+  /** The maximum number of rows. Default: all. */
   readonly limit?: number
   /** Lists the last key first. Default false. */
   readonly reverse?: boolean
-  /** Only rows with this value of the column of `byColumn`. Default: all. */
+  /** Only rows with this value in the `byColumn` column. Default: all. */
   readonly column?: ColumnValue
   /** Only these columns of `columnGroups`. Default: all. */
   readonly columns?: readonly string[]
 }
 
 export interface WatchOptions extends KeyRange {
-  /** Whether the present rows come first, as changes. Default false. */
+  /** Whether the current rows are delivered first, as changes. Default false. */
   readonly initial?: boolean
   /** Continues after a `position()` of an earlier watch of the same keys, on any node. Then `initial` has no effect. */
   readonly after?: string | undefined
   /**
-   * Called when changes were lost, mostly because this node was out of reach, or `after` is too old. The present rows follow: forget
-   * those that do not come again. Default: a warning in the log.
+   * Called when changes were lost, usually because this node was unreachable or `after` is too old. All current rows follow:
+   * discard the rows that are not delivered again. Default: a warning in the log.
    */
   readonly onLost?: () => void
   /** Called when the watch has ended, because this node has a wrong folder or wrong options. Default: an error in the log. */
@@ -117,21 +117,21 @@ export interface GetOptions extends AskOptions {
   readonly columns?: readonly string[]
 }
 
-/** Rows of a page. */
+/** The number of rows in a page. */
 const PAGE_ROWS = 1_000
 
 /**
- * Joins a keyspace: typed rows that all nodes of a cluster share. Call it on every node, with the same options. Each node
- * holds a part of the copies. Copies move by themselves when nodes come and go.
+ * Joins a keyspace: typed rows that all nodes of a cluster share. Call it on every node, with the same options. Each node holds
+ * some of the replicas, which are rebalanced automatically when nodes join and leave.
  *
  * ```ts
  * const seats = keyspace<Seat>(system, 'seats')
- * await seats.put('row1/a', { guest: 'ada' }, { revision: 0 }) // only if nobody has it
+ * await seats.put('row1/a', { guest: 'ada' }, { revision: 0 }) // only if the key does not exist
  * ```
- * @param system one with the option `membership`, or one that is alone
+ * @param system a system with the option `membership`, or a standalone one
  * @param name 1 to 32 characters of A-Z, a-z, 0-9, `_` and `-`
  * @throws {InvalidOptionError | UnknownOptionError}
- * @throws {NameTakenError} when this node has joined it before
+ * @throws {NameTakenError} when this node has already joined the keyspace
  */
 export function keyspace<V>(system: ActorSystem, name: string, options: KeyspaceOptions = {}): Keyspace<V> {
   return joinKeyspace(system, name, options, {
@@ -144,14 +144,14 @@ export function keyspace<V>(system: ActorSystem, name: string, options: Keyspace
   })
 }
 
-/** Tells actors of this node about its part in a keyspace, and says where they need the leaders. */
+/** Notifies local actors of this node's role in a keyspace, and says where they need the leaders. */
 export interface KeyspaceListener extends LeaderOptions, Pick<HostListener, 'follow' | 'refuse'> {
   readonly kind: JoinedKeyspace['kind']
-  /** This node leads a shard, or has ceased to do so. */
+  /** Called when this node gains or loses the leadership of a shard. */
   readonly lead: (shard: number, isLeading: boolean) => void
 }
 
-/** Joins a keyspace for a part of this package that is built upon one. */
+/** Joins a keyspace for a feature that is built on one, such as entities. */
 export function joinKeyspace<V>(
   system: ActorSystem,
   name: string,
@@ -235,7 +235,7 @@ export function joinKeyspace<V>(
     name,
     read: async () => ({
       ...(await ref.ask('status', undefined)),
-      // The status says what the cluster has, this what the node has: one that cannot read its disk is not ready.
+      // The status describes the cluster, the health this node: a node that cannot read its disk is not ready.
       ...(await ref.ask('health', undefined)),
       shards: latest?.shards.map(({ number, copies }) => ({ number, copies })) ?? [],
       mapCopies: latest?.control.copies ?? [],
@@ -271,7 +271,7 @@ export function joinKeyspace<V>(
   })
 }
 
-/** @param loads of the shards that this node leads */
+/** @param loads the loads of the shards that this node leads */
 function reportOf(loads: readonly ShardLoad[]): { readonly loads: readonly ShardLoad[]; readonly problem?: string } {
   if (!loads.some(({ isRestoring }) => isRestoring)) return { loads }
   return {
@@ -280,11 +280,11 @@ function reportOf(loads: readonly ShardLoad[]): { readonly loads: readonly Shard
   }
 }
 
-/** A shard with more writes a second is split, so that several nodes share them. */
+/** A shard with more writes per second is split, so that several nodes share the load. */
 const MAX_SHARD_WRITES = 5_000
 
 const LEAVE_MS = 4_500
-/** Time for the nodes to find one another, and to place the first copies. */
+/** The time for the nodes to discover each other and place the first replicas. */
 const FIRST_MS = 60_000
 
 /** The parts of a keyspace on this node. */
@@ -301,7 +301,7 @@ interface Parts<V> {
 /** Typed rows that all nodes of a cluster share. */
 export class Keyspace<V> {
   readonly name: string
-  /** Takes the same requests as messages, for a balancer, a cache or another actor in front of it. */
+  /** Accepts the same requests as messages, for a balancer, a cache or another actor in front of the keyspace. */
   readonly ref: Ref<KeyspaceMessages<V>>
   readonly #parts: Parts<V>
   readonly #updates: Updates<V>
@@ -318,7 +318,7 @@ export class Keyspace<V> {
     return this.#parts.isReady() ? options : { timeoutMs: FIRST_MS, ...options }
   }
 
-  /** Rejects with the reason of the keyspace. As with an ask, a failure that nobody awaits is a warning. */
+  /** Rejects with the keyspace's own error. As with an ask, a failure that is not awaited logs a warning. */
   #answer<T>(name: string, request: () => Promise<T>): Promise<T> {
     return promiseAnswer(this.ref, this.#parts.system, name, (resolve, reject) => {
       request().then(resolve, (error) => reject(reasonOf(error)))
@@ -350,9 +350,9 @@ export class Keyspace<V> {
   }
 
   /**
-   * Replaces a value by one that is made from it. If somebody else changes the key meanwhile, `change` is called again.
-   * Updates of one key on this node run in order, and those that wait share one write.
-   * `timeoutMs` limits each step: the wait for the turn, the read and the write.
+   * Reads a value, transforms it and writes it back. After a concurrent write to the key, `change` is called again. Updates of one
+   * key on this node run in order, and queued updates share one write. `timeoutMs` limits each step: the wait in the queue, the
+   * read and the write.
    *
    * @param change returns the new value; undefined deletes the key
    * @returns the new value
@@ -365,18 +365,18 @@ export class Keyspace<V> {
     return this.#answer('update', () => this.#updates.run(key, change, options))
   }
 
-  /** Makes several changes at once, or none of them. All keys have to lie in one shard. @returns the new revision */
+  /** Applies several changes atomically. All keys must be in one shard. @returns the new revision */
   batch(changes: readonly (PutRequest<V> | DeleteRequest)[], options: AskOptions = {}): Promise<number> {
     return this.#answer('batch', () => this.ref.ask('batch', changes, this.#patient(options)))
   }
 
   /**
-   * Follows the changes of some keys: each one once, and those of a key in order. It gets every change that is made after the
-   * call, and may get some of the latest ones before.
+   * Watches a range of keys. Each change is delivered once, and the changes of a key in order. The watch gets every change made
+   * after the call, and may get some of the latest earlier ones.
    *
-   * @param range a prefix of the keys, or where to begin and end
+   * @param range a key prefix, or a start and an end
    * @param onChange called on this node for each change
-   * @returns ends the watch, and tells its position
+   * @returns a handle that ends the watch and reports its position
    * @throws {InvalidOptionError} for a keyspace with `byColumn` or `columnGroups`, and for a position of other keys
    */
   watch(range: string | WatchOptions, onChange: (change: KeyChange<V>) => void): Watch {
@@ -394,31 +394,31 @@ export class Keyspace<V> {
     return this.#parts.watch({ start, end, initial, after, onLost, onError, onChange })
   }
 
-  /** The nodes, and how many copies are missing or on the move, as this node knows it. */
+  /** The nodes, and how many replicas are missing or rebalancing, as seen by this node. */
   status(options: AskOptions = {}): Promise<KeyspaceStatus> {
     return this.#parts.host.ask('status', undefined, options)
   }
 
   /**
-   * Moves all copies of a node to others. Resolves when that is decided; `status` shows the progress.
+   * Moves all replicas of a node to other nodes. Resolves when the decision is committed; `status` shows the progress.
    *
-   * @param node its `id` in `status`
-   * @returns rejects with {@link InvalidOptionError} for any other text, and with {@link KeyspaceUnavailableError}
+   * @param node the node's `id` in `status`
+   * @returns rejects with {@link InvalidOptionError} for an unknown id, and with {@link KeyspaceUnavailableError}
    */
   drain(node: string, options: AskOptions = {}): Promise<void> {
     return mapChanged(this.#parts.host.ask('drain', { node, isDraining: true }, options))
   }
 
-  /** Takes `drain` back: the node gets its share of the copies again. */
+  /** Reverts `drain`: the node gets its share of the replicas again. */
   undrain(node: string, options: AskOptions = {}): Promise<void> {
     return mapChanged(this.#parts.host.ask('drain', { node, isDraining: false }, options))
   }
 
   /**
-   * Lists rows in the order of their keys, by UTF-16 code units. A key that exists all the time is listed once; one that is
-   * changed meanwhile may have its older or its newer value.
+   * Lists rows in key order, by UTF-16 code units. A key that exists throughout the listing is listed once. A key that changes
+   * meanwhile may have its old or its new value.
    *
-   * @param range a prefix of the keys, or where to begin and end
+   * @param range a key prefix, or a start and an end
    */
   async *list(range: string | ListOptions = {}): AsyncGenerator<Row<V>, void, undefined> {
     const {
@@ -449,7 +449,7 @@ export class Keyspace<V> {
 
 const noop = (): void => {}
 
-/** The same options, with `start` and `end` in the place of a prefix. @throws {InvalidOptionError} */
+/** Replaces a prefix in the options with `start` and `end`. @throws {InvalidOptionError} */
 function withoutPrefix<O extends KeyRange>(
   call: string,
   range: string | O,
@@ -464,7 +464,7 @@ function withoutPrefix<O extends KeyRange>(
 
 function rangeOf(prefix: string): Omit<KeyRange, 'prefix'> {
   if (prefix === '') return {}
-  // The smallest string behind all that begin with the prefix. No string follows one of \uffff only.
+  // The end is the smallest string after all keys with the prefix. A prefix of only \uffff has no such string.
   const kept = prefix.replace(/\uffff+$/, '')
   if (kept === '') return { start: prefix }
   return { start: prefix, end: kept.slice(0, -1) + String.fromCharCode(kept.charCodeAt(kept.length - 1) + 1) }

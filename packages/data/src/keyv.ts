@@ -8,8 +8,8 @@ const CLEAR_CONCURRENCY = 100
 const storesOf = new WeakMap<Keyspace<unknown>, Set<KeyvStore>>()
 
 /**
- * Lets [Keyv](https://keyv.org) store its values in a keyspace, with their time to live. Give each namespace a `KeyvStore` of its
- * own; they may share the keyspace.
+ * Lets [Keyv](https://keyv.org) store its values in a keyspace, with their TTL. Give each namespace its own `KeyvStore`; the stores
+ * may share the keyspace.
  *
  * ```ts
  * const sessions = new Keyv({ store: new KeyvStore(keyspace(system, 'sessions')), namespace: 'web' })
@@ -17,9 +17,9 @@ const storesOf = new WeakMap<Keyspace<unknown>, Set<KeyvStore>>()
  * ```
  */
 export class KeyvStore {
-  /** Keyv 5 offers its `iterator` only for dialects that it knows. That of etcd lists keys by a prefix, as here. */
+  /** Keyv 5 offers its `iterator` only for known dialects. The etcd dialect lists keys by prefix, as this store does. */
   readonly opts: { readonly dialect: string } = { dialect: 'etcd' }
-  /** Keyv 5 sets it, and begins all keys with it. Undeclared at run time, because Keyv 6 does so only if there is none. */
+  /** Keyv 5 sets it, and prefixes all keys with it. It is undeclared at run time, because Keyv 6 prefixes keys only if it is absent. */
   declare namespace?: string | undefined
   readonly #rows: Keyspace<unknown>
   /** The namespaces of the instances of Keyv that have used this store before the latest one. */
@@ -47,12 +47,12 @@ export class KeyvStore {
     return this.#rows.delete(key)
   }
 
-  /** Deletes the keys of the namespace; without one, all keys. Those that are added meanwhile may stay. */
+  /** Deletes the keys of the namespace, or all keys if there is none. Keys that are added concurrently may remain. */
   async clear(): Promise<void> {
     this.#checkNamespace()
     let deletions: Promise<boolean>[] = []
     const prefix = prefixOf(this.namespace)
-    // The keys of the namespace `a:b` begin with the prefix of `a` too.
+    // The keys of the namespace `a:b` start with the prefix of `a` too.
     const nested = [...storesOf.get(this.#rows)!]
       .map(({ namespace }) => prefixOf(namespace))
       .filter((other) => prefix !== '' && other !== prefix && other.startsWith(prefix))

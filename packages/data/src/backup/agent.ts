@@ -17,21 +17,21 @@ import { type JoinedKeyspace, localData } from '../store/local-data.ts'
 import { type ShardView, Views } from './views.ts'
 import { WritePause } from './write-pause.ts'
 
-/** The part of each node in a backup or a restore. Nodes of the first release have none. */
+/** The messages by which each node takes part in a backup or a restore. Nodes of the first release have no agent. */
 export interface BackupAgent {
   keyspaces: () => readonly KnownKeyspace[]
   /** Describes all keyspaces of its program and of its folders. It needs the disk, which may hang. */
   traces: () => readonly Trace[]
   pause: (owner: string) => void
   resume: (owner: string) => void
-  /** Freezes the rows of the shards that this node leads. The views last until `release`, or until their owner ends. */
+  /** Freezes the rows of the shards that this node leads. The views last until `release`, or until their owner stops. */
   freeze: (request: { readonly round: string; readonly owner: AnyRef }) => void
-  /** Returns the views whose shards have not changed since, by a linearizable read. */
+  /** Returns the views whose shards have not changed since, verified by a linearizable read. */
   verify: (round: string) => readonly ShardView[]
   /** Returns the next page of a view, or the last one again; null after the end. */
   page: (request: { readonly round: string; readonly view: number; readonly page: number }) => Uint8Array | null
   release: (round: string) => void
-  /** Has the entities of this node check their fences. */
+  /** Makes the entities of this node check their fencing tokens. */
   reclaim: () => void
 }
 
@@ -39,7 +39,7 @@ export const BackupAgent: Protocol<BackupAgent> = /* @__PURE__ */ protocol<Backu
 
 export interface KnownKeyspace {
   readonly name: string
-  /** That of its map; null while this node knows of no shards. */
+  /** The id of its map; null while this node knows of no shards. */
   readonly id: string | null
   readonly partition: string
 }

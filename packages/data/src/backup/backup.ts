@@ -1,6 +1,6 @@
 /*
- * A backup freezes the rows of each shard on its leader, and then reads the revisions of all shards again. If none has changed, all
- * views were current at the moment between the two steps. A short pause of the writes makes that likely.
+ * A backup freezes the rows of each shard on its leader, and then reads the revisions of all shards again. If none has changed, the
+ * views form a consistent cut at the moment between the two steps. A short write pause makes that likely.
  */
 
 import { type ActorSystem, AskError, checkOptions, is } from '@troupe/core'
@@ -16,7 +16,7 @@ import { MAX_PAUSE_MS } from './write-pause.ts'
 export interface BackupOptions {
   /** How long to wait for the shards, at the start and for each chunk. Default 30,000. */
   readonly timeoutMs?: number
-  /** Names of keyspaces and entity types to leave out. Default: none, and a backup that would lack data fails. */
+  /** The names of keyspaces and entity types to omit. Default: none, and a backup that would lack data fails. */
   readonly omit?: readonly string[]
 }
 
@@ -33,7 +33,7 @@ interface Cut {
 
 /** Writes flow for this time between two pauses. */
 const RETRY_MS = 700
-/** A page waits in the queues of busy nodes, and a slow backup keeps more old rows alive. */
+/** Pages are read concurrently, because each waits in the queues of busy nodes, and a slow backup retains more old rows. */
 const CONCURRENT_VIEWS = 8
 
 /** See `Store.backup`. */
@@ -75,7 +75,7 @@ async function consistentCut(
   }
 }
 
-/** @returns the obstacle, if it may pass */
+/** @returns the reason for a failure that may be temporary */
 async function attempt(system: ActorSystem, omit: readonly string[]): Promise<readonly [BackupHead, Cut] | string> {
   const found = await survey(system, omit)
   if (typeof found === 'string') return found
@@ -84,13 +84,13 @@ async function attempt(system: ActorSystem, omit: readonly string[]): Promise<re
     keyspaces
       .map(({ name }) => name)
       .filter((name) => !coversAll(views.flatMap((view) => (view.keyspace === name ? view.spans : []))))
-  // The first round needs no pause in a quiet cluster. It also wakes groups that have quiesced.
+  // The first round needs no pause in an idle cluster. It also wakes groups that have quiesced.
   let cut = await round(system, agents)
   if (missingIn(cut).length > 0) {
     const owner = cut.round
     const untilMs = system.clock.now() + MAX_PAUSE_MS
     for (const agent of agents) agent.tell('pause', owner)
-    // The first rounds see the writes that were on their way.
+    // The first rounds see the writes that were still in flight.
     for (let gapMs = 1; missingIn(cut).length > 0 && system.clock.now() < untilMs; gapMs *= 1.5) {
       release(cut)
       await sleep(system, gapMs)
@@ -156,7 +156,7 @@ function release({ agents, round }: Cut): void {
   for (const agent of agents) agent.tell('release', round)
 }
 
-/** Whether each position is in exactly one span. During a transfer no shard may own one. */
+/** Whether each position is in exactly one span. During a transfer a position may have no owner. */
 function coversAll(spans: readonly Span[]): boolean {
   let next: string | null = ''
   for (const { from, to } of spans.toSorted((a, b) => (a.from < b.from ? -1 : 1))) {

@@ -6,7 +6,7 @@ import { savedState, savedStateVersion } from '../entities/storage/entity-row.ts
 import { byEntity, keyOf, stateRow } from '../entities/storage/row-keys.ts'
 import { type BackupChunks, BackupReader, type SavedKeyspace, type SavedRow } from './format.ts'
 
-/** A line before it is JSON. */
+/** A line of the export, before it is encoded as JSON. */
 interface Line {
   readonly key: string
   readonly group?: string
@@ -16,14 +16,14 @@ interface Line {
   readonly value: unknown
 }
 
-/** Turns the stored rows of a keyspace into those that its users see. */
+/** Converts the stored rows of a keyspace into the rows that its users see. */
 interface Decoder {
   /** @returns null for a row that users do not see, or that `rest` returns */
   decode(row: SavedRow): Line | null
   rest?(): Iterable<Line>
 }
 
-/** Stands for a ref to an entity in a decoded value. */
+/** Represents a ref to an entity in a decoded value. */
 class EntityPath {
   readonly path: string
 
@@ -35,8 +35,8 @@ class EntityPath {
 const codec = /* @__PURE__ */ new DataCodec(({ path }) => new EntityPath(path))
 
 /**
- * Yields the rows and entity states of a backup as lines of JSON, without their line breaks and in no order. A value that JSON lacks
- * becomes an object with one field, such as `{"$bigint":"1"}`.
+ * Yields the rows and entity states of a backup as JSON lines, without line breaks and in no particular order. A value that JSON
+ * cannot represent becomes an object with one field, such as `{"$bigint":"1"}`.
  *
  * ```ts
  * for await (const line of exportBackup(data.backup())) console.log(line)
@@ -81,13 +81,13 @@ function stateOf([row, value, revision]: SavedRow): Line | null {
   return state === null ? null : { key, revision, stateVersion: savedStateVersion(stored), value: codec.decode(state) }
 }
 
-/** The groups of a row lie in different shards, so each gets a line. */
+/** The column groups of a row are in different shards, so each gets a line. */
 function groupOf([stored, value, revision, expiresAtMs]: SavedRow): Line {
   const { group, row } = partsOf(stored)
   return { key: row, group, revision, expiresAtMs, value: codec.decode(codec.decode(value) as Uint8Array) }
 }
 
-/** Decodes the rows of `byColumn`. The few that were changing their place are kept until the directory was read too. */
+/** Decodes the rows of `byColumn`. The few rows that were moving are buffered until the directory has been read too. */
 class CellDecoder implements Decoder {
   /** Cells that may or may not have the row, by their stored key. */
   readonly #marked = new Map<string, Line | null>()
@@ -113,7 +113,7 @@ class CellDecoder implements Decoder {
 
   *rest(): Generator<Line> {
     for (const line of this.#marked.values()) if (line !== null && !this.#arrivals.has(line.key)) yield line
-    // Without a mark the cell has the row already.
+    // An unmarked cell already has the row.
     for (const [key, { at, line }] of this.#arrivals)
       if (line !== null && this.#marked.has(cellKey(at, key))) yield line
   }
@@ -138,7 +138,7 @@ function jsonOf(value: unknown): unknown {
   }
   const fields = Object.entries(value).map(([name, field]) => [name, jsonOf(field)] as const)
   const object = Object.fromEntries(fields)
-  // It would pass for one of the forms above.
+  // Escape an object that would be mistaken for one of the forms above.
   return fields.length === 1 && fields[0]![0].startsWith('$') ? { $object: object } : object
 }
 

@@ -1,5 +1,5 @@
 /*
- * A backup is the signature, its format in 4 bytes, and records: the head, pages of rows, and the end mark.
+ * A backup is the signature, its format in 4 bytes, and records: the head, pages of rows, and the end marker.
  *
  * | bytes of a record | |
  * | 0..3   | the checksum of all from byte 6 on |
@@ -12,14 +12,14 @@ import { checksum, DataCodec, InvalidOptionError, NewerFormatError } from '@trou
 import { BackupError } from '../errors.ts'
 import type { StoredRow } from '../rows/operations.ts'
 
-/** The bytes of a backup, in chunks of any size: a stream of Node, say, or an array. */
+/** The bytes of a backup, in chunks of any size, such as a Node stream or an array. */
 export type BackupChunks = AsyncIterable<Uint8Array> | Iterable<Uint8Array>
 
 /** The contents of a backup that is complete and intact. */
 export interface BackupSummary {
-  /** When it was made, by the wall clock; null if it was read from stopped folders. */
+  /** The wall time of its creation; null if it was read from the folders of stopped nodes. */
   readonly atMs: number | null
-  /** Keyspaces and entity types. An entity has further rows for its events, alarms, messages and request ids. */
+  /** Keyspaces and entity types. An entity has additional rows for its events, alarms, messages and request ids. */
   readonly keyspaces: readonly { readonly name: string; readonly rows: number }[]
 }
 
@@ -30,23 +30,23 @@ export interface BackupHead {
 
 export interface SavedKeyspace {
   readonly name: string
-  /** That of its shard map. */
+  /** The id of its shard map. */
   readonly id: string
   /** The name of its partition, which decides the form of the keys. */
   readonly partition: string
-  /** No revision or fence of its shards is higher. */
+  /** An upper bound of the revisions and fencing tokens of its shards. */
   readonly revision: number
 }
 
 export type SavedRow = readonly [key: string, value: Uint8Array, revision: number, expiresAtMs?: number]
 
-/** Rows of one keyspace, in no order. */
+/** Rows of one keyspace, in no particular order. */
 export type SavedPage = readonly [keyspace: string, rows: readonly SavedRow[]]
 
 const SIGNATURE: Uint8Array = /* @__PURE__ */ new TextEncoder().encode('TROUPE BACKUP\r\n\0')
 const FORMAT = 1
 const RECORD_HEAD_BYTES = 14
-/** A page and the largest row take less. The limit bounds the memory that a corrupt length can take. */
+/** More than a page plus the largest row. The limit bounds the memory that a corrupt length can allocate. */
 const MAX_CONTENT_BYTES = 16 * 1024 * 1024
 /** Encoding a page takes about 2 ms. */
 const PAGE_BYTES = 128 * 1024
@@ -69,7 +69,7 @@ export function* pagesOf(keyspace: string, rows: Iterable<readonly [string, Stor
   if (page.length > 0) yield codec.encode([keyspace, page]).slice()
 }
 
-/** The end mark follows only if `pages`, which `pagesOf` has encoded, ends without an error. */
+/** The end marker follows only if `pages`, which `pagesOf` has encoded, ends without an error. */
 export async function* writeBackup(
   head: BackupHead,
   pages: AsyncIterable<Uint8Array>,
@@ -105,7 +105,7 @@ export class BackupReader {
     })()
   }
 
-  /** Tells backups apart, once all pages are read. */
+  /** Identifies the backup, once all pages are read. */
   get id(): string {
     return `${this.#offset}.${this.#checksum}`
   }
@@ -201,7 +201,7 @@ export async function checked(chunks: BackupChunks): Promise<CheckedBackup> {
 }
 
 /**
- * Reads a whole backup, and verifies its checksums and its end mark.
+ * Reads a whole backup, and verifies its checksums and its end marker.
  *
  * @returns rejects with {@link BackupError} or {@link NewerFormatError}
  */

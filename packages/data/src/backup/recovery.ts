@@ -20,18 +20,18 @@ export interface Recovery {
 export interface RecoveredKeyspace {
   readonly name: string
   readonly shards: number
-  /** Shards without a replica in the folders. Their rows are lost, or some of them. */
+  /** Shards without a replica in the folders. Some or all of their rows are lost. */
   readonly lost: readonly number[]
-  /** Shards with too few replicas in the folders to be sure. They may lack their latest acknowledged writes. */
+  /** Shards with too few replicas in the folders for certainty. They may lack their latest acknowledged writes. */
   readonly behind: readonly number[]
 }
 
 export interface RecoveryOptions {
-  /** The partitions of keyspaces that have none of Troupe's. */
+  /** The custom partitions that the keyspaces use. */
   readonly partitions?: readonly Partition[]
 }
 
-/** A shard has rows of a span. */
+/** A span of which a shard has rows. */
 interface Holding extends Span {
   readonly shard: number
   /** The latest transfer of the span that the shard knows. */
@@ -48,19 +48,19 @@ interface Plan extends SavedKeyspace {
   readonly report: RecoveredKeyspace
   readonly map: ShardMap
   readonly placement: Partition
-  /** The most current one first. */
+  /** Most current first. */
   readonly holdings: readonly Holding[]
 }
 
 /**
- * Reads the folders of stopped nodes, without changing them. Each shard comes from its most advanced replica, with the writes that
- * the replica did not know to be committed. So the shards may be of different moments.
+ * Reads the folders of stopped nodes, without changing them. Each shard comes from its most advanced replica, including writes that
+ * the replica did not know to be committed. So the shards may be from different moments.
  *
  * ```ts
  * const recovery = await readFolders({ a: nodeDisk('data/a') })
  * await data.restore(() => recovery.backup())
  * ```
- * @param folders by a name for messages
+ * @param folders the disks, by the names to use in messages
  * @returns rejects with {@link FileInUseError} if a node is running, and with {@link BackupError} or {@link NewerFormatError}
  */
 export async function readFolders(
@@ -69,7 +69,7 @@ export async function readFolders(
 ): Promise<Recovery> {
   checkOptions('readFolders', options, { partitions: is.anything })
   const names = new Set<string>()
-  /** A folder in which a keyspace has had shards, by its name. */
+  /** A folder in which a keyspace has had shards, by keyspace name. */
   const marked = new Map<string, string>()
   const warnings: string[] = []
   for (const [folder, disk] of Object.entries(folders)) {
@@ -132,7 +132,7 @@ async function planOf(
   holdings.sort((a, b) => b.transfer - a.transfer || b.stage - a.stage)
   const lost = new Set<number>()
   const behind = new Set<number>()
-  // No span begins or ends between two of these positions.
+  // No span starts or ends between two of these positions.
   const bounds = [...map.ranges.map(({ from }) => from), ...holdings.flatMap(({ from, to }) => [from, to ?? ''])]
   for (const position of new Set(bounds)) {
     const { shard } = map.ranges.findLast(({ from }) => from <= position)!
@@ -162,12 +162,12 @@ function holdingsOf({ number: shard, machine }: StoppedShard): readonly Holding[
       isOwned ? [{ from, to, shard, transfer, stage: stageOf(transfer) }] : [],
     ),
     ...given.map(({ span, transfer }): Holding => ({ ...span, shard, transfer, stage: GIVING })),
-    // A part of the rows is better than none, and worse than all rows of an earlier moment.
+    // Partial rows rank above none, and below the complete rows of an earlier moment.
     ...received.map(({ span }): Holding => ({ ...span, shard, transfer: -1, stage: RECEIVING })),
   ]
 }
 
-/** Whether one of these replicas has each acknowledged write of a shard. */
+/** Whether at least one of these replicas has every acknowledged write of a shard. */
 function hasAllWrites({ terms }: ShardMap, { copies }: Shard, replicas: readonly string[]): boolean {
   const found = copies.filter(({ id }) => replicas.includes(id)).length
   if (terms.replicate.startsWith('multi-writer/')) return copies.length === 1 && found === 1

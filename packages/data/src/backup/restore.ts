@@ -1,12 +1,12 @@
 /*
- * A restore is a transfer of each shard's span from the shard to itself, with the rows of the backup. So it has no replicated
- * operation of its own, and a shard serves nothing from its lock until it has all rows:
+ * A restore is a transfer of each shard's span from the shard to itself, with the rows of the backup. So it needs no replicated
+ * operation of its own, and a locked shard serves nothing until it has all rows:
  *
  * 1. Lock: each shard gives up its span, if it is empty.
- * 2. Import: each shard receives its rows, and is sealed when the whole backup was read.
+ * 2. Import: each shard receives its rows, and is sealed when the whole backup has been read.
  * 3. Open: each shard owns its span again, once all are sealed.
  *
- * Another restore starts from step 1, or completes step 3 if that has begun.
+ * Another restore starts from step 1, or completes step 3 if that has started.
  */
 
 import { type ActorSystem, checkOptions, InvalidOptionError, is, type Ref } from '@troupe/core'
@@ -33,7 +33,7 @@ import {
 } from './format.ts'
 import { refuseOldNodes } from './survey.ts'
 
-/** Revisions and fences continue this far above those of the backup: the old cluster has given out more of them since. */
+/** Revisions and fencing tokens continue this far above the backup's, because the old cluster has issued more since. */
 const REVISION_GAP = 1_000_000_000
 /** The size of the rows that all shards import in one step. */
 const STEP_BYTES = 1024 * 1024
@@ -70,7 +70,7 @@ interface Destination {
   readonly map: ShardMap
   /** Undefined if the backup does not have it. */
   readonly saved: SavedKeyspace | undefined
-  /** By shard. With `multiWriter` each replica is a target of its own. */
+  /** By shard. With `multiWriter` each replica is a separate target. */
   readonly targets: ReadonlyMap<number, readonly Target[]>
 }
 
@@ -142,7 +142,7 @@ class Restoration {
     refuseOldNodes(system, keyspaces.keys(), 'restore')
   }
 
-  /** Whether all shards exist, keep their spans, and can be reached. */
+  /** Whether all shards exist, are reachable, and have stable spans. */
   #isSettled({ options: { name, replicate }, map }: JoinedKeyspace): boolean {
     const known = map()
     if (known === null || known.shards.length === 0 || known.transfers.length > 0) return false
@@ -203,11 +203,11 @@ class Restoration {
     await each(targets, (target) => target.open())
   }
 
-  /** The lock has ended the claims of entities, which a quiet shard would not notice. Its alarms and messages would never come. */
+  /** The lock ended the claims of entities, which an idle shard would not notice. Its alarms and messages would never be delivered. */
   async #reclaim(): Promise<void> {
     const system = this.#system
     for (const untilMs = system.clock.now() + this.#timeoutMs; ; await sleep(system, POLL_MS)) {
-      // A node that cannot be reached leads nothing, and checks its claims when it leads again.
+      // An unreachable node leads nothing, and checks its claims when it leads again.
       const silent = new Set(system.members.filter(({ reachable }) => !reachable).map(({ address }) => address))
       const agents = system.findAll(BackupAgent).filter(({ address }) => !silent.has(address))
       try {
@@ -247,7 +247,7 @@ class Restoration {
     if (reader.id !== this.#backup.id) throw new BackupError('corrupt', 'the backup has changed since it was checked')
   }
 
-  /** The marks of an inbox name the storage of the sender. With the old name, messages that were handled would count as new. */
+  /** The marks of an inbox name the sender's storage. With the old name, handled messages would count as new. */
   readonly #storageIdOf = (type: string, id: string): string => {
     const destination = this.#destinations.get(type)
     return destination?.saved?.id === id ? destination.map.id : id
@@ -259,7 +259,7 @@ function hasData({ keyspace }: Target): BackupError {
   return new BackupError('has-data', `nothing was restored: "${keyspace}" already has data; ${wayOut}`)
 }
 
-/** Rejects only when all have ended, so that none outlives the restore. */
+/** Rejects only when all calls have settled, so that none outlives the restore. */
 async function each<T>(items: readonly T[], work: (item: T) => PromiseLike<unknown>): Promise<void> {
   for (const result of await Promise.allSettled(items.map(work))) if (result.status === 'rejected') throw result.reason
 }
@@ -267,7 +267,7 @@ async function each<T>(items: readonly T[], work: (item: T) => PromiseLike<unkno
 interface TargetOptions {
   readonly keyspace: string
   readonly span: Span
-  /** Later revisions are higher. */
+  /** All later revisions exceed this one. */
   readonly revision: number
   /** The id of the backup. */
   readonly backup: string
@@ -287,9 +287,9 @@ class Target {
   readonly #options: TargetOptions
   /** The latest transfer of the shard. */
   #transfer = 0
-  /** A transfer that an interrupted restore has begun, and not fenced. */
+  /** A transfer that an interrupted restore has started, but not fenced. */
   #begun: number | null = null
-  /** The place of the next page. */
+  /** The cursor of the next page. */
   #after = ''
   #pages = 0
 
@@ -316,7 +316,7 @@ class Target {
     this.hasData = !this.isLocked && holdings.rows > 0
   }
 
-  /** Sets `hasData` instead, if a write was first. */
+  /** Sets `hasData` instead, if a write came first. */
   async lock(): Promise<void> {
     const { span } = this.#options
     if (!this.isLocked) {
@@ -354,7 +354,7 @@ class Target {
     return this.#repeat({ kind: 'own', ...page, revision: this.#options.revision }, null, 'owned')
   }
 
-  /** Repeats an operation while its result is `busy`. @param expected its last result, or the place that this names */
+  /** Repeats an operation while its result is `busy`. @param expected its final result, or the cursor in that result */
   async #repeat(operation: TransferOperation, busy: string | null, expected: string): Promise<void> {
     let result: RowResult
     do result = await this.#write(operation)

@@ -7,7 +7,7 @@ import {
   type OpenOptions,
 } from '@troupe/core'
 
-/** The first bytes of a file on the real disk, and those that were appended in memory. */
+/** The first bytes of a file, which are on the real disk, and the bytes appended in memory. */
 interface Content {
   readonly source: string | null
   sourceBytes: number
@@ -19,7 +19,7 @@ export class ScratchDisk implements Disk {
   readonly #disk: Disk
   readonly #files: Map<string, Content>
 
-  /** @param names those of the files on `disk` */
+  /** @param names the names of the files on `disk` */
   constructor(disk: Disk, names: readonly string[]) {
     this.#disk = disk
     this.#files = new Map(names.map((name) => [name, { source: name, sourceBytes: Infinity, appended: NOTHING }]))
@@ -69,7 +69,7 @@ export class ScratchDisk implements Disk {
 
   async sync(): Promise<void> {}
 
-  /** Takes the real lock, which a running node has. */
+  /** Takes the real lock, which a running node would hold. */
   async lock(name: string): Promise<DiskLock> {
     try {
       return (await this.#disk.lock?.(name)) ?? NO_LOCK

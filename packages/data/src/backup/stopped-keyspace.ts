@@ -77,7 +77,7 @@ export class StoppedKeyspace {
     for (const { storage } of this.#replicas.splice(0)) await storage.close()
   }
 
-  /** The beginning of a corrupt log has the shards as of an earlier moment, which may be all that is left of them. */
+  /** The start of a corrupt log has the shards as of an earlier moment, which may be all that is left of them. */
   async #groupsIn(folder: string, disk: ScratchDisk, log: SharedRaftLog): Promise<readonly string[]> {
     try {
       return await log.groups()
@@ -114,13 +114,13 @@ export class StoppedKeyspace {
     await replayRaft(replica.storage, machine)
   }
 
-  /** @returns null if files are corrupt: other folders may have the same data */
+  /** @returns null if files are corrupt, because other folders may have the same data */
   async #attempt<T>(folder: string, read: () => Promise<T>): Promise<T | null> {
     try {
       return await read()
     } catch (error) {
       if (error instanceof FileInUseError || error instanceof NewerFormatError) throw error
-      // The message advises to delete the files, which is for a cluster that has other replicas.
+      // The original message advises deleting the files, which is right only for a cluster with other replicas.
       const why =
         error instanceof RaftStorageDamagedError
           ? `${error.file} is corrupt or missing`
@@ -140,7 +140,7 @@ export class StoppedKeyspace {
     throw new BackupError('mismatch', `${what}; pass only the folders of one cluster`)
   }
 
-  /** Replays one shard after another, also those that the map does not have yet, or no longer has. */
+  /** Replays the shards one by one, including those that are not yet, or no longer, in the map. */
   async *shards(map: ShardMap, partition: Partition): AsyncGenerator<StoppedShard, void, undefined> {
     const byShard = new Map<number, Replica[]>()
     for (const replica of this.#replicas) {
@@ -153,7 +153,7 @@ export class StoppedKeyspace {
     }
     for (const [number, replicas] of byShard) {
       const idOf = ({ file }: Replica): string => file.slice(fileOf(map, number, '').length)
-      // The order of Raft's elections: the first one of a majority has all committed entries.
+      // Raft's election order: the first replica of a majority has all committed entries.
       replicas.sort(({ last: a }, { last: b }) => b.term - a.term || b.index - a.index)
       for (const [i, replica] of replicas.entries()) {
         let machine!: RowsMachine
@@ -175,7 +175,7 @@ export class StoppedKeyspace {
     }
   }
 
-  /** The state machine whose operations a strategy has in its log. Folders have no functions, and not all options. */
+  /** The state machine for the operations in a strategy's log. Folders store no functions, and not all options. */
   #replicated({ replicate, copies }: Terms, rows: RowsMachine, id: string): Rows {
     const unchanged = (): void => {}
     if (replicate === 'voting') {

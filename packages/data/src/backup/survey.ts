@@ -20,10 +20,10 @@ export interface Survey {
 const SILENT = 'most nodes are not responding, or cannot read their disks'
 
 /**
- * Finds the keyspaces that a complete backup has.
+ * Finds the keyspaces that a complete backup must contain.
  *
- * @param omit names of keyspaces that do not count
- * @returns the obstacle, if it may pass
+ * @param omit the names of keyspaces to ignore
+ * @returns the reason for a failure that may be temporary
  * @throws {BackupError}
  */
 export async function survey(system: ActorSystem, omit: readonly string[]): Promise<Survey | string> {
@@ -63,10 +63,10 @@ export async function areEmpty(system: ActorSystem, names: readonly string[]): P
 }
 
 /**
- * Finds the keyspaces that may have data. A majority has the first map of a keyspace before it gets shards, and its founders know
- * first that it has. So it is empty if no node knows of shards, and all founders have answered.
+ * Finds the keyspaces that may have data. A majority has the first map of a keyspace before it gets shards, and its initial members
+ * learn of the shards first. So a keyspace is empty if no node knows of shards, and all initial members have answered.
  *
- * @returns the names of the nodes with signs, by keyspace; null without a majority
+ * @returns the names of the nodes with evidence, by keyspace; null without a majority
  */
 async function signsOfData(system: ActorSystem): Promise<ReadonlyMap<string, ReadonlySet<string>> | null> {
   const answers = await majorityOf(system, (agent) => agent.ask('traces', undefined, AGENT))
@@ -84,7 +84,10 @@ function omission(names: readonly string[]): string {
   return `leave it out with the option omit (--omit ${names.join(',')})`
 }
 
-/** Asks all nodes, this one first. A keyspace is on a majority of them, so a minority may not know it. @returns null without a majority */
+/**
+ * Asks all nodes, this one first. A keyspace is on a majority of them, so a minority may not know it. @returns null without a
+ * majority
+ */
 async function majorityOf<T>(
   system: ActorSystem,
   ask: (agent: Agent) => PromiseLike<T>,
@@ -95,7 +98,7 @@ async function majorityOf<T>(
   return 2 * answers.length > agents.length ? answers : null
 }
 
-/** Leaves out the nodes that do not answer. The backup needs only those that lead shards, and notices if one of these is missing. */
+/** Omits unresponsive nodes. The backup needs only the shard leaders, and notices if one is missing. */
 export async function answersOf<T>(
   agents: readonly Agent[],
   ask: (agent: Agent) => PromiseLike<T>,

@@ -5,7 +5,7 @@ import { type JoinedKeyspace, localData } from '../store/local-data.ts'
 import { pagesOf } from './format.ts'
 
 export interface ShardView {
-  /** Names it within its round on its node. */
+  /** Identifies the view within its round on its node. */
   readonly view: number
   readonly keyspace: string
   readonly shard: number
@@ -29,9 +29,9 @@ interface Round {
   usedMs: number
 }
 
-/** Time for a replica to answer. */
+/** The timeout of an ask to a replica. */
 const REPLICA = { timeoutMs: 1_000 } as const
-/** The views of a backup that nobody reads are released after this time: they keep old rows alive. */
+/** The views of an unread backup are released after this time, because they retain old rows. */
 const IDLE_MS = 10 * 60_000
 
 /** The frozen rows of the shards on one node, by round. */
@@ -43,7 +43,7 @@ export class Views {
     this.#system = system
   }
 
-  /** Has the leading replicas call `add`. A shard that does not answer gets no view, which the coordinator notices. */
+  /** Makes the leading replicas call `add`. An unresponsive shard gets no view, which the coordinator notices. */
   async freeze(id: string, owner: AnyRef): Promise<void> {
     const round: Round = { views: [], replicas: new Map(), owner, usedMs: this.#system.clock.now() }
     this.#rounds.set(id, round)
@@ -86,7 +86,7 @@ export class Views {
     try {
       view.last = [number, view.source.pages.next().value ?? null]
     } catch (error) {
-      // The generator has ended, and a repeated request would take that for the end of the rows.
+      // The generator has ended, and a retried request would mistake that for the end of the rows.
       this.release(id)
       throw error
     }

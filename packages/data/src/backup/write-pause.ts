@@ -1,11 +1,11 @@
 import type { ActorSystem, Cancellable } from '@troupe/core'
 
-/** A pause ends by itself after this time, whatever becomes of the backup. */
+/** A pause ends automatically after this time, whatever happens to the backup. */
 export const MAX_PAUSE_MS = 300
 
 /**
- * Holds back the writes that a node sends to shards, so that all shards stand still for a backup. The backup verifies that they did:
- * a write that ignores the pause only costs it another attempt.
+ * Holds back the writes that a node sends to shards, so that all shards quiesce for a backup. The backup verifies that they did: a
+ * write that ignores the pause only costs it another attempt.
  */
 export class WritePause {
   /** Resolves at the end of the pause; null without one. */
@@ -17,7 +17,7 @@ export class WritePause {
     this.#system = system
   }
 
-  /** A second backup does not prolong the pause of the first one. */
+  /** A second backup does not extend the pause of the first. */
   begin(owner: string): void {
     this.ended ??= new Promise((resolve) => {
       this.#current = { owner, resolve, timer: this.#system.after(MAX_PAUSE_MS, () => this.end(owner)) }

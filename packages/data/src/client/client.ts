@@ -80,13 +80,13 @@ interface Inner extends KeyspaceMessages<unknown> {
   $again: () => void
 }
 
-/** Size of the rows that a shard gives in one answer. Nodes accept messages of 16 MiB. */
+/** The size of the rows that a shard returns in one answer. Nodes accept messages of 16 MiB. */
 const MAX_ANSWER_BYTES = 8 * 1024 * 1024
 /** The default timeout of an ask. */
 const DEFAULT_MS = 5_000
-/** Most time that is kept for telling the asker why there is no answer. */
+/** The maximum time reserved for telling the caller why there is no answer. */
 const MARGIN_MS = 50
-/** A request to a shard that has given the key away waits this long for the new map. */
+/** A request to a shard that no longer owns the key waits this long for the new map. */
 const REDIRECT_MS = 20
 /** Reads wait this long for the answer to earlier ones. */
 const PATIENCE_MS = 50
@@ -95,7 +95,7 @@ const PATIENCE_MS = 50
 interface Request {
   readonly position: string
   readonly reply: Deferred<unknown>
-  /** When it was made, and when it has to be answered, in ms of the system's clock. */
+  /** Its start and its deadline, in ms of the system's clock. */
   readonly sinceMs: number
   readonly untilMs: number
 }
@@ -116,7 +116,7 @@ interface ReadRequest extends Request {
   readonly key: string
 }
 
-/** An actor that reaches the rows of a keyspace from this node. Requests that are queued together go to a shard together. */
+/** An actor that accesses the rows of a keyspace from this node. Requests that are queued together are batched per shard. */
 export function keyspaceClient(
   options: ClientOptions,
 ): Actor<KeyspaceMessages<unknown> & { $map: (map: ShardMap) => void }> {
@@ -125,7 +125,7 @@ export function keyspaceClient(
     token,
     (ctx) => {
       const client = new Client(ctx, options)
-      /** Answers a request that cannot be sent with the reason, which is no failure of this actor. */
+      /** Rejects an invalid request with the reason, without failing this actor. */
       const valid = (begin: () => Deferred<unknown>): Deferred<unknown> | Forwarded => {
         try {
           return begin()
@@ -140,7 +140,7 @@ export function keyspaceClient(
         batch: (requests) => valid(() => client.batch(requests)),
         page: (listing) => valid(() => client.page(listing)),
         $map: (map) => client.follow(map),
-        // Answers that came together make their askers send more requests. These are queued by now, before the next message.
+        // Answers that arrive together make their callers send more requests. By now these are queued ahead of the next message.
         $wake: () => void ctx.self.tell('$flush'),
         $flush: () => client.flush(),
         $again: () => client.again(),
@@ -159,7 +159,7 @@ class Client {
   #map: ShardMap | null = null
   #writes: WriteRequest[] = []
   #reads: ReadRequest[] = []
-  /** When the latest reads were sent to each shard that has not answered them, in ms. */
+  /** The time of the latest unanswered reads of each shard, in ms. */
   readonly #readingMs = new Map<number, number>()
   #isAwake = false
   #isWaiting = false
@@ -224,7 +224,7 @@ class Client {
     for (const { key, value } of batch) bytes += key.length + (value?.length ?? 0)
     if (bytes > MAX_BATCH_BYTES)
       throw new KeyspaceLimitError('batch', `a batch has ${bytes} bytes, but at most 2 MiB are allowed; split it`)
-    // Named one by one: a spread takes a quarter of the CPU time of a write on a single node, and of a read.
+    // List the fields one by one: a spread takes a quarter of the CPU time of a single-node write, and of a read.
     const { position, reply, sinceMs, untilMs } = this.#request(batch[0]!.key)
     const request: WriteRequest = { position, reply, sinceMs, untilMs, batch, bytes, answer }
     this.#writes.push(request)
@@ -243,7 +243,7 @@ class Client {
     return request.reply
   }
 
-  /** When the present request has to be answered, in ms of the system's clock: a reason must reach the asker in time too. */
+  /** The deadline of the current request, in ms of the system's clock. It leaves time for an error to reach the caller. */
   #deadline(nowMs: number): number {
     const leftMs = this.#ctx.remainingMs ?? DEFAULT_MS
     return nowMs + leftMs - Math.min(MARGIN_MS, leftMs / 10)
@@ -258,7 +258,7 @@ class Client {
 
   // Turns
 
-  /** Messages that are queued now are handled first, so that their requests are sent together. */
+  /** Already queued messages are handled first, so that their requests are batched. */
   #wake(): void {
     if (this.#isAwake) return
     this.#isAwake = true
@@ -288,7 +288,7 @@ class Client {
 
   #flushWrites(map: ShardMap, writes: WriteRequest[]): void {
     const { clock, replicate } = this.#options
-    // Replicas that accept writes by themselves do so without other nodes too.
+    // Multi-writer replicas accept writes without any other node, so they do not wait for a clock check.
     if (!clock.isCompared && replicate.handOver === undefined && writes.some(needsTime)) {
       this.#writes = this.#unexpired(writes, clockNotChecked)
       return void this.#tryLater()
@@ -305,7 +305,7 @@ class Client {
     }
   }
 
-  /** Whether writes wait for a backup. They leave together, and so in order, before one of them could time out. */
+  /** Whether writes are paused for a backup. They are sent together, and so in order, before any of them could time out. */
   #isPaused(writes: readonly WriteRequest[]): boolean {
     if (this.#options.pause.ended === null || writes.length === 0) return false
     const urgentMs = this.#ctx.clock.now() + MAX_PAUSE_MS / 2
@@ -313,8 +313,8 @@ class Client {
   }
 
   /**
-   * Whether new reads wait for the answer to the ones before, to be sent together: a message costs far more than a read in it. A
-   * shard that does not answer soon gets them all the same. Writes wait for the disk anyway, which joins them.
+   * Whether new reads wait for the answer to earlier ones, to be batched: a message costs far more than a read in it. A shard that
+   * does not answer soon gets them anyway. Writes are already batched by their wait for the disk.
    */
   #isReading(shard: number): boolean {
     const sinceMs = this.#readingMs.get(shard)
@@ -329,14 +329,14 @@ class Client {
     if (this.#reads.length > 0) this.#wake()
   }
 
-  /** Rejects requests whose time is over before the first shards exist. */
+  /** Rejects requests that time out before the first shards exist. */
   #wait(): void {
     this.#writes = this.#unexpired(this.#writes, () => this.#notInitialized)
     this.#reads = this.#unexpired(this.#reads, () => this.#notInitialized)
     if (this.#writes.length + this.#reads.length > 0) this.#tryLater()
   }
 
-  /** Rejects the requests whose time is over. @returns the others */
+  /** Rejects the expired requests. @returns the others */
   #unexpired<R extends Request>(requests: R[], error: () => Error): R[] {
     const nowMs = this.#ctx.clock.now()
     const expired = requests.filter(({ untilMs }) => untilMs <= nowMs)
@@ -349,7 +349,7 @@ class Client {
     return notInitialized(this.#options)
   }
 
-  /** Rejects a batch that no shard can make as a whole. */
+  /** Rejects a batch that no single shard can apply. */
   #isInOneShard(map: ShardMap, { batch, position, reply }: WriteRequest): boolean {
     if (batch.length === 1) return true
     const shardOf = (at: string): number => map.ranges[rangeAt(map, at)]!.shard
@@ -454,7 +454,7 @@ class Client {
     return Math.max(1, lastMs - this.#ctx.clock.now())
   }
 
-  /** Sends a request again when the new owner is known. Its asker may have given up by then. */
+  /** Resends a request when the new owner is known. Its caller may have given up by then. */
   #later<R extends Request>(request: R, queue: R[]): void {
     if (request.untilMs <= this.#ctx.clock.now()) return void this.#meterOf(request).failures.unknown++
     queue.push(request)
@@ -554,7 +554,7 @@ function needsTime({ batch }: WriteRequest): boolean {
   return batch.some(({ revision, ttlMs }) => revision !== undefined || ttlMs !== undefined)
 }
 
-/** A time to live counts from when its change is sent. */
+/** A TTL counts from the time at which its change is sent. */
 function withExpiry(batch: readonly TimedChange[], wallMs: number): Batch {
   if (batch.every(({ ttlMs }) => ttlMs === undefined)) return batch
   return batch.map(({ ttlMs, ...change }) =>

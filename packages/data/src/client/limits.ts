@@ -1,7 +1,7 @@
 import type { DataCodec } from '@troupe/core'
 import { KeyspaceLimitError } from '../errors.ts'
 
-/** Number of UTF-16 code units. */
+/** In UTF-16 code units. */
 const MAX_KEY_LENGTH = 512
 const MAX_VALUE_BYTES: number = 1024 * 1024
 /** Room that the front of a partition may add to a key or a value. */
@@ -13,7 +13,7 @@ export function checkKey(key: unknown, spare = 0): asserts key is string {
     throw new KeyspaceLimitError('key', `a key must be a string of at most ${MAX_KEY_LENGTH} characters`)
 }
 
-/** @returns a part of a larger buffer: copy it if it is to stay in memory @throws {KeyspaceLimitError} */
+/** @returns a view into a larger buffer: copy it if it stays in memory @throws {KeyspaceLimitError} */
 export function encodedValue(
   codec: DataCodec,
   { key, value }: { readonly key: string; readonly value: unknown },

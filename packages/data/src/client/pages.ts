@@ -10,10 +10,10 @@ export interface MergedPage {
 export const ALL_POSITIONS: Span = { from: '', to: null }
 
 /**
- * The page of shards that share the keys by their hashes. Each is asked for its share and a margin: asking all for the whole page
- * would read each row as often as there are shards.
+ * A page from hash-partitioned shards. Each shard is asked for its share plus a margin, because asking all for a whole page would
+ * read each row once per shard.
  *
- * @param pageOf asks a shard for at most so many rows
+ * @param pageOf asks a shard for at most this many rows
  * @returns null as `mergedPage` does
  */
 export async function pageOfAll(
@@ -28,7 +28,7 @@ export async function pageOfAll(
   const total = shards.reduce((sum, shard) => sum + widths.get(shard)!, 0)
   const shares = shards.map((shard) => {
     const expected = (limit * widths.get(shard)!) / total
-    // Three standard deviations. Positions that are no hashes give no estimate.
+    // Three standard deviations. Positions that are not hashes allow no estimate.
     return expected > 0 ? Math.min(limit, Math.ceil(expected + 3 * Math.sqrt(expected))) : limit
   })
   const pages = await Promise.all(shards.map((shard, i) => pageOf(shard, shares[i]!)))
@@ -49,10 +49,10 @@ function widthsOf({ ranges }: ShardMap): ReadonlyMap<number, number> {
 }
 
 /**
- * Joins the pages of several shards to one, in order, up to the first place where one of them has more rows.
+ * Merges the pages of several shards in order, up to the first key at which one of them has more rows.
  *
- * @param span where the listed rows lie
- * @returns null if the shards did not own the span exactly once, because a part of it moved meanwhile: ask them again
+ * @param span the span that contains the listed rows
+ * @returns null if the shards did not own the span exactly once, because part of it moved meanwhile. Ask them again then
  */
 export function mergedPage(listing: Listing, pages: readonly Page[], span: Span): MergedPage | null {
   const spans = pages.flatMap((page) => page.spans)
@@ -61,7 +61,7 @@ export function mergedPage(listing: Listing, pages: readonly Page[], span: Span)
   const isBefore = (a: string, b: string): boolean => (reverse ? a > b : a < b)
   const open = pages.flatMap(({ next }) => (next === null ? [] : [next]))
   const until = open.reduce<string | null>((first, one) => (first === null || isBefore(one, first) ? one : first), null)
-  // `start` is included and `end` is not, so a reverse listing includes the key at which it goes on.
+  // `start` is inclusive and `end` is exclusive, so a reverse listing includes its continuation key.
   const isIncluded = (key: string): boolean => until === null || (reverse ? key >= until : key < until)
   // Loops and indexes: `flatMap` and destructuring here would take a third of the time of a listing.
   const rows: MergedPage['rows'][number][] = []
@@ -97,7 +97,7 @@ function shardsIn({ ranges }: ShardMap, span: Span): readonly number[] {
   return [...new Set(owners.map(({ shard }) => shard))]
 }
 
-/** The shard where a listing begins, if positions are in the order of the keys. */
+/** The shard where a listing starts, if positions follow key order. */
 export function firstShardOf(map: ShardMap, { start, end, reverse }: Listing): number {
   const { ranges } = map
   const range = reverse ? ranges.findLast(({ from }) => end === null || from < end) : ranges[rangeAt(map, start)]
@@ -105,9 +105,9 @@ export function firstShardOf(map: ShardMap, { start, end, reverse }: Listing): n
 }
 
 /**
- * The page of one shard, if positions are in the order of the keys. It ends with the span in which it began.
+ * The page of one shard, if positions follow key order. It ends with the span in which it started.
  *
- * @returns null if another shard owns the place where it begins
+ * @returns null if another shard owns its start
  */
 export function orderedPage(listing: Listing, page: Page): MergedPage | null {
   const { start, end, reverse } = listing

@@ -12,7 +12,7 @@ export interface KeyspaceMessages<V> {
 }
 
 export interface PageRequest extends Listing {
-  /** Only rows with this value of the column of `byColumn`. Default: all. */
+  /** Only rows with this value in the `byColumn` column. Default: all. */
   readonly column?: ColumnValue
   /** Only these columns of `columnGroups`. Default: all. */
   readonly columns?: readonly string[]
@@ -32,7 +32,7 @@ export interface PutRequest<V> {
   readonly value: V
   /** The revision that the key must have; 0 if it must not exist. Default: any. */
   readonly revision?: number
-  /** The new revision is higher than this one too. For rows that had it elsewhere. */
+  /** The new revision must also exceed this one, which the row had elsewhere. */
   readonly above?: number
   /** The key is deleted after this time. Default: never. */
   readonly ttlMs?: number
@@ -47,7 +47,7 @@ export interface DeleteRequest {
 /** A value with its revision. */
 export interface Versioned<V> {
   readonly value: V
-  /** -1 if the value has columns of several groups, which have revisions of their own. */
+  /** -1 if the value has columns of several groups, which each have their own revision. */
   readonly revision: number
 }
 

@@ -15,7 +15,7 @@ interface Rows<V> {
   delete(key: string, options: WriteOptions): Promise<unknown>
 }
 
-/** A call of `update`, until it has ended. */
+/** A pending call of `update`. */
 interface Update<V> {
   readonly change: (value: V | undefined) => V | undefined
   readonly options: GetOptions
@@ -25,10 +25,10 @@ interface Update<V> {
   stopWaiting: () => void
 }
 
-/** The result of one function. It counts only when the write of its round has succeeded. */
+/** The result of one update function. It takes effect only when the write of its round has succeeded. */
 type Step<V> = { readonly update: Update<V> } & ({ readonly value: V | undefined } | { readonly error: unknown })
 
-/** The functions of a round run without a pause. It takes no further update beyond this number, or this size of their values. */
+/** The functions of a round run without yielding, so a round is limited to this many updates, and this size of their values. */
 const MAX_STEPS = 1_024
 const MAX_ROUND_BYTES = 4 * 1024 * 1024
 
@@ -46,7 +46,7 @@ export class Updates<V> {
   /** The waiting updates of each key that has a round. */
   readonly #queues = new Map<string, Set<Update<V>>>()
 
-  /** @param canShare whether a read returns exactly the value that was put, and nobody validates each value. Otherwise each round has one update */
+  /** @param canShare whether reads return exactly what was put, and values are not validated. Otherwise each round has one update */
   constructor(system: ActorSystem, rows: Rows<V>, canShare: boolean) {
     this.#system = system
     this.#rows = rows
@@ -60,7 +60,7 @@ export class Updates<V> {
   #add(key: string, update: Update<V>): void {
     const queue = this.#queues.get(key)
     if (queue === undefined) return void this.#drain(key, update)
-    // The current round may wait for a shard that does not answer. Revisions keep concurrent rounds apart.
+    // The current round may wait for an unresponsive shard. Revisions isolate concurrent rounds.
     const leave = (): void => {
       if (!queue.delete(update)) return
       update.stopWaiting()
@@ -99,7 +99,7 @@ export class Updates<V> {
     this.#queues.delete(key)
   }
 
-  /** @param queue updates that may join when the key is read @returns those that need another round */
+  /** @param queue updates that may join when the key is read @returns the updates that need another round */
   async #round(key: string, first: Update<V>, queue: Set<Update<V>>): Promise<readonly Update<V>[]> {
     let row: Versioned<V> | undefined
     try {
@@ -115,12 +115,12 @@ export class Updates<V> {
       const options = { ...(isShared ? withoutSignal(own) : own), revision: row?.revision ?? 0 }
       if (isShared) for (const { update } of steps) this.#listen(update, last === undefined ? 'delete' : 'put')
       if (last !== undefined) await this.#rows.put(key, last, options)
-      // The others have joined after the read, so they need its revision confirmed also if nothing changes.
+      // The other updates joined after the read, so its revision must be confirmed even if nothing changes.
       else if (isShared || (row !== undefined && 'value' in steps[0]!)) await this.#rows.delete(key, options)
     } catch (error) {
       const isConflict = error instanceof RevisionConflictError
       for (const step of steps) if (!isConflict && 'value' in step) step.update.reject(error)
-      // A function that has thrown has seen a value that may never have been stored.
+      // A function that threw saw a value that may never have been stored.
       return steps.filter((step) => isConflict || 'error' in step).map(({ update }) => update)
     } finally {
       for (const { update } of steps) update.stopWaiting()
@@ -131,7 +131,7 @@ export class Updates<V> {
     return []
   }
 
-  /** Calls the functions of a round. Each gets a copy of the value before it, as from a read. @returns also the value to write */
+  /** Calls the functions of a round. Each gets a copy of the previous value, as from a read. @returns also the value to write */
   #stepsOf(
     key: string,
     stored: V | undefined,
@@ -161,14 +161,14 @@ export class Updates<V> {
     return { steps, last: current() }
   }
 
-  /** Whether one write can serve both, with the time limit of each. */
+  /** Whether one write can serve both updates, within the timeout of each. */
   #mayJoin({ options: first }: Update<V>, { options }: Update<V>): boolean {
     const isPlain = (one: GetOptions): boolean =>
       one.signal?.aborted !== true && Object.keys(one).every((name) => name === 'timeoutMs' || name === 'signal')
     return this.#canShare && first.timeoutMs === options.timeoutMs && isPlain(first) && isPlain(options)
   }
 
-  /** An abort ends one update of a shared write, as it would end a write of its own. */
+  /** An abort ends one update of a shared write, as it would end an unshared write. */
   #listen(update: Update<V>, request: string): void {
     const { signal } = update.options
     if (signal === undefined) return

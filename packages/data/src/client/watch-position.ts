@@ -1,26 +1,26 @@
 import { InvalidOptionError } from '@troupe/core'
 
-/** The place of a watcher in the changes of one shard: after a revision, and after `taken` changes of the next one. */
+/** The position of a watcher in the changes of one shard: after a revision, and after `taken` changes of the next one. */
 export interface Cursor {
   after: number
   taken: number
 }
 
-/** The keys that a watch follows. */
+/** The keys that a watch covers. */
 export interface Watched {
   /** The name of the keyspace. */
   readonly name: string
   /** The first key. */
   readonly start: string
-  /** The first key that is not included; null for none. */
+  /** The end key, exclusive; null for none. */
   readonly end: string | null
 }
 
-/** How far a watcher has come. */
+/** The progress of a watcher. */
 export interface Position {
-  /** The id of the keyspace; null if the watcher had not found its place in every shard, or was listing rows. */
+  /** The id of the keyspace; null if the watcher had no cursor in some shard yet, or was listing rows. */
   readonly id: string | null
-  /** The `lastNumber` of its map. A shard without a cursor was made later if its number is higher, and has ended otherwise. */
+  /** The `lastNumber` of its map. A shard without a cursor was created later if its number is higher, and was removed otherwise. */
   readonly lastNumber: number
   readonly cursors: readonly (readonly [shard: number, after: number, taken: number])[]
   /** Transfers whose source it has read to the end, and whose target it has not reached. */

@@ -4,10 +4,10 @@ import { type HostMessages, type KnownHost, type Met, Peers } from '../host/peer
 import type { Marks } from '../host/revisions.ts'
 
 const RETRY_MS = 10
-/** The pause doubles up to this while no host answers. */
+/** The retry delay doubles up to this while no host answers. */
 const MAX_RETRY_MS = 500
 const BRIEF = { timeoutMs: 1_000 } as const
-/** The monotonic clocks of two nodes differ in speed by less than this factor. */
+/** The rates of two nodes' monotonic clocks differ by less than this factor. */
 const DRIFT = 1.002
 
 /** The hosts from which a watcher reads the changes of shards. */
@@ -20,7 +20,7 @@ export class Sources {
   #reachable: ReadonlySet<string> = new Set()
   /** The requests in progress. Each ends when its host becomes unreachable. */
   readonly #asks = new Set<{ readonly host: string; readonly end: (answer: null) => void }>()
-  /** The id of the ref that was asked last, and the number of failures in a row, by shard. */
+  /** The id of the ref that was asked last, and the number of consecutive failures, by shard. */
   readonly #chosen = new Map<number, { readonly host: string; readonly failures: number }>()
 
   constructor(ctx: Context<{ $met: (host: Met) => void }>) {
@@ -43,7 +43,7 @@ export class Sources {
     for (const { host, end } of this.#asks) if (!this.#reachable.has(host)) end(null)
   }
 
-  /** Whether a shard was merged into another one. A saved position may have one that is newer than the map. */
+  /** Whether a shard was merged into another one. A saved position may name a shard that is newer than the map. */
   hasEnded(shard: number): boolean {
     return this.map !== null && shard <= this.map.lastNumber && this.map.shards.every(({ number }) => number !== shard)
   }
@@ -54,9 +54,9 @@ export class Sources {
   }
 
   /**
-   * Asks a host with a replica of a shard: the one that has answered last, and at first that of this node.
+   * Asks a host with a replica of a shard: the one that answered last, or initially the local one.
    *
-   * @returns null, after a pause, if it has no answer. The next call asks another one
+   * @returns null, after a delay, if it has no answer. The next call asks another host
    */
   async ask<A>(shard: number, ask: (host: Ref<HostMessages>) => Promise<A | null>): Promise<A | null> {
     const hosts = this.#hostsOf(shard)
@@ -72,9 +72,9 @@ export class Sources {
 
   /**
    * Finds a recent revision of a shard that is older than every change since `callMs`. The age of a mark counts from the arrival of
-   * the answer, so a slow answer only makes the watch begin earlier.
+   * the answer, so a slow answer only makes the watch start earlier.
    *
-   * @returns null, after a pause, if no host can tell now; `now` if all hosts are of the first release
+   * @returns null, after a delay, if no host can tell now; `now` if all hosts are of the first release
    */
   async revisionAt(shard: number, callMs: number): Promise<number | 'now' | null> {
     const { clock } = this.#ctx
@@ -90,7 +90,7 @@ export class Sources {
     }
     const answers = await Promise.all(hosts.map(ask))
     const [latest] = answers.filter(({ applied }) => applied !== null).sort((a, b) => b.applied! - a.applied!)
-    // A replica may have applied newer entries together with the last ones of its own log, but not all replicas.
+    // One replica may have applied newer entries together with the end of its own log, but not all replicas can have.
     const [earliest] = answers.filter(({ loaded }) => loaded !== null).sort((a, b) => a.loaded! - b.loaded!)
     const best = latest ?? earliest
     if (best !== undefined) {
@@ -104,13 +104,13 @@ export class Sources {
     return null
   }
 
-  /** The source of a transfer, and the revision at which it gave its span away; null if no host tells it. */
+  /** The source of a transfer, and the revision at which it gave up its span; null if no host reports it. */
   async sourceOf(transfer: number): Promise<{ readonly shard: number; readonly revision: number } | null> {
     const ask = (host: KnownHost) => this.#answerOf(host, (ref) => this.#ctx.ask(ref, '$sourceOf', transfer, BRIEF))
     return (await Promise.all(this.#hosts.filter(isUpdated).map(ask))).find((source) => source !== null) ?? null
   }
 
-  /** The reachable hosts that follow the map of this node, its own first. */
+  /** The reachable hosts that have the same keyspace as this node, the local one first. */
   get #hosts(): readonly KnownHost[] {
     const hosts = this.#peers.known.filter(
       ({ ref, version }) => this.#reachable.has(ref.id) && version?.id === this.map?.id,

@@ -28,18 +28,18 @@ export interface KeyChange<V> {
 /** Call it to end the watch. */
 export interface Watch {
   (): void
-  /** The place after the last change that was given to `onChange`, or is being given. Save it for the option `after`. */
+  /** The position after the last change that was, or is being, passed to `onChange`. Save it for the option `after`. */
   position(): string
 }
 
 export interface WatchRequest<V> {
   /** The first key. */
   readonly start: string
-  /** The first key that is not included; null for none. */
+  /** The end key, exclusive; null for none. */
   readonly end: string | null
   /** Whether the current rows come first. */
   readonly initial: boolean
-  /** A saved position; null to begin at the call. */
+  /** A saved position; null to start at the call. */
   readonly after: string | null
   readonly onChange: (change: KeyChange<V>) => void
   /** Changes were lost, and the current rows follow. Null to log that. */
@@ -62,9 +62,9 @@ const RETRY_MS = 50
 /** Longer than a host waits for a change. */
 const ANSWER_MS = 15_000
 const LIMIT = 1_000
-/** The last changes of a source count as lost if no host has had them for this time. */
+/** The last changes of a source count as lost if no host has had them for this long. */
 const SOURCE_MS = 5_000
-/** The first changes wait so long for the places in all other shards, without which a position cannot be resumed. */
+/** The first changes wait this long for the cursors of all other shards, without which a position cannot be resumed. */
 const PLACES_MS = 1_500
 
 /** The watches of one keyspace on this node. */
@@ -84,7 +84,7 @@ export class Watches {
     this.#revisions = revisions
   }
 
-  /** Watchers follow the map of their own node: another host may have the folder of another cluster. */
+  /** Watchers use the map of their own node, because another host may have the folder of another cluster. */
   apply(map: ShardMap): void {
     this.#map = map
     if (this.#isOpen) for (const ref of this.#watches.keys()) ref.tell('$map', map)
@@ -97,7 +97,7 @@ export class Watches {
     if (this.#map !== null) this.apply(this.#map)
   }
 
-  /** Ends all watches with the error, also later ones. */
+  /** Ends all current and future watches with the error. */
   refuse(refusal: Refusal): void {
     this.#refusal = refusal
     this.#map = null
@@ -160,14 +160,14 @@ interface Call {
 
 /** A part of a listing: later changes of its keys are those after its revision. */
 interface ListedPage {
-  /** Where the next page begins; null for the last one. */
+  /** The start of the next page; null for the last page. */
   readonly next: string | null
   readonly revision: number
 }
 
 /** The state of a watch since its start, or since changes were lost. */
 class Run {
-  /** A run begins at a call, at a saved position, or with the current rows: then both are null. */
+  /** A run starts at a call, at a saved position, or with the current rows. In the last case both fields are null. */
   readonly call: Call | null
   readonly saved: Position | null
   /** The id of the keyspace; null until there is a map with shards. */
@@ -175,9 +175,9 @@ class Run {
   /** The `lastNumber` of the latest map. */
   lastNumber = 0
   isOver = false
-  /** The shards that are followed. Null while the place in one is not known. */
+  /** The cursor of each watched shard; null while it is unknown. */
   readonly cursors = new Map<number, Cursor | null>()
-  /** Merged shards that are no longer followed. */
+  /** Merged shards that are no longer watched. */
   readonly ended = new Set<number>()
   readonly listed = new Map<number, readonly ListedPage[]>()
   /** Transfers whose source has no more changes. */
@@ -204,8 +204,8 @@ class Run {
 }
 
 /**
- * Reads the changes of all shards concurrently. A key moves to another shard by a transfer, which is a record in both: the changes after
- * that of the target wait until the source is read up to its own.
+ * Reads the changes of all shards concurrently. A key moves to another shard by a transfer, which leaves a record in both shards.
+ * The changes after the target's record wait until the source is read up to its own record.
  */
 class Watcher {
   run: Run
@@ -248,7 +248,7 @@ class Watcher {
     this.#addNew(run, map, 'start')
   }
 
-  /** @param place `start` for shards that came after the run began: they have received their rows, and all their changes are new */
+  /** @param place `start` for shards created after the run started: they have received their rows, and all their changes are new */
   #addNew(run: Run, { shards, lastNumber }: ShardMap, place: 'start' | 'search'): void {
     for (const { number } of shards) if (number > run.lastNumber) this.#add(run, number, place)
     run.lastNumber = Math.max(run.lastNumber, lastNumber)
@@ -260,7 +260,7 @@ class Watcher {
     this.#ctx.task(() => this.#follow(run, shard))
   }
 
-  /** Changes are lost. Begins anew with the rows of all shards: the caller forgets those that do not come again. */
+  /** Called when changes are lost. Restarts with the rows of all shards; the caller discards rows that are not delivered again. */
   #restart(run: Run): void {
     if (run.isOver) return
     run.isOver = true
@@ -283,7 +283,7 @@ class Watcher {
       )
       const isGone = this.#sources.hasEnded(shard)
       if (answer !== null || !isGone) answeredMs = this.#ctx.clock.now()
-      // If changes of a merged shard are lost, the target of its transfer finds that out.
+      // If changes of a merged shard are lost, the target of its transfer detects that.
       if (answer === null && this.#ctx.clock.now() - answeredMs > SOURCE_MS) break
       if (answer === null) continue
       if ('tooOld' in answer) return this.#restart(run)
@@ -326,7 +326,7 @@ class Watcher {
     return (await this.#sources.ask(shard, (host) => this.#ctx.ask(host, '$rows', listing)))?.revision ?? null
   }
 
-  /** Tells the rows of a shard, from the page after the last one. @returns the revision to follow from; null if no host answers now */
+  /** Delivers the rows of a shard, from the next page on. @returns the revision to watch from; null if no host answers now */
   async #list(run: Run, shard: number): Promise<number | null> {
     const pages = [...(run.listed.get(shard) ?? [])]
     run.listed.set(shard, pages)
@@ -376,12 +376,12 @@ class Watcher {
       if (source === null) {
         source = await sources.sourceOf(transfer)
         if (run.given.has(transfer)) continue
-        // It has begun and ended while this watcher had no map with it.
+        // The transfer started and ended while this watcher had no map that showed it.
         if (source !== null) this.#add(run, source.shard, run.call === null ? 'start' : 'search')
       }
       // The rows of the span may be in neither listing.
       if (source !== null && source.revision <= run.listedUpTo(source.shard)) return this.#restart(run)
-      // The span was given before the watch began.
+      // The span was transferred before the watch started.
       if (source !== null && source.revision <= (run.cursors.get(source.shard)?.after ?? 0))
         return void run.given.delete(transfer)
       await this.#ctx.sleep(RETRY_MS)

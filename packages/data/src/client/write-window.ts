@@ -4,19 +4,19 @@ import type { Clock } from '@troupe/core'
 export interface QueuedWrite {
   /** The size of its keys and values. */
   readonly bytes: number
-  /** When it has to be answered, in ms of the system's clock. */
+  /** Its deadline, in ms of the system's clock. */
   readonly untilMs: number
 }
 
-/** Size of the changes that go to a shard in one operation. */
+/** The size of the changes sent to a shard in one operation. */
 export const MAX_BATCH_BYTES: number = 2 * 1024 * 1024
-/** Requests that go to a shard in one message. With keys of 512 characters, so many reads have 3 MiB at most. */
+/** The number of requests sent to a shard in one message. With keys of 512 characters, these reads have at most 3 MiB. */
 export const MAX_REQUESTS = 2_048
 /** A write costs a shard about as much as this many bytes of a value. */
 export const WRITE_BYTES = 512
-/** The cost of the writes that a shard has from one node. Two full operations keep its disk busy. */
+/** The cost of the writes in flight from one node to a shard. Two full operations keep its disk busy. */
 export const WINDOW: number = 2 * MAX_BATCH_BYTES
-/** The cost of the writes that may wait, however long their timeouts are. */
+/** The maximum cost of the queued writes, however long their timeouts are. */
 const MAX_WAITING = 512 * 1024 * 1024
 /** How often the waiting writes are checked. */
 const CHECK_MS = 100
@@ -27,8 +27,8 @@ interface Sent {
 }
 
 /**
- * Admission control for the writes of this node to one shard. Writes beyond a window wait here, in order. One that would not be answered
- * in time is rejected while it is certain that nothing was changed.
+ * Admission control for the writes of this node to one shard. Writes beyond a window wait here, in order. A write that would not be
+ * answered in time is rejected while it is still certain that nothing was changed.
  */
 export class WriteWindow<W extends QueuedWrite> {
   readonly #clock: Clock
@@ -38,7 +38,7 @@ export class WriteWindow<W extends QueuedWrite> {
   /** The operations without an outcome, oldest first. */
   readonly #sent = new Set<Sent>()
   #sentCost = 0
-  /** The latest and the shortest latency of an operation since writes began to wait, in ms; null before the first one. */
+  /** The latest and the lowest latency of an operation since writes started to queue, in ms; null before the first operation. */
   #latency: { readonly lastMs: number; readonly bestMs: number } | null = null
   #checkedMs = Number.NEGATIVE_INFINITY
 
@@ -60,7 +60,7 @@ export class WriteWindow<W extends QueuedWrite> {
     this.advance()
   }
 
-  /** Removes the writes that wait: their keys may belong to another shard now. */
+  /** Removes the queued writes, because their keys may now belong to another shard. */
   takeWaiting(): readonly W[] {
     return this.#waiting.splice(0)
   }
@@ -91,7 +91,10 @@ export class WriteWindow<W extends QueuedWrite> {
     })
   }
 
-  /** The estimate of the wait is optimistic, so that a single slow sync rejects nothing. That of the commit is not: it ends `unknown`. */
+  /**
+   * The wait is estimated optimistically, so that one slow sync rejects nothing. The commit is not, because a late one ends
+   * `unknown`.
+   */
   #rejectLate(nowMs: number): void {
     if (nowMs - this.#checkedMs < CHECK_MS) return
     this.#checkedMs = nowMs

@@ -20,12 +20,12 @@ import { type BatchedChange, isSettled, MovingRows, type NewRow, rowOf } from '.
 import { restOf, StoredValues, storedListing } from './stored-values.ts'
 
 /**
- * Places rows by the value of a column, so that `list({ column: 'Berlin' })` asks only the shard that has these rows. A row
- * that gets another value moves.
+ * Partitions rows by the value of a column, so that `list({ column: 'Berlin' })` queries only the shard with these rows. A row
+ * moves when its value changes.
  *
- * A directory knows where each key is. So `get` and `put` take two steps, and a `put` that adds or moves a row six.
+ * A directory maps each key to its location. So `get` and `put` take two steps, and a `put` that inserts or moves a row takes six.
  *
- * @param name of the column. Its values are strings, numbers, booleans or null
+ * @param name the column. Its values are strings, numbers, booleans or null
  * @throws {InvalidOptionError}
  */
 export function byColumn(name: string): Partition {
@@ -42,10 +42,10 @@ export function byColumn(name: string): Partition {
   }
 }
 
-/** Size of a page. */
+/** The size of a page. */
 const PAGE_BYTES = 1024 * 1024
 
-/** Encodes rows, and finds the places of their values. */
+/** Encodes rows, and computes their locations from the column. */
 export class ColumnClient implements Front {
   readonly #clock: Clock
   readonly #column: string
@@ -92,7 +92,7 @@ export class ColumnClient implements Front {
     return this.#movingRows(timeoutMs).batch(changes)
   }
 
-  /** The values are encoded at once, because the sender may change them later. */
+  /** Encodes immediately, because the sender may mutate the value later. */
   #encoded({ key, value, ttlMs }: PutRequest<unknown>): { readonly at: string; readonly next: NewRow } {
     const column = this.#columnOf(value)
     if (column === undefined)
@@ -105,7 +105,7 @@ export class ColumnClient implements Front {
     return { at: placeOf(column), next: { row, ...expiresAtMs } }
   }
 
-  /** @returns undefined for a row that has no place */
+  /** @returns undefined if the row has no usable value in the column */
   #columnOf(row: unknown): ColumnValue | undefined {
     if (typeof row !== 'object' || row === null) return undefined
     const value: unknown = Object.hasOwn(row, this.#column) ? Reflect.get(row, this.#column) : undefined
@@ -144,14 +144,14 @@ export class ColumnClient implements Front {
     const rows = found
       .filter((row) => row !== undefined)
       .map(({ key, row, revision }) => ({ key, value: this.#codec.decode(row), revision }))
-      // A row may have moved on, and other values may have the same hash.
+      // The row may have moved, and other values may have the same hash.
       .filter(({ value }) => this.#columnOf(value) === column)
     const { next } = page
     if (next === null) return { rows, next }
     return { rows, next: { ...restOf(listing, nextRow(next)), column } }
   }
 
-  /** The directory has each key once, wherever its row moves meanwhile. */
+  /** Lists from the directory, which has each key exactly once, even while its row moves. */
   async #pageOfAll(values: StoredValues, movingRows: MovingRows, listing: Listing): Promise<KeyspacePage<unknown>> {
     const { rows: places, next } = await values.page<Place>(storedListing(listing, placeKey('')))
     const rows: Row<unknown>[] = []
@@ -180,15 +180,15 @@ export class ColumnClient implements Front {
   }
 }
 
-/** Rows that are read first, before their size is known. */
+/** The number of rows in the first read, before their size is known. */
 const FIRST_ROWS = 16
 
-/** The key of the row at which a listing of stored keys goes on. */
+/** The row key at which a listing of stored keys continues. */
 function nextRow({ reverse, start, end }: Listing): string {
   return rowKeyOf(reverse ? end! : start)
 }
 
-/** The hash of a value: values of different types differ. */
+/** The hash of a column value, including its type. */
 function placeOf(value: ColumnValue): string {
   return hashOf(`${typeof value} ${value}`)
 }

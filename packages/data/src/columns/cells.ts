@@ -1,28 +1,28 @@
-// `byColumn` stores two things for a row: a cell in the shard that owns the value of its column, and its place in the directory.
+// `byColumn` stores two records for a row: a cell in the shard that owns its column value, and a directory entry (`Place`).
 
-/** The stored form of a row, or of one that may come. */
+/** A stored row, or a placeholder for a row that may arrive. */
 export type Cell = RowCell | ExpectingCell
 
 export interface RowCell {
-  /** Encoded. */
+  /** The encoded row. */
   readonly row: Uint8Array
-  /** The revision that users see, if it is not the one of the cell: the row had it before it came here. */
+  /** The revision that users see, if it differs from the cell's: the row had it before it moved here. */
   readonly revision?: number
   readonly expiresAtMs?: number
-  /** Whether the row may have left. The directory tells. */
+  /** Whether the row may have moved away. The directory is authoritative. */
   readonly isLeaving?: true
 }
 
-/** A row may have arrived. The directory tells. */
+/** A placeholder for a row that may have arrived. The directory is authoritative. */
 export interface ExpectingCell {
   readonly sinceMs: number
 }
 
-/** The entry of a key in the directory. */
+/** The directory entry of a key. */
 export interface Place {
   /** The hash of the column's value. */
   readonly at: string
-  /** A change that has happened, and is not yet in the cell. */
+  /** A committed change that is not yet written to the cell. */
   readonly arrival?: Arrival
 }
 
@@ -47,7 +47,7 @@ export function placeKey(key: string): string {
   return PLACE + key
 }
 
-/** The key of the row that has this cell or place. */
+/** The row key of a cell or a directory entry. */
 export function rowKeyOf(stored: string): string {
   return stored.slice(isCellKey(stored) ? CELL.length + HASH_LENGTH : PLACE.length)
 }
@@ -56,7 +56,7 @@ export function isCellKey(stored: string): boolean {
   return stored.startsWith(CELL)
 }
 
-/** Cells of one value lie together, in the order of their keys. */
+/** Cells with the same column value are adjacent, in key order. */
 export function cellPosition(stored: string): string {
   return stored.slice(CELL.length)
 }

@@ -16,12 +16,13 @@ import { type Front, frontActor } from './front.ts'
 import { behind, restOf, StoredValues, storedListing } from './stored-values.ts'
 
 /**
- * Keeps groups of columns in shards of their own, so that a request touches only the groups whose columns it has: `put` writes
- * those of its value, and `get` and `list` read those of their option `columns`. Columns without a group are one together.
+ * Stores each group of columns in its own shards, so that a request touches only the groups that it needs. `put` writes the groups
+ * in its value; `get` and `list` read the groups in their option `columns`. Ungrouped columns form one more group.
  *
- * Each group of a row has a revision of its own. A change of several groups is not atomic.
+ * Each group of a row has its own revision. A change to several groups is not atomic.
  *
- * @param groups the columns of each group, by its name. Take them as they are used: those that change often apart from large ones
+ * @param groups the columns of each group, by group name. Group by access pattern: separate frequently changed columns from large
+ * ones
  * @throws {InvalidOptionError} when a column is in two groups
  */
 export function columnGroups(groups: Readonly<Record<string, readonly string[]>>): Partition {
@@ -66,7 +67,7 @@ export function columnGroups(groups: Readonly<Record<string, readonly string[]>>
   }
 }
 
-/** The group of columns that are in no other. */
+/** The group of all ungrouped columns. */
 const OTHERS = ''
 
 interface ColumnGroups {
@@ -145,7 +146,7 @@ class GroupClient implements Front {
     const values = this.#values(timeoutMs)
     const prefixes = this.#groupsOf(columns).map(prefixOf)
     const pages = await Promise.all(prefixes.map((prefix) => values.page<Uint8Array>(storedListing(listing, prefix))))
-    /** Where each group goes on that has more rows. */
+    /** The continuation key of each group that has more rows. */
     const open = pages.flatMap(({ next }, i) =>
       next === null ? [] : [(reverse ? next.end! : next.start).slice(prefixes[i]!.length)],
     )
@@ -155,7 +156,7 @@ class GroupClient implements Front {
     for (const [i, page] of pages.entries()) {
       for (const { key: stored, ...part } of page.rows) {
         const key = stored.slice(prefixes[i]!.length)
-        // `start` is included and `end` is not, so a reverse listing includes the key at which it goes on.
+        // `start` is inclusive and `end` is exclusive, so a reverse listing includes its continuation key.
         const isIncluded = until === undefined || (reverse ? key >= until : key < until)
         if (isIncluded) rows.set(key, [...(rows.get(key) ?? []), part])
       }
@@ -181,7 +182,7 @@ class GroupClient implements Front {
       : [...new Set(columns.map((column) => this.#groups.groupOf(column)))]
   }
 
-  /** The changes of the groups of which the value has columns. */
+  /** Splits a put into one put for each group that has columns in the value. */
   #partsOf({ key, value, ...options }: PutRequest<unknown>): readonly PutRequest<Uint8Array>[] {
     checkKey(key)
     if (typeof value !== 'object' || value === null || Array.isArray(value))
@@ -191,7 +192,7 @@ class GroupClient implements Front {
       )
     const columns = Object.entries(value)
     const groups = new Set(columns.map(([column]) => this.#groups.groupOf(column)))
-    // An empty row exists too.
+    // An empty row must be stored too.
     if (groups.size === 0) groups.add(this.#groups.groupOf(''))
     return [...groups].map((group) => {
       const part = Object.fromEntries(columns.filter(([column]) => this.#groups.groupOf(column) === group))
@@ -217,7 +218,7 @@ function severalGroups(key: string): KeyspaceLimitError {
   return new KeyspaceLimitError('column', `${what}; read and write one group at a time with get(key, { columns })`)
 }
 
-/** Names the row in a conflict, not what is stored of it. */
+/** Reports a conflict with the row's key instead of the stored key. */
 async function orConflict<T>(answer: Promise<T>): Promise<T> {
   try {
     return await answer

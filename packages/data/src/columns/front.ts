@@ -21,7 +21,7 @@ import type {
 /** The default timeout of an ask. */
 const DEFAULT_MS = 5_000
 
-/** Takes the requests of a keyspace, and stores its rows under keys of its own. */
+/** Handles the requests of a keyspace, and stores the rows under derived keys. */
 export interface Front {
   put(request: PutRequest<unknown>, timeoutMs: number): Promise<number>
   get(request: GetRequest, timeoutMs: number): Promise<Versioned<unknown> | undefined>

@@ -4,14 +4,14 @@ import { KeyspaceLimitError, RevisionConflictError } from '../errors.ts'
 import { type Cell, cellKey, type Place, placeKey, type RowCell } from './cells.ts'
 import { StoredValues, unlessConflict } from './stored-values.ts'
 
-/** Time for work that nobody waits for. */
+/** The timeout of background cleanup. */
 const CLEANUP_MS = 5_000
-/** After this time a cell that expects a row can be deleted: no request takes so long. */
+/** A placeholder cell can be deleted after this time, because no request takes that long. */
 const EXPECTING_MS = 3_600_000
 
-/** A row as it is to be stored. */
+/** A row that is about to be stored. */
 export interface NewRow {
-  /** Encoded. Absent: the row is deleted. */
+  /** The encoded row. Absent to delete the row. */
   readonly row?: Uint8Array
   readonly expiresAtMs?: number
 }
@@ -28,24 +28,24 @@ export interface BatchedChange extends NewRow {
   readonly revision?: number | undefined
 }
 
-/** The directory and the cell of a row, both read while its place did not change. */
+/** The directory entry and the cell of a row, both read while the entry did not change. */
 interface Sight {
   readonly place: Versioned<Place>
   readonly cell: Versioned<Cell> | undefined
 }
 
 /**
- * Rows that lie by the hash of a column's value, for the time of one request.
+ * Accesses rows that are partitioned by the hash of a column value. An instance serves one request.
  *
- * Each row is in a cell, and the directory has the place of its key. A change that keeps the place replaces the cell. Any other
- * one takes these steps, and each of them requires the revisions that were read before:
+ * Each row is in a cell, and the directory has the location of its key. A change that keeps the location replaces the cell. Any
+ * other change takes these steps, each conditional on the revisions that were read before:
  *
- * 1. The present cell is marked as leaving, and the next one as expecting.
- * 2. The directory gets the new place, with the changed row as its `arrival`. From now on the change has happened.
- * 3. The next cell gets the row, the old one is deleted, and then the arrival.
+ * 1. The current cell is marked as leaving, and the new cell as expecting.
+ * 2. The directory gets the new location, with the changed row as its `arrival`. This is the commit point.
+ * 3. The new cell gets the row, the old cell is deleted, and then the arrival is deleted.
  *
- * So a cell without a mark always has the present row, and a reader that finds a mark asks the directory. What is left after a
- * crash is done by the next change of the row.
+ * So an unmarked cell always has the current row, and a reader that finds a mark consults the directory. After a crash, the next
+ * change of the row completes the remaining steps.
  */
 export class MovingRows {
   readonly #rows: Ref<KeyspaceMessages<unknown>>
@@ -60,7 +60,7 @@ export class MovingRows {
 
   // Requests
 
-  /** @param known the place as somebody has just read it */
+  /** @param known the directory entry, if the caller has just read it */
   async get(key: string, known?: Versioned<Place>): Promise<PresentRow | undefined> {
     for (let place = known; ; place = undefined) {
       place ??= await this.#placeOf(key)
@@ -78,7 +78,7 @@ export class MovingRows {
   async put(key: string, at: string, next: NewRow, expected?: number): Promise<number> {
     for (;;) {
       const cell = await this.#cellOf(at, key)
-      // An arrival needs its cell until the directory has forgotten it, so the cell must not expire before.
+      // An arrival needs its cell until the directory has dropped the arrival, so the cell must not expire earlier.
       if (isSettled(cell) && (next.expiresAtMs === undefined || !(await this.#isArriving(key)))) {
         checkRevision(key, rowOf(cell), expected)
         const conditions = { revision: cell.revision, expiresAtMs: next.expiresAtMs }
@@ -116,7 +116,7 @@ export class MovingRows {
   }
 
   /**
-   * Makes several changes at once, of rows that exist and keep their places.
+   * Changes several rows atomically. The rows must exist and keep their locations.
    *
    * @returns the new revision @throws {RevisionConflictError | KeyspaceLimitError}
    */
@@ -126,7 +126,7 @@ export class MovingRows {
       const settled = sights.map((sight, i) => this.#settledCell(changes[i]!, sight))
       const moving = settled.indexOf(null)
       if (moving !== -1) {
-        // Puts the row into its cell again.
+        // Write the row back into its cell.
         const sight = sights[moving]!
         await this.#change(changes[moving]!.key, sight, sight.place.value.at, sight.cell!.value as RowCell)
         continue
@@ -145,7 +145,7 @@ export class MovingRows {
     }
   }
 
-  /** @returns null if the row is on its way */
+  /** @returns null if the row is being moved */
   #settledCell({ key, at, revision }: BatchedChange, sight: Sight | undefined): Versioned<RowCell> | null {
     const row = sight && this.#presentRow(sight)
     checkRevision(key, row, revision)
@@ -157,11 +157,11 @@ export class MovingRows {
     return isSettled(sight.cell) && sight.place.value.arrival === undefined ? sight.cell : null
   }
 
-  // Changes of places
+  // Moves
 
   /**
-   * @param cell the present one at the new place, if that is another one
-   * @returns the new revision; null if the row has changed since it was seen, or was on its way
+   * @param cell the current cell at the new location, if the location changes
+   * @returns the new revision; null if the row has changed since it was read, or was being moved
    */
   async #change(
     key: string,
@@ -195,7 +195,7 @@ export class MovingRows {
     return revision
   }
 
-  /** Marks the cell of a row that may leave. @returns its revision; null if it was changed meanwhile */
+  /** Marks the cell of a row that may leave. @returns the cell's revision; null after a concurrent change */
   async #leave(key: string, { place, cell }: Sight): Promise<number | null> {
     const at = cellKey(place.value.at, key)
     if (!isRow(cell)) return this.#values.swap(at, { sinceMs: this.#clock.wall() }, { revision: cell?.revision ?? 0 })
@@ -204,19 +204,19 @@ export class MovingRows {
     return this.#values.swap(at, marked, { revision: cell.revision })
   }
 
-  /** Marks the cell where a row may arrive. @returns its revision; null if a row is there, or it was changed meanwhile */
+  /** Marks the cell where a row may arrive. @returns the cell's revision; null if it has a row, or after a concurrent change */
   async #expect(at: string, key: string, cell: Versioned<Cell> | undefined): Promise<number | null> {
     if (isRow(cell)) return null
     return this.#values.swap(cellKey(at, key), { sinceMs: this.#clock.wall() }, { revision: cell?.revision ?? 0 })
   }
 
-  /** Puts an arrived row into its cell. */
+  /** Writes an arrived row into its cell. */
   async settle(key: string, place: Versioned<Place>): Promise<void> {
     const { at, arrival = {} } = place.value
     const { row, expiresAtMs, from } = arrival
     for (;;) {
       const cell = await this.#cellOf(at, key)
-      // Another request has done it, and the row may be gone since.
+      // Another request has completed the move, and the row may have been deleted since.
       if (cell === undefined || isSettled(cell)) break
       if (!(await this.#isCurrent(key, place))) return
       const isOver = row === undefined || this.#isExpired(arrival)
@@ -232,17 +232,17 @@ export class MovingRows {
     else await this.#values.swap(placeKey(key), { at }, { revision: place.revision })
   }
 
-  /** Deletes the place of a row whose cell has just been deleted. Later revisions of the key have to be higher. */
+  /** Deletes the directory entry of a row whose cell was just deleted. Later revisions of the key must be higher. */
   #forget(key: string, { revision }: Versioned<Place>, cell: Versioned<Cell>): void {
     this.#later((rows) => rows.#values.remove(placeKey(key), { revision, above: cell.revision }))
   }
 
-  /** Deletes the place of a row that has expired. */
+  /** Deletes the directory entry of an expired row. */
   #clear(key: string, sight: Sight): void {
     this.#later((rows) => rows.#change(key, sight, sight.place.value.at, {}))
   }
 
-  /** Deletes a cell that has expected a row for long. */
+  /** Deletes an abandoned placeholder cell. */
   clean(key: string, at: string, { value, revision }: Versioned<Cell>): void {
     if ('row' in value || this.#clock.wall() - value.sinceMs < EXPECTING_MS) return
     this.#later(async (rows) => {
@@ -251,12 +251,12 @@ export class MovingRows {
     })
   }
 
-  /** Nobody waits for this work. If it fails, the next change of the row does it. */
+  /** Runs cleanup in the background. If it fails, the next change of the row completes it. */
   #later(work: (rows: MovingRows) => Promise<unknown>): void {
     work(new MovingRows(this.#rows, this.#clock, CLEANUP_MS)).catch(() => {})
   }
 
-  // Readings
+  // Reads
 
   async #look(key: string): Promise<Sight | undefined> {
     for (;;) {
@@ -301,7 +301,7 @@ function isRow(cell: Versioned<Cell> | undefined): cell is Versioned<RowCell> {
   return cell !== undefined && 'row' in cell.value
 }
 
-/** Whether the cell has the present row for certain. */
+/** Whether the cell certainly has the current row. */
 export function isSettled(cell: Versioned<Cell> | undefined): cell is Versioned<RowCell> {
   return isRow(cell) && cell.value.isLeaving !== true
 }

@@ -11,7 +11,7 @@ export interface SwapOptions {
   readonly expiresAtMs?: number | undefined
 }
 
-/** The stored values under a partition with a front, for the time of one request. */
+/** Accesses the stored values behind a front. An instance serves one request. */
 export class StoredValues {
   readonly #rows: Ref<KeyspaceMessages<unknown>>
   readonly #clock: Clock
@@ -31,14 +31,14 @@ export class StoredValues {
     return (await told(this.#rows.ask('get', key, this.#options))) as Versioned<T> | undefined
   }
 
-  /** @returns the new revision; null if the key has another one than required */
+  /** Compare-and-swap. @returns the new revision; null on a revision conflict */
   swap(key: string, value: unknown, { expiresAtMs, ...conditions }: SwapOptions): Promise<number | null> {
     const ttlMs = expiresAtMs === undefined ? undefined : Math.max(0, expiresAtMs - this.#clock.wall())
     const request = { key, value, ...conditions, ...(ttlMs !== undefined && { ttlMs }) }
     return unlessConflict(this.put(request))
   }
 
-  /** @returns null if the key has another revision than required */
+  /** @returns null on a revision conflict */
   remove(key: string, conditions: SwapOptions): Promise<boolean | null> {
     return unlessConflict(this.delete({ key, ...conditions }))
   }
@@ -60,17 +60,17 @@ export class StoredValues {
   }
 }
 
-/** Lists the stored keys with a prefix instead. */
+/** Translates a listing of row keys into one of stored keys with a prefix. */
 export function storedListing({ start, end, ...listing }: Listing, prefix: string): Listing {
   return { ...listing, start: prefix + start, end: end === null ? behind(prefix) : prefix + end }
 }
 
-/** The smallest string that follows all with a prefix. */
+/** The smallest string that is greater than all strings with the prefix. */
 export function behind(prefix: string): string {
   return prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1)
 }
 
-/** @returns null if a key has another revision than required */
+/** @returns null on a revision conflict */
 export async function unlessConflict<T>(answer: Promise<T>): Promise<T | null> {
   try {
     return await answer
@@ -80,7 +80,7 @@ export async function unlessConflict<T>(answer: Promise<T>): Promise<T | null> {
   }
 }
 
-/** The rest of a listing. @param at its first key; of a reverse one the key before which it goes on */
+/** The rest of a listing. @param at its first key, or the exclusive end of a reverse listing */
 export function restOf<L extends Listing>(listing: L, at: string): L {
   return { ...listing, ...(listing.reverse ? { end: at } : { start: at }) }
 }

@@ -8,21 +8,22 @@ import { Rollout } from './rollout.ts'
 import { firstMap, nodesOf, type ShardMap, type Terms } from './shard-map.ts'
 
 /*
- * A keyspace is bootstrapped once, although messages are lost and nodes crash meanwhile:
+ * A keyspace is bootstrapped exactly once, even if messages are lost and nodes crash:
  *
- * 1. The oldest member proposes a map without shards. Each node that has none takes it over, and keeps it.
- * 2. The first shards are created when more than half of the members have the same map. So no second map gets that far. In a rolling
- *    update, members that lack the keyspace count if they have promised that map: by their witness, or by a pledge if it is in memory.
- * 3. A map without shards gives way to one with shards: nothing has been stored in it.
+ * 1. The oldest member proposes a map without shards. Each node without a map adopts it, and keeps it.
+ * 2. The first shards are created when a majority of the members has the same map, so no second map gets that far. In a rolling
+ *    update, members that lack the keyspace count if they have promised that map: through their witness, or through a pledge for an
+ *    in-memory keyspace.
+ * 3. A map with shards replaces one without, in which nothing can have been stored.
  *
- * Steps 1 and 2 wait while a member may hold the data of the keyspace.
+ * Steps 1 and 2 wait while a member may hold data of the keyspace.
  */
 
-/** The wait for members that have not joined the keyspace yet. */
+/** How long to wait for members that have not joined the keyspace yet. */
 const PATIENCE_MS = 2_000
-/** The same for a member without a witness, which cannot be asked for its folders. */
+/** How long to wait for a member without a witness, which cannot be asked about its folders. */
 const SILENT_MS = 12_000
-/** After this time the log names the members for which the bootstrap waits. */
+/** After this time the log names the members that the bootstrap is waiting for. */
 const LATE_MS = 15_000
 const TESTIFY = { timeoutMs: 2_000 } as const
 
@@ -34,13 +35,13 @@ export class Bootstrap {
   readonly #isDurable: boolean
   readonly #log: Logger
   readonly #startedMs: number
-  /** The last time at which the bootstrap waited for no member. */
+  /** The last time at which the bootstrap was not waiting for any member. */
   #completeMs: number
   /** The latest testimony of each member, by uid, and the id of the map that it has promised. */
   readonly #testimonies = new Map<string, { readonly objection: string | null; readonly promised: string | null }>()
-  /** The time since which each member lacks the keyspace, by uid. */
+  /** The time since which each member has lacked the keyspace, by uid. */
   #lackingMs = new Map<string, number>()
-  /** The uids of members whose version of Troupe has no pledges. */
+  /** The uids of members whose version of Troupe does not support pledges. */
   readonly #withoutPledges = new Set<string>()
   #isAsking = false
 
@@ -79,7 +80,7 @@ export class Bootstrap {
     return liveMembers(this.#system.members).filter(({ uid }) => hosts.every((host) => host.uid !== uid))
   }
 
-  /** A witness keeps only the first map. Its node cannot use the keyspace before it meets one of those that have created it. */
+  /** A witness stores only the first map. Its node cannot use the keyspace until it meets one of the initial members. */
   #awayFounders(map: ShardMap | null, hosts: readonly HostView[]): string | null {
     if (map === null || hosts.some(({ node }) => nodesOf(map).has(node))) return null
     return `${titleOf(this.#keyspace)} was created on nodes that are offline: start them with a program that uses it. ${this.#wayOut}`
@@ -95,7 +96,7 @@ export class Bootstrap {
     return `${titleOf(this.#keyspace)} is not initialized: also call ${this.#keyspace.kind}(...) on ${names.sort().join(', ')}`
   }
 
-  /** Describes a member that has data of the keyspace, or cannot tell. @returns null if there is none */
+  /** Describes a member that has data of the keyspace, or cannot tell yet. @returns null if there is none */
   #suspicion(hosts: readonly HostView[]): string | null {
     const described = (name: string, why: string, advice: string): string =>
       `${titleOf(this.#keyspace)} cannot be created yet, because ${name} ${why}: ${advice}`
@@ -142,7 +143,7 @@ export class Bootstrap {
     })
   }
 
-  /** A keyspace in memory has no files to look for, so any member can promise. The id of a map is the run that has proposed it. */
+  /** An in-memory keyspace has no files to check, so any member can promise. The id of a map is the uid of its proposer. */
   async #pledgeOf(uid: string, map: ShardMap | null): Promise<Testimony | null> {
     const service = this.#withoutPledges.has(uid) ? null : this.#system.extension(pledges).serviceOf(uid)
     if (service === null) return null
@@ -155,7 +156,7 @@ export class Bootstrap {
     }
   }
 
-  /** Whether no member can hold the data of the keyspace. */
+  /** Whether it is certain that no member holds data of the keyspace. */
   #isNew(hosts: readonly HostView[]): boolean {
     if (this.#suspicion(hosts) !== null) return false
     if (!this.#isDurable) return true
@@ -171,7 +172,7 @@ export class Bootstrap {
   /**
    * Step 1, on a node without a map.
    *
-   * @returns null if another node is to propose the map, or members are missing
+   * @returns null if another node must propose the map, or members are missing
    */
   propose(hosts: readonly HostView[], terms: Terms): ShardMap | null {
     const { uid, members } = this.#system
@@ -190,7 +191,7 @@ export class Bootstrap {
     )
   }
 
-  /** Step 2: whether a map without shards is to get its first ones. */
+  /** Step 2: whether a map without shards may get its first shards. */
   isAccepted({ id, shards }: ShardMap, hosts: readonly HostView[]): boolean {
     if (shards.length > 0 || !this.#isNew(hosts)) return false
     const following = hosts.filter(({ version }) => version?.id === id)
@@ -203,14 +204,14 @@ export class Bootstrap {
     return nodes >= all || (clock.now() - this.#startedMs > PATIENCE_MS && isMajority(nodes, members))
   }
 
-  /** Whether most initial members of a keyspace in memory have ended before they created its first shards. */
+  /** Whether most initial members of an in-memory keyspace stopped before they created its first shards. */
   isAbandoned({ shards, control }: ShardMap): boolean {
     if (this.#isDurable || shards.length > 0) return false
     return 2 * control.copies.filter(({ node }) => hasEnded(node, this.#system)).length >= control.copies.length
   }
 }
 
-/** Whether a node that has the map `old` takes over `next`. */
+/** Whether a node that has the map `old` adopts `next`. */
 export function replaces(next: ShardMap, old: ShardMap | null): boolean {
   if (old === null) return true
   if (next.id === old.id) return next.epoch > old.epoch

@@ -14,10 +14,10 @@ export type ReadDigest = (node: string, shard: number, round: string) => Promise
 const FIRST_MS = 60_000
 const PASS_MS = 600_000
 const PAGE_MS = 1_000
-/** A follower that has not applied the operation after these waits is left out of the comparison. */
+/** A follower that has not applied the operation after these delays is excluded from the comparison. */
 const WAITS_MS = [0, 50, 200, 1_000] as const
 
-/** Compares the rows of all replicas, one page at a time, and has a replica rebuilt that differs from a majority. */
+/** Compares the rows of all replicas, one page at a time, and rebuilds any replica that differs from the majority. */
 export class Checksums {
   readonly #system: ActorSystem
   readonly #options: Named & { readonly replicate: Replication }
@@ -86,9 +86,9 @@ export class Checksums {
       this.#unresolved.set(number, `the replicas ${on(digests.keys())} differ, and no majority agrees; ${wayOut}`)
       return null
     }
-    // It stays a problem if the rebuild cannot be started.
+    // The difference remains a problem if the rebuild cannot be started.
     this.#unresolved.set(number, `the replica ${on(odd)} differs from the others`)
-    // A new replica gets its rows from the leader.
+    // A new replica gets its rows from the leader, so the leader must be intact.
     const intact = [...digests.keys()].find((replica) => !odd.includes(replica))!
     await replicate.lead?.(this.#system, groupName(name, map, number), intact.id)
     for (const { node } of odd)

@@ -4,12 +4,12 @@ import { Consensus } from '../replication/consensus.ts'
 import type { GroupClient } from '../replication/replication.ts'
 import type { MapOperation, MapResult, ShardMap, ViewOperation } from './shard-map.ts'
 
-/** Reaches the group that keeps the shard map, and the views of other groups. See `MapMachine` for what it answers. */
+/** A client of the control group, which stores the shard map and the views of other groups. See `MapMachine` for its answers. */
 export type ControlClient = Ref<
   GroupClient<MapOperation | ViewOperation, MapResult | GroupView | null, null | number, ShardMap | GroupView | null>
 >
 
-/** Changes the shard map, from its present state. @param change returns the same map to leave it */
+/** Updates the shard map by compare-and-swap. @param change returns the same map to leave it unchanged */
 export async function changeMap(control: ControlClient, change: (map: ShardMap) => ShardMap): Promise<void> {
   for (let isDone = false; !isDone; ) {
     const present = (await control.ask('read', null)) as ShardMap
@@ -18,7 +18,7 @@ export async function changeMap(control: ControlClient, change: (map: ShardMap) 
   }
 }
 
-/** The control group keeps its replicas like any shard with `consensus`. */
+/** The control group is replicated like any shard with `consensus`. */
 export const CONTROL: Consensus = /* @__PURE__ */ new Consensus()
 
 /** Changes the shard map from any node, through a client of the control group. */
@@ -26,7 +26,7 @@ export class MapEditor {
   readonly #ctx: Context<object>
   #group = ''
   #client: ControlClient | null = null
-  /** The purposes of the proposals under way. */
+  /** The purposes of the proposals in progress. */
   readonly #proposed = new Set<string>()
 
   constructor(ctx: Context<object>) {
@@ -46,7 +46,7 @@ export class MapEditor {
     this.#client = this.#ctx.spawn(CONTROL.client(group))
   }
 
-  /** Starts a change unless one with that purpose is under way. The caller repeats it until the map shows the change. */
+  /** Starts a change unless one with that purpose is in progress. The caller retries until the map shows the change. */
   propose(purpose: string, change: (map: ShardMap) => ShardMap): void {
     if (this.#client === null || this.#proposed.has(purpose)) return
     this.#proposed.add(purpose)
@@ -56,10 +56,10 @@ export class MapEditor {
   }
 }
 
-/** A new leader of the control group is there sooner. */
+/** Longer than the control group takes to elect a new leader. */
 const TIMEOUT_MS = 1_500
 
-/** The view of one group, kept by the control group. */
+/** The view of one group, stored in the control group. */
 export class ControlledViews implements ViewStore {
   readonly #group: number
   readonly #client: () => ControlClient | null

@@ -13,11 +13,11 @@ import { SplitMerge, type SplitMergeOptions } from './split-merge.ts'
 
 export interface ControllerOptions extends Named, LeaderOptions, SplitMergeOptions {
   readonly partition: Partition
-  /** The time for which a node with a disk may be away before its replicas are rebuilt on others. */
+  /** How long a node with a disk may be offline before its replicas are rebuilt on other nodes. */
   readonly replaceAfterMs: number
 }
 
-/** Replaces `replaceAfterMs` for a node that has started again with an empty folder, if that is sooner. */
+/** Replaces `replaceAfterMs` for a node that has restarted with an empty folder, if it is shorter. */
 const EMPTIED_MS = 10_000
 
 /** The cluster as this node sees it now. */
@@ -31,8 +31,8 @@ export interface Situation {
 
 /**
  * Computes the target placement, and reconfigures each group until it matches. It also splits and merges shards, and places their
- * leaders. It acts on the leader of the control group. A deposed leader that still acts does no harm: maps are replaced by their
- * epoch, and groups change their members one step at a time.
+ * leaders. It runs on the leader of the control group. A deposed leader that still acts does no harm: a map is replaced only if its
+ * epoch matches, and groups change their members one step at a time.
  */
 export class Controller {
   readonly checksums: Checksums
@@ -42,9 +42,9 @@ export class Controller {
   readonly #leaders: LeaderPlacement
   readonly #moves: Moves
   readonly #splitMerge: SplitMerge
-  /** The replicas that each group is known to consist of, by its number. */
+  /** The confirmed replicas of each group, by group number. */
   readonly #settled = new Map<number, string>()
-  /** The time since which each node of the map is away. */
+  /** The time since which each node of the map has been offline. */
   readonly #awaySinceMs = new Map<string, number>()
   #isPlacing = false
   #isResizing = false
@@ -60,9 +60,9 @@ export class Controller {
   }
 
   /**
-   * Takes the next step of the placement of replicas. Call it again and again.
+   * Takes the next step of replica placement. Call it repeatedly.
    *
-   * @param mayBootstrap whether a map without shards is to get its first ones
+   * @param mayBootstrap whether a map without shards may get its first shards
    */
   place({ map, hosts, control }: Situation, mayBootstrap: boolean): void {
     this.#moves.observe(control === null ? null : map, hosts, this.#system.clock.now())
@@ -106,7 +106,7 @@ export class Controller {
       })
   }
 
-  /** Whether a node is away or recovering, so that replicas or leaders are to move when some time has passed. */
+  /** Whether a node is offline or recovering, so that replicas or leaders will have to move after a delay. */
   get isBusy(): boolean {
     return this.#awaySinceMs.size > 0 || this.#leaders.isWaiting
   }
@@ -124,7 +124,7 @@ export class Controller {
     const away = this.#awaySinceMs
     for (const node of away.keys()) if (present.includes(node) || !named.includes(node)) away.delete(node)
     for (const node of named) if (!present.includes(node) && !away.has(node)) away.set(node, nowMs)
-    // Only the name of a node without a disk is that of its run.
+    // Only a node without a disk uses its uid as its id.
     const hasDisks = hosts.some(({ hasDisk }) => hasDisk === true)
     const successors = successorsOf(
       map.names,
@@ -154,7 +154,7 @@ export class Controller {
       await replace(client, map, { ...map, control, shards })
   }
 
-  /** The first shards, spread over the present nodes. */
+  /** The first shards, spread over the live nodes. */
   #withShards(map: ShardMap, options: PlanOptions): ShardMap {
     const starts = this.#options.partition.starts(this.#options.shards)
     const shards = starts.map((from, i): Shard => {
@@ -170,14 +170,14 @@ export class Controller {
     return { ...full, shards: full.shards.map(founded) }
   }
 
-  /** @returns whether the group consists of exactly the copies that are to stay */
+  /** @returns whether the group consists of exactly its target replicas */
   async #settle(map: ShardMap, { number, copies }: Group): Promise<boolean> {
     const wanted = copies.filter(({ isLeaving }) => isLeaving !== true).map(({ id }) => id)
     const key = wanted.join()
     if (this.#settled.get(number) === key) return true
     const strategy = number === 0 ? CONTROL : this.#options.replicate
     const group = groupName(this.#options.name, map, number)
-    // A group that cannot change now holds up no other one.
+    // A group that cannot change now must not block the others.
     const isSettled = await strategy.settle(this.#system, group, wanted).catch((error) => {
       this.#moves.failed(number, error)
       return false
@@ -191,12 +191,12 @@ async function replace(client: ControlClient, map: ShardMap, next: ShardMap): Pr
   await client.ask('write', { epoch: map.epoch, map: next })
 }
 
-/** The replica when its group consists of those that are to stay: nothing if it was to go. */
+/** The entry of a replica once its group has been reconfigured; none if it was leaving. */
 function joined({ node, id, isLeaving }: Copy): readonly Copy[] {
   return isLeaving ? [] : [{ node, id }]
 }
 
-/** Changes the number of replicas when all nodes of the map are there and ask for the same other number. */
+/** Changes the number of replicas when all nodes of the map are online and request the same new number. */
 function withCopies(map: ShardMap, hosts: readonly HostView[]): ShardMap {
   const following = hosts.filter(({ version }) => version?.id === map.id)
   const copies = hosts[0]!.copies ?? map.terms.copies
@@ -205,11 +205,11 @@ function withCopies(map: ShardMap, hosts: readonly HostView[]): ShardMap {
   return areAll ? { ...map, terms: { ...map.terms, copies } } : map
 }
 
-/** @returns the same map if it has the names of its nodes */
+/** @returns the same map if it already has the names of its nodes */
 function withNames(map: ShardMap, hosts: readonly HostView[]): ShardMap {
   const stored = new Map(map.names)
   const names = [...new Set([...nodesOf(map), ...map.draining, ...(map.unreplaced ?? [])])].flatMap((node) => {
-    // A node with a copy of another one's folder is about to refuse.
+    // A node with a copy of another node's folder is about to be refused.
     const [host, twin] = hosts.filter((host) => host.node === node && host.version !== null)
     const name = (twin === undefined ? host?.name : undefined) ?? stored.get(node)
     return name === undefined ? [] : [[node, name] as const]

@@ -7,28 +7,28 @@ export interface MapVersion {
 }
 
 /**
- * `loading`: the node has not read its disk yet. `waiting`: it compares the keyspace in its folder with that of the others.
- * `refused`: it takes no part until it is restarted. Only an `admitted` node runs replicas.
+ * `loading`: the node has not read its disk yet. `waiting`: it is comparing the keyspace in its folder with that of the other
+ * nodes. `refused`: it is excluded until it is restarted. Only an `admitted` node runs replicas.
  */
 export type Standing = 'loading' | 'waiting' | 'admitted' | 'refused'
 
-/** The facts that the host of a keyspace tells the others about its node. Optional fields are absent in the first release. */
+/** The facts about its node that the host of a keyspace shares with its peers. Optional fields are absent in the first release. */
 export interface HostFacts {
-  /** The name of the node in shard maps. */
+  /** The id of the node in shard maps. */
   readonly node: string
-  /** The run of its system. */
+  /** The uid of its system. */
   readonly uid: string
   /** The name of its system. */
   readonly name: string
-  /** A host of the first release is admitted. */
+  /** A host of the first release counts as admitted. */
   readonly standing?: Standing
   /** The id of the keyspace whose shards it has or knows; null for none. */
   readonly keyspace?: string | null
-  /** Describes a file of the keyspace in another folder of the node, if its own folder was empty. */
+  /** Describes a file of the keyspace in another folder of the node, if the configured folder was empty. */
   readonly elsewhere?: string | null
   readonly holdsCopies: boolean
   readonly hasDisk?: boolean
-  /** The number of replicas that its program asks for. */
+  /** The number of replicas that its program requests. */
   readonly copies?: number
   /** See `LeaderOptions`. */
   readonly priority?: number
@@ -36,9 +36,9 @@ export interface HostFacts {
   readonly isStarting: boolean
   /** Whether the node is about to stop. */
   readonly isStopping?: boolean
-  /** Numbers of the groups whose replica there has not caught up since its restart. */
+  /** The numbers of the groups whose replica on that node has not caught up since the restart. */
   readonly behind?: readonly number[]
-  /** Whether a write to its disk has been in progress for 5 s. Its replicas count as missing then. */
+  /** Whether a write to its disk has been pending for 5 s. Its replicas then count as missing. */
   readonly isStalled?: boolean
   /** The revisions of its replicas. */
   readonly revisions?: readonly (readonly [shard: number, revision: number])[]
@@ -46,17 +46,17 @@ export interface HostFacts {
   readonly problem: string | null
   /** Empty unless it is the controller. */
   readonly moves?: readonly SlowMove[]
-  /** The map that its replicas follow; null without one. */
+  /** The map that its replicas have applied; null without one. */
   readonly version: MapVersion | null
 }
 
-/** A host as this node sees it, which may be its own one. */
+/** A host as this node sees it, which may be the local one. */
 export interface HostView extends HostFacts {
-  /** A killed node stays known for some seconds, until it is down or has started again. Its connection is lost immediately. */
+  /** A killed node stays a member for some seconds, until it is down or has restarted. Its connection is lost immediately. */
   readonly isConnected: boolean
-  /** Whether the failure detector of the cluster hears from it. */
+  /** Whether the cluster's failure detector considers it reachable. */
   readonly isReachable: boolean
-  /** Whether it may get replicas: it holds some, and is not about to stop. */
+  /** Whether it may get replicas: it has `holdsCopies`, and is not about to stop. */
   readonly isAvailable: boolean
 }
 
@@ -65,12 +65,12 @@ export function versionOf(map: MapVersion | null): MapVersion | null {
 }
 
 /**
- * Finds the nodes that have started again with an empty folder, and so under a new id. Names need not be unique, so a name counts only
- * if a single running node has it.
+ * Finds the nodes that have restarted with an empty folder, and so under a new id. Names need not be unique, so a name counts only
+ * if exactly one running node has it.
  *
- * @param names the last names of the nodes of a map, by id
- * @param running the nodes that are connected
- * @returns the new id by the old one
+ * @param names the last known names of the map's nodes, by id
+ * @param running the connected nodes
+ * @returns the new ids, by old id
  */
 export function successorsOf(
   names: Iterable<readonly [node: string, name: string]> | undefined,
@@ -85,17 +85,17 @@ export function successorsOf(
   return successors
 }
 
-/** The members that have not ended. */
+/** The members that are neither down nor removed. */
 export function liveMembers(members: readonly Member[]): readonly Member[] {
   return members.filter(({ state }) => state !== 'down' && state !== 'removed')
 }
 
-/** Whether so many nodes are more than half of a cluster. */
+/** Whether this many nodes are a majority of the cluster. */
 export function isMajority(nodes: number, members: readonly Member[]): boolean {
   return 2 * nodes > liveMembers(members).length
 }
 
-/** Whether the run of a system has ended. A node without a disk has the `uid` of its run as its name. */
+/** Whether the system with this uid has left the cluster. A node without a disk uses its uid as its id. */
 export function hasEnded(uid: string, system: { readonly uid: string; readonly members: readonly Member[] }): boolean {
   return uid !== system.uid && liveMembers(system.members).every((member) => member.uid !== uid)
 }

@@ -8,7 +8,7 @@ export interface LeaderOptions {
   /** `spread`: each node leads the same number of shards. `together`: one node leads them, which batches better. */
   readonly leaders: 'spread' | 'together'
   /**
-   * A node takes the leadership from nodes with a lower priority, and never gives it to them. So a rolling update can prefer the
+   * A node takes leadership from nodes with a lower priority, and never transfers it to them. So a rolling update can prefer the
    * updated nodes. Hosts of the first release have priority 0.
    */
   readonly priority: number
@@ -17,11 +17,11 @@ export interface LeaderOptions {
 interface PlacementOptions extends LeaderOptions {
   readonly name: string
   readonly replicate: Replication
-  /** The number of shards at the beginning. */
+  /** The initial number of shards. */
   readonly shards: number
 }
 
-/** A node that holds replicas, as this one knows it. */
+/** A node that holds replicas, as this node sees it. */
 export interface Holder {
   readonly node: string
   /** The name of its system, which is the same in all keyspaces. */
@@ -31,7 +31,7 @@ export interface Holder {
   readonly isHealthy: boolean
 }
 
-/** A node gets no leaders for this time after it was unhealthy, so one that keeps failing does not take shards down with it. */
+/** A node gets no leadership for this long after it was unhealthy, so that a flapping node does not take shards down with it. */
 const RECOVERY_MS = 5_000
 
 /** The number of shards of each keyspace with spread leaders, by name. */
@@ -44,7 +44,7 @@ export class LeaderPlacement {
   /** This node. */
   #own = ''
   #holders: readonly Holder[] = []
-  /** When nodes were last seen unhealthy, within `RECOVERY_MS`. */
+  /** The times at which nodes were last seen unhealthy, within `RECOVERY_MS`. */
   readonly #unhealthyMs = new Map<string, number>()
 
   constructor(system: ActorSystem, options: PlacementOptions) {
@@ -53,7 +53,7 @@ export class LeaderPlacement {
     this.#count(options.shards)
   }
 
-  /** Call it before the other methods, and every second on every node: any of them may become the controller. */
+  /** Call it before the other methods, and every second on every node, because any node may become the controller. */
   observe(map: ShardMap, own: string, holders: readonly Holder[]): void {
     const gone = this.#holders.filter(({ node }) => holders.every((holder) => holder.node !== node))
     this.#own = own
@@ -94,9 +94,9 @@ export class LeaderPlacement {
   }
 
   /**
-   * Takes the leadership from nodes with a lower priority. It runs on every node, because the controller may be on such a node.
+   * Takes leadership from nodes with a lower priority. It runs on every node, because the controller may be on such a node.
    *
-   * @param leaderOf the leader that the replica of a shard on this node follows; null without one, or until it has caught up
+   * @param leaderOf the leader known to a shard's local replica; null without one, or until the replica has caught up
    */
   takeOver(map: ShardMap, leaderOf: (shard: number) => string | null): Promise<void> {
     const own = this.#own
@@ -123,8 +123,8 @@ export class LeaderPlacement {
   }
 
   /**
-   * The nodes that may become leaders. Their order continues where that of the previous keyspace by name ends, so the shards that
-   * do not divide evenly go to different nodes.
+   * The nodes that may become leaders. Their order continues from the previous keyspace by name, so that the remainders of an
+   * uneven division go to different nodes.
    */
   #targets({ draining }: ShardMap): readonly string[] {
     const highest = Math.max(...this.#holders.map(({ priority }) => priority))
@@ -148,22 +148,22 @@ export interface LedShard extends ShardLoad {
   readonly leader: string
 }
 
-/** A shard that another one of its copies is to lead. */
+/** A leadership transfer to another replica of a shard. */
 export interface LeadMove {
   readonly shard: number
   readonly copy: string
 }
 
-/** The work of one node, in writes a second. Above that, others take some of its shards. A node can do more. */
+/** The load of one node, in writes per second, above which other nodes take some of its shards. It is below a node's capacity. */
 const MAX_WORK = 10_000
-/** A read takes this part of the work of a write. */
+/** The cost of a read, relative to a write. */
 const READ_WORK = 0.25
 /** Each move delays some requests of its shard. */
 const MAX_MOVES = 8
 
 /**
- * Keeps the leaders together. While there is little to do, one node leads all shards that it has replicas of: their messages and
- * disk writes are batched, which takes a third less CPU time and half as many syncs.
+ * Keeps the leaders together. Under low load one node leads all shards that it has replicas of. Their messages and disk writes are
+ * then batched, which takes a third less CPU time and half as many syncs.
  *
  * @param targets the nodes that may become leaders
  * @param home the node that leads the control group
@@ -193,7 +193,7 @@ export function togetherMoves(
     const copy = load.leader === home ? undefined : copiesOf(load).find(({ node }) => node === home)
     if (copy === undefined) continue
     homeWork += work(load)
-    // Far below the maximum, so that it does not go back.
+    // Stay far below the maximum, so that the shard does not move back.
     if (homeWork > MAX_WORK / 2 || moves.length === MAX_MOVES) break
     moves.push({ shard: load.shard, copy: copy.id })
   }
@@ -201,10 +201,10 @@ export function togetherMoves(
 }
 
 /**
- * Spreads the leaders evenly by their number. Each move goes to a node with fewer shards, or ends a tie in favour of an earlier
- * target, so the moves come to an end. Shards that other nodes than the targets lead stay there.
+ * Spreads the leaders evenly by count. Each move goes to a node with fewer shards, or breaks a tie in favour of an earlier target,
+ * so the moves terminate. Shards led by nodes other than the targets stay there.
  *
- * @param targets the nodes that may become leaders; the first ones get the shards that do not divide evenly
+ * @param targets the nodes that may become leaders; the first ones get the remainder of an uneven division
  */
 export function spreadMoves(
   map: ShardMap,
@@ -220,7 +220,7 @@ export function spreadMoves(
   for (const { shard, leader } of [...loads].sort((a, b) => work(a) - work(b))) led.get(leader)?.push(shard)
   const weight = (node: string): number => led.get(node)!.length * targets.length + targets.indexOf(node)
 
-  /** Finds the lightest node that can take a shard from `source`, directly or by a chain of moves. @returns the last move */
+  /** Finds the least loaded node that can take a shard from `source`, directly or by a chain of moves. @returns the last move */
   const relief = (source: string): Handover | undefined => {
     const reached = new Map<string, Handover | undefined>([[source, undefined]])
     for (const from of reached.keys())
@@ -238,7 +238,7 @@ export function spreadMoves(
     const { shard, from, to } = relief(source)!
     if (moves.some((move) => move.shard === shard)) break
     moves.push({ shard, copy: to.id })
-    // The rest of a chain waits until this move has succeeded: otherwise a failing move would make the others go back and forth.
+    // The rest of a chain waits until this move has succeeded, or a failing move would make the others oscillate.
     if (from !== source) break
     led.get(from)!.splice(led.get(from)!.indexOf(shard), 1)
     led.get(to.node)!.push(shard)

@@ -10,16 +10,16 @@ export interface SlowMove {
   readonly shard: number
   /** `adding`: a new replica receives the rows. `removing`: a replica leaves. `transferring`: rows go to another shard. */
   readonly phase: 'adding' | 'removing' | 'transferring'
-  /** The time since the controller has seen this phase first. */
+  /** The time since the controller first saw this phase. */
   readonly elapsedMs: number
-  /** The latest failure, or the nodes that it waits for; null if it is only slow. */
+  /** The latest failure, or the nodes that the move waits for; null if it is only slow. */
   readonly error: string | null
 }
 
 interface Move {
   readonly phase: SlowMove['phase']
   readonly sinceMs: number
-  /** The names of its nodes that are away. */
+  /** The names of its offline nodes. */
   away: readonly string[]
   failure: string | null
   isLogged: boolean
@@ -33,7 +33,7 @@ const STUCK_MS = 30_000
 export class Moves {
   readonly #keyspace: Named
   readonly #log: Logger
-  /** By the number of the group. */
+  /** By group number. */
   readonly #moves = new Map<number, Move>()
 
   constructor(keyspace: Named, log: Logger) {
@@ -65,7 +65,7 @@ export class Moves {
     }
   }
 
-  /** A step of a move has failed. */
+  /** Records that a step of a move has failed. */
   failed(group: number, error: unknown): void {
     const move = this.#moves.get(group)
     if (move !== undefined) move.failure = error instanceof Error ? error.message : String(error)

@@ -1,22 +1,22 @@
 import { type Copy, copyId, type Group, leaving, nodesOf, type Shard, type ShardMap } from './shard-map.ts'
 
-/** Most groups that may get a new copy only to spread the load. Lost copies are replaced at once. */
+/** The maximum number of groups that get a new replica only for load balancing. Lost replicas are replaced immediately. */
 const MAX_MOVES = 4
 
 export interface PlanOptions {
-  /** Copies of each shard. */
+  /** The number of replicas of each shard. */
   readonly copies: number
-  /** Nodes that are there, in any order. */
+  /** The live nodes, in any order. */
   readonly present: readonly string[]
-  /** Nodes whose data is lost for good, or that were away for too long. */
+  /** Nodes whose data is permanently lost, or that were offline for too long. */
   readonly lost: ReadonlySet<string>
-  /** The earlier ids of nodes that have started again with an empty folder. */
+  /** The earlier ids of nodes that have restarted with an empty folder. */
   readonly emptied?: readonly string[]
 }
 
 /**
- * Places copies on nodes: as many of each group as wanted, on different nodes, spread evenly. Copies on nodes that are lost
- * or draining are replaced, and go when the others have everything.
+ * Places the wanted number of replicas of each group on different nodes, spread evenly. Replicas on lost or draining nodes are
+ * replaced, and are removed when the others have caught up.
  *
  * @returns the same map if nothing has to change
  */
@@ -28,20 +28,20 @@ export function placed(map: ShardMap, { copies, present, lost, emptied = [] }: P
   let shards: readonly Shard[] = map.shards.map((shard) => placement.repaired(shard, copies))
   // An emptied node is about to get the replicas of its earlier id, and needs none of the others.
   const isRefilling = emptied.some((node) => nodesOf(map).has(node))
-  // One change at a time, so that a full node is not emptied by each of them.
+  // Plan one move at a time, so that they do not all draw from the same full node.
   for (let moves = inMotion(shards); moves < MAX_MOVES && !isRefilling; moves++) {
     const next = placement.balanced(shards)
     if (next === null) break
     shards = next
   }
   const isSame = control === map.control && shards.every((shard, i) => shard === map.shards[i])
-  // A node that is gone is drained for good. If it comes back, it is a new one.
+  // A lost node without replicas is fully drained. If it comes back, it counts as a new node.
   const holders = new Set([control, ...shards].flatMap(({ copies }) => copies.map(({ node }) => node)))
   const draining = map.draining.filter((node) => holders.has(node) || !lost.has(node))
   const before = map.unreplaced ?? []
   const earlier = nodesOf(map)
   const newlyLost = [...earlier].filter((node) => lost.has(node) && !map.draining.includes(node))
-  // Each node that gets its first replica takes the place of one.
+  // Each node that gets its first replica replaces one lost node.
   const unreplaced = [...new Set([...before, ...newlyLost])]
     .filter((node) => !usable.includes(node))
     .slice([...holders].filter((node) => !earlier.has(node) && !before.includes(node)).length)
@@ -51,7 +51,7 @@ export function placed(map: ShardMap, { copies, present, lost, emptied = [] }: P
   return unreplaced.length + before.length === 0 ? next : { ...next, unreplaced }
 }
 
-/** Number of copies of the shard map. */
+/** The number of replicas of the shard map. */
 export function controlCopies(nodes: number): number {
   return nodes >= 5 ? 5 : 3
 }
@@ -66,7 +66,7 @@ class Placement {
   /** Nodes that are lost or draining. */
   readonly #over: ReadonlySet<string>
   readonly #away: readonly string[]
-  /** Copies of shards by usable node, without those that are to go. */
+  /** The number of shard replicas on each usable node, without the leaving ones. */
   readonly #load: Map<string, number>
 
   constructor(
@@ -83,7 +83,7 @@ class Placement {
     for (const { copies } of shards) for (const copy of copies) if (!copy.isLeaving) this.#count(copy.node, 1)
   }
 
-  /** Number of nodes that hold copies or may do so, with those that are away for a short time. */
+  /** The number of nodes that hold replicas or may do so, including those that are briefly offline. */
   get nodes(): number {
     return new Set([...this.#usable, ...this.#away]).size
   }
@@ -93,10 +93,10 @@ class Placement {
     if (load !== undefined) this.#load.set(node, load + by)
   }
 
-  /** Replaces copies that are lost or on draining nodes, and removes surplus ones. */
+  /** Replaces replicas that are lost or on draining nodes, and removes surplus ones. */
   repaired<G extends Group>(group: G, wanted: number): G {
     const staying = group.copies.filter(({ isLeaving }) => !isLeaving)
-    // A node that is away for a short time keeps its copies.
+    // A node that is briefly offline keeps its replicas.
     const good = staying.filter(({ node }) => !this.#over.has(node))
     const added: Copy[] = []
     for (let i = good.length; i < wanted; i++) {
@@ -114,7 +114,7 @@ class Placement {
     return { ...group, copies: [...group.copies.map((copy) => (going.has(copy) ? leaving(copy) : copy)), ...added] }
   }
 
-  /** Moves one copy from the fullest node to the emptiest one; null if they differ by less than two. */
+  /** Moves one replica from the fullest node to the emptiest; null if they differ by less than two. */
   balanced(shards: readonly Shard[]): readonly Shard[] | null {
     const byLoad = [...this.#usable].sort((a, b) => this.#load.get(a)! - this.#load.get(b)!)
     const [to, from] = [byLoad[0]!, byLoad.at(-1)!]

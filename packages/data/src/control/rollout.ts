@@ -3,31 +3,31 @@ import { type HostView, isMajority } from './hosts.ts'
 import type { ShardMap } from './shard-map.ts'
 
 /*
- * A rolling update that adds a keyspace continues only when the updated node is ready, and the bootstrap may have to wait for
- * further nodes. So such a node has to be ready without the keyspace. A node of a cluster that starts for the first time must
- * not be, although its peers may be late with the keyspace too. The two differ by signs that the cluster ran before this node.
+ * A rolling update that adds a keyspace continues only when the updated node is ready, but the bootstrap may need more nodes. So
+ * such a node must become ready without the keyspace. A node of a new cluster must not, even if its peers are late with the
+ * keyspace too. Signs that the cluster ran before this node distinguish the two cases.
  */
 
 /** A member that has joined the keyspace introduces itself within this time. */
 const INTRODUCTION_MS = 3_000
-/** Without a sign of an update, an older member counts as not updated after this time. The first requests wait as long. */
+/** Without a sign of an update, an older member counts as not updated after this time. The first requests wait equally long. */
 const START_MS = 60_000
 
 interface Signs {
   isUpdate: boolean
 }
 
-/** Whether this node has seen a sign of an update. All its keyspaces share that. */
+/** Whether this node has seen a sign of an update. All its keyspaces share this state. */
 const signs: Extension<Signs> = /* @__PURE__ */ extension<Signs>('rollout', () => ({ isUpdate: false }))
 
-/** Finds the members that a rolling update has yet to give a keyspace. */
+/** Finds the members that a rolling update has not yet given a keyspace. */
 export class Rollout {
   /** The names of these members. */
   pending: readonly string[] = []
   /** Whether the bootstrap has had to wait for them. It stays true, so the node stays ready during the bootstrap. */
   isDeferred = false
   readonly #system: ActorSystem
-  /** Since when members lack the keyspace, by uid. */
+  /** The time since which each member has lacked the keyspace, by uid. */
   #lackingMs = new Map<string, number>()
 
   constructor(system: ActorSystem) {
@@ -40,7 +40,7 @@ export class Rollout {
   }
 
   /**
-   * @param hosts the nodes that have the keyspace, with this one
+   * @param hosts the nodes that have the keyspace, including this one
    * @param isHeldUp whether a member that lacks the keyspace has data of it, as after a rollback
    */
   observe(hosts: readonly HostView[], isBootstrapped: boolean, isHeldUp: boolean): void {

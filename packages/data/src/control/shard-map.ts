@@ -3,58 +3,58 @@ import type { Replication } from '../replication/replication.ts'
 import type { Span } from '../rows/operations.ts'
 import type { Partition } from '../rows/partition.ts'
 
-/** Where everything lies: an immutable value that the control group replicates. */
+/** The placement of all shards and replicas: an immutable value that the control group replicates. */
 export interface ShardMap {
-  /** Names the keyspace for good. Two that were founded apart have different ones. */
+  /** Identifies the keyspace permanently. Two keyspaces that were bootstrapped separately have different ids. */
   readonly id: string
-  /** Grows with each change. */
+  /** Increases with each change. */
   readonly epoch: number
-  /** Options that all nodes have to share. */
+  /** Options that all nodes must share. */
   readonly terms: Terms
   /** The replicas of this map itself. */
   readonly control: Group
   readonly shards: readonly Shard[]
-  /** Which shard owns which positions, in ascending order. Together they cover all. */
+  /** The owner of each range of positions, in ascending order. The ranges cover all positions. */
   readonly ranges: readonly Range[]
-  /** Spans on their way from one shard to another. */
+  /** Spans that are being transferred between shards. */
   readonly transfers: readonly SpanTransfer[]
-  /** The last number given to a group or a copy. None is given twice. */
+  /** The last number given to a group or a replica. Numbers are never reused. */
   readonly lastNumber: number
-  /** Nodes that are to hold nothing. */
+  /** Nodes that must hold no replicas. */
   readonly draining: readonly string[]
-  /** The names of the systems of the nodes above, for those that are away. Absent in the first release. */
+  /** The system names of the map's nodes, for reports about offline ones. Absent in the first release. */
   readonly names?: readonly (readonly [node: string, name: string])[]
-  /** Lost or stopped nodes whose replicas no other node could take. They count as missing until one joins, or they are drained. */
+  /** Lost or stopped nodes whose replicas no other node could take. They count as missing until a node joins, or they are drained. */
   readonly unreplaced?: readonly string[]
 }
 
-/** The options that decide where rows are and how copies agree. Nodes that differ would undo what others do. */
+/** The options that decide where rows are and how replicas agree. Nodes with different ones would undo each other's work. */
 export interface Terms {
   readonly partition: string
   readonly replicate: string
   readonly copies: number
 }
 
-/** Copies of one state on several nodes. */
+/** The replicas of one state on several nodes. */
 export interface Group {
   readonly number: number
-  /** The copies that it began with. Later ones join them. */
+  /** The initial members. Later replicas join them. */
   readonly founders: readonly string[]
   readonly copies: readonly Copy[]
 }
 
 export interface Copy {
   readonly node: string
-  /** Unique for good within its group. */
+  /** Never reused within its group. */
   readonly id: string
-  /** Whether it does not have everything yet. */
+  /** Whether it is still catching up. */
   readonly isJoining?: boolean
-  /** Whether it is to go, once the others have everything. */
+  /** Whether it will be removed once the others have caught up. */
   readonly isLeaving?: boolean
 }
 
 export interface Shard extends Group {
-  /** The span that it owned when it began; null if it has received everything from another shard. */
+  /** Its initial span; null if it received all its positions from another shard. */
   readonly first: Span | null
 }
 
@@ -64,9 +64,9 @@ export interface Range {
   readonly shard: number
 }
 
-/** A part of a shard that another one takes over. */
+/** A part of a shard that another shard takes over. */
 export interface SpanTransfer {
-  /** Grows with each transfer. */
+  /** Increases with each transfer. */
   readonly transfer: number
   readonly span: Span
   readonly source: number
@@ -81,17 +81,17 @@ export interface MapOperation {
 
 export interface MapResult {
   readonly isDone: boolean
-  /** The present map. */
+  /** The current map. */
   readonly map: ShardMap
 }
 
-/** Replaces the view of a group if it follows the present one. Answered with the valid view; null if the group has ended. */
+/** Replaces the view of a group if it succeeds the current one. Returns the valid view; null if the group no longer exists. */
 export interface ViewOperation {
   readonly group: number
   readonly view: GroupView
 }
 
-/** The state of the control group: the map, and the views of groups that need an arbiter. A question about a view is its group. */
+/** The state of the control group: the map, and the views of groups that need an arbiter. A query for a view is its group number. */
 export class MapMachine
   implements
     RaftMachine<MapOperation | ViewOperation, MapResult | GroupView | null, null | number, ShardMap | GroupView | null>
@@ -143,7 +143,7 @@ export class MapMachine
   }
 }
 
-/** @param nodes the first to hold the control group */
+/** @param nodes the initial members of the control group */
 export function firstMap(id: string, terms: Terms, nodes: readonly string[]): ShardMap {
   const copies = nodes.map((node, i): Copy => ({ node, id: copyId(node, i + 1) }))
   const control: Group = { number: 0, founders: copies.map((copy) => copy.id), copies }
@@ -154,7 +154,7 @@ export function termsOf(partition: Partition, replicate: Replication): Terms {
   return { partition: partition.name, replicate: replicate.name, copies: replicate.copies }
 }
 
-/** Whether a node with the terms `own` may take part. The number of replicas may differ, so that a rolling update can change it. */
+/** Whether a node with the terms `own` may join. The number of replicas may differ, so that a rolling update can change it. */
 export function areCompatible(terms: Terms, own: Terms, { hasFixedCopies = false }: Replication): boolean {
   const isSame = terms.partition === own.partition && terms.replicate === own.replicate
   return isSame && (!hasFixedCopies || terms.copies === own.copies)
@@ -197,7 +197,7 @@ export function nodesOf(map: ShardMap): ReadonlySet<string> {
   return new Set(groupsOf(map).flatMap(({ copies }) => copies.map(({ node }) => node)))
 }
 
-/** The index of the range with a position. -1 only while there are none. */
+/** The index of the range that contains a position. -1 only while there are no ranges. */
 export function rangeAt({ ranges }: Pick<ShardMap, 'ranges'>, position: string): number {
   let [low, high] = [0, ranges.length - 1]
   while (low < high) {
@@ -213,7 +213,7 @@ export function groupsOf(map: ShardMap): readonly Group[] {
   return [map.control, ...map.shards]
 }
 
-/** @param name of the keyspace */
+/** @param name the name of the keyspace */
 export function groupName(name: string, { id }: ShardMap, number: number): string {
   return `keyspace/${name}/${id}/${number}`
 }

@@ -7,19 +7,22 @@ export interface ShardClient {
 }
 
 export interface TransferOptions {
-  /** Called when the target owns the span, before the source deletes its rows. Requests for the span wait until the map names the target. */
+  /**
+   * Called when the target owns the span, before the source deletes its rows. Requests for the span wait until the map names the
+   * target.
+   */
   readonly onOwned?: () => Promise<void>
-  /** Default 200: each shard is busy with a page for about 2 ms. */
+  /** Default 200, which keeps each shard busy for about 2 ms per page. */
   readonly pageRows?: number
 }
 
 /**
- * Moves a span from one shard to another while both are in use. Only the changes of a few milliseconds are left to be moved when
- * the source stops answering for the span. Call it again if it rejects or its node fails: it goes on where it was, also while
- * another node does the same.
+ * Moves a span from one shard to another while both are in use. When the source stops serving the span, only a few milliseconds of
+ * changes are left to move. Call it again if it rejects or its node fails: it resumes, even while another node runs the same
+ * transfer.
  *
  * @returns whether the source has given the span to the target; false if the transfer was cancelled, the source did not own the
- *   whole span, or another transfer of it is newer or in progress
+ * whole span, or another transfer of the span is newer or in progress
  */
 export async function transferSpan(
   transfer: Transfer,
@@ -34,11 +37,11 @@ export async function transferSpan(
   let isAnnounced = false
   while (from === 'copying' || from === 'fenced' || from === 'forgetting') {
     if (to === 'refused' && from === 'copying') {
-      // Another node may be further.
+      // Another node may be further ahead.
       from = await begin()
       if (from === 'copying') return false
     } else if (from === 'forgetting' || to === 'owned' || to === 'refused') {
-      // The target refuses a transfer after the fence only if it has owned the span, and has already given it to a third shard.
+      // After the fence, the target refuses a transfer only if it has owned the span and already passed it to a third shard.
       if (!isAnnounced) await onOwned?.()
       isAnnounced = true
       from = (await source.write({ kind: 'forget', ...id })) as SourceState
@@ -47,7 +50,7 @@ export async function transferSpan(
       const { after } = to
       const page = (await source.read({ kind: 'export', ...id, after, limit: pageRows })) as ExportPage | null
       if (page === null) {
-        // Another node is further.
+        // Another node is further ahead.
         from = await begin()
         continue
       }
@@ -62,9 +65,9 @@ export async function transferSpan(
 }
 
 /**
- * Ends a transfer, and deletes what the target has of it. Call it again if it rejects.
+ * Cancels a transfer, and deletes its rows on the target. Call it again if it rejects.
  *
- * @returns false if the source has already given up the span. Then complete the transfer
+ * @returns false if the source has already given up the span. The transfer must then be completed
  */
 export async function cancelTransfer(transfer: Transfer, source: ShardClient, target: ShardClient): Promise<boolean> {
   let from: SourceState

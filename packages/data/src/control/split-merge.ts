@@ -13,12 +13,12 @@ export interface SplitMergeOptions extends ResizeLimits {
 
 type ShardRef = Ref<RowsClient>
 
-/** A merged shard ends after this time, in which watchers read its last changes. */
+/** A merged shard is removed after this time, in which watchers read its last changes. */
 const LAST_CHANGES_MS = 2_000
 
 /**
- * Splits shards that are large or busy, and merges small ones, one at a time. It runs on the leader of the control group.
- * A transfer that ends half done is completed by the next leader.
+ * Splits large or busy shards, and merges small ones, one at a time. It runs on the leader of the control group. The next leader
+ * completes an interrupted transfer.
  */
 export class SplitMerge {
   readonly #system: ActorSystem
@@ -29,7 +29,7 @@ export class SplitMerge {
     this.#options = options
   }
 
-  /** Does the next step. Call it again and again. */
+  /** Takes the next step. Call it repeatedly. */
   async step(control: ControlClient, map: ShardMap, loads: readonly ShardLoad[]): Promise<void> {
     if (this.#options.replicate.hasFixedShards === true) return
     const [transfer] = map.transfers
@@ -60,7 +60,7 @@ export class SplitMerge {
     await changeMap(control, (latest) => transferEnded(latest, transfer, isMoved))
   }
 
-  /** Runs work with clients of some shards, which end with it. */
+  /** Runs work with temporary clients of some shards. */
   async #with<T>(
     map: ShardMap,
     shards: readonly number[],
@@ -81,29 +81,29 @@ export class SplitMerge {
   }
 }
 
-/** Counts by the leader of a shard. */
+/** Measured by the leader of a shard. */
 export interface ShardLoad {
   readonly shard: number
   readonly rows: number
   readonly bytes: number
   readonly writesPerSecond: number
   readonly readsPerSecond: number
-  /** Whether a restore has locked the shard. Nodes of the first release leave it out. */
+  /** Whether a restore has locked the shard. Nodes of the first release omit it. */
   readonly isRestoring?: boolean
 }
 
 export interface ResizeLimits {
-  /** A shard with more bytes, or more writes, is split. */
+  /** A shard is split when it exceeds this size, or this write rate. */
   readonly bytes: number
   readonly writesPerSecond: number
-  /** Number of shards that are never merged further. */
+  /** Merges never reduce the number of shards below this. */
   readonly shards: number
 }
 
-/** Neighbours are merged if they have less than this part of a limit together. Far below 1, so that no split follows. */
+/** Neighbours are merged if together they stay below this fraction of each limit. It is far below 1, so that no split follows. */
 const SMALL = 0.25
 
-/** The shard that most needs to be split; null if none does. One that cannot be split further has a single row. */
+/** The shard that most needs to be split; null if none does. A shard with a single row cannot be split. */
 export function toSplit(loads: readonly ShardLoad[], limits: ResizeLimits): number | null {
   const excess = ({ bytes, writesPerSecond, rows }: ShardLoad): number =>
     rows < 2 ? 0 : Math.max(bytes / limits.bytes, writesPerSecond / limits.writesPerSecond)
@@ -130,7 +130,7 @@ export function toMerge(
   return null
 }
 
-/** Begins to split a shard at a position. The new one has its copies on the same nodes. */
+/** Starts splitting a shard at a position. The new shard has its replicas on the same nodes. */
 export function splitBegun(map: ShardMap, number: number, at: string): ShardMap {
   const span = spanOf(map, number, at)
   const shard = map.shards.find((one) => one.number === number)
@@ -145,7 +145,7 @@ export function splitBegun(map: ShardMap, number: number, at: string): ShardMap 
   return { ...map, lastNumber, shards: [...map.shards, created], transfers: [...map.transfers, transfer] }
 }
 
-/** Begins to give all that a shard owns in one range to its neighbour. */
+/** Starts transferring one whole range of a shard to its neighbour. */
 export function mergeBegun(map: ShardMap, source: number, target: number): ShardMap {
   const range = map.ranges.find(({ shard }) => shard === source)
   const span = range === undefined ? null : spanOf(map, source, range.from)
@@ -162,16 +162,16 @@ function spanOf({ ranges }: ShardMap, shard: number, at: string): Span | null {
   return i === -1 ? null : { from: at, to: ranges[i + 1]?.from ?? null }
 }
 
-/** After every position that a key can have. */
+/** Sorts after every position that a key can have. */
 const END = '\uffff'.repeat(600)
 
-/** Sends requests for the span of a transfer to its target, while the source still deletes its rows. */
+/** Routes requests for the span of a transfer to its target, while the source still deletes its rows. */
 export function spanMoved(map: ShardMap, moved: SpanTransfer): ShardMap {
   if (!map.transfers.some(({ transfer }) => transfer === moved.transfer)) return map
   return { ...map, ranges: reassigned(map.ranges, moved.span, moved.target) }
 }
 
-/** Ends a transfer. Shards that own nothing then end too. @param isMoved whether the target owns the span */
+/** Ends a transfer, and removes shards that then own nothing. @param isMoved whether the target owns the span */
 export function transferEnded(map: ShardMap, ended: SpanTransfer, isMoved: boolean): ShardMap {
   if (!map.transfers.some(({ transfer }) => transfer === ended.transfer)) return map
   const ranges = isMoved ? reassigned(map.ranges, ended.span, ended.target) : map.ranges

@@ -8,47 +8,50 @@ import { type Copy, type Group, groupsOf, type ShardMap } from './shard-map.ts'
 export interface KeyspaceStatus {
   /** False until the first shards exist. Requests wait until then. */
   readonly isReady: boolean
-  /** Number of shards. */
+  /** The number of shards. */
   readonly shards: number
   /**
-   * Number of replicas that shards and the map of shards lack, because nodes are lost, unreachable, stalled, or still starting, catching
-   * up or copying. A cluster with fewer nodes than `copies` needs one on each node.
+   * The number of replicas that the shards and the shard map lack, because nodes are lost, unreachable, stalled, starting, catching
+   * up or copying. A cluster with fewer nodes than `copies` needs one replica on each node.
    */
   readonly missing: number
   /**
-   * Names of the nodes that a rolling update has yet to give this keyspace, while it needs them for its first shards or for further
-   * replicas. Those replicas do not count as `missing`.
+   * The names of the nodes that a rolling update has not yet given this keyspace, while it needs them for its first shards or for
+   * more replicas. Those replicas do not count as `missing`.
    */
   readonly waitingFor: readonly string[]
-  /** Copies that are on the move to another node. With `multiWriter` also removed ones of this node that still hand over writes. */
+  /**
+   * The number of replicas that are moving to another node. With `multiWriter` it includes removed local replicas that still hand
+   * over writes.
+   */
   readonly moving: number
   /** The moves, splits and merges that have taken more than 10 s, with their phase and last error. */
   readonly moves: readonly SlowMove[]
   /**
-   * Number of shards with too few copies on nodes that are there: a majority, or as many as the strategy needs. Requests to them wait
-   * until enough nodes are back.
+   * The number of shards without a quorum on live nodes: a majority, or as many replicas as the strategy needs. Requests to them
+   * wait until enough nodes are back.
    */
   readonly withoutMajority: number
-  /** Number of shards that have too few copies after the loss of one more node. */
+  /** The number of shards that would lose their quorum with one more node. */
   readonly atRisk: number
   readonly nodes: readonly NodeStatus[]
 }
 
 export interface NodeStatus {
-  /** For `drain`. */
+  /** The id to pass to `drain`. */
   readonly id: string
-  /** The run of its system, as in `system.members`; null while it is not there. */
+  /** The uid of its system, as in `system.members`; null while it is offline. */
   readonly uid: string | null
-  /** The name of its system; null while it is not there. */
+  /** The name of its system; null while it is offline. */
   readonly name: string | null
-  /** The same, also while it is away; null if the map of the shards does not have it. */
+  /** The last known name, also while it is offline; null if the shard map does not have it. */
   readonly lastName: string | null
-  /** Whether it is there and can hold replicas. */
+  /** Whether it is online and can hold replicas. */
   readonly holdsCopies: boolean
-  /** Number of copies of shards. */
+  /** The number of shard replicas. */
   readonly copies: number
   readonly isDraining: boolean
-  /** Why copies there fail, or why it has none: its disk is full, say. Null if it is well. */
+  /** The reason why its replicas fail, or why it has none, such as a full disk. Null if it is healthy. */
   readonly problem: string | null
 }
 
@@ -59,16 +62,16 @@ export interface PresentNode {
   readonly isStarting?: boolean
   readonly isDisconnected?: boolean
   readonly isStalled?: boolean
-  /** Numbers of the groups whose copy there has not caught up since its restart. */
+  /** The numbers of the groups whose replica on that node has not caught up since the restart. */
   readonly behind?: readonly number[]
   readonly problem?: string | null
   readonly moves?: readonly SlowMove[]
 }
 
 /**
- * @param present the nodes that are there, by id
- * @param names of nodes that were there before, by id
- * @param pending names of the members that a rolling update has yet to give the keyspace
+ * @param present the live nodes, by id
+ * @param names the last known names of nodes, by id
+ * @param pending the names of the members that a rolling update has not yet given the keyspace
  */
 export function statusOf(
   map: ShardMap | null,
@@ -110,7 +113,7 @@ export function statusOf(
   )
   const running = [...present].flatMap(([node, host]) => (host.isDisconnected ? [] : { ...host, node }))
   const successors = successorsOf(names, running)
-  // The nodes that the map itself is placed on. One that has got a new id counts once.
+  // The nodes on which the map itself is placed. A node with a new id counts once.
   const usable = nodes.filter(
     ({ id, isDraining }) =>
       !successors.has(id) &&
@@ -145,7 +148,7 @@ function neverPlaced({ founders, copies }: Group, wanted: number): number {
   return hasFounders ? Math.max(0, wanted - copies.length) : 0
 }
 
-/** While copies move, either the old ones or the new ones may decide. @param needed undefined for a majority */
+/** While replicas move, either the old or the new ones may form the quorum. @param needed undefined for a majority */
 export function hasTooFew(
   { copies }: Group,
   needed: number | undefined,
@@ -158,7 +161,7 @@ export function hasTooFew(
   return isLost(copies.filter(({ isJoining }) => !isJoining)) && isLost(copies.filter(({ isLeaving }) => !isLeaving))
 }
 
-/** The number of revisions by which the replicas of the first host are behind those of the others, as far as it has heard. */
+/** The number of revisions by which the first host's replicas lag behind the others, as far as it knows. */
 export function lagOf([own, ...others]: readonly HostFacts[]): number {
   const highest = new Map<number, number>()
   for (const { revisions = [], version } of others)

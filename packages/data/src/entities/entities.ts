@@ -27,42 +27,42 @@ export interface EntitiesOptions extends Pick<KeyspaceOptions, 'rows' | 'replace
   readonly name?: string
   /** `nodeDisk(folder)` of `troupe/node-disk`. Default: states are in the memory of the nodes. */
   readonly disk?: Disk
-  /** Number of replicas of each state. Default 3, which survives the loss of any one. */
+  /** The number of replicas of each state. Default 3, which survives the loss of any one. */
   readonly copies?: number
   /**
-   * `index`: a majority of the replicas confirms that the entity is still here before an answer that changes nothing. `lease`: that is
-   * confirmed in advance. It is faster, but such answers may be stale if the clocks of two nodes differ by more than a tenth in speed.
+   * `index`: before a read-only answer, a quorum of replicas confirms that this node still owns the entity. `lease`: a lease
+   * confirms that in advance. It is faster, but such answers may be stale if the clock rates of two nodes differ by more than 10 %.
    * Default `index`.
    */
   readonly reads?: 'index' | 'lease'
-  /** Whether this node runs entities. Default true; false for one that only uses them. */
+  /** Whether this node runs entities. Default true; false for a node that only uses them. */
   readonly runsEntities?: boolean
-  /** Number of parts that move from node to node. Default 4. */
+  /** The initial number of shards, which are the units of rebalancing. Default 4. */
   readonly shards?: number
-  /** A shard with more bytes is split. Default 64 MiB. */
+  /** A shard is split when it exceeds this size. Default 64 MiB. */
   readonly maxShardBytes?: number
   /**
-   * Whether the shards, and so the entities, are spread evenly over the nodes. Default true. With false one node runs them while it
-   * has little to do, which batches their writes better.
+   * Whether the shards, and so the entities, are spread evenly over the nodes. Default true. With false one node runs them all
+   * while its load is low, which batches their writes better.
    */
   readonly spread?: boolean
-  /** How long an entity without messages stays in memory. Default 60,000. */
+  /** How long an idle entity stays in memory. Default 60,000. */
   readonly idleMs?: number
-  /** Above this number, the least recently used entities leave memory. Default 100,000. */
+  /** Above this number, the least recently used entities are evicted. Default 100,000. */
   readonly maxActive?: number
 }
 
 /**
- * Joins the entities of a cluster: each key has one, on the node that leads its part of the states. Call it on every node, with the
- * same options.
+ * Joins an entity type of a cluster. Each key has one entity, which runs on the node that leads its shard. Call it on every node,
+ * with the same options.
  *
  * ```ts
  * const carts = entities(system, cart)
  * await carts.get('ada').ask('add', 'oolong') // started by its first message
  * ```
- * @param system one with the option `membership`, or one that is alone
+ * @param system a system with the option `membership`, or a standalone one
  * @throws {InvalidOptionError | UnknownOptionError}
- * @throws {NameTakenError} when this node has joined them before
+ * @throws {NameTakenError} when this node has already joined the type
  */
 export function entities<P>(system: ActorSystem, definition: Entity<P>, options: EntitiesOptions = {}): Entities<P> {
   checkOptions('entities', options, {
@@ -161,12 +161,12 @@ export class Entities<P> {
     return this.#states.status(options)
   }
 
-  /** Moves all entities of a node to others. @param node its `id` in `status` */
+  /** Moves all entities of a node to other nodes. @param node the node's `id` in `status` */
   drain(node: string, options: AskOptions = {}): Promise<void> {
     return this.#states.drain(node, options)
   }
 
-  /** Takes `drain` back: the node gets its share of the entities again. */
+  /** Reverts `drain`: the node gets its share of the entities again. */
   undrain(node: string, options: AskOptions = {}): Promise<void> {
     return this.#states.undrain(node, options)
   }

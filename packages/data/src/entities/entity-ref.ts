@@ -25,20 +25,20 @@ import type { Router } from './routing/router.ts'
 import type { EntityTypes } from './types.ts'
 import { copyOf } from './values.ts'
 
-/** The uid of no actor. */
+/** A uid that no actor has. */
 const NOBODY = -1
-/** The first asks wait longer, as those of a keyspace do: the other nodes may still be starting. */
+/** The first asks wait longer, as with a keyspace, because the other nodes may still be starting. */
 const FIRST: AskOptions = { timeoutMs: 60_000 }
 const DEFAULTS: AskOptions = {}
 
 /**
- * Reaches one entity, wherever it runs. Balancers, caches and `ctx.ask` take it like the ref of an actor. It names the entity, not a
- * node: send it to other nodes and to clients, and keep it in the states of entities.
+ * Reaches one entity, wherever it runs. Balancers, caches and `ctx.ask` accept it like an actor ref. It identifies the entity, not
+ * a node, so it can be sent to other nodes and clients, and stored in the state of entities.
  *
- * `ctx.watch` tells when the entity is forgotten; at once (`not-found`) if it has saved no state.
+ * `ctx.watch` reports when the entity is forgotten, and immediately (`not-found`) if it has no saved state.
  */
 export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
-  /** The `name` of its entities. */
+  /** The `name` of its entity type. */
   readonly type: string
   readonly key: string
   readonly #types: EntityTypes
@@ -68,7 +68,7 @@ export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
   }
 
   /**
-   * Sends a message and waits for the answer. It is sent again if the entity moves, and handled once.
+   * Sends a message and waits for the answer. The message is resent if the entity moves, and is handled once.
    *
    * @returns rejects with {@link AskError}
    */
@@ -81,7 +81,7 @@ export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
     return this.#types.carrier.ask(this, name, this.waitOptionsOf(all), (ask) => this.carry(name, copy, ask, all?.id))
   }
 
-  /** The options of an ask without `id`. The first release ignored unknown ones, so they are a warning and no error. @internal */
+  /** The options of an ask without `id`. Unknown options only log a warning, because the first release ignored them. @internal */
   waitOptionsOf(options: EntityAskOptions | undefined): AskOptions {
     const defaults = this.#router?.isStarting === true ? FIRST : DEFAULTS
     if (options === undefined) return defaults
@@ -96,7 +96,7 @@ export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
     return { timeoutMs: options.timeoutMs ?? defaults.timeoutMs, signal: options.signal } as AskOptions
   }
 
-  /** Sends an ask that has begun. @internal */
+  /** Sends an ask that has already started. @internal */
   carry(name: string, payload: unknown, ask: PendingAsk, id?: string): void {
     const router = this.#router
     const wrong = wrongId(id)
@@ -109,7 +109,7 @@ export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
     return `this node has not joined the entity type "${this.type}": call entities(...) for it on every node`
   }
 
-  /** Sends a message. It has no deadline, is sent again if the entity moves, and is handled once. @returns true */
+  /** Sends a message. It has no deadline, is resent if the entity moves, and is handled once. @returns true */
   tell<K extends MessageName<P>>(name: K, ...rest: Payload<P, K>): boolean {
     const payload = rest[0]
     const router = this.#router
@@ -128,7 +128,7 @@ export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
 
   follow<K extends MessageName<P>>(name: K, ...payload: Payload<P, K>): Live<Reply<P, K>> {
     const copy = copyOf(payload[0])
-    // Equal followers share a wait, and so its answer.
+    // Identical followers share a long poll, so each needs a copy of the answer.
     return new Live(this.#types.system, async (seen) => copyOf(await this.#next(name, copy, seen)))
   }
 
@@ -162,7 +162,7 @@ export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
   }
 
   async #watch(watcher: Watcher, watchers: Set<Watcher>): Promise<void> {
-    // It has had a state if it did not end during the first request.
+    // If the entity survives the first request, it had a state, and a later end counts as a stop.
     for (let known: TerminationReason | null = null; watchers.has(watcher); known = 'stopped') {
       const shown = await this.#next(null, undefined, null)
       if (shown !== null && watchers.delete(watcher)) watcher.terminated(known ?? (shown[1] as TerminationReason))
@@ -176,7 +176,7 @@ export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
     } catch (error) {
       if (!(error instanceof SystemStoppedError)) throw error
     }
-    // Nothing can be asked through a node that stops, or lacks the type: this ref leads nowhere.
+    // A node that is stopping, or lacks the type, cannot forward asks, so return a dead ref.
     return ['', this.#types.system.uid, this.path, NOBODY]
   }
 }

@@ -13,28 +13,28 @@ import {
 import type { EntityAskOptions } from './clients/live.ts'
 import type { EntityRef } from './entity-ref.ts'
 
-/** The functions that an entity may call: those of an actor, and its durable state. */
+/** The context of an entity: an actor's context plus durable state. */
 export interface EntityContext<P> extends Context<P> {
   /** The key of this entity. */
   readonly key: string
   /**
-   * Grows each time that the entity may have moved. Systems outside of the cluster that refuse a lower number than the last one
-   * are safe from an entity that was replaced.
+   * A fencing token that increases whenever the entity may have moved. An external system that rejects a lower token than the last
+   * one is safe from a replaced entity.
    */
   readonly fence: number
   /**
-   * The state of the entity, as plain data. Change it in place. It is saved when a handler ends, before its answer leaves. Call it
-   * once, in the set-up.
+   * The state of the entity, as plain data. Mutate it in place. It is saved when a handler ends, before the answer is sent. Call it
+   * once, in the setup.
    *
-   * @param initial the state of a new entity. Fields that a saved state lacks are taken from here
-   * @throws {NewerFormatError} for a state that a newer version of the program has saved
+   * @param initial the state of a new entity. It also supplies the fields that a saved state lacks
+   * @throws {NewerFormatError} for a state saved by a newer version of the program
    */
   state<S extends object>(initial: S, options?: StateOptions<S>): S
   /**
-   * A state that changes by events only. Each event is saved together with the state, and the latest ones can be read. Call it in the
-   * set-up, in place of `state`.
+   * An event-sourced state. Each event is saved together with the state, and the latest events can be read. Call it in the setup,
+   * instead of `state`.
    *
-   * @param apply changes the state as the event says
+   * @param apply applies an event to the state
    */
   events<S extends object, E>(
     initial: S,
@@ -42,13 +42,13 @@ export interface EntityContext<P> extends Context<P> {
     options?: EventOptions<S>,
   ): EntityEvents<S, E>
   /**
-   * The entity of a protocol and a key, which may be of this type too.
+   * The entity with a protocol and a key. It may be of this entity's own type.
    *
-   * @param protocol that of entities which this node has joined; for entities with a `name` also `{ id: name }`
+   * @param protocol the protocol of a type that this node has joined, or `{ id: name }` for a type with a `name`
    * @throws {InvalidOptionError | KeyspaceLimitError}
    */
   entity<Q>(protocol: Protocol<Q>, key: string): EntityRef<Q>
-  /** As for an actor. The ask leaves when earlier turns are saved. One to an entity may have an `id`. */
+  /** As for an actor, but the ask is sent only after earlier turns are saved. An ask to an entity may have an `id`. */
   ask<Q, K extends MessageName<Q>>(
     ref: Ref<Q>,
     name: K,
@@ -62,9 +62,9 @@ export interface EntityContext<P> extends Context<P> {
    */
   tell<Q, K extends MessageName<Q>>(ref: Ref<Q>, name: K, ...payload: Payload<Q, K>): void
   /**
-   * Sends this entity a message later, wherever it is then: at least once, and again each second until its handler ends well. An
-   * alarm replaces an earlier one with the same message. It is saved with the current turn. One in the set-up takes effect once,
-   * however often the entity starts.
+   * Schedules a message to this entity, wherever it runs by then. Delivery is at least once, and is retried every second until the
+   * handler succeeds. An alarm replaces an earlier one with the same message, and is saved with the current turn. An alarm in the
+   * setup takes effect once, however often the entity starts.
    *
    * @throws {InvalidOptionError | UnknownOptionError}
    */
@@ -75,59 +75,59 @@ export interface EntityContext<P> extends Context<P> {
   forget(): void
 }
 
-/** How states change from one version of a program to the next. */
+/** Versioning and migration of the state. */
 export interface StateOptions<S> {
-  /** The version of this form of the state: an integer that grows. Default 1. */
+  /** The schema version of the state: an increasing integer. Default 1. */
   readonly version?: number
-  /** Makes a state of this version from an older one. Default: it stays as it is. */
+  /** Converts an older state to this version. Default: the state is used unchanged. */
   readonly migrate?: (saved: unknown, version: number) => S
 }
 
 export interface EventOptions<S> extends StateOptions<S> {
-  /** Number of the latest events that are kept, at most 10,000. Default 1,000. */
+  /** The number of latest events that are kept, at most 10,000. Default 1,000. */
   readonly keep?: number
 }
 
 /** The events of an entity. */
 export interface EntityEvents<S, E> {
-  /** Made of all events. Change it by `add` only. */
+  /** The result of all events. Change it only with `add`. */
   readonly state: Readonly<S>
   /** Applies an event now, and saves it when the current handler ends. */
   add(event: E): void
-  /** The kept events after that number, at most 1,000. Default: from the first one. */
+  /** The retained events after that number, at most 1,000. Default: from the first one. */
   read(after?: number): Promise<readonly NumberedEvent<E>[]>
 }
 
 export interface NumberedEvent<E> {
-  /** From 1 on, without gaps. */
+  /** Starts at 1, without gaps. */
   readonly number: number
   readonly event: E
 }
 
-/** When an alarm is due. One of the three. */
+/** The time at which an alarm is due, in one of three forms. */
 export type AlarmTime =
   | { readonly afterMs: number }
-  /** A date, or a time in ms as of `Date.now()`. The wall clocks of the nodes decide. */
+  /** A date, or a time in ms like `Date.now()`. It is measured by the nodes' wall clocks. */
   | { readonly at: Date | number }
-  /** Again and again, by a pattern such as `0 8 * * mon-fri`. The time zone is `UTC` by default, and one like `Europe/Berlin`. */
+  /** Repeats by a cron pattern such as `0 8 * * mon-fri`. The time zone is a name like `Europe/Berlin`, by default `UTC`. */
   | { readonly cron: string; readonly timeZone?: string }
 
-/** An entity as a value: a protocol, and a set-up that returns the handlers. */
+/** An entity definition: a protocol, and a setup that returns the handlers. */
 export interface Entity<P> {
-  /** Id of the protocol. */
+  /** The id of the protocol. */
   readonly id: string
   readonly setup: (context: EntityContext<P>) => Handlers<P>
   readonly options: Actor<P>['options']
 }
 
 /**
- * The options of an actor, but `interleave`: the state is saved between two handlers. `supervise` is `alwaysRestart` by default.
- * An entity never resumes: it restarts as by default instead, from its last state.
+ * The options of an actor except `interleave`, because the state is saved between handlers. `supervise` defaults to
+ * `alwaysRestart`. An entity never resumes: it restarts from its last state instead, as by default.
  */
 export type EntityOptions<P> = Omit<ActorOptions<P>, 'interleave'>
 
 /**
- * Defines an actor of which each key has one in the cluster, with a durable state.
+ * Defines an entity: an actor with durable state, of which the cluster has one instance per key.
  *
  * @param setup runs when an entity starts on a node, and again at each restart
  * @throws {InvalidOptionError | UnknownOptionError}
@@ -137,7 +137,7 @@ export function entity<P>(
   setup: (context: EntityContext<P>) => Handlers<P>,
   options?: EntityOptions<P>,
 ): Entity<P> {
-  // An actor has the same arguments, and checks them.
+  // `actor` takes the same arguments, and validates them.
   const { id, options: checked } = actor<P>(protocol, setup as (context: Context<P>) => never, options)
   return { id, setup, options: checked }
 }

@@ -4,7 +4,7 @@ import { EntityRef } from './entity-ref.ts'
 import { entityAt } from './messages.ts'
 import type { Router } from './routing/router.ts'
 
-/** A type of entities that a node has joined. */
+/** An entity type that a node has joined. */
 export interface JoinedType {
   /** The id of its protocol. */
   readonly protocol: string
@@ -13,7 +13,7 @@ export interface JoinedType {
   actorOf(key: string): AnyRef | null
 }
 
-/** The types of entities of one node, and their codecs. */
+/** The entity types of one node, and their codecs. */
 export class EntityTypes {
   readonly system: ActorSystem
   readonly carrier: Carrier
@@ -23,7 +23,7 @@ export class EntityTypes {
   constructor(system: ActorSystem) {
     this.system = system
     this.carrier = new Carrier(system)
-    // A ref to a type that this node has not joined is data all the same: a newer program may have saved it.
+    // A ref to a type that this node has not joined is still valid data, because a newer program may have saved it.
     this.carrier.clusterRefs.add('entities', {
       refTo: (path) => {
         const { type = '', key = '' } = entityAt(path) ?? {}
@@ -57,7 +57,8 @@ export class EntityTypes {
   }
 
   decode(bytes: Uint8Array): unknown {
-    // Byte strings of the value are views of what is decoded, and their user may change them. CBOR's integers begin below 0x40.
+    // Decoded byte strings are views into the input, and the user may mutate them. CBOR integers start below 0x40, and need no
+    // copy.
     return this.carrier.decode(bytes[0]! < 0x40 ? bytes : bytes.slice())
   }
 }

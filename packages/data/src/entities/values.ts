@@ -1,14 +1,14 @@
 import { ActorRef } from '@troupe/core/internal'
 
-/** That of the codec. A deeper value, or one with a cycle, has no encoding. */
+/** The depth limit of the codec. A deeper or circular value cannot be encoded. */
 const MAX_DEPTH = 64
-/** Approximate memory of a value without its characters and bytes. */
+/** The approximate memory of a value without its characters and bytes. */
 const VALUE_BYTES = 16
 const MAX_SEEN = 1_000
 
-/** Deep copies of plain data. Refs, functions and objects of users' classes stay the same objects: a copy could break them. */
+/** Deep-copies plain data. Refs, functions and instances of users' classes are not copied, because a copy could break them. */
 export class Copier {
-  /** Approximate memory of all copies so far. */
+  /** The approximate memory of all copies so far. */
   bytes = 0
   readonly #copiesInstances: boolean
 
@@ -34,7 +34,7 @@ export class Copier {
     const prototype: unknown = Object.getPrototypeOf(value)
     if (prototype === Array.prototype) return (value as unknown[]).map(inner)
     if (prototype === Object.prototype || prototype === null) {
-      // The spread makes `__proto__` a field of its own, so that setting it changes no prototype.
+      // The spread makes `__proto__` an own field, so that setting it changes no prototype.
       const copy: Record<string, unknown> =
         prototype === null ? Object.assign(Object.create(null), value) : { ...value }
       for (const key of Object.keys(copy)) copy[key] = inner(copy[key])
@@ -67,7 +67,7 @@ export function copyOf<T>(value: T): T {
   return typeof value === 'object' && value !== null ? new Copier().copy(value) : value
 }
 
-/** The name of a class whose object in a value would be decoded as another kind of object; null if there is none. */
+/** The name of a class whose instance in a value would be decoded as another kind of object; null if there is none. */
 export function lostClassIn(value: unknown): string | null {
   if (typeof value !== 'object' || value === null) return null
   const prototype: unknown = Object.getPrototypeOf(value)
@@ -91,7 +91,7 @@ export function lostClassIn(value: unknown): string | null {
   return /^(Object|Array|Map|Set|Date|\w+\d+(Clamped)?Array)$/.test(name) ? null : name
 }
 
-/** Whether a value has one changeable object in two places, among its first 1,000 objects. Decoding makes two of it. */
+/** Whether a value references one mutable object twice, among its first 1,000 objects. Decoding turns it into two. */
 export function hasSharedObject(value: object): boolean {
   let seen: Set<object> | null = null
   const visit = (outer: object): boolean => {
@@ -117,7 +117,7 @@ export function areEqual(a: Uint8Array, b: Uint8Array): boolean {
   return true
 }
 
-/** Tells encoded values apart. FNV-1a twice: with 32 bits alone, one change in 4 billion would be missed. */
+/** A digest of an encoded value. FNV-1a twice, because with 32 bits alone one change in 4 billion would be missed. */
 export function digestOf(bytes: Uint8Array): string {
   let [a, b] = [0x811c9dc5, 0x2f0b4c47]
   for (let i = 0; i < bytes.length; i++) {

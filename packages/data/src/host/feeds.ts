@@ -5,8 +5,8 @@ import type { Replicas } from './replicas.ts'
 import type { Marks, Revisions } from './revisions.ts'
 
 /**
- * Requests of watchers to the hosts of replicas. The answer is null where no replica of the shard can serve them. Hosts of the first
- * release know only `$changes` and `$rows`.
+ * The requests of watchers to the hosts of replicas. The answer is null if no local replica of the shard can serve them. Hosts of
+ * the first release support only `$changes` and `$rows`.
  */
 export interface FeedMessages {
   /** Answers as soon as there are changes after the revision, or after 10 s without any. */
@@ -19,7 +19,10 @@ export interface FeedMessages {
 
 export interface FeedRequest extends ChangesRequest {
   readonly shard: number
-  /** Whether the revision comes from a saved position. It is too old also if the shard has not reached it, as after a recovery. */
+  /**
+   * Whether the revision comes from a saved position. It then also counts as too old if the shard has not reached it, as after a
+   * recovery.
+   */
   readonly isResumed?: boolean
 }
 
@@ -31,13 +34,13 @@ interface Waiter {
 
 const WAIT_MS = 10_000
 
-/** Gives the changes of shards to their watchers, from the replicas on this node. */
+/** Serves the changes of shards to their watchers, from the local replicas. */
 export class Feeds {
   readonly #ctx: Context<FeedMessages>
   readonly #replicas: Replicas
   readonly #revisions: Revisions
   readonly #disk: DiskMeter | null
-  /** Counts the changes of each shard, to notice those that come while a replica answers. */
+  /** Counts the changes of each shard, to detect those that arrive while a replica answers. */
   readonly #changed = new Map<number, number>()
   /** By shard. */
   readonly #waiting = new Map<number, Waiter[]>()
@@ -76,7 +79,7 @@ export class Feeds {
     return reply
   }
 
-  /** A replica on this node has changed. */
+  /** Called when a local replica has changed. */
   changed(shard: number): void {
     this.#changed.set(shard, (this.#changed.get(shard) ?? 0) + 1)
     const waiters = this.#waiting.get(shard)
@@ -89,7 +92,10 @@ export class Feeds {
     return this.#waiting.size > 0
   }
 
-  /** Sends watchers to other hosts if no changes may come here, and ends long polls, whose watchers may have gone. Call it every second. */
+  /**
+   * Redirects watchers to other hosts if changes may not arrive here, and ends long polls, whose watchers may be gone. Call it
+   * every second.
+   */
   look(): void {
     const nowMs = this.#ctx.clock.now()
     this.#revisions.dropOld()

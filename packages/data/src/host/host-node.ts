@@ -32,13 +32,13 @@ import { POLL_MS } from './quiescence.ts'
 import { type EndedReplica, Replicas } from './replicas.ts'
 import { Shutdown } from './shutdown.ts'
 
-/** How often a disk that failed is tried again, and how often another host is asked for its map. */
+/** The interval for retrying a failed disk, and for asking another host for its map. */
 const RETRY_MS = 1_000
 /** A node that is not admitted after this time has a problem. */
 const LATE_MS = 10_000
 const REFUSED = 'this node is excluded from replication'
 
-/** Exchanges the shard map with other nodes, saves it, and runs the replicas that it names. */
+/** Exchanges the shard map with other nodes, saves it, and runs the replicas that it assigns to this node. */
 export class HostNode {
   readonly peers: Peers
   readonly replicas: Replicas
@@ -59,12 +59,12 @@ export class HostNode {
   stored: ShardMap | null = null
   /** The newest map. Clients on this node apply it immediately. */
   map: ShardMap | null = null
-  /** The map that the replicas here follow: it is on the disk. */
+  /** The map that the local replicas have applied. It is on the disk. */
   saved: ShardMap | null = null
   /** Null until the node is about to stop. */
   shutdown: Shutdown | null = null
   #isSaving = false
-  /** The time of the next attempt on a disk that failed, and of the next poll of another host. */
+  /** The time of the next retry of a failed disk, and of the next poll of another host. */
   #retryAtMs = 0
 
   constructor(ctx: Context<Inner>, system: ActorSystem, options: HostOptions, listener: HostListener) {
@@ -118,7 +118,7 @@ export class HostNode {
     this.#ctx.after(RETRY_MS, '$load')
   }
 
-  /** Starts the replicas of the folder once the cluster has no other keyspace, and stops them if it turns out to have one. */
+  /** Starts the folder's replicas once the cluster has no rival keyspace, and stops them if one appears. */
   #checkIdentity(): void {
     const identity = this.identity
     if (identity.standing === 'loading' || identity.standing === 'refused') return
@@ -191,7 +191,7 @@ export class HostNode {
     if (host.map !== null) this.adopt(host.map)
   }
 
-  /** Takes over a newer map, and tells the other hosts if this one leads. */
+  /** Adopts a newer map, and sends it to the other hosts if this one leads. */
   adopt(map: ShardMap): void {
     const old = this.map
     const { standing } = this.identity
@@ -209,7 +209,7 @@ export class HostNode {
     if (this.replicas.leads(0)) this.peers.tell(map)
   }
 
-  /** Writes the map to the disk before the replicas follow it: a replica whose data is deleted must not start again. */
+  /** Saves the map before the replicas apply it, because a replica whose data is deleted must not start again. */
   #save(): void {
     const map = this.map
     const { folder } = this.identity
@@ -231,7 +231,7 @@ export class HostNode {
     this.#save()
   }
 
-  /** The next attempt follows a while later. */
+  /** The save is retried later. */
   notSaved(error: Error): void {
     this.#isSaving = false
     this.problems.report('this node cannot apply the new shard map, because its disk is not writable', error)
@@ -251,7 +251,7 @@ export class HostNode {
 
   // Periodic work
 
-  /** Whether the periodic work is needed. Then the other hosts are woken too, which learn the facts of this one by asking. */
+  /** Whether the periodic work is needed. If so, it also wakes the other hosts, which learn this host's facts by polling. */
   isBusy(): boolean {
     const map = this.map
     const isSteady = map !== null && map === this.saved && this.report.isSteady
@@ -313,7 +313,7 @@ export class HostNode {
     if (difference !== null) this.problems.report(difference)
   }
 
-  /** The facts of the others have to be fresh: their disks may hang too. */
+  /** The other hosts' facts must be fresh, because their disks may hang too. */
   async #resign(map: ShardMap): Promise<void> {
     const answered = await this.peers.refresh(versionOf(map))
     const fit = this.report.hosts.filter(
@@ -336,7 +336,7 @@ export class HostNode {
     this.replicas.follow(null, this.identity.node)
   }
 
-  /** Has replicas replaced that cannot continue: their storage is corrupt, say. */
+  /** Requests replacements for replicas that cannot continue, for example because their storage is corrupt. */
   #replaceBroken(): void {
     const { broken } = this.replicas
     if (broken.length === 0 || !this.isAdmitted) return
@@ -351,7 +351,7 @@ export class HostNode {
     if (this.saved !== null && replaced(this.saved) !== this.saved) this.#editor.propose('rebuild', replaced)
   }
 
-  // Requests of the operator
+  // Operator requests
 
   drain({ node, isDraining }: DrainRequest): Deferred<void> | Forwarded {
     const control = this.#editor.client

@@ -21,12 +21,12 @@ import type { EndedReplica, Replicas, ReplicasOptions } from './replicas.ts'
 
 /** The messages of the actor that holds the replicas of one node. */
 export interface Host extends HostMessages {
-  /** Records whether the replicas of a node are to move to others. */
+  /** Records whether the replicas of a node must move to other nodes. */
   drain: (request: DrainRequest) => void
-  /** Moves the replicas of this node to others, before it stops. */
+  /** Moves the replicas of this node to other nodes, before it stops. */
   leave: () => void
   status: () => KeyspaceStatus
-  /** How this node itself is doing. */
+  /** The health of this node itself. */
   health: () => HostHealth
   /** The replicas on this node that lead their shards. */
   leaders: () => Replicas['leaders']
@@ -55,13 +55,13 @@ export interface HostOptions extends ControllerOptions, ReplicasOptions {
   readonly holdsCopies: boolean
 }
 
-/** Tells the other actors of this node about the keyspace. */
+/** Notifies the other actors of this node about the keyspace. */
 export interface HostListener {
   /** Called with each new map. */
   readonly follow: (map: ShardMap) => void
-  /** The folder of this node is accepted, or cannot be read for a long time. A refusal may still follow. May be called again. */
+  /** Called when this node's folder is accepted, or has been unreadable for a long time. A refusal may follow. May be called again. */
   readonly admit: () => void
-  /** This node takes no part in the keyspace from now on. */
+  /** Called when this node is excluded from the keyspace. */
   readonly refuse: (refusal: Refusal) => void
 }
 
@@ -73,7 +73,7 @@ export function hostProtocol(name: string): Protocol<Host> {
   return protocol<Host>(`keyspace-host/${name}`)
 }
 
-/** Starts and ends the replicas of a node as the shard map says. On the leader of the control group it also changes that map. */
+/** Starts and stops the replicas of a node according to the shard map. On the leader of the control group it also changes that map. */
 export function host(system: ActorSystem, options: HostOptions, listener: HostListener): Actor<Host> {
   const token: Protocol<Inner> = { id: hostProtocol(options.name).id }
   return actor(
@@ -132,7 +132,7 @@ export function host(system: ActorSystem, options: HostOptions, listener: HostLi
         $sourceOf: (transfer) => options.revisions.sourceOf(transfer),
       }
     },
-    // A restart would end the replicas in memory.
+    // A restart would lose the in-memory replicas.
     { supervise: alwaysResume },
   )
 }

@@ -6,21 +6,21 @@ import type { ShardLoad } from '../control/split-merge.ts'
 import type { Digest } from '../rows/digest.ts'
 import type { FeedMessages } from './feeds.ts'
 
-/** Requests between hosts. They are repeated, as messages may be lost, and nodes may start at any time. */
+/** Requests between hosts. They are retried, because messages may be lost, and nodes may start at any time. */
 export interface HostMessages extends FeedMessages {
-  /** @param known the map that the asker has; null without one */
+  /** @param known the map that the caller has; null without one */
   $introduce: (known: MapVersion | null) => Introduction
   $map: (map: ShardMap) => void
-  /** The load of the shards that are led from there. */
+  /** The load of the shards that the receiver leads. */
   $loads: () => readonly ShardLoad[]
-  /** The sender has work or a problem: see `Quiescence`. Hosts of the first release do not know it. */
+  /** The sender has work or a problem: see `Quiescence`. Hosts of the first release do not support it. */
   $wake: () => void
-  /** See `ReadDigest`. Hosts of the first release do not know it. */
+  /** See `ReadDigest`. Hosts of the first release do not support it. */
   $digest: (request: { readonly shard: number; readonly round: string }) => Digest | null
 }
 
 export interface Introduction extends HostFacts {
-  /** Its newest map, if the asker has another one. */
+  /** Its newest map, if the caller has a different one. */
   readonly map: ShardMap | null
 }
 
@@ -32,13 +32,13 @@ export interface Met extends Introduction {
   readonly ref: Ref<HostMessages>
 }
 
-/** The hosts of a keyspace on other nodes, as far as this one knows them. */
+/** The hosts of a keyspace on other nodes, as far as this node knows them. */
 export class Peers {
   readonly #ctx: Context<{ $met: (host: Met) => void }>
   #refs: readonly Ref<HostMessages>[] = []
-  /** By the id of their ref. */
+  /** By ref id. */
   readonly #known = new Map<string, KnownHost>()
-  /** The ids of the refs whose nodes have a connection with this one. */
+  /** The ids of the refs whose nodes are connected to this node. */
   #connected: ReadonlySet<string> = new Set()
   readonly #asked = new Set<string>()
   #next = 0
@@ -51,7 +51,7 @@ export class Peers {
     return [...this.#known.values()]
   }
 
-  /** All hosts, `own` first. @param members of the cluster; none if this node is alone */
+  /** All hosts, `own` first. @param members the members of the cluster; none if this node is standalone */
   views(own: HostFacts, members: readonly Member[]): readonly HostView[] {
     const viewOf = (host: HostFacts, isConnected: boolean): HostView => {
       const member = members.find(({ uid }) => uid === host.uid)
@@ -72,7 +72,10 @@ export class Peers {
     for (const id of this.#known.keys()) if (!present.has(id)) this.#known.delete(id)
   }
 
-  /** Asks the hosts that have not answered yet, are starting, catching up, have a problem or an older map, and another one in turn. */
+  /**
+   * Polls the hosts that have not answered yet, are starting or catching up, or have a problem or an older map, plus one in
+   * rotation.
+   */
   ask(known: MapVersion | null): void {
     const next = this.#refs[this.#next++ % Math.max(1, this.#refs.length)]
     for (const ref of this.#refs) {
@@ -109,7 +112,7 @@ export class Peers {
     return answered
   }
 
-  /** The loads of the shards that other nodes lead. A host that does not answer is left out. */
+  /** The loads of the shards that other nodes lead. Unresponsive hosts are omitted. */
   async loads(): Promise<readonly LedShard[]> {
     const ask = async ({ node, ref }: KnownHost): Promise<readonly LedShard[]> =>
       (await ref.ask('$loads').catch(() => [])).map((load) => ({ ...load, leader: node }))
@@ -128,14 +131,14 @@ export class Peers {
   }
 
   meet({ map, ...host }: Met): void {
-    // A host of the first release does not name its keyspace. It sends its map unless the asker has that one.
+    // A host of the first release does not report its keyspace id. It sends its map unless the caller already has it.
     const { keyspace = map?.shards.length === 0 ? null : (map?.id ?? null) } = host
     const earlier = this.#known.get(host.ref.id)?.keyspace ?? null
     if (this.#refs.some(({ id }) => id === host.ref.id))
       this.#known.set(host.ref.id, { ...host, keyspace: keyspace ?? earlier })
   }
 
-  /** Whether a host of the first release takes part, which wakes no other one. */
+  /** Whether any host is of the first release, which does not wake other hosts. */
   get hasOldHosts(): boolean {
     return this.known.some(({ standing }) => standing === undefined)
   }

@@ -2,7 +2,7 @@ import { type ActorSystem, type Cancellable, type Extension, extension } from '@
 
 /** The timers stop after this time without work. */
 const IDLE_MS = 4_000
-/** Stopped timers are replaced by one poll in this time, which makes up for lost messages. */
+/** While the timers are stopped, one poll at this interval makes up for lost messages. */
 export const POLL_MS = 30_000
 const CHECK_MS = 1_000
 
@@ -10,15 +10,15 @@ const CHECK_MS = 1_000
 export interface PeriodicWork {
   /** Starts the timers. */
   start(): readonly Cancellable[]
-  /** Whether the timers are needed. It is called every second, so it has to be cheap. */
+  /** Whether the timers are needed. It is called every second, so it must be cheap. */
   isBusy(): boolean
   /** Does the work of the timers once. */
   poll(): void
 }
 
 /**
- * Stops the timers of an actor while it has no work, so that idle keyspaces and entity types cost next to nothing. One timer of the
- * node checks all of them, and wakes them when the members of the cluster change.
+ * Stops the timers of an actor while it has no work, so that idle keyspaces and entity types cost almost nothing. One timer per
+ * node checks all of them, and wakes them when the cluster membership changes.
  */
 export class Quiescence {
   readonly #system: ActorSystem

@@ -18,37 +18,37 @@ export interface ReplicasOptions extends Named {
   readonly partition: Partition
   readonly replicate: Replication
   readonly clock: ClusterClock
-  /** Null to keep all copies in memory. */
+  /** Null to keep all replicas in memory. */
   readonly disk: Disk | null
   /** Null without a disk. */
   readonly diskMeter: DiskMeter | null
   readonly revisions: Revisions
   /** Null to keep rows in memory. */
   readonly rows: RowStore | null
-  /** Called when this node leads a shard, or has ceased to do so. */
+  /** Called when this node gains or loses the leadership of a shard. */
   readonly lead: (shard: number, isLeading: boolean) => void
-  /** Takes the rows that a replica has frozen for a backup. */
+  /** Receives the rows that a replica has frozen for a backup. */
   readonly frozen: (shard: number, rows: FrozenRows) => void
 }
 
-/** A copy that was started on this node, until it has ended and the map no longer has it. */
+/** A replica that was started on this node, until it has stopped and is no longer in the map. */
 interface Running extends EndedReplica {
   /** The map at its start. */
   readonly map: ShardMap
   readonly id: string
   readonly ref: Ref<unknown>
-  /** Whether it has restarted, and may still lack what it has missed. */
+  /** Whether it has restarted, and may not have caught up yet. */
   isBehind: boolean
   leads: boolean
-  /** The id of the copy that leads its group; null without one. */
+  /** The id of the replica that leads its group; null without one. */
   leader: string | null
-  /** Null unless the copy leads its shard. */
+  /** Null unless the replica leads its shard. */
   meter: Meter | null
-  /** `ending`: it was stopped. `broken`: it has stopped by itself, as one does whose storage is damaged. */
+  /** `ending`: it was told to stop. `broken`: it stopped itself, for example because its storage is corrupt. */
   state: 'running' | 'ending' | 'broken'
 }
 
-/** Messages that the copies bring to the actor of the node. */
+/** The messages that the replicas send to the host actor. */
 export interface ReplicaMessages {
   $map: (map: ShardMap) => void
   $ended: (copy: EndedReplica) => void
@@ -59,22 +59,22 @@ export interface ReplicaMessages {
 export interface EndedReplica {
   /** The number of its group. */
   readonly number: number
-  /** The name of its data on the disk, which no other copy ever has. */
+  /** The name of its data on the disk, which no other replica ever uses. */
   readonly file: string
 }
 
-/** The copies on one node, by the number of their group. */
+/** The replicas on one node, by group number. */
 export class Replicas {
-  /** Whether replicas are still reading their rows from the disk. They vote late meanwhile, and answer nothing. */
+  /** Whether replicas are still loading their rows from the disk. Meanwhile they vote late, and answer no requests. */
   isStarting = false
   readonly #ctx: Context<ReplicaMessages>
   readonly #options: ReplicasOptions
   readonly #viewsOf: (group: number) => ViewStore
   readonly #changed: (shard: number) => void
-  /** Null to keep all copies in memory. */
+  /** Null to keep all replicas in memory. */
   readonly #log: SharedRaftLog | null
   readonly #running = new Map<number, Running>()
-  /** The files of removed copies, from the start of their hand-over until they are deleted. */
+  /** The files of removed replicas, from the start of their handover until they are deleted. */
   readonly #handing = new Set<string>()
   #handOvers = 0
   /** Whether rows or leaders have changed since the last call of `hasWork`. */
@@ -83,7 +83,7 @@ export class Replicas {
   #stored: readonly string[] = []
   #isChecking = false
 
-  /** @param viewsOf the views of a group, kept beside the shard map @param changed called after changes of a shard */
+  /** @param viewsOf the views of a group, stored with the shard map @param changed called after changes of a shard */
   constructor(
     ctx: Context<ReplicaMessages>,
     options: ReplicasOptions,
@@ -105,30 +105,30 @@ export class Replicas {
     return this.#running.size
   }
 
-  /** Number of copies here that a map no longer has, and that may still have to hand over their writes. */
+  /** The number of local replicas that a map no longer has, and that may still have to hand over their writes. */
   leftBy(map: ShardMap | null): number {
     if (map === null || this.#options.replicate.handOver === undefined) return 0
     const kept = filesOf(map)
     return this.#handing.size + [...this.#running.values()].filter(({ file }) => !kept.has(file)).length
   }
 
-  /** Whether the copy of a group on this node leads it. */
+  /** Whether the local replica of a group is its leader. */
   leads(number: number): boolean {
     return this.#running.get(number)?.leads === true
   }
 
-  /** The id of the leader that the copy of a group on this node follows; null without one, or until the copy has caught up. */
+  /** The id of the leader known to a group's local replica; null without one, or until the replica has caught up. */
   leaderOf(number: number): string | null {
     const running = this.#running.get(number)
     return running?.state === 'running' && !running.isBehind ? running.leader : null
   }
 
-  /** Numbers of the groups whose copy has stopped by itself. */
+  /** The numbers of the groups whose replica has stopped itself. */
   get broken(): readonly number[] {
     return [...this.#running.values()].filter(({ state }) => state === 'broken').map(({ number }) => number)
   }
 
-  /** Starts the copies that a map has on a node, and stops all others; without a map all. */
+  /** Starts the replicas that a map assigns to a node, and stops all others. Without a map it stops all. */
   follow(map: ShardMap | null, node: string): void {
     const groups = map === null ? [] : groupsOf(map)
     const wanted = new Set<string>()
@@ -164,7 +164,7 @@ export class Replicas {
       },
     }
     const options = { name: `copy-${number}` }
-    // The first operation is for the first epoch, and replaces all the rest.
+    // The first operation applies to the first epoch, and replaces the whole map.
     const machine = (): MapMachine => new MapMachine({ ...map, epoch: 1 }, (next) => this.#ctx.self.tell('$map', next))
     const ref =
       number === 0
@@ -185,7 +185,7 @@ export class Replicas {
     })
   }
 
-  /** The options of a copy of a shard, whether it takes part in its group or was removed. */
+  /** The options of a shard's replica, whether it is a member of its group or was removed. */
   #common(map: ShardMap, number: number, id: string): RowsCopyOptions {
     const { name, partition, rows, frozen, revisions } = this.#options
     const file = fileOf(map, number, id)
@@ -215,7 +215,7 @@ export class Replicas {
     return this.#options.replicate.revisionOf?.(id, revision) ?? revision
   }
 
-  /** A copy has ended, or its hand-over has. Deletes its data if it has moved away. */
+  /** Called when a replica or its handover has stopped. Deletes its data if it has moved to another node. */
   async ended(copy: EndedReplica): Promise<void> {
     const { number, file } = copy
     const running = this.#running.get(number)
@@ -262,7 +262,7 @@ export class Replicas {
     return { absent, strangers: this.#stored.filter((file) => !isKnown(map, node, file) && !/^\w+-0-/.test(file)) }
   }
 
-  /** After `inventory`: deletes the replicas that the map has removed, if the node crashed before it did so. */
+  /** Call it after `inventory`. Deletes the replicas that the map has removed, if the node crashed before it could. */
   async sweep(map: ShardMap, node: string): Promise<void> {
     const kept = filesOf(map)
     for (const file of this.#stored)
@@ -277,7 +277,7 @@ export class Replicas {
     }
   }
 
-  /** Starts the `handOver` of the strategy for a removed copy. @returns whether `$ended` follows */
+  /** Starts the strategy's `handOver` for a removed replica. @returns whether `$ended` follows */
   #handOver(map: ShardMap, file: string): boolean {
     const { replicate } = this.#options
     if (this.#log === null || replicate.handOver === undefined) return false
@@ -292,7 +292,7 @@ export class Replicas {
     return true
   }
 
-  /** The replicas that run now come from the disk: they have to apply their logs, and may have missed writes. */
+  /** The running replicas were loaded from the disk: they must replay their logs, and may have missed writes. */
   restarted(): void {
     for (const running of this.#running.values()) running.isBehind = true
     this.isStarting = true
@@ -301,13 +301,13 @@ export class Replicas {
       const { revision } = (await (ref as ShardRef).ask('staleRead', { kind: 'load' }, { timeoutMs: LOAD_MS })) as Load
       this.#options.revisions.loaded(number, this.#revisionOf(id, revision))
     }
-    // A replica that ends meanwhile counts as broken.
+    // A replica that stops meanwhile counts as broken.
     void Promise.allSettled(shards.map(load)).then(() => {
       this.isStarting = false
     })
   }
 
-  /** Numbers of the groups whose copy has not caught up since the restart. */
+  /** The numbers of the groups whose replica has not caught up since the restart. */
   get behind(): readonly number[] {
     return [...this.#running.values()].filter(({ isBehind }) => isBehind).map(({ number }) => number)
   }
@@ -316,7 +316,7 @@ export class Replicas {
     return this.#running.get(number)?.isBehind === true
   }
 
-  /** Asks the groups of these copies whether they have caught up. */
+  /** Asks the groups of the lagging replicas whether they have caught up. */
   async checkBehind(system: ActorSystem): Promise<void> {
     if (this.#isChecking) return
     this.#isChecking = true
@@ -330,7 +330,7 @@ export class Replicas {
     this.#isChecking = false
   }
 
-  /** Gives the groups that are led from here to replicas on other nodes. A group does that by itself only when it has a write. */
+  /** Transfers leadership to replicas on other nodes. A group does that automatically only when it has a write. */
   async resign(system: ActorSystem, map: ShardMap, nodes: readonly string[]): Promise<void> {
     const transfers = groupsOf(map).map(async ({ number, copies }) => {
       const fit = copies.filter(({ node, isJoining, isLeaving }) => nodes.includes(node) && !isJoining && !isLeaving)
@@ -341,7 +341,7 @@ export class Replicas {
     await Promise.all(transfers)
   }
 
-  /** The copy of a shard on this node. */
+  /** The local replica of a shard. */
   get(shard: number): ShardRef | undefined {
     const running = this.#running.get(shard)
     return running?.state === 'running' ? (running.ref as ShardRef) : undefined
@@ -357,7 +357,7 @@ export class Replicas {
     return ((await this.get(shard)?.ask('staleRead', { kind: 'digest', round })) ?? null) as Digest | null
   }
 
-  /** Whether a replica is in use, is not in order, or has rows that expire within a time. */
+  /** Whether a replica is in use, is unhealthy, or has rows that expire within a time. */
   hasWork(withinMs: number): boolean {
     const hasChanged = this.#hasChanged
     this.#hasChanged = false
@@ -369,12 +369,12 @@ export class Replicas {
     return false
   }
 
-  /** The load of the shards that are led from here. */
+  /** The load of the shards that this node leads. */
   get loads(): readonly ShardLoad[] {
     return [...this.#running.values()].flatMap(({ leads, meter }) => (leads && meter !== null ? [meter.load] : []))
   }
 
-  /** Deletes expired rows of the shards that are led from here, and measures these. */
+  /** Deletes the expired rows of the shards that this node leads, and measures those shards. */
   look(): void {
     for (const running of this.#running.values()) {
       if (running.leads && running.number !== 0)
@@ -429,10 +429,10 @@ class Meter {
   }
 }
 
-/** The weight of one second: a burst of a few seconds changes little. */
+/** The weight of one second in the moving average, so that a short burst changes little. */
 const SMOOTHING = 0.1
 
-/** The name of a copy on the disk of its node, short enough for every disk. */
+/** The name of a replica on its node's disk, short enough for every disk. */
 export function fileOf({ id: keyspace }: ShardMap, number: number, id: string): string {
   return `${hash32(keyspace).toString(36)}-${number}-${id}`
 }
@@ -447,9 +447,9 @@ function filesOf(map: ShardMap): ReadonlySet<string> {
   return new Set(groupsOf(map).flatMap(({ number, copies }) => copies.map(({ id }) => fileOf(map, number, id))))
 }
 
-/** Longer than the largest copies take to start. */
+/** Longer than the largest replicas take to start. */
 const LOAD_MS = 3_600_000
-/** How often a disk that failed is tried again. */
+/** The interval for retrying a failed disk. */
 const RETRY_MS = 1_000
 
 type ShardRef = Ref<RowsClient>

@@ -1,14 +1,14 @@
 import type { Clock } from '@troupe/core'
 import type { RowsMachine } from '../rows/machine.ts'
 
-/** A replica had this revision so long ago. Every change that was made since then has a higher one. */
+/** The revision that a replica had this long ago. Every later change has a higher revision. */
 export type Mark = readonly [ageMs: number, revision: number]
 
 /** The past revisions of a replica, from which a watcher picks one that is older than its call. */
 export interface Marks {
   /** The newest first, with growing gaps. */
   readonly applied: readonly Mark[]
-  /** The revision that it has read from its disk, as of the start of its node; null for a new replica. */
+  /** The revision that it loaded from its disk, dated to the start of its node; null for a new replica. */
   readonly loaded: Mark | null
 }
 
@@ -19,18 +19,18 @@ interface Replica {
   timesMs: number[]
   revisions: number[]
   loaded: number | null
-  /** When its shard was merged into another one; null while the replica runs. */
+  /** The time at which its shard was merged into another one; null while the replica runs. */
   mergedMs: number | null
 }
 
-/** Then every second mark of the older half is dropped. */
+/** At this number, every second mark of the older half is dropped. */
 const MAX_MARKS = 256
 /** The changes of a merged shard stay in memory for this time. */
 const MERGED_KEPT_MS = 10 * 60_000
 
 /** The revisions of the replicas of one keyspace on this node over time, by shard. */
 export class Revisions {
-  /** Whether the replica of a shard has all changes but those of the last moments. The host sets it. */
+  /** Whether the replica of a shard has all changes except the very latest. The host sets it. */
   isCurrent: (shard: number) => boolean = () => false
   readonly #clock: Clock
   readonly #startMs: number
@@ -41,7 +41,7 @@ export class Revisions {
     this.#startMs = clock.now()
   }
 
-  /** A new replica starts. The revisions of an earlier one need not be those of its group. */
+  /** Called when a new replica starts. The revisions of an earlier replica may differ from its group's. */
   started(shard: number): void {
     this.#replicas.set(shard, { machine: null, timesMs: [], revisions: [], loaded: null, mergedMs: null })
   }
@@ -57,7 +57,7 @@ export class Revisions {
     replica.revisions = replica.revisions.filter(isKept)
   }
 
-  /** A replica has applied the log on its disk. These changes were made before the node started. */
+  /** Called when a replica has replayed the log on its disk. These changes were made before the node started. */
   loaded(shard: number, revision: number): void {
     const replica = this.#replicas.get(shard)
     if (replica === undefined) return
@@ -72,7 +72,7 @@ export class Revisions {
     else this.#replicas.delete(shard)
   }
 
-  /** Call it now and then. */
+  /** Call it periodically. */
   dropOld(): void {
     const oldMs = this.#clock.now() - MERGED_KEPT_MS
     for (const [shard, { mergedMs }] of this.#replicas)
@@ -86,12 +86,12 @@ export class Revisions {
     )
   }
 
-  /** The same, of those that are current. */
+  /** The revisions of the replicas that are up to date. */
   get current(): ReadonlyMap<number, number> {
     return new Map(this.latest.filter(([shard]) => this.isCurrent(shard)))
   }
 
-  /** @param ageMs newer marks are left out @returns null without a replica */
+  /** @param ageMs newer marks are omitted @returns null without a replica */
   marks(shard: number, ageMs: number): Marks | null {
     const replica = this.#replicas.get(shard)
     if (replica === undefined) return null
@@ -103,13 +103,13 @@ export class Revisions {
     return { applied, loaded: loaded === null ? null : [nowMs - this.#startMs, loaded] }
   }
 
-  /** The rows of a shard that was merged into another one: none, but all of its last changes. */
+  /** The state of a shard that was merged into another one. It has no rows, but all of its last changes. */
   merged(shard: number): RowsMachine | null {
     const replica = this.#replicas.get(shard)
     return replica === undefined || replica.mergedMs === null ? null : replica.machine
   }
 
-  /** The shard that has given a span away in a transfer, and its revision then; null if no replica here remembers it. */
+  /** The shard that gave up a span in a transfer, and its revision then; null if no local replica remembers it. */
   sourceOf(transfer: number): { readonly shard: number; readonly revision: number } | null {
     for (const [shard, { machine }] of this.#replicas) {
       const revision = machine?.history.givenAt(transfer)

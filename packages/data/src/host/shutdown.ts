@@ -5,17 +5,17 @@ import { type Group, groupsOf, type ShardMap, withDraining, withLeaving } from '
 import type { Peers } from './peers.ts'
 
 /**
- * The graceful stop of a node. Other nodes first get its replicas: in memory all, and with a disk those without which a group would
- * lack a majority until this node is back.
+ * The graceful stop of a node. Its replicas first move to other nodes: all in-memory replicas, and those on disk without which a
+ * group would have no quorum until this node is back.
  *
- * A node announces its stop before it asks the others for theirs. So of two nodes that stop together, at least one sees the other.
+ * A node announces its stop before it asks the others about theirs. So if two nodes stop together, at least one sees the other.
  */
 export class Shutdown {
   readonly #reply: Deferred<void>
   readonly #peers: Peers
   readonly #editor: MapEditor
   readonly #hasDisk: boolean
-  /** The nodes that have answered the latest poll; null before the end of the first one. */
+  /** The nodes that answered the latest poll; null until the first poll has finished. */
   #answered: ReadonlySet<string> | null = null
   #isAsking = false
 
@@ -67,7 +67,7 @@ export class Shutdown {
   }
 }
 
-/** Whether a group would lack a majority without a node, though one of the others could take its replica. */
+/** Whether a group would lose its quorum without a node, although another node could take that replica. */
 function isMissed({ copies }: Group, node: string, others: readonly string[]): boolean {
   const voting = copies.filter(({ isJoining }) => !isJoining)
   const left = voting.filter((copy) => others.includes(copy.node)).length
@@ -75,7 +75,7 @@ function isMissed({ copies }: Group, node: string, others: readonly string[]): b
   return isSpare && 2 * left <= voting.length && voting.some((copy) => copy.node === node)
 }
 
-/** A stop is no removal: the node counts as missing until another one takes its place. */
+/** A stop is not a removal: the node counts as missing until another node takes its place. */
 function withStopped(map: ShardMap, node: string): ShardMap {
   const drained = withDraining(map, node, true)
   return { ...drained, unreplaced: [...(drained.unreplaced ?? []), node] }

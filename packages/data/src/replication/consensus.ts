@@ -13,7 +13,7 @@ import type { Guarantee } from '@troupe/strategies/replication'
 import { sleep } from '../sleep.ts'
 import type { CopyOptions, GroupClient, Replication } from './replication.ts'
 
-/** Number of committed entries that a copy may lack when it becomes a voter. It gets them within one round trip. */
+/** The number of committed entries that a replica may lack when it becomes a voter. It gets them within one round trip. */
 const MAX_LAG = 1_000
 const STATUS_MS = 1_000
 const CATCH_UP_TRIES = 20
@@ -21,7 +21,7 @@ const CATCH_UP_TRIES = 20
 type AnyMember = RaftGroup<unknown, unknown, unknown, unknown>
 
 /**
- * Each shard is a Raft group: writes go to its leader, and are acknowledged when a majority of the copies has them on disk.
+ * Each shard is a Raft group: writes go to its leader, and are acknowledged when a quorum of replicas has them on disk.
  *
  * @throws {InvalidOptionError | UnknownOptionError}
  */
@@ -31,16 +31,16 @@ export function consensus(options: ConsensusOptions = {}): Replication {
 }
 
 export interface ConsensusOptions {
-  /** Number of copies of each row. Default 3, which survives the loss of any one. */
+  /** The number of replicas of each row. Default 3, which survives the loss of any one. */
   readonly copies?: number
   /**
-   * `index`: a majority of the copies confirms each read. `lease`: it is confirmed in advance. That is faster, but reads may be
-   * stale if the clocks of two nodes differ by more than a tenth in speed. Default `index`.
+   * `index`: a quorum of replicas confirms each read. `lease`: the leader reads under a lease. That is faster, but reads may be
+   * stale if the clock rates of two nodes differ by more than 10 %. Default `index`.
    */
   readonly reads?: 'index' | 'lease'
 }
 
-/** It replicates any state: the map of the shards too, and rows with votes. */
+/** Replicates any state machine, including the shard map and rows with votes. */
 export class Consensus implements Replication {
   readonly name: string
   readonly guarantee: Guarantee = raftGuarantee
@@ -48,7 +48,7 @@ export class Consensus implements Replication {
   readonly #reads: 'index' | 'lease'
 
   constructor(copies = 3, reads: 'index' | 'lease' = 'index') {
-    // All copies of a group need the same way.
+    // All replicas of a group must use the same read mode, so it is part of the name.
     this.name = reads === 'lease' ? 'consensus with leases' : 'consensus'
     this.copies = copies
     this.#reads = reads
@@ -89,7 +89,7 @@ export class Consensus implements Replication {
     const isCurrent = (id: string): boolean =>
       known.some((answer) => answer.id === id && leader.commit - answer.applied < MAX_LAG)
     const { voters } = leader.configuration
-    // A copy becomes a voter when it has everything. One that is away now holds up no other.
+    // A replica becomes a voter when it has caught up. A voter that is offline now does not block the others.
     if (voters.length === wanted.length && wanted.every((id) => voters.includes(id))) return true
     const step = nextStep(leader, wanted, isCurrent)
     const ref = members[at]!
@@ -106,7 +106,7 @@ export class Consensus implements Replication {
     const { members, answers } = await statuses(system, group)
     const leader = answers.findIndex((answer) => answer?.role === 'leader')
     const next = answers.find((answer) => answer?.id === copy)
-    // The group accepts nothing until the next leader has everything.
+    // The group accepts no writes until the next leader has caught up.
     if (next && (answers[leader]?.commit ?? Infinity) - next.applied < MAX_LAG)
       await members[leader]!.ask('transfer', copy)
   }
@@ -121,7 +121,7 @@ export async function isCurrentVoter(system: ActorSystem, group: string, id: str
   if (!leader || member === undefined) return false
   const { voters, outgoing } = leader.configuration
   if (!voters.includes(id) || outgoing.length > 0) return false
-  // A member applies only what it has stored. A busy one has the entries of the first answer a moment later.
+  // A member applies only entries that it has stored. A busy member catches up with the first answer shortly afterwards.
   for (let tries = 0; tries < CATCH_UP_TRIES; tries++) {
     const { log, applied } = await member.ask('status', undefined, { timeoutMs: STATUS_MS })
     if (log.last.term !== term || log.last.index < leader.commit) return false
@@ -131,7 +131,7 @@ export async function isCurrentVoter(system: ActorSystem, group: string, id: str
   return false
 }
 
-/** The members of a group, and the state of each; null for one that does not answer. */
+/** The members of a group and their statuses; null for a member that does not answer. */
 async function statuses(
   system: ActorSystem,
   group: string,
@@ -141,7 +141,7 @@ async function statuses(
   return { members, answers: await Promise.all(answers) }
 }
 
-/** The next change of the members, or the name of a member that is to lead; null to wait. */
+/** The next membership change, or the name of the member that should take over leadership; null to wait. */
 function nextStep(
   { id, configuration: { voters, learners } }: RaftStatus,
   wanted: readonly string[],
@@ -152,7 +152,7 @@ function nextStep(
   if (asLearners.length > 0) return { steps: asLearners, transition: 'auto' }
   const added = wanted.filter((one) => !voters.includes(one))
   if (!added.every(isCurrent)) return null
-  // The leader goes last: the others would have to wait for an election.
+  // Remove the leader last, or the others would have to wait for an election.
   const heir = wanted.includes(id) ? undefined : wanted.find((one) => voters.includes(one) && isCurrent(one))
   if (heir !== undefined) return heir
   const removed = [...voters, ...learners].filter((one) => !wanted.includes(one))

@@ -6,27 +6,26 @@ import { lastWriter, type MergeRule, mergedBy } from './multi-writer/merge.ts'
 import { handOver, writer, writerProtocol } from './multi-writer/replica.ts'
 import type { Replication, RowsClient, RowsCopyOptions } from './replication.ts'
 
-/** Number of changes that a copy may lack when others go. Those send it the rest. */
+/** The number of changes that a replica may lack when others are removed. The removed replicas send it the rest. */
 const MAX_LAG = 1_000
 const STATUS_MS = 1_000
 
 export interface MultiWriterOptions<V> {
-  /** Number of copies of each row. Default 3. */
+  /** The number of replicas of each row. Default 3. */
   readonly copies?: number
   /**
-   * Joins values that were written on several copies without knowledge of each other: `lastWriter()`, `counters()`, `sets()`, or a
-   * function, which gets the earlier value first. A function must give the same result in whatever order several values are
-   * joined. Default `lastWriter()`.
+   * Merges values that were written concurrently on several replicas: `lastWriter()`, `counters()`, `sets()`, or a function that
+   * gets the earlier value first. A function must give the same result in any merge order. Default `lastWriter()`.
    */
   readonly merge?: MergeRule | ((earlier: V, later: V, key: string) => V)
-  /** Called for each conflict, on each node whose copy finds it. */
+  /** Called for each conflict, on each node whose replica detects it. */
   readonly onConflict?: (conflict: MergeConflict) => void
 }
 
 /**
- * Every copy takes writes at once, also while it is cut off from the others. They exchange their writes, and come to the same values.
- * Revisions and conditions of `put` are those of the copy that answers. A write whose copy is lost before it answers fails, as it
- * may have been done.
+ * Every replica accepts writes immediately, even during a partition. The replicas exchange their writes and converge. Revisions and
+ * conditions of `put` are local to the replica that answers. A write fails if its replica is lost before it answers, because the
+ * write may have been applied.
  *
  * @throws {InvalidOptionError | UnknownOptionError}
  */

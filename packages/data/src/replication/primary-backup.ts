@@ -8,20 +8,20 @@ import type { Replication, RowsClient, RowsCopyOptions } from './replication.ts'
 const SETTLE_MS = 1_000
 
 export interface PrimaryBackupOptions {
-  /** Number of copies of each row. Default 3. */
+  /** The number of replicas of each row. Default 3. */
   readonly copies?: number
-  /** Number of other copies that must have a write before it is acknowledged. Default 1. */
+  /** The number of backups that must have a write before it is acknowledged. Default 1. */
   readonly acks?: number
   /**
-   * `primary`: answers are current. `any`: the nearest copies answer, which may lack writes of the last seconds. Default
+   * `primary`: reads are current. `any`: the nearest replica answers, and may lack the writes of the last few seconds. Default
    * `primary`.
    */
   readonly reads?: 'primary' | 'any'
 }
 
 /**
- * A primary orders the writes of a shard, and waits for some of the other copies. It survives the loss of any `acks` copies at
- * once. After a crash another copy is primary within a second, as long as the keyspace has a majority of its oldest nodes.
+ * A primary orders the writes of a shard, and waits for some of the backups. A shard survives the simultaneous loss of any `acks`
+ * replicas. After a crash a backup takes over within a second, as long as a majority of the keyspace's oldest nodes is up.
  *
  * @throws {InvalidOptionError | UnknownOptionError}
  */
@@ -39,10 +39,10 @@ export function primaryBackup(options: PrimaryBackupOptions = {}): Replication {
 }
 
 /**
- * Every copy has a write before it is acknowledged, so every copy gives current answers, and one that is left is enough. A copy
- * that does not answer is given up within a second, and replaced; writes and reads wait that long.
+ * Every replica has a write before it is acknowledged, so every replica serves current reads, and one survivor is enough. An
+ * unresponsive replica is removed within a second, and replaced; writes and reads wait that long.
  *
- * @param options `copies`: number of copies of each row. Default 2, which survives the loss of any one
+ * @param options `copies`: the number of replicas of each row. Default 2, which survives the loss of any one
  * @throws {InvalidOptionError | UnknownOptionError}
  */
 export function synchronous(options: { readonly copies?: number } = {}): Replication {
@@ -56,9 +56,9 @@ export function synchronous(options: { readonly copies?: number } = {}): Replica
 }
 
 /**
- * The primary acknowledges a write at once, and sends it to the other copies afterwards. For data that may be lost.
+ * The primary acknowledges a write immediately, and replicates it afterwards. Use it for data that may be lost.
  *
- * @param options `copies`: number of copies of each row. Default 2
+ * @param options `copies`: the number of replicas of each row. Default 2
  * @throws {InvalidOptionError | UnknownOptionError}
  */
 export function asynchronous(options: { readonly copies?: number } = {}): Replication {
@@ -72,12 +72,12 @@ export function asynchronous(options: { readonly copies?: number } = {}): Replic
 
 const CURRENT = 'Current: a state that has every write acknowledged before the read started.'
 /**
- * A copy answers for at most 0.6 s after it has heard the primary. One that is cut off together with the primary hears it for 2 s
- * more, until that one has given up.
+ * A replica serves reads for at most 0.6 s after it last heard from the primary. If both are partitioned together, it hears from
+ * the primary for another 2 s, until the primary steps down.
  */
 const ANY = 'From any replica. An answer may lack writes of the last 5 s, even those of the same client.'
 
-/** Copies in a group whose leader and voters the control group of the keyspace decides. */
+/** Replica groups whose leader and voters are chosen by the keyspace's control group. */
 class ArbitratedReplication implements Replication {
   readonly name: string
   readonly guarantee: Guarantee
@@ -123,7 +123,7 @@ class ArbitratedReplication implements Replication {
   }
 
   async settle(system: ActorSystem, group: string, wanted: readonly string[]): Promise<boolean> {
-    // Members forward it to the leader, except those that have left the group: these know of none, and never answer.
+    // Members forward the request to the leader. Members that have left the group know no leader, and never answer.
     const members = system.findAll(raftGroup(group))
     return (
       members.length > 0 && Promise.any(members.map((member) => member.ask('settle', wanted, { timeoutMs: SETTLE_MS })))

@@ -20,17 +20,17 @@ import type { Proposed, VotingOptions } from './voting/machine.ts'
 import { type Validator, type Voter, type VotingClient, voter, voterProtocol } from './voting/replica.ts'
 
 export interface VotingReplicationOptions<V> {
-  /** Number of copies of each row. Default 3. */
+  /** The number of replicas of each row. Default 3. */
   readonly copies?: number
-  /** Number of copies that have to agree to a write. Default: more than half of them. */
+  /** The number of replicas that must vote for a write. Default: a majority. */
   readonly threshold?: number
-  /** The vote of the copy on this node. Nodes may have different validators. */
+  /** Casts the vote of this node's replica. Nodes may have different validators. */
   readonly validate: Validator<V>
 }
 
 /**
- * Every copy votes on each write, and only those that enough copies agree to are made. All others fail with
- * {@link WriteRejectedError}. Otherwise like `consensus`, with two more round trips for a write.
+ * Every replica votes on each write, and a write is applied only with enough votes. Other writes fail with
+ * {@link WriteRejectedError}. Otherwise it works like `consensus`, with two more round trips per write.
  *
  * @throws {InvalidOptionError | UnknownOptionError}
  */
@@ -86,7 +86,7 @@ interface Proposer extends RowsClient {
 
 /** The default timeout of an ask. */
 const DEFAULT_MS = 5_000
-/** After this time another copy is asked for an outcome. */
+/** After this time another replica is asked for the outcome. */
 const OUTCOME_MS = 500
 const RETRY_MS = 20
 
@@ -129,7 +129,7 @@ function proposer(consensus: Consensus, group: string): Actor<RowsClient> {
         staleRead: () => ctx.forward(client),
         $voters: (refs) => {
           voters = refs
-          // The nearest one.
+          // Start with the local replica.
           next = Math.max(
             0,
             refs.findIndex(({ address }) => address === ctx.self.address),

@@ -19,7 +19,7 @@ export interface Digest {
 const PAGE_BYTES = 1024 * 1024
 const PAGE_ROWS = 4_000
 
-/** The latest checksum of a replica. It computes only those that it was asked for before, so a restart repeats none from its log. */
+/** The latest checksum of a replica. Only requested checksums are computed, so replaying the log after a restart computes none. */
 export class Digests {
   #round = ''
   #digest: Digest | null = null
@@ -31,7 +31,7 @@ export class Digests {
     return this.#digest
   }
 
-  /** @param entries the rows from a key on */
+  /** @param entries the rows from the start key on */
   apply(
     { round, start }: DigestRequest,
     revision: number,

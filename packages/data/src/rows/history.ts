@@ -1,19 +1,19 @@
 import type { ChangeRecord, Changes, ChangesRequest } from './operations.ts'
 
-/** At most this many changes are kept, and rows of this size. The oldest go first. */
+/** The limits of the history, in changes and in bytes of rows. The oldest changes are dropped first. */
 const MAX_CHANGES = 10_000
 const MAX_BYTES = 8 * 1024 * 1024
 const PAGE_BYTES = 1024 * 1024
 
-/** The latest changes of a shard, for those that follow them. */
+/** The latest changes of a shard, for watches. */
 export class History {
-  /** In order. Those before `#first` are dropped, and null. */
+  /** In order. Records before `#first` are dropped, and null. */
   #records: (ChangeRecord | null)[] = []
   #first = 0
   #bytes = 0
   #since = 0
 
-  /** All changes after this revision are here. */
+  /** The history has all changes after this revision. */
   get since(): number {
     return this.#since
   }
@@ -36,14 +36,14 @@ export class History {
       this.#bytes -= sizeOf(oldest)
       this.#since = oldest.revision
     }
-    // Half of the array is garbage, so that copying the rest costs little for each change.
+    // Compact only when half of the array is garbage, so that the amortized cost is low.
     if (this.#first > MAX_CHANGES) {
       this.#records = this.#records.slice(this.#first)
       this.#first = 0
     }
   }
 
-  /** @param revision the present one */
+  /** @param revision the current revision */
   read({ after, start, end, limit }: ChangesRequest, revision: number): Changes {
     if (after < this.#since) return { tooOld: true }
     const changes: ChangeRecord[] = []
@@ -58,21 +58,21 @@ export class History {
       changes.push(record)
       bytes += sizeOf(record)
     }
-    // A member that is behind may know less than the one that was asked before.
+    // A lagging member may know less than the member that was asked before.
     return { changes, next: Math.max(after, revision), isLast: true }
   }
 
-  /** The revision at which the shard gave a span away in a transfer; undefined if it has no such record. */
+  /** The revision at which the shard gave up a span in a transfer; undefined if it has no such record. */
   givenAt(transfer: number): number | undefined {
     return this.#records.findLast(
       (one) => one !== null && 'transfer' in one && one.transfer === transfer && !one.isOwner,
     )?.revision
   }
 
-  /** The place of the first record after a revision. */
+  /** The index of the first record after a revision. */
   #placeAfter(revision: number): number {
     let low = this.#first
-    // It is in low..high.
+    // The index is in low..high.
     for (let high = this.#records.length; low < high; ) {
       const middle = (low + high) >>> 1
       if (this.#records[middle]!.revision > revision) high = middle

@@ -18,11 +18,10 @@ export class LmdbMissingError extends TroupeError {
 }
 
 /**
- * Keeps the rows of the shards of a node in files, so that they may be larger than its memory. The system keeps the pages in
- * memory that are used.
+ * Stores the rows of a node's shards in files, so that they may exceed its memory. The operating system caches the hot pages.
  *
- * The files are scratch space: a copy that starts reads its rows from its snapshot and its log. So nothing waits for the disk
- * here, and damage does not outlive the process.
+ * The files are scratch space: a starting replica rebuilds its rows from its snapshot and its log. So nothing here waits for the
+ * disk, and corruption does not outlive the process.
  *
  * @param options `path`: a folder for this node. Files named `rows.*.mdb` in it are deleted
  * @returns rejects with {@link LmdbMissingError} or {@link InvalidOptionError}
@@ -43,10 +42,10 @@ export async function lmdbRows(options: { readonly path: string }): Promise<RowS
   return {
     tables(copy) {
       const present = files.get(copy) ?? []
-      // The latest ones are in use until the new ones have the rows of a snapshot. Those that have failed only take room.
+      // The latest tables stay in use until the new ones have loaded a snapshot. Failed tables only waste space.
       const kept = present.slice(-1).filter(({ hasFailed }) => !hasFailed)
       for (const old of present) if (!kept.includes(old)) old.remove()
-      // A name that no other store in this folder has: LMDB would give both the same rows.
+      // The name must be unique in this folder, or LMDB would give two stores the same rows.
       const file = join(path, `rows.${randomBytes(8).toString('hex')}.mdb`)
       checkRoom(path, file)
       const tables = new LmdbTables(open, file)
@@ -60,17 +59,17 @@ export async function lmdbRows(options: { readonly path: string }): Promise<RowS
   }
 }
 
-/** Far more than new files take. */
+/** Far more than new files need. */
 const ROOM_BYTES = 256 * 1024
 
-/** LMDB maps its lock file before that has room on the disk. Without any, the process would end with SIGBUS. */
+/** LMDB maps its lock file before disk space is allocated for it. On a full disk the process would die with SIGBUS. */
 function checkRoom(folder: string, file: string): void {
   const { bavail, blocks, bsize } = statfsSync(folder)
   // File systems without a size have no blocks.
   if (blocks > 0 && bavail * bsize < ROOM_BYTES) throw new DiskFullError(file, 'create')
 }
 
-/** The tables of one copy, in a file. */
+/** The tables of one replica, in a file. */
 class LmdbTables implements RowTables {
   readonly rows: Table<StoredRow>
   readonly expiries: Table<true>
@@ -82,8 +81,8 @@ class LmdbTables implements RowTables {
 
   constructor(open: typeof openLmdb, file: string) {
     this.#file = file
-    // Without syncs: after a crash the file is not read again. `eventTurnBatching`: with it, a commit that fails rejects a promise
-    // that nobody can catch (kriszyp/lmdb-js, issue 368).
+    // No syncs, because the file is not read again after a crash. With `eventTurnBatching`, a failed commit rejects a promise that
+    // cannot be caught (kriszyp/lmdb-js, issue 368).
     this.#root = open({ path: file, noSubdir: true, noSync: true, overlappingSync: false, eventTurnBatching: false })
     const database = (name: string): Database<Uint8Array, Uint8Array> =>
       this.#root.openDB<Uint8Array, Uint8Array>({ name, encoding: 'binary', keyEncoding: 'binary' })
@@ -102,7 +101,7 @@ class LmdbTables implements RowTables {
     try {
       return this.#root.transactionSync(run)
     } catch (cause) {
-      // The owner has changed more than these tables, which have their contents from before.
+      // The tables were rolled back, but the caller's other state was not, so they stay unusable.
       this.#failure = new DiskFullError(this.#file, 'change', { cause })
       throw this.#failure
     }
@@ -110,7 +109,7 @@ class LmdbTables implements RowTables {
 
   #check(): void {
     if (this.#failure !== null) throw this.#failure
-    // LMDB ends the process if it is used after it was closed.
+    // LMDB crashes the process if it is used after it was closed.
     if (this.#isRemoved) throw new Error(`${this.#file} was replaced by the rows of a later snapshot`)
   }
 
@@ -173,7 +172,7 @@ class LmdbTable<V> implements Table<V> {
   }
 
   reversed(end: string | null): Iterable<readonly [string, V]> {
-    // The range of LMDB includes its start, and the greatest key has no name.
+    // An LMDB range includes its start, and there is no greatest key to start from.
     return this.#range({ reverse: true, ...(end !== null && { start: bytesOf(end) }) }, end)
   }
 
@@ -205,7 +204,7 @@ class LmdbTable<V> implements Table<V> {
 const APPEND = { append: true } as const
 const HEAD_BYTES = 16
 
-// LMDB copies a key and a value before its call returns. A buffer for each would take a third of the time of a start.
+// LMDB copies a key and a value before its call returns. Allocating a buffer for each would take a third of the startup time.
 const KEY_SCRATCH = new Uint8Array(2_048)
 const ROW_SCRATCH = new Uint8Array(4_096)
 const SCRATCH_HEAD = new DataView(ROW_SCRATCH.buffer)
@@ -224,7 +223,7 @@ function encodeRow({ value, revision, expiresAtMs }: StoredRow): Uint8Array {
 function decodeRow(bytes: Uint8Array): StoredRow {
   const head = new DataView(bytes.buffer, bytes.byteOffset)
   const expiresAtMs = head.getFloat64(8)
-  // A copy that is no Buffer, which would encode in another way.
+  // Copy to a plain Uint8Array, because a Buffer would be encoded differently.
   const row = { value: new Uint8Array(bytes.subarray(HEAD_BYTES)), revision: head.getFloat64(0) }
   return Number.isNaN(expiresAtMs) ? row : { ...row, expiresAtMs }
 }
@@ -234,8 +233,8 @@ const encodeMark = (): Uint8Array => MARK
 const decodeMark = (): true => true
 
 /**
- * One to three bytes for each UTF-16 unit, like UTF-8, so that bytes have the order of units. All begin with a 1: LMDB has no
- * empty keys, and its reverse ranges leave out the key 0. Its longest keys have 1,978 bytes.
+ * One to three bytes per UTF-16 unit, like UTF-8, so that byte order equals unit order. Every key starts with a 1: LMDB has no
+ * empty keys, and its reverse ranges omit the key 0. LMDB keys have at most 1,978 bytes.
  */
 function bytesOf(key: string, bytes: Uint8Array = new Uint8Array(1 + 3 * key.length)): Uint8Array {
   bytes[0] = 1
@@ -255,7 +254,7 @@ function bytesOf(key: string, bytes: Uint8Array = new Uint8Array(1 + 3 * key.len
   return bytes.subarray(0, at)
 }
 
-/** It is valid until the next call. */
+/** The result is valid until the next call. */
 function keyInScratch(key: string): Uint8Array {
   return 3 * key.length < KEY_SCRATCH.length ? bytesOf(key, KEY_SCRATCH) : bytesOf(key)
 }

@@ -23,9 +23,9 @@ import { StoredRows } from './stored-rows.ts'
 import { memoryTables, type RowTables } from './table.ts'
 import { type Incoming, isRestore, type Outgoing, Transfers } from './transfers.ts'
 
-/** Larger values get a buffer of their own. */
+/** Larger values get their own buffer. */
 const MOST_BYTES = 256
-/** Small values share buffers of this size: one for each takes 150 more bytes, and 5 % of the CPU time of a replicated write. */
+/** Small values share buffers of this size. A buffer per value costs 150 more bytes, and 5 % of the CPU time of a replicated write. */
 const SHARED_BYTES = 1024
 
 /** The first row of a snapshot. */
@@ -37,11 +37,11 @@ interface Header {
   readonly incoming: readonly Incoming[]
   /** The history has all changes after this revision. */
   readonly since: number
-  /** Absent without any claim. */
+  /** Absent if the shard was never claimed. */
   readonly fence?: number
 }
 
-/** The other rows of a snapshot: those of the shard, its history, and the keys that have changed during a transfer. */
+/** The other rows of a snapshot: the shard's rows, its history, and the keys that have changed during a transfer. */
 type Saved =
   | readonly [key: string, value: Uint8Array, revision: number, expiresAtMs?: number]
   | readonly [kind: 0, record: ChangeRecord]
@@ -50,13 +50,13 @@ type Saved =
 const VERSION = 1
 /** The approximate size of a saved row without its key and value. */
 const ROW_BYTES = 12
-/** More rows of one operation would hold up the other work of the node for more than a few milliseconds. */
+/** Expiring more rows in one operation would block the node for more than a few milliseconds. */
 const EXPIRED_ROWS = 10_000
-/** Rows that are restored in one change of the tables. */
+/** The number of rows restored in one transaction of the tables. */
 const RESTORED_ROWS = 1_024
-/** Size of a page. Messages of 16 MiB are the most that nodes accept, and one row may have 1 MiB. */
+/** The size of a page. Nodes accept messages of at most 16 MiB, and one row may have 1 MiB. */
 const PAGE_BYTES = 1024 * 1024
-/** Rows that are looked at for one page: those of other shards are skipped. */
+/** The maximum number of rows scanned for one page. Rows of other shards are skipped. */
 const PAGE_STEPS = 20_000
 
 /** The rows of a shard, ordered by key. It knows which positions it owns, and answers `elsewhere` for other keys. */
@@ -79,9 +79,9 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQues
 
   /**
    * @param spans the positions that a new shard owns
-   * @param onChange called on this node after operations that have changed something, and after a snapshot
-   * @param tables empty ones. Default: in memory
-   * @param onFreeze gets the result of the question `freeze`, which no message can carry
+   * @param onChange called on this node after operations that changed something, and after a snapshot
+   * @param tables empty tables. Default: in memory
+   * @param onFreeze gets the result of the query `freeze`, which cannot be sent in a message
    */
   constructor(
     partition: Partition,
@@ -101,9 +101,9 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQues
       changed: tables.changed,
       moved: ({ transfer, span }, isOwner, least) => {
         this.#revision = Math.max(this.#revision, least) + 1
-        // The writer has another part of the keys now, and looks at them anew.
+        // The shard's keys have changed, so the writer must claim it again.
         this.#fence = this.#revision
-        // Watchers list the rows of a restore: these are not among the changes of any shard.
+        // Watches list the rows of a restore, because those rows are in no shard's history.
         if (isRestore(transfer)) this.#history.restart(this.#revision)
         else this.#history.add({ revision: this.#revision, transfer, span, isOwner })
         return this.#revision
@@ -113,7 +113,7 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQues
     this.#onFreeze = onFreeze
   }
 
-  /** Number of rows, and the sum of the characters of their keys and the bytes of their values. Includes rows on the move. */
+  /** The number of rows, and the total of their key characters and value bytes. Includes rows that are being transferred. */
   get size(): { readonly rows: number; readonly bytes: number } {
     return this.#rows.size
   }
@@ -135,7 +135,7 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQues
     return bytes + ROW_BYTES * rows + this.#history.bytes
   }
 
-  /** All rows, with those of spans that are being transferred. */
+  /** All rows, including those of spans that are being transferred. */
   entries(): Iterable<readonly [string, StoredRow]> {
     return this.#rows.entries('')
   }
@@ -218,7 +218,7 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQues
     return { revision, deleted }
   }
 
-  /** @returns the row that was there */
+  /** @returns the previous row */
   #set(key: string, row: StoredRow | null): StoredRow | undefined {
     const old = this.#rows.set(key, row)
     if (row === null && old === undefined) return old
@@ -256,7 +256,7 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQues
     for (const [key, row] of reverse ? this.#rows.reversed(end) : this.#rows.entries(start)) {
       if (reverse ? key < start : end !== null && key >= end) break
       const isFull = rows.length >= limit || bytes >= PAGE_BYTES || steps++ === PAGE_STEPS
-      // The smallest string after a key is the key with a zero character.
+      // The smallest string after a key is the key followed by a zero character.
       if (isFull) return { ...page, next: reverse ? `${key}\0` : key }
       if (!this.#rows.owns(key)) continue
       rows.push([key, row])
@@ -269,7 +269,7 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQues
     const { spans } = this.#ownership
     const partition = this.#partition
     const source = this.#rows.frozen()[Symbol.iterator]()
-    // A table frees its view when the iteration ends, so that has to begin.
+    // A table frees its view when the iteration ends, so the iteration must be started.
     const first = source.next()
     const hasForeignRows = this.#transfers.outgoing.length + this.#transfers.incoming.length > 0
     const isOwned = (key: string): boolean => spans.some((span) => isIn(span, partition.positionOf(key)))
@@ -348,12 +348,12 @@ function rowOf(value: Uint8Array, revision: number, expiresAtMs: number | undefi
   return expiresAtMs === undefined ? { value, revision } : { value, revision, expiresAtMs }
 }
 
-/** Whether a row does not exist any more, though it may not be deleted yet. */
+/** Whether a row has expired, though it may not be deleted yet. */
 export function isExpired({ expiresAtMs }: StoredRow, nowMs: number): boolean {
   return expiresAtMs !== undefined && expiresAtMs <= nowMs
 }
 
-/** A copy, which does not keep a larger part of the snapshot in memory. */
+/** Copies the value, so that it does not retain a larger part of the snapshot in memory. */
 function withOwnValue(record: ChangeRecord): ChangeRecord {
   if (!('key' in record) || record.row === null) return record
   return { ...record, row: { ...record.row, value: record.row.value.slice() } }
@@ -372,7 +372,7 @@ function* savedRows(
   for (const [key] of changed) yield [1, key]
 }
 
-/** Copies values that stay in memory. As received, they are parts of a whole operation, which would stay with them. */
+/** Copies values that stay in memory. A received value is a view into a whole operation, which it would retain. */
 class ValueCopies {
   #shared = new Uint8Array(0)
   #used = 0

@@ -17,19 +17,19 @@ export interface Change {
   readonly value: Uint8Array | null
   /** The revision that the key must have now; 0 if it must not exist. Absent: any. */
   readonly revision?: number
-  /** The new revision is higher than this one too: the key had it in another shard. */
+  /** The new revision must also exceed this one, which the key had in another shard. */
   readonly above?: number
   /** By the wall clock. Absent: never. */
   readonly expiresAtMs?: number
 }
 
-/** Changes that are made together or not at all. */
+/** Changes that are applied atomically. */
 export type Batch = readonly Change[]
 
 export type RowOperation =
   /**
-   * Applies each batch by itself. Returns a {@link BatchResult} for each. Rows that have expired by `nowMs` do not exist. With
-   * a `fence` that is not that of the last claim, nothing is changed, and each batch returns `elsewhere`.
+   * Applies each batch independently, and returns a {@link BatchResult} for each. Rows that have expired by `nowMs` do not exist.
+   * If `fence` is not the fencing token of the last claim, nothing is changed, and each batch returns `elsewhere`.
    */
   | {
       readonly kind: 'write'
@@ -38,23 +38,26 @@ export type RowOperation =
       readonly fence?: number
       readonly digest?: DigestRequest
     }
-  /** Makes the caller the only writer with a fence, until the next claim or transfer. Returns its fence, higher than all before. */
+  /**
+   * Makes the caller the only fenced writer, until the next claim or transfer. Returns a fencing token, higher than all earlier
+   * ones.
+   */
   | { readonly kind: 'claim' }
-  /** Deletes rows that have expired by then, at most 10,000. Returns the time of the next one, or null. */
+  /** Deletes at most 10,000 rows that have expired by `nowMs`. Returns the next expiry time, or null. */
   | { readonly kind: 'expire'; readonly nowMs: number }
   | TransferOperation
 
 export type BatchResult =
   /**
-   * The new revision, the same for all keys of the batch, and the number of keys that existed and were deleted. Revisions of a
-   * shard grow with each batch.
+   * The new revision, shared by all keys of the batch, and the number of existing keys that were deleted. The revision of a shard
+   * increases with each batch.
    */
   | { readonly revision: number; readonly deleted: number }
-  /** A key has another revision than the one required. Nothing was changed. */
+  /** The revision of a key differs from the required one. Nothing was changed. */
   | { readonly conflict: { readonly key: string; readonly revision: number } }
   /** Another shard owns one of the keys. Nothing was changed. */
   | { readonly elsewhere: true }
-  /** Too few copies have agreed to the change, whose first key this is. Only with `voting`. */
+  /** Too few replicas voted for the batch with this first key. Only with `voting`. */
   | { readonly rejected: string }
 
 /** A row as it is stored. */
@@ -67,23 +70,26 @@ export interface StoredRow {
 export type RowQuestion =
   /** Returns a {@link Load}. */
   | { readonly kind: 'load' }
-  /** Returns the {@link Digest} of a write with that round, or null until it is applied. Replicas of the first release do not know it. */
+  /**
+   * Returns the {@link Digest} of that round, or null until its operation is applied. Replicas of the first release do not support
+   * it.
+   */
   | { readonly kind: 'digest'; readonly round: string }
-  /** Returns {@link Holdings}. Replicas of the first release do not know it. */
+  /** Returns {@link Holdings}. Replicas of the first release do not support it. */
   | { readonly kind: 'holdings' }
-  /** Gives the node of the replica {@link FrozenRows} for a round of a backup. Returns null. */
+  /** Hands {@link FrozenRows} for a round of a backup to the replica's node. Returns null. */
   | { readonly kind: 'freeze'; readonly round: string }
-  /** Returns the fence of the last claim; another number if a transfer has ended that. */
+  /** Returns the fencing token of the last claim, or another number if a transfer has revoked that claim. */
   | { readonly kind: 'fence' }
-  /** Returns a position that has about half of the rows before it; null if there is none. */
+  /** Returns the approximate median position of the rows; null if there is none. */
   | { readonly kind: 'middle' }
   /** Returns {@link Found}. */
   | {
       readonly kind: 'get'
       readonly keys: readonly string[]
-      /** After rows of this size the answer ends, before the last keys. Default: never. */
+      /** The answer omits the remaining keys once its rows reach this size. Default: no limit. */
       readonly maxBytes?: number
-      /** Whether the answer is to have the revision of the replica. Replicas of the first release leave it out. */
+      /** Whether to include the replica's revision in the answer. Replicas of the first release omit it. */
       readonly withRevision?: boolean
     }
   /** Returns a {@link Page}. */
@@ -93,22 +99,22 @@ export type RowQuestion =
   /** Asks the source of a transfer for its next rows. Returns an {@link ExportPage}, or null if the transfer is over. */
   | ({ readonly kind: 'export' } & ExportRequest)
 
-/** The size and use of a shard. */
+/** The size and load of a shard. */
 export interface Load {
   readonly rows: number
   readonly bytes: number
   readonly revision: number
-  /** Number of keys that were read from this copy since it started. */
+  /** The number of keys read from this replica since it started. */
   readonly reads: number
-  /** Number of batches that this replica has applied since it started. */
+  /** The number of batches that this replica has applied since it started. */
   readonly writes: number
   /** Whether a restore has locked the shard. */
   readonly isRestoring: boolean
-  /** When the next row expires, by the wall clock; null if none does. */
+  /** The wall time at which the next row expires; null if none does. */
   readonly nextExpiryMs: number | null
 }
 
-/** The positions that a shard owns, gives away and receives. */
+/** The positions that a shard owns, sends and receives. */
 export interface Holdings {
   readonly rows: number
   readonly pieces: readonly Piece[]
@@ -118,12 +124,12 @@ export interface Holdings {
   readonly isRestoring: boolean
 }
 
-/** The rows that a shard has owned at one revision. Later changes do not affect them. */
+/** The rows that a shard owned at one revision. Later changes do not affect them. */
 export interface FrozenRows {
   readonly round: string
   readonly revision: number
   readonly spans: readonly Span[]
-  /** They can be read once. */
+  /** Can be iterated only once. */
   readonly rows: Iterable<readonly [key: string, row: StoredRow]>
   /** Frees the old rows. */
   release(): void
@@ -133,21 +139,21 @@ export interface FrozenRows {
 export interface Listing {
   /** The first key. */
   readonly start: string
-  /** The first key that is not included; null for none. */
+  /** The end key, exclusive; null for none. */
   readonly end: string | null
   readonly reverse: boolean
   readonly limit: number
 }
 
-/** Rows in the order of the keys; null for one that does not exist. Fewer than keys if they exceed `maxBytes`, and at least one. */
+/** Rows in the order of the keys; null for a missing row. Above `maxBytes` there are fewer rows than keys, but at least one. */
 export type Found =
   | { readonly rows: readonly (StoredRow | null)[]; readonly revision?: number }
   | { readonly elsewhere: true }
 
 export interface Page {
-  /** At most `limit`. Fewer, or none, if they are large or far apart. */
+  /** At most `limit` rows. Fewer, or none, if they are large or sparse. */
   readonly rows: readonly (readonly [key: string, row: StoredRow])[]
-  /** Where the listing goes on: `start` of the next page, or `end` of a reverse one. Null after the last page. */
+  /** The continuation: `start` of the next page, or `end` of a reverse one. Null after the last page. */
   readonly next: string | null
   /** The positions that the shard owned at that moment. */
   readonly spans: readonly Span[]
@@ -158,11 +164,11 @@ export interface Page {
 // Changes
 
 export interface ChangesRequest {
-  /** The revision up to which the changes are known. */
+  /** The revision up to which the caller has the changes. */
   readonly after: number
   /** The first key. */
   readonly start: string
-  /** The first key that is not included; null for none. */
+  /** The end key, exclusive; null for none. */
   readonly end: string | null
   /** Approximate, because changes of one revision stay together. */
   readonly limit: number
@@ -171,12 +177,12 @@ export interface ChangesRequest {
 export type Changes =
   | {
       readonly changes: readonly ChangeRecord[]
-      /** Go on after this revision. */
+      /** Continue after this revision. */
       readonly next: number
       /** Whether there was no later change. */
       readonly isLast: boolean
     }
-  /** The shard no longer has all changes after that revision. List the rows, and go on after the revision of the list. */
+  /** The shard no longer has all changes after that revision. List the rows, and continue after the revision of the listing. */
   | { readonly tooOld: true }
 
 /** In the order in which they were made. */
@@ -184,8 +190,8 @@ export type ChangeRecord =
   /** Null if the key was deleted, or has expired. */
   | { readonly revision: number; readonly key: string; readonly row: StoredRow | null }
   /**
-   * The shard has given a span away, or received it. The receiver's changes of its keys come after those of the giver: they are
-   * the ones behind the record with the same transfer.
+   * The shard has given up a span, or received it. The target's changes to its keys come after the source's: they follow the record
+   * with the same transfer.
    */
   | { readonly revision: number; readonly transfer: number; readonly span: Span; readonly isOwner: boolean }
 
@@ -197,19 +203,19 @@ export interface Transfer {
   readonly span: Span
 }
 
-/** Moves a span to another shard. `transferSpan` does them in order. Each may be repeated at any time. */
+/** Moves a span to another shard. `transferSpan` applies these operations in order. Each one is idempotent. */
 export type TransferOperation =
   /** Prepares the source. Returns a {@link SourceState}, like the following ones. */
   | ({ readonly kind: 'begin' } & Transfer)
-  /** The source gives up the span, and answers `elsewhere` for its keys. There is no way back from here. */
+  /** The source gives up the span, and answers `elsewhere` for its keys. From here on the transfer cannot be cancelled. */
   | { readonly kind: 'fence'; readonly transfer: number }
   /** The source deletes some of the rows, after the target owns them. */
   | { readonly kind: 'forget'; readonly transfer: number }
-  /** Ends the transfer, if the source has not given up the span. */
+  /** Cancels the transfer, unless the source has given up the span. */
   | ({ readonly kind: 'cancel' } & Transfer)
   /** Prepares the target. Returns a {@link TargetState}, like the following ones. */
   | ({ readonly kind: 'receive' } & Transfer)
-  /** Adds a page to the target, if it is the one that follows there. Nobody sees these rows yet. */
+  /** Adds a page to the target, if it is the next one expected. These rows are not visible yet. */
   | ({ readonly kind: 'import' } & ImportedPage)
   /** Adds the last page. From now on the target owns the span. */
   | ({ readonly kind: 'own'; readonly revision: number } & ImportedPage)
@@ -218,27 +224,27 @@ export type TransferOperation =
 
 export interface ExportRequest {
   readonly transfer: number
-  /** The place of the page. */
+  /** The cursor of this page. */
   readonly after: string
   readonly limit: number
 }
 
-/** Rows of the source, or their changes since the transfer began; null for a deleted key. */
+/** Rows of the source, or their changes since the transfer started; null for a deleted key. */
 export type ExportedRow = readonly [key: string, row: StoredRow | null]
 
 export interface ExportPage {
   readonly rows: readonly ExportedRow[]
-  /** The place of the next page. */
+  /** The cursor of the next page. */
   readonly next: string
-  /** Whether nothing followed at that moment. */
+  /** Whether there were no more rows at that moment. */
   readonly isLast: boolean
-  /** The revision of the fence if this is the last page for good, else null. */
+  /** The revision of the fence if this is the final page, otherwise null. */
   readonly revision: number | null
 }
 
 export interface ImportedPage {
   readonly transfer: number
-  /** The place of this page. */
+  /** The cursor of this page. */
   readonly after: string
   readonly next: string
   readonly rows: readonly ExportedRow[]
@@ -246,9 +252,9 @@ export interface ImportedPage {
 
 export type SourceState =
   | 'copying'
-  /** Neither shard answers for the span. */
+  /** Neither shard serves the span. */
   | 'fenced'
-  /** The target owns the span, and some data of it is still here. Repeat `forget`. */
+  /** The target owns the span, but the source still has some of its data. Repeat `forget`. */
   | 'forgetting'
   /** The target owns the span. */
   | 'moved'
@@ -258,7 +264,7 @@ export type SourceState =
   | 'refused'
 
 export type TargetState =
-  /** The page that follows this place is missing. */
+  /** The target expects the page after this cursor. */
   | { readonly after: string }
   | 'owned'
   /** Rows of an earlier or cancelled transfer are being deleted. Repeat `receive` or `discard`. */

@@ -1,9 +1,9 @@
 import type { Span } from './operations.ts'
 
-/** Positions with the same history. */
+/** Positions with the same ownership history. */
 export interface Piece extends Span {
   readonly isOwned: boolean
-  /** The latest transfer of these positions; 0 for none. An operation of an earlier one comes too late. */
+  /** The latest transfer of these positions; 0 for none. Operations of earlier transfers are stale. */
   readonly transfer: number
 }
 
@@ -45,7 +45,7 @@ export class Ownership {
     return pieces[low]!
   }
 
-  /** The pieces that have positions of a span. */
+  /** The pieces that overlap a span. */
   in(span: Span): readonly Piece[] {
     return this.#pieces.filter((piece) => overlap(piece, span))
   }

@@ -2,27 +2,27 @@ import { type Actor, type Clock, hash32, type Ref } from '@troupe/core'
 import type { KeyspaceMessages } from '../client/protocol.ts'
 import type { Listing, Span } from './operations.ts'
 
-/** Decides which keys lie together. Positions are compared as strings, by UTF-16 code units. */
+/** Assigns keys to shards by their position. Positions are compared as strings, by UTF-16 code units. */
 export interface Partition {
   readonly name: string
-  /** Whether positions are in the order of the keys, so that neighbouring keys lie in one shard. */
+  /** Whether positions follow key order, so that adjacent keys are in one shard. */
   readonly isOrdered: boolean
   positionOf(key: string): string
-  /** Where the shards of a new keyspace begin: the first at the empty string, in ascending order. */
+  /** The start positions of a new keyspace's shards, in ascending order. The first is the empty string. */
   starts(shards: number): readonly string[]
-  /** Where the rows of a listing lie. Default: anywhere. */
+  /** The span that contains the rows of a listing. Default: all positions. */
   spanOf?(listing: Listing): Span
   /**
-   * An actor on each node that takes the requests, and stores rows under keys of its own. For partitions that cannot place a
-   * row by its key alone.
+   * An actor on each node that handles the requests, and stores rows under derived keys. For partitions that cannot place a row by
+   * its key alone.
    *
-   * @param rows takes keys and values that are up to 128 characters or bytes larger than those of users
-   * @param clock its wall clock is the one on which the nodes agree. Default: that of this node
+   * @param rows accepts keys and values that exceed the users' limits by up to 128 characters or bytes
+   * @param clock has the cluster's agreed wall time. Default: the clock of this node
    */
   front?(rows: Ref<KeyspaceMessages<unknown>>, clock?: Clock): Actor<KeyspaceMessages<unknown>>
 }
 
-/** Spreads keys evenly. A listing asks all shards. */
+/** Spreads keys evenly. A listing queries all shards. */
 export function byHash(): Partition {
   return { name: 'hash', isOrdered: false, positionOf: hashOf, starts: evenStarts }
 }
@@ -39,12 +39,12 @@ export function evenStarts(parts: number): readonly string[] {
 
 const BYTES: readonly string[] = Array.from({ length: 256 }, (_, i) => i.toString(16).padStart(2, '0'))
 
-/** A fifth of the time of `toString(16)`, which takes 5 % of a write: each copy needs the position of the key too. */
+/** Five times as fast as `toString(16)`, which takes 5 % of a write because each replica also computes the key's position. */
 function hex(hash: number): string {
   return BYTES[hash >>> 24]! + BYTES[(hash >>> 16) & 255]! + BYTES[(hash >>> 8) & 255]! + BYTES[hash & 255]!
 }
 
-/** Keeps neighbouring keys together, so that a listing asks few shards. Begins with one shard, which is split as it grows. */
+/** Keeps adjacent keys together, so that a listing queries few shards. Starts with one shard, which is split as it grows. */
 export function byRange(): Partition {
   return { name: 'range', isOrdered: true, positionOf: (key) => key, starts: () => [''] }
 }

@@ -3,7 +3,7 @@ import { isIn, type Ownership } from './ownership.ts'
 import type { Partition } from './partition.ts'
 import { numberAt, ordered, type RowTables, type Table } from './table.ts'
 
-/** The rows of a shard with the times at which they expire, and their size. Some rows may belong to another shard. */
+/** The rows of a shard, with their expiry times and total size. Some rows may belong to another shard. */
 export class StoredRows {
   readonly #partition: Partition
   readonly #ownership: Ownership
@@ -21,7 +21,7 @@ export class StoredRows {
     this.#expiries = expiries
   }
 
-  /** Number of rows, and the sum of the characters of their keys and the bytes of their values. */
+  /** The number of rows, and the total of their key characters and value bytes. */
   get size(): { readonly rows: number; readonly bytes: number } {
     return { rows: this.#count, bytes: this.#bytes }
   }
@@ -46,7 +46,7 @@ export class StoredRows {
     return this.#rows.frozen()
   }
 
-  /** @param row null deletes it @returns the row that was there */
+  /** @param row null deletes the row @returns the previous row */
   set(key: string, row: StoredRow | null): StoredRow | undefined {
     const isLast = key > this.#greatest
     const old = isLast ? undefined : this.#rows.get(key)
@@ -68,12 +68,12 @@ export class StoredRows {
     return old
   }
 
-  /** @returns owned rows that have expired, at most `limit`, and when the next one does; null for none */
+  /** @returns at most `limit` owned rows that have expired, and the next expiry time; null for none */
   expired(nowMs: number, limit: number): { readonly keys: readonly string[]; readonly nextMs: number | null } {
     const keys: string[] = []
     for (const [expiry] of this.#expiries.entries('')) {
       const key = expiry.slice(4)
-      // Another shard owns this one, and deletes it.
+      // Another shard owns this row, and deletes it.
       if (!this.owns(key)) continue
       const atMs = numberAt(expiry, 0)
       if (atMs > nowMs || keys.length === limit) return { keys, nextMs: atMs }
@@ -82,7 +82,7 @@ export class StoredRows {
     return { keys, nextMs: null }
   }
 
-  /** @returns a position with about half of the owned rows before it, from a sample; null for fewer than two positions */
+  /** @returns the median position of a sample of the owned rows; null for fewer than two positions */
   middle(): string | null {
     const step = Math.ceil((this.#count + 1) / SAMPLES)
     const positions: string[] = []
@@ -103,10 +103,10 @@ export class StoredRows {
   }
 
   /**
-   * Deletes rows of a span that is not owned.
+   * Deletes some rows of a span that is not owned.
    *
-   * @param after the key that begins this part
-   * @returns the key that begins the next one; null if nothing is left
+   * @param after the first key of this step
+   * @returns the first key of the next step; null if nothing is left
    */
   clearSpan(span: Span, after: string): string | null {
     const keys: string[] = []
@@ -130,7 +130,7 @@ function inOrder(a: string, b: string): number {
   return a < b ? -1 : a > b ? 1 : 0
 }
 
-/** Each takes about 5 ms. */
+/** Each limit takes about 5 ms to reach. */
 const CLEAR_ROWS = 2_000
 const CLEAR_STEPS = 20_000
 

@@ -6,38 +6,38 @@ export type BTree<K, V> = sorted.default<K, V>
 /** The default import of this CommonJS package is its `exports` in Node, and the class itself in Bun. */
 export const BTree: typeof sorted.default = typeof sorted === 'function' ? sorted : sorted.default
 
-/** A map in the order of its keys, by UTF-16 code units. Entries must not change while they are visited. */
+/** A map sorted by key, in UTF-16 code units. Entries must not change during iteration. */
 export interface Table<V> {
   get(key: string): V | undefined
   set(key: string, value: V): void
-  /** The same for a key that is greater than all others, which a table may do faster. */
+  /** Like `set`, for a key that is greater than all others. A table may do this faster. */
   append?(key: string, value: V): void
   delete(key: string): void
   clear(): void
   /** The entries from this key on. */
   entries(start: string): Iterable<readonly [key: string, value: V]>
-  /** The entries before this key, the last one first; null for all. */
+  /** The entries before this key, in descending order; null for all. */
   reversed(end: string | null): Iterable<readonly [key: string, value: V]>
-  /** Returns the present entries. Later changes do not change them. */
+  /** Returns a snapshot of the current entries, which later changes do not affect. */
   frozen(): Iterable<readonly [key: string, value: V]>
 }
 
-/** The tables of one copy of a shard. */
+/** The tables of one replica of a shard. */
 export interface RowTables {
   readonly rows: Table<StoredRow>
-  /** The times at which rows expire, each with the key. */
+  /** The expiry time of each row, followed by its key. */
   readonly expiries: Table<true>
-  /** Keys that have changed since the transfer of their span began: its number, the revision and the key. */
+  /** Keys that have changed since the transfer of their span started. An entry is the transfer number, the revision and the key. */
   readonly changed: Table<true>
-  /** Tables are changed only in here. @throws {DiskFullError} also from now on */
+  /** Tables may be changed only inside `run`. @throws {DiskFullError} and then on every later call */
   change<T>(run: () => T): T
 }
 
-/** Where the copies of a node keep their rows. */
+/** Stores the rows of a node's replicas. */
 export interface RowStore {
-  /** Returns new, empty tables. They replace those before the last ones of the copy. */
+  /** Returns new, empty tables. All tables of the replica except its previous ones are deleted. */
   tables(copy: string): RowTables
-  /** Deletes the tables of a copy. */
+  /** Deletes the tables of a replica. */
   drop(copy: string): void
 }
 
@@ -45,7 +45,7 @@ export function memoryTables(): RowTables {
   return { rows: new MemoryTable(), expiries: new MemoryTable(), changed: new MemoryTable(), change: (run) => run() }
 }
 
-/** A B+ tree. A frozen view costs nothing until a part of the tree changes. */
+/** A B+ tree. A frozen view is copy-on-write. */
 export class MemoryTable<V> implements Table<V> {
   #built: BTree<string, V> = new BTree<string, V>(undefined, compareKeys)
   /** The entries that were appended to an empty tree, as from a snapshot. The next other use builds the tree from them. */
@@ -104,7 +104,7 @@ function compareKeys(a: string, b: string): number {
 
 const DIGIT = 2 ** 14
 
-/** Four characters in the order of these numbers, which are integers from 0 to 2 ** 53. */
+/** Encodes an integer from 0 to 2 ** 53 as four characters that sort like the numbers. */
 export function ordered(number: number): string {
   return String.fromCharCode(
     number / DIGIT ** 3,
@@ -114,7 +114,7 @@ export function ordered(number: number): string {
   )
 }
 
-/** The number whose characters are at this place of a key. */
+/** Decodes the number at an offset in a key. */
 export function numberAt(key: string, at: number): number {
   let number = 0
   for (let i = at; i < at + 4; i++) number = number * DIGIT + key.charCodeAt(i)

@@ -30,7 +30,7 @@ export interface Outgoing {
 export interface Incoming {
   readonly transfer: number
   readonly span: Span
-  /** The place of the next page. */
+  /** The cursor of the next page. */
   readonly after: string
   readonly isCancelled: boolean
   /** Rows before this key are deleted. */
@@ -42,13 +42,13 @@ export interface Shard {
   readonly partition: Partition
   readonly ownership: Ownership
   readonly rows: StoredRows
-  /** Keys that have changed since the transfer of their span began: its number, the revision and the key. */
+  /** Keys that have changed since the transfer of their span started. An entry is the transfer number, the revision and the key. */
   readonly changed: Table<true>
-  /** The span was given away or received. @param least the new revision is higher @returns the new revision */
+  /** Called when the span was given up or received. @param least the new revision exceeds it @returns the new revision */
   readonly moved: (transfer: Transfer, isOwner: boolean, least: number) => number
 }
 
-/** The transfers of a restore have numbers between two integers, so that they take none that the shard map gives out. */
+/** The transfers of a restore have fractional numbers, so that they never collide with those of the shard map. */
 export const RESTORE_STEP: number = 2 ** -16
 
 export function isRestore(transfer: number): boolean {
@@ -56,10 +56,10 @@ export function isRestore(transfer: number): boolean {
 }
 
 /**
- * Both sides of transfers of spans. The source notes which keys change while their rows are copied. The target takes only the
- * page that follows those it has, so several nodes may carry out the same transfer at once.
+ * Both sides of span transfers. The source records which keys change while their rows are copied. The target accepts only the next
+ * page in sequence, so several nodes may run the same transfer concurrently.
  *
- * The places of pages are `''` at the beginning, `'k'` and a key for rows, then `'c'`, a revision and a key for changes.
+ * A page cursor is `''` at the start, then `'k'` and a key for rows, then `'c'`, a revision and a key for changes.
  */
 export class Transfers {
   readonly #shard: Shard
@@ -121,13 +121,13 @@ export class Transfers {
     return 'copying'
   }
 
-  /** A key was changed. @param old its row before */
+  /** Records that a key was changed. @param old its previous row */
   changed(key: string, old: StoredRow | undefined, revision: number): void {
     if (this.#outgoing.length === 0) return
     const position = this.#shard.partition.positionOf(key)
     for (const { transfer, span, state } of this.#outgoing) {
       if (state !== 'copying' || !isIn(span, position)) continue
-      // Its latest change is enough.
+      // Only the key's latest change is needed.
       if (old !== undefined) this.#shard.changed.delete(ordered(transfer) + ordered(old.revision) + key)
       this.#shard.changed.set(ordered(transfer) + ordered(revision) + key, true)
     }
@@ -167,7 +167,7 @@ export class Transfers {
       next = `${place}\0`
       const key = at.slice(2 * prefix.length)
       const row = this.#shard.rows.get(key)
-      // Deleted and set again: the later change follows.
+      // The key was deleted and set again: the later change follows.
       if (row !== undefined && row.revision !== numberAt(at, prefix.length)) continue
       rows.push([key, row ?? null])
       bytes += key.length + (row?.value.length ?? 0)
@@ -207,7 +207,7 @@ export class Transfers {
     return isDone ? 'refused' : 'cancelling'
   }
 
-  /** The state of a transfer that is over. */
+  /** The state of a finished transfer. */
   #past(transfer: number): SourceState {
     const isMoved = this.#shard.ownership.pieces.some((piece) => piece.transfer === transfer && !piece.isOwned)
     return isMoved ? 'moved' : 'refused'
@@ -217,7 +217,7 @@ export class Transfers {
     this.#outgoing = this.#outgoing.flatMap((one) => (one === present ? (next ?? []) : one))
   }
 
-  /** @returns whether none is left */
+  /** @returns whether all changes are dropped */
   #dropChanges(transfer: number): boolean {
     const prefix = ordered(transfer)
     const dropped: string[] = []
@@ -235,7 +235,7 @@ export class Transfers {
     const present = this.#incoming.find((one) => one.transfer === transfer)
     if (present !== undefined) return present.isCancelled ? 'refused' : { after: present.after }
     if (!this.#isNew({ transfer, span }, false)) return this.#result(transfer)
-    // The source owned the span when it began, so the earlier transfers of the span are over.
+    // The source owned the span when it started, so all earlier transfers of the span have finished.
     const gone = this.#outgoing.find((earlier) => overlap(earlier.span, span))
     if (gone !== undefined) {
       this.#forget(gone.transfer)
@@ -251,7 +251,7 @@ export class Transfers {
     return { after: '' }
   }
 
-  /** @param revision that of the fence with the last page, else null */
+  /** @param revision the revision of the fence with the last page, otherwise null */
   #import({ transfer, after, next, rows }: ImportedPage, revision: number | null): TargetState {
     const present = this.#incoming.find((one) => one.transfer === transfer)
     if (present === undefined) return this.#result(transfer)
@@ -280,7 +280,7 @@ export class Transfers {
     return cleared === null ? 'refused' : 'clearing'
   }
 
-  /** The state of a transfer that is over. */
+  /** The state of a finished transfer. */
   #result(transfer: number): TargetState {
     const isOwned = this.#shard.ownership.pieces.some((piece) => piece.transfer === transfer && piece.isOwned)
     return isOwned ? 'owned' : 'refused'
@@ -290,7 +290,7 @@ export class Transfers {
     this.#incoming = this.#incoming.flatMap((one) => (one === present ? (next ?? []) : one))
   }
 
-  /** Whether no later transfer has changed the span, and all of it is owned, or nothing. */
+  /** Whether no later transfer has changed the span, and the span is entirely owned or entirely unowned. */
   #isNew({ transfer, span }: Transfer, isOwned: boolean): boolean {
     const isUntouched = (piece: Piece): boolean => piece.isOwned === isOwned && piece.transfer < transfer
     return (span.to === null || span.from < span.to) && this.#shard.ownership.in(span).every(isUntouched)

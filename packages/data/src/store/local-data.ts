@@ -3,7 +3,7 @@ import type { ShardMap } from '../control/shard-map.ts'
 import type { Host, HostOptions } from '../host/host.ts'
 import type { RowStore } from '../rows/table.ts'
 
-/** The defaults of all keyspaces and entity types of a node. An option of a single one takes precedence. */
+/** The defaults of all keyspaces and entity types of a node. Their own options take precedence. */
 export interface StoreOptions {
   /** `nodeDisk(folder)` of `troupe/node-disk`, a folder for each node. Default: replicas are in memory. */
   readonly disk?: Disk
@@ -11,11 +11,11 @@ export interface StoreOptions {
   readonly copies?: number
   /** `await lmdbRows({ path })` of `troupe/data/lmdb`, for more rows than memory. Needs `disk`. Default: rows are in memory. */
   readonly rows?: RowStore
-  /** The time for which a node with a disk may be away before its replicas are rebuilt on others. Default 5 min. */
+  /** How long a node with a disk may be offline before its replicas are rebuilt on other nodes. Default 5 min. */
   readonly replaceAfterMs?: number
 }
 
-/** A keyspace that this node has joined, by itself or as the storage of an entity type. */
+/** A keyspace that this node has joined, directly or as the storage of an entity type. */
 export interface JoinedKeyspace {
   readonly kind: 'keyspace' | 'entities'
   readonly options: HostOptions

@@ -9,21 +9,21 @@ import type { JoinedKeyspace } from './local-data.ts'
 export interface RemoveOptions extends AskOptions {
   /** Removes the node even if fewer nodes than `copies` remain, or if it has data that its program does not use. Default false. */
   readonly force?: boolean
-  /** The time for all moves. They continue after it. Default 10 min. */
+  /** The timeout for all moves, which continue after it. Default 10 min. */
   readonly timeoutMs?: number
 }
 
-/** A node that is to be removed from one keyspace. */
+/** A node that is being removed from one keyspace. */
 export interface Removal {
   readonly keyspace: JoinedKeyspace
   readonly status: KeyspaceStatus
-  /** Its id there. */
+  /** Its id in that keyspace. */
   readonly node: string
 }
 
 const POLL_MS = 100
 
-/** Checks all keyspaces, then moves the replicas of a node to others, and waits until it has none. @param name for errors */
+/** Checks all keyspaces, then moves the replicas of a node to other nodes, and waits until it has none. @param name for errors */
 export async function removeNode(
   system: ActorSystem,
   name: string,
@@ -46,7 +46,7 @@ export async function removeNode(
       }
       await sleep(system, POLL_MS)
     }
-    // A node that is running stays drained until it has stopped. One that is away is forgotten.
+    // A running node stays drained until it has stopped. An offline node is forgotten.
     const isAway = status.nodes.some(({ id, uid }) => id === node && uid === null)
     if (isAway) await mapChanged(host.ask('drain', { node, isDraining: false }, options))
   }
@@ -79,7 +79,7 @@ function check(name: string, { keyspace, status, node }: Removal, force: boolean
   throw new InvalidOptionError('remove', 'node', expected, name)
 }
 
-/** After a rollback a node may have the only replicas of a keyspace that nobody has joined. @throws {InvalidOptionError} */
+/** After a rollback a node may have the only replicas of a keyspace that no node has joined. @throws {InvalidOptionError} */
 async function checkUnjoined(system: ActorSystem, name: string, [removal]: readonly Removal[]): Promise<void> {
   const uid = removal?.status.nodes.find(({ id }) => id === removal.node)?.uid
   const witness = system.findAll(Witness).find(({ id }) => id.startsWith(`${uid}/`))

@@ -16,14 +16,14 @@ export interface StoreStatus extends KeyspaceStatus {
 }
 
 /**
- * Says once where the data of this node lives. The keyspaces and entity types that it joins afterwards use these options.
+ * Configures where this node stores its data. The keyspaces and entity types that it joins afterwards use these options.
  *
  * ```ts
  * const data = store(system, { disk: nodeDisk('/var/lib/shop') })
  * const carts = entities(system, cart)
  * console.log(await data.status())
  * ```
- * @param options give them once, before the first keyspace or entity type. Without them it returns the store as it is
+ * @param options pass them once, before the first keyspace or entity type. Without them it returns the existing store
  * @throws {InvalidOptionError | UnknownOptionError}
  */
 export function store(system: ActorSystem, options?: StoreOptions): Store {
@@ -44,7 +44,7 @@ export function store(system: ActorSystem, options?: StoreOptions): Store {
   }
   data.defaults = { ...options }
   system.extension(nodeWitness).add(options.disk ?? null)
-  // A backup asks for the folders of a node that joins no keyspace, too.
+  // A backup also asks about the folders of a node that joins no keyspace.
   system.extension(backupNode)
   return new Store(system)
 }
@@ -57,7 +57,7 @@ export class Store {
     this.#system = system
   }
 
-  /** The nodes, and how many replicas are missing or rebalancing, as this node knows it. */
+  /** The nodes, and how many replicas are missing or rebalancing, as seen by this node. */
   async status(options: AskOptions = {}): Promise<StoreStatus> {
     const keyspaces = await this.#statuses(options)
     const all = [...keyspaces.values()]
@@ -77,25 +77,25 @@ export class Store {
   }
 
   /**
-   * Moves all replicas of a node to others. Resolves when that is decided; `status` shows the progress.
+   * Moves all replicas of a node to other nodes. Resolves when the decision is committed; `status` shows the progress.
    *
-   * @param node its name, or its `id` in `status`
-   * @returns rejects with {@link InvalidOptionError} for any other string, and with {@link KeyspaceUnavailableError}
+   * @param node the node's name, or its `id` in `status`
+   * @returns rejects with {@link InvalidOptionError} for an unknown node, and with {@link KeyspaceUnavailableError}
    */
   drain(node: string, options: AskOptions = {}): Promise<void> {
     return this.#setDraining('drain', node, options)
   }
 
-  /** Takes `drain` back: the node gets its share of the replicas again. */
+  /** Reverts `drain`: the node gets its share of the replicas again. */
   undrain(node: string, options: AskOptions = {}): Promise<void> {
     return this.#setDraining('undrain', node, options)
   }
 
   /**
-   * Takes a node out of the cluster permanently, whether it runs or is lost: moves its replicas to others, and resolves when it has none.
-   * Stop it then. Nothing changes if too few nodes would be left, or if a shard lacks a majority.
+   * Removes a running or lost node from the cluster permanently. It moves the node's replicas to other nodes, and resolves when the
+   * node has none. Stop the node then. Nothing changes if too few nodes would be left, or if a shard has no quorum.
    *
-   * @param node its name, or its `id` in `status`
+   * @param node the node's name, or its `id` in `status`
    * @returns rejects with {@link InvalidOptionError} or {@link KeyspaceUnavailableError}
    */
   async remove(node: string, options: RemoveOptions = {}): Promise<void> {
@@ -111,21 +111,22 @@ export class Store {
   }
 
   /**
-   * Yields the bytes of a backup: one moment of all keyspaces and entity types of the cluster. Writes pause for up to 0.3 s at the
-   * start. Rows are read as the caller takes the chunks.
+   * Yields the bytes of a backup: a consistent snapshot of all keyspaces and entity types of the cluster. Writes pause for up to
+   * 0.3 s at the start. Rows are read as the caller consumes the chunks.
    *
    * ```ts
    * await pipeline(data.backup(), createWriteStream('shop.backup'))
    * ```
-   * @throws {BackupError} if it would lack data that `omit` does not name. Also after the first chunks, which then lack the end mark
+   * @throws {BackupError} if it would lack data that `omit` does not name. It may throw after the first chunks, which then lack the
+   * end marker
    */
   backup(options: BackupOptions = {}): AsyncGenerator<Uint8Array, void, undefined> {
     return backup(this.#system, options)
   }
 
   /**
-   * Checks a whole backup, and then loads it into this cluster, which must have no data. Requests wait meanwhile. If it is interrupted
-   * they fail, until a second call has completed it.
+   * Verifies a whole backup, and then loads it into this cluster, which must have no data. Requests wait meanwhile. If the restore
+   * is interrupted, they fail until a second call has completed it.
    *
    * ```ts
    * await data.restore(() => createReadStream('shop.backup'))
@@ -158,7 +159,7 @@ export class Store {
 /** One node, by keyspace. Its `id` differs between keyspaces that it has joined in different runs. */
 type StoreNode = ReadonlyMap<string, NodeStatus>
 
-/** Matches the nodes of the keyspaces by their id or their run, and those that are away by their last name. */
+/** Matches the nodes of the keyspaces by id or uid, and offline nodes by their last known name. */
 function nodesIn(keyspaces: ReadonlyMap<string, KeyspaceStatus>): readonly StoreNode[] {
   const found: Map<string, NodeStatus>[] = []
   for (const [keyspace, { nodes }] of keyspaces) {

@@ -37,7 +37,7 @@ export class EntityCluster {
   readonly #joined = new Map<string, ReadonlyMap<string, Entities<AnyProtocol>>>()
   #sender = 'a'
 
-  /** @param program the set-ups by type; a function is called at each start of a node */
+  /** @param program the setups by type; a function is called at each start of a node */
   static async start(
     program: Record<string, SetUp> | ((node: string) => Record<string, SetUp>),
     { nodes = ['a'], actor, inMemory = [], ...options }: ClusterOptions = {},
@@ -90,7 +90,7 @@ export class EntityCluster {
       .catch((error) => error)
   }
 
-  /** The same, and lets time pass until it has ended. */
+  /** Like `send`, but advances time until the request has ended. */
   ask(name: string, message: string, payload?: unknown, options: object = {}): Promise<unknown> {
     return this.during(this.send(name, message, payload, options))
   }
@@ -99,14 +99,14 @@ export class EntityCluster {
     return this.world.during(work, 300_000)
   }
 
-  /** Kills nodes, and starts them again. */
+  /** Kills nodes, and restarts them. */
   async restart(nodes: readonly string[] = ['a'], downMs = 0): Promise<void> {
     for (const node of nodes) this.world.crash(node)
     await this.world.advance(downMs)
     await this.during(Promise.all(nodes.map((node) => this.world.boot(node))))
   }
 
-  /** Has a node handle what `send` sends, and loses all that it answers to the front. @param isKilled whether the node dies too */
+  /** Lets a node handle what `send` sends, and drops all its answers to the front. @param isKilled whether the node is killed too */
   async loseAnswers<T>(node: string, send: () => Promise<T>, isKilled = false): Promise<T> {
     const { network } = this.world
     network.hold(node, FRONT)

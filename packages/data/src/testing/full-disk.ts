@@ -31,7 +31,7 @@ await system.stop()
 try {
   fill(5_000_000)
 } catch {
-  // The disk is full, as wanted.
+  // The disk is full, as intended.
 }
 const refusal = await LmdbStore.open({ path: inFolder('cache') }).catch(({ message }) => message)
 rmSync(inFolder('ballast'))

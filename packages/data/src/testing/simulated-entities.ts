@@ -4,13 +4,13 @@ import { type Entities, type EntitiesOptions, type Entity, entities } from '../i
 /** Nodes that share entities on virtual time. */
 export interface SimulatedEntities<P> {
   readonly world: World
-  /** The entities as a node has them since its last start. */
+  /** The entities of a node, since its last start. */
   on(name: string): Entities<P>
-  /** Does something on virtual time. */
+  /** Awaits work while virtual time advances. */
   during<T>(work: Promise<T>): Promise<T>
 }
 
-/** @param definitionOf the entity as a node has it at a start */
+/** @param definitionOf the entity definition of a node at each start */
 export async function simulatedEntities<P>(
   names: readonly string[],
   definitionOf: (name: string) => Entity<P>,

@@ -5,11 +5,11 @@ import { type Keyspace, type KeyspaceOptions, keyspace } from '../index.ts'
 /** Nodes that share a keyspace on virtual time. */
 export interface SimulatedKeyspace<V> {
   readonly world: World
-  /** The keyspace as a node has it since its last start. */
+  /** The keyspace of a node, since its last start. */
   on(name: string): Keyspace<V>
   /** The warnings and errors of all nodes, each after the name of its node. */
   readonly log: readonly string[]
-  /** Does something on virtual time. */
+  /** Awaits work while virtual time advances. */
   during<T>(work: Promise<T>): Promise<T>
   /** Adds a node, and starts it. */
   add(name: string): Promise<void>
@@ -20,8 +20,8 @@ export const ASK = { timeoutMs: 60_000 } as const
 
 /**
  * @param optionsOf the options of a node
- * @param hasDisk whether copies outlive a crash of their node
- * @param more further options of the membership
+ * @param hasDisk whether replicas survive a crash of their node
+ * @param more additional membership options
  */
 export async function simulated<V>(
   names: readonly string[],
@@ -36,7 +36,7 @@ export async function simulated<V>(
     const membership = { minMembers: Math.min(2, names.length), foundAfterMs: 100, ...more }
     const log: LogSink = (level, _, line) =>
       void (['warn', 'error'].includes(level) && lines.push(`${node.name}: ${line}`))
-    // A partition is to heal: it is no death.
+    // Partitions must heal, so they must not count as node failures.
     const system = await node.createSystem({ seeds: node.others, membership, disconnectGraceMs: 60_000, log })
     spaces.set(
       node.name,

@@ -19,21 +19,21 @@ import { type EntityAskOptions, type FollowedRef, Live, wrongId } from './live.t
 
 export { type EntityAskOptions, type FollowedRef, Live, type LiveObserver } from './live.ts'
 
-/** The entities of a cluster, as a client reaches them. */
+/** The entities of a cluster, as seen by a client. */
 export interface ClientEntities<P> {
   /** @throws {KeyspaceLimitError} for a key of more than 512 characters */
   get(key: string): FollowedRef<P>
 }
 
 /**
- * Reaches the entities of a cluster from a page, or from another client. A server has to expose them:
+ * Accesses the entities of a cluster from a page or another client. A server must expose them:
  * `createSystem({ expose: [entitiesOf(Board)] })`.
  *
  * ```ts
  * const boards = entities(system, Board)
  * boards.get('ada').follow('notes').subscribe((notes) => render(notes))
  * ```
- * @param options `name` if the entities have another one than their protocol
+ * @param options `name`, if the entity type is not named after its protocol
  */
 export function entities<P>(
   system: ClientSystem,
@@ -52,10 +52,10 @@ export function entities<P>(
 
 const DEFAULT_MS = 5_000
 const RETRY_MS = 100
-/** Longer than a server has a follower wait. */
+/** Longer than a server holds a long poll. */
 const FOLLOW_MS = 30_000
 
-/** The servers that can be reached. */
+/** The reachable servers. */
 class Gates {
   readonly system: ClientSystem
   readonly name: string
@@ -65,7 +65,7 @@ class Gates {
     this.name = name
   }
 
-  /** Asks a server, and again as long as no entity can have got the message. @param isRepeatable also when one may have */
+  /** Asks a server, and retries while the message cannot have reached an entity. @param isRepeatable retry even if it may have */
   async ask<T>(
     ask: (gate: Ref<EntityGate>, options: AskOptions) => Promise<T>,
     key: string,
@@ -100,7 +100,7 @@ class Gates {
   }
 }
 
-/** The error of an ask to a server, as that of the ask to an entity. */
+/** Rewrites the error of an ask to a server as the error of the ask to the entity. */
 function ofEntity(
   { outcome, reason, target, messageName, message, cause }: AskError,
   path: string,
@@ -115,12 +115,12 @@ function ofEntity(
 
 const HINT = 'no reachable server exposes this entity type; check that a server is connected and lists it in `expose`'
 
-/** Reasons of failures that lie between this client and a server. */
+/** The reasons of failures between this client and a server. */
 const ON_THE_WAY: ReadonlySet<string> = new Set([
   ...['unreachable', 'node-down', 'stale-ref', 'stopping', 'stopped', 'not-found', 'outbound-full'],
 ])
 
-/** `FollowedRef` has the types of its messages. */
+/** `FollowedRef` declares the types of the messages. */
 class ClientEntityRef<P> implements FollowedRef<P> {
   declare readonly shape?: NonNullable<Ref<P>['shape']>
   readonly key: string
@@ -140,12 +140,12 @@ class ClientEntityRef<P> implements FollowedRef<P> {
     return this.path
   }
 
-  /** Waits for a server, too. With an `id` it is sent again when its connection is lost. @returns rejects with {@link AskError} */
+  /** Waits for a server if there is none. With an `id` it is resent after a lost connection. @returns rejects with {@link AskError} */
   ask(name: string, ...[payload, options]: readonly unknown[]): Promise<never> {
     const { id, ...waiting } = (options ?? {}) as EntityAskOptions
     const wrong = wrongId(id)
     if (wrong !== null) return Promise.reject(wrong)
-    // It is encoded only when a server is found.
+    // Copy the payload, because it is not encoded until a server is found.
     const copy = copyOf(payload)
     const ask = (gate: Ref<EntityGate>, left: AskOptions): Promise<unknown> =>
       id === undefined

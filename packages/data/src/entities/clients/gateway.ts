@@ -5,33 +5,32 @@ import type { Seen, Shown } from '../region/followers.ts'
 import type { Router } from '../routing/router.ts'
 import type { FollowedRef } from './live.ts'
 
-/** Messages by which clients reach entities through a node. */
+/** The messages by which clients reach entities through a node. */
 export interface EntityGate {
   request: (request: readonly [key: string, name: string, payload: unknown]) => unknown
-  /** A message of its own, so that a server of the first release refuses it and does not ignore the id. */
+  /** A separate message, so that a server of the first release rejects it instead of ignoring the id. */
   requestOnce: (request: readonly [key: string, name: string, payload: unknown, id: string]) => unknown
-  /** Answers with null after a while without a change. */
+  /** A long poll. Returns null after a while without a change. */
   follow: (request: readonly [key: string, name: string, payload: unknown, seen: Seen | null]) => Shown | null
 }
 
 /**
- * Lets clients reach the entities of a protocol, all of them, by their keys:
- * `createSystem({ expose: [entitiesOf(Board)] })`.
+ * Lets clients reach every entity of a protocol by its key: `createSystem({ expose: [entitiesOf(Board)] })`.
  *
- * @param protocol of the entities; if they have a `name` of their own, `{ id: name }`
+ * @param protocol the protocol of the entities, or `{ id: name }` if they have their own `name`
  */
 export function entitiesOf({ id }: { readonly id: string }): Protocol<EntityGate> {
   return { id: `entities/${id}/gate` }
 }
 
-/** Passes the messages of clients on. */
+/** Forwards the messages of clients. */
 export function gateway(router: Router): Actor<EntityGate> {
   const token = entitiesOf({ id: router.type })
   return actor(
     token,
     (ctx) => {
       ctx.register(token)
-      // Actors of users end before this one, and their clean-ups may tell entities.
+      // Users' actors stop before this one, and their cleanups may send tells to entities.
       ctx.onStop(() => router.tells.drain(router.types.system))
       const request = (request: readonly [string, string, unknown, string?]): unknown => {
         const wrong = problemOf(request)
@@ -58,10 +57,10 @@ export function gateway(router: Router): Actor<EntityGate> {
   )
 }
 
-/** As many refs as a node remembers to have given a client. */
+/** The number of refs that a node remembers having given to a client. */
 const MAX_FRONTS = 65_536
 
-/** Actors that pass messages on to one entity each. A client gets one in place of a ref to the entity. */
+/** Proxy actors that each forward to one entity. A client gets a proxy in place of a ref to the entity. */
 export class Fronts {
   readonly #router: Router
   readonly #fronts = new Map<string, ActorRef<never>>()
@@ -79,7 +78,7 @@ export class Fronts {
       { supervise: alwaysResume },
     )
     const front = this.#fronts.get(entity.key) ?? (types.system.spawn(definition) as unknown as ActorRef<never>)
-    // Maps keep the order of insertion, so a front that is given again becomes the youngest.
+    // Maps keep insertion order, so a reused front becomes the newest.
     this.#fronts.delete(entity.key)
     this.#fronts.set(entity.key, front)
     const [oldest] = this.#fronts
@@ -109,10 +108,10 @@ function pass(
   return reply
 }
 
-/** Names that clients must not send: those of the runtime, as to any actor. */
+/** The runtime's own message names, which clients must not send to any actor. */
 const RESERVED: ReadonlySet<unknown> = new Set(['unhandled', 'childFailed'])
 
-/** A client may send anything. @returns null if the request can be passed on */
+/** Validates untrusted input. @returns null if the request can be forwarded */
 function problemOf(request: unknown): Error | null {
   const [key, name] = Array.isArray(request) ? request : []
   try {

@@ -13,13 +13,13 @@ import type { Seen, Shown } from '../region/followers.ts'
 /** Options of an ask to an entity. */
 export interface EntityAskOptions extends AskOptions {
   /**
-   * Makes the request safe to repeat, from any process or page: for 24 hours a request with this id to the same entity gets the
-   * first answer or refusal, and has no effect. 1 to 128 characters.
+   * Makes the request idempotent, from any process or page. For 24 hours a request with this id to the same entity gets the first
+   * answer or error, and has no effect. 1 to 128 characters.
    */
   readonly id?: string
 }
 
-/** @returns null for a valid id, and for none */
+/** @returns null if the id is valid or absent */
 export function wrongId(id: unknown): Error | null {
   const isValid = id === undefined || (typeof id === 'string' && id.length > 0 && id.length <= 128)
   return isValid ? null : new InvalidOptionError('ask', 'id', 'a string of 1 to 128 characters', id)
@@ -34,7 +34,8 @@ export interface FollowedRef<P> extends Ref<P> {
     ...payloadAndOptions: [...payload: Payload<P, K>, options?: EntityAskOptions]
   ): Promise<Reply<P, K>>
   /**
-   * The answer to a message, and each later one that differs. The message must change nothing. The entity stays in memory meanwhile.
+   * Streams the answer to a message: the current one, and each later one that differs. The message must be read-only. The entity
+   * stays in memory while it is followed.
    *
    * ```ts
    * boards.get('ada').follow('notes').subscribe((notes) => render(notes))
@@ -46,22 +47,22 @@ export interface FollowedRef<P> extends Ref<P> {
 /** Gets the values of a {@link Live}. */
 export interface LiveObserver<T> {
   readonly next?: (value: T) => void
-  /** The entity refuses the message, or fails at it. No value comes any more. */
+  /** The entity rejected the message, or failed on it. No more values follow. */
   readonly error?: (error: unknown) => void
   /** The system has stopped. */
   readonly complete?: () => void
 }
 
 /**
- * Waits for another answer than the one that was seen last.
+ * Waits for an answer that differs from the last one seen.
  *
- * @returns null if there was none for a while
+ * @returns null if the long poll timed out
  */
 export type NextAnswer = (seen: Seen | null, signal: AbortSignal) => Promise<Shown | null>
 
 /**
- * The answer of an entity to a message: the present one, and each later one that differs. A follower that is slow, or was offline,
- * gets the latest. It is an Observable: `from(live)` of rxjs takes it, and so does `for await`.
+ * The answer of an entity to a message: the current one, and each later one that differs. A follower that is slow, or was offline,
+ * gets the latest. It works as an Observable with `from(live)` of rxjs, and with `for await`.
  */
 export class Live<T> implements AsyncIterable<T> {
   readonly #system: Pick<ClientSystem, 'events' | 'log' | 'stopped'>
@@ -72,7 +73,7 @@ export class Live<T> implements AsyncIterable<T> {
     this.#next = next
   }
 
-  /** @param observer the function for each value, or an object with `next`, `error` and `complete` */
+  /** @param observer a function that gets each value, or an object with `next`, `error` and `complete` */
   subscribe(observer: LiveObserver<T> | ((value: T) => void)): { unsubscribe(): void } {
     const { log, events, stopped } = this.#system
     const listener = guarded(typeof observer === 'function' ? { next: observer } : observer, log)
@@ -98,7 +99,7 @@ export class Live<T> implements AsyncIterable<T> {
     }
   }
 
-  /** Values that come while you handle another one are skipped, but for the last. */
+  /** If several values arrive while the loop body runs, only the last one is delivered. */
   async *[Symbol.asyncIterator](): AsyncGenerator<T, void, undefined> {
     let latest: { readonly value: T } | null = null
     let end: { readonly error?: unknown } | null = null
@@ -136,13 +137,13 @@ export class Live<T> implements AsyncIterable<T> {
     }
   }
 
-  /** How rxjs knows an Observable of somebody else. */
+  /** The rxjs interop method for foreign Observables. */
   '@@observable'(): this {
     return this
   }
 }
 
-/** Logs what a listener throws, so that the others go on. */
+/** Logs the errors of a listener, so that the other listeners continue. */
 function guarded<T>(observer: LiveObserver<T>, log: Logger): Required<LiveObserver<T>> {
   const call = (listener: () => void): void => {
     try {
@@ -151,7 +152,7 @@ function guarded<T>(observer: LiveObserver<T>, log: Logger): Required<LiveObserv
       log.error('a follow callback of an entity threw an error', thrown)
     }
   }
-  // Called as methods: an observer may be an object of a class.
+  // Call them as methods, because an observer may be a class instance.
   return {
     next: (value) => call(() => observer.next?.(value)),
     error: (error) => {

@@ -4,7 +4,7 @@ import { handlerOf } from '../turn/life.ts'
 import type { EntityTypes } from '../types.ts'
 import { copyOf } from '../values.ts'
 
-/** A requirement of an entity that the program of a node lacks: a handler, a version of the state, or another type of entities. */
+/** A requirement of an entity that a node's program lacks: a handler, a state version, or another entity type. */
 export type Need = { readonly handler: string } | { readonly stateVersion: number } | { readonly type: string }
 
 /** Whether the program of this node has what an entity needs. */
@@ -23,13 +23,13 @@ export function canRun(definition: Entity<never>, types: EntityTypes, key: strin
   }
 }
 
-/** Takes any call, and does nothing. */
+/** Accepts any call, and does nothing. */
 const INERT: unknown = /* @__PURE__ */ new Proxy(() => {}, {
   apply: () => INERT,
   get: (_, name) => (name === Symbol.toPrimitive ? () => '' : typeof name === 'symbol' ? undefined : INERT),
 })
 
-/** A run of a set-up for a new entity, with a context that saves, sends and starts nothing. Only a set-up says what it handles. */
+/** A dry run of the setup, with a context that saves, sends and starts nothing. Only the setup reveals the entity's handlers. */
 class Trial {
   stateVersion = 0
   readonly cleanUps: (() => unknown)[] = []

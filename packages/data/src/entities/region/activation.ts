@@ -20,9 +20,9 @@ import type { Admission } from './mailbox.ts'
 /** State that few entities need. */
 class Extras {
   followers: Followers | null = null
-  /** Requests and times of the index of alarms that have come before the row. */
+  /** Requests and alarm wake-ups that arrived before the row was loaded. */
   early: (() => void)[] = []
-  /** Messages to `ctx.self` that have come before the row. */
+  /** Messages to `ctx.self` that arrived before the row was loaded. */
   readonly starts: ((actor: AnyRef | null) => void)[] = []
   /** The names of the alarms that are queued or running. */
   readonly ringing: Set<string> = new Set()
@@ -31,8 +31,8 @@ class Extras {
 }
 
 /**
- * An entity on the node that runs it. It decides which messages get a turn, and when their outcomes leave. It outlives restarts of the
- * actor.
+ * An entity on the node that runs it. It decides which messages get a turn, and when their outcomes are released. It outlives
+ * restarts of the actor.
  */
 export class Activation {
   readonly shard: ClaimedShard
@@ -40,9 +40,9 @@ export class Activation {
   /** Null until it is loaded. */
   row: EntityRow | null = null
   readonly runner: Runner = new Runner(this)
-  /** When it was used last, in ms of the system's clock. */
+  /** The time of its last use, in ms of the system's clock. */
   usedMs: number
-  /** The number of messages whose outcome has not left. */
+  /** The number of messages whose outcome is not yet released. */
   #open = 0
   /** Null before the first write. */
   #gate: OutputGate | null = null
@@ -89,7 +89,7 @@ export class Activation {
   /** @param isRepeated whether it may have been handled before */
   request(request: Request, isRepeated: boolean, id: string | null, refusal: Failure | null = null): void {
     const { row } = this
-    // The mailbox keeps the order of all others. These have to be compared with the row first.
+    // These requests must be checked against the row first. The mailbox keeps all others in order.
     if (row === null && (isRepeated || id !== null || refusal !== null || (this.#extras?.early.length ?? 0) > 0)) {
       this.#ownExtras.early.push(() => this.request(request, isRepeated, id, refusal))
       return
@@ -99,13 +99,13 @@ export class Activation {
       this.#open++
       this.respond(request, first ?? notKept())
     } else if (refusal !== null) {
-      // With a record: if the refusal is lost, the repeated request must not run after a later one.
+      // Record the rejection: if it is lost, the retried request must not run after a later one.
       this.#open++
       this.fail(request, refusal)
     } else if (id === null || this.#identify(request, id)) this.enqueue(request)
   }
 
-  /** Looks up the id of a request. @returns false if another request with that id is under way */
+  /** Looks up the id of a request. @returns false if another request with that id is in progress */
   #identify(request: Request, id: string): boolean {
     const { ids } = this.#ownExtras
     const { clock, types } = this.shard.region
@@ -141,7 +141,7 @@ export class Activation {
     else started(this.runner.start())
   }
 
-  /** Counts a message that has come through the actor's own mailbox. */
+  /** Counts a message that arrived through the actor's own mailbox. */
   opened(): void {
     this.#open++
   }
@@ -152,12 +152,12 @@ export class Activation {
     this.#ownExtras.followers.add(follower)
   }
 
-  /** Whether its row is empty, and a follower from before that waits for an evaluation: the entity was forgotten under it. */
+  /** Whether the entity was forgotten while it was followed: its row is empty, and an earlier follower awaits an evaluation. */
   get isFollowedAfterEnd(): boolean {
     return this.row!.isEmpty && this.#extras?.followers?.isRepeating === true
   }
 
-  /** The index of alarms has a row of this entity whose time has come. @returns whether it has to be called again */
+  /** Called when this entity's row in the alarm index is due. @returns whether it must be called again */
   ring(atMs: number): boolean {
     const { row } = this
     if (row === null) {
@@ -165,7 +165,7 @@ export class Activation {
       return true
     }
     this.#ringDue()
-    // A write under way may be deleting that row.
+    // A write in progress may be deleting that row.
     if (this.#gate?.isOpen === false) return true
     if (row.indexedAt(atMs)) void this.#cleanUp(row)
     return atMs === row.alarms[0]?.atMs
@@ -182,7 +182,7 @@ export class Activation {
 
   // Turns
 
-  /** Decides about the next message of a sender. */
+  /** Decides whether the next message of a sender runs. */
   admit(message: Inbound): Admission {
     if (message.isDone) return 'skip'
     if (message.isHeld) return 'wait'
@@ -197,7 +197,7 @@ export class Activation {
     } else if (message instanceof Delivery) {
       if (message.source !== null && row.inbox?.has(message.source) === true) return this.#skip(message, NO_ANSWER)
     } else if (message instanceof Ring) {
-      // It may have been changed meanwhile.
+      // The alarm may have been changed meanwhile.
       const alarm = row.alarms.find(({ name }) => name === message.name)
       if (alarm === undefined || alarm.atMs > this.shard.region.clock.wall()) return this.#skip(message, null)
       message.encoded = alarm.payload
@@ -210,7 +210,7 @@ export class Activation {
     return 'skip'
   }
 
-  /** @throws {KeyspaceLimitError} nothing has changed then */
+  /** @throws {KeyspaceLimitError} and then changes nothing */
   commit(turn: Turn): void {
     const hadState = this.row!.state !== null
     commit(this, turn)
@@ -218,7 +218,7 @@ export class Activation {
     if (isChanged || hadState !== (this.row!.state !== null)) this.#extras?.followers?.changed('stopped')
   }
 
-  /** Gives a message its outcome by a turn without other effects. */
+  /** Completes a message with a turn that has no other effects. */
   settle(message: Inbound, outcome: Outcome): void {
     if (this.shard.isOver) return
     const turn = new Turn()
@@ -230,7 +230,7 @@ export class Activation {
     }
   }
 
-  /** Ends a message whose turn was not committed. A request with an id can be made again. */
+  /** Fails a message whose turn was not committed. A request with an id can be retried. */
   fail(message: Inbound, failure: Failure): void {
     if (message instanceof Request) recordOutcome(this, message, failure, false)
     this.respond(message, failure)
@@ -243,25 +243,25 @@ export class Activation {
     return this.#gate.writeFor(rowBytes, otherBytes)
   }
 
-  /** Calls `output` when all turns up to now are saved, unless the entity runs elsewhere by then. */
+  /** Calls `output` when all turns so far are saved, unless the entity has moved by then. */
   release(output: () => void): void {
     if (this.#gate === null) this.shard.confirm(output)
     else this.#gate.release(output)
   }
 
-  /** Ends a message when all turns up to now are saved. @param outcome null if nobody waits any more */
+  /** Answers a message when all turns so far are saved. @param outcome null if the sender no longer waits */
   respond(message: Inbound, outcome: Outcome | null): void {
     message.isDone = true
     if (message instanceof Ring) this.#ownExtras.ringing.delete(message.name)
     const isDeadLetter = message instanceof Delivery && outcome !== null && !(outcome instanceof Uint8Array)
-    // Before the save, so that a crash repeats the report and does not lose it.
+    // Report before the save, so that a crash repeats the report instead of losing it.
     if (isDeadLetter) this.#reportDeadLetter(message, outcome)
     this.release(() => {
       this.#open--
       this.usedMs = this.shard.confirmedMs
       if (message instanceof Request && message.id !== null) {
         this.#ownExtras.ids.delete(message.id.id)
-        // They have come after the others had given up.
+        // These duplicates arrived after the earlier callers had given up.
         if (outcome === null)
           for (const twin of message.twins?.splice(0) ?? []) this.request(twin, false, message.id.id)
       }
@@ -275,7 +275,7 @@ export class Activation {
     const why: DeadLetterReason = reason === 'unhandled' ? reason : 'rejected'
     const after = failures > 1 ? ` after ${failures} attempts` : ''
     const line = `"${message}" from ${delivery.from ?? 'the stash'} to ${this.path} is a dead letter${after}: ${cause.message}`
-    // A program may refuse many on purpose. Each of the others is a loss.
+    // A program may reject many messages deliberately, so those warnings are rate-limited. Every other dead letter is a loss.
     if (failures === 0) region.warn(line, `rejected ${message}`)
     else region.types.system.log.warn(line)
     region.types.carrier.deadLetter({
@@ -288,7 +288,7 @@ export class Activation {
 
   // Records
 
-  /** Drops the records that nobody needs, and asks their senders about the others. @returns whether a sender can go on now */
+  /** Drops unneeded records, and polls the senders about the rest. @returns whether the sender can continue now */
   #makeRoom(requests: Deduplication, sender: string): boolean {
     requests.prune(this.shard.region.clock.wall(), this.shard.settledOf)
     if (!requests.isFull(sender)) return true
@@ -296,13 +296,13 @@ export class Activation {
     return false
   }
 
-  /** Saves the row in the form that the members of the cluster allow now. */
+  /** Saves the row in the format that the cluster's members now allow. */
   saveAgain(): void {
     if (this.row === null) this.#ownExtras.early.push(() => this.saveAgain())
     else this.writeFor(this.row.bytes, 0)
   }
 
-  /** Saves the row again, which deletes old events and rows of the index. An entity without a state may not need its marks. */
+  /** Saves the row again, which deletes old events and index rows. An entity without a state may no longer need its marks. */
   async #cleanUp(row: EntityRow): Promise<void> {
     this.writeFor(row.bytes, 0)
     if (!row.isEmpty) return
@@ -314,7 +314,7 @@ export class Activation {
 
   // Memory
 
-  /** Drops what has expired. Called about each second. */
+  /** Drops expired requests and records. Called about once a second. */
   tidy(nowMs: number, wallMs: number): void {
     const { row } = this
     if (row === null) return
@@ -325,7 +325,7 @@ export class Activation {
     this.runner.tidy(this.#open > 0)
   }
 
-  /** Takes the entity out of memory, if nobody can notice. */
+  /** Evicts the entity, unless that would be observable. */
   evict(): boolean {
     const { row, shard } = this
     const isQuiet = this.#open === 0 && this.#gate?.isOpen !== false && this.#extras?.followers?.isEmpty !== false

@@ -3,23 +3,23 @@ import { numberAt } from '../../rows/table.ts'
 import { ALARMS, keyOf } from '../storage/row-keys.ts'
 import type { ClaimedShard } from './claimed-shard.ts'
 
-/** Time between two polls of a shard with alarms. The wall clock may be set meanwhile. */
+/** The maximum time between two polls of a shard with alarms, because the wall clock may be adjusted meanwhile. */
 const MAX_WAIT_MS = 60_000
-/** How soon the index is read again, while it has rows that are due. */
+/** The delay before the index is read again while it has due rows. */
 const RETRY_MS = 1_000
 
-/** Wakes the entities of a shard at the times in its index of alarms. It has one timer for all of them. */
+/** Wakes the entities of a shard at the times in its alarm index. It uses one timer for all of them. */
 export class AlarmClock {
   readonly #shard: ClaimedShard
   #timer: Cancellable | null = null
-  /** When the timer ends, by the wall clock. */
+  /** The wall time at which the timer fires. */
   #atMs = Number.POSITIVE_INFINITY
 
   constructor(shard: ClaimedShard) {
     this.#shard = shard
   }
 
-  /** The index has a row for that time. */
+  /** Called when the index gets a row for that time. */
   set(atMs: number): void {
     if (atMs >= this.#atMs) return
     this.#timer?.cancel()
@@ -38,7 +38,7 @@ export class AlarmClock {
     return this.#shard.region.clock.wall()
   }
 
-  /** Wakes the entities whose time has come, again until their rows are gone, and waits for the next one. */
+  /** Wakes the entities that are due, repeatedly until their index rows are deleted, and then waits for the next one. */
   async #ring(): Promise<void> {
     const nowMs = this.#wallMs
     for await (const [row] of this.#shard.rows(ALARMS, `${ALARMS}\uffff`)) {

@@ -4,28 +4,28 @@ import type { Batch } from '../../rows/operations.ts'
 import type { Failure } from '../storage/outcome.ts'
 import { bytesOfChange } from '../storage/row-keys.ts'
 
-/** A request is admitted if it has this many times the expected wait left. */
+/** A request is admitted if its remaining time is at least this multiple of the expected wait. */
 const MARGIN = 1.5
-/** The time of less than this tells the latency of the storage, and not its speed. */
+/** Below this cost, a write's duration measures the latency of the storage, not its throughput. */
 const MEASURED_COST = WINDOW / 8
 
 interface Operation {
   readonly sinceMs: number
   readonly cost: number
-  /** The cost of all operations in progress when it began, with its own. */
+  /** The cost of all operations in progress when this one started, including its own. */
   readonly ahead: number
 }
 
 /**
- * Admission control for the entities of one shard. A turn cannot be taken back, so an ask whose write would wait for longer than its
- * timeout is rejected before its turn.
+ * Admission control for the entities of one shard. A turn cannot be undone, so an ask is rejected before its turn if its write
+ * would wait longer than its timeout.
  */
 export class Backlog {
   readonly #clock: Clock
   /** The writes in progress, oldest first. */
   readonly #operations = new Set<Operation>()
   #cost = 0
-  /** The speed of the storage since it was last idle; 0 while it is not known. */
+  /** The speed of the storage since it was last idle; 0 while unknown. */
   #msPerCost = 0
 
   constructor(clock: Clock) {
@@ -37,7 +37,7 @@ export class Backlog {
     return this.#cost >= WINDOW
   }
 
-  /** @returns call it when the write has ended */
+  /** @returns a function to call when the write has finished */
   add(batches: readonly Batch[]): () => void {
     let cost = WRITE_BYTES * batches.length
     for (const batch of batches) for (const { key, value } of batch) cost += bytesOfChange(key, value?.length ?? 0)
@@ -53,7 +53,7 @@ export class Backlog {
     }
   }
 
-  /** @returns null if a request with so much time left may have its turn */
+  /** @returns null if a request with this much time left is admitted */
   refusal(remainingMs: number): Failure | null {
     const [oldest] = this.#operations
     const waitMs = Math.max(this.#cost * this.#msPerCost, oldest === undefined ? 0 : this.#clock.now() - oldest.sinceMs)

@@ -15,7 +15,7 @@ import { Remains } from './remains.ts'
 
 type Row = readonly [key: string, row: StoredRow]
 
-/** Waits for a row. */
+/** A pending read of a row. */
 interface Load {
   readonly row: string
   loaded(row: StoredRow | null): void
@@ -26,26 +26,26 @@ type Writer = Pick<OutputGate, 'batch' | 'saved' | 'conflicted'>
 
 /** Batches share an operation up to this size. */
 const OPERATION_BYTES = 2 * 1024 * 1024
-/** The revision and the expiry of a row. */
+/** The size of a row's revision and expiry. */
 const BATCH_BYTES = 48
-/** Rows that are read or deleted together. With keys of 512 characters these take 1.6 MiB at most. */
+/** The number of rows read or deleted together. With keys of 512 characters that is at most 1.6 MiB. */
 const MAX_ROWS = 1_024
 const PAGE_ROWS = 1_000
 const SIDE_ROWS_PER_TIDY = 100
 const RETRY_MS = 50
-/** Deletions wait so long for a write to share. */
+/** Deletions wait this long to share a write. */
 const DELETE_MS = 20
 
-/** A shard whose entities run on this node, until another claim. The storage gets the requests of one turn of the region together. */
+/** A shard whose entities run on this node, until another claim. The storage requests of one turn of the region are batched. */
 export class ClaimedShard {
   readonly region: RegionNode
   readonly number: number
   readonly fence: number
-  /** The positions that it owns. They change only together with the fence. */
+  /** The positions that the shard owns. They change only together with the fencing token. */
   readonly spans: readonly Span[]
   /** By key. */
   readonly activations: Map<string, Activation> = new Map()
-  /** Records that no row has, of entities that have left memory. By key. */
+  /** The unsaved deduplication records of evicted entities, by key. */
   readonly evicted: Map<string, Deduplication> = new Map()
   /** The side rows of entities that are not loaded, by key. */
   readonly sideRows: Map<string, Uint8Array> = new Map()
@@ -55,23 +55,23 @@ export class ClaimedShard {
   readonly alarms: AlarmClock = new AlarmClock(this)
   readonly outbox: Outbox
   readonly backlog: Backlog
-  /** Whether another node may run the entities. Nothing that was done here since the last confirmation may get out. */
+  /** Whether another node may run the entities. If so, no output since the last confirmation may be released. */
   isOver = false
-  /** When the fence was last found valid, in ms of the system's clock. */
+  /** The time at which the fencing token was last confirmed, in ms of the system's clock. */
   confirmedMs = 0
-  /** That of the latest write that has succeeded. */
+  /** The revision of the latest successful write. */
   #revision: number
   #loads: Load[] = []
   #writers: Writer[] = []
   #deletions: (readonly [row: string, done: () => void])[] = []
-  /** Outputs that wait for a confirmation of the fence: those for the next one, and those whose one is on its way. */
+  /** Outputs that wait for the fencing token to be confirmed: by the next confirmation, and by those in flight. */
   #outputs: (() => void)[] = []
   readonly #confirming: { readonly flush: number; readonly outputs: readonly (() => void)[] }[] = []
   #flushes = 0
   #isAwake = false
   #versions = 0
 
-  /** Claims a shard, and reads its side rows and its outbox. Rejects if the storage cannot be reached. */
+  /** Claims a shard, and reads its side rows and its outbox. Rejects if the storage is unreachable. */
   static async claim(region: RegionNode, number: number): Promise<ClaimedShard> {
     const fence = await region.shards.claim(number)
     const rows: Row[] = []
@@ -92,7 +92,7 @@ export class ClaimedShard {
     this.#revision = fence
     this.backlog = new Backlog(region.clock)
     for (const [row, { value }] of rows) if (row < OUTBOX) this.sideRows.set(keyOf(row), value)
-    // An earlier claim has known of such a node, which may be restarting.
+    // Side rows show that an earlier claim saw a node of the first release, which may be restarting.
     if (this.sideRows.size > 0) region.claims.sawOldMember()
     this.outbox = new Outbox(
       this,
@@ -100,18 +100,18 @@ export class ClaimedShard {
     )
   }
 
-  /** Begins to deliver messages and alarms. */
+  /** Starts delivering messages and alarms. */
   start(): void {
     this.outbox.start()
     this.alarms.set(0)
   }
 
-  /** Whether it has entities in memory, or something to tidy. */
+  /** Whether the shard has entities in memory, or something to clean up. */
   get hasWork(): boolean {
     return this.activations.size + this.evicted.size + this.sideRows.size > 0
   }
 
-  /** Drops the records and streams that nobody needs, and the side rows after an update. */
+  /** Drops unneeded records and streams, and the side rows after a rolling update. */
   tidy(wallMs: number): void {
     let left = this.region.claims.hasOldMembers ? 0 : SIDE_ROWS_PER_TIDY
     for (const key of this.sideRows.keys()) {
@@ -150,10 +150,10 @@ export class ClaimedShard {
     return stream
   }
 
-  /** The number below which a client repeats no request. */
+  /** The number below which a client retries no request. */
   readonly settledOf = (client: string): number => this.streams.get(client)?.settled ?? 0
 
-  /** A string that no other activation of an entity has got, on any node. */
+  /** A string that no other activation of an entity has received, on any node. */
   nextVersion(): string {
     return `${this.fence}.${++this.#versions}`
   }
@@ -179,13 +179,13 @@ export class ClaimedShard {
 
   // Storage
 
-  /** Reads a row as this claim has left it. Whatever rests on it is confirmed or fenced later. */
+  /** Reads a row as this claim last wrote it. Anything that depends on it is confirmed or fenced later. */
   load(load: Load): void {
     this.#loads.push(load)
     this.#wake()
   }
 
-  /** The rows from `start` up to before `end`. It ends early with the claim, and throws if the storage cannot be reached. */
+  /** The rows from `start` to `end`, exclusive. Ends early if the claim ends, and throws if the storage is unreachable. */
   async *rows(start: string, end: string): AsyncGenerator<Row, void, undefined> {
     for (let next: string | null = start; next !== null; ) {
       const page = await this.region.shards.list(this.number, { start: next, end, reverse: false, limit: PAGE_ROWS })
@@ -219,7 +219,7 @@ export class ClaimedShard {
     this.region.flushSoon(this)
   }
 
-  /** Sends what was asked for since the last time. */
+  /** Sends the requests queued since the last flush. */
   flush(): void {
     this.#isAwake = false
     if (this.isOver) return
@@ -303,7 +303,7 @@ export class ClaimedShard {
     )
   }
 
-  /** The fence was valid after a flush, and so after all earlier ones. Releasing their outputs too keeps all in order. */
+  /** A token that was valid after a flush was valid after all earlier ones. Releasing their outputs too preserves the order. */
   #confirmed(flush: number): void {
     this.confirmedMs = this.region.clock.now()
     while (!this.isOver && this.#confirming.length > 0 && this.#confirming[0]!.flush <= flush)

@@ -8,32 +8,32 @@ import type { RegionNode } from './region.ts'
 
 /** How long to wait before a shard is claimed again. */
 const RETRY_MS = 50
-/** How often a claim is checked that may have ended unnoticed, and a node that has borrowed a shard. */
+/** The interval for checking a claim that may have ended unnoticed, and a node that has borrowed a shard. */
 const CHECK_MS = 500
-/** A node of the first release counts as a member for so long after it has gone: it may restart with the same program. */
+/** A node of the first release counts as a member for this long after it has left, because it may restart with the same program. */
 const OLD_MEMBER_MS = 15 * 60_000
 
 /**
- * Decides which shards this node claims: those that are assigned to it, unless it has lent them to a node with another program, and
- * those that it has borrowed.
+ * Decides which shards this node claims: the assigned ones that it has not lent to a node with another program, and the borrowed
+ * ones.
  */
 export class Claims implements ShardListener {
   readonly claimed: Map<number, ClaimedShard> = new Map()
   /** The name of the storage. */
   storage = ''
   readonly #region: RegionNode
-  /** The positions of each shard, as the layout has them. */
+  /** The positions of each shard, according to the layout. */
   #spans = new Map<number, Span[]>()
   readonly #assigned = new Set<number>()
   readonly #claiming = new Set<number>()
   /** Assigned shards that another node runs. */
   readonly #lent = new Map<number, Ref<Region>>()
   readonly #borrowed = new Set<number>()
-  /** The highest fence of other nodes, by shard. */
+  /** The highest fencing token of other nodes, by shard. */
   readonly #newest = new Map<number, number>()
   /** Claims whose positions differ from the layout. */
   readonly #checked = new Set<ClaimedShard>()
-  /** Until then a node of the first release counts as a member, in ms of the system's clock. */
+  /** The time until which a node of the first release counts as a member, in ms of the system's clock. */
   #oldMemberMs = Number.NEGATIVE_INFINITY
 
   constructor(region: RegionNode) {
@@ -61,7 +61,7 @@ export class Claims implements ShardListener {
     this.#region.router.refuse(error)
   }
 
-  /** A split or a merge ends a claim silently. In a quiet shard nothing else would notice, and its alarms would not come. */
+  /** A split or merge ends a claim silently. In an idle shard nothing else would notice, and its alarms would not fire. */
   #checkSpans(shard: ClaimedShard): void {
     if (this.#checked.has(shard) || textOf(shard.spans) === textOf(this.#spans.get(shard.number) ?? [])) return
     this.#checked.add(shard)
@@ -81,12 +81,12 @@ export class Claims implements ShardListener {
       return
     }
     this.#assigned.add(number)
-    // Another node may have had it meanwhile.
+    // Another node may have claimed the shard meanwhile.
     this.claimed.get(number)?.confirm()
     this.#claimSoon(number, 0)
   }
 
-  /** By a timer, so that the claim is no ask of the actor that is running. */
+  /** Uses a timer, so that the claim does not count as an ask of the running actor. */
   #claimSoon(number: number, delayMs: number): void {
     if (this.claimed.has(number)) return
     this.#region.types.system.after(delayMs, () => {
@@ -143,7 +143,7 @@ export class Claims implements ShardListener {
 
   // Other nodes
 
-  /** @param regions those of the other nodes */
+  /** @param regions the regions of the other nodes */
   setRegions(regions: readonly Ref<Region>[]): void {
     const { router, types, type, clock } = this.#region
     const known = new Set(router.regions.map(({ id }) => id))
@@ -153,7 +153,7 @@ export class Claims implements ShardListener {
       this.#oldMemberMs = Number.POSITIVE_INFINITY
     else this.#oldMemberMs = Math.min(this.#oldMemberMs, clock.now() + OLD_MEMBER_MS)
     for (const region of regions) if (!known.delete(region.id)) this.announce(region)
-    // A node may have claimed a shard, and ended before it could say so.
+    // A node may have claimed a shard, and stopped before it could announce that.
     if (known.size > 0) for (const shard of this.claimed.values()) shard.confirm()
   }
 
@@ -181,7 +181,7 @@ export class Claims implements ShardListener {
     this.#region.router.applyClaim(claim)
   }
 
-  /** Has another node claim a shard. It keeps the shard until it ends, or until the shard is assigned to another node. */
+  /** Makes another node claim a shard. That node keeps it until it stops, or until the shard is reassigned. */
   lend(number: number, region: Ref<Region>): void {
     this.#keepLent(number, region)
     region.tell('$borrow', number)

@@ -12,24 +12,24 @@ export type Seen = readonly [version: string, digest: string | null]
 /** An answer that has changed. */
 export type Shown = readonly [seen: Seen, answer: unknown]
 
-/** Waits for another answer to a message than the one that it has seen. */
+/** Waits until the answer to a message differs from the last one that it saw. */
 export interface Follower {
   /** Null to wait until the entity has no state. The answer is a {@link TerminationReason}. */
   readonly name: string | null
   /** Encoded. */
   readonly payload: Uint8Array
-  /** Null for the first time. */
+  /** Null on the first poll. */
   seen: Seen | null
-  /** In ms of the system's clock. If it still waits for a change then, its answer is null, and it comes again. */
+  /** In ms of the system's clock. If nothing has changed by then, the answer is null, and the follower polls again. */
   readonly untilMs: number
   readonly origin: Origin
 }
 
-/** One evaluation of a followed message, for all equal followers that come before its turn. */
+/** One evaluation of a followed message, shared by all identical followers that arrive before its turn. */
 export class Query extends Inbound {
   readonly id: string
   readonly followers: Follower[] = []
-  /** That of the entity when the turn began. */
+  /** The version of the entity when the turn started. */
   version = ''
   readonly #all: Followers
 
@@ -57,7 +57,7 @@ export class Query extends Inbound {
   }
 }
 
-/** The followers of an entity on the node that runs it. Each committed change of its state or events has them evaluated again. */
+/** The followers of an entity on the node that runs it. Each committed change of its state or events re-evaluates them. */
 export class Followers {
   readonly #entity: Activation
   /** Different for each activation of an entity. */
@@ -65,7 +65,7 @@ export class Followers {
   #changes = 0
   /** Followers that have seen the current version. */
   #waiting: Follower[] = []
-  /** Evaluations whose turn has not begun, by id. */
+  /** Evaluations whose turn has not started, by id. */
   readonly #queued = new Map<string, Query>()
   readonly #open = new Set<Query>()
 
@@ -102,18 +102,18 @@ export class Followers {
       if (queued !== undefined) return
       this.#queued.set(id, query)
       this.#open.add(query)
-      // A change is shown before further messages are handled. A new follower comes after what its node has sent before.
+      // A change is published before further messages are handled. A new follower queues after its node's earlier messages.
       this.#entity.enqueue(query, seen !== null)
     }
   }
 
-  /** The entity is loaded, or has changed. */
+  /** Called when the entity is loaded, or has changed. */
   changed(reason: TerminationReason): void {
     this.#changes++
     for (const follower of this.#waiting.splice(0)) this.add(follower, reason)
   }
 
-  /** The turn of an evaluation begins. */
+  /** Called when the turn of an evaluation starts. */
   begin(query: Query): void {
     if (this.#queued.get(query.id) === query) this.#queued.delete(query.id)
     query.version = this.#version

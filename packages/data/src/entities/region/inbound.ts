@@ -6,22 +6,22 @@ import { fail, type Outcome } from '../storage/outcome.ts'
 import type { RequestId } from '../storage/request-ids.ts'
 import type { EntityTypes } from '../types.ts'
 
-/** A message on its way through an entity: from its arrival until its outcome has left. */
+/** A message inside an entity, from its arrival until its outcome is released. */
 export abstract class Inbound {
   readonly name: string
   /** Messages with the same sender keep their order. */
   readonly sender: string
-  /** Contexts of traces, if there are any. */
+  /** The trace context, which most messages lack. */
   readonly trace: Uint8Array | undefined
   /** Whether it has passed deduplication. It may have several turns: after a stash, or a failure. */
   isAdmitted = false
   /** Whether it has its outcome. It may still be queued. */
   isDone = false
-  /** Whether it waits for a timer or another node, and with it the later messages of its sender. */
+  /** Whether it waits for a timer or another node, which also blocks the later messages of its sender. */
   isHeld = false
   /** The number of its turns that have failed, or found no handler. */
   failures = 0
-  /** The next one in its queue. */
+  /** The next message in its queue. */
   next: Inbound | null = null
 
   constructor(name: string, sender: string, trace?: Uint8Array) {
@@ -32,12 +32,12 @@ export abstract class Inbound {
 
   abstract payload(types: EntityTypes): unknown
 
-  /** Time left for the answer in ms; null if nobody waits for one. */
+  /** The time left for the answer in ms; null if the sender does not wait for one. */
   remainingMs(): number | null {
     return null
   }
 
-  /** Ends it. @param outcome null if nobody waits any more */
+  /** Completes the message. @param outcome null if the sender no longer waits */
   abstract respond(outcome: Outcome | null, types: EntityTypes): void
 }
 
@@ -46,7 +46,7 @@ export class Stream {
   readonly client: string
   /** The requests that have no outcome yet, by number. */
   readonly held: Map<number, Routed> = new Map()
-  /** The client repeats no request with a lower number. 0 for a client of the first release, which does not say. */
+  /** The client retries no request with a lower number. 0 for a client of the first release, which does not send it. */
   settled = 0
   #number = -1
   #place = 0
@@ -55,7 +55,7 @@ export class Stream {
     this.client = client
   }
 
-  /** Whether a request is the next one. If not, an earlier one was lost, and the client repeats them in order. */
+  /** Whether a request is the next in sequence. If not, an earlier one was lost, and the client resends them in order. */
   accepts(number: number, place: number): boolean {
     if (this.#number < number) {
       this.#number = number
@@ -67,11 +67,11 @@ export class Stream {
   }
 }
 
-/** How a router's request is answered. */
+/** The return address of a router's request. */
 export interface ReturnAddress {
   readonly stream: Stream
   readonly number: number
-  /** That of the latest attempt. */
+  /** The origin of the latest attempt. */
   origin: Origin
 }
 
@@ -94,29 +94,29 @@ export abstract class Routed extends Inbound {
     if (outcome !== null) answer(address.origin, outcome, types)
   }
 
-  /** Has the router send it to the next owner of the shard. */
+  /** Makes the router resend the message to the next owner of the shard. */
   move(moved: Error): void {
     this.address?.origin.fail(moved, 'refused')
     this.address = null
   }
 }
 
-/** A request travels for less than this after its client has given up. */
+/** A request stays in transit for less than this after its client has given up. */
 const IN_TRANSIT_MS = 60_000
 
-/** From `ref.ask` or `ref.tell`. */
+/** A message from `ref.ask` or `ref.tell`. */
 export class Request extends Routed {
   readonly number: number
-  /** The sender repeats no request to this key with a lower number. */
+  /** The sender retries no request to this key with a lower number. */
   readonly answered: number
   readonly isTell: boolean
   readonly #payload: unknown
   id: RequestId | null = null
-  /** With an id, a deferred reply can be settled until then, though nobody waits. In ms of the system's clock. */
+  /** With an id, a deferred reply can be settled until this time, even if no caller waits. In ms of the system's clock. */
   idKeptUntilMs = 0
   /** Later requests with the same id. They get the same outcome. */
   twins: Request[] | null = null
-  /** Made by its first turn that counts. */
+  /** Created by its first committed turn. */
   record: RequestRecord | null = null
 
   constructor(
@@ -145,7 +145,7 @@ export class Request extends Routed {
     return leftMs
   }
 
-  /** How long its sender may repeat it. */
+  /** How long its sender may retry it. */
   get repeatedMs(): number {
     return this.isTell ? REMEMBERED_MS : this.remainingMs()! + IN_TRANSIT_MS
   }
@@ -156,10 +156,10 @@ export class Request extends Routed {
   }
 }
 
-/** From an outbox. */
+/** A message from an outbox. */
 export class Delivery extends Routed {
   readonly message: StashedMessage
-  /** Null once the inbox has the message among its stashed ones. */
+  /** Null once the message is stashed in the inbox. */
   source: Source | null
   /** The path of its sender, for reports. Null for a stashed message from the row. */
   readonly from: string | null
@@ -170,7 +170,7 @@ export class Delivery extends Routed {
     trace?: Uint8Array,
     address: ReturnAddress | null = null,
   ) {
-    // Its failures must hold up neither the asks of its node, nor the messages of other shards.
+    // Its own sender name, so that its failures block neither the asks of its node nor the messages of other shards.
     super(message.name, source === null ? '' : `${address?.stream.client}/${source[0]}/${source[2]}`, trace, address)
     this.message = message
     this.source = source
@@ -184,7 +184,7 @@ export class Delivery extends Routed {
 
 /** An alarm that is due. */
 export class Ring extends Inbound {
-  /** That of the alarm when the turn begins. */
+  /** The payload of the alarm when the turn starts. */
   encoded: Uint8Array | null = null
 
   constructor(name: string) {
@@ -198,7 +198,7 @@ export class Ring extends Inbound {
   respond(): void {}
 }
 
-/** An ask to `ctx.self`, which is the actor of the entity on this node. Nobody repeats it. */
+/** An ask to `ctx.self`, which is the entity's actor on this node. It is never retried. */
 export class DirectAsk extends Inbound {
   readonly #payload: unknown
   readonly #origin: Origin

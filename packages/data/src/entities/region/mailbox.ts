@@ -3,7 +3,7 @@ import type { Inbound } from './inbound.ts'
 /** Whether a message has its turn now, later, or never. */
 export type Admission = 'run' | 'wait' | 'skip'
 
-/** A list through the messages themselves: most entities have one message at a time, or none. */
+/** An intrusive linked list, because most entities have at most one message at a time. */
 class Queue {
   first: Inbound | null = null
   #last: Inbound | null = null
@@ -42,13 +42,10 @@ class Queue {
   }
 }
 
-/**
- * The messages that wait for their turn at one entity, first in, first out. A message that cannot run yet holds up the later ones of
- * its sender, and no others.
- */
+/** The FIFO queue of one entity. A message that cannot run yet blocks only the later messages of its sender. */
 export class Mailbox {
   readonly #queue = new Queue()
-  /** Messages that were admitted before, and come first. */
+  /** Messages that were already admitted, and run first. */
   #front: Queue | null = null
   /** By sender. */
   #blocked: Map<string, Queue> | null = null
@@ -79,13 +76,13 @@ export class Mailbox {
     this.#blocked ??= new Map()
     const queue = this.#blocked.get(message.sender) ?? new Queue()
     this.#blocked.set(message.sender, queue)
-    // Unstashed messages of that sender come between it and the others.
+    // That sender's unstashed messages go between this message and the others.
     const later: Inbound[] = []
     this.#front?.remove((other) => other.sender === message.sender && later.push(other) > 0)
     for (const other of [message, ...later].reverse()) queue.unshift(other)
   }
 
-  /** Takes back the message that was blocked last of its sender. */
+  /** Unblocks the most recently blocked message of its sender. */
   unblock(message: Inbound): void {
     const queue = this.#blocked?.get(message.sender)
     if (queue?.first === message) queue.shift()

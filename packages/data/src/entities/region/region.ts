@@ -44,9 +44,9 @@ export interface RegionOptions {
   readonly router: Router
   /** Whether this node runs entities. */
   readonly runsEntities: boolean
-  /** How long an entity without messages stays in memory. */
+  /** How long an idle entity stays in memory. */
   readonly idleMs: number
-  /** The number of entities above which the least recently used ones leave memory. */
+  /** The number of entities above which the least recently used ones are evicted. */
   readonly maxActive: number
 }
 
@@ -56,9 +56,9 @@ export interface EntityCounts {
   readonly active: number
   /** Alarms that have been due for more than 5 s. */
   readonly overdueAlarms: number
-  /** Durable messages that these entities have sent, and that are not delivered. */
+  /** The undelivered durable messages of these entities. */
   readonly undelivered: number
-  /** Entities in memory whose latest start has failed: by a newer state, `migrate` or the set-up. */
+  /** Entities in memory whose latest start failed because of a newer state, `migrate` or the setup. */
   readonly failing: number
 }
 
@@ -68,20 +68,20 @@ interface Inner extends Region {
   $sweep: () => void
 }
 
-/** How long a follower waits for a change before it has to come again. */
+/** How long a follower waits for a change before it must poll again. */
 const FOLLOWED_MS = 10_000
 /** How often expired requests and records are dropped. */
 const TIDY_MS = 1_000
-/** Entities that cannot leave memory for so long after their last message are reported. */
+/** Entities that cannot be evicted this long after their last message are reported. */
 const HELD_MS = 1_000
 const OVERDUE_MS = 5_000
-/** How long another region may take for an answer. */
+/** The timeout of an ask to another region. */
 const PEER = { timeoutMs: 1_000 } as const
 /** A node that has not answered about its program for this time counts as unable to run a message. */
 const CAN_RUN_MS = 60_000
 const CAN_RUN_RETRY_MS = 100
 
-/** Runs the entities of one type that are in the shards which this node has claimed. */
+/** Runs the entities of one type in the shards that this node has claimed. */
 export class RegionNode {
   readonly type: string
   readonly types: EntityTypes
@@ -94,7 +94,7 @@ export class RegionNode {
   readonly #actor: Actor<object, Runner>
   readonly #supervision: Supervision
   #ctx: Context<Inner> | null = null
-  /** Aborted when the region is to stop. */
+  /** Aborted when the region starts to stop. */
   #signal: AbortSignal | null = null
   #tidiedMs = 0
   #fields: readonly string[] = []
@@ -120,7 +120,7 @@ export class RegionNode {
       (ctx) => {
         this.#ctx = ctx
         this.#signal = ctx.signal
-        // First, so that no other node takes this one for an old one in between.
+        // Register this first, so that no other node mistakes this one for an old release in between.
         ctx.register({ id: updatedProtocol(this.type).id })
         ctx.register(token)
         ctx.subscribe<Region>(token, '$regions')
@@ -182,12 +182,12 @@ export class RegionNode {
 
   // Requests
 
-  /** The shard that a request is for; null if the sender has to look for it. */
+  /** The shard that a request is for; null if the sender must look up its owner again. */
   #shardOf(number: number, fence: number, key: string): ClaimedShard | null {
     const shard = this.claims.claimed.get(number)
     if (shard === undefined || shard.fence !== fence) return null
     if (shard.owns(key)) return shard
-    // The shard may have got that key, which has ended the claim.
+    // The shard may have received that key in a transfer, which would have ended the claim.
     shard.confirm()
     return null
   }
@@ -249,7 +249,7 @@ export class RegionNode {
     if (!this.isStopping) this.#ctx!.stop(ref)
   }
 
-  /** The same names, in an array that entities share: most have the same fields. */
+  /** Interns an array of field names, because most entities have the same fields. */
   fieldsOf(names: readonly string[]): readonly string[] {
     const known = this.#fields
     if (names.length !== known.length || names.some((name, i) => name !== known[i])) this.#fields = names
@@ -260,12 +260,12 @@ export class RegionNode {
     if (!this.isStopping) this.#ctx!.self.tell('$flush', shard.number)
   }
 
-  /** Logs the 1st, 2nd, 4th line of a kind in a row, and so on. */
+  /** Logs only the 1st, 2nd, 4th consecutive line of a kind, and so on. */
   warn(line: string, kind: string): void {
     warnLimited(this.types.system, line, undefined, `${this.type} ${kind}`)
   }
 
-  /** Logs a failure that the caller recovers from. Failed asks are usual in a failover; any other error is a warning. */
+  /** Logs a failure that the caller recovers from. Failed asks are normal during a failover; any other error is a warning. */
   retries(what: string, error: unknown): null {
     const { system } = this.types
     const line = `entity type "${this.type}" could not ${what}; retrying`
@@ -276,11 +276,11 @@ export class RegionNode {
 
   // Other nodes
 
-  /** Has a node whose program has what this one lacks claim a shard. @returns false if there is none */
+  /** Lends a shard to a node whose program has what this one lacks. @returns false if there is no such node */
   async lend(shard: ClaimedShard, key: string, need: Need): Promise<boolean> {
     // The handlers may depend on the state. Two nodes with the same program would pass the shard back and forth.
     if (!this.hasPeers || canRun(this.definition, this.types, key, need)) return false
-    // After an await no ask belongs to the entity.
+    // After an await, asks are no longer attributed to the entity.
     await undefined
     const { regions } = this.router
     const region = await new Promise<Ref<Region> | null>((resolve) => {
@@ -293,7 +293,7 @@ export class RegionNode {
     return region !== null
   }
 
-  /** Asks another node about its program, again while that node is listed: a lost answer is no refusal. */
+  /** Asks another node about its program, and retries while that node is listed, because a lost answer does not mean no. */
   async #canRunOn(other: Ref<Region>, shard: ClaimedShard, key: string, need: Need): Promise<boolean> {
     const untilMs = this.clock.now() + CAN_RUN_MS
     while (!shard.isOver && this.clock.now() < untilMs && this.router.regions.some(({ id }) => id === other.id)) {
@@ -315,7 +315,7 @@ export class RegionNode {
     for (const { activations } of this.claims.claimed.values()) yield* activations.values()
   }
 
-  /** Takes idle entities out of memory, and those that were used least recently if there are too many. */
+  /** Evicts idle entities, and the least recently used ones if there are too many. */
   #sweep(): void {
     const { idleMs, maxActive } = this.#options
     const [nowMs, wallMs] = [this.clock.now(), this.clock.wall()]
@@ -334,7 +334,7 @@ export class RegionNode {
     if (count <= maxActive) return
     const all = [...this.#activations()].sort((a, b) => a.usedMs - b.usedMs)
     for (const activation of all) if (count > maxActive && activation.evict()) count--
-    // An entity that is busy with messages can leave soon.
+    // An entity that is only busy with messages can be evicted soon.
     const held = count > maxActive ? all.filter((one) => one.usedMs <= nowMs - HELD_MS && one.isActive) : []
     if (held.length <= maxActive) return
     const why = 'tasks, followers, timers, children, watches or ctx.become prevent their eviction'
@@ -355,7 +355,7 @@ export class RegionNode {
     return counts
   }
 
-  /** The entities of this node whose keys begin so, for consoles. It keeps few at a time: there may be 100,000. */
+  /** The local entities with a key prefix, for consoles. It keeps few at a time, because there may be 100,000. */
   find(prefix: string, limit: number): readonly KeyedActor[] {
     const found: Activation[] = []
     let exact: Activation | null = null

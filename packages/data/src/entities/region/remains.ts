@@ -3,18 +3,18 @@ import type { StandIn } from '@troupe/core/internal'
 import { pathOf } from '../messages.ts'
 import type { ClaimedShard } from './claimed-shard.ts'
 
-/** Limits of one shard. Beyond them the oldest entries end, as they would in a move. */
+/** The limits of one shard. Beyond them the oldest entries are dropped, as they would be in a move. */
 const MAX_ADDRESSES = 50_000
 const MAX_DEFAULTS_BYTES = 8 * 1024 * 1024
-/** The memory of an entry of defaults without its key and its bytes. */
+/** The memory of a defaults entry, without its key and its bytes. */
 const ENTRY_BYTES = 128
-/** Entries go until this part of a limit is left: each new iterator of a map passes over all entries that were deleted before it. */
+/** Entries are dropped down to this fraction of a limit, because each new Map iterator skips over all previously deleted entries. */
 const LOW_WATER = 0.9
 
-/** Makes evictions invisible. It keeps the address and the unsaved defaults of an entity, which no row has, until its claim ends. */
+/** Makes evictions invisible. It keeps an entity's address and unsaved defaults, which are in no row, until the claim ends. */
 export class Remains {
   readonly #shard: ClaimedShard
-  /** The addresses of the entities that have used `ctx.self`, by key. The one that has left memory first comes first. */
+  /** The addresses of the entities that have used `ctx.self`, by key, in eviction order. */
   readonly #addresses = new Map<string, StandIn>()
   /** The encoded fields that evicted entities have not saved, by key, the oldest first. */
   readonly #defaults = new Map<string, Uint8Array>()
@@ -37,7 +37,7 @@ export class Remains {
     return address.ref
   }
 
-  /** An entity has left memory. */
+  /** Called when an entity is evicted. */
   keep(key: string, defaults: Uint8Array | null): void {
     const address = this.#addresses.get(key)
     if (address !== undefined) this.#keepAddress(key, address)
@@ -63,7 +63,7 @@ export class Remains {
     }
   }
 
-  /** @returns the defaults that an entity had when it left memory */
+  /** @returns the defaults that an entity had when it was evicted */
   takeDefaults(key: string): Uint8Array | null {
     const defaults = this.#defaults.get(key)
     if (defaults === undefined) return null
@@ -72,7 +72,7 @@ export class Remains {
     return defaults
   }
 
-  /** The actor of an entity has ended permanently. */
+  /** Called when the actor of an entity has stopped permanently. */
   end(key: string, reason: TerminationReason): void {
     this.takeDefaults(key)
     this.#addresses.get(key)?.end(reason)

@@ -7,13 +7,13 @@ import { positionOf } from '../storage/row-keys.ts'
 import { digestOf } from '../values.ts'
 import type { Router } from './router.ts'
 
-/** Longer than a region has followers wait. */
+/** Longer than a region holds a long poll. */
 const POLL_MS = 30_000
 const RETRY_MS = 50
 
-/** The followers and watchers on one node, for one type of entities. Equal followers that have seen the same wait together. */
+/** The followers and watchers of one entity type on one node. Identical followers that have seen the same answer share a poll. */
 export class LongPolls {
-  /** Actors that wait for the end of an entity. */
+  /** Actors that watch an entity for its termination. */
   readonly watchers: Set<Watcher> = new Set()
   readonly #router: Router
   readonly #shared = new Map<string, Promise<Shown | null>>()
@@ -23,13 +23,13 @@ export class LongPolls {
   }
 
   /**
-   * Waits until an entity has another answer to a message than the one that was seen last.
+   * Waits until an entity's answer to a message differs from the last one seen.
    *
    * @param name null to wait until the entity has no state
-   * @returns null if there was none for a while. Other callers may get the same object
+   * @returns null if the long poll timed out. Other callers may get the same object
    */
   async next(key: string, name: string | null, payload: unknown, seen: Seen | null): Promise<Shown | null> {
-    // A new follower gets the current answer, and a wait that has begun may end with an earlier one.
+    // A new follower needs the current answer, but a poll in progress may return an earlier one.
     if (seen === null) return this.#poll(key, name, payload, seen)
     const digest = digestOf(this.#router.types.carrier.encode(payload, String(name)))
     const id = JSON.stringify([key, name, digest, seen])
@@ -41,7 +41,7 @@ export class LongPolls {
   async #poll(key: string, name: string | null, payload: unknown, seen: Seen | null): Promise<Shown | null> {
     const router = this.#router
     const { system } = router.types
-    // After an await no ask belongs to the actor that has called.
+    // After an await, asks are no longer attributed to the calling actor.
     await undefined
     const untilMs = system.clock.now() + POLL_MS
     for (let timeoutMs = POLL_MS; timeoutMs > 0; timeoutMs = untilMs - system.clock.now()) {
@@ -51,7 +51,7 @@ export class LongPolls {
           return await claim.region.ask('$follow', [claim.shard, claim.fence, key, name, payload, seen], { timeoutMs })
       } catch (thrown) {
         const { outcome, reason, cause } = thrown as AskError & { readonly cause?: Error }
-        // An unknown outcome is no reason to stop following: the message changes nothing.
+        // An unknown outcome is no reason to stop following, because the message is read-only.
         const isRefused = outcome !== 'unknown' && isFinal({ outcome, reason, cause })
         if (isRefused)
           throw new AskError(pathOf(router.type, key), String(name), outcome, reason, cause?.message ?? reason, {

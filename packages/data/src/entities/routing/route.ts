@@ -5,7 +5,7 @@ import type { Router } from './router.ts'
 
 /** The outbox that waits for a durable message. */
 export interface Courier {
-  /** False once the message is to be sent no more. */
+  /** False once the message must no longer be sent. */
   isWanted(): boolean
   /** @param isDone false if the router has given up, after {@link REPEATED_MS} */
   ended(isDone: boolean): void
@@ -22,22 +22,22 @@ export interface Outgoing {
   readonly courier: Courier | null
 }
 
-/** A message until it is answered. */
+/** A message that is not answered yet. */
 export interface Pending extends Outgoing {
   readonly position: string
   readonly number: number
   route: Route
-  /** How often it was sent. */
+  /** The number of times that it was sent. */
   attempts: number
-  /** How the entity has ended it; null before. */
+  /** The entity's outcome; null until there is one. */
   outcome: 'answered' | 'failed' | 'not-sent' | 'unknown' | null
-  /** The answer to the attempt before the latest one, if that has come too late. */
+  /** The answer to the previous attempt, if it arrived too late. */
   late: { readonly value: unknown } | null
 }
 
 /** Requests in the order of their numbers. */
 export class PendingRequests extends Map<number, Pending> {
-  /** It is kept: a new iterator would pass over all entries that were deleted before it. */
+  /** The iterator is reused, because a new one would skip over all previously deleted entries. */
   readonly #numbers = this.keys()
   #oldest = 0
 
@@ -48,16 +48,16 @@ export class PendingRequests extends Map<number, Pending> {
   }
 }
 
-/** The way to the entities of a shard. */
+/** The route to the entities of a shard. */
 export class Route {
   claim: Claim | null = null
-  /** Requests carry their place in a stream. One that is lost ends the stream, and all are sent again in order. */
+  /** Requests carry their position in a stream. A lost request ends the stream, and all are resent in order. */
   stream = 0
   place = 0
   pending: PendingRequests = new PendingRequests()
-  /** Runs while requests wait. */
+  /** The retry timer, which runs while requests wait. */
   retry: Cancellable | null = null
-  /** The first and the latest failure of a series without an answer; null while the route works. */
+  /** The first and the latest of a series of failures without an answer; null while the route works. */
   stall: { readonly sinceMs: number; readonly untilMs: number } | null = null
   /** Keys whose requests wait behind one with an id, because the shard is on a node of the first release. */
   readonly heldKeys: Set<string> = new Set()
@@ -68,17 +68,17 @@ export class Route {
   }
 }
 
-/** The time of one attempt of an ask without a deadline. */
+/** The timeout of one attempt of an ask without a deadline. */
 const MAX_ASK_MS = 2 ** 31 - 1
 
-/** One sending of a request. It is no ask of the actor that is running, whose deadline and end would end it. */
+/** One transmission of a request. It is not an ask of the running actor, whose deadline or termination would abort it. */
 export class Attempt implements Origin {
   message = '$request'
   readonly own = false
   readonly pending: Pending
   readonly route: Route
   readonly stream: number
-  /** From 1 on. */
+  /** Starts at 1. */
   readonly number: number
   readonly #router: Router
 
@@ -90,7 +90,7 @@ export class Attempt implements Origin {
     this.number = pending.attempts
   }
 
-  /** Also a request that is over takes its place in the stream. */
+  /** An expired request still takes its position in the stream. */
   begin(): boolean {
     return true
   }

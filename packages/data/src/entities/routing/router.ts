@@ -28,13 +28,13 @@ interface Target {
 }
 
 const RETRY_MS = 50
-/** A route that has stalled for so long is the cause of its time-outs. */
+/** A route that has stalled for this long is reported as the cause of its timeouts. */
 const EXPLAIN_MS = 500
-/** Failures that are further apart are no series: the requests have waited in their entities meanwhile. */
+/** Failures further apart than this are not a series: the requests were waiting in their entities meanwhile. */
 const SERIES_MS = 60_000
 const NO_NODE = 'no node could run the entity in time; its shard may have no quorum'
 
-/** Sends the requests for one type of entities to the nodes that run them, in order, until they are answered. */
+/** Sends the requests for one entity type to the nodes that run them, in order, and retries until they are answered. */
 export class Router {
   readonly types: EntityTypes
   readonly type: string
@@ -44,7 +44,7 @@ export class Router {
   readonly asks: RequestMeter = new RequestMeter()
   /** The regions of other nodes. */
   regions: readonly Ref<Region>[] = []
-  /** That of this node. */
+  /** The region of this node. */
   self: Ref<Region> | null = null
   isStopped = false
   readonly #routes = new Map<number, Route>()
@@ -66,7 +66,7 @@ export class Router {
     return this.#layout.ranges.length === 0 && this.types.system.members.length > 0
   }
 
-  /** @param payload a copy that nobody changes */
+  /** @param payload a copy that is never mutated */
   ask(to: Target, name: string, payload: unknown, ask: PendingAsk, id?: string): void {
     const trace = this.types.carrier.traceOf(name, 'ask', to)
     this.#add({ key: to.key, name, payload, trace, mode: id ?? null, ask, courier: null })
@@ -141,7 +141,7 @@ export class Router {
     })
   }
 
-  /** @returns false if it has ended before */
+  /** @returns false if the request had already ended */
   #remove(pending: Pending): boolean {
     const { route, number } = pending
     if (!this.#pending.delete(number)) return false
@@ -151,7 +151,7 @@ export class Router {
     return true
   }
 
-  /** Those of the numbers whose requests may be repeated. */
+  /** Filters the numbers to those whose requests may be retried. */
   pendingOf(numbers: readonly number[]): readonly number[] {
     return numbers.filter((number) => this.#pending.has(number))
   }
@@ -208,8 +208,8 @@ export class Router {
   }
 
   /**
-   * The entity has handled a request. Only the latest attempt counts: an earlier one may have changed nothing, and so left no
-   * record, and then the latest one runs the handler again.
+   * Called when the entity has handled a request. Only the latest attempt counts: an earlier one may have changed nothing and so
+   * left no record, and then the latest one runs the handler again.
    */
   answered({ pending, number }: Attempt, value: unknown): void {
     if (number === pending.attempts - 1) pending.late = { value }
@@ -221,19 +221,19 @@ export class Router {
     pending.courier?.ended(true)
   }
 
-  /** An attempt has failed: on its way, which is no reason to end the request, or in the entity. */
+  /** Called when an attempt has failed, either in the entity or in transit. A failure in transit does not end the request. */
   failed(attempt: Attempt, failure: AttemptFailure): void {
     const { pending, route, stream, number } = attempt
     if (number !== pending.attempts) return
     const { ask, courier } = pending
     const { outcome, reason, cause } = failure
-    // An ask has a deadline of its own.
+    // An ask has its own deadline.
     if (ask !== null && reason === 'timeout' && cause === undefined) return
     if (courier !== null || !isFinal(failure)) {
       if (route.stream === stream) this.#interrupt(route)
       return
     }
-    // The entity has not kept the answer that it has sent before.
+    // The entity did not keep the answer that it sent earlier.
     if (reason === 'not-serializable' && pending.late !== null) this.answered(attempt, pending.late.value)
     route.stall = null
     if (!this.#remove(pending)) return
@@ -283,7 +283,7 @@ export class Router {
     for (const region of this.regions) if (this.self !== null) region.tell('$claims', this.self)
   }
 
-  /** Asks for a newer claim now and then, while requests wait for one. */
+  /** Polls for a newer claim while requests wait for one. */
   #poll(route: Route): void {
     if (route.isPolled) return
     route.isPolled = true
@@ -295,7 +295,7 @@ export class Router {
     })
   }
 
-  /** A request was lost or refused: those after it were refused too. */
+  /** Called when a request was lost or rejected. All later ones were rejected too. */
   #interrupt(route: Route): void {
     route.stream++
     this.#wait(route)
@@ -316,12 +316,12 @@ export class Router {
     })
   }
 
-  /** Sends all requests again. */
+  /** Resends all requests. */
   #restart(route: Route): void {
     const isOver = route.stalledMs > REPEATED_MS
     for (const pending of route.pending.values()) {
       if (pending.courier?.isWanted() === false) this.#remove(pending)
-      // Its receiver may forget soon that it has handled it.
+      // The receiver may soon forget that it has handled the message.
       else if (isOver && (pending.courier !== null || (pending.ask === null && pending.attempts > 0)))
         this.#giveUp(pending, 'unreachable')
     }
@@ -359,7 +359,7 @@ export class Router {
     }
   }
 
-  /** Ends all requests, now and later, because this node cannot use the storage. */
+  /** Fails all current and future requests, because this node cannot use the storage. */
   refuse(refusal: Error): void {
     this.#refusal = refusal
     for (const pending of this.#pending.values()) this.#giveUp(pending, 'unreachable')

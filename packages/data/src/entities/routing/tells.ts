@@ -1,11 +1,14 @@
 import type { ActorSystem } from '@troupe/core'
 import { sleep } from '../../sleep.ts'
 
-/** Memory of the tells that are not handled yet. Further ones are dead letters. */
+/** The memory limit of unhandled tells. Further tells are dead letters. */
 const MAX_BYTES = 64 * 1024 * 1024
-/** That of one without its payload. */
+/** The memory of a tell without its payload. */
 const TELL_BYTES = 256
-/** A stop drains twice: before the actors end, and after. Each takes at most this part of its 5 s, and `IDLE_MS` without progress. */
+/**
+ * A stop drains twice: before and after the actors stop. Each drain uses at most this much of its 5 s, and `IDLE_MS` without
+ * progress.
+ */
 const DRAIN_MS = 4_500
 const IDLE_MS = 3_000
 const POLL_MS = 10
@@ -16,7 +19,7 @@ export class Tells {
   readonly #pending = new Map<number, number>()
   #bytes = 0
   #lastNumber = 0
-  /** Whether a stop has waited in vain, and none has ended since. */
+  /** Whether a drain has timed out, and no tell has completed since. */
   #isStuck = false
 
   hasRoom(payloadBytes: number): boolean {
@@ -35,7 +38,7 @@ export class Tells {
     this.#isStuck = false
   }
 
-  /** Resolves when the tells up to now have ended, or when that takes too long. */
+  /** Resolves when all tells so far have completed, or when that takes too long. */
   async drain(system: ActorSystem): Promise<void> {
     const lastNumber = this.#lastNumber
     const startMs = system.clock.now()

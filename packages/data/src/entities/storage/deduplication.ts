@@ -3,10 +3,10 @@ import type { Activation } from '../region/activation.ts'
 import type { ClaimedShard } from '../region/claimed-shard.ts'
 import { bytesOfOutcome, type Outcome } from './outcome.ts'
 
-/** What an entity remembers of a request that its sender may repeat. */
+/** An entity's record of a request that its sender may retry. */
 export interface RequestRecord {
   readonly number: number
-  /** By the wall clock. The sender has given up before. */
+  /** By the wall clock. The sender will have given up by then. */
   readonly keptUntilMs: number
   phase: 'deferred' | 'settled' | 'dropped'
   /** Null while the reply is deferred, and if it was not kept. */
@@ -17,14 +17,14 @@ export interface RequestRecord {
   isDurable: boolean
 }
 
-/** The stored size of a record without its outcome, at most. */
+/** The maximum stored size of a record without its outcome. */
 const RECORD_BYTES = 56
 /** A larger outcome is not kept. */
 const MAX_OUTCOME_BYTES = 16 * 1024
-/** With so much in settled records a sender waits, and with `MAX_BYTES` all do. */
+/** A sender waits when its settled records reach this size, and all senders wait at `MAX_BYTES`. */
 const MAX_SESSION_BYTES = 128 * 1024
 const MAX_BYTES = 512 * 1024
-/** From this number of records on, a sender is asked which ones it needs. */
+/** At this number of records, a sender is asked which ones it still needs. */
 const POLL_RECORDS = 16
 
 /** The records of one sending node. */
@@ -32,10 +32,10 @@ export class Session {
   readonly client: string
   /** In the order of their turns. */
   records: RequestRecord[] = []
-  /** The size of the settled records. Deferred ones make no sender wait: they may need its next request. */
+  /** The size of the settled records. Deferred records never block a sender, because they may need its next request. */
   bytes = 0
   deferred = 0
-  /** Whether it has records or outcomes that no write has. */
+  /** Whether the session has records or outcomes that are not in any write. */
   isAhead = false
   /** All requests up to this number count as handled, with an outcome that was not kept. */
   collapsed: { readonly number: number; readonly keptUntilMs: number } | null = null
@@ -48,10 +48,10 @@ export class Session {
     this.client = client
   }
 
-  /** Makes the record of a request that has had its turn. Its reply counts as deferred until `settle`. */
+  /** Creates the record of a request that has had its turn. Its reply counts as deferred until `settle`. */
   add(number: number, keptUntilMs: number): RequestRecord {
     const record: RequestRecord = { number, keptUntilMs, phase: 'deferred', outcome: null, bytes: 0, isDurable: false }
-    // An empty array would grow to 17 places.
+    // A push would grow an empty array to 17 slots.
     if (this.records.length === 0) this.records = [record]
     else this.records.push(record)
     this.deferred++
@@ -82,7 +82,7 @@ export class Session {
     if (!this.records.every(isNeeded)) this.records = this.records.filter((one) => isNeeded(one) || this.#drop(one))
   }
 
-  /** The sender repeats no request to this entity with a number below `answered`. */
+  /** The sender retries no request to this entity with a number below `answered`. */
   acknowledge(answered: number): void {
     const { records } = this
     let count = 0
@@ -98,7 +98,7 @@ export class Session {
     return false
   }
 
-  /** The sender has said which of some requests it may still repeat. */
+  /** Called when the sender has reported which of the `asked` requests it may still retry. */
   polled(asked: readonly number[], pending: readonly number[]): void {
     const answered = new Set(asked)
     for (const number of pending) answered.delete(number)
@@ -106,7 +106,7 @@ export class Session {
     this.pollAt = Math.max(POLL_RECORDS, 2 * this.records.length)
   }
 
-  /** Replaces the settled records of a sender that cannot be asked by one number. */
+  /** Replaces the settled records of an unreachable sender with a single number. */
   collapse(): void {
     for (const { number, keptUntilMs } of this.records)
       this.collapsed = {
@@ -121,10 +121,11 @@ export class Session {
  * The outcomes of the requests to one entity, until their senders have them.
  *
  * Invariants:
- * - Each request that has had its turn, and that its sender may repeat, has a record or is collapsed. Stashed ones have not had theirs.
- * - The durable records of a session come first. A saved turn makes all earlier records of its sender durable: a repeated request that
- *   changed nothing must not run after a later one that did.
- * - A saved turn also makes the records of deferred replies durable: it may be a part of their work.
+ * - Each request that has had its turn, and that its sender may retry, has a record or is collapsed. Stashed requests have not
+ *   had their turn.
+ * - The durable records of a session come first. A saved turn makes all earlier records of its sender durable, because a retried
+ *   request that changed nothing must not run after a later one that did.
+ * - A saved turn also makes the records of deferred replies durable, because it may be part of their work.
  */
 export class Deduplication {
   sessions: Session[] = []
@@ -144,14 +145,14 @@ export class Deduplication {
     return session
   }
 
-  /** @returns the first outcome of a request; null if it was not kept; undefined if the request is to run */
+  /** @returns the first outcome of a request; null if it was not kept; undefined if the request must run */
   outcomeOf(client: string, number: number): Outcome | null | undefined {
     const session = this.sessionOf(client)
     if (session === undefined) return undefined
     const record = session.records.find((one) => one.number === number)
     if (record === undefined) return number <= (session.collapsed?.number ?? 0) ? null : undefined
     if (record.outcome !== null || record.isDurable) return record.outcome
-    // It has changed nothing, and neither has a later request of its sender.
+    // The request changed nothing, and neither did any later request of its sender.
     session.retain((other) => other !== record)
     return undefined
   }
@@ -159,12 +160,12 @@ export class Deduplication {
   /** Gives a record its outcome, unless its sender has given up. @param isSaved whether the turn is saved */
   settle(session: Session, record: RequestRecord, outcome: Outcome, isSaved: boolean): void {
     if (record.phase === 'dropped') return
-    // One turn may settle more replies than fit. The answers of reads must not make their sender wait.
+    // One turn may settle more replies than fit. The answers of reads must not block their sender.
     const roomBytes = isSaved ? (this.isFull(session.client) ? 0 : Infinity) : MAX_SESSION_BYTES / 2 - session.bytes
     session.settle(record, outcome, Math.min(MAX_OUTCOME_BYTES, roomBytes))
   }
 
-  /** A turn is saved. */
+  /** Called when a turn is saved. */
   persistDeferred(): void {
     for (const session of this.sessions) if (session.deferred > 0) session.persist()
   }
@@ -179,12 +180,12 @@ export class Deduplication {
     return bytes >= MAX_BYTES
   }
 
-  /** Whether some records or outcomes are in no row. */
+  /** Whether some records or outcomes are not in the row. */
   get hasUnsaved(): boolean {
     return this.sessions.some(({ records, isAhead }) => isAhead && records.length > 0)
   }
 
-  /** The stored size of all records, at most. */
+  /** The maximum stored size of all records. */
   get bytes(): number {
     let bytes = 0
     for (const session of this.sessions) bytes += session.bytes + RECORD_BYTES * (session.deferred + 1)
@@ -192,9 +193,9 @@ export class Deduplication {
   }
 
   /**
-   * Drops the records that nobody needs.
+   * Drops unneeded records.
    *
-   * @param settledOf the number below which a sender repeats no request at all
+   * @param settledOf the number below which a sender retries no request at all
    */
   prune(wallMs: number, settledOf: (client: string) => number): void {
     for (const session of this.sessions) {
@@ -207,19 +208,19 @@ export class Deduplication {
   }
 }
 
-/** The most that the records of an entity grow by one turn with so many outcomes, of that size together. */
+/** The maximum growth of an entity's records in one turn with this many outcomes, of this total size. */
 export function growthOfRecords(outcomes: number, bytes: number): number {
   return 2 * RECORD_BYTES * outcomes + Math.min(bytes, MAX_OUTCOME_BYTES * outcomes, MAX_BYTES + MAX_OUTCOME_BYTES)
 }
 
-/** How soon a sender is asked again whose records are full, and all needed. */
+/** The delay before a sender is polled again when its records are full and all still needed. */
 const POLL_MS = 20
 const POLL = { timeoutMs: 1_000 } as const
 
 /**
- * Asks a sender which requests it may still repeat, once it has had the outcomes up to now.
+ * Asks a sender which requests it may still retry, once it has been sent all outcomes so far.
  *
- * @param isAwaited whether requests wait for room. Then the records of a sender that cannot be asked are collapsed
+ * @param isAwaited whether requests wait for room. If so, the records of an unreachable sender are collapsed
  */
 export function pollSender(activation: Activation, session: Session, isAwaited: boolean): void {
   const { shard, runner } = activation
@@ -240,7 +241,7 @@ export function pollSender(activation: Activation, session: Session, isAwaited: 
   activation.release(() => void poll())
 }
 
-/** @returns null for a client that has ended, or is of the first release; all numbers if it does not answer */
+/** @returns null for a client that has stopped, or is of the first release; all numbers if it does not answer */
 async function pendingOf(
   shard: ClaimedShard,
   client: string,

@@ -9,23 +9,23 @@ import { Inbox, NEVER } from './inbox.ts'
 import { loadedFailure, type StoredFailure, storedFailure } from './outcome.ts'
 import { alarmRow, sideRow, stateRow } from './row-keys.ts'
 
-/** A message that an entity gets at some time. It has at most one of each name. */
+/** A message scheduled for an entity. An entity has at most one alarm per name. */
 export interface Alarm {
   readonly name: string
   /** Encoded. */
   readonly payload: Uint8Array
   /** By the wall clock. */
   readonly atMs: number
-  /** Null for one that comes once. */
+  /** Null for a one-time alarm. */
   readonly repetition: Repetition | null
 }
 
 /*
- * The stored form is version 1. Nodes of the first release read it during a rolling update, and write it back:
+ * The stored format is version 1. Nodes of the first release read it during a rolling update, and write it back:
  * - They ignore the fifth field of a record, and keep the record unless 512 KiB of later answers follow it.
- * - They ignore the fields after `keptEvents` and drop them. That is right for `declared` and `deleted`: those nodes set the alarms
- *   of each set-up, and save the defaults of deleted fields.
- * So while such a node is a member, the inbox and the garbage are written to a side row instead, which it never touches.
+ * - They ignore and drop the fields after `keptEvents`. That is correct for `declared` and `deleted`: those nodes set the alarms
+ *   of each setup, and save the defaults of deleted fields.
+ * So while such a node is a member, the inbox and the garbage are written to a side row instead, which that node never touches.
  */
 type Stored = readonly [
   version: 1,
@@ -58,16 +58,16 @@ type StoredRecord = readonly [
 const NONE: readonly never[] = []
 const NO_ROW: Stored = [1, null, NONE, NONE, 1, 0, 0]
 const NO_SIDE: StoredSide = [1, NONE, NONE]
-/** Stands for the client in the records of the inbox. No node has that uid. */
+/** The client name of the inbox's records. No node has this uid. */
 const INBOX = '@'
 const MAX_DEFERRED = 8
 const EMPTY = new Uint8Array()
-/** The time in the index of an entity with stashed messages, which wakes it at each claim. */
+/** The index time of an entity with stashed messages, which wakes it at each claim. */
 const AT_CLAIM = 0
 /** An entity that has something to clean up is woken after this time. */
 const CLEAN_UP_MS = 60_000
 
-/** The stored size of the parts of a row that are its user's, at most. */
+/** The maximum stored size of the user's data in a row. */
 export function bytesOfRow(
   state: Uint8Array | null,
   alarms: readonly Alarm[],
@@ -82,7 +82,7 @@ export function bytesOfRow(
   return bytes
 }
 
-/** The alarms as a row has them, one level below its top. */
+/** The alarms as they are stored in a row, nested one level deep. */
 export function storedAlarms(alarms: readonly Alarm[], types: EntityTypes): Stored[3] {
   return alarms.map(({ name, atMs, payload, repetition }) =>
     repetition === null ? [name, atMs, types.decode(payload)] : [name, atMs, types.decode(payload), repetition],
@@ -100,9 +100,9 @@ export function savedStateVersion(row: unknown): number {
 }
 
 /**
- * An encoded state row or side row whose marks name other storages of their senders.
+ * Rewrites the sender storage ids in the marks of an encoded state row or side row.
  *
- * @param idOf returns the new name, or the same one
+ * @param idOf returns the new id, or the same one
  */
 export function withStorageIds(
   value: Uint8Array,
@@ -124,20 +124,20 @@ export function withStorageIds(
 }
 
 /**
- * The durable part of an entity after its last committed turn, and its stored form. Only `commit` changes what is its user's.
+ * The durable part of an entity after its last committed turn, and its stored format. Only `commit` changes the user's data.
  *
- * Invariant: once all changes that `takeChanges` has returned are applied, the index of alarms has a row for each time in `#indexed`.
+ * Invariant: once all changes returned by `takeChanges` are applied, the alarm index has a row for each time in `#indexed`.
  */
 export class EntityRow {
   /** 0 while no row is stored. */
   revision = 0
   /** Encoded; null if the entity has none. */
   state: Uint8Array | null = null
-  /** That of the program that saved the state. */
+  /** The state version of the program that saved the state. */
   stateVersion = 1
-  /** The earliest one first. */
+  /** Earliest first. */
   alarms: readonly Alarm[] = NONE
-  /** The declarations of alarms in the set-up that have taken effect. */
+  /** The declarations of alarms in the setup that have taken effect. */
   declared: readonly string[] = NONE
   /** Fields of the initial state that handlers have deleted. A load does not add them again. */
   deleted: readonly string[] = NONE
@@ -147,7 +147,7 @@ export class EntityRow {
   /** The side row, encoded; null if there is none. */
   side: Uint8Array | null
   #indexed: readonly number[] = NONE
-  /** When the entity is woken to clean up; null if it is not. */
+  /** The time at which the entity is woken to clean up; null for never. */
   #cleanUpMs: number | null = null
 
   /** @param stored null for an entity without a row */
@@ -209,7 +209,7 @@ export class EntityRow {
     session.persist()
   }
 
-  /** Whether the entity has nothing of its user's: its row is kept only as long as somebody may repeat a message. */
+  /** Whether the entity has no user data. Its row is then kept only while a sender may retry a message. */
   get isEmpty(): boolean {
     return this.state === null && this.alarms.length === 0 && this.declared.length === 0 && !this.#hasStash
   }
@@ -218,14 +218,14 @@ export class EntityRow {
     return this.inbox !== null && this.inbox.stashed.size > 0
   }
 
-  /** The times that the index is to have. */
+  /** The times that the index should have. */
   get #wakeTimes(): readonly number[] {
     if (this.alarms.length === 0 && this.#cleanUpMs === null && !this.#hasStash) return NONE
     const times = [this.alarms[0]?.atMs ?? null, this.#cleanUpMs, this.#hasStash ? AT_CLAIM : null]
     return [...new Set(times)].filter((atMs) => atMs !== null)
   }
 
-  /** Its stored size, at most. */
+  /** The maximum stored size. */
   get bytes(): number {
     return (
       bytesOfRow(this.state, this.alarms, this.declared, this.deleted) +
@@ -234,7 +234,7 @@ export class EntityRow {
     )
   }
 
-  /** The index has a row for a time that is due. @returns whether that is no alarm: then the entity is to clean up, and to save */
+  /** Called when an index row is due. @returns true if it is not an alarm: the entity must then clean up and save */
   indexedAt(atMs: number): boolean {
     if (atMs === this.alarms[0]?.atMs || (atMs === AT_CLAIM && this.#hasStash)) return false
     if (!this.#indexed.includes(atMs)) this.#indexed = [...this.#indexed, atMs]
@@ -242,14 +242,14 @@ export class EntityRow {
     return true
   }
 
-  /** When the current claim has to wake the entity; undefined if never. */
+  /** The time at which the current claim must wake the entity; undefined for never. */
   get wakeMs(): number | undefined {
     const firstMs = this.alarms[0]?.atMs
     return this.#cleanUpMs === null ? firstMs : Math.min(this.#cleanUpMs, firstMs ?? NEVER)
   }
 
   /**
-   * The changes since the last call, which the caller has to apply in order. The first one is that of the row itself.
+   * The changes since the last call, which the caller must apply in order. The first one changes the row itself.
    *
    * @param spareBytes room for the deletion of old events
    * @param usesSideRow whether a node of the first release may write the row back
@@ -282,7 +282,7 @@ export class EntityRow {
   #storedRecords(wallMs: number): StoredRecord[] {
     const stored: StoredRecord[] = []
     for (const { client, records, collapsed, deferred } of this.requests?.sessions ?? NONE) {
-      // Many deferred replies would make each write large. One number says the same: their outcomes are unknown.
+      // Many deferred replies would make each write large. One number is enough to say that their outcomes are unknown.
       const collapses = deferred > MAX_DEFERRED && !this.requests!.hasStashed
       let [upTo, untilMs] = [collapsed?.number ?? 0, collapsed?.keptUntilMs ?? 0]
       for (const { number, keptUntilMs, phase, outcome, isDurable } of records) {

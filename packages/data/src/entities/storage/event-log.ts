@@ -1,22 +1,22 @@
 import type { Change } from '../../rows/operations.ts'
 import { bytesOfChange, eventRow } from './row-keys.ts'
 
-/** Numbers of events, both included. */
+/** An inclusive range of event numbers. */
 export type EventRange = readonly [first: number, last: number]
 
 /**
- * The events of an entity. Each one has a row of its own, saved together with the state that it leads to.
+ * The events of an entity. Each event has its own row, saved together with the resulting state.
  *
  * Invariant: each stored event is in `first..last`, or in `garbage`. Reads see `first..last` only.
  */
 export class EventLog {
-  /** The number of the last event; 0 without any. */
+  /** The number of the last event; 0 if there is none. */
   last: number
   /** The number of the latest events that are kept. */
   kept: number
   /** Events whose rows are still to be deleted. There may be too many for one write. */
   garbage: readonly EventRange[]
-  /** The latest events, which no write has taken yet. */
+  /** The latest events, which are not yet in a write. */
   #unsaved: Uint8Array[] = []
 
   constructor(last: number, kept: number, garbage: readonly EventRange[] = []) {
@@ -33,7 +33,7 @@ export class EventLog {
     const { first } = this
     for (const event of events) this.#unsaved.push(event)
     this.last += events.length
-    // A higher limit brings no discarded event back.
+    // A higher limit does not restore discarded events.
     this.kept = Math.min(kept, this.last - first + 1)
     this.#discard(first, this.first - 1)
   }

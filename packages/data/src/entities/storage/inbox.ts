@@ -5,7 +5,7 @@ import type { Activation } from '../region/activation.ts'
 import type { ClaimedShard } from '../region/claimed-shard.ts'
 import { positionOf } from './row-keys.ts'
 
-/** All messages to this entity from a span of one type of entities are handled, up to a stamp. */
+/** A high-water mark: all messages to this entity from a span of one entity type are handled, up to a stamp. */
 export interface Mark {
   readonly type: string
   readonly storage: string
@@ -23,15 +23,15 @@ export interface StashedMessage {
 }
 
 export const NEVER: number = Number.MAX_SAFE_INTEGER
-/** The stored size of a mark, or of a stashed message without its name and payload, at most. */
+/** The maximum stored size of a mark, or of a stashed message without its name and payload. */
 const ENTRY_BYTES = 160
 
 /**
- * What an entity knows of the durable messages to it. Its size depends on the number of shards that send, not on the number of
- * senders or messages.
+ * Deduplicates the durable messages to an entity. Its size depends on the number of sending shards, not on the number of senders or
+ * messages.
  *
- * Invariant: a message is handled, or in `stashed`, exactly if a mark covers its position and its stamp. That holds because a shard
- * delivers its messages to one receiver in the order of their stamps, and later claims have higher stamps.
+ * Invariant: a message is handled, or in `stashed`, if and only if a mark covers its position and its stamp. That holds because a
+ * shard delivers its messages to one receiver in stamp order, and later claims have higher stamps.
  */
 export class Inbox {
   marks: readonly Mark[] = []
@@ -55,7 +55,7 @@ export class Inbox {
     ]
   }
 
-  /** The stored size, at most. */
+  /** The maximum stored size. */
   get bytes(): number {
     let bytes = ENTRY_BYTES * this.marks.length
     for (const message of this.stashed) bytes += bytesOfStashed(message)
@@ -72,20 +72,20 @@ export function compareStamps(a: Stamp, b: Stamp): number {
 }
 
 /**
- * Lets the marks of an entity without a state expire, if their senders have deleted the messages. So its row can go.
+ * Lets the marks of a stateless entity expire once their senders have deleted the messages, so that its row can be deleted.
  *
  * @returns whether a mark has changed
  */
 export async function releaseMarks({ shard, path, row }: Activation): Promise<boolean> {
   const marks = row!.inbox?.marks.filter(({ keptUntilMs }) => keptUntilMs === NEVER) ?? []
   const areDelivered = await Promise.all(marks.map((mark) => isDelivered(shard, mark, path)))
-  // A sender that was replaced may repeat a message for some time.
+  // A replaced sender may retry a message for some time.
   for (const [i, mark] of marks.entries())
     if (areDelivered[i]) mark.keptUntilMs = Math.ceil(shard.region.clock.latestWall()) + REMEMBERED_MS
   return areDelivered.includes(true)
 }
 
-/** Whether no outbox of a mark's span has a message for the entity at a path. False if that is not known. */
+/** Whether no outbox of a mark's span has a message for the entity at a path. False if that is unknown. */
 async function isDelivered(shard: ClaimedShard, { type, from, to }: Mark, receiver: string): Promise<boolean> {
   const router = shard.region.types.joined.get(type)?.router
   for (let position: string | null = from; position !== null && (to === null || position < to); ) {

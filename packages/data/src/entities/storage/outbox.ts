@@ -21,7 +21,7 @@ export interface DurableMessage {
 
 type Stored = readonly [version: 1, stamp: Stamp, type: string, key: string, name: string, payload: Uint8Array]
 
-/** A message until its receiver has it. */
+/** A message that is not yet delivered. */
 export interface OutboxEntry {
   readonly sender: string
   readonly message: DurableMessage
@@ -29,23 +29,23 @@ export interface OutboxEntry {
   readonly channel: Channel
   phase: 'unsaved' | 'saved' | 'delivered'
   next: OutboxEntry | null
-  /** Send the asks that its sender has made after it, when it is delivered. */
+  /** Callbacks that send the sender's later asks once this message is delivered. */
   asks: (() => void)[] | null
-  /** An earlier message of its sender whose asks it must not overtake. */
+  /** An earlier message of the same sender, whose asks this message must not overtake. */
   behind: OutboxEntry | null
 }
 
 /** The messages of a shard to one receiver, in the order of their stamps. */
 class Channel {
   readonly receiver: string
-  /** The oldest message that is not delivered, the next one to send, and the latest one. */
+  /** The oldest undelivered message, the next one to send, and the latest one. */
   first: OutboxEntry | null = null
   unsent: OutboxEntry | null = null
   last: OutboxEntry | null = null
-  /** Messages that the router has, and their bytes. */
+  /** The number of messages in flight in the router, and their bytes. */
   sent = 0
   sentBytes = 0
-  /** Grows when the messages are to be sent again from the first one. */
+  /** Increases when the messages must be resent from the first one. */
   round = 0
   isPaused = false
   /** Messages that have a row, or will have one. */
@@ -58,15 +58,15 @@ class Channel {
   }
 }
 
-/** The most that is on its way to one receiver. */
+/** The limits of the messages in flight to one receiver. */
 const WINDOW = 256
 const WINDOW_BYTES = 4 * 1024 * 1024
-/** How soon a shard looks again for a node that has joined a receiver's type. */
+/** The delay before a shard checks again for a node that has joined the receiver's type. */
 const UNJOINED_MS = 1_000
 
 const codec = /* @__PURE__ */ new DataCodec()
 
-/** The size of a message in a write and in the outbox, at most. */
+/** The maximum size of a message in a write and in the outbox. */
 export function bytesOfMessage(sender: string, { type, key, name, payload }: DurableMessage): number {
   return bytesOfChange(OUTBOX + sender, 52 + type.length + 3 * (key.length + name.length) + payload.length)
 }
@@ -81,17 +81,17 @@ export function bytesOfMessage(sender: string, { type, key, name, payload }: Dur
  *   relies on that.
  */
 export class Outbox {
-  /** The number of messages that are not delivered. */
+  /** The number of undelivered messages. */
   size = 0
   readonly #shard: ClaimedShard
   /** By the path of the receiver. */
   readonly #channels = new Map<string, Channel>()
   /** By sender. */
   readonly #bytes = new Map<string, number>()
-  /** Above the numbers of all rows, so that a new row replaces none. */
+  /** Above the numbers of all rows, so that a new row overwrites none. */
   #lastNumber = 0
 
-  /** @param rows all of the shard's outbox */
+  /** @param rows all rows of the shard's outbox */
   constructor(shard: ClaimedShard, rows: readonly (readonly [key: string, row: StoredRow])[]) {
     this.#shard = shard
     const stored = rows.map(([row, { value }]) => [keyOf(row), codec.decode(value) as Stored] as const)
@@ -102,7 +102,7 @@ export class Outbox {
     }
   }
 
-  /** Sends the loaded messages, if the claim has outlasted their listing: only then are they all. */
+  /** Sends the loaded messages, if the claim outlasted their listing. Otherwise the list may be incomplete. */
   start(): void {
     const entries: OutboxEntry[] = []
     for (const { first } of this.#channels.values())
@@ -110,7 +110,7 @@ export class Outbox {
     if (entries.length > 0) this.#shard.confirm(() => this.saved(entries))
   }
 
-  /** The size of a sender's messages that are not delivered. */
+  /** The size of a sender's undelivered messages. */
   bytesOf(sender: string): number {
     return this.#bytes.get(sender) ?? 0
   }
@@ -163,7 +163,7 @@ export class Outbox {
     for (const { channel } of entries) this.#send(channel)
   }
 
-  /** Calls `task` when the messages of a sender to a receiver are delivered: its asks must not overtake them. */
+  /** Calls `task` when a sender's messages to a receiver are delivered, so that its asks do not overtake them. */
   after(sender: string, receiver: string, task: () => void): void {
     const entry = this.#channels.get(receiver)?.latest.get(sender)
     if (entry === undefined) task()

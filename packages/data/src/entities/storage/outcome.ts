@@ -1,10 +1,10 @@
 import { type DeadLetterReason, ReplyError } from '@troupe/core'
 import { type AbandonReason, failFor, isRetryable, type Origin, refuse, textsOf, toError } from '@troupe/core/internal'
 
-/** How a request has ended: its encoded answer, or a failure. */
+/** The outcome of a request: its encoded answer, or a failure. */
 export type Outcome = Uint8Array | Failure
 
-/** The parts of an `AskError`. The cause is never absent: by that a router tells it from a failure on the way. */
+/** The parts of an `AskError`. The cause is always present, which lets a router distinguish it from a failure in transit. */
 export interface Failure {
   readonly outcome: 'failed' | 'unknown' | 'not-sent'
   readonly reason: string
@@ -14,7 +14,7 @@ export interface Failure {
 /** The answer `undefined`. */
 export const NO_ANSWER: Uint8Array = /* @__PURE__ */ Uint8Array.of(0xf7)
 
-/** The failure that `ctx.replyError(error)` gives an asker. */
+/** The failure that `ctx.replyError(error)` gives an caller. */
 export function failureOf(error: unknown, end: (origin: Origin, error: Error) => void = refuse): Failure {
   let failure: Failure | undefined
   const noting = (outcome: Failure['outcome'], reason: string, cause: Error | undefined): boolean => {
@@ -30,13 +30,13 @@ export function failureOf(error: unknown, end: (origin: Origin, error: Error) =>
   return failure!
 }
 
-/** That of a handler which throws: the same, but `unknown` if an ask with that outcome is among the causes. */
+/** The failure of a handler that throws: like `failureOf`, but `unknown` if an ask with that outcome is among the causes. */
 export function thrown(error: unknown): Failure {
   const failure = failureOf(toError(error), failFor)
   return failure.outcome === 'unknown' ? failure : failureOf(error)
 }
 
-/** The request may have taken effect, and nobody has its outcome. */
+/** The request may have taken effect, and its outcome is lost. */
 export function unknown(why: string, reason: AbandonReason = 'stopped'): Failure {
   return { outcome: 'unknown', reason, cause: new Error(why) }
 }
@@ -60,12 +60,12 @@ export type StoredFailure = readonly [
   isRetryable: boolean,
 ]
 
-/** A stored failure has so many characters of each text. */
+/** Each string of a stored failure is truncated to this length. */
 const MAX_TEXT = 1_000
 
 export function storedFailure({ outcome, reason, cause }: Failure): StoredFailure {
   const { message, name, code } = textsOf(cause)
-  // An actor in between has wrapped the error, and the original one counts.
+  // An intermediate actor may have wrapped the error; store the original one.
   const { causeName = name, causeCode = code } = cause as Partial<ReplyError>
   const cut = (text: string): string => String(text).slice(0, MAX_TEXT)
   return [outcome, reason, cut(message), cut(causeName), causeCode === null ? null : cut(causeCode), isRetryable(cause)]
@@ -75,7 +75,7 @@ export function loadedFailure([outcome, reason, message, name, code, retryable]:
   return { outcome, reason, cause: new ReplyError(message, name, code, undefined, retryable) }
 }
 
-/** The stored size of an outcome, at most. */
+/** The maximum stored size of an outcome. */
 export function bytesOfOutcome(outcome: Outcome): number {
   if (outcome instanceof Uint8Array) return outcome.length
   const [, , message, name, code] = storedFailure(outcome)

@@ -7,36 +7,36 @@ import { MAX_WRITE_BYTES } from './shards.ts'
 
 /** One atomic write of an entity: one or more turns, and the outputs that wait for them. */
 export class Write {
-  /** Rows beside those of the `EntityRow`. Once it is sealed: all. */
+  /** Changes other than those of the `EntityRow`. Once the write is sealed, all changes. */
   changes: Change[] = []
   readonly messages: DurableMessage[] = []
-  /** The size of the row after the last turn, and that of all else. */
+  /** The size of the row after the last turn, and the size of all other changes. */
   rowBytes = 0
   otherBytes = 0
-  /** Null until it is sealed. Then no turn can join it. */
+  /** Null until the write is sealed. After that no turn can join it. */
   entries: readonly OutboxEntry[] | null = null
   wakeMs: number | undefined
   readonly outputs: (() => void)[] = []
   next: Write | null = null
 }
 
-/** Room in each write for the key and the fields of the row, the index of alarms, and for the deletion of some old events. */
+/** Room in each write for the row's key and fields, the alarm index, and the deletion of some old events. */
 export const RESERVED_BYTES: number = 64 * 1024
 
 /**
- * Holds back the outputs of an entity until what they rest on is durable. The next turn does not wait: turns that end during a write
- * share the next one.
+ * Holds back the outputs of an entity until the state that they depend on is durable. The next turn does not wait: turns that end
+ * during a write share the next write.
  *
  * Invariants:
- * - At most one write of an entity is on its way, and it is repeated until it succeeds or the claim ends.
- * - An output leaves after all earlier turns are saved, and after the fence was found valid at a moment after its turn.
- * - Outputs leave in the order of their turns.
+ * - At most one write of an entity is in flight, and it is retried until it succeeds or the claim ends.
+ * - An output is released after all earlier turns are saved, and after the fencing token was confirmed later than its turn.
+ * - Outputs are released in the order of their turns.
  */
 export class OutputGate {
   readonly #shard: ClaimedShard
   readonly #key: string
   readonly #row: EntityRow
-  /** The writes that are not saved. The shard has the first one. */
+  /** The unsaved writes. The first one is with the shard. */
   #first: Write | null = null
   #last: Write | null = null
 
@@ -54,7 +54,7 @@ export class OutputGate {
    * The write for a turn. Call it before the turn changes the row.
    *
    * @param rowBytes the size of the row after the turn
-   * @param otherBytes that of the turn's other changes
+   * @param otherBytes the size of the turn's other changes
    */
   writeFor(rowBytes: number, otherBytes: number): Write {
     let write = this.#last
@@ -73,7 +73,7 @@ export class OutputGate {
     return write
   }
 
-  /** Calls `output` when all turns up to now are saved, unless the entity runs elsewhere by then. */
+  /** Calls `output` when all turns so far are saved, unless the entity has moved by then. */
   release(output: () => void): void {
     const write = this.#last
     if (write === null) this.#shard.confirm(output)
@@ -92,7 +92,7 @@ export class OutputGate {
     write.wakeMs = this.#row.wakeMs
   }
 
-  /** The changes to be saved now. The revision of the row keeps a delayed attempt from undoing a later write. */
+  /** The changes to save now. The row's revision keeps a delayed attempt from undoing a later write. */
   batch(): Batch {
     const write = this.#first
     assert(write !== null, 'only an entity with a write is saved')
@@ -116,7 +116,7 @@ export class OutputGate {
     if (this.#first === null && (this.#row.log?.garbage.length ?? 0) > 0) this.writeFor(write.rowBytes, 0)
   }
 
-  /** The row has another revision: an earlier attempt has succeeded, or the row has expired. Nobody else writes it. */
+  /** The row has another revision because an earlier attempt succeeded, or the row expired. There is no other writer. */
   conflicted(revision: number): void {
     this.#row.revision = revision
     this.#shard.save(this)

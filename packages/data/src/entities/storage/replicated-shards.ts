@@ -20,7 +20,7 @@ export interface ReplicatedShardsOptions extends ConsensusOptions {
 /** The size of an answer to `get`. */
 const MAX_READ_BYTES = 2 * 1024 * 1024
 
-/** A write that times out is sent as a new one, so a commit that takes longer than this would never be acknowledged. */
+/** A write that times out is resent as a new one, so a commit that takes longer than this would never be acknowledged. */
 const PATIENT = { timeoutMs: 30_000 } as const
 
 /** Shards as Raft groups on the nodes of the cluster. A shard is assigned to its leader. */
@@ -132,7 +132,7 @@ export class ReplicatedShards implements Shards {
     return (await leader.ask('read', question)) as Found
   }
 
-  /** The latest row of an entity, from any node; null if there is none. */
+  /** Reads the latest row of an entity, from any node; null if there is none. */
   async read(key: string): Promise<Uint8Array | null> {
     const shard = this.#map?.ranges[rangeAt(this.#map, positionOf(key))]?.shard
     if (shard === undefined) return null

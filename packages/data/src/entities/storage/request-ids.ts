@@ -3,7 +3,7 @@ import type { Change, StoredRow } from '../../rows/operations.ts'
 import { loadedFailure, type Outcome, type StoredFailure, storedFailure } from './outcome.ts'
 import { idRow } from './row-keys.ts'
 
-/** How long the outcome of a request with an id is kept, from its turn on. */
+/** How long after its turn the outcome of a request with an id is kept. */
 const ID_KEPT_MS = 24 * 60 * 60_000
 /** A larger answer is not kept. */
 export const MAX_ID_ANSWER_BYTES: number = 256 * 1024
@@ -13,7 +13,7 @@ type Entry = readonly [id: string, name: string, keptUntilMs: number, outcome: U
 
 const codec = /* @__PURE__ */ new DataCodec()
 
-/** The row of a request's id. It lies beside the state, so that ids do not make the writes of an entity larger. */
+/** The row of a request id. It is separate from the state, so that ids do not enlarge the entity's writes. */
 export class RequestId {
   readonly id: string
   readonly row: string

@@ -6,7 +6,7 @@ import { isIn } from '../../rows/ownership.ts'
 import { alarmRow, bytesOfChange, eventRow, positionOf, stateRow } from './row-keys.ts'
 import { MAX_WRITE_BYTES, type ShardListener, type Shards } from './shards.ts'
 
-/** Remembers the notices of a node. */
+/** Records the notifications of a node. */
 export class Notices implements ShardListener {
   storage = ''
   shards: readonly number[] = []
@@ -36,7 +36,7 @@ export class Notices implements ShardListener {
 /** The machines `a`, `b` and `c`, each with an implementation that has been started. */
 export interface ShardsUnderTest {
   readonly world: World
-  /** That of a machine since its last start. */
+  /** The implementation on a machine, since its last start. */
   on(name: string): { readonly shards: Shards; readonly notices: Notices }
 }
 

@@ -8,13 +8,13 @@ import { digestOf } from '../values.ts'
 import type { Life } from './life.ts'
 import type { Turn } from './turn.ts'
 
-/** When an alarm is repeated. */
+/** The schedule of a repeating alarm. */
 export type Repetition = readonly [pattern: string, timeZone: string]
 
 /** By the wall clock. */
 interface Due {
   readonly atMs: number
-  /** Null for an alarm that comes once. */
+  /** Null for a one-time alarm. */
   readonly repetition: Repetition | null
 }
 
@@ -51,7 +51,7 @@ export function dueTime(time: AlarmTime, clock: ClusterClock): Due {
 }
 
 function checked([pattern, timezone]: Repetition): { readonly valid: boolean; readonly message?: string } {
-  // It would be a date, which comes once.
+  // Croner would treat it as a date, which fires only once.
   if (pattern.includes(':')) return { valid: false, message: 'for a date use `at`' }
   return Cron.validate(pattern, { timezone })
 }
@@ -61,7 +61,7 @@ function nextTime([pattern, timezone]: Repetition, afterMs: number): number | nu
   return new Cron(pattern, { timezone }).nextRun(new Date(afterMs))?.getTime() ?? null
 }
 
-/** The turn of an alarm deletes it, or sets its next time, unless the handler has replaced it. */
+/** The turn of an alarm deletes or reschedules it, unless the handler has replaced it. */
 export function alarmsAfter(alarms: readonly Alarm[], turn: Turn, wallMs: number): readonly Alarm[] {
   let changes = turn.alarms
   for (const [message, result] of turn.results) {
@@ -75,15 +75,15 @@ export function alarmsAfter(alarms: readonly Alarm[], turn: Turn, wallMs: number
   return [...kept, ...[...changes.values()].filter((alarm) => alarm !== null)].sort((a, b) => a.atMs - b.atMs)
 }
 
-/** A call of `ctx.alarm` in a set-up. */
+/** A call of `ctx.alarm` in a setup. */
 export interface Declaration {
   readonly alarm: Alarm
   readonly time: AlarmTime
 }
 
 /**
- * Adds the alarms of a set-up to its turn. The row remembers the declarations, so that each takes effect once: an entity must not
- * behave otherwise because it was evicted or has moved.
+ * Adds the alarms of a setup to its turn. The row records the declarations, so that each takes effect once: an eviction or a move
+ * must not change an entity's behaviour.
  */
 export function declareAlarms(life: Life, declarations: readonly Declaration[]): void {
   const row = life.activation.row!
@@ -98,7 +98,7 @@ export function declareAlarms(life: Life, declarations: readonly Declaration[]):
     const setId = set === undefined ? '' : idOf({ alarm: set, time: { at: set.atMs } })
     const isOfHandler = set?.repetition === null && !row.declared.includes(setId)
     if (isOfHandler && alarm.repetition === null) continue
-    // An alarm that is due comes before its new time counts. Otherwise an `at` that is computed from the clock would never come.
+    // A due alarm fires before its new time applies. Otherwise an `at` that is computed from the clock would never be reached.
     const isDue = set !== undefined && set.atMs <= life.activation.shard.region.clock.wall()
     if (isDue && alarm.repetition === null) ids[i] = setId
     else {
@@ -108,7 +108,7 @@ export function declareAlarms(life: Life, declarations: readonly Declaration[]):
   }
 }
 
-/** The same for a declaration that another start repeats. */
+/** An id that stays the same when a later start repeats the declaration. */
 function idOf({ alarm: { name, atMs, payload, repetition }, time }: Declaration): string {
   return JSON.stringify(
     repetition === null ? [name, 'at' in time ? atMs : null] : [name, repetition, digestOf(payload)],

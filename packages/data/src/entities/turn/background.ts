@@ -3,15 +3,15 @@ import { spawnedActor } from '@troupe/core/internal'
 import type { Declaration } from './alarms.ts'
 import type { Life } from './life.ts'
 
-/** The parts of an incarnation that outlast a turn. They decide whether it may leave memory. */
+/** The parts of an incarnation that outlast a turn. They decide whether the entity may be evicted. */
 export class Background {
-  /** The handlers of the set-up, once `ctx.become` has replaced them. */
+  /** The handlers of the setup, once `ctx.become` has replaced them. */
   firstHandlers: object | null = null
-  /** The timers, children and watches that the next set-up would make again. */
+  /** The timers, children and watches that the next setup would recreate. */
   lasting: readonly object[] = []
-  /** The end that the set-up has asked for. It comes with the first message. */
+  /** The termination that the setup requested. It takes effect with the first message. */
   ending: 'isForgotten' | 'isStopping' | null = null
-  /** The alarms of the set-up, while only earlier followers use a forgotten entity. They would bring it back. */
+  /** The setup's alarms, held back while only earlier followers use a forgotten entity, because they would recreate it. */
   heldAlarms: readonly Declaration[] | null = null
   /** Whether a handler has called `ctx.register` or `ctx.subscribe`. Only the end of the actor undoes these. */
   isRegistered = false
@@ -33,7 +33,7 @@ export class Background {
   track<T>(work: PromiseLike<T>, isTask = false): Promise<T> {
     const life = this.#life
     this.#work++
-    // One call of `then`: some objects begin their work at each.
+    // Call `then` only once, because some thenables start their work on each call.
     const promise = Promise.resolve(work)
     const ended = (): void => {
       this.#work--
@@ -47,7 +47,7 @@ export class Background {
   }
 }
 
-/** Whether an eviction would go unnoticed. Changes that are not saved get a small turn first. */
+/** Whether an eviction would be unobservable. Unsaved changes get a small turn first. */
 export function mayEvict(life: Life): boolean {
   if (life.phase === 'over') return true
   const background = life.knownBackground
@@ -59,7 +59,7 @@ export function mayEvict(life: Life): boolean {
   return false
 }
 
-/** Runs a clean-up of `ctx.onStop`, which comes after the last turn. */
+/** Runs a `ctx.onStop` callback, which comes after the last turn. */
 export async function cleanUp(life: Life, run: () => unknown): Promise<void> {
   const wasChanged = life.hasChanges()
   await run()

@@ -15,10 +15,11 @@ import type { Result, Turn } from './turn.ts'
 const NONE: readonly never[] = []
 
 /**
- * Commits a turn: the one place where the state, events, alarms and outbox of an entity change. It checks the limits first, so that a turn fails alone and whole. Then it
- * applies the effects to the row in memory, adds them to the entity's next write, and queues the outputs behind that write.
+ * Commits a turn. This is the only place where the state, events, alarms and outbox of an entity change. It checks the limits
+ * first, so that a turn fails atomically and affects no other. Then it applies the effects to the row in memory, adds them to the
+ * entity's next write, and queues the outputs behind that write.
  *
- * @throws {KeyspaceLimitError} nothing has changed then
+ * @throws {KeyspaceLimitError} and then changes nothing
  */
 export function commit(activation: Activation, turn: Turn): void {
   const row = activation.row!
@@ -50,7 +51,7 @@ function mustSave(message: Inbound, result: Result): boolean {
 
 function apply(activation: Activation, row: EntityRow, turn: Turn, wallMs: number): Write {
   const alarms = turn.isForgotten ? NONE : alarmsAfter(row.alarms, turn, wallMs)
-  // An entity that has only heard of messages has no state yet.
+  // An entity whose turns have had no effects has no state yet.
   const hasState = turn.state !== null && turn.hasEffects
   const state = turn.isForgotten ? null : hasState ? turn.state : row.state
   const events = turn.isForgotten ? null : turn.events
@@ -60,7 +61,7 @@ function apply(activation: Activation, row: EntityRow, turn: Turn, wallMs: numbe
   if (turn.messages !== null) {
     const [from, count] = [write.messages.length, turn.messages.length]
     for (const message of turn.messages) write.messages.push(message)
-    // The first output of the turn: on one node an asker then finds the messages handled with its next request.
+    // This is the turn's first output, so that on one node the caller's next request finds the messages handled.
     write.outputs.push(() => activation.shard.outbox.saved(write.entries!.slice(from, from + count)))
   }
   row.state = state
@@ -76,7 +77,7 @@ function apply(activation: Activation, row: EntityRow, turn: Turn, wallMs: numbe
   return write
 }
 
-/** Remembers what became of a request, for the case that its sender repeats it. @param isSaved whether its turn is saved */
+/** Records the result of a request, in case its sender retries it. @param isSaved whether its turn is saved */
 export function recordOutcome(activation: Activation, request: Request, result: Result, isSaved: boolean): void {
   const row = activation.row!
   row.requests ??= new Deduplication()
@@ -115,7 +116,7 @@ function markDelivered(activation: Activation, row: EntityRow, delivery: Deliver
   if (result !== 'stashed') row.inbox.stashed.delete(message)
   else if (source !== null) {
     row.inbox.stashed.add(message)
-    // The sender can delete it.
+    // The sender can now delete the message.
     activation.release(() => delivery.respond(NO_ANSWER, activation.shard.region.types))
   }
 }

@@ -24,25 +24,25 @@ import type { AnyProtocol, Life } from './life.ts'
 import { encoded } from './limits.ts'
 import { encodeAnswer, isAwaited, refusalOf } from './replies.ts'
 
-/** A ref of any protocol, also one that picks among others. */
+/** A ref of any protocol, including one that selects among other refs. */
 interface Target {
   tell(name: string, payload?: unknown): unknown
   ask(name: string, payload?: unknown, options?: object): Promise<unknown>
 }
 
-/** Members of the context that are those of the actor. */
+/** The members of the context that are delegated to the actor. */
 const OF_ACTOR = [
   ...(['clock', 'random', 'log', 'signal', 'spawn', 'children', 'child'] as const),
   ...(['watch', 'unwatch', 'link', 'unlink', 'after', 'every', 'timer', 'find'] as const),
 ]
 
-/** The most that `read` returns. */
+/** The maximum number of events that `read` returns. */
 const READ_EVENTS = 1_000
 
-/** The context of the user's set-up: it adds effects to the current turn. Its methods can be taken apart, like those of an actor. */
+/** The context of the user's setup, which adds effects to the current turn. Its methods can be destructured, like an actor's. */
 export class LifeContext {
   readonly #life: Life
-  /** The alarms of the set-up, by name. */
+  /** The alarms of the setup, by name. */
   #declared: Map<string, Declaration> | null = null
 
   static {
@@ -58,7 +58,7 @@ export class LifeContext {
     this.#life = life
   }
 
-  /** Sets the alarms of a set-up that has ended. */
+  /** Sets the alarms of a setup that has returned. */
   static declareAlarms(context: LifeContext): void {
     const life = context.#life
     const declarations = [...(context.#declared?.values() ?? [])]
@@ -67,7 +67,7 @@ export class LifeContext {
     else declareAlarms(life, declarations)
   }
 
-  /** It outlives evictions, but not the claim. */
+  /** This ref outlives evictions, but not the claim. */
   get self(): AnyRef {
     const { activation, ctx, background } = this.#life
     const { shard, key } = activation
@@ -138,7 +138,7 @@ export class LifeContext {
     })
   }
 
-  /** Does something that rests on earlier turns. Rejects when the actor is to end. */
+  /** Runs work that depends on earlier turns, once they are saved. Rejects when the actor is stopping. */
   #released<T>(work: () => Promise<T>): Promise<T> {
     const life = this.#life
     const { signal } = life.ctx
@@ -216,7 +216,7 @@ export class LifeContext {
       if (typeof ref?.tell !== 'function') throw new InvalidOptionError('ctx.tell', 'ref', 'a ref', ref)
       const encode = (): Uint8Array =>
         encoded(life.activation, `the message "${name}"`, () => types.encode(payload, name))
-      // Each restart runs the set-up: its durable messages to itself would multiply with each one that fails.
+      // Each restart runs the setup, so its durable messages to itself would multiply with each one that fails.
       const isSelf = this.#isSelf(ref) && life.phase !== 'set-up' && hasEncoding(encode)
       const to = ref instanceof EntityRef ? ref : isSelf ? { type, key: activation.key } : null
       if (to !== null) {
@@ -242,7 +242,7 @@ export class LifeContext {
     }
   }
 
-  /** Whether a ref is `ctx.self`, or the current actor as others find it. */
+  /** Whether a ref is `ctx.self`, or the current actor as others see it. */
   #isSelf(ref: object): boolean {
     const { path, shard } = this.#life.activation
     return ref instanceof ActorRef && ref.nodeUid === shard.region.types.system.uid && ref.path === path
@@ -254,7 +254,7 @@ export class LifeContext {
       const copy = copyOf(payload)
       const ask = ctx.ask as unknown as (ref: object, name: string, ...rest: unknown[]) => Promise<unknown>
       if (!(ref instanceof ActorRef)) return this.#released(() => ask(ref, name, copy, options))
-      // The ask begins now, with the deadline of this turn. It leaves when earlier turns are saved.
+      // The ask starts now, with the deadline of this turn. It is sent when earlier turns are saved.
       const send = (pending: PendingAsk): void =>
         this.#release(() => this.#send(ref as ActorRef<never>, name, copy, pending, options?.id))
       const waiting = ref instanceof EntityRef ? ref.waitOptionsOf(options) : (options ?? {})
@@ -286,7 +286,7 @@ export class LifeContext {
       }
       const copy = copyOf(payload)
       const { carrier } = activation.shard.region.types
-      // The answer does not rest on the state, so it needs no turn of the actor, and outlives it.
+      // The answer does not depend on the state, so it needs no turn of the actor, and outlives the actor.
       const pass = async (): Promise<Uint8Array> => {
         const options = { timeoutMs: inbound.remainingMs()! }
         const send = (ask: PendingAsk): void => this.#send(to as ActorRef<never>, name, copy, ask)

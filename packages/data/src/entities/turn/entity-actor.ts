@@ -18,7 +18,7 @@ export function entityActor({ id, setup, options }: Entity<never>): Actor<object
   const definition = {
     id,
     setup: (ctx: Context<object>, runner: Runner): object => {
-      // The entity has left memory or its node before the actor could start.
+      // The entity was evicted or moved before the actor could start.
       if (runner.actor !== ctx.self) return {}
       const life = new Life(ctx as unknown as Context<AnyProtocol>, runner)
       runner.starting(life)
@@ -30,7 +30,7 @@ export function entityActor({ id, setup, options }: Entity<never>): Actor<object
         life.start(handlers)
       } catch (error) {
         runner.failedToStart(error)
-        // In a rolling update that is no failure.
+        // During a rolling update a newer format is not a failure.
         if (!(error instanceof NewerFormatError)) throw error
         ctx.stop()
         return {}
@@ -44,7 +44,7 @@ export function entityActor({ id, setup, options }: Entity<never>): Actor<object
   return definition
 }
 
-/** The methods that the runtime calls. Any other one would be a message. */
+/** The methods that the runtime calls. Any other method would be treated as a message handler. */
 class Behaviour {
   readonly #life: Life
 
@@ -68,10 +68,10 @@ class Behaviour {
 }
 
 /**
- * The supervision of an entity, made of its user's:
- * - It restarts where that would resume: the failed handler may have changed a part of the state.
- * - It stops where that would escalate: no other key is to notice.
- * - It stops after a failed set-up: the runner tries again, as long as messages wait.
+ * Adapts the user's supervision to an entity:
+ * - It restarts instead of resuming, because the failed handler may have changed part of the state.
+ * - It stops instead of escalating, so that no other key is affected.
+ * - It stops after a failed setup. The runner retries while messages wait.
  */
 export function supervisionOf({ options }: Entity<never>): Supervision {
   const supervision = options?.supervise ?? alwaysRestart

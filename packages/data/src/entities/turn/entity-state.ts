@@ -8,13 +8,13 @@ import type { Turn } from './turn.ts'
 const NONE: readonly never[] = []
 const CHECKS = { version: is.integer(1), migrate: is.function } as const
 
-/** The state object that the handlers of one incarnation change in place. */
+/** The state object that the handlers of one incarnation mutate in place. */
 export class EntityState {
   readonly value: Record<string, unknown>
   readonly #version: number
   /** The fields that the initial state has, or had when a handler deleted them. */
   #fields: readonly string[]
-  /** Its encoding after the last turn. Before the first one it may differ from the row: by defaults, and by a migration. */
+  /** The encoded state after the last turn. Before the first turn it may differ from the row, because of defaults or a migration. */
   #committed: Uint8Array
 
   /** @throws {NewerFormatError | InvalidOptionError | UnknownOptionError | NotSerializableError} and what `migrate` throws */
@@ -45,13 +45,13 @@ export class EntityState {
     this.#warnOfLosses(activation)
   }
 
-  /** Gives the fields that are not saved the values that they had before an eviction. A default may be random, or a time. */
+  /** Restores unsaved fields to their values from before an eviction, because a default may be random or a timestamp. */
   #restore({ shard, key }: Activation): void {
     const { types } = shard.region
     const bytes = shard.remains.takeDefaults(key)
     if (bytes === null) return
     for (const [name, field] of Object.entries(types.decode(bytes) as object)) {
-      // An equal value may have a class, which the decoded one has lost.
+      // Keep an equal value: it may have a class, which the decoded one has lost.
       if (Object.hasOwn(this.value, name) && areEqual(types.encodeStored(this.value[name]), types.encodeStored(field)))
         continue
       Object.defineProperty(this.value, name, { value: field, writable: true, enumerable: true, configurable: true })
@@ -71,7 +71,7 @@ export class EntityState {
     return fields.length === 0 ? null : types.encodeStored(Object.fromEntries(fields))
   }
 
-  /** Another call of `ctx.state`: an entity has one state, which gets the fields that it lacks. @throws {InvalidOptionError} */
+  /** Handles another call of `ctx.state`: an entity has one state, which gains the missing fields. @throws {InvalidOptionError} */
   extend(activation: Activation, initial: object, options: StateOptions<object>, isInSetUp: boolean): void {
     const { version = this.#version } = check(activation, initial, options)
     if (version !== this.#version)
@@ -93,7 +93,7 @@ export class EntityState {
     activation.shard.region.warn(line, 'second state')
   }
 
-  /** A state without an encoding counts as changed: its turn fails then. */
+  /** A state that cannot be encoded counts as changed, so that its turn fails. */
   isChanged(activation: Activation): boolean {
     try {
       return !areEqual(this.#encode(activation), this.#committed)
@@ -126,7 +126,7 @@ export class EntityState {
     this.#committed = turn.state ?? this.#committed
   }
 
-  /** @returns a part of a larger buffer */
+  /** @returns a view into a larger buffer */
   #encode(activation: Activation): Uint8Array {
     return encoded(activation, 'the state', () => activation.shard.region.types.carrier.storedCodec.encode(this.value))
   }

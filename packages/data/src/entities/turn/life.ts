@@ -28,13 +28,13 @@ export class Life {
   readonly ctx: Context<AnyProtocol>
   readonly runner: Runner
   handlers: object = {}
-  /** Null until the entity takes its state. */
+  /** Null until the entity calls `ctx.state`. */
   state: EntityState | null = null
   /** `running` while a handler has not ended; `over` after a failure or a stop. */
   phase: 'set-up' | 'idle' | 'running' | 'over' = 'set-up'
   /** The message of the running handler. Null for a timer, a pipe or a tell to `ctx.self`. */
   message: Inbound | null = null
-  /** Its name and payload, if it has come through the actor's own mailbox. */
+  /** The name and payload of the running message, if it came through the actor's own mailbox. */
   #ownMessage: readonly [name: string, payload: unknown] | null = null
   /** The effects since the last commit; null without any. */
   #turn: Turn | null = null
@@ -71,7 +71,7 @@ export class Life {
     return this.phase === 'running'
   }
 
-  /** The set-up has returned its handlers. Its effects are a turn. @throws {KeyspaceLimitError | NotSerializableError} */
+  /** Called when the setup has returned its handlers. Its effects form a turn. @throws {KeyspaceLimitError | NotSerializableError} */
   start(handlers: object): void {
     this.handlers = handlers
     this.phase = 'idle'
@@ -80,7 +80,7 @@ export class Life {
     this.isUnchecked = this.#isWorking
     const turn = this.#turn
     if (turn !== null && (turn.isForgotten || turn.isStopping)) {
-      // An entity that ends in each set-up would never handle a message.
+      // Postpone the end: an entity that stops in each setup would never handle a message.
       this.background.ending = turn.isForgotten ? 'isForgotten' : 'isStopping'
       turn.isForgotten = false
       turn.isStopping = false
@@ -135,7 +135,7 @@ export class Life {
     const isQuery = message instanceof Query
     if (!(isQuery && message.isRepeated)) this.#declareHeldAlarms()
     if (this.#turn !== null || (isQuery && this.hasChanges())) {
-      // These effects are no part of the message, and a followed one would be blamed for them.
+      // These effects do not belong to the message, and a followed message would be blamed for them.
       runner.receive(message, true)
       return this.#run(null, noop, undefined, null)
     }
@@ -194,7 +194,7 @@ export class Life {
   }
 
   #run(message: Inbound | null, handler: Handler, payload: unknown, origin: Origin | null): unknown {
-    // A task may change the state while the handler waits. That is no fault of a followed message.
+    // A task may change the state while the handler waits. A followed message must not be blamed for that.
     const isShared = this.isUnchecked
     this.phase = 'running'
     this.message = message
@@ -230,12 +230,15 @@ export class Life {
     if (turn.isForgotten || turn.isStopping) runner.retire('stopped')
   }
 
-  /** Drops the turn. The state in memory may be half changed: then this incarnation ends. @throws `error`, for the supervision */
+  /**
+   * Discards the turn. The state in memory may be partly changed, and then this incarnation ends. @throws `error`, for the
+   * supervision
+   */
   #abort(error: unknown, origin: Origin | null): never {
     if (this.phase === 'over') throw error
     const { activation, runner } = this
     const { region } = activation.shard
-    // The runtime restarts no actor whose handler was interrupted by its asker's deadline.
+    // The runtime does not restart an actor whose handler was interrupted by the caller's deadline.
     const interruption = interruptionOf(error, origin, this.ctx.signal)
     const failure: Failure =
       interruption === null ? thrown(error) : { outcome: 'unknown', reason: interruption, cause: toError(error) }
@@ -263,7 +266,7 @@ export class Life {
     this.isUnchecked = this.#isWorking
   }
 
-  /** Ends the incarnation. @param failure that of the running handler */
+  /** Ends the incarnation. @param failure the failure of the running handler */
   end(failure: Failure | null = null): void {
     if (this.phase === 'over') return
     const { message, activation, runner } = this
@@ -274,7 +277,7 @@ export class Life {
     this.message = null
     this.#turn = null
     if (isOver || region.isStopping) {
-      // Routers repeat their requests to another node. Nobody repeats an ask to `ctx.self`.
+      // Routers retry their requests on another node, but an ask to `ctx.self` is never retried.
       for (const open of [message, ...(this.#replies?.deferred ?? [])])
         if (open instanceof DirectAsk) open.respond(unknown('the entity has stopped or moved'), region.types)
       return
@@ -291,7 +294,7 @@ export class Life {
 
   // Outcomes
 
-  /** Decides how the turn leaves its message, unless that is decided. @returns the message; null if there is none */
+  /** Sets the turn's result for its message, unless it is already set. @returns the message; null if there is none */
   decide(result: Result): Inbound | null {
     const { message } = this
     if (message === null) return null
@@ -314,12 +317,12 @@ export class Life {
     this.decide('stashed')
   }
 
-  /** The work beside the handlers; null if there has been none. */
+  /** The background work; null if there has been none. */
   get knownBackground(): Background | null {
     return this.#background
   }
 
-  /** Drops deferred replies that nobody waits for, and saves what was changed outside of handlers. */
+  /** Drops expired deferred replies, and saves changes made outside of handlers. */
   tidy(): void {
     if (this.phase !== 'idle') return
     this.#replies?.dropExpired(this.#turn)

@@ -16,24 +16,24 @@ const MIB = 1024 * 1024
 
 /** In MiB. */
 const MAX_STATE = 1
-/** It leaves room in a write for the records of requests. */
+/** Leaves room in a write for the deduplication records. */
 const MAX_TURN = 3
 const MAX_OUTBOX = 64
 /** Nodes accept messages of 16 MiB by default. */
 const MAX_ANSWER = 15
-/** They take about 13 s. */
+/** These attempts take about 13 s. */
 const MAX_ATTEMPTS = 8
 
-/** The stored size of an entity's row after a turn, and that of the other rows which the turn changes. Both at most. */
+/** Upper bounds of the stored size of an entity's row after a turn, and of the other rows that the turn changes. */
 export interface TurnSize {
   readonly rowBytes: number
   readonly otherBytes: number
 }
 
 /**
- * Checks a turn against the limits, so that its write cannot be refused.
+ * Checks a turn against the limits, so that its write cannot be rejected.
  *
- * @param state and `alarms`: those of the entity after the turn
+ * @param state the entity's state after the turn; `alarms` likewise
  * @throws {KeyspaceLimitError}
  */
 export function measure(
@@ -46,7 +46,7 @@ export function measure(
   const row = activation.row!
   check(activation, 'the state', state?.length ?? 0, MAX_STATE)
 
-  // A row has the payloads of alarms deeper than they were encoded alone.
+  // Alarm payloads are nested deeper in a row than when they were encoded alone.
   if (turn.alarms !== null) {
     const { types } = shard.region
     encoded(activation, 'the alarms', () => types.carrier.storedCodec.encode([storedAlarms(alarms, types)]))
@@ -88,9 +88,9 @@ export function checkAnswer(activation: Activation, answer: Uint8Array): void {
   check(activation, 'the answer', answer.length, MAX_ANSWER)
 }
 
-/** The attempts of a durable message whose turn fails with an error. */
+/** The number of attempts for a durable message whose turn fails with this error. */
 export function attemptsAfter(error: Error): number {
-  // A full outbox is backpressure. A value that is too large would be so again.
+  // A full outbox is backpressure. A value that is too large would fail again.
   if (error instanceof KeyspaceLimitError) return error.reason === 'batch' ? Infinity : 1
   return error instanceof NotSerializableError ? 1 : MAX_ATTEMPTS
 }

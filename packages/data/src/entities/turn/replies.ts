@@ -17,7 +17,7 @@ export class Replies {
     this.#life = life
   }
 
-  /** Takes over the answer to the current message. Settling it is part of the turn that runs then, or a small turn. */
+  /** Defers the answer to the current message. Settling it is part of the turn that runs then, or of a small turn. */
   defer(): Deferred<unknown> {
     const life = this.#life
     let message = life.message !== null && isAwaited(life.message) ? life.decide('deferred') : null
@@ -45,11 +45,11 @@ export class Replies {
       else this.deferred.delete(message)
   }
 
-  /** Drops those that nobody waits for. @param next the turn that is not committed yet */
+  /** Drops the replies that no caller waits for. @param next the turn that is not committed yet */
   dropExpired(next: Turn | null): void {
     const { ctx, activation } = this.#life
     for (const message of this.deferred) {
-      // The outcome of a request with an id is for those that repeat it, too.
+      // Retries of a request with an id need its outcome too.
       if (message instanceof Request && message.idKeptUntilMs > ctx.clock.now()) continue
       if (message.remainingMs() !== 0 || next?.results.has(message) === true) continue
       this.deferred.delete(message)
@@ -60,7 +60,7 @@ export class Replies {
 
 /** @throws {NotSerializableError | KeyspaceLimitError} */
 export function encodeAnswer(activation: Activation, message: Inbound, answer: unknown): Uint8Array {
-  // `() => ctx.after(...)` returns a timer without meaning to.
+  // `() => ctx.after(...)` returns a timer unintentionally.
   if (answer === undefined || !isAwaited(message) || spawnedActor.isTimer(answer)) return NO_ANSWER
   const bytes = encoded(activation, 'the answer', () => activation.shard.region.types.encode(answer, message.name))
   checkAnswer(activation, bytes)
@@ -71,7 +71,7 @@ export function isAwaited(message: Inbound): boolean {
   return message instanceof Request ? !message.isTell : message.remainingMs() !== null
 }
 
-/** `not-sent` would tell the asker that nothing was done, although a turn of its request has been saved. */
+/** `not-sent` would tell the caller that nothing was done, although a turn of its request has been saved. */
 export function refusalOf(message: Inbound, error: unknown): Failure {
   const failure = failureOf(error)
   const isSaved = message instanceof Request && message.record?.isDurable === true

@@ -10,23 +10,23 @@ import { mayEvict } from './background.ts'
 import type { Life } from './life.ts'
 import { attemptsAfter } from './limits.ts'
 
-/** Attempts of a durable message for which no node has a handler: about a minute. */
+/** The number of attempts for a durable message that no node has a handler for. They take about a minute. */
 const MAX_UNHANDLED = 13
 const MIN_DELAY_MS = 100
 const MAX_DELAY_MS = 10_000
 const ALARM_DELAY_MS = 1_000
 const MAX_SET_UP_DELAY_MS = 2_000
-/** Time for another node to claim the shard. */
+/** The time for another node to claim the shard. */
 const LENT_MS = 1_000
-/** A probe begins when a request has waited so long behind a handler that asks. */
+/** A probe starts when a request has waited this long behind a handler that awaits an ask. */
 const SUSPECT_MS = 100
-/** Longer cycles are not found. A probe takes each way up to this length, so it ends at an entity that awaits many asks. */
+/** Longer cycles are not detected. A probe follows every path up to this length, so it stops at an entity that awaits many asks. */
 const MAX_CYCLE = 8
 const MAX_CHASED_ASKS = 4
 
-/** A set-up that has failed. */
+/** A setup that has failed. */
 interface Broken {
-  /** For askers; null if they wait, because a newer program can read the state. */
+  /** The failure for callers; null if they wait, because a newer program can read the state. */
   readonly failure: Failure | null
   readonly delayMs: number
   isWaiting: boolean
@@ -41,9 +41,9 @@ export class Runner {
   readonly mailbox: Mailbox = new Mailbox()
   /** Null until there is a message and the row is loaded. */
   actor: ActorRef<never> | null = null
-  /** The current incarnation of the actor. What an earlier one still does has no effect. */
+  /** The current incarnation of the actor. Anything that an earlier one still does has no effect. */
   life: Life | null = null
-  /** The ticket that has begun, until its handler is called. */
+  /** The ticket that has started, until its handler is called. */
   begun: Ticket | null = null
   /** The ticket that is queued. */
   #ticket: Ticket | null = null
@@ -62,7 +62,7 @@ export class Runner {
     if (this.life?.isRunning === true && message instanceof Request) this.#suspectCycle()
   }
 
-  /** Messages that had to wait may be able to run. */
+  /** Called when blocked messages may be able to run. */
   resume(): void {
     this.mailbox.resume()
     this.wake()
@@ -85,16 +85,16 @@ export class Runner {
     return this.actor
   }
 
-  /** A ticket has reached the handler. @returns whether it has a turn */
+  /** Called when a ticket reaches the handler. @returns whether it gets a turn */
   begin(ticket: Ticket): boolean {
     if (ticket !== this.#ticket || this.life === null) return false
     this.#ticket = null
-    // The runtime has taken a failure for an interruption, and has not restarted the actor.
+    // The runtime treated a failure as an interruption, and did not restart the actor.
     if (this.life.phase === 'over') {
       this.renew()
       return false
     }
-    // What was done outside of handlers is committed by itself: it is no part of the next message.
+    // Effects from outside of handlers are committed separately, because they do not belong to the next message.
     ticket.own = this.life.isSmallTurnDue(this.mailbox.hasWork)
     if (!ticket.own) {
       ticket.inbound = this.mailbox.take(this.activation)
@@ -106,19 +106,19 @@ export class Runner {
     return true
   }
 
-  /** The actor has stopped before it got to a ticket. */
+  /** Called when the actor stopped before it handled a ticket. */
   lost(ticket: Ticket): void {
     if (ticket === this.#ticket) this.renew()
   }
 
-  // The life of the actor
+  // Actor lifecycle
 
-  /** Whether the latest set-up has thrown. */
+  /** Whether the latest setup has thrown. */
   get isFailing(): boolean {
     return this.#broken !== null
   }
 
-  /** A set-up begins. */
+  /** Called when a setup starts. */
   starting(life: Life): void {
     this.#endLife()
     this.life = life
@@ -129,7 +129,7 @@ export class Runner {
     this.wake()
   }
 
-  /** The set-up has thrown. Its actor stops, and the next one starts after a delay. */
+  /** Called when the setup has thrown. Its actor stops, and the next one starts after a delay. */
   failedToStart(error: unknown): void {
     const { shard, key, row } = this.activation
     const isNewer = error instanceof NewerFormatError
@@ -150,7 +150,7 @@ export class Runner {
     })
   }
 
-  /** Gives an asker the error of the set-up. Messages that nobody waits for stay queued. @returns whether it has ended */
+  /** Fails an ask with the error of the setup. Messages without a waiting caller stay queued. @returns whether it was failed */
   #failAsk(message: Inbound): boolean {
     const failure = this.#broken?.failure ?? null
     if (message.isDone) return true
@@ -167,7 +167,7 @@ export class Runner {
     this.wake()
   }
 
-  /** The actor ends permanently, and with it `ctx.self`. The next message to the entity starts another one. */
+  /** Stops the actor permanently, and with it `ctx.self`. The next message to the entity starts a new actor. */
   retire(reason: 'stopped' | 'failed'): void {
     const { shard, key } = this.activation
     if (this.life !== null) this.life.background.self ??= this.life.ctx.self
@@ -191,7 +191,7 @@ export class Runner {
 
   // Failures
 
-  /** The turn of a message has failed. */
+  /** Called when the turn of a message has failed. */
   failed(message: Inbound, failure: Failure): void {
     message.failures++
     if (message instanceof Ring) this.#retry(message, ALARM_DELAY_MS)
@@ -200,7 +200,7 @@ export class Runner {
     else this.activation.settle(message, failure)
   }
 
-  /** The actor has no handler for a message. @param isKnown whether its set-up had one, which `ctx.become` has replaced */
+  /** Called for a message without a handler. @param isKnown whether the setup had one, which `ctx.become` has replaced */
   unhandled(message: Inbound, isKnown: boolean): void {
     const { activation } = this
     const { shard, key, path } = activation
@@ -239,14 +239,14 @@ export class Runner {
     })
   }
 
-  /** Whether a message has long had no handler, although the program that has sent it still runs. Otherwise it may come back. */
+  /** Whether a message has long had no handler although the sending program still runs. Otherwise its handler may be redeployed. */
   #isMistake({ failures, source, address }: Delivery): boolean {
     if (failures < MAX_UNHANDLED || source === null || address === null) return false
     const [, , , , , , isInherited] = source
     return !isInherited && this.activation.shard.region.router.regionOf(address.stream.client) !== undefined
   }
 
-  /** Gives a message another turn later. The next ones of its sender wait. */
+  /** Retries a message later. The later messages of its sender wait. */
   #retry(message: Inbound, delayMs = Math.min(MAX_DELAY_MS, MIN_DELAY_MS * 2 ** (message.failures - 1))): void {
     message.isHeld = true
     this.mailbox.block(message)
@@ -267,7 +267,7 @@ export class Runner {
     })
   }
 
-  /** Passes a probe on along the asks of an entity's pending handler (edge chasing, by Chandy, Misra and Haas). */
+  /** Forwards a probe along the asks of an entity's pending handler (edge chasing, by Chandy, Misra and Haas). */
   chase(paths: readonly string[], messages: readonly string[]): void {
     const { path, shard } = this.activation
     const { types } = shard.region
@@ -286,7 +286,7 @@ export class Runner {
 
   // Memory
 
-  /** Drops the asks whose time is over, and saves what tasks have changed. */
+  /** Drops expired asks, and saves the changes of tasks. */
   tidy(hasMessages: boolean): void {
     if (hasMessages) this.dropExpired()
     this.life?.tidy()
@@ -300,19 +300,19 @@ export class Runner {
     })
   }
 
-  /** Whether the actor has nothing that a stop would end. */
+  /** Whether stopping the actor would interrupt nothing. */
   mayStop(): boolean {
     if (this.#broken?.isWaiting === true) return false
     return this.actor === null || (!spawnedActor.isOccupied(this.actor) && (this.life === null || mayEvict(this.life)))
   }
 }
 
-/** Stands in the actor's mailbox for the next message of the entity, and then gives the runtime that message's name and deadline. */
+/** A placeholder in the actor's mailbox for the entity's next message. It gives the runtime that message's name and deadline. */
 export class Ticket implements Origin {
   message = '$request'
-  /** Whether it has begun a small turn. */
+  /** Whether it has started a small turn. */
   own = false
-  /** Null until it has begun, and for a small turn. */
+  /** Null until it has started, and for a small turn. */
   inbound: Inbound | null = null
   readonly #runner: Runner
 
@@ -328,7 +328,7 @@ export class Ticket implements Origin {
     return this.inbound?.remainingMs() ?? null
   }
 
-  // The outcome leaves through the output gate instead.
+  // The outcome is released through the output gate instead.
   settle(): void {}
   fail(): void {}
   abandoned(): void {}

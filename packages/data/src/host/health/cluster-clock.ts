@@ -14,10 +14,10 @@ import { sleep } from '../../sleep.ts'
 
 /** Wall clocks that differ by less count as equal. */
 const TOLERANCE_MS = 1_000
-/** A smaller change of the wall clock against the monotonic one is no step. */
+/** A smaller change of the wall clock against the monotonic clock does not count as a step. */
 const STEP_MS = 100
 const COMPARE_MS = 2_000
-/** Nodes that are asked in one round, in turn. */
+/** The number of nodes asked in one round, in rotation. */
 const ASKED_NODES = 4
 
 interface WallClock {
@@ -29,7 +29,7 @@ interface Inner extends WallClock {
   $compare: () => void
 }
 
-/** A wall clock minus the monotonic clock of this node. That of another node is known up to the time of a round trip. */
+/** A wall clock minus this node's monotonic clock. Another node's offset is known only to within a round trip. */
 type Offset = readonly [least: number, most: number]
 
 const clocks: Extension<ClusterClock> = /* @__PURE__ */ extension('cluster-clock', (system) => new ClusterClock(system))
@@ -39,26 +39,26 @@ export function clusterClockOf(system: ActorSystem): ClusterClock {
 }
 
 /**
- * The wall clock by which data expires and alarms are due: that of this node while it agrees with the others, otherwise the median of
- * all. The clocks of the others are kept relative to the monotonic clock, so a step of the own one has no effect at any moment.
+ * The wall clock for expiry and alarms: this node's while it agrees with the others, and otherwise the median of all. The other
+ * nodes' clocks are stored relative to the monotonic clock, so a step of the local wall clock never has an effect.
  *
- * A tie, as between two nodes, goes to the clock that continues the last agreed time. Without one, `wall` is the earlier clock and
- * `latestWall` the later one: data then expires late, never early.
+ * A tie, as between two nodes, goes to the clock that continues the last agreed time. Without such a clock, `wall` is the earlier
+ * clock and `latestWall` the later one, so that data expires late, never early.
  */
 export class ClusterClock implements Clock {
   readonly #system: ActorSystem
   readonly #clock: Clock
   #refs: readonly Ref<WallClock>[] = []
   #next = 0
-  /** The offsets of the other nodes, by the id of their ref. */
+  /** The offsets of the other nodes, by ref id. */
   readonly #others = new Map<string, Offset>()
-  /** The own offset from which the corrections were computed. */
+  /** The local offset from which the corrections were computed. */
   #own: number
-  /** The own offset in the last round. */
+  /** The local offset in the last round. */
   #ownBefore: number
-  /** The last offset on which the nodes agreed; null before. */
+  /** The last offset on which the nodes agreed; null until they have. */
   #agreed: number | null = null
-  /** Corrections of the own wall clock, in ms. `#early <= #late`, and both are 0 while it is right. */
+  /** Corrections of the local wall clock, in ms. `#early <= #late`, and both are 0 while the clock is right. */
   #early = 0
   #late = 0
   #isCompared = false
@@ -94,17 +94,20 @@ export class ClusterClock implements Clock {
     return this.#ownWall() + this.#early
   }
 
-  /** The time from which to count a time to live, or a delay. */
+  /** The time from which to count a TTL or a delay. */
   latestWall(): number {
     return this.#ownWall() + this.#late
   }
 
-  /** Why the clock of this node is wrong; null if it agrees with the others. */
+  /** Describes the error of this node's clock; null if it agrees with the others. */
   get problem(): string | null {
     return this.#problem
   }
 
-  /** False while a node that has just started may have a wrong clock without knowing it. Nodes of the first release tell no time. */
+  /**
+   * False while a newly started node may have a wrong clock without knowing it. Nodes of the first release do not report their
+   * time.
+   */
   get isCompared(): boolean {
     if (this.#isCompared) return true
     const { members, uid } = this.#system
@@ -142,7 +145,7 @@ export class ClusterClock implements Clock {
 
   #update(ctx: Context<Inner>, refs: readonly Ref<WallClock>[]): void {
     this.#refs = refs.filter(({ id }) => id !== ctx.self.id)
-    // A wrong clock keeps the time of the last other node until another one has answered.
+    // A node with a wrong clock keeps the time of its last peer until another peer has answered.
     const hasOthers = this.#refs.some(({ id }) => this.#others.has(id))
     if (hasOthers || (this.#early === 0 && this.#late === 0)) this.#dropEnded()
     this.#correct(this.#own)
@@ -161,7 +164,7 @@ export class ClusterClock implements Clock {
       ctx.log.warn(`the wall clock jumped by ${seconds(stepMs)}; on a single node this shifts TTLs and alarms`)
     const isWrong = this.#early !== 0 || this.#late !== 0
     if (!isWrong) this.#dropEnded()
-    // The others may have been set at the same moment, so a first difference is checked against all of them.
+    // The other clocks may have been adjusted at the same moment, so a first difference is checked against all of them.
     const problem = isWrong && this.#wasWrong ? this.#described() : null
     if (problem !== null && this.#problem === null) ctx.log.warn(problem)
     this.#problem = problem

@@ -3,7 +3,7 @@ import type { DiskView, Durations, RequestCounts } from '@troupe/core/internal'
 
 const BOUNDS_MS: readonly number[] = [0.25, 0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000]
 
-/** Counts durations by their size. */
+/** Counts durations in buckets. */
 export class Histogram {
   readonly #counts: number[] = [0, ...BOUNDS_MS.map(() => 0)]
   #sumMs = 0
@@ -30,7 +30,7 @@ export class RequestMeter {
   }
 }
 
-/** The wait for a disk is counted in ticks of a timer, so that a pause of the process is not blamed on the disk. */
+/** Disk latency is counted in timer ticks, so that a process pause is not blamed on the disk. */
 const TICK_MS = 100
 const SLOW_MS = 1_000
 /** The default timeout of a request. */
@@ -55,14 +55,14 @@ export class DiskMeter {
   readonly #system: ActorSystem
   readonly #real: Disk
   readonly #syncs = new Histogram()
-  /** The calls in progress, oldest first, each with the tick at which it began. */
+  /** The calls in progress, oldest first, each with the tick at which it started. */
   readonly #calls = new Set<{ readonly tick: number }>()
   #ticks = 0
   #isTicking = false
   #slow = { atMs: Number.NEGATIVE_INFINITY, tookMs: 0 }
   #loggedMs = Number.NEGATIVE_INFINITY
   #room: DiskView['room'] = null
-  /** Infinity while the disk is asked for its room. */
+  /** Infinity while the free space is being measured. */
   #roomAtMs = Number.NEGATIVE_INFINITY
 
   constructor(system: ActorSystem, real: Disk) {
@@ -70,7 +70,7 @@ export class DiskMeter {
     this.#real = real
   }
 
-  /** @param real the disk of this meter, or a view of it @returns the same, with timed writes */
+  /** @param real the disk of this meter, or a view of it @returns the same disk, with timed writes */
   timed(real: Disk): Disk {
     return {
       open: async (name, options) => this.#timedFile(await this.#timed(real.open(name, options))),
@@ -101,7 +101,7 @@ export class DiskMeter {
       : `the disk of this node is slow: a write took at least ${seconds} s; check the disk and its load`
   }
 
-  /** A disk that hangs must not hold up the status: the room is then that of the last measurement. */
+  /** A hung disk must not block the status, so the free space is that of the last measurement. */
   async view(): Promise<DiskView> {
     if (this.#real.room !== undefined && this.#system.clock.now() - this.#roomAtMs >= ROOM_EVERY_MS)
       await new Promise<void>((resolve) => {

@@ -1,6 +1,6 @@
 import type { Context } from '@troupe/core'
 
-/** A failure counts as over after this time. Retries come sooner. */
+/** A failure counts as resolved after this time, which is longer than the retry interval. */
 const WELL_AFTER_MS = 5_000
 
 /** The failures of one keyspace on this node, for the log and for `problem` of the status. */
@@ -14,7 +14,7 @@ export class Problems {
     this.#ctx = ctx
   }
 
-  /** The failure that is being retried; null when all works. */
+  /** The failure that is being retried; null when everything works. */
   get current(): string | null {
     return this.#ctx.clock.now() - this.#latest.atMs < WELL_AFTER_MS ? this.#latest.text : null
   }
@@ -27,7 +27,7 @@ export class Problems {
     this.record(text)
   }
 
-  /** Records a failure that is in the log already. */
+  /** Records a failure that is already logged. */
   record(text: string): void {
     this.#latest = { text, atMs: this.#ctx.clock.now() }
   }

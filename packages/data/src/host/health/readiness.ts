@@ -8,16 +8,16 @@ import { hasTooFew } from '../../control/status.ts'
 const INTRODUCTION_MS = 3_000
 
 /**
- * Decides when a node that has started can stand in for another one, so that a rolling update may continue. It stays ready from then on,
- * whatever happens to other nodes.
+ * Decides when a started node can cover for another one, so that a rolling update may continue. The node then stays ready, whatever
+ * happens to other nodes.
  *
- * A group without a quorum holds up no node: its replicas cannot catch up, and their peers may start only once this node is ready.
+ * A group without a quorum blocks no node: its replicas cannot catch up, and their peers may start only once this node is ready.
  */
 export class Readiness {
   readonly #system: ActorSystem
   readonly #hasDisk: boolean
   #hasCaughtUp = false
-  /** Since when this node is up in its cluster; null before. */
+  /** The time since which this node has been up in its cluster; null until then. */
   #upMs: number | null = null
 
   constructor(system: ActorSystem, hasDisk: boolean) {
@@ -29,7 +29,7 @@ export class Readiness {
     return this.#hasCaughtUp
   }
 
-  /** @param hosts this node first @returns what the node waits for; null if it is ready */
+  /** @param hosts this node first @returns the reason why the node is not ready; null if it is */
   waiting(map: ShardMap, hosts: readonly HostView[]): string | null {
     if (this.#hasCaughtUp) return null
     const { members, uid, clock } = this.#system
@@ -58,7 +58,7 @@ export class Readiness {
   /**
    * Whether a group waits for a replica on this node: a restarted one, or a new one that it needs to be complete.
    *
-   * @param isEarlierSelf whether this node had that id before its folder was emptied. Its replicas may be rebuilt on any node
+   * @param isEarlierSelf whether this node had that id before its folder was emptied. Those replicas may be rebuilt on any node
    */
   #lacksReplica(
     map: ShardMap,
@@ -71,7 +71,7 @@ export class Readiness {
     if (mine !== undefined && mine.isJoining !== true)
       return mine.isLeaving !== true && own.behind?.includes(group.number) === true
     if (!own.isAvailable || map.draining.includes(own.node)) return false
-    // A replica on a disk is kept while its node is away, and the group may not be able to change meanwhile.
+    // A replica on a disk is kept while its node is offline, and the group may be unable to change meanwhile.
     const away = group.copies.filter(({ node }) => !isPresent(node))
     if (this.#hasDisk && away.some(({ node, isLeaving }) => isLeaving !== true && !isEarlierSelf(node))) return false
     if (this.#hasDisk && away.some(({ node }) => isEarlierSelf(node))) return true

@@ -6,17 +6,17 @@ import type { HostNode } from '../host-node.ts'
 import { Readiness } from './readiness.ts'
 
 export interface HostHealth {
-  /** Whether this node has read its replicas from its disk and they have caught up, and the first shards exist or wait for a rolling update. */
+  /** Whether this node's replicas are loaded and caught up, and the first shards exist or wait for a rolling update. */
   readonly isReady: boolean
   /** The work that keeps it from being ready; null for none. */
   readonly waiting: string | null
-  /** The number of revisions by which its replicas are behind others. */
+  /** The number of revisions by which its replicas lag behind others. */
   readonly lag: number
   /** See `NodeStatus`. */
   readonly problem: string | null
 }
 
-/** Describes a host: to the other hosts, in the status, and to probes of readiness. */
+/** Describes a host to its peers, in the status, and to readiness probes. */
 export class HostReport {
   readonly #system: ActorSystem
   readonly #options: HostOptions
@@ -65,7 +65,7 @@ export class HostReport {
     const isDisconnected = (host: HostView): boolean =>
       !host.isConnected || !host.isReachable || host.standing === 'refused'
     const present = new Map<string, PresentNode>(
-      // The first host with an id counts. A refused one may have the id of another, with a copy of its folder.
+      // The first host with an id wins. A refused host may have another's id, if its folder is a copy.
       known
         .toSorted((a, b) => Number(a.standing === 'refused') - Number(b.standing === 'refused'))
         .toReversed()
@@ -84,7 +84,7 @@ export class HostReport {
     const { isAdmitted, isBootstrapped, replicas, bootstrap } = this.#node
     const { isDeferred } = bootstrap.rollout
     const isWhole = isAdmitted && !replicas.isStarting && replicas.broken.length === 0
-    // A node that was ready before the bootstrap stays so.
+    // A node that was ready before the bootstrap stays ready.
     const catchingUp = isDeferred ? null : this.#waiting()
     const waiting = replicas.isStarting ? 'this node is loading its replicas from disk' : catchingUp
     const lag = this.#options.replicate.revisionOf === undefined ? lagOf(this.hosts) : 0

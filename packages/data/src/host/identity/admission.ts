@@ -5,21 +5,21 @@ import { type HostView, isMajority, liveMembers } from '../../control/hosts.ts'
  * A keyspace is identified by the id of its map. A node that finds a map in its folder uses it only when the cluster has the same
  * keyspace, or no other one:
  *
- * - While the cluster serves a keyspace, a node with another one is foreign, however many of these there are.
- * - When all nodes start together, the keyspace of a majority is served. Without a majority, and with a rival, none is.
- * - If two are served, because their nodes met late, the one on fewer nodes gives way, and with equal numbers the younger one.
+ * - While the cluster serves a keyspace, nodes with a different one are foreign, however many they are.
+ * - When all nodes start together, the majority's keyspace is served. If there is a rival and no majority, none is served.
+ * - If two are served because their nodes met late, the one on fewer nodes yields, or the younger one in a tie.
  */
 
-/** The wait for members that have not joined the keyspace. */
+/** How long to wait for members that have not joined the keyspace. */
 const PATIENCE_MS = 2_000
-/** The wait for a cluster to form, and for disks that do not answer. */
+/** How long to wait for a cluster to form, and for unresponsive disks. */
 const ALONE_MS = 10_000
 
 /** Decides whether this node may use the keyspace that it has. */
 export class Admission {
   readonly #system: ActorSystem
   readonly #startedMs: number
-  /** The time since which this node is up and has seen the same rivals; null before it is up. */
+  /** The time since which this node has been up and has seen the same rivals; null before it is up. */
   #since: { readonly atMs: number; readonly rivals: number } | null = null
 
   constructor(system: ActorSystem) {
@@ -52,7 +52,7 @@ export class Admission {
   }
 }
 
-/** The hosts that have another keyspace than the first one, and have not given way. */
+/** The hosts whose keyspace differs from the first host's, and that have not yielded. */
 export function rivalsOf([own, ...others]: readonly HostView[]): readonly HostView[] {
   return others.filter(
     ({ keyspace, standing }) => keyspace != null && keyspace !== own!.keyspace && standing !== 'refused',

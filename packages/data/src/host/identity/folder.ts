@@ -3,11 +3,11 @@ import type { ShardMap } from '../../control/shard-map.ts'
 import { KeyspaceFolderError, type Named, titleOf } from '../../errors.ts'
 import { type LogRange, type NodeRecord, NodeRecordFile } from './node-record.ts'
 
-/** The marker of a keyspace has its name after this prefix. */
+/** The prefix of a keyspace's marker file. The keyspace's name follows. */
 export const MARKER = 'store-has.'
 const NO_LOGS: LogRange = { first: 0, last: 0 }
 
-/** The signs of a keyspace on one node. */
+/** The evidence of a keyspace on one node. */
 export interface Trace {
   readonly keyspace: string
   /** Whether it has had shards, or the node cannot tell. */
@@ -28,10 +28,11 @@ export function keyspacesIn(files: readonly string[]): readonly string[] {
 }
 
 /**
- * The files of one keyspace on a disk: the record of the node, and the log of its replicas. Each proves that the other must exist.
- * An empty marker proves it of both, because a single `rm keyspace-NAME.*` deletes them together.
+ * The files of one keyspace on a disk: the node record, and the log of its replicas. Each proves that the other must exist. An
+ * empty marker file proves it of both, because a single `rm keyspace-NAME.*` deletes them together.
  *
- * Invariants: the record has a map before the first log file exists, and it names a log file before a write to that file is durable.
+ * Invariants: the record has a map before the first log file exists, and it lists a log file before a write to that file is
+ * durable.
  */
 export class Folder {
   /** The disk for the log. */
@@ -40,7 +41,7 @@ export class Folder {
   readonly #keyspace: string
   readonly #title: string
   readonly #file: NodeRecordFile
-  /** Runs the calls of `#file` one after another. */
+  /** Serializes the calls of `#file`. */
   readonly #serial = new Serial()
   /** Null until `open`, and after `close`. */
   #record: NodeRecord | null = null
@@ -48,7 +49,7 @@ export class Folder {
   #hasMarker = false
   /** The log file that was synced last. Its number is NaN while it has a temporary name. */
   #synced = { number: Number.NaN, bytes: 0 }
-  /** The number that it has got by a rename that is not durable yet. */
+  /** The number that the file got by a rename that is not durable yet. */
   #renamed: number | null = null
 
   constructor(disk: Disk, keyspace: string, kind: Named['kind'] = 'keyspace') {
@@ -71,9 +72,9 @@ export class Folder {
   }
 
   /**
-   * Locks the folder until `close`, and reads the record. An empty folder gets one.
+   * Locks the folder until `close`, and reads the record. An empty folder gets a new record.
    *
-   * @param node the name of this node if the folder is empty
+   * @param node the id of this node if the folder is empty
    * @throws {KeyspaceFolderError | FileInUseError | NewerFormatError}
    */
   open(node: string): Promise<NodeRecord> {
@@ -91,7 +92,7 @@ export class Folder {
       if (this.#found.last < last) throw this.#incomplete(`lacks the file ${this.#logPrefix}${last}`)
       await this.#checkSize(stored?.logs ?? NO_LOGS, files)
       const record = stored ?? { node, map: null, logs: NO_LOGS }
-      // Before others learn its name: if they put replicas on it and it came back as another node, these would be lost.
+      // Save the id before other nodes learn it. If the node came back under another id, replicas placed on it would be lost.
       if (stored === null) await this.#file.write(record)
       this.#hasMarker = files.includes(this.#marker)
       await this.#mark(record)
@@ -109,7 +110,7 @@ export class Folder {
     if (sizeBytes < lastBytes) throw this.#incomplete(`has only ${sizeBytes} of at least ${lastBytes} bytes of ${name}`)
   }
 
-  /** Notes the durable size of a log file. */
+  /** Tracks the durable size of a log file. */
   #measured(name: string, file: DiskFile): DiskFile {
     if (!name.startsWith(this.#logPrefix)) return file
     const synced = { number: this.#numberOf(name), bytes: 0 }
@@ -137,8 +138,8 @@ export class Folder {
   }
 
   /**
-   * Judges replicas that the map of the record has on this node, and the log has not. A crash before their first write explains
-   * that only if no log file can have been lost.
+   * Checks replicas that the record's map has on this node, but the log lacks. A crash before their first write explains that only
+   * if no log file can have been lost.
    *
    * @param hasStrangers whether the log has replicas that the record does not know
    * @throws {KeyspaceFolderError}
@@ -190,9 +191,9 @@ export class Folder {
   }
 
   /**
-   * Looks for the keyspace without opening the folder.
+   * Checks for the keyspace without opening the folder.
    *
-   * @param except the id of a map that does not count
+   * @param except the id of a map to ignore
    * @returns the name of a file that shows that the keyspace exists or was proposed; null if there is none
    */
   async evidence(except?: string): Promise<string | null> {
@@ -215,7 +216,7 @@ export class Folder {
     return { ...unknown, mayHaveData, node, founders: map?.control.copies.map(({ node }) => node) ?? [] }
   }
 
-  /** Records the size of the log, so that a cut after a graceful stop is noticed, and unlocks the folder. */
+  /** Records the size of the log, so that truncation after a graceful stop is detected, and unlocks the folder. */
   async close(log: Logger): Promise<void> {
     const sized = (record: NodeRecord): NodeRecord => {
       const logs = record.logs && this.#withSize(record.logs)

@@ -8,17 +8,17 @@ import { Admission, rivalsOf } from './admission.ts'
 import { Folder } from './folder.ts'
 import { nodeWitness } from './witness.ts'
 
-/** The reason why a node takes no part in a keyspace until it is restarted. */
+/** The reason why a node is excluded from a keyspace until it is restarted. */
 export type Refusal = KeyspaceFolderError | KeyspaceOptionsError
 
-/** Stands for the id of a keyspace whose files are there without a usable record. */
+/** The id of a keyspace whose files exist without a usable record. */
 const UNKNOWN = '?'
 
-/** Establishes which node and which keyspace the folder of this node belongs to, and whether they fit the program and the cluster. */
+/** Determines which node and keyspace the local folder belongs to, and whether they match the program and the cluster. */
 export class Identity {
   /** Null without a disk. */
   readonly folder: Folder | null
-  /** Names this node: permanently with a disk, otherwise for this run, because a restart loses its replicas. */
+  /** The id of this node. It is permanent with a disk, and otherwise lasts for this run, because a restart loses the replicas. */
   node: string
   standing: Standing = 'loading'
   readonly #system: ActorSystem
@@ -40,7 +40,7 @@ export class Identity {
   }
 
   /**
-   * Reads and checks the folder. Call it again after an error that is no refusal.
+   * Reads and checks the folder. Call it again after any error other than a refusal.
    *
    * @returns the map in the folder; null if it has none
    * @throws {Refusal | Error}
@@ -77,7 +77,7 @@ export class Identity {
     }
   }
 
-  /** Call it for each map that this node is to use. @throws {Refusal} */
+  /** Call it before this node uses a map. @throws {Refusal} */
   accept(map: ShardMap): void {
     const { name, kind, partition, replicate } = this.#options
     if (map.shards.length > 0) {
@@ -90,10 +90,10 @@ export class Identity {
   }
 
   /**
-   * Compares the keyspace of this node with that of the others. Call it after `load`, whenever the hosts may have changed.
+   * Compares this node's keyspace with that of the other nodes. Call it after `load`, whenever the hosts may have changed.
    *
    * @returns whether this node may use its keyspace
-   * @throws {KeyspaceFolderError} if the cluster has another one
+   * @throws {KeyspaceFolderError} if the cluster has a different one
    */
   isAdmitted(hosts: readonly HostView[], map: ShardMap | null): boolean {
     if (this.#keyspace === null) return true
@@ -104,7 +104,7 @@ export class Identity {
     return decision === 'admitted'
   }
 
-  /** Refuses this node if another one has the same id. The node that the map names stays, or else the older member. */
+  /** Refuses this node if another node has the same id. The node that the map names wins, or else the older member. */
   #checkTwin([own, ...others]: readonly HostView[], map: ShardMap | null): void {
     const twin = others.find(
       ({ node, isConnected, standing }) => node === this.node && isConnected && standing !== 'refused',

@@ -2,9 +2,9 @@ import { checksum, DataCodec, type Disk, type DiskLock, NewerFormatError } from 
 import type { ShardMap } from '../../control/shard-map.ts'
 import { KeyspaceFolderError } from '../../errors.ts'
 
-/** The facts that a node needs when it starts again, before it has reached any other. */
+/** The facts that a node needs at a restart, before it has reached any other node. */
 export interface NodeRecord {
-  /** Names the node permanently. */
+  /** The permanent id of the node. */
   readonly node: string
   /** Null until the node has one. */
   readonly map: ShardMap | null
@@ -16,15 +16,15 @@ export interface NodeRecord {
 export interface LogRange {
   readonly first: number
   readonly last: number
-  /** A size that the file `last` has had durably. */
+  /** A size that the file `last` has durably reached. */
   readonly lastBytes?: number
 }
 
 const FORMAT = 1
-/** The checksum, which covers all from byte 6 on, and the format. */
+/** The checksum, which covers everything from byte 6 on, and the format. */
 const HEAD_BYTES = 8
 
-/** Keeps the record of a node in one small file, which is replaced as a whole. */
+/** Stores the record of a node in one small file, which is replaced as a whole. */
 export class NodeRecordFile {
   readonly #disk: Disk
   readonly #name: string
@@ -37,7 +37,7 @@ export class NodeRecordFile {
   }
 
   /**
-   * Locks the file until `close`, so that no second process takes the place of this node, and reads it.
+   * Locks the file until `close`, so that no second process can act as this node, and reads it.
    *
    * @throws {FileInUseError | NewerFormatError | KeyspaceFolderError}
    */

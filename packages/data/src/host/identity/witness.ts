@@ -24,27 +24,27 @@ export interface WitnessRequest {
   readonly keyspace: string
   /** The proposed map; null before the proposal. */
   readonly map: ShardMap | null
-  /** Whether the witness is to promise that it accepts no other map, as a node that has the keyspace would. */
+  /** Whether the witness must promise to accept no other map, as a node that has the keyspace would. */
   readonly isPromise: boolean
 }
 
 export interface Testimony {
-  /** The run of the witness's system. */
+  /** The uid of its system. */
   readonly uid: string
-  /** A sign that the keyspace exists or was proposed with another map; null if this node has none. */
+  /** Evidence that the keyspace exists or was proposed with another map; null if this node has none. */
   readonly objection: string | null
 }
 
 export const Witness: Protocol<Witness> = /* @__PURE__ */ protocol<Witness>('troupe/store-witness')
 
-/** A program has joined all its keyspaces when it has joined none for this time. */
+/** A program is assumed to have joined all its keyspaces when it has joined none for this long. */
 const JOINING_MS = 2_000
 export const RIVAL = 'promised another proposal'
 
 /** Knows the folders of a node, and answers for the keyspaces that the node has not joined. */
 export class NodeWitness {
   readonly #system: ActorSystem
-  /** That of the store first. */
+  /** The disk of the store comes first. */
   readonly #disks = new Set<Disk>()
   readonly #joined = new Set<string>()
   /** The ids of the maps that this node has promised, by keyspace, unless the promise is on a disk. */
@@ -85,9 +85,9 @@ export class NodeWitness {
   }
 
   /**
-   * Looks for a sign that a keyspace exists or was proposed.
+   * Checks for evidence that a keyspace exists or was proposed.
    *
-   * @param except a disk and the id of a map that do not count
+   * @param except a disk and the id of a map to ignore
    * @returns a description of the file; null if no disk has one
    */
   async find(
@@ -127,7 +127,7 @@ export class NodeWitness {
     return null
   }
 
-  /** Saves the map as a host would. The node finds it there when an update gives it the keyspace. @returns an objection */
+  /** Saves the map as a host would, so that the node finds it when an update adds the keyspace. @returns an objection */
   async #promise(folder: Folder, map: ShardMap): Promise<string | null> {
     try {
       const record = await folder.open(this.#system.uid)

@@ -30,11 +30,11 @@ interface Request {
 
 /** The default timeout of an ask. */
 const DEFAULT_MS = 5_000
-/** After this time a question goes to another copy. */
+/** After this time a read is retried on another replica. */
 const ANSWER_MS = 1_000
 const RETRY_MS = 50
 
-/** An actor that uses one copy at a time: that of its own node, if there is one. */
+/** An actor that uses one replica at a time, and prefers the local one. */
 export function writerClient(group: string): Actor<RowsClient> {
   const token: Protocol<Inner> = protocol<Inner>('keyspace-writer-client')
   return actor(
@@ -58,7 +58,7 @@ class Client {
   readonly #ctx: Context<Inner>
   #writers: readonly Ref<Writer>[] = []
   #chosen: Ref<Writer> | null = null
-  /** Requests that no copy has. */
+  /** Requests that wait for a replica. */
   #waiting: Request[] = []
 
   constructor(ctx: Context<Inner>) {
@@ -74,7 +74,7 @@ class Client {
     this.again()
   }
 
-  /** Any copy but one. */
+  /** Picks a replica other than the unresponsive one, if possible. */
   #other(silent: Ref<Writer> | null): Ref<Writer> | null {
     const others = this.#writers.filter(({ id }) => id !== silent?.id)
     return others[this.#ctx.random.below(Math.max(1, others.length))] ?? silent
@@ -98,7 +98,7 @@ class Client {
     if (leftMs <= 0) return
     const writer = this.#chosen
     if (writer === null) return void this.#waiting.push(request)
-    // A write that may have arrived must not be sent to another copy: both would count, and the later one replace newer values.
+    // Never resend a write that may have arrived: both would be applied, and the later one could overwrite newer values.
     const timeoutMs = kind === 'write' ? leftMs : Math.min(leftMs, ANSWER_MS)
     writer.ask(kind, payload as never, { timeoutMs }).then(reply.resolve, (error) => {
       if (this.#ctx.signal.aborted) return

@@ -16,22 +16,22 @@ import { compareVersions, joinVersions, type MergeRule, type Versions, type Writ
 
 export type Rows = RaftMachine<RowOperation, RowResult, RowQuestion, RowAnswer>
 
-/** The last write of a key, also if that has deleted it. */
+/** The metadata of the last write to a key, which may be a deletion. */
 interface Entry {
   readonly versions: Versions
-  /** By the hybrid clock of the copies: ms and a counter of 10 bits. */
+  /** A hybrid logical timestamp: milliseconds and a 10-bit counter. */
   readonly stamp: number
-  /** The copy that has given the stamp. */
+  /** The replica that assigned the timestamp. */
   readonly writer: string
-  /** Data that the merge rule keeps beside the value. */
+  /** Metadata that the merge rule stores with the value. */
   readonly notes?: unknown
-  /** The place among the changes of this copy. */
+  /** The position in this replica's sequence of changes. */
   readonly place: number
-  /** The copy that has sent exactly this entry; null if it was made here. */
+  /** The replica that sent exactly this entry; null if it was created here. */
   readonly source: string | null
 }
 
-/** A change on its way to another copy. */
+/** A change that is sent to another replica. */
 export interface SentEntry extends Pick<Entry, 'versions' | 'stamp' | 'writer' | 'notes'> {
   readonly key: string
   /** Null for a deleted key. */
@@ -39,17 +39,17 @@ export interface SentEntry extends Pick<Entry, 'versions' | 'stamp' | 'writer' |
   readonly expiresAtMs?: number
 }
 
-/** Adds changes of another copy. Returns a list of {@link MergeConflict}. */
+/** Merges the changes of another replica. Returns a list of {@link MergeConflict}. */
 export interface MergeOperation {
   readonly kind: 'merge'
   readonly from: string
-  /** The place of the next changes there. */
+  /** The position of the sender's next changes. */
   readonly next: number
   readonly entries: readonly SentEntry[]
   readonly nowMs: number
 }
 
-/** A key was written on two copies, and neither write knew of the other. */
+/** A key was written concurrently on two replicas. */
 export interface MergeConflict {
   readonly key: string
   /** Undefined if the key was deleted. */
@@ -69,19 +69,19 @@ interface Header {
   readonly place: number
   readonly stamp: number
   readonly received: readonly (readonly [copy: string, place: number])[]
-  /** Number of rows that are entries. The rows of the inner machine follow them. */
+  /** The number of rows that are entries. The rows of the inner state machine follow them. */
   readonly entries: number
 }
 
 const VERSION = 1
-/** The writer of restored rows. The id of each replica has a dot. */
+/** The writer of restored rows. It cannot collide with a replica id, which always has a dot. */
 const BACKUP = 'backup'
 const PAGE_BYTES = 1024 * 1024
 const PAGE_ENTRIES = 5_000
-/** Stamps count in parts of a millisecond. */
+/** Timestamps count fractions of a millisecond. */
 const STAMPS_PER_MS = 1_024
 
-/** The rows of a copy that takes writes by itself, with what it needs to join them with those of other copies. */
+/** The rows of a replica that accepts writes independently, with the metadata to merge them with other replicas. */
 export class MultiWriterRows
   implements RaftMachine<RowOperation | MergeOperation, RowResult | readonly MergeConflict[], RowQuestion, RowAnswer>
 {
@@ -92,14 +92,14 @@ export class MultiWriterRows
   readonly #codec = new DataCodec()
   readonly #revisions: OwnRevisions
   #entries: BTree<string, Entry> = new BTree(undefined, compareKeys)
-  /** The key of each entry by its place. */
+  /** The key of each entry, by its position. */
   #places: BTree<number, string> = new BTree()
   #place = 0
   #stamp = 0
-  /** How far the changes of other copies have arrived. */
+  /** The position up to which the changes of each other replica have arrived. */
   #received = new Map<string, number>()
 
-  /** @param changed called after each change that other copies may lack */
+  /** @param changed called after each change that other replicas may lack */
   constructor(rows: Rows, copy: string, rule: MergeRule, changed: () => void) {
     this.#rows = rows
     this.#copy = copy
@@ -108,7 +108,7 @@ export class MultiWriterRows
     this.#changed = changed
   }
 
-  /** The place of the last change. */
+  /** The position of the last change. */
   get place(): number {
     return this.#place
   }
@@ -127,10 +127,10 @@ export class MultiWriterRows
   }
 
   query(question: RowQuestion): RowAnswer {
-    // Its revision only counts the writes.
+    // The revision of a load is only a count of writes.
     if (question.kind === 'load') return this.#rows.query(question)
     if (question.kind === 'changes') {
-      // The place among the changes of another copy says nothing here.
+      // A position in another replica's changes is meaningless here.
       if (!this.#revisions.isOwn(question.after)) return { tooOld: true }
       return this.#revisions.told(this.#rows.query({ ...question, after: this.#revisions.inner(question.after) }))
     }
@@ -152,7 +152,7 @@ export class MultiWriterRows
     return this.#revisions.told(result!)
   }
 
-  // Writes on this copy
+  // Local writes
 
   #wrote(key: string, value: Uint8Array | null, nowMs: number): void {
     const old = this.#entries.get(key)
@@ -186,7 +186,7 @@ export class MultiWriterRows
     return value === null ? undefined : this.#codec.decode(value)
   }
 
-  /** Each replica gets the rows of a backup, and gives them the same version. So their exchange changes nothing. */
+  /** Each replica gets the rows of a backup with the same version, so replicating them changes nothing. */
   #openRestored(operation: RowOperation): RowResult {
     const wasRestoring = this.#isRestoring
     const result = this.#rows.apply(operation)
@@ -208,15 +208,15 @@ export class MultiWriterRows
     return (this.#rows.query({ kind: 'holdings' }) as Holdings).isRestoring
   }
 
-  // Changes for other copies, and from them
+  // Replication
 
-  /** The changes after a place that a copy may lack. */
+  /** The changes after a position that another replica may lack. */
   changesFor(copy: string, after: number): SentPage {
     const entries: SentEntry[] = []
     let next = after
     let bytes = 0
     for (const [place, key] of this.#places.entries(after + 1)) {
-      // A snapshot is being restored. Entries come before their rows, which would count as deleted.
+      // A snapshot is being restored. Entries arrive before their rows, which would look deleted.
       if (place > this.#place) break
       if (entries.length === PAGE_ENTRIES || bytes >= PAGE_BYTES) return { entries, next }
       next = place
@@ -237,7 +237,7 @@ export class MultiWriterRows
   }
 
   #merge({ from, next, entries, nowMs }: MergeOperation): readonly MergeConflict[] {
-    // The sender repeats its changes.
+    // The sender retries its changes.
     if (this.#isRestoring) throw new Error('the replica is being restored')
     const conflicts: MergeConflict[] = []
     const before = this.#place
@@ -336,7 +336,7 @@ export class MultiWriterRows
   }
 }
 
-/** Copies count their revisions apart. So each marks its own: a client that goes on with another copy must not pass for current. */
+/** Replicas count revisions independently, so each tags its own. A client that switches replicas must not appear up to date. */
 export class OwnRevisions {
   readonly #mark: number
 
@@ -352,7 +352,7 @@ export class OwnRevisions {
     return Math.floor(revision / MARKS)
   }
 
-  /** Marks all revisions in an answer. */
+  /** Tags all revisions in an answer. */
   told<T>(answer: T): T {
     if (Array.isArray(answer)) return answer.map((part) => this.told(part)) as T
     if (typeof answer !== 'object' || answer === null || answer instanceof Uint8Array) return answer
@@ -364,7 +364,7 @@ export class OwnRevisions {
   }
 }
 
-/** Leaves revisions up to 2^37. */
+/** Leaves room for revisions up to 2^37. */
 const MARKS = 65_536
 
 function sameBytes(a: Uint8Array | null, b: Uint8Array | null): boolean {

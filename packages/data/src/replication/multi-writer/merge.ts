@@ -1,39 +1,39 @@
 import { DataCodec } from '@troupe/core'
 
-/** How many writes of each copy a value includes, by the id of the copy. Plain data. */
+/** A version vector: the number of writes of each replica that a value includes, by replica id. Plain data. */
 export type Versions = Readonly<Record<string, number>>
 
-/** `concurrent`: each of the two has writes that the other one lacks. */
+/** `concurrent`: each version has writes that the other lacks. */
 export type Order = 'equal' | 'earlier' | 'later' | 'concurrent'
 
-/** A value as one copy has it. */
+/** A value on one replica. */
 export interface Written {
   /** Undefined if the key was deleted. */
   readonly value: unknown
   readonly versions: Versions
-  /** Data that the rule has kept beside the value. */
+  /** Metadata that the merge rule stores with the value. */
   readonly notes: unknown
 }
 
-/** Joins values of a key that were written on several copies without knowledge of each other. */
+/** Merges values of a key that were written concurrently on several replicas. */
 export interface MergeRule {
   readonly name: string
-  /** @returns what the rule has to know of a write later: plain data, or undefined */
+  /** @returns the metadata that the rule needs to merge this write later: plain data, or undefined */
   noted?(before: Written | null, value: unknown, copy: string, count: number): unknown
   /**
-   * Gives the same on all copies, whatever they join first.
+   * Must give the same result on all replicas, in any merge order.
    *
-   * @param later written after `earlier`, by the hybrid clocks of the copies
+   * @param later written after `earlier`, by the replicas' hybrid logical clocks
    */
   merged(earlier: Written, later: Written, key: string): Pick<Written, 'value' | 'notes'>
 }
 
-/** The later write is kept, by a hybrid clock: the wall clocks of the nodes, moved on so that an answer to a write is later than it. */
+/** Last writer wins, by a hybrid logical clock: wall time, advanced so that a write is later than every write that it has seen. */
 export function lastWriter(): MergeRule {
   return { name: 'last-writer', merged: (_earlier, later) => later }
 }
 
-/** For numbers: what was added or subtracted on one side is added to the other. A deletion is a subtraction down to 0. */
+/** For numbers: increments and decrements on one side are also applied to the other. A deletion is a decrement to 0. */
 export function counters(): MergeRule {
   const sum = (parts: Versions): number => Object.values(parts).reduce((total, part) => total + part, 0)
   const partsOf = ({ notes }: Written): Versions => (notes ?? {}) as Versions
@@ -47,7 +47,7 @@ export function counters(): MergeRule {
     merged(earlier, later) {
       const [a, b] = [partsOf(earlier), partsOf(later)]
       const parts: Record<string, number> = { ...a }
-      // A copy alone changes its part, so the side that knows more of its writes has the newer one.
+      // Each replica changes only its own part, so the side that has seen more of its writes has the newer part.
       for (const [copy, part] of Object.entries(b))
         if ((later.versions[copy] ?? 0) >= (earlier.versions[copy] ?? 0)) parts[copy] = part
       const isDeleted = earlier.value === undefined && later.value === undefined
@@ -56,11 +56,11 @@ export function counters(): MergeRule {
   }
 }
 
-/** An element by its encoded form, with the write that has added it. */
+/** Elements by their encoded form, each with the write that added it. */
 type Elements = Readonly<Record<string, readonly [element: unknown, copy: string, count: number]>>
 
 /**
- * For arrays of different elements: one that was added on any side is there, unless it was removed by somebody who had seen it.
+ * For arrays of distinct elements: an element added on any replica is kept, unless a replica that had seen it removed it.
  *
  * @see Bieniusa et al. 2012, "An Optimized Conflict-free Replicated Set"
  */
@@ -83,7 +83,7 @@ export function sets(): MergeRule {
       return { value: isDeleted ? undefined : names.map((name) => joined[name]![0]), notes: joined }
     },
   }
-  /** The elements that the other side has too, or cannot have removed, as it has not seen them. */
+  /** The elements that the other side also has, or has not seen and so cannot have removed. */
   function unseen(own: Elements, other: Written): Elements {
     const others = elementsOf(other)
     const isKept = ([name, [, copy, count]]: readonly [string, Elements[string]]): boolean =>
@@ -92,7 +92,7 @@ export function sets(): MergeRule {
   }
 }
 
-/** A function of the application. A value is kept if the other side has deleted the key. */
+/** Merges with a function of the application. A value wins over a concurrent deletion. */
 export function mergedBy(merge: (earlier: unknown, later: unknown, key: string) => unknown): MergeRule {
   return {
     name: 'function',
@@ -104,7 +104,7 @@ export function mergedBy(merge: (earlier: unknown, later: unknown, key: string) 
   }
 }
 
-/** @returns how `a` stands to `b` */
+/** @returns the order of `a` relative to `b` */
 export function compareVersions(a: Versions, b: Versions): Order {
   const hasMore = Object.entries(a).some(([copy, count]) => count > (b[copy] ?? 0))
   const hasLess = Object.entries(b).some(([copy, count]) => count > (a[copy] ?? 0))

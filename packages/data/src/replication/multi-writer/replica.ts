@@ -5,11 +5,11 @@ import type { GroupClient, RowsCopyOptions } from '../replication.ts'
 import { type MergeConflict, type MergeOperation, MultiWriterRows, type SentPage } from './machine.ts'
 import type { MergeRule } from './merge.ts'
 
-/** The messages of copies to each other. */
+/** The messages between replicas. */
 export interface Writer extends GroupClient<RowOperation, RowResult, RowQuestion, RowAnswer> {
-  /** Returns the name of this copy, and how far it has the changes of another one. */
+  /** Returns the name of this replica, and the position up to which it has the caller's changes. */
   $meet: (copy: string) => Meeting
-  /** Adds changes. Returns when they are in the storage. */
+  /** Merges changes. Returns when they are stored. */
   $merge: (page: SentPage & { readonly from: string }) => void
   $status: () => WriterStatus
 }
@@ -21,7 +21,7 @@ export interface Meeting {
 
 export interface WriterStatus {
   readonly copy: string
-  /** How many of its changes another copy lacks, by the name of that copy. Only those that can be reached. */
+  /** The number of this replica's changes that each reachable replica lacks, by name. */
   readonly lags: Readonly<Record<string, number>>
 }
 
@@ -37,11 +37,11 @@ interface Inner extends Writer {
 
 type Store = RaftGroup<RowOperation | MergeOperation, RowResult | readonly MergeConflict[], RowQuestion, RowAnswer>
 
-/** Another copy. */
+/** Another replica. */
 interface Receiver {
   readonly ref: Ref<Writer>
   readonly copy: string
-  /** The place of the last change here that it has. */
+  /** The position of the last local change that the receiver has. */
   sent: number
 }
 
@@ -50,16 +50,16 @@ interface Peer extends Receiver {
 }
 
 const RETRY_MS = 200
-/** Enough for a slow disk. */
+/** Long enough for a slow disk. */
 const MERGE_MS = 10_000
-/** The last changes of a copy that has to go. */
+/** The timeout for the last changes of a replica that is being removed. */
 const FLUSH_MS = 3_000
 
 export function writerProtocol(group: string): Protocol<Writer> {
   return protocol<Writer>(`keyspace-writer/${group}`)
 }
 
-/** A copy that takes writes by itself, and exchanges them with the others. */
+/** A replica that accepts writes independently, and exchanges them with the others. */
 export function writer(
   options: RowsCopyOptions,
   rule: MergeRule,
@@ -89,13 +89,13 @@ export function writer(
             () => ctx.self.tell('$loaded'),
             () => !ctx.signal.aborted && ctx.after(RETRY_MS, '$load'),
           ),
-        // Its storage is damaged: the keyspace makes another copy.
+        // The storage is corrupt: the keyspace rebuilds the replica.
         $ended: () => ctx.stop(),
         $introduce: (ref) => exchange.introduce(ref),
         $loaded: () => {
           ctx.register(token)
           ctx.subscribe<Writer>(writerProtocol(group), '$writers')
-          // Each copy deletes its expired rows by itself.
+          // Each replica deletes its own expired rows.
           onLeader?.(id)
         },
         $writers: (refs) => exchange.update(refs),
@@ -128,8 +128,8 @@ interface HandOver {
 }
 
 /**
- * Sends the stored changes of a removed copy to any present one, and ends. The receiver does the same if it is removed
- * later. This actor accepts no changes, so two removed copies never rely on each other.
+ * Sends the stored changes of a removed replica to any live replica, and stops. The receiver does the same if it is removed later.
+ * This actor accepts no changes, so two removed replicas never rely on each other.
  */
 export function handOver(options: RowsCopyOptions, rule: MergeRule): Actor<HandOver> {
   const { group, id, machine } = options
@@ -167,7 +167,7 @@ export function handOver(options: RowsCopyOptions, rule: MergeRule): Actor<HandO
         $writers: (refs) => {
           writers = refs
         },
-        // Its storage is damaged.
+        // The storage is corrupt.
         $ended: () => ctx.stop(),
       }
     },
@@ -175,7 +175,7 @@ export function handOver(options: RowsCopyOptions, rule: MergeRule): Actor<HandO
   )
 }
 
-/** Each copy keeps its rows in a group of one member, which has all that a copy needs: a log, snapshots, and sessions. */
+/** Each replica stores its rows in a single-member Raft group, which provides a log, snapshots and sessions. */
 function storeOf({ group, id, storage }: RowsCopyOptions, make: () => MultiWriterRows): Actor<Store> {
   const store: Protocol<Store> = raftGroup(`${group}/${id}`)
   return raft(store, make, { id, members: [id], isNewId: true, ...(storage !== null && { storage }) })
@@ -190,12 +190,12 @@ async function sendPage(rows: MultiWriterRows, from: string, peer: Receiver, tim
   return true
 }
 
-/** Sends the changes of a copy to the others, each at its own pace. */
+/** Sends the changes of a replica to each peer, at that peer's pace. */
 class Exchange {
   readonly #ctx: Context<Inner>
   readonly #copy: string
   readonly #rows: () => MultiWriterRows
-  /** By the id of their ref. */
+  /** By ref id. */
   readonly #peers = new Map<string, Peer>()
   #known = new Set<string>()
   #isAwake = false
@@ -230,7 +230,7 @@ class Exchange {
     this.push()
   }
 
-  /** There are changes. Those that are queued now are sent together. */
+  /** Schedules a send, so that the changes queued until then go together. */
   wake(): void {
     if (this.#isAwake || this.#ctx.signal.aborted) return
     this.#isAwake = true
@@ -261,7 +261,7 @@ class Exchange {
     }
   }
 
-  /** Sends the last changes before this copy ends. Without a disk nothing else has them. */
+  /** Sends the last changes before this replica stops. Without a disk they would be lost. */
   async flush(): Promise<void> {
     await Promise.all([...this.#peers.values()].map((peer) => this.#finish(peer).catch(() => {})))
   }

@@ -11,16 +11,16 @@ import type {
 } from '../../rows/operations.ts'
 import type { Rows } from '../multi-writer/machine.ts'
 
-/** Changes that the copies vote on. */
+/** Changes that the replicas vote on. */
 export interface Proposal {
   readonly id: number
-  /** Grows when a key has changed since the votes were given: they are given again. */
+  /** Increases when a key has changed since the votes were cast, which starts a new vote. */
   readonly round: number
   readonly batch: Batch
   readonly nowMs: number
-  /** Revisions of the keys of the batch when the round began. */
+  /** The revisions of the batch's keys when the round started. */
   readonly revisions: readonly number[]
-  /** By copy. */
+  /** By replica. */
   readonly votes: Readonly<Record<string, boolean>>
 }
 
@@ -43,11 +43,11 @@ export interface Proposed {
 
 export interface VotingOptions {
   readonly copies: number
-  /** Number of copies that have to agree. */
+  /** The number of replicas that must vote in favour. */
   readonly threshold: number
 }
 
-/** The first row of a snapshot. The rows of the inner machine follow it. */
+/** The first row of a snapshot. The rows of the inner state machine follow it. */
 interface Header {
   readonly version: number
   readonly lastId: number
@@ -56,10 +56,10 @@ interface Header {
 }
 
 const VERSION = 1
-/** Outcomes that are kept for those who asked. They ask at once. */
+/** The number of outcomes kept for proposers, which ask for them immediately. */
 const MOST_OUTCOMES = 10_000
 
-/** The rows of a shard whose changes count when enough copies have agreed. Votes are entries of the log, so all copies count alike. */
+/** The rows of a shard whose changes are applied after enough votes. Votes are log entries, so all replicas count them alike. */
 export class VotingRows
   implements RaftMachine<RowOperation | VoteOperation, RowResult | Proposed, RowQuestion, RowAnswer>
 {
@@ -70,7 +70,7 @@ export class VotingRows
   readonly #outcomes = new Map<number, BatchResult>()
   #lastId = 0
 
-  /** @param changed called when there is something to vote on, or an outcome */
+  /** @param changed called when there is a new proposal or an outcome */
   constructor(rows: Rows, options: VotingOptions, changed: () => void) {
     this.#rows = rows
     this.#options = options

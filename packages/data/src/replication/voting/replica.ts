@@ -21,7 +21,7 @@ import {
   VotingRows,
 } from './machine.ts'
 
-/** A change that a copy votes on. */
+/** A change that a replica votes on. */
 export interface Ballot<V = unknown> {
   readonly key: string
   /** Undefined deletes the key. */
@@ -32,7 +32,7 @@ export interface Ballot<V = unknown> {
 
 export type Validator<V = unknown> = (ballot: Ballot<V>) => boolean | Promise<boolean>
 
-/** The messages of copies that vote. */
+/** The messages of voting replicas. */
 export interface Voter extends RowsClient {
   /** Returns the outcomes of proposals, when all are decided. */
   $outcomes: (ids: readonly number[]) => readonly BatchResult[]
@@ -58,7 +58,7 @@ export function voterProtocol(group: string): Protocol<Voter> {
   return protocol<Voter>(`keyspace-voter/${group}`)
 }
 
-/** A copy that votes on each change with a validator of its own node. */
+/** A replica that votes on each change with its node's validator. */
 export function voter(
   consensus: Consensus,
   options: RowsCopyOptions,
@@ -85,7 +85,7 @@ export function voter(
         staleRead: () => ctx.forward(member),
         $outcomes: (ids) => booth.ask(ids),
         $look: () => booth.look(),
-        // Its storage is damaged: the keyspace makes another copy.
+        // The storage is corrupt: the keyspace rebuilds the replica.
         $ended: () => ctx.stop(),
       }
     },
@@ -93,7 +93,7 @@ export function voter(
   )
 }
 
-/** Gives the votes of one copy, and tells outcomes to those who wait for them. */
+/** Casts the votes of one replica, and reports outcomes to the waiting proposers. */
 class Booth {
   readonly #ctx: Context<Inner>
   readonly #copy: string
@@ -101,7 +101,7 @@ class Booth {
   readonly #client: VotingClient
   readonly #validate: Validator
   readonly #codec = new DataCodec()
-  /** The rounds in which this copy has voted, by proposal. */
+  /** The rounds in which this replica has voted, by proposal. */
   readonly #voted = new Map<number, number>()
   #asked: Asked[] = []
   #isAwake = false
@@ -121,7 +121,7 @@ class Booth {
   }
 
   ask(ids: readonly number[]): Deferred<readonly BatchResult[]> {
-    // A reply that is given later ends the message, and with it the time that is left.
+    // Read the remaining time first: deferring the reply ends the current message.
     const untilMs = this.#ctx.clock.now() + (this.#ctx.remainingMs ?? 0)
     const reply = this.#ctx.reply<readonly BatchResult[]>()
     this.#asked.push({ ids, reply, untilMs })
@@ -154,13 +154,13 @@ class Booth {
     try {
       await this.#client.ask('write', operation, { timeoutMs: VOTE_MS })
     } catch {
-      // The same votes again, as long as the proposals are open.
+      // Cast the same votes again while the proposals are open.
       for (const { id } of due) this.#voted.delete(id)
       if (!this.#ctx.signal.aborted) this.#ctx.after(RETRY_MS, '$look')
     }
   }
 
-  /** A validator that fails is against the change. */
+  /** A validator that throws votes against the change. */
   async #judge({ id, round, batch }: Proposal): Promise<Vote> {
     const found = this.#rows().query({ kind: 'get', keys: batch.map(({ key }) => key) }) as Found
     const present = 'rows' in found ? found.rows : []
