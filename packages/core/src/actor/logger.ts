@@ -32,18 +32,28 @@ export function consoleSink(system: string, wall?: () => number): LogSink {
   return (level, path, message, data) => {
     if (level !== 'warn' && level !== 'error') return
     const time = wall === undefined ? '' : `${new Date(wall()).toISOString()} `
-    const more =
-      data === undefined ? '' : data instanceof Error ? `\n${data.stack ?? data.message}` : ` ${JSON.stringify(data)}`
-    console.error(`${time}[${system}] ${level} ${path} ${oneLine(message)}${more}`)
+    const head = oneLine(`${time}[${system}] ${level} ${path} ${message}`)
+    if (data instanceof Error) console.error(`${head}\n${stackOf(data)}`)
+    else console.error(data === undefined ? head : `${head} ${oneLine(`${JSON.stringify(data, withBigInts)}`)}`)
   }
 }
 
-/** Escapes line breaks: names in a message may come from strangers, who could forge log lines with them. */
-function oneLine(message: string): string {
-  return message.replace(/[\p{Cc}\u2028\u2029]/gu, (character) => {
+/** Escapes control characters, line breaks and direction marks. Strings from clients could forge or hide log lines with them. */
+function oneLine(text: string): string {
+  return text.replace(/[\p{Cc}\p{Bidi_Control}\u2028\u2029]/gu, (character) => {
     const code = character.charCodeAt(0).toString(16)
     return `\\u${code.padStart(4, '0')}`
   })
+}
+
+/** Indents the further lines of an error's message as its stack frames are, so that none looks like a log line. */
+function stackOf(error: unknown): string {
+  const lines = String(error instanceof Error ? (error.stack ?? error.message) : error).split('\n')
+  return lines.map((line, i) => (i === 0 || line.startsWith('    ') ? '' : '    ') + oneLine(line)).join('\n')
+}
+
+function withBigInts(_name: string, value: unknown): unknown {
+  return typeof value === 'bigint' ? String(value) : value
 }
 
 /** Catches errors of a sink and writes them to standard error. The log line is lost. */
@@ -52,7 +62,7 @@ export function guarded(sink: LogSink): LogSink {
     try {
       sink(level, path, message, data)
     } catch (error) {
-      console.error(`the logger threw an error while logging "${message}" for ${path}:`, error)
+      console.error(`${oneLine(`the logger threw an error while logging "${message}" for ${path}:`)} ${stackOf(error)}`)
     }
   }
 }

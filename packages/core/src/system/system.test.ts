@@ -733,6 +733,22 @@ nodeTest('consoleSink writes warnings and errors to standard error with system a
   )
 })
 
+nodeTest('consoleSink escapes control characters and direction marks in each part of a line', (t) => {
+  const lines: string[] = []
+  const { error } = console
+  const text = 'a\u001B[2J\u009B\r\u2028\u202E\u2066\n[shop] error / forged'
+  console.error = (line) => lines.push(line)
+  try {
+    for (const data of [undefined, { text, id: 1n }, new Error(text)]) consoleSink(text)('warn', text, text, data)
+  } finally {
+    console.error = error
+  }
+
+  t.is(lines.length, 3)
+  t.notRegex(lines.join(' '), /[^\n -~]|\n\[shop\]/)
+  t.regex(lines[2]!, /\nError: a\\u001b.*\\u2066\n {4}\[shop\] error \/ forged\n {4}at /)
+})
+
 nodeTest('the option log takes a logger of pino as it is', async (t) => {
   const lines: string[] = []
   const log = pino({ level: 'info' }, { write: (line: string) => void lines.push(line) })
