@@ -7,5 +7,8 @@ FROM node:22-slim
 WORKDIR /app
 COPY --from=dependencies /app .
 USER node
-# `node` itself, as npm would not pass SIGTERM on.
+# The console listens on all interfaces once CONSOLE_TOKEN is set.
+ENV CONSOLE_PORT=8080
+EXPOSE 8080
+# Not `npm start`, which would not forward SIGTERM.
 CMD ["node", "src/main.ts"]

@@ -9,5 +9,7 @@ COPY --from=dependencies /app .
 RUN install -d -o node data
 VOLUME /app/data
 USER node
-# `node` itself, as npm would not pass SIGTERM on.
+ENV HOST=0.0.0.0
+EXPOSE 7001 8080
+# Not `npm start`, which would not forward SIGTERM.
 CMD ["node", "src/main.ts"]

@@ -9,5 +9,8 @@ COPY --from=dependencies /app .
 RUN install -d -o node data
 VOLUME /app/data
 USER node
-# `node` itself, as npm would not pass SIGTERM on.
+# README.md has the settings for a published port.
+ENV CONSOLE_PORT=8080
+EXPOSE 7001 8080
+# Not `npm start`, which would not forward SIGTERM.
 CMD ["node", "src/main.ts"]

@@ -1,14 +1,19 @@
-import { createSystem } from 'troupe/client'
+import { createSystem, proofs } from 'troupe/client'
 import { entities } from 'troupe/data/client'
 import { browserTransport } from 'troupe/transport-ws/browser'
-import { Board, type Note } from '../src/messages.ts'
+import { Board, CLIENT_SECRET, type Note } from '../src/messages.ts'
 
 const server = await (await fetch('/server')).text()
-const system = await createSystem({ name: 'page', transport: browserTransport(), seeds: [server] })
+const system = await createSystem({
+  name: 'page',
+  transport: browserTransport(),
+  secret: proofs(CLIENT_SECRET),
+  seeds: [server],
+})
 const board = entities(system, Board).get('main')
 
 const [form, input, output, list] = ['form', 'input', 'output', 'ul'].map((name) => document.querySelector(name)!)
-// Comes again with each change, whoever made it.
+// Emits after each change, from any tab.
 board.follow('notes').subscribe((notes) => {
   const items = notes.map(({ text }) => Object.assign(document.createElement('li'), { textContent: text }))
   list!.replaceChildren(...items)
@@ -22,7 +27,7 @@ form!.addEventListener('submit', (event) => {
   field.value = ''
 })
 
-/** Tries until the board has it: with its id it stays one note. */
+/** Retries until the note is saved. Its id prevents duplicates. */
 async function save(note: Note): Promise<void> {
   output!.textContent = 'saving …'
   try {
@@ -35,6 +40,6 @@ async function save(note: Note): Promise<void> {
 }
 
 addEventListener('pagehide', () => void system.stop())
-// A browser may show a page again as it was left, and a server may have given it up.
+// A page from the back/forward cache, or one that the server has declared down, cannot reconnect.
 addEventListener('pageshow', ({ persisted }) => persisted && location.reload())
 system.events.subscribe((event) => event.type === 'link-refused' && event.code === 'quarantined' && location.reload())

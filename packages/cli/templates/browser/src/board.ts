@@ -1,7 +1,7 @@
 import { type Entity, entity } from 'troupe/data'
 import { Board, type Note } from './messages.ts'
 
-const MOST_NOTES = 100
+const MAX_NOTES = 100
 
 /** Keeps the latest notes. There is one board for each key. */
 export const board: Entity<Board> = entity(Board, (ctx) => {
@@ -11,7 +11,7 @@ export const board: Entity<Board> = entity(Board, (ctx) => {
     write: (note) => {
       const { id, text } = { id: String(note?.id).slice(0, 100), text: String(note?.text).slice(0, 1_000) }
       if (state.notes.some((known) => known.id === id)) return
-      state.notes = [...state.notes, { id, text }].slice(-MOST_NOTES)
+      state.notes = [...state.notes, { id, text }].slice(-MAX_NOTES)
     },
     notes: () => state.notes,
   }

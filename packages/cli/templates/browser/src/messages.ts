@@ -1,14 +1,17 @@
 import { type Protocol, protocol } from 'troupe'
 
 export interface Note {
-  /** Tells a note that is sent again from a new one. */
+  /** Distinguishes a retried note from a new one. */
   readonly id: string
   readonly text: string
 }
 
-/** The messages of a board. The page imports them without the program of the server. */
+/** The messages of a board. The page imports them without the server's code. */
 export interface Board {
   write: (note: Note) => void
   notes: () => readonly Note[]
 }
 export const Board: Protocol<Board> = protocol<Board>('board')
+
+/** Admits pages, but no nodes. It is public: every visitor can read it in the page. */
+export const CLIENT_SECRET = 'for the pages of the board'

@@ -3,7 +3,7 @@
 #   export TROUPE_SECRET=$(openssl rand -hex 32) CONSOLE_TOKEN=$(openssl rand -hex 32)
 #   docker compose -f deploy/compose.yaml up --build
 #
-# A new version, one node after the other, each once the last one is healthy:
+# Rolling update, which waits until each node is healthy:
 #
 #   for node in a b c; do docker compose -f deploy/compose.yaml up --build --wait --no-deps $node; done
 name: seats

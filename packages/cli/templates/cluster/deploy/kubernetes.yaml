@@ -1,10 +1,10 @@
-# Three nodes, each with a disk and an address that outlive it:
+# Three nodes, each with a persistent volume and a stable address:
 #
 #   kubectl create secret generic seats --from-literal=TROUPE_SECRET=$(openssl rand -hex 32) --from-literal=CONSOLE_TOKEN=$(openssl rand -hex 32)
 #   kubectl apply -f deploy/kubernetes.yaml
 #   kubectl port-forward seats-0 8080   # the dashboard
 #
-# A new version, one node after the other, each once the last one is ready:
+# Rolling update, which waits until each node is ready:
 #
 #   kubectl set image statefulset/seats node=REGISTRY/seats:2
 apiVersion: v1
@@ -23,12 +23,23 @@ metadata: { name: seats }
 spec:
   serviceName: nodes
   replicas: 3
-  # Else the second pod waits for the first, which waits for the second.
+  # Otherwise the second pod waits for the first, which waits for a quorum.
   podManagementPolicy: Parallel
   selector: { matchLabels: { app: seats } }
   template:
     metadata: { labels: { app: seats } }
     spec:
+      # Two nodes on one machine would lose the quorum with it. They share a machine only if there are fewer than three.
+      topologySpreadConstraints:
+        - topologyKey: kubernetes.io/hostname
+          maxSkew: 1
+          whenUnsatisfiable: DoNotSchedule
+          nodeTaintsPolicy: Honor
+          labelSelector: { matchLabels: { app: seats } }
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector: { matchLabels: { app: seats } }
       terminationGracePeriodSeconds: 60
       securityContext: { runAsNonRoot: true, runAsUser: 1000, fsGroup: 1000 }
       containers:
@@ -51,7 +62,7 @@ spec:
         accessModes: [ReadWriteOnce]
         resources: { requests: { storage: 1Gi } }
 ---
-# A drain of machines takes one node at a time.
+# `kubectl drain` evicts one node at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata: { name: seats }

@@ -8,11 +8,11 @@ export interface Seat {
 /** The messages of a desk: other programs can import them without the actor. */
 export interface Desk {
   /** Answers whether the seat now belongs to the guest. */
-  reserve: (wish: { readonly seat: string; readonly guest: string }) => Promise<boolean>
+  reserve: (request: { readonly seat: string; readonly guest: string }) => Promise<boolean>
 }
 export const Desk: Protocol<Desk> = protocol<Desk>('desk')
 
-/** The seats, which all nodes share. Each has copies on three of them. */
+/** The seats, which all nodes share. Each has three replicas. */
 export function seatsOf(system: ActorSystem, disk: Disk): Keyspace<Seat> {
   return keyspace<Seat>(system, 'seats', { disk })
 }

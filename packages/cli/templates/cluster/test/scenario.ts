@@ -14,8 +14,8 @@ export const theatre: Scenario = scenario({
   },
   async client(client) {
     const desk = await client.system.find(Desk, { timeoutMs: 1_000 })
-    const wish = { seat: `row1/${client.random.below(9)}`, guest: `guest ${client.unique()}` }
-    await client.operation('reserve', { value: wish }, () => desk.ask('reserve', wish))
+    const request = { seat: `row1/${client.random.below(9)}`, guest: `guest ${client.unique()}` }
+    await client.operation('reserve', { value: request }, () => desk.ask('reserve', request))
   },
   invariant({ history }) {
     const given = operations(history).filter(({ output }) => output === true)
