@@ -26,6 +26,9 @@ importers:
       croner:
         specifier: ^11.2.0
         version: 11.2.0
+      edn-data:
+        specifier: ^1.2.2
+        version: 1.2.2
       ioredis:
         specifier: ^5.0.0 || ^6.0.0
         version: 5.9.3
@@ -35,6 +38,9 @@ importers:
       lmdb:
         specifier: ^3.5.6
         version: 3.5.6
+      lossless-json:
+        specifier: ^4.3.3
+        version: 4.3.3
       memjs:
         specifier: ^1.3.0
         version: 1.3.2
@@ -230,6 +236,12 @@ importers:
       commander:
         specifier: ^14.0.3
         version: 14.0.3
+      edn-data:
+        specifier: ^1.2.2
+        version: 1.2.2
+      lossless-json:
+        specifier: ^4.3.3
+        version: 4.3.3
     devDependencies:
       esbuild:
         specifier: 0.28.2
@@ -364,6 +376,9 @@ importers:
       '@troupe/transport-memory':
         specifier: workspace:^
         version: link:../transport-memory
+      lossless-json:
+        specifier: ^4.3.3
+        version: 4.3.3
 
   packages/transport-memory:
     dependencies:
@@ -1655,6 +1670,10 @@ packages:
     resolution: {integrity: sha512-l4gcSouhcgIKRvyy99RNVOgxXiicE+2jZoNmaNmZ6JXiGajBOJAesk1OBlJuM5k2c+eudGdLxDqXuPCKIj6kpw==}
     engines: {node: '>=6'}
 
+  edn-data@1.2.2:
+    resolution: {integrity: sha512-XoFHi56Xn5kNrzMCW/rGuZ226nV80+7g9z3/ODMcWshz5kOiF7Xogn6RqaFzzlvBQSmG7xd2mTeHuqGz+ShmjA==}
+    engines: {node: '>=12.0.0'}
+
   effect@4.1.0:
     resolution: {integrity: sha512-lGx2MJJyrXA8RZb2UpQ/0Nkb5Utaimby7oD92+18noBxLPE85IFOvptdzau8dvcxAOwfwHo9iqapbKeFzqQM/Q==}
 
@@ -2007,6 +2026,9 @@ packages:
 
   long@5.3.2:
     resolution: {integrity: sha512-mNAgZ1GmyNhD7AuqnTG3/VQ26o760+ZYBPKjPvugO8+nLbYfX6TVpJPseBvopbdY+qpZ/lKUnmEc1LeZYS3QAA==}
+
+  lossless-json@4.3.3:
+    resolution: {integrity: sha512-FGFrGArHsv7BRiYOf37ZRieT9HlKw+Kpu9HvtpYjcoOEo8lqNkjny8A2YAfWNWWQC+9pcLIrLZ+IviKJhaHwGQ==}
 
   lru-cache@11.5.3:
     resolution: {integrity: sha512-U4N8FgzmWxc8k1VH8Kr6lQg18U7Fjvby6wXHVRX/ZZ7IwWbRMgrRbP0Wrb5q5NVinryp4SQampHKdvtecItxUg==}
@@ -3907,6 +3929,8 @@ snapshots:
     dependencies:
       '@leichtgewicht/ip-codec': 2.0.5
 
+  edn-data@1.2.2: {}
+
   effect@4.1.0: {}
 
   emittery@1.2.1: {}
@@ -4258,6 +4282,8 @@ snapshots:
   lodash@4.18.1: {}
 
   long@5.3.2: {}
+
+  lossless-json@4.3.3: {}
 
   lru-cache@11.5.3: {}
 

@@ -1,3 +1,5 @@
+import { isInteger, parse } from 'lossless-json'
+
 /**
  * Encodes a value as JSON. Maps and sets become lists, and big integers texts such as `5n`.
  *
@@ -9,4 +11,26 @@ export function toJson(value: unknown): string | undefined {
     if (typeof inner === 'bigint') return `${inner}n`
     return inner instanceof Set || inner instanceof Map ? [...inner] : inner
   })
+}
+
+/**
+ * Parses JSON. An integer whose digits a number would change becomes a bigint, so different integers stay different.
+ *
+ * @throws {SyntaxError}
+ */
+export function fromJson(text: string): unknown {
+  // A number keeps 15 digits, and `JSON.parse` is faster.
+  if (!/\d{16}/.test(text)) return JSON.parse(text)
+  return parse(text, null, { parseNumber: exactNumber, onDuplicateKey: ({ newValue }) => newValue })
+}
+
+function exactNumber(digits: string): number | bigint {
+  const number = Number(digits)
+  return isInteger(digits) && !Number.isSafeInteger(number) && String(number) !== digits ? BigInt(digits) : number
+}
+
+/** The integer that the digits of a large number state, for ordering it among bigints. Its binary value may differ from that. */
+export function asWritten(value: number | bigint): number | bigint {
+  const size = Math.abs(Number(value))
+  return size > Number.MAX_SAFE_INTEGER && size < 1e21 ? BigInt(String(value)) : value
 }

@@ -574,11 +574,11 @@ const okLine = '{"process": 1, "type": "ok", "f": "read", "value": 1}'
 const info = '{"process": 1, "type": "info", "f": "read"}'
 const wrong: readonly (readonly [lines: readonly string[], message: RegExp])[] = [
   [[invokeLine, 'oops'], /^line 2: invalid JSON: /],
-  [['[1]'], /^line 1: not an object$/],
+  [['[1]'], /^line 1: an array, not an object; `jq/],
   [['{"type": "ok", "f": "read"}'], /^line 1: "process" is missing$/],
-  [['{"process": {}, "type": "ok", "f": "read"}'], /^line 1: "process" is \{\}, which is not a number or a text$/],
+  [['{"process": {}, "type": "ok", "f": "read"}'], /^line 1: "process" is \{\}, which is not a number or a string$/],
   [['{"process": 1, "type": "done", "f": "read"}'], /^line 1: "type" is "done", which is not invoke, ok, fail, info$/],
-  [['{"process": 1, "type": "ok", "f": 3}'], /^line 1: "f" is 3, which is not a text$/],
+  [['{"process": 1, "type": "ok", "f": 3}'], /^line 1: "f" is 3, which is not a string$/],
   [['{"i": 1.5, "process": 1, "type": "invoke", "f": "r"}'], /^line 1: "i" is 1.5, which is not an integer$/],
   [['{"t": "1", "process": 1, "type": "invoke", "f": "r"}'], /^line 1: "t" is "1", which is not a number of ms$/],
   [[invokeLine, '', invokeLine], /^line 3: process 1 invokes while it is busy since line 1$/],

@@ -1,4 +1,4 @@
-import { toJson } from '../json.ts'
+import { asWritten, fromJson, toJson } from '../json.ts'
 import { closedIntervals } from './closed-intervals.ts'
 import { type HistoryEvent, isNote } from './history.ts'
 import { HistoryError } from './history-error.ts'
@@ -11,28 +11,34 @@ const FORMAT = 1
 
 const TYPES: readonly unknown[] = ['invoke', 'ok', 'fail', 'info']
 
+/** A parsed event, and the number of its line, from 1. */
+type NumberedRecord = readonly [line: number, record: unknown]
+
 /**
  * Reads a history from JSON lines, `{i, t, process, type, f, key?, value, error?}`, which is the format of Jepsen:
  *
  * - `i` is the index and must increase. `t` is the time in ms. Lines with `t` and without `i` are ordered by time, and
  *   equal times count as concurrent (`closedIntervals`). Otherwise the order of the lines counts.
- * - `process` is a number or a text. It does nothing after its first `info`. Lines of the process `nemesis` are left
+ * - `process` is a number or a string. It does nothing after its first `info`. Lines of the process `nemesis` are left
  *   out.
- * - `key` is a text or a number. Other members and empty lines are ignored.
+ * - `key` is a string or a number. Other members and empty lines are ignored.
+ * - An integer that a number would round is read as a bigint. If a `t` is that large, times count from the first line.
  *
+ * @param source the text, or the events of another format with the numbers of their lines
  * @throws {HistoryError} with the number of the line, from 1, and the problem
  */
-export function readHistory(text: string): HistoryEvent[] {
+export function readHistory(source: string | Iterable<NumberedRecord>): HistoryEvent[] {
+  const lines = Array.from(typeof source === 'string' ? recordsOf(source) : source, (record) => new Line(...record))
+  const origin = originOf(lines)
   const lineOf = new Map<HistoryEvent, number>()
   let lastIndex: number | null | undefined
-  for (const [at, line] of text.split('\n').entries()) {
-    if (line.trim() === '') continue
-    const { i, event } = new Line(at + 1, line).read()
+  for (const line of lines) {
+    const { i, event } = line.read(origin)
     if (lastIndex !== undefined && (lastIndex === null) !== (i === null))
-      throw wrong(at + 1, 'either all lines have "i", or none')
-    if (typeof lastIndex === 'number' && i! <= lastIndex) throw wrong(at + 1, `"i" is ${i} after ${lastIndex}`)
+      throw wrong(line.number, 'either all lines have "i", or none')
+    if (typeof lastIndex === 'number' && i! <= lastIndex) throw wrong(line.number, `"i" is ${i} after ${lastIndex}`)
     lastIndex = i
-    if (event.process !== NEMESIS) lineOf.set(event, at + 1)
+    if (event.process !== NEMESIS) lineOf.set(event, line.number)
   }
   const events = [...lineOf.keys()]
   const history = lastIndex === null ? closedIntervals(events) : events
@@ -66,43 +72,65 @@ function wrong(line: number, what: string): HistoryError {
   return new HistoryError(`line ${line}: ${what}`)
 }
 
-/** Parses one line. Its errors name the line. */
+function* recordsOf(text: string): Generator<NumberedRecord> {
+  for (const [at, line] of text.split(/\r\n?|\n/).entries()) {
+    // `trim` removes a byte-order mark too.
+    const json = line.trim()
+    if (json === '') continue
+    if (json.startsWith('[')) throw wrong(at + 1, "an array, not an object; `jq -c '.[]'` prints one event per line")
+    try {
+      yield [at + 1, fromJson(json)]
+    } catch (cause) {
+      const problem = `invalid JSON: ${(cause as Error).message}; a history has one object per line`
+      throw new HistoryError(`line ${at + 1}: ${problem}`, { cause })
+    }
+  }
+}
+
+/** The time to subtract from all others, so that times in ns since 1970 keep their order as numbers. Null if they do anyway. */
+function originOf(lines: readonly Line[]): bigint | null {
+  const times = lines.flatMap(({ time }) => time ?? [])
+  return times.some((time) => typeof time === 'bigint') ? integerOf(times[0]!) : null
+}
+
+function integerOf(time: number | bigint): bigint {
+  return BigInt(asWritten(typeof time === 'number' ? Math.round(time) : time))
+}
+
+/** Validates one event. Its errors name the line. */
 class Line {
-  readonly #number: number
+  readonly number: number
   readonly #members: Readonly<Record<string, unknown>>
 
-  constructor(number: number, text: string) {
-    this.#number = number
-    let parsed: unknown
-    try {
-      // `trim` removes the byte order mark with which a file may begin.
-      parsed = JSON.parse(text.trim())
-    } catch (cause) {
-      throw new HistoryError(`line ${number}: invalid JSON: ${(cause as Error).message}`, { cause })
-    }
-    if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed)) throw wrong(number, 'not an object')
-    this.#members = parsed as Readonly<Record<string, unknown>>
+  constructor(number: number, record: unknown) {
+    this.number = number
+    if (typeof record !== 'object' || record === null) throw wrong(number, 'not an object')
+    this.#members = record as Readonly<Record<string, unknown>>
   }
 
-  read(): { readonly i: number | null; readonly event: HistoryEvent } {
+  get time(): number | bigint | undefined {
+    return this.#member('t', 'a number of ms', isNumber) as number | bigint | undefined
+  }
+
+  read(origin: bigint | null): { readonly i: number | null; readonly event: HistoryEvent } {
     const { value, format } = this.#members
     if (typeof format === 'number' && format > FORMAT)
-      throw wrong(this.#number, `a newer version of Troupe wrote this, in format ${format}; read it with that version`)
+      throw wrong(this.number, `a newer version of Troupe wrote this, in format ${format}; read it with that version`)
     const i = this.#member('i', 'an integer', Number.isSafeInteger) as number | undefined
-    const at = this.#member('t', 'a number of ms', Number.isFinite) as number | undefined
-    const process = this.#member('process', 'a number or a text', isName, true) as number | string
+    const { time } = this
+    const process = this.#member('process', 'a number or a string', isName, true) as number | bigint | string
     const type = this.#member('type', TYPES.join(', '), (type) => TYPES.includes(type), true) as HistoryEvent['type']
-    const f = this.#member('f', 'a text', isText, true) as string
-    const key = this.#member('key', 'a text or a number', isName) as number | string | undefined
-    const error = this.#member('error', 'a text', isText) as string | undefined
+    const f = this.#member('f', 'a string', isText, true) as string
+    const key = this.#member('key', 'a string or a number', isName) as number | bigint | string | undefined
+    const error = this.#member('error', 'a string', isText) as string | undefined
     const event: HistoryEvent = {
-      process,
+      process: typeof process === 'bigint' ? String(process) : process,
       type,
       f,
       ...(key === undefined ? {} : { key: String(key) }),
       ...(value === undefined ? {} : { value }),
       ...(error === undefined ? {} : { error }),
-      ...(at === undefined ? {} : { at }),
+      ...(time === undefined ? {} : { at: Number(origin === null ? time : integerOf(time) - origin) }),
     }
     return { i: i ?? null, event }
   }
@@ -110,8 +138,8 @@ class Line {
   #member(name: string, form: string, fits: (value: unknown) => boolean, isNeeded = false): unknown {
     const value = this.#members[name] ?? undefined
     if (value === undefined && !isNeeded) return undefined
-    if (value === undefined) throw wrong(this.#number, `"${name}" is missing`)
-    if (!fits(value)) throw wrong(this.#number, `"${name}" is ${JSON.stringify(value)}, which is not ${form}`)
+    if (value === undefined) throw wrong(this.number, `"${name}" is missing`)
+    if (!fits(value)) throw wrong(this.number, `"${name}" is ${toJson(value)}, which is not ${form}`)
     return value
   }
 }
@@ -121,7 +149,11 @@ function isText(value: unknown): boolean {
 }
 
 function isName(value: unknown): boolean {
-  return typeof value === 'string' || Number.isFinite(value)
+  return typeof value === 'string' || isNumber(value)
+}
+
+function isNumber(value: unknown): boolean {
+  return typeof value === 'bigint' || Number.isFinite(value)
 }
 
 /** Checks that each process alternates between invokes and ends, until its first `info`. */

@@ -1,4 +1,5 @@
 import { checkOptions, is } from '@troupe/core'
+import { asWritten } from '../json.ts'
 import type { Checker } from './checker.ts'
 import type { Operation } from './history.ts'
 import { HistoryError } from './history-error.ts'
@@ -12,7 +13,7 @@ export interface VersionedSessionOptions {
    * Returns the version of the value that was read or written, or null if the answer has none. Default: `version` of an
    * answer that is an object, otherwise null.
    */
-  readonly version?: (output: unknown, operation: Operation) => number | null
+  readonly version?: (output: unknown, operation: Operation) => number | bigint | null
 }
 
 /**
@@ -41,8 +42,8 @@ export function versionedSessions(options: VersionedSessionOptions = {}): Checke
 
 /** The largest versions that a session has read and written, with their operations. */
 interface Seen {
-  read: { readonly version: number; readonly operation: Operation } | null
-  written: { readonly version: number; readonly operation: Operation } | null
+  read: { readonly version: number | bigint; readonly operation: Operation } | null
+  written: { readonly version: number | bigint; readonly operation: Operation } | null
 }
 
 function firstBroken(
@@ -53,10 +54,11 @@ function firstBroken(
   const sessions = new Map<number | string, Seen>()
   for (const operation of all) {
     if (operation.outcome !== 'ok') continue
-    const version = versionOf(operation.output, operation)
-    if (version === null) continue
-    if (typeof version !== 'number' || Number.isNaN(version))
-      throw new HistoryError(`a version must be a number or null, not ${String(version)}`)
+    const given = versionOf(operation.output, operation)
+    if (given === null) continue
+    if (!isVersion(given) || Number.isNaN(given))
+      throw new HistoryError(`a version must be a number or null, not ${String(given)}`)
+    const version = asWritten(given)
     const seen = sessions.get(operation.process) ?? { read: null, written: null }
     sessions.set(operation.process, seen)
     const isRead = operation.f === 'read'
@@ -81,7 +83,11 @@ function firstBroken(
   return null
 }
 
-function versionInAnswer(output: unknown): number | null {
+function versionInAnswer(output: unknown): number | bigint | null {
   if (typeof output !== 'object' || output === null || !('version' in output)) return null
-  return typeof output.version === 'number' ? output.version : null
+  return isVersion(output.version) ? output.version : null
+}
+
+function isVersion(value: unknown): value is number | bigint {
+  return typeof value === 'number' || typeof value === 'bigint'
 }

@@ -1,4 +1,5 @@
 import { checkOptions, is } from '@troupe/core'
+import { asWritten } from '../../json.ts'
 import { canonical } from '../canonical.ts'
 import type { Action } from '../history.ts'
 import { HistoryError } from '../history-error.ts'
@@ -7,7 +8,7 @@ import type { Model } from '../model.ts'
 /** Owner of the lock, null when it is free, and the largest fencing token issued. */
 export interface LockState {
   readonly owner: string | null
-  readonly fence: number
+  readonly fence: number | bigint
 }
 
 /**
@@ -48,7 +49,7 @@ function operationOf({ f }: Action): 'acquire' | 'release' {
   throw new HistoryError(`a lock supports acquire and release, not ${f}`)
 }
 
-function token(output: unknown): number {
-  if (typeof output === 'number') return output
+function token(output: unknown): number | bigint {
+  if (typeof output === 'number' || typeof output === 'bigint') return asWritten(output)
   throw new HistoryError(`with fencing, a successful acquire must return a number, not ${typeof output}`)
 }
