@@ -61,9 +61,11 @@ const DIRECTIONS: Record<string, { allowed: (specifier: string) => boolean; wayO
   },
   cli: {
     allowed: (specifier) =>
-      /^(@troupe\/(core(\/node-disk)?|console|data|testkit|transport-ws)|commander|node:.*)$/.test(specifier),
+      /^(@troupe\/(core(\/node-disk)?|console|data|testkit|transport-ws)|commander|edn-data|lossless-json|node:.*)$/.test(
+        specifier,
+      ),
     wayOut:
-      'cli imports @troupe/core, console, data, testkit and transport-ws, commander and node: only; commands of others are extras of `run`',
+      'cli imports @troupe/core, console, data, testkit and transport-ws, commander, edn-data, lossless-json and node: only; commands of others are extras of `run`',
   },
   testkit: {
     allowed: (specifier) => !specifier.startsWith('ws') && !specifier.startsWith('rxjs') && isTestkitSibling(specifier),

@@ -1,9 +1,17 @@
 import { resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { HistoryError } from '@troupe/testkit'
+import {
+  CHECKERS,
+  checkHistory,
+  describe,
+  type HistoryOptions,
+  MODELS,
+} from '../packages/cli/src/histories/check-history.ts'
 import { FORMATS } from '../packages/cli/src/histories/history-file.ts'
-import { CHECKERS, describe, type JudgeOptions, judge, MODELS } from '../packages/cli/src/histories/judge.ts'
 import { BROKEN, UsageError } from '../packages/cli/src/simulation/printer.ts'
+import { escaped } from '../packages/cli/src/terminal.ts'
+import { TextFileError } from '../packages/cli/src/text-file.ts'
 
 /** The console, or a replacement in tests. */
 export type Out = Pick<Console, 'log' | 'error'>
@@ -25,12 +33,13 @@ Prints ok, illegal with the conflict, or unknown; the exit status is 0, 1 or 2, 
 export function check(args: readonly string[], out: Out, from: string): number {
   try {
     const { file, options } = read(args)
-    const judgement = judge(resolve(from, file), options)
-    out.log(describe(judgement))
-    return STATUS[judgement.result.verdict]
+    const checked = checkHistory(resolve(from, file), options)
+    out.log(escaped(describe(checked)))
+    return STATUS[checked.result.verdict]
   } catch (error) {
     if (error instanceof UsageError) out.error(`${error.message}\n\n${USAGE}`)
-    else if (error instanceof HistoryError || isSystemError(error)) out.error(error.message)
+    else if (error instanceof HistoryError || error instanceof TextFileError || isSystemError(error))
+      out.error(escaped(error.message))
     else {
       // Not rethrown: Node would exit with 1, which is a verdict here.
       out.error(error instanceof Error ? (error.stack ?? error.message) : error)
@@ -40,7 +49,7 @@ export function check(args: readonly string[], out: Out, from: string): number {
   }
 }
 
-function read(args: readonly string[]): { readonly file: string; readonly options: JudgeOptions } {
+function read(args: readonly string[]): { readonly file: string; readonly options: HistoryOptions } {
   const { values, positionals } = parsed(args)
   const [file, ...more] = positionals
   if (file === undefined || more.length > 0) throw new UsageError('name one file to check')

@@ -2,7 +2,7 @@ import { fileURLToPath } from 'node:url'
 import { simulateScenario } from '../packages/cli/src/simulation/explore.ts'
 import { BROKEN, type Printer, UsageError } from '../packages/cli/src/simulation/printer.ts'
 import { replayFailure } from '../packages/cli/src/simulation/replay.ts'
-import type { Workplace } from '../packages/cli/src/simulation/scenario-file.ts'
+import type { Project } from '../packages/cli/src/simulation/scenario-file.ts'
 import { CALLED_WRONGLY } from '../packages/cli/src/terminal.ts'
 import { parseArguments, USAGE } from './arguments.ts'
 import { bundle } from './bundle.ts'
@@ -26,13 +26,13 @@ export async function main(args: readonly string[], printer: Printer): Promise<n
     }
     const from = calledFrom()
     if (word === 'replay')
-      return await replayFailure(only(more, 'replay takes one file'), options, workplace(from), printer)
+      return await replayFailure(only(more, 'replay takes one file'), options, project(from), printer)
     if (word === 'determinism') {
       const scenario = findScenario(only(more, 'determinism takes one scenario'), from)
       return await determinismCommand(scenario, options, printer)
     }
     if (more.length > 0) throw new UsageError(`one scenario at a time; leave out ${more.join(' ')}`)
-    return await simulateScenario(word, options, workplace(from), printer)
+    return await simulateScenario(word, options, project(from), printer)
   } catch (error) {
     if (!(error instanceof UsageError)) {
       // Not rethrown: Node would exit with 1, which means a safety violation here.
@@ -47,7 +47,7 @@ export async function main(args: readonly string[], printer: Printer): Promise<n
 const FAILURES = fileURLToPath(new URL('../sim-failures', import.meta.url))
 
 /** Folders and commands of this repository, relative to a folder. */
-function workplace(folder: string): Workplace {
+function project(folder: string): Project {
   const sim = simFrom(folder)
   return {
     folder,

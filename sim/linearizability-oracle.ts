@@ -1,8 +1,8 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type CheckResult, HistoryError } from '@troupe/testkit'
+import { MODELS } from '../packages/cli/src/histories/check-history.ts'
 import { type Format, parseHistory } from '../packages/cli/src/histories/history-file.ts'
-import { MODELS } from '../packages/cli/src/histories/judge.ts'
 
 /** Result of comparing our verdicts with stated ones. */
 export interface Comparison {

@@ -42,7 +42,7 @@ function descriptionOf(name: string, source: string): string {
 export function findScenario(word: string, from: string): ScenarioFile {
   if (/[/\\]|\.[cm]?[jt]s$/.test(word)) {
     const path = resolve(from, word)
-    if (!existsSync(path)) throw new UsageError(`there is no file ${word}`)
+    if (!existsSync(path)) throw new UsageError(`file not found: ${word}`)
     return { name: word, path, isKnown: false }
   }
   const names = scenarioNames()

@@ -8,8 +8,6 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { type HistoryEvent, parseRepro, type Violation, writeHistory } from '@troupe/testkit'
 import test, { type ExecutionContext } from 'ava'
-import { readEdn } from '../packages/cli/src/histories/edn.ts'
-import { parseHistory, recognize } from '../packages/cli/src/histories/history-file.ts'
 import { exitStatus } from '../packages/cli/src/simulation/printer.ts'
 import { WorkerErrors } from '../packages/cli/src/simulation/worker-errors.ts'
 import { slowTest, times } from '../scripts/slow-suite.ts'
@@ -82,14 +80,14 @@ test('sim rejects unknown names and options with status 2, a suggestion and its 
     t.true(err.startsWith(message), err)
     t.regex(err, /usage: npm run sim/)
   }
-  await refused('there is no scenario countr; did you mean counter?', 'countr')
-  await refused('there is no option --sedes; did you mean --seeds?', 'counter', '--sedes', '3')
-  await refused('--seeds must be a number from 1, not 0', 'counter', '--seeds', '0')
+  await refused('unknown scenario countr; did you mean counter?', 'countr')
+  await refused('unknown option --sedes; did you mean --seeds?', 'counter', '--sedes', '3')
+  await refused('--seeds must be a positive integer, not 0', 'counter', '--seeds', '0')
   await refused('--mode must be explore or fifo, not lifo', 'counter', '--mode=lifo')
-  await refused('there is no file ./nowhere.ts', './nowhere.ts')
+  await refused('file not found: ./nowhere.ts', './nowhere.ts')
   await refused('one scenario at a time', 'counter', 'counter')
   await refused('replay takes one file', 'replay')
-  await refused('there is no scenario mine; known: active-passive, ', 'mine')
+  await refused('unknown scenario mine; known: active-passive, ', 'mine')
   const broken = join(folder(t), 'repro.json')
   writeFileSync(broken, '{"format":1,"scenario":"counter"}')
   await refused(`${broken}: not a valid repro.json: seed must be a string, got nothing`, 'replay', broken)
@@ -101,7 +99,7 @@ test('sim rejects a file that cannot be built, or exports no scenario, with the 
   writeFileSync(file, 'export const other = 1')
   const { status, err } = await sim(file, '--jobs', '1')
   t.is(status, 2)
-  t.regex(err, /it exports no scenario: export const empty = scenario\(\{ \.\.\. \}\)/)
+  t.regex(err, /the file exports no scenario; add: export const empty = scenario\(\{ \.\.\. \}\)/)
 
   writeFileSync(file, 'export const = 1')
   t.regex((await sim(file)).err, /cannot be built: /)
@@ -112,7 +110,10 @@ test('sim rejects a file that cannot be built, or exports no scenario, with the 
   )
   const wrong = await sim(file, '--jobs', '1')
   t.is(wrong.status, 2)
-  t.regex(wrong.err, /it cannot be loaded: UnknownOptionError: .*did you mean "durationMs"\?\n +at .*empty\.ts:2/)
+  t.regex(
+    wrong.err,
+    /the scenario cannot be loaded: UnknownOptionError: .*did you mean "durationMs"\?\n +at .*empty\.ts:2/,
+  )
 })
 
 slowTest('sim fails with status 6 if no operation was answered, and says why', async (t) => {
@@ -145,10 +146,10 @@ slowTest('sim fails with status 6 if no operation was answered, and says why', a
   t.regex(out, /^failed: 0 of 2 seeds passed, 12 unanswered$/m)
   t.regex(
     out,
-    /^mind: none of the \d+ client operations was answered, so nothing was tested; the first ended with: .*typo/m,
+    /^note: none of the \d+ client operations was answered, so nothing was tested; the first ended with: .*typo/m,
   )
-  t.regex(out, /^mind: the scenario can only detect crashes: add checkers/m)
-  t.regex(out, /^mind: no two nodes were ever connected: .*seeds: node\.others/m)
+  t.regex(out, /^note: the scenario can only detect crashes: add checkers/m)
+  t.regex(out, /^note: no two nodes were ever connected: .*seeds: node\.others/m)
   t.regex(lastLine(out), LAST)
 })
 
@@ -174,7 +175,7 @@ test('sim saves a violation to a file whose replay is the same run', async (t) =
 
   t.deepEqual([status, replayed.status], [1, 1], out)
   t.regex(out, /^\nseed 0: safety violation invariant\n/)
-  t.is(lastLine(replayed.out), 'the same run, by its hash')
+  t.is(lastLine(replayed.out), 'the same run: its hash matches')
 })
 
 slowTest('sim finds, reduces, replays and draws the loss of an acknowledged write', async (t) => {
@@ -197,14 +198,14 @@ slowTest('sim finds, reduces, replays and draws the loss of an acknowledged writ
   const html = join(out, 'again', 'diagram.html')
   const replayed = await sim('replay', again!, '--html', html)
   t.is(replayed.status, 1, replayed.err)
-  t.is(lastLine(replayed.out), 'the same run, by its hash')
+  t.is(lastLine(replayed.out), 'the same run: its hash matches')
   t.true(text.includes(replayed.out.split('\n\n')[0]!), 'the same timeline')
   t.is(readFileSync(html, 'utf8'), beside('space-time.html'))
 
   writeFileSync(path, JSON.stringify({ ...repro, file: '../away.ts' }))
   t.regex(
     (await sim('replay', join(path, '..'))).err,
-    /there is no file \.\.\/away\.ts; its field "file" names the scenario/,
+    /file not found: \.\.\/away\.ts; its field "file" is the path of the scenario/,
   )
 
   writeFileSync(path, JSON.stringify({ ...repro, nemesis: [] }))
@@ -236,7 +237,7 @@ slowTest('sim reports histories that a checker could not decide, with the reason
   const { status, out } = await sim(file, '--seeds', '3', '--jobs', '1')
 
   t.is(status, 0)
-  t.regex(out, /^mind: a checker could not decide: judge: too long\n/m)
+  t.regex(out, /^note: a checker could not decide: judge: too long\n/m)
 })
 
 slowTest('sim accepts any text as seed, prints one object for --json, and a progress bar on terminals', async (t) => {
@@ -266,7 +267,7 @@ slowTest('sim reports a run that exits its process as a crash, and continues wit
   t.is(status, 4)
   t.regex(
     out,
-    /crash violation process-lost\nits process ended with status 9\nagain: npm run sim -- \S+exiting\.ts --from \d --seeds 1\n/,
+    /crash violation process-lost\nthe worker process exited with status 9\nagain: npm run sim -- \S+exiting\.ts --from \d --seeds 1\n/,
   )
   t.regex(lastLine(out), LAST)
 })
@@ -304,7 +305,7 @@ slowTest('sim finds and reduces a loop that fills the memory', async (t) => {
   const { status, out } = await sim(file, '--seeds', '10', '--jobs', '1', '--shrink', '200', '--out', dir)
 
   t.is(status, 4)
-  t.regex(out, /crash violation livelock\n.*the last by \/user\/one with "take"[\s\S]*made smaller: .* 1 faults/)
+  t.regex(out, /crash violation livelock\n.*the last by \/user\/one with "take"[\s\S]*shrunk to: .* 1 faults/)
 })
 
 slowTest('sim reports a nondeterministic run as that, and does not claim to have reduced it', async (t) => {
@@ -327,8 +328,8 @@ slowTest('sim reports a nondeterministic run as that, and does not claim to have
   const replayed = await sim('replay', join(dir, 'shared-0'))
 
   t.deepEqual([status, replayed.status], [5, 5])
-  t.regex(out, /not made smaller, as it differs from run to run: [\s\S]* VIOLATION nondeterminism trace: /)
-  t.is(lastLine(replayed.out), 'another run, by its hash, as each time: that is the violation')
+  t.regex(out, /not shrunk, because it differs from run to run: [\s\S]* VIOLATION nondeterminism trace: /)
+  t.is(lastLine(replayed.out), 'a different run, as on every replay: that is the violation')
 })
 
 slowTest('sim reports no violation of later seeds after it has aborted a loop', async (t) => {
@@ -552,19 +553,19 @@ test('check rejects a file without operations, which may have another format', (
 
   for (const { status, err } of [checked(t, '', '--model', 'register'), checked(t, edn, '--format', 'jepsen-log')]) {
     t.is(status, 3)
-    t.regex(err, /it holds no operation, so there is nothing to judge/)
+    t.regex(err, /contains no operations in the format/)
   }
 })
 
 const misused: readonly (readonly [args: readonly string[], message: RegExp])[] = [
-  [[], /^what should it be\? name a model or a checker\n\nusage: /],
-  [['--model', 'tree'], /^there is no model tree; known: register, kv, .*\n\nusage: /],
-  [['--checker', 'toString'], /^there is no checker toString; known: sessions, /],
-  [['--model', 'registr'], /^there is no model registr; did you mean register\?\n/],
-  [['--model', 'set', '--checker', 'sessions'], /^either a model or a checker\n/],
-  [['--format', 'xml'], /^there is no format called xml\n/],
+  [[], /^specify what to check, with --model or --checker\n\nusage: /],
+  [['--model', 'tree'], /^unknown model tree; known: register, kv, .*\n\nusage: /],
+  [['--checker', 'toString'], /^unknown checker toString; known: sessions, /],
+  [['--model', 'registr'], /^unknown model registr; did you mean register\?\n/],
+  [['--model', 'set', '--checker', 'sessions'], /^specify --model or --checker, not both\n/],
+  [['--format', 'xml'], /^unknown format xml; /],
   [['--modell', 'set'], /^Unknown option '--modell'/],
-  [['--model', 'set', '--max-steps', '0'], /^--max-steps=0 is no number\n/],
+  [['--model', 'set', '--max-steps', '0'], /^--max-steps must be a positive integer, not 0\n/],
   [['--model', 'set', 'another'], /^name one file to check\n/],
   [['--model', 'register', '--format', 'edn'], /^line 1: process 'a'|^line 1: /],
 ]
@@ -587,7 +588,7 @@ test('check rejects a file over the maximum length of a string without reading i
 
   const out = { log: t.fail, error: (line: unknown) => errors.push(line) }
   t.is(check(['large.jsonl', '--model', 'register'], out, folder), 3)
-  t.regex(String(errors), /large\.jsonl has 2048 MiB, and \d+ can be read/)
+  t.regex(String(errors), /large\.jsonl has 2048 MiB, and the limit is \d+ MiB/)
 })
 
 test('check ends with status 3 if the file is missing or no history', (t) => {
@@ -603,7 +604,7 @@ test('check ends with status 3 if the file is missing or no history', (t) => {
   })
   const deep = `{"process":1,"type":"invoke","f":"write","value":${'['.repeat(20_000)}${']'.repeat(20_000)}}`
   t.is(checked(t, deep, '--model', 'register').status, 3)
-  t.regex(checked(t, 'a,b', '--model', 'register').err, /is in no format that is known; name one with --format/)
+  t.regex(checked(t, 'a,b', '--model', 'register').err, /cannot detect the format of .*; specify it with --format/)
 })
 
 function checked(t: ExecutionContext, text: string, ...args: readonly string[]) {
@@ -662,71 +663,6 @@ async function fuzzed(...args: readonly string[]): Promise<{ status: number; out
   return { status, out: out.join('\n'), err: err.join('') }
 }
 
-test('the EDN reader converts values to those of JavaScript', (t) => {
-  t.deepEqual(readEdn('{:process 0, :f :read, "a" nil} [1 -2.5 3N] (true false) "x \\"y\\" z" word'), [
-    { process: 0, f: 'read', a: null },
-    [1, -2.5, 3],
-    [true, false],
-    'x "y" z',
-    'word',
-  ])
-  t.deepEqual(readEdn('#{1 "a"} #inst "2026" #x.Op{:a #{}}'), [[1, 'a'], '2026', { a: [] }])
-  t.deepEqual(readEdn(' , '), [])
-})
-
-test('the EDN reader reports an unbalanced bracket with its column', (t) => {
-  for (const text of ['[1', '{:a', '{:a 1 :b}', ']', '"a']) {
-    t.throws(() => readEdn(text), { instanceOf: SyntaxError, message: /^column \d+: / }, text)
-  }
-})
-
-const LOG = `Running a test
-INFO  jepsen.util - 0\t:invoke\t:write\t3
-INFO  jepsen.util - 1    :invoke   :cas    [3 4]
-INFO  jepsen.util - 0\t:ok\t:write\t3
-INFO  jepsen.util - 1\t:info\t:cas\t:timed-out
-INFO  jepsen.core - something else
-INFO  jepsen.util - 0\t:invoke\t:read\tnil
-INFO  jepsen.util - 0\t:fail\t:read\t:timed-out
-`
-const EDN = `{:process 0, :type :invoke, :f :append, :key "a", :value "x y"}
-{:process 0, :type :ok, :f :append, :key "a", :value "x y"}
-`
-
-test('check reads a log of Jepsen, and skips other lines', (t) => {
-  t.is(recognize(LOG), 'jepsen-log')
-  t.deepEqual(parseHistory(LOG, 'jepsen-log'), [
-    { process: '0', type: 'invoke', f: 'write', value: 3 },
-    { process: '1', type: 'invoke', f: 'cas', value: [3, 4] },
-    { process: '0', type: 'ok', f: 'write', value: 3 },
-    { process: '1', type: 'info', f: 'cas', error: 'timed-out' },
-    { process: '0', type: 'invoke', f: 'read', value: null },
-    { process: '0', type: 'fail', f: 'read', error: 'timed-out' },
-  ] as HistoryEvent[])
-})
-
-test('check reads EDN line by line', (t) => {
-  t.is(recognize(EDN), 'edn')
-  t.deepEqual(parseHistory(EDN, 'edn'), [
-    { process: 0, type: 'invoke', f: 'append', key: 'a', value: 'x y' },
-    { process: 0, type: 'ok', f: 'append', key: 'a', value: 'x y' },
-  ] as HistoryEvent[])
-})
-
-test('check recognizes JSON lines', (t) => {
-  t.is(recognize('\n{"process": 1}'), 'jsonl')
-  t.is(recognize(''), 'jsonl')
-  t.is(recognize('process,type'), null)
-})
-
-test('an error names the line of the file in each format', (t) => {
-  t.throws(() => parseHistory(`${EDN}${EDN.split('\n')[1]}`, 'edn'), {
-    message: /^line 3: process 0 has invoked nothing/,
-  })
-  t.throws(() => parseHistory(`${EDN}{:a`, 'edn'), { message: /^line 3: no EDN: column/ })
-  t.throws(() => parseHistory(LOG.replace(':ok', ':invoke'), 'jepsen-log'), { message: /^line 4: process 0 invokes/ })
-})
-
 const home = process.env.TROUPE_ORACLES
 
 if (home === undefined || home === '') {
@@ -779,7 +715,7 @@ test('oracle prints a line for each different verdict, and for each missing or i
     'jepsen/etcd_001.log: stated ok, found illegal: not a linearizable register: no order explains 1 of the 1 operations',
     'jepsen/etcd_002.log: stated illegal, found ok',
     'jepsen/etcd_003.log: stated ok, found no history: there is no such file',
-    'kv/first.txt: stated ok, found no history: line 1: no EDN: column 2: the text ends too early',
+    'kv/first.txt: stated ok, found no history: line 1: invalid EDN: { is not closed; the file may be truncated',
     'kv/z-ok.txt: stated ok, found illegal: not a linearizable kv: no order explains 1 of the 1 operations on key "a"',
     '1 of 6 verdicts agree',
     '',

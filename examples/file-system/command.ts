@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 // The program `troupe` of the package of that name: the command, and the demonstration that `npm start` shows in a checkout.
 import { fileURLToPath } from 'node:url'
-import { run } from '@troupe/cli'
+import { main } from '@troupe/cli'
 import { DEMO_OPTIONS, demo, statusOf } from './main.ts'
 
 const USAGE = `usage: npx troupe demo [--in-process] [--generate-mib N] [--folder FOLDER]
@@ -11,7 +11,7 @@ Stores files in a cluster of five processes, kills one of them, and shows that n
 ${DEMO_OPTIONS}
   --help
 
-status: 0 done; 1 failed; 2 called wrongly; 128 and more: cut short by a signal
+Exit status: 0 success, 1 failure, 2 usage error, 128 and above interrupted by a signal
 `
 /** The built package: its files are what the demonstration stores unless it is given a folder. */
 const PACKAGE = fileURLToPath(new URL('../', import.meta.url))
@@ -26,12 +26,4 @@ const demonstration = {
       return 0
     }),
 }
-const terminal = {
-  out: (text: string) => void process.stdout.write(`${text}\n`),
-  err: (text: string) => void process.stderr.write(`${text}\n`),
-  ...(process.stderr.isTTY && { progress: (text: string) => void process.stderr.write(text) }),
-  isTerminal: process.stdout.isTTY === true,
-  env: process.env,
-  folder: process.cwd(),
-}
-process.exit(await run(process.argv.slice(2), terminal, [demonstration]))
+await main([demonstration])

@@ -142,7 +142,7 @@ test('drain --replicas and undrain act on all keyspaces', async (t) => {
   await keyspace(system, 'second').put('k', 1)
   const draining = async () =>
     Object.values((await store(system).status()).keyspaces).map(({ nodes }) => nodes[0].isDraining)
-  t.regex((await troupe(['drain', '--replicas'])).out, /^a gives its replicas/)
+  t.regex((await troupe(['drain', '--replicas'])).out, /^a is moving its replicas/)
   t.deepEqual(await draining(), [true, true])
   t.is((await troupe(['undrain', 'a'])).status, 0)
   t.deepEqual(await draining(), [false, false])

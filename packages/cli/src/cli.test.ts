@@ -2,7 +2,7 @@
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { hostname, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
@@ -19,7 +19,9 @@ import { nodeDisk } from 'troupe/node-disk'
 import { memoryNetwork, memoryTransport } from 'troupe/transport-memory'
 import { parse, parseAllDocuments } from 'yaml'
 import { bundlePrograms } from '../../../scripts/bundle-programs.ts'
+import { freePort } from '../../../scripts/free-port.ts'
 import { slowTest } from '../../../scripts/slow-suite.ts'
+import { defaultName } from './commands/node.ts'
 import { run } from './index.ts'
 import { called, emptyFolder } from './testing/called.ts'
 
@@ -161,7 +163,7 @@ test('a node that does not answer is status 3, a refusal 1, a wrong call 2', asy
   const { env } = await served(t)
   const silent = await called(['status', '--url', 'http://127.0.0.1:1'])
   t.is(silent.status, 3)
-  t.regex(silent.err, /^No console answers at http:\/\/127\.0\.0\.1:1: /)
+  t.regex(silent.err, /^Cannot reach the console at http:\/\/127\.0\.0\.1:1: /)
   t.is((await called(['status'])).status, 3)
 
   const refused = await called(['status', '--token', 'wrong'], { env })
@@ -248,8 +250,8 @@ test('tell and ask send messages to an actor of any node, and drain stops a node
   t.is((await called(['ask', 'stock', 'count', '"tea"'], { env: short })).out, '3')
   const wrong = await called(['status', '--url', '127.0.0.1:99999'], { env })
   t.is(wrong.status, 2)
-  t.regex(wrong.err, /^A console has an address as http/)
-  t.regex((await called(['ask', 'stock', 'count', 'tea'], { env })).err, /needs its quotes/)
+  t.regex(wrong.err, /^The console address must look like http/)
+  t.regex((await called(['ask', 'stock', 'count', 'tea'], { env })).err, /needs double quotes/)
   t.regex((await called(['ask', 'shop', 'count'], { env })).err, /There is no actor \/user\/shop/)
   const unknown = await called(['ask', 'stock', 'burn'], { env })
   t.is(unknown.status, 1)
@@ -296,7 +298,7 @@ slowTest('ask reaches an entity by its path, and status names the node whose cop
   while ((await a.carts.status()).missing > 0) await sleep(10)
   await c.system.stop()
   while ((await a.carts.status()).missing === 0) await sleep(10)
-  t.regex((await called(['status'], { env })).out, /^keyspace cart lacks 5 copies: c is away$/m)
+  t.regex((await called(['status'], { env })).out, /^keyspace cart is missing 5 replicas: c is offline$/m)
 })
 
 slowTest('status ends with status 0 at each step of an update that adds a keyspace', async (t) => {
@@ -310,9 +312,9 @@ slowTest('status ends with status 0 at each step of an update that adds a keyspa
   }
   const nodes = await Promise.all([start('a', '2'), start('b', '2'), start('c', '1')])
   const lines = [
-    /^keyspace seats: new, its requests wait for further nodes; continue the rolling update with b, c$/m,
-    /^keyspace seats: 4 shards, .* one more lost node stops 4 shards; continue the rolling update with c$/m,
-    /^keyspace seats: 4 shards, .* one more node may be lost$/m,
+    /^keyspace seats: not initialized, requests wait for more nodes; continue the rolling update with b, c$/m,
+    /^keyspace seats: 4 shards, .* losing one more node would stop 4 shards; continue the rolling update with c$/m,
+    /^keyspace seats: 4 shards, .* tolerates the loss of one more node$/m,
   ]
   for (const [i, { system, url }] of nodes.entries()) {
     keyspace(system, 'seats')
@@ -353,6 +355,25 @@ test('node runs the actors of a file until it is drained', async (t) => {
   t.deepEqual(await exit, [0, null])
 })
 
+test('a node is named after its host, and adds its port or process id if its seeds may run there too', (t) => {
+  const seeds = ['ws://127.0.0.1:7001']
+  t.is(defaultName({ port: 7001 }, [], {}), hostname())
+  t.is(defaultName({ port: 7002 }, seeds, { HOSTNAME: 'a' }), 'a-7002')
+  t.is(defaultName({ port: 0 }, seeds, {}), `${hostname()}-${process.pid}`)
+  t.is(defaultName({ host: '0.0.0.0', port: 7001 }, seeds, { HOSTNAME: 'pod-1' }), 'pod-1')
+})
+
+test('doctor, sim and node name the cause if a file of the project is saved in a form that they cannot use', async (t) => {
+  const folder = emptyFolder(t)
+  writeFileSync(join(folder, 'package.json'), '\uFEFF{ "type": "module" }\r\n')
+  t.regex((await called(['doctor'], { folder })).out, /^ok +modules: module$/m)
+  writeFileSync(join(folder, 'package.json'), '{ "type": "module", }')
+  t.regex((await called(['doctor'], { folder })).err, /^\S+package\.json is not valid JSON: [^\n]+$/)
+  writeFileSync(join(folder, 'shop.ts'), '\uFEFFexport {}', 'utf16le')
+  for (const command of ['sim', 'node'])
+    t.regex((await called([command, 'shop.ts'], { folder })).err, /shop\.ts is UTF-16/)
+})
+
 test('completion knows the commands and their options', async (t) => {
   const { out } = await called(['completion', 'bash'])
   const completed = (...words: readonly string[]): string => {
@@ -364,7 +385,7 @@ test('completion knows the commands and their options', async (t) => {
   t.regex((await called(['completion', 'zsh'])).out, /^ +'status:show nodes .*'$/m)
 })
 
-test('create begins a project in a new folder, and rejects one that exists', async (t) => {
+test('create starts a project in a new folder, and rejects one that exists', async (t) => {
   const folder = emptyFolder(t)
   const { status, out } = await called(['create', 'My Shop', '--no-install'], { folder })
   t.is(status, 0)
@@ -389,13 +410,43 @@ function runTestsOf(project: string) {
   return spawnSync(process.execPath, options, { cwd: project, encoding: 'utf8', env: {} })
 }
 
-for (const template of ['actors', 'cluster', 'entities', 'browser']) {
-  slowTest(`create begins a project from the template ${template}, whose tests pass`, async (t) => {
+const TEMPLATES = ['actors', 'cluster', 'entities', 'browser']
+
+for (const template of TEMPLATES) {
+  slowTest(`create starts a project from the template ${template}, whose tests pass`, async (t) => {
     const tests = runTestsOf(await createdProject(t, template))
 
     t.is(tests.status, 0, tests.stdout + tests.stderr)
     t.regex(tests.stdout, /^# pass 2$/m)
   })
+
+  slowTest(
+    `the template ${template} can listen on all interfaces, and stops gracefully while it is alone`,
+    async (t) => {
+      const [port, absent] = [await freePort(), await freePort()]
+      const env = {
+        PATH: process.env.PATH,
+        HOST: '0.0.0.0',
+        PORT: String(port),
+        PAGE_PORT: '0',
+        ADVERTISE: `ws://127.0.0.1:${port}`,
+        SEEDS: `ws://127.0.0.1:${port}, ws://127.0.0.1:${absent}`,
+        TROUPE_SECRET: 'a secret of this test',
+        CONSOLE_TOKEN: 'secret',
+      }
+      const args = ['--conditions=@troupe/source', '--import=tsx', 'src/main.ts']
+      const child = spawn(process.execPath, args, { cwd: await createdProject(t, template), env })
+      t.teardown(() => child.kill('SIGKILL'))
+      const exit = once(child, 'exit')
+      let output = ''
+      for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (output += chunk))
+      while (!output.includes('dashboard: ') && child.exitCode === null) await sleep(20)
+
+      t.regex(output, /^dashboard: http:\/\/0\.0\.0\.0:/m)
+      child.kill()
+      t.deepEqual(await exit, [0, null], output)
+    },
+  )
 }
 
 slowTest('the default seeds of the template entities find a credit that is not saved with its debit', async (t) => {
@@ -450,6 +501,9 @@ slowTest('sim finds a violation in a project, replay repeats it, and check judge
   const [, repro] = /^again: npx troupe replay (\S+)$/m.exec(found.out) ?? []
   t.is(repro, join('sim-failures', 'forgetful-0', 'repro.json'), found.out)
 
+  // As PowerShell saves it.
+  const edited = readFileSync(join(folder, repro!), 'utf8').replaceAll('\n', '\r\n')
+  writeFileSync(join(folder, repro!), `\uFEFF${edited}`, 'utf16le')
   const replayed = await called(['replay', repro!, '--json'], { folder })
   t.is(replayed.status, 1, replayed.err)
   t.like(JSON.parse(replayed.out), { scenario: 'forgetful', isSame: true })
@@ -498,8 +552,8 @@ slowTest('fuzz finds an actor that fails with a malformed payload, and replay re
 
 test('sim, replay and check end with status 2 if they are called wrongly', async (t) => {
   for (const [args, reason] of [
-    [['sim', 'away.ts'], /^there is no file away\.ts$/],
-    [['sim', 'away.ts', '--seeds', 'many'], /^--seeds must be a number from 1, not many$/],
+    [['sim', 'away.ts'], /^file not found: away\.ts$/],
+    [['sim', 'away.ts', '--seeds', 'many'], /^--seeds must be a positive integer, not many$/],
     [['fuzz', 'away.ts', '--messages', 'pay,'], /^--messages must be names, separated by commas$/],
     [['replay', 'away.json'], /away\.json cannot be read/],
     [['check', 'away.jsonl', '--model', 'regster'], /did you mean register\?/],
@@ -526,16 +580,29 @@ test('kubernetes.yaml has what the schema of Kubernetes asks for', (t) => {
   for (const object of objects) t.notThrows(() => new MODELS[object.kind as 'Service'](object).validate())
 })
 
-test('README.md, compose.yaml and kubernetes.yaml have settings that the program reads', (t) => {
+test('compose.yaml and kubernetes.yaml have settings that the program reads, and the latter spreads the nodes', (t) => {
   const program = read('src/main.ts')
   const [, statefulSet] = parseAllDocuments(read('deploy/kubernetes.yaml')).map((document) => document.toJS())
-  const settings = statefulSet.spec.template.spec.containers[0].env.map(({ name }: { name: string }) => name)
+  const { metadata, spec } = statefulSet.spec.template
+  const settings = spec.containers[0].env.map(({ name }: { name: string }) => name)
   const nodes: { environment: object }[] = Object.values(parse(read('deploy/compose.yaml'), { merge: true }).services)
   for (const { environment } of nodes) settings.push(...Object.keys(environment))
-  // Those that the README lists.
-  for (const [, cell] of read('README.md').matchAll(/^\| (`[A-Z].*?) \|/gm)) settings.push(...cell!.match(/\w+/g)!)
-  t.true(settings.length > 25)
+  t.true(settings.length > 15)
   for (const name of new Set(settings)) t.regex(program, new RegExp(`\\b${name}\\b`))
+  t.like(spec.topologySpreadConstraints[0], {
+    topologyKey: 'kubernetes.io/hostname',
+    whenUnsatisfiable: 'DoNotSchedule',
+    labelSelector: { matchLabels: metadata.labels },
+  })
+})
+
+test('the README of each template lists the settings that its program reads', (t) => {
+  for (const name of TEMPLATES) {
+    const namesIn = (file: string, places: RegExp): string[] =>
+      (read(`../${name}/${file}`).match(places)?.join() ?? '').match(/\b[A-Z][A-Z_]+\b/g)!.sort()
+    const listed = namesIn('README.md', /^\| `[A-Z].*? \|/gm)
+    t.deepEqual(listed, namesIn('src/main.ts', /(?<=(?:^const \{|,) )[A-Z_]+(?=.* = process\.env$)/gm), name)
+  }
 })
 
 const hasSystemd = spawnSync('systemd-analyze', ['--version']).status === 0

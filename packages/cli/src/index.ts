@@ -12,12 +12,14 @@ import type { GivenOptions } from './commands/simulation.ts'
 import { status } from './commands/status.ts'
 import { watch } from './commands/watch.ts'
 import type { NodeOptions } from './console-client.ts'
-import type { JudgeOptions } from './histories/judge.ts'
-import { CALLED_WRONGLY, CommandError, DONE, FAILED, type Terminal } from './terminal.ts'
+import type { HistoryOptions } from './histories/check-history.ts'
+import { ProcessTerminal } from './process-terminal.ts'
+import { CALLED_WRONGLY, CommandError, DONE, escaping, FAILED, type Terminal } from './terminal.ts'
+import { TextFileError } from './text-file.ts'
 
 export type { Terminal } from './terminal.ts'
 
-/** A command of somebody else. It parses its own arguments. */
+/** A command that another program adds. It parses its own arguments. */
 export interface ExtraCommand {
   readonly name: string
   readonly about: string
@@ -25,22 +27,31 @@ export interface ExtraCommand {
   run(args: readonly string[]): Promise<number>
 }
 
+/** Runs the command `troupe` with the arguments and streams of this process, and exits once all output is written. */
+export async function main(extras: readonly ExtraCommand[] = []): Promise<never> {
+  const streams = new ProcessTerminal()
+  return streams.exit(await run(process.argv.slice(2), streams.terminal, extras))
+}
+
 /**
  * Runs the command `troupe`.
  *
  * @param args without the names of Node and of the program
- * @returns the exit status: 0 done, 1 failed, 2 called wrongly, 3 not reachable
+ * @returns the exit status: 0 success, 1 failure, 2 usage error, 3 unreachable
  */
 export async function run(
   args: readonly string[],
-  terminal: Terminal,
+  raw: Terminal,
   extras: readonly ExtraCommand[] = [],
 ): Promise<number> {
   const extra = extras.find(({ name }) => name === args[0])
   if (extra !== undefined) return extra.run(args.slice(1))
+  const terminal = escaping(raw)
+  /** For commands with colours. They pass the strings of nodes through `plain`. */
+  const styled = ({ json }: { readonly json?: boolean }): Terminal => (json ? terminal : raw)
   let result = DONE
   const program = new Command('troupe')
-    .description('Look at a cluster of Troupe, begin a project, explain an error.')
+    .description('Inspect and operate a Troupe cluster, create a project, and test it under simulated failures.')
     .version(version(), '--version', 'print the version')
     .helpCommand(false)
     .exitOverride()
@@ -50,100 +61,108 @@ export async function run(
     })
     .addHelpText(
       'after',
-      '\nCommands that ask a node take its console from --url or TROUPE_CONSOLE, and the token from --token or TROUPE_TOKEN.\nstatus: 0 done, 1 failed, 2 called wrongly, 3 not reachable',
+      '\nCommands that query a node read the address of its console from --url or TROUPE_CONSOLE,\nand its token from --token or TROUPE_TOKEN.\n\nExit status: 0 success, 1 failure, 2 usage error, 3 node unreachable',
     )
   for (const { name, about } of extras) program.command(name).description(about)
 
-  /** A command that a node answers. */
-  const asking = (name: string, about: string): Command =>
+  /** A command that queries a node. */
+  const querying = (name: string, about: string): Command =>
     program
       .command(name)
       .description(about)
-      .option('--url <address>', 'the console of a node')
-      .option('--token <token>', 'its token')
+      .option('--url <address>', "address of a node's console")
+      .option('--token <token>', 'token of the console')
       .option('--json', 'print JSON')
-  asking('status', 'show nodes and keyspaces; status 1 if something is missing').action(
-    async (options: NodeOptions) => {
-      result = await status(options, terminal)
+  querying('status', 'show nodes and keyspaces; exit with 1 if the cluster is unhealthy').action(
+    async (options: NodeOptions & { readonly json?: boolean }) => {
+      result = await status(options, styled(options))
     },
   )
-  asking('top', 'show the busiest actors')
-    .addOption(new Option('--sort <by>', 'order').choices(['load', 'queued', 'restarts']).default('load'))
-    .option('--once', 'show them once')
-    .option('--all', 'also idle actors of the runtime')
+  querying('top', 'show the busiest actors')
+    .addOption(new Option('--sort <by>', 'sort order').choices(['load', 'queued', 'restarts']).default('load'))
+    .option('--once', 'print once instead of refreshing')
+    .option('--all', 'include idle system actors')
     .action(async (options: TopOptions) => {
-      result = await top(options, terminal)
+      result = await top(options, styled(options))
     })
-  asking('tree [path]', 'show the actors of a node')
-    .option('--node <name>', 'another node than the asked one')
+  querying('tree [path]', 'show the actor tree of a node')
+    .option('--node <name>', 'name or uid of the target node, if it is not the one at --url')
     .action(async (path: string | undefined, options: TreeOptions) => {
       result = await tree(path ?? '/', options, terminal)
     })
-  asking('watch', 'show the events of a node as they happen').action(async (options: NodeOptions) => {
-    result = await watch(options, terminal)
-  })
-  asking('ask <actor> <message> [json]', 'send a message to an actor, and show the answer')
-    .option('--node <name>', 'another node than the asked one')
-    .option('--timeout <seconds>', 'how long to wait for the answer, default 5')
+  querying('watch', 'stream the events of a node').action(
+    async (options: NodeOptions & { readonly json?: boolean }) => {
+      result = await watch(options, styled(options))
+    },
+  )
+  querying('ask <actor> <message> [json]', 'send a message to an actor or entity and print the reply')
+    .option('--node <name>', 'name or uid of the target node, if it is not the one at --url')
+    .option('--timeout <seconds>', 'how long to wait for the reply, default 5')
     .action(async (actor: string, message: string, json: string | undefined, options: ActionOptions) => {
       result = await ask({ actor, message, json }, options, terminal)
     })
-  asking('tell <actor> <message> [json]', 'send a message to an actor, and do not wait')
-    .option('--node <name>', 'another node than the asked one')
+  querying('tell <actor> <message> [json]', 'send a message to an actor or entity without waiting for a reply')
+    .option('--node <name>', 'name or uid of the target node, if it is not the one at --url')
     .action(async (actor: string, message: string, json: string | undefined, options: ActionOptions) => {
       result = await tell({ actor, message, json }, options, terminal)
     })
-  asking('drain [node]', 'stop a node in order, by default the asked one, and wait for its end')
+  querying('drain [node]', 'stop a node gracefully and wait for it; by default the one at --url')
     .option('--replicas', 'move all its replicas to other nodes instead, and leave it running')
     .action(async (node: string | undefined, options: ActionOptions) => {
       result = await drain(node, options, terminal)
     })
-  asking('undrain [node]', 'take "drain --replicas" back').action(
+  querying('undrain [node]', 'undo "drain --replicas"').action(
     async (node: string | undefined, options: ActionOptions) => {
       result = await moveReplicas('/undrain', node, options, terminal)
     },
   )
-  asking('remove <node>', 'move the replicas of a running or lost node to others, and wait until it has none')
-    .option('--force', 'also if fewer nodes than copies are left')
-    .option('--timeout <seconds>', 'how long to wait for the moves, default 600')
+  querying('remove <node>', 'remove a running or lost node permanently, and wait until its replicas have moved')
+    .option('--force', 'remove it even if fewer nodes than replicas remain')
+    .option('--timeout <seconds>', 'how long to wait for the replicas to move, default 600')
     .action(async (node: string, options: ActionOptions) => {
       result = await remove(node, options, terminal)
     })
   // Commands that read data or run actors are loaded only when they are used.
-  asking('backup [file]', 'save all keyspaces and entities of a cluster, by default to standard output')
+  querying('backup [file]', 'back up all keyspaces and entities, to a file or standard output')
     .option('--timeout <seconds>', 'how long to wait for the shards, default 30')
-    .option('--omit <names>', 'keyspaces and entity types of the cluster to leave out, with commas')
+    .option('--omit <names>', 'comma-separated keyspaces and entity types to leave out')
     .action(async (file: string | undefined, options: BackupCommandOptions) => {
       result = await (await import('./commands/backup.ts')).backup(file, options, terminal)
     })
-  asking('restore [file]', 'check a backup, by default from standard input, and load it into a cluster without data')
-    .option('--check', 'only check it; that needs no cluster')
+  querying('restore [file]', 'verify a backup from a file or standard input, and load it into an empty cluster')
+    .option('--check', 'only verify it; no cluster is needed')
     .action(async (file: string | undefined, options: BackupCommandOptions) => {
       result = await (await import('./commands/backup.ts')).restore(file, options, terminal)
     })
-  asking('recover <folders...>', 'say what the folders of stopped nodes may lack, and load them into a new cluster')
-    .option('--yes', 'do not ask')
-    .option('--to <file>', 'save them as a backup instead')
+  querying(
+    'recover <folders...>',
+    'load the data folders of stopped nodes into a new cluster, and report possible data loss',
+  )
+    .option('--yes', 'skip the confirmation')
+    .option('--to <file>', 'write a backup file instead')
     .action(async (folders: string[], options: BackupCommandOptions) => {
       result = await (await import('./commands/backup.ts')).recover(folders, options, terminal)
     })
-  asking('export [sources...]', 'print rows and entity states as JSON lines: of a cluster, a backup or stopped folders')
+  querying(
+    'export [sources...]',
+    'print rows and entity states as JSON lines, from a cluster, a backup or data folders',
+  )
     .option('--timeout <seconds>', 'how long to wait for the shards of a cluster, default 30')
-    .option('--omit <names>', 'keyspaces and entity types of the cluster to leave out, with commas')
+    .option('--omit <names>', 'comma-separated keyspaces and entity types to leave out')
     .action(async (sources: string[], options: BackupCommandOptions) => {
       result = await (await import('./commands/backup.ts')).exportRows(sources, options, terminal)
     })
   program
     .command('node [file]')
-    .description('start a node of a cluster; the file exports `start(system)`, which starts its actors')
-    .option('--name <name>', 'default: that of the host')
-    .option('--listen <port>', 'or HOST:PORT, which needs TROUPE_SECRET for other machines', '0')
-    .option('--advertise <address>', 'how others reach it, if it is not where it listens')
-    .option('--seeds <addresses>', 'other nodes, separated by commas; default TROUPE_SEEDS')
-    .option('--min-members <n>', 'how many nodes make a cluster: a majority', '1')
-    .option('--console <port>', 'or HOST:PORT, which needs a token for other machines', '0')
-    .option('--token <token>', 'for its console; default TROUPE_TOKEN')
-    .option('--allow-actions', 'let `troupe ask`, `drain`, `backup` and so on act on it')
+    .description('start a cluster node; the file exports `start(system)`, which spawns its actors')
+    .option('--name <name>', 'node name; default: the host name, and with seeds also the port or process id')
+    .option('--listen <port>', 'PORT or HOST:PORT for other nodes; a public interface requires TROUPE_SECRET', '0')
+    .option('--advertise <address>', 'address that other nodes dial, if it differs from --listen')
+    .option('--seeds <addresses>', 'comma-separated addresses of other nodes; default TROUPE_SEEDS')
+    .option('--min-members <n>', 'nodes required to bootstrap the cluster; use a majority', '1')
+    .option('--console <port>', 'PORT or HOST:PORT of the console; a public interface requires a token', '0')
+    .option('--token <token>', 'token of the console; default TROUPE_TOKEN')
+    .option('--allow-actions', 'allow ask, tell, drain, backup and other actions on this node')
     .option('--json', 'print JSON')
     .action(async (file: string | undefined, options: NodeCommandOptions) => {
       result = await (await import('./commands/node.ts')).node(file, options, terminal)
@@ -153,72 +172,75 @@ export async function run(
     program
       .command(`${name} <file>`)
       .description(about)
-      .option('--seeds <n>', 'how many seeds have to pass, default 100')
-      .option('--from <seed>', 'the first seed, default 0: a number, or any text')
-      .option('--jobs <n>', 'processes, default one for each core')
+      .option('--seeds <n>', 'number of seeds that must pass, default 100')
+      .option('--from <seed>', 'the first seed, default 0: a number or any string')
+      .option('--jobs <n>', 'number of worker processes, default one per core')
       .addOption(
-        new Option('--mode <mode>', 'order of what is due at one instant: any, or as it became due').choices([
+        new Option('--mode <mode>', 'order of simultaneous events: random (explore) or as scheduled (fifo)').choices([
           'explore',
           'fifo',
         ]),
       )
-      .option('--shrink <seconds>', 'most time to spend on making a failure smaller, default 60')
-      .option('--out <folder>', 'where failures are written, default sim-failures')
+      .option('--shrink <seconds>', 'time limit for shrinking a failure, default 60')
+      .option('--out <folder>', 'folder for failures, default sim-failures')
       .option('--json', 'print JSON')
   simulating('sim', 'run a scenario under simulated failures').action(async (file: string, options: GivenOptions) => {
     result = await (await import('./commands/simulation.ts')).sim(file, options, terminal)
   })
-  simulating('fuzz', 'run a scenario while malformed frames reach its nodes')
-    .option('--messages <names>', 'messages to send too, with any payload, separated by commas')
+  simulating('fuzz', 'run a scenario while sending malformed frames to its nodes')
+    .option('--messages <names>', 'comma-separated messages to send with random payloads')
     .action(async (file: string, options: GivenOptions) => {
       result = await (await import('./commands/simulation.ts')).fuzz(file, options, terminal)
     })
   program
     .command('replay <file>')
-    .description('run a failure again that sim or fuzz has written: repro.json, or its folder')
-    .option('--html <file>', 'draw it there')
+    .description('replay a failure of sim or fuzz from its repro.json or its folder')
+    .option('--html <file>', 'write a space-time diagram to this file')
     .option('--json', 'print JSON')
     .action(async (file: string, options: GivenOptions) => {
       result = await (await import('./commands/simulation.ts')).replay(file, options, terminal)
     })
   program
     .command('check <history>')
-    .description('judge what clients did and saw')
-    .option('--model <name>', 'linearizable as: register, kv, queue, lock, fenced-lock, counter or set')
-    .option('--checker <name>', 'or: sessions, versioned-sessions, set-full, counter-interval or convergence')
-    .option('--format <name>', 'jsonl, edn or jepsen-log; by default recognized')
-    .option('--independent', "values are [key, value], as in Jepsen's tests of many keys")
-    .option('--max-steps <n>', 'steps of the search before the verdict is unknown')
+    .description('check a recorded history for linearizability or a weaker property')
+    .option('--model <name>', 'model for linearizability: register, kv, queue, lock, fenced-lock, counter or set')
+    .option(
+      '--checker <name>',
+      'instead of a model: sessions, versioned-sessions, set-full, counter-interval or convergence',
+    )
+    .option('--format <name>', 'jsonl, edn or jepsen-log; detected by default')
+    .option('--independent', "values are [key, value], as in Jepsen's multi-key tests")
+    .option('--max-steps <n>', 'search steps after which the verdict is unknown')
     .option('--json', 'print JSON')
-    .action(async (file: string, options: JudgeOptions) => {
+    .action(async (file: string, options: HistoryOptions) => {
       result = await (await import('./commands/simulation.ts')).check(file, options, terminal)
     })
   program
     .command('explain <code>')
-    .description('say what an error code means, and what to do')
+    .description('explain an error code and how to fix it')
     .option('--json', 'print JSON')
     .action((code: string, options: { readonly json?: boolean }) => {
       result = explain(code, options, terminal)
     })
   program
     .command('doctor')
-    .description('look for what is wrong with this machine or project')
+    .description('check this machine and project for common problems')
     .option('--json', 'print JSON')
     .action((options: { readonly json?: boolean }) => {
-      result = doctor(options, terminal)
+      result = doctor(options, styled(options))
     })
   program
     .command('completion')
-    .description('print a script that completes this command in a shell')
+    .description('print a shell completion script')
     .addArgument(new Argument('<shell>').choices(['bash', 'zsh']))
     .action((shell: string) => {
       result = completion(shell, program, terminal)
     })
   program
     .command('create <folder>')
-    .description('begin a project with an actor, its tests and a Dockerfile')
+    .description('create a project with an actor, tests and a Dockerfile')
     .option('--template <name>', 'actors, cluster, entities or browser', 'actors')
-    .option('--no-install', 'leave npm install to you')
+    .option('--no-install', 'skip npm install')
     .option('--yes', 'accepted for scripts; create never prompts')
     .option('--json', 'print JSON')
     .action((folder: string, options: CreateOptions) => {
@@ -229,16 +251,16 @@ export async function run(
     return result
   } catch (error) {
     if (error instanceof CommanderError) return error.exitCode === 0 ? DONE : CALLED_WRONGLY
-    if (error instanceof CommandError) {
+    if (error instanceof CommandError || error instanceof TextFileError) {
       terminal.err(args.includes('--json') ? JSON.stringify({ error: error.message }) : error.message)
-      return error.status
+      return error instanceof CommandError ? error.status : CALLED_WRONGLY
     }
     terminal.err(error instanceof Error ? (error.stack ?? error.message) : String(error))
     return FAILED
   }
 }
 
-/** That of the package this file is in: `troupe`, which has the folder `dist/cli`, or `@troupe/cli`. A bundle has none. */
+/** The version of the package that contains this file: `troupe`, which has the folder `dist/cli`, or `@troupe/cli`. A bundle has none. */
 function version(): string {
   const places = ['../package.json', '../../package.json'].map((path) => new URL(path, import.meta.url))
   const manifest = places.find((file) => existsSync(file))

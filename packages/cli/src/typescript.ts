@@ -1,14 +1,17 @@
+import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { pathToFileURL } from 'node:url'
 import { CALLED_WRONGLY, CommandError } from './terminal.ts'
+import { utf16Of } from './text-file.ts'
 
 /**
  * Options that let a new process run a file of a user's project: those of this process, and tsx for TypeScript if the
- * project has it. Node 22.18 and later can do without.
+ * project has it. Node 22.18 and later do not need it.
  *
- * @throws {CommandError} when nothing here runs TypeScript
+ * @throws {CommandError} if the file cannot be run here
  */
 export function typescriptOptions(path: string): readonly string[] {
+  checkEncoding(path)
   if (!isTypeScript(path)) return process.execArgv
   const loader = loaderOf(path)
   if (loader === null) return [...process.execArgv, '--disable-warning=ExperimentalWarning']
@@ -19,9 +22,10 @@ export function typescriptOptions(path: string): readonly string[] {
  * Imports a file of a user's project into this process.
  *
  * @returns its exports
- * @throws {CommandError} when nothing here runs TypeScript
+ * @throws {CommandError} if the file cannot be run here
  */
 export async function importFile(path: string): Promise<Readonly<Record<string, unknown>>> {
+  checkEncoding(path)
   const loader = isTypeScript(path) ? loaderOf(path) : null
   // As `node --import=tsx` does: for modules of both kinds, as not every project has "type": "module".
   if (loader !== null) await import(loader)
@@ -30,18 +34,23 @@ export async function importFile(path: string): Promise<Readonly<Record<string, 
   return typeof exported.default === 'object' ? { ...exported.default, ...exported } : exported
 }
 
+function checkEncoding(path: string): void {
+  if (utf16Of(readFileSync(path)) === null) return
+  throw new CommandError(`${path} is UTF-16, which Node cannot run. Save it as UTF-8.`, CALLED_WRONGLY)
+}
+
 function isTypeScript(path: string): boolean {
   return /\.[cm]?tsx?$/.test(path)
 }
 
-/** @returns tsx as the project has it; null if Node does without */
+/** @returns the project's tsx; null if Node runs TypeScript itself */
 function loaderOf(path: string): string | null {
   try {
     return pathToFileURL(createRequire(path).resolve('tsx')).href
   } catch {
     if (Reflect.get(process.features, 'typescript')) return null
     throw new CommandError(
-      `Node ${process.versions.node} runs no TypeScript by itself. Run "npm install --save-dev tsx", or use Node 22.18 or later.`,
+      `Node ${process.versions.node} cannot run TypeScript without a loader. Run "npm install --save-dev tsx", or use Node 22.18 or later.`,
       CALLED_WRONGLY,
     )
   }

@@ -1,13 +1,13 @@
-import { text } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ClusterView } from '@troupe/console'
-import { ConsoleClient, type NodeOptions, nodeNamed } from '../console-client.ts'
+import { isInteger, parse } from 'lossless-json'
+import { ConsoleClient, type NodeOptions, nodeNamed, SilenceError } from '../console-client.ts'
 import { CALLED_WRONGLY, CommandError, DONE, FAILED, plain, type Terminal, UNREACHABLE } from '../terminal.ts'
 import { pathOf } from './actors.ts'
 
 export interface ActionOptions extends NodeOptions {
   readonly json?: boolean
-  /** Name of the node. */
+  /** Name or uid of the node. */
   readonly node?: string
   /** In seconds. */
   readonly timeout?: string
@@ -15,15 +15,15 @@ export interface ActionOptions extends NodeOptions {
   readonly force?: boolean
 }
 
-/** A message as it is typed. */
+/** A message as given on the command line. */
 export interface TypedMessage {
-  /** A path, or the name of an actor at the top. */
+  /** A path, or the name of a top-level actor. */
   readonly actor: string
   readonly message: string
   readonly json: string | undefined
 }
 
-/** `troupe ask ACTOR MESSAGE [JSON]`: prints the answer as JSON. */
+/** `troupe ask ACTOR MESSAGE [JSON]`: prints the reply as JSON. */
 export async function ask(typed: TypedMessage, options: ActionOptions, terminal: Terminal): Promise<number> {
   const { answer } = (await send('/ask', typed, options, terminal)) as { readonly answer: unknown }
   terminal.out(JSON.stringify(answer, null, options.json ? undefined : 2))
@@ -35,7 +35,7 @@ export async function tell(typed: TypedMessage, options: ActionOptions, terminal
   const result = (await send('/tell', typed, options, terminal)) as { readonly isQueued: boolean }
   if (options.json) terminal.out(JSON.stringify(result))
   if (result.isQueued) return DONE
-  throw new CommandError('The mailbox of the actor is full. Try again later.')
+  throw new CommandError("The actor's mailbox is full. Try again later.")
 }
 
 async function send(
@@ -46,7 +46,7 @@ async function send(
 ): Promise<unknown> {
   const timeoutMs = timeoutMsOf(timeout ?? '5')
   const payload = payloadOf(json)
-  const client = new ConsoleClient(options, terminal)
+  const client = new ConsoleClient(options, terminal, timeoutMs)
   return client.post(path, {
     path: pathOf(actor),
     message,
@@ -60,21 +60,38 @@ async function send(
 export function timeoutMsOf(timeout: string): number {
   const seconds = Number(timeout)
   if (seconds > 0 && seconds <= 600) return Math.ceil(seconds * 1_000)
-  throw new CommandError(`--timeout is a number of seconds up to 600, not ${timeout}`, CALLED_WRONGLY)
+  throw new CommandError(`--timeout must be a number of seconds above 0 and up to 600, not ${timeout}`, CALLED_WRONGLY)
 }
 
 function payloadOf(json: string | undefined): unknown {
   if (json === undefined) return undefined
+  // Node decodes arguments as UTF-8, and puts this character in place of anything else.
+  if (json.includes('\uFFFD'))
+    throw new CommandError('The payload is not valid UTF-8. Convert it, or use \\uXXXX escapes.', CALLED_WRONGLY)
   try {
-    return JSON.parse(json)
-  } catch {
-    throw new CommandError(`${json} is no JSON. A text needs its quotes: '"tea"'.`, CALLED_WRONGLY)
+    // `trim` removes the byte-order mark of an argument that comes from a file.
+    return parse(json.trim(), null, { parseNumber: exactNumber })
+  } catch (error) {
+    if (error instanceof CommandError) throw error
+    const hint = `A string needs double quotes, inside those of the shell: '"tea"'.`
+    throw new CommandError(`The payload is not valid JSON: ${(error as Error).message}. ${hint}`, CALLED_WRONGLY)
   }
 }
 
-const LOOK_MS = 200
-/** A stop has time limits of its own, which are shorter. */
-const MOST_LOOKS = 600
+/** @throws {CommandError} if the actor would get another integer than the typed one, or null */
+function exactNumber(digits: string): number {
+  const number = Number(digits)
+  if (isInteger(digits) ? Number.isSafeInteger(number) || String(number) === digits : Number.isFinite(number))
+    return number
+  throw new CommandError(
+    `The payload contains ${digits}, which a JavaScript number would round to ${number}. Send it as a string.`,
+    CALLED_WRONGLY,
+  )
+}
+
+const POLL_MS = 200
+/** The time limits of a graceful stop are shorter. */
+const MAX_POLLS = 600
 
 /** `troupe drain [NODE]`: ends when the node is gone. */
 export async function drain(name: string | undefined, options: ActionOptions, terminal: Terminal): Promise<number> {
@@ -84,9 +101,9 @@ export async function drain(name: string | undefined, options: ActionOptions, te
   const { uid, name: node } =
     name === undefined ? view.nodes.find((each) => each.uid === view.self)! : nodeNamed(view, name)
   await client.post('/stop', { node: uid })
-  for (let look = 0; look < MOST_LOOKS; look++) {
-    await sleep(LOOK_MS)
-    if (!(await isThere(client, uid))) {
+  for (let poll = 0; poll < MAX_POLLS; poll++) {
+    await sleep(POLL_MS)
+    if (!(await isRunning(client, uid, uid === view.self))) {
       terminal.out(options.json ? JSON.stringify({ node, isStopped: true }) : `${plain(node)} has stopped.`)
       return DONE
     }
@@ -104,7 +121,7 @@ export async function moveReplicas(
 ): Promise<number> {
   const { node } = (await new ConsoleClient(options, terminal).post(path, { node: name })) as { readonly node: string }
   const isDraining = path === '/drain'
-  const what = isDraining ? 'gives its replicas to other nodes' : 'gets its share of the replicas again'
+  const what = isDraining ? 'is moving its replicas to other nodes' : 'accepts replicas again'
   terminal.out(
     options.json ? JSON.stringify({ node, isDraining }) : `${plain(node)} ${what}. "troupe status" shows the progress.`,
   )
@@ -113,23 +130,24 @@ export async function moveReplicas(
 
 /** `troupe remove NODE`: ends when the node has no replica. */
 export async function remove(node: string, options: ActionOptions, terminal: Terminal): Promise<number> {
-  const wish = { node, force: options.force === true, timeoutMs: timeoutMsOf(options.timeout ?? '600') }
-  await text(await new ConsoleClient(options, terminal).download('/remove', wish))
+  const request = { node, force: options.force === true, timeoutMs: timeoutMsOf(options.timeout ?? '600') }
+  await new ConsoleClient(options, terminal, request.timeoutMs).post('/remove', request)
   terminal.out(
     options.json
       ? JSON.stringify({ node, isRemoved: true })
-      : `${plain(node)} has no replicas. Stop it if it still runs.`,
+      : `${plain(node)} has no replicas. Stop it if it is still running.`,
   )
   return DONE
 }
 
-async function isThere(client: ConsoleClient, uid: string): Promise<boolean> {
+/** @param isAsked whether the console is that of the node itself */
+async function isRunning(client: ConsoleClient, uid: string, isAsked: boolean): Promise<boolean> {
   let view: ClusterView
   try {
     view = await client.cluster()
   } catch (error) {
-    // The asked node itself has gone.
-    if (error instanceof CommandError && error.status === UNREACHABLE) return false
+    const isClosed = error instanceof CommandError && error.status === UNREACHABLE && !(error instanceof SilenceError)
+    if (isAsked && isClosed) return false
     throw error
   }
   const members = view.nodes.find((node) => node.uid === view.self)?.members ?? []

@@ -13,10 +13,10 @@ export interface TopOptions extends NodeOptions {
 
 const ROWS = 20
 const PERIOD_MS = 1_000
-/** Clears the screen, and puts the cursor into its corner. */
+/** Clears the screen, and moves the cursor to the top left. */
 const CLEAR = '\u001B[2J\u001B[H'
 
-/** `troupe top`: the busiest actors of all nodes, again each second on a terminal. */
+/** `troupe top`: the busiest actors of all nodes, refreshed every second on a TTY. */
 export async function top(options: TopOptions, terminal: Terminal): Promise<number> {
   const client = new ConsoleClient(options, terminal)
   for (;;) {
@@ -49,11 +49,11 @@ function cellsOf({ load, queued, restarts, node, title, kind }: Row): readonly s
 
 export interface TreeOptions extends NodeOptions {
   readonly json?: boolean
-  /** Name of the node. */
+  /** Name or uid of the node. */
   readonly node?: string
 }
 
-/** A page of actors, as a node answers it. */
+/** A page of actors, as a node returns it. */
 interface Page {
   readonly actors: readonly ActorInfo[]
   readonly next: string | null
@@ -67,16 +67,16 @@ export async function tree(actor: string, options: TreeOptions, terminal: Termin
   let after: string | null = null
   do {
     const query: URLSearchParams = new URLSearchParams({ ...node, below: path, ...(after !== null && { after }) })
-    const page = (await (await client.get(`/actors?${query}`)).json()) as Page
+    const page = (await client.get(`/actors?${query}`)) as Page
     if (after === null && page.actors.length === 0)
-      throw new CommandError(`There is no actor ${path} on this node. "npx troupe tree" lists all.`)
+      throw new CommandError(`There is no actor ${path} on this node. "npx troupe tree" lists its actors.`)
     for (const row of page.actors) terminal.out(options.json ? JSON.stringify(row) : lineOf(row))
     after = page.next
   } while (after !== null)
   return DONE
 }
 
-/** @param actor a path, or the name of an actor at the top */
+/** @param actor a path, or the name of a top-level actor */
 export function pathOf(actor: string): string {
   return actor.startsWith('/') ? actor : `/user/${actor}`
 }

@@ -7,7 +7,7 @@ import { TroupeError } from '@troupe/core'
 import { nodeDisk } from '@troupe/core/node-disk'
 import { type BackupSummary, checkBackup, exportBackup, type Recovery, readFolders } from '@troupe/data'
 import { ConsoleClient, type NodeOptions } from '../console-client.ts'
-import { CALLED_WRONGLY, CommandError, DONE, plain, type Terminal, table } from '../terminal.ts'
+import { CALLED_WRONGLY, CommandError, DONE, escaped, plain, type Terminal, table } from '../terminal.ts'
 import { timeoutMsOf } from './actions.ts'
 
 export interface BackupCommandOptions extends NodeOptions {
@@ -73,12 +73,12 @@ export function recover(
     if (to !== undefined) return report('Saved', await save(to, recovery.backup(), terminal), options, print)
     if (options.url === undefined && terminal.env.TROUPE_CONSOLE === undefined)
       throw new CommandError(
-        'Nothing was restored. Start a new cluster with empty folders and give its console as --url, or save a backup with --to FILE.',
+        'Nothing was restored. Start a new cluster with empty folders and pass its console as --url, or save a backup with --to FILE.',
         CALLED_WRONGLY,
       )
     const client = new ConsoleClient(options, terminal)
     if (!yes && !(await confirms('Restore this into the new cluster? The old nodes must never start again.', terminal)))
-      throw new CommandError('Nothing was restored. Answer "yes", or give --yes.')
+      throw new CommandError('Nothing was restored. Answer "yes", or pass --yes.')
     report('Restored', (await client.upload('/restore', recovery.backup())) as BackupSummary, options, print)
   })
 }
@@ -94,8 +94,7 @@ export function exportRows(
     let batch = ''
     try {
       for await (const line of exportBackup(await chunksOf(sources, options, terminal))) {
-        // JSON allows the control characters from U+007F on, which a terminal may obey.
-        batch += `${line.replace(/\p{Cc}/gu, (control) => `\\u00${control.charCodeAt(0).toString(16)}`)}\n`
+        batch += `${escaped(line)}\n`
         if (batch.length < BATCH_LENGTH) continue
         await write(batch)
         batch = ''
@@ -128,11 +127,13 @@ async function chunksOf(
 async function* download(options: BackupCommandOptions, terminal: Terminal): Chunks {
   const timeoutMs = timeoutMsOf(options.timeout ?? '30')
   const omit = options.omit?.split(',').map((name) => name.trim())
-  const chunks = await new ConsoleClient(options, terminal).download('/backup', { timeoutMs, omit })
+  const chunks = await new ConsoleClient(options, terminal, timeoutMs).download('/backup', { timeoutMs, omit })
   try {
     yield* chunks
   } catch (error) {
-    const why = `the node has ended the connection (${(error as Error).message}), and its log says why`
+    if (error instanceof CommandError)
+      throw new CommandError(`The backup is incomplete. ${error.message}`, error.status)
+    const why = `the node closed the connection (${(error as Error).message}); its log has the cause`
     throw new CommandError(`The backup is incomplete: ${why}. Run the command again.`)
   }
 }
@@ -141,12 +142,12 @@ async function read(file: string, terminal: Terminal): Promise<Chunks> {
   if (file === STANDARD) {
     const input = terminal.input ?? process.stdin
     if (Reflect.get(input, 'isTTY') === true)
-      throw new CommandError('Name the file of the backup, or pipe it into this command.', CALLED_WRONGLY)
+      throw new CommandError('Specify the backup file, or pipe it into this command.', CALLED_WRONGLY)
     return input
   }
   const path = resolve(terminal.folder, file)
   const found = await statOf(path)
-  if (found === null) throw new CommandError(`There is no file ${file}.`, CALLED_WRONGLY)
+  if (found === null) throw new CommandError(`File not found: ${file}`, CALLED_WRONGLY)
   if (found.isDirectory())
     throw new CommandError(`${file} is a folder. "troupe recover" reads the folders of nodes.`, CALLED_WRONGLY)
   return createReadStream(path)
@@ -157,7 +158,7 @@ async function recoveryOf(folders: readonly string[], terminal: Terminal): Promi
   for (const folder of folders) {
     const path = resolve(terminal.folder, folder)
     if ((await statOf(path))?.isDirectory() !== true)
-      throw new CommandError(`There is no folder ${folder}.`, CALLED_WRONGLY)
+      throw new CommandError(`Folder not found: ${folder}`, CALLED_WRONGLY)
     // A folder that is named twice is one replica.
     paths.set(await realpath(path), folder)
   }
@@ -169,7 +170,7 @@ function lossesOf({ keyspaces, warnings }: Recovery): string {
   const rows = keyspaces.map(({ name, shards, lost, behind }) => [plain(name), `${shards}`, list(lost), list(behind)])
   const lines = [table([['KEYSPACE', 'SHARDS', 'LOST', 'MAY BE BEHIND'], ...rows]), ...warnings.map(plain)]
   if (keyspaces.some(({ lost }) => lost.length > 0))
-    lines.push('The rows of the lost shards are gone, unless you have further folders.')
+    lines.push('The rows of the lost shards are gone, unless you have more folders.')
   if (keyspaces.some(({ behind }) => behind.length > 0))
     lines.push(
       'A shard that is behind lacks its latest acknowledged writes. A message between entities may then be lost, or arrive twice.',
@@ -192,7 +193,8 @@ async function confirms(question: string, terminal: Terminal): Promise<boolean> 
 /** Writes a backup, and checks it on the way. A file gets its name only when it is complete and durable. */
 async function save(file: string, chunks: Chunks, terminal: Terminal): Promise<BackupSummary> {
   if (file === STANDARD) {
-    if (terminal.isTerminal) throw new CommandError('Name a file for the backup, or redirect it.', CALLED_WRONGLY)
+    if (terminal.isTerminal)
+      throw new CommandError('Specify a file for the backup, or redirect the output.', CALLED_WRONGLY)
     return checkBackup(copied(chunks, writerTo(terminal.output ?? process.stdout)))
   }
   const given = resolve(terminal.folder, file)

@@ -1,14 +1,25 @@
 import { spawnSync } from 'node:child_process'
-import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { quoted } from '../simulation/printer.ts'
 import { CALLED_WRONGLY, CommandError, DONE, type Terminal } from '../terminal.ts'
+import { readJsonFile } from '../text-file.ts'
 
 export interface CreateOptions {
   readonly template: string
   /** Whether to run `npm install`. */
   readonly install: boolean
   readonly json?: boolean
+}
+
+interface Manifest {
+  readonly name?: unknown
+  readonly dependencies?: { readonly troupe?: unknown }
+}
+
+interface Lockfile {
+  readonly packages?: Readonly<Record<string, { readonly resolved?: unknown; readonly link?: unknown }>>
 }
 
 /** Files that all new projects get. A template replaces one by a file of the same name. */
@@ -20,10 +31,13 @@ const TEMPLATES = fileURLToPath(new URL('../../templates/', import.meta.url))
 export function create(folder: string, { template, install, json }: CreateOptions, terminal: Terminal): number {
   const templates = readdirSync(TEMPLATES).filter((name) => name !== COMMON)
   if (!templates.includes(template))
-    throw new CommandError(`There is no template "${template}", only: ${templates.join(', ')}`, CALLED_WRONGLY)
+    throw new CommandError(
+      `Unknown template "${template}". Available templates: ${templates.join(', ')}`,
+      CALLED_WRONGLY,
+    )
   const home = resolve(terminal.folder, folder)
-  if (existsSync(home) && readdirSync(home).length > 0)
-    throw new CommandError(`${folder} is not empty. Name a new folder.`, CALLED_WRONGLY)
+  if (existsSync(home) && (!statSync(home).isDirectory() || readdirSync(home).length > 0))
+    throw new CommandError(`${folder} already exists and is not an empty folder. Choose another name.`, CALLED_WRONGLY)
   const source = packageSource(terminal.folder)
   mkdirSync(home, { recursive: true })
   for (const part of [COMMON, template]) cpSync(join(TEMPLATES, part), home, { recursive: true })
@@ -35,17 +49,19 @@ export function create(folder: string, { template, install, json }: CreateOption
   writeFileSync(join(home, 'package.json'), `${JSON.stringify(manifest, null, 2)}\n`)
   if (install) {
     terminal.err('Installing …')
-    // The output of npm is no result.
+    // Keep the output of npm out of standard output.
     const stdio = ['ignore', 2, 2] as const
     const { status } = spawnSync('npm install --no-audit --no-fund', { cwd: home, shell: true, stdio: [...stdio] })
-    if (status !== 0) throw new CommandError(`npm install has failed in ${folder}. Run it again there.`)
+    if (status !== 0) throw new CommandError(`npm install failed in ${folder}. Run it again there.`)
   }
   if (json) {
     terminal.out(JSON.stringify({ folder: home, template, isInstalled: install }))
     return DONE
   }
   const first = install ? '' : '  npm install\n'
-  terminal.out(`Created ${folder}.\n\n  cd ${folder}\n${first}  npm test\n  npm start\n\nREADME.md says more.`)
+  terminal.out(
+    `Created ${folder}.\n\n  cd ${quoted(folder)}\n${first}  npm test\n  npm start\n\nREADME.md has the next steps.`,
+  )
   return DONE
 }
 
@@ -58,17 +74,17 @@ function nameOf(home: string): string {
   return name === '' || name === 'troupe' ? 'my-troupe' : name
 }
 
-/** From where this package was installed: a tarball, a git address or a registry. @throws {CommandError} */
+/** The source of this package: a tarball, a git address or a registry. @throws {CommandError} */
 function packageSource(folder: string): string {
   const here = fileURLToPath(import.meta.url)
   const modules = /^(.*[\\/]node_modules)[\\/]troupe[\\/]/.exec(here)?.[1]
   const lock = modules === undefined ? '' : join(modules, '.package-lock.json')
   if (existsSync(lock)) {
-    const { resolved, link } = JSON.parse(readFileSync(lock, 'utf8')).packages['node_modules/troupe'] ?? {}
+    const { resolved, link } = readJsonFile<Lockfile>(lock).packages?.['node_modules/troupe'] ?? {}
     if (typeof resolved === 'string') return absolute(link === true ? `file:${resolved}` : resolved, dirname(modules!))
   }
   const project = join(folder, 'package.json')
-  const given = existsSync(project) ? JSON.parse(readFileSync(project, 'utf8')).dependencies?.troupe : undefined
+  const given = existsSync(project) ? readJsonFile<Manifest>(project).dependencies?.troupe : undefined
   if (typeof given === 'string') return absolute(given, folder)
   return `file:${checkoutOf(dirname(here))}`
 }
@@ -76,8 +92,11 @@ function packageSource(folder: string): string {
 /** The folder above that holds the package `troupe` itself. */
 function checkoutOf(folder: string): string {
   const file = join(folder, 'package.json')
-  if (existsSync(file) && JSON.parse(readFileSync(file, 'utf8')).name === 'troupe') return folder
-  if (dirname(folder) === folder) throw new CommandError('It is not known from where troupe was installed.')
+  if (existsSync(file) && readJsonFile<Manifest>(file).name === 'troupe') return folder
+  if (dirname(folder) === folder)
+    throw new CommandError(
+      'Cannot determine where troupe was installed from. Run this in a project that depends on it.',
+    )
   return checkoutOf(dirname(folder))
 }
 

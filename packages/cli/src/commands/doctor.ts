@@ -1,10 +1,11 @@
 import { spawnSync } from 'node:child_process'
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
-import { coloured, DONE, FAILED, type Terminal } from '../terminal.ts'
+import { coloured, DONE, FAILED, plain, type Terminal } from '../terminal.ts'
+import { readJsonFile } from '../text-file.ts'
 
-/** The result of one check. `advice` is empty if nothing is to do. */
+/** The result of one check. `advice` is empty if there is nothing to do. */
 interface Finding {
   readonly name: string
   readonly isGood: boolean
@@ -12,13 +13,15 @@ interface Finding {
   readonly advice: string
 }
 
-/** `troupe doctor`: looks for what keeps programs with Troupe from running, or from running well. */
+/** `troupe doctor`: checks the machine and the project for common problems. */
 export function doctor({ json }: { readonly json?: boolean }, terminal: Terminal): number {
   const findings = [node(), moduleType(terminal.folder), decoder(), locks()]
   if (json) terminal.out(JSON.stringify(findings))
   else
     for (const { name, isGood, found, advice } of findings) {
-      terminal.out(`${coloured(terminal, isGood ? 'good' : 'warn', isGood ? 'ok  ' : 'look')} ${name}: ${found}`)
+      terminal.out(
+        `${coloured(terminal, isGood ? 'good' : 'warn', isGood ? 'ok  ' : 'warn')} ${name}: ${plain(String(found))}`,
+      )
       if (!isGood) terminal.out(`     ${advice}`)
     }
   return findings.every(({ isGood }) => isGood) ? DONE : FAILED
@@ -32,13 +35,13 @@ function node(): Finding {
 
 function moduleType(folder: string): Finding {
   const file = join(folder, 'package.json')
-  const type = existsSync(file) ? JSON.parse(readFileSync(file, 'utf8')).type : undefined
+  const type = existsSync(file) ? readJsonFile<{ readonly type?: string }>(file).type : undefined
   const found = existsSync(file) ? (type ?? 'commonjs') : 'no package.json here'
   const advice = 'Run `npm pkg set type=module`, so that programs can use `import` and `await` as in the manual.'
   return { name: 'modules', isGood: type === 'module', found, advice }
 }
 
-/** cbor-x falls back to JavaScript in silence. */
+/** cbor-x falls back to JavaScript silently. */
 function decoder(): Finding {
   const require = createRequire(import.meta.url)
   let isNative = true
@@ -53,8 +56,9 @@ function decoder(): Finding {
 }
 
 function locks(): Finding {
-  if (process.platform !== 'linux') return { name: 'file locks', isGood: true, found: 'by the system', advice: '' }
+  if (process.platform !== 'linux')
+    return { name: 'file locks', isGood: true, found: 'provided by the operating system', advice: '' }
   const isThere = spawnSync('flock', ['--version']).error === undefined
-  const advice = 'Install util-linux. Without it nothing stops a second process from using the files of the first.'
-  return { name: 'file locks', isGood: isThere, found: isThere ? 'flock' : 'no command flock', advice }
+  const advice = 'Install util-linux. Without it two processes could open the same data folder.'
+  return { name: 'file locks', isGood: isThere, found: isThere ? 'flock' : 'flock not found', advice }
 }

@@ -1,7 +1,7 @@
 import { explain as explained } from '@troupe/console'
 import { CommandError, DONE, type Terminal } from '../terminal.ts'
 
-/** `troupe explain CODE`: what the manual says about an error, or about the reason of a dead letter. */
+/** `troupe explain CODE`: prints the manual's entry for an error code or a dead-letter reason. */
 export function explain(code: string, { json }: { readonly json?: boolean }, terminal: Terminal): number {
   const { text, hint } = explained(code)
   if (text === null) throw new CommandError(hint)

@@ -1,4 +1,5 @@
 import { existsSync } from 'node:fs'
+import { hostname } from 'node:os'
 import { resolve } from 'node:path'
 import { serveConsole } from '@troupe/console'
 import { type ActorSystem, alwaysRestart, createSystem, TroupeError } from '@troupe/core'
@@ -11,7 +12,7 @@ export interface NodeCommandOptions {
   /** `PORT` or `HOST:PORT`, as in `console`. */
   readonly listen: string
   readonly advertise?: string
-  /** Separated by commas. */
+  /** Separated by commas or white space. */
   readonly seeds?: string
   readonly minMembers: string
   readonly console: string
@@ -26,10 +27,10 @@ type Start = (system: ActorSystem) => unknown
 /** `troupe node [FILE]`: a node of a cluster, until it is stopped. */
 export async function node(file: string | undefined, options: NodeCommandOptions, terminal: Terminal): Promise<number> {
   const start = file === undefined ? () => {} : await startOf(file, terminal.folder)
-  const system = await understood(() => createSystem(systemOptions(options, terminal.env)))
+  const system = await withoutStack(() => createSystem(systemOptions(options, terminal.env)))
   try {
     const token = options.token ?? terminal.env.TROUPE_TOKEN
-    const { url } = await understood(() =>
+    const { url } = await withoutStack(() =>
       serveConsole(system, {
         ...endpoint('console', options.console),
         ...(token && { token }),
@@ -50,23 +51,26 @@ export async function node(file: string | undefined, options: NodeCommandOptions
 
 async function startOf(file: string, folder: string): Promise<Start> {
   const path = resolve(folder, file)
-  if (!existsSync(path)) throw new CommandError(`There is no file ${file}.`, CALLED_WRONGLY)
+  if (!existsSync(path)) throw new CommandError(`File not found: ${file}`, CALLED_WRONGLY)
   const { start } = await importFile(path)
   if (typeof start === 'function') return start as Start
   throw new CommandError(
-    `${file} must export what starts its actors: export function start(system) { ... }. Run a program that creates its own system with Node.`,
+    `${file} must export a function that starts its actors: export function start(system) { ... }. If it creates its own system, run it with node instead.`,
     CALLED_WRONGLY,
   )
 }
 
-function systemOptions(
-  { name, listen, advertise, seeds, minMembers }: NodeCommandOptions,
-  env: Terminal['env'],
-): Parameters<typeof createSystem>[0] {
+function systemOptions(options: NodeCommandOptions, env: Terminal['env']): Parameters<typeof createSystem>[0] {
+  const { name, advertise, minMembers } = options
+  const listen = endpoint('listen', options.listen)
+  const seeds = ((options.seeds ?? env.TROUPE_SEEDS)?.match(/[^\s,]+/g) ?? []).map(addressOf)
   return {
-    name: name ?? env.HOSTNAME ?? 'node',
-    transport: webSocketTransport({ ...endpoint('listen', listen), ...(advertise !== undefined && { advertise }) }),
-    seeds: (seeds ?? env.TROUPE_SEEDS ?? '').split(',').flatMap((seed) => addressOf(seed.trim())),
+    name: name ?? defaultName(listen, seeds, env),
+    transport: webSocketTransport({
+      ...listen,
+      ...(advertise !== undefined && { advertise: addressOf(advertise.trim()) }),
+    }),
+    seeds,
     membership: { minMembers: count('min-members', minMembers) },
     ...(env.TROUPE_SECRET && { secret: env.TROUPE_SECRET.split(',') }),
     supervise: alwaysRestart,
@@ -75,28 +79,39 @@ function systemOptions(
   }
 }
 
-/** @returns nothing for an empty text */
-function addressOf(seed: string): readonly string[] {
-  if (seed === '') return []
-  const address = seed.includes('://') ? seed : `ws://${seed}`
-  if (URL.canParse(address)) return [address]
-  throw new CommandError(`A seed is an address as ws://10.0.0.5:7001, not ${seed}`, CALLED_WRONGLY)
+/** The host name. A node with seeds may share its host with them, so it appends its port or process id. */
+export function defaultName({ host, port }: Endpoint, seeds: readonly string[], env: Terminal['env']): string {
+  // A container has its own HOSTNAME, and listens on all interfaces.
+  const isContainer = Boolean(env.HOSTNAME) && (host === '0.0.0.0' || host === '::')
+  const name = env.HOSTNAME || hostname()
+  return seeds.length === 0 || isContainer ? name : `${name}-${port || process.pid}`
 }
 
-function endpoint(option: string, text: string): { readonly port: number; readonly host?: string } {
-  const [, ipv6, host = ipv6, port] = /^(?:\[(.+)\]:|([^:]+):)?(\d{1,5})$/.exec(text) ?? []
+function addressOf(given: string): string {
+  const address = given.includes('://') ? given : `ws://${given}`
+  if (/^wss?:/i.test(address) && URL.canParse(address)) return address
+  throw new CommandError(`The address of a node must look like ws://10.0.0.5:7001, not ${given}`, CALLED_WRONGLY)
+}
+
+interface Endpoint {
+  readonly port: number
+  readonly host?: string
+}
+
+function endpoint(option: string, text: string): Endpoint {
+  const [, ipv6, host = ipv6, port] = /^(?:\[(.+)\]:|([^:]+):)?(\d{1,5})$/.exec(text.trim()) ?? []
   if (port === undefined || Number(port) > 65_535)
-    throw new CommandError(`--${option} is a port, or a host and a port as 0.0.0.0:7001, not ${text}`, CALLED_WRONGLY)
+    throw new CommandError(`--${option} must be a port, or HOST:PORT such as 0.0.0.0:7001, not ${text}`, CALLED_WRONGLY)
   return { port: Number(port), ...(host !== undefined && { host }) }
 }
 
 function count(option: string, text: string): number {
-  if (/^[1-9]\d{0,3}$/.test(text)) return Number(text)
-  throw new CommandError(`--${option} is a number from 1, not ${text}`, CALLED_WRONGLY)
+  if (/^[1-9]\d{0,3}$/.test(text.trim())) return Number(text)
+  throw new CommandError(`--${option} must be a positive integer, not ${text}`, CALLED_WRONGLY)
 }
 
-/** Errors of options and ports say all there is to say: nobody needs their stacks. */
-async function understood<T>(work: () => Promise<T>): Promise<T> {
+/** Reports invalid options and unavailable ports by their message only. */
+async function withoutStack<T>(work: () => Promise<T>): Promise<T> {
   try {
     return await work()
   } catch (error) {

@@ -2,16 +2,17 @@ import { existsSync } from 'node:fs'
 import { extname, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { HistoryError } from '@troupe/testkit'
-import { describe, type JudgeOptions, judge } from '../histories/judge.ts'
+import { stringify } from 'lossless-json'
+import { checkHistory, describe, type HistoryOptions } from '../histories/check-history.ts'
 import { simulateScenario } from '../simulation/explore.ts'
 import { checkValue, SIMULATION_FORMS, type SimulationOptions, simulationOptions } from '../simulation/options.ts'
 import { INTERRUPTED, type Printer, quoted, UsageError } from '../simulation/printer.ts'
 import { replayFailure } from '../simulation/replay.ts'
-import type { ScenarioFile, Workplace } from '../simulation/scenario-file.ts'
+import type { Project, ScenarioFile } from '../simulation/scenario-file.ts'
 import { CALLED_WRONGLY, CommandError, DONE, FAILED, type Terminal } from '../terminal.ts'
 import { typescriptOptions } from '../typescript.ts'
 
-/** Texts of options by their names; `true` for an option without a value. */
+/** Option values by name; `true` for an option without a value. */
 export type GivenOptions = Readonly<Record<string, string | boolean>>
 
 /** `troupe sim FILE`: a scenario of the project under simulated failures. */
@@ -19,9 +20,9 @@ export function sim(file: string, options: GivenOptions, terminal: Terminal): Pr
   return outcome(() => simulateScenario(file, read(options), projectAt(terminal.folder), printer(terminal)))
 }
 
-/** `troupe fuzz FILE`: a scenario of the project, while somebody sends malformed frames to its nodes. */
+/** `troupe fuzz FILE`: a scenario of the project, with malformed frames sent to its nodes. */
 export function fuzz(file: string, { messages, ...options }: GivenOptions, terminal: Terminal): Promise<number> {
-  const names = typeof messages === 'string' ? messages.split(',') : []
+  const names = typeof messages === 'string' ? messages.split(',').map((name) => name.trim()) : []
   return outcome(() => {
     if (names.includes('')) throw new UsageError('--messages must be names, separated by commas')
     const again = names.length === 0 ? 'npx troupe fuzz' : `npx troupe fuzz --messages ${quoted(names.join(','))}`
@@ -30,21 +31,21 @@ export function fuzz(file: string, { messages, ...options }: GivenOptions, termi
   })
 }
 
-/** `troupe replay FILE`: a failure that `sim` has written, once more. */
+/** `troupe replay FILE`: reruns a failure that `sim` has saved. */
 export function replay(file: string, options: GivenOptions, terminal: Terminal): Promise<number> {
   return outcome(() => replayFailure(file, read(options), projectAt(terminal.folder), printer(terminal)))
 }
 
-/** `troupe check FILE`: whether a recorded history is what it should be. */
+/** `troupe check FILE`: checks a recorded history. */
 export function check(
   file: string,
-  { json, ...options }: JudgeOptions & { readonly json?: boolean },
+  { json, ...options }: HistoryOptions & { readonly json?: boolean },
   terminal: Terminal,
 ): Promise<number> {
   return outcome(async () => {
-    const judgement = judge(resolve(terminal.folder, file), options)
-    const { result, operations } = judgement
-    terminal.out(json ? JSON.stringify({ ...result, operations }) : describe(judgement))
+    const checked = checkHistory(resolve(terminal.folder, file), options)
+    const { result, operations } = checked
+    terminal.out(json ? stringify({ ...result, operations })! : describe(checked))
     return result.verdict === 'ok' ? DONE : FAILED
   })
 }
@@ -55,10 +56,10 @@ const RUNNER = fileURLToPath(new URL(`../simulation/run-scenario${extname(import
 /**
  * The project of a user, where scenarios are files.
  *
- * @param again what a shell begins the same command with
+ * @param again the start of the shell command that repeats this run
  * @param change further arguments of the program that runs the scenario
  */
-function projectAt(folder: string, again = 'npx troupe sim', change: readonly string[] = []): Workplace {
+function projectAt(folder: string, again = 'npx troupe sim', change: readonly string[] = []): Project {
   return {
     folder,
     failures: 'sim-failures',
@@ -75,7 +76,7 @@ function projectAt(folder: string, again = 'npx troupe sim', change: readonly st
 
 function find(name: string, folder: string): ScenarioFile {
   const path = resolve(folder, name)
-  if (!existsSync(path)) throw new UsageError(`there is no file ${name}`)
+  if (!existsSync(path)) throw new UsageError(`file not found: ${name}`)
   return { name, path, isKnown: false }
 }
 
@@ -90,14 +91,14 @@ function printer({ out, err, progress }: Terminal): Printer {
   return { out, err: progress ?? ((text) => err(text.trimEnd())), isTerminal }
 }
 
-/** Kinds of violations have no statuses of their own here. */
+/** Maps the statuses and errors of a simulation to those of the command. */
 async function outcome(run: () => Promise<number>): Promise<number> {
   try {
     const status = await run()
     return status === DONE || status === INTERRUPTED ? status : FAILED
   } catch (error) {
     if (error instanceof Error && 'path' in error && Reflect.get(error, 'code') === 'ENOENT')
-      throw new CommandError(`There is no file ${error.path}.`, CALLED_WRONGLY)
+      throw new CommandError(`File not found: ${error.path}`, CALLED_WRONGLY)
     const isWrongFile = error instanceof HistoryError || (error instanceof Error && 'syscall' in error)
     if (error instanceof UsageError || isWrongFile) throw new CommandError(error.message, CALLED_WRONGLY)
     throw error

@@ -26,7 +26,7 @@ interface Node {
   readonly report: NodeReport | undefined
 }
 
-/** The members as the asked node sees them, and nodes that are no members. */
+/** The members as the queried node sees them, and connected nodes that are not members. */
 function nodesOf({ nodes, self }: ClusterView): readonly Node[] {
   const members = nodes.find(({ uid }) => uid === self)?.members ?? []
   const alone = nodes.filter(({ uid }) => !members.some((member) => member.uid === uid))
@@ -60,7 +60,7 @@ function rowOf({ name, state, report }: Node): readonly string[] {
   ]
 }
 
-/** The keyspaces by name, as a node sees them that takes part. */
+/** The keyspaces by name, as reported by a node that hosts them. */
 function keyspaces({ nodes }: ClusterView): ReadonlyMap<string, KeyspaceView> {
   const found = new Map<string, KeyspaceView>()
   const rank = (view?: KeyspaceView): number => (view?.isReady ? 1 + Math.sign(view.shards.length) : 0)
@@ -103,25 +103,25 @@ function entityFaultsOf({ name: node, parts }: NodeReport): readonly string[] {
   return parts.flatMap(({ kind, name, status }) => {
     const failing = kind === 'entities' ? (status.failing ?? 0) : 0
     const keys = `${failing} ${failing === 1 ? 'key' : 'keys'}`
-    return failing === 0
-      ? []
-      : [`entities ${plain(name)} on ${plain(node)}: ${keys} cannot start; its log has the errors`]
+    return failing === 0 ? [] : [`entities ${plain(name)} on ${plain(node)}: ${keys} cannot start; see the node's log`]
   })
 }
 
 function summaryOf(status: KeyspaceView): string {
   const { shards, moving, waitingFor = [] } = status
-  const summary = `${shardsOf(shards.length)}, ${moving} copies on the move${riskOf(status)}`
+  const summary = `${shardsOf(shards.length)}, ${moving} ${moving === 1 ? 'replica' : 'replicas'} rebalancing${riskOf(status)}`
   if (waitingFor.length === 0) return summary
   const next = `continue the rolling update with ${waitingFor.map(plain).join(', ')}`
-  return `${shards.length === 0 ? 'new, its requests wait for further nodes' : summary}; ${next}`
+  return `${shards.length === 0 ? 'not initialized, requests wait for more nodes' : summary}; ${next}`
 }
 
-/** Says how the loss of one more node would end. */
+/** Describes the effect of losing one more node. */
 function riskOf({ atRisk, withoutMajority = 0, shards }: KeyspaceView): string {
-  if (withoutMajority > 0) return `, ${shardsOf(withoutMajority)} without a majority`
+  if (withoutMajority > 0) return `, ${shardsOf(withoutMajority)} without a quorum`
   if (atRisk === undefined || shards.length === 0) return ''
-  return atRisk === 0 ? ', one more node may be lost' : `, one more lost node stops ${shardsOf(atRisk)}`
+  return atRisk === 0
+    ? ', tolerates the loss of one more node'
+    : `, losing one more node would stop ${shardsOf(atRisk)}`
 }
 
 function shardsOf(count: number): string {
@@ -132,7 +132,7 @@ function faultsOf(view: ClusterView): readonly string[] {
   const lost = nodesOf(view).filter(({ state }) => state === 'unreachable')
   const missing = [...keyspaces(view)].filter(([, { isReady, missing }]) => !isReady || missing > 0)
   return [
-    ...lost.map(({ name }) => `${plain(name)} cannot be reached`),
+    ...lost.map(({ name }) => `${plain(name)} is unreachable`),
     ...missing.map(([name, status]) => `keyspace ${plain(name)} ${status.isReady ? lackOf(status) : 'is not ready'}`),
     ...unreadyOf(view),
     ...problemsOf(view),
@@ -159,17 +159,17 @@ function lackOf({ missing, nodes = [] }: KeyspaceView): string {
   const away = nodes
     .filter(({ name }) => name === null)
     .map(({ id, lastName }) =>
-      plain(lastName == null ? id : isReused(lastName) ? `${id} (the earlier ${lastName})` : lastName),
+      plain(lastName == null ? id : isReused(lastName) ? `${id} (formerly ${lastName})` : lastName),
     )
-  const lack = `lacks ${missing} ${missing === 1 ? 'copy' : 'copies'}`
-  return away.length === 0 ? lack : `${lack}: ${away.join(', ')} ${away.length === 1 ? 'is' : 'are'} away`
+  const lack = `is missing ${missing} ${missing === 1 ? 'replica' : 'replicas'}`
+  return away.length === 0 ? lack : `${lack}: ${away.join(', ')} ${away.length === 1 ? 'is' : 'are'} offline`
 }
 
 /** The problems that keep nodes from their part of a keyspace. */
 function problemsOf(view: ClusterView): readonly string[] {
   const problems = new Map<string, string | null | undefined>()
   const keyOf = (keyspace: string, node: string): string => `keyspace ${plain(keyspace)} on ${plain(node)}`
-  // Others know the problems of nodes without a console. What a node says itself is newer.
+  // Others know the problems of nodes without a console. A node's own report is newer.
   for (const [keyspace, { nodes = [] }] of keyspaces(view))
     for (const { name, problem } of nodes) if (name !== null) problems.set(keyOf(keyspace, name), problem)
   for (const report of view.nodes)

@@ -11,44 +11,44 @@ import {
   type Traits,
   type Violation,
 } from '@troupe/testkit'
-import { Worker, WorkerLostError } from './crew.ts'
 import type { SimulationOptions } from './options.ts'
 import { exitStatus, INTERRUPTED, NOTHING_TESTED, type Printer, quoted } from './printer.ts'
 import { Progress } from './progress.ts'
 import { writeFailure } from './replay.ts'
-import type { Program, ScenarioFile, Workplace } from './scenario-file.ts'
-import { isNondeterminism, type Told } from './tasks.ts'
+import type { Program, Project, ScenarioFile } from './scenario-file.ts'
+import { isNondeterminism, type RunDetails } from './tasks.ts'
+import { Worker, WorkerLostError } from './worker-process.ts'
 
 /** A failure, and where it was written. */
 interface Found {
   readonly seed: string
   readonly violation: Violation
-  readonly told: Told | null
+  readonly details: RunDetails | null
   readonly repro: string | null
 }
 
-/** Runs seeds of a scenario, and writes down what fails. @returns the exit status */
+/** Runs seeds of a scenario, and saves the failures. @returns the exit status */
 export async function simulateScenario(
   word: string,
   options: SimulationOptions,
-  workplace: Workplace,
+  project: Project,
   printer: Printer,
 ): Promise<number> {
-  const scenario = workplace.find(word, workplace.folder)
-  const program = await workplace.program(scenario)
+  const scenario = project.find(word, project.folder)
+  const program = await project.program(scenario)
   try {
-    return await new Explorer(program, scenario, options, workplace, printer).run()
+    return await new Explorer(program, scenario, options, project, printer).run()
   } finally {
     program.remove()
   }
 }
 
-/** Runs seeds of one scenario on several processes, and makes the failures small. */
+/** Runs seeds of one scenario on several processes, and shrinks the failures. */
 class Explorer {
   readonly #program: Program
   readonly #scenario: ScenarioFile
   readonly #options: SimulationOptions
-  readonly #workplace: Workplace
+  readonly #project: Project
   readonly #printer: Printer
   readonly #sweep: Sweep<Outcome>
   readonly #progress: Progress
@@ -61,13 +61,13 @@ class Explorer {
     program: Program,
     scenario: ScenarioFile,
     options: SimulationOptions,
-    workplace: Workplace,
+    project: Project,
     printer: Printer,
   ) {
     this.#program = program
     this.#scenario = scenario
     this.#options = options
-    this.#workplace = workplace
+    this.#project = project
     this.#printer = printer
     this.#sweep = new Sweep(options.seeds, options.from, 'first-of-each-kind')
     this.#progress = new Progress(printer)
@@ -107,7 +107,7 @@ class Explorer {
     }
   }
 
-  /** The first time: ends with what is known so far. The second: ends. */
+  /** The first interrupt reports the results so far. The second one exits. */
   #interrupt(): void {
     const nowMs = performance.now()
     if (this.#interruptedMs !== null) {
@@ -197,9 +197,9 @@ class Explorer {
   async #shrink(worker: Worker, { seed, violation }: Failure<Outcome>): Promise<Found> {
     const budgetMs = this.#isInterrupted ? 0 : this.#options.shrinkMs
     const { mode, out } = this.#options
-    const folder = resolve(this.#workplace.folder, out ?? this.#workplace.failures)
-    const unknown = { seed, violation, told: null, repro: null }
-    // Nothing to make smaller: what ends its process says no more, and what differs from run to run cannot be compared.
+    const folder = resolve(this.#project.folder, out ?? this.#project.failures)
+    const unknown = { seed, violation, details: null, repro: null }
+    // A run that kills its process leaves nothing to shrink, and a nondeterministic one cannot be compared.
     if (violation.name === PROCESS_LOST) return unknown
     const shrunk = isNondeterminism(violation) ? 0 : budgetMs
     try {
@@ -211,41 +211,41 @@ class Explorer {
         },
         budgetMs + SHRINK_GRACE_MS,
       )
-      if (report.report !== 'told') return unknown
-      const repro = writeFailure(folder, this.#scenario, report.told)
-      return { seed, violation, told: report.told, repro: relative(this.#workplace.folder, repro) }
+      if (report.report !== 'details') return unknown
+      const repro = writeFailure(folder, this.#scenario, report.details)
+      return { seed, violation, details: report.details, repro: relative(this.#project.folder, repro) }
     } catch (error) {
       this.#progress.clear()
-      this.#printer.err(`seed ${seed} could not be made smaller: ${error instanceof Error ? error.message : error}\n`)
+      this.#printer.err(`seed ${seed} could not be shrunk: ${error instanceof Error ? error.message : error}\n`)
       return unknown
     }
   }
 
   #print(found: readonly Found[]): void {
     const { out } = this.#printer
-    const { commands } = this.#workplace
-    for (const { seed, violation, told, repro } of found) {
-      const { kind, name, message } = told?.repro.violation ?? violation
+    const { commands } = this.#project
+    for (const { seed, violation, details, repro } of found) {
+      const { kind, name, message } = details?.repro.violation ?? violation
       out(`\nseed ${seed}: ${kind} violation ${name}\n${message}`)
-      if (told === null || repro === null) {
+      if (details === null || repro === null) {
         const mode = this.#options.mode === 'fifo' ? ' --mode fifo' : ''
         out(`again: ${commands.sim} ${quoted(this.#scenario.name)} --from ${quoted(seed)} --seeds 1${mode}`)
         continue
       }
-      const { nodes, clients, durationMs, nemesis, messageFaults } = told.repro
-      const operations = countOf(told.repro)
-      const how = isNondeterminism(violation) ? 'not made smaller, as it differs from run to run' : 'made smaller'
+      const { nodes, clients, durationMs, nemesis, messageFaults } = details.repro
+      const operations = countOf(details.repro)
+      const how = isNondeterminism(violation) ? 'not shrunk, because it differs from run to run' : 'shrunk to'
       out(
         `${how}: ${nodes} nodes, ${clients} clients, ${operations} operations, ${nemesis.length} faults, ` +
-          `${messageFaults.length} of single messages, ${durationMs} ms`,
+          `${messageFaults.length} message faults, ${durationMs} ms`,
       )
-      out(`\n${told.timeline}\n`)
-      out(`drawn in ${repro.replace(/repro\.json$/, 'space-time.html')}`)
+      out(`\n${details.timeline}\n`)
+      out(`diagram: ${repro.replace(/repro\.json$/, 'space-time.html')}`)
       out(`again: ${commands.replay} ${quoted(repro)}`)
     }
     if (found.length > 0) out('')
     if (this.#isInterrupted) out('interrupted')
-    for (const { message } of this.#caveats()) out(`mind: ${message}`)
+    for (const { message } of this.#caveats()) out(`note: ${message}`)
     const { passed, unanswered, progress } = this.#sweep
     const counts = `${passed} of ${progress.seeds} seeds passed, ${unanswered.length} unanswered`
     if (this.#isUntested) out(`failed: ${counts}`)
@@ -271,9 +271,18 @@ class Explorer {
 
   #printJson(found: readonly Found[]): void {
     const { seeds, simulatedMs, events, violations } = this.#sweep.progress
-    const failures = found.map(({ seed, violation, told, repro }) => {
-      const { kind, name, message, atMs } = told?.repro.violation ?? violation
-      return { seed, kind, name, message, atMs, repro, hash: told?.hash ?? null, nemesis: told?.repro.nemesis ?? null }
+    const failures = found.map(({ seed, violation, details, repro }) => {
+      const { kind, name, message, atMs } = details?.repro.violation ?? violation
+      return {
+        seed,
+        kind,
+        name,
+        message,
+        atMs,
+        repro,
+        hash: details?.hash ?? null,
+        nemesis: details?.repro.nemesis ?? null,
+      }
     })
     const { mode, from } = this.#options
     const scenario = this.#scenario.name
@@ -286,7 +295,7 @@ class Explorer {
 }
 
 const SAME_MS = 500
-/** Signals that end it at once: by an exit, so that its workers and its bundle go too. */
+/** Signals that end it immediately: by an exit, so that its workers and its bundle go too. */
 const ENDING = ['SIGTERM', 'SIGHUP'] as const
 
 function end(signal: NodeJS.Signals): void {

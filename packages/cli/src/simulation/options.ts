@@ -10,7 +10,7 @@ export interface SimulationOptions {
   readonly jobs: number
   readonly mode: 'fifo' | 'explore'
   readonly shrinkMs: number
-  /** Null for the usual folder. */
+  /** Null for the default folder. */
   readonly out: string | null
   readonly html: string | null
   readonly json: boolean
@@ -21,9 +21,9 @@ export type Form = readonly [form: RegExp, expected: string]
 
 const COUNT = /^[1-9]\d{0,8}$/
 export const SIMULATION_FORMS: ReadonlyMap<string, Form> = new Map([
-  ['seeds', [COUNT, 'a number from 1']],
-  ['from', [/./, 'a number or a text']],
-  ['jobs', [COUNT, 'a number from 1']],
+  ['seeds', [COUNT, 'a positive integer']],
+  ['from', [/./, 'a number or a string']],
+  ['jobs', [COUNT, 'a positive integer']],
   ['mode', [/^(?:explore|fifo)$/, 'explore or fifo']],
   ['shrink', [/^\d{1,6}$/, 'a number of seconds']],
   ['out', [/./, 'a folder']],
@@ -36,7 +36,7 @@ export function checkValue(name: string, value: string, [form, expected]: Form):
   if (!form.test(value)) throw new UsageError(`--${name} must be ${expected}${value === '' ? '' : `, not ${value}`}`)
 }
 
-/** @param values checked texts by the names of their options */
+/** @param values validated option values by name */
 export function simulationOptions(values: ReadonlyMap<string, string>): SimulationOptions {
   return {
     seeds: Number(values.get('seeds') ?? 100),
@@ -50,11 +50,11 @@ export function simulationOptions(values: ReadonlyMap<string, string>): Simulati
   }
 }
 
-/** `there is no scenario countr; did you mean counter?` */
+/** `unknown scenario countr; did you mean counter?` */
 export function unknown(what: string, word: string, names: readonly string[], prefix = ''): string {
   const meant = nearest(word, names)
   const hint = meant === null ? `known: ${names.join(', ')}` : `did you mean ${prefix}${meant}?`
-  return `there is no ${what} ${prefix}${word}; ${hint}`
+  return `unknown ${what} ${prefix}${word}; ${hint}`
 }
 
 function nearest(word: string, names: readonly string[]): string | null {

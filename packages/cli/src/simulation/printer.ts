@@ -2,9 +2,9 @@ import type { Violation } from '@troupe/testkit'
 
 /** The output of a simulation, for the command `troupe` and for `npm run sim`. */
 export interface Printer {
-  /** A line of what was asked for. */
+  /** Prints a line of the result. */
   out(line: string): void
-  /** Progress and complaints, with the ends of their lines. */
+  /** Prints progress and errors, which include their line ends. */
   err(text: string): void
   /** Whether progress may go back to the start of its line. */
   readonly isTerminal: boolean
@@ -28,7 +28,7 @@ export const NOTHING_TESTED = 6
 export const BROKEN = 70
 export const INTERRUPTED = 130
 
-/** The status of a command that has found these violations: of several, what is worst, which has the least number. */
+/** The status of a command that has found these violations: the lowest one, which is the most severe. */
 export function exitStatus(violations: readonly Violation[]): number {
   return violations.length === 0 ? 0 : Math.min(...violations.map(({ kind }) => STATUS[kind]))
 }

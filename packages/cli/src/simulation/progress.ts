@@ -6,7 +6,7 @@ const LIVE_MS = 100
 /** Elsewhere every line stays. */
 const PLAIN_MS = 5_000
 
-/** One line that says how far something has come: again and again in its place on a terminal, now and then elsewhere. */
+/** A progress line. It is redrawn in place on a TTY, and printed periodically elsewhere. */
 export class Progress {
   readonly #printer: Printer
   #saidMs: number
@@ -17,7 +17,7 @@ export class Progress {
     this.#saidMs = printer.isTerminal ? 0 : performance.now()
   }
 
-  /** @param done 0 to 1, and a little more where a limit is passed; null where nobody knows */
+  /** @param done 0 to 1, and a little more past a limit; null if unknown */
   show(done: number | null, words: string): void {
     const { isTerminal } = this.#printer
     const nowMs = performance.now()

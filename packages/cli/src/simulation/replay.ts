@@ -1,25 +1,26 @@
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { dirname, join, relative, resolve } from 'node:path'
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
+import { dirname, join, relative, resolve, sep } from 'node:path'
 import { formatRepro, parseRepro, type Repro, ReproFormatError, type Violation } from '@troupe/testkit'
-import { Worker } from './crew.ts'
+import { readTextFile, TextFileError } from '../text-file.ts'
 import type { SimulationOptions } from './options.ts'
 import { exitStatus, type Printer, UsageError } from './printer.ts'
-import type { ScenarioFile, Workplace } from './scenario-file.ts'
-import { isNondeterminism, type Told } from './tasks.ts'
+import type { Project, ScenarioFile } from './scenario-file.ts'
+import { isNondeterminism, type RunDetails } from './tasks.ts'
+import { Worker } from './worker-process.ts'
 
 /**
- * Writes what is known of a failure into a folder of its own: `repro.json`, `history.jsonl` and `space-time.html`.
+ * Saves a failure in its own folder: `repro.json`, `history.jsonl` and `space-time.html`.
  *
  * @returns the path of `repro.json`
  */
-export function writeFailure(out: string, scenario: ScenarioFile, { repro, history, html }: Told): string {
-  // A seed may be any text.
+export function writeFailure(out: string, scenario: ScenarioFile, { repro, history, html }: RunDetails): string {
+  // A seed may be any string.
   const folder = join(out, `${repro.scenario}-${repro.seed}`.replace(/[^\w.+-]/g, '_'))
   mkdirSync(folder, { recursive: true })
-  const file: Partial<Repro> = scenario.isKnown ? {} : { file: relative(folder, scenario.path) }
+  const file: Partial<Repro> = scenario.isKnown ? {} : { file: relative(folder, scenario.path).replaceAll(sep, '/') }
   const path = join(folder, 'repro.json')
   writeFileSync(path, formatRepro({ ...repro, ...file }))
-  // The first line says the format.
+  // The first line states the format.
   writeFileSync(join(folder, 'history.jsonl'), history.replace('{', '{"format":1,'))
   writeFile(join(folder, 'space-time.html'), html)
   return path
@@ -29,21 +30,21 @@ export function writeFailure(out: string, scenario: ScenarioFile, { repro, histo
 export async function replayFailure(
   path: string,
   options: Pick<SimulationOptions, 'html' | 'json'>,
-  workplace: Workplace,
+  project: Project,
   printer: Printer,
 ): Promise<number> {
-  const file = fileOf(path, workplace.folder)
+  const file = fileOf(path, project.folder)
   const repro = readRepro(file)
-  const program = await workplace.program(scenarioOf(repro, file, workplace))
+  const program = await project.program(scenarioOf(repro, file, project))
   try {
     const worker = new Worker(program)
     try {
       await worker.ready()
       const report = await worker.perform({ task: 'replay', repro })
-      if (report.report !== 'told') return exitStatus([])
-      if (options.html !== null) writePage(resolve(workplace.folder, options.html), report.told.html)
-      print(repro, report.told, options, printer)
-      return exitStatus(report.told.violations)
+      if (report.report !== 'details') return exitStatus([])
+      if (options.html !== null) writePage(resolve(project.folder, options.html), report.details.html)
+      print(repro, report.details, options, printer)
+      return exitStatus(report.details.violations)
     } finally {
       worker.close()
     }
@@ -52,18 +53,20 @@ export async function replayFailure(
   }
 }
 
-/** The folder of a failure will do. */
+/** Accepts the folder of a failure too. */
 function fileOf(path: string, from: string): string {
   const file = resolve(from, path)
   return existsSync(join(file, 'repro.json')) ? join(file, 'repro.json') : file
 }
 
-function scenarioOf(repro: Repro, path: string, workplace: Workplace): ScenarioFile {
+function scenarioOf(repro: Repro, path: string, project: Project): ScenarioFile {
   try {
-    return workplace.find(repro.file ?? repro.scenario, dirname(path))
+    return project.find(repro.file ?? repro.scenario, dirname(path))
   } catch (error) {
     if (!(error instanceof UsageError)) throw error
-    throw new UsageError(`${path}: ${error.message}; its field "file" names the scenario, seen from its folder`)
+    throw new UsageError(
+      `${path}: ${error.message}; its field "file" is the path of the scenario, relative to its folder`,
+    )
   }
 }
 
@@ -83,8 +86,9 @@ function writePage(path: string, html: string): void {
 
 function readRepro(path: string): Repro {
   try {
-    return parseRepro(readFileSync(path, 'utf8'))
+    return parseRepro(readTextFile(path))
   } catch (error) {
+    if (error instanceof TextFileError) throw new UsageError(error.message)
     if (error instanceof ReproFormatError) throw new UsageError(`${path}: ${error.message}`)
     throw new UsageError(`${path} cannot be read: ${error instanceof Error ? error.message : String(error)}`)
   }
@@ -92,11 +96,11 @@ function readRepro(path: string): Repro {
 
 function print(
   repro: Repro,
-  told: Told,
+  details: RunDetails,
   { html, json }: Pick<SimulationOptions, 'html' | 'json'>,
   { out }: Printer,
 ): void {
-  const { violations, hash, timeline, events, simulatedMs } = told
+  const { violations, hash, timeline, events, simulatedMs } = details
   const isSame = hash === repro.hash
   if (json) {
     out(
@@ -115,15 +119,15 @@ function print(
   }
   out(`${timeline}\n`)
   for (const violation of violations) out(`${violation.kind} violation ${violation.name}: ${violation.message}`)
-  if (html !== null) out(`drawn in ${html}`)
+  if (html !== null) out(`diagram: ${html}`)
   out(verdict(repro.violation, violations, isSame))
 }
 
 function verdict(violation: Violation, violations: readonly Violation[], isSame: boolean): string {
   const { kind, name } = violation
   const shown = violations.some((other) => other.kind === kind && other.name === name)
-  if (isSame) return 'the same run, by its hash'
-  if (shown && isNondeterminism(violation)) return 'another run, by its hash, as each time: that is the violation'
-  if (shown) return 'another run, by its hash, as the code has changed; it shows the same violation'
-  return `another run, by its hash, as the code has changed; it does not show ${kind} violation ${name} any more`
+  if (isSame) return 'the same run: its hash matches'
+  if (shown && isNondeterminism(violation)) return 'a different run, as on every replay: that is the violation'
+  if (shown) return 'a different run, because the code has changed; it shows the same violation'
+  return `a different run, because the code has changed; it no longer shows ${kind} violation ${name}`
 }

@@ -17,13 +17,13 @@ export interface Program {
   remove(): void
 }
 
-/** Where scenarios are simulated: in a user's project, or in the repository of Troupe. */
-export interface Workplace {
-  /** Paths are seen from this folder. */
+/** The place where scenarios are simulated: a user's project, or the repository of Troupe. */
+export interface Project {
+  /** Paths are relative to this folder. */
   readonly folder: string
   /** Failures are written below it, unless the option `out` names another folder. */
   readonly failures: string
-  /** The shell commands that begin a simulation and a replay. */
+  /** The shell commands that start a simulation and a replay. */
   readonly commands: { readonly sim: string; readonly replay: string }
   /** @throws {UsageError} when there is none */
   find(word: string, folder: string): ScenarioFile

@@ -26,12 +26,12 @@ export type Report =
   | { readonly report: 'ready'; readonly traits: Traits }
   | { readonly report: 'seed'; readonly outcome: Outcome }
   | { readonly report: 'progress'; readonly progress: ShrinkProgress }
-  | { readonly report: 'told'; readonly told: Told }
+  | { readonly report: 'details'; readonly details: RunDetails }
   /** The task, or the start, has failed. */
   | { readonly report: 'failed'; readonly message: string }
 
-/** A run for people. */
-export interface Told extends Outcome {
+/** A run with its timeline, diagram and history. */
+export interface RunDetails extends Outcome {
   readonly repro: Repro
   readonly hash: string
   readonly timeline: string

@@ -1,14 +1,14 @@
 import type { Readable } from 'node:stream'
 
-/** With this V8 begins to say that the heap is full. Pages about its own state follow, and the end of the process. */
+/** The start of V8's out-of-memory report. A long dump follows, and then the process exits. */
 const HEAP_IS_FULL = '<--- Last few GCs --->'
 
 /** Prints the standard error of a worker, without V8's dump of a full heap: the verdict reports that. */
 export class WorkerErrors {
-  /** The process ends for want of memory. */
+  /** Whether the process has run out of memory. */
   isHeapFull = false
 
-  /** @param print takes what is to be seen */
+  /** @param print gets the output that is shown */
   constructor(stream: Readable, print: (text: string) => void = (text) => void process.stderr.write(text)) {
     stream.setEncoding('utf8').on('data', (text: string) => {
       if (this.isHeapFull) return

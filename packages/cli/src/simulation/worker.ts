@@ -16,21 +16,21 @@ import {
   traitsOf,
   writeHistory,
 } from '@troupe/testkit'
-import { isNondeterminism, type Report, type Task, type Told } from './tasks.ts'
+import { isNondeterminism, type Report, type RunDetails, type Task } from './tasks.ts'
 
 /**
- * Does what the process that started this one says, until it is gone.
+ * Performs the tasks of the parent process until that exits.
  *
- * @param load gives what the file of the scenario exports
+ * @param load returns the exports of the scenario's file
  * @param name of the constant that is taken when it exports several
- * @param change makes what is run of the scenario
+ * @param change transforms the scenario before it runs
  */
 export async function work(
   load: () => Promise<Readonly<Record<string, unknown>>>,
   name: string,
   change: (scenario: Scenario) => Scenario = (scenario) => scenario,
 ): Promise<void> {
-  // Ctrl-C reaches the whole group: the parent says what becomes of it.
+  // Ctrl-C reaches the whole group: the parent handles it.
   process.on('SIGINT', () => {})
   process.on('disconnect', () => process.exit())
   let scenario: Scenario | string
@@ -38,7 +38,7 @@ export async function work(
     const found = scenarioOf(await load(), name)
     scenario = typeof found === 'string' ? found : change(found)
   } catch (error) {
-    scenario = `it cannot be loaded: ${whyAndWhere(error)}`
+    scenario = `the scenario cannot be loaded: ${whyAndWhere(error)}`
   }
   if (typeof scenario === 'string') {
     send({ report: 'failed', message: scenario })
@@ -67,13 +67,13 @@ function whyAndWhere(error: unknown): string {
   return `${error.name}: ${error.message}${site === undefined ? '' : `\n${site}`}`
 }
 
-/** The scenario among the exports; a text says why there is none. */
+/** The scenario among the exports; or a string that says why there is none. */
 export function scenarioOf(exported: Readonly<Record<string, unknown>>, name: string): Scenario | string {
   const found = Object.entries(exported).filter(([, value]) => isScenario(value))
   const [, only] = found.find(([key]) => key === name) ?? (found.length === 1 ? found[0]! : [])
   if (only !== undefined) return only as Scenario
-  if (found.length === 0) return `it exports no scenario: export const ${name} = scenario({ ... })`
-  return `it exports ${found.map(([key]) => key).join(' and ')}: call one of them ${name}, as the file`
+  if (found.length === 0) return `the file exports no scenario; add: export const ${name} = scenario({ ... })`
+  return `the file exports ${found.map(([key]) => key).join(' and ')}; name one of them ${name}, after the file`
 }
 
 function isScenario(value: unknown): boolean {
@@ -100,7 +100,7 @@ async function perform(
       const small = await replay(repro, scenario)
       // No run shows of itself that another one differs from it.
       const violations = isNondeterminism(violation) ? [...small.violations, violation] : small.violations
-      return { report: 'told', told: tell(repro, { ...small, violations }) }
+      return { report: 'details', details: detailsOf(repro, { ...small, violations }) }
     }
     case 'replay': {
       const { repro } = task
@@ -109,12 +109,12 @@ async function perform(
       const options = { ...simulateOptions(same, repro.seed, repro), ...limitsFor(repro.violation), record: true }
       const difference = await checkDeterminism(run, options)
       const violations = difference === null ? run.violations : [...run.violations, difference]
-      return { report: 'told', told: tell(repro, { ...run, violations }) }
+      return { report: 'details', details: detailsOf(repro, { ...run, violations }) }
     }
   }
 }
 
-function tell(repro: Repro, run: Run): Told {
+function detailsOf(repro: Repro, run: Run): RunDetails {
   const { events, simulatedMs, violations, coverage, hash } = run
   const history = writeHistory(run.history)
   return {

@@ -5,17 +5,17 @@ import type { Program } from './scenario-file.ts'
 import type { Report, Task } from './tasks.ts'
 import { WorkerErrors } from './worker-errors.ts'
 
-/** A run that takes longer than this hangs in code that does not let go of its thread. */
+/** A run that takes longer than this is stuck in code that blocks its thread. */
 const HANG_MS = 300_000
-/** Loading a scenario takes less, unless its file never comes to an end. */
+/** Loading a scenario takes less, unless its file hangs. */
 const START_MS = 60_000
 
-/** A process that a task was given to has ended, or had to be ended. */
+/** A worker process has exited during a task, or was killed. */
 export class WorkerLostError extends Error {
   override readonly name = 'WorkerLostError'
 }
 
-/** Those that are not closed yet: one that hangs outlives us unless we end it. */
+/** The workers that are not closed yet. A stuck one would outlive this process. */
 const open = new Set<Worker>()
 process.on('exit', () => {
   for (const worker of open) worker.close()
@@ -24,13 +24,13 @@ process.on('exit', () => {
 /** A process that runs a scenario, and does one task at a time. */
 export class Worker {
   readonly #process: ChildProcess
-  /** Why it can be given nothing any more. */
+  /** The reason why it accepts no more tasks. */
   #lost: WorkerLostError | null = null
   #settle: ((report: Report | Error) => void) | null = null
   #onProgress: (report: Extract<Report, { report: 'progress' }>) => void = () => {}
 
   constructor({ file, args = [], nodeOptions = [] }: Program) {
-    // The output of a scenario is no result.
+    // Keep the output of a scenario out of standard output.
     const stdio = ['ignore', 2, 'pipe', 'ipc'] as ['ignore', number, 'pipe', 'ipc']
     this.#process = fork(file, [...args], {
       stdio,
@@ -45,34 +45,34 @@ export class Worker {
     })
     this.#process.on('error', (error) => this.#lose(error.message))
     this.#process.on('exit', () => open.delete(this))
-    // By then all that it printed is here.
+    // By `close` all its output has arrived.
     this.#process.on('close', (status, signal) => {
-      const how = errors.isHeapFull ? 'as its memory was full' : `with ${signal ?? `status ${status}`}`
-      this.#lose(`its process ended ${how}`)
+      const how = errors.isHeapFull ? 'because it ran out of memory' : `with ${signal ?? `status ${status}`}`
+      this.#lose(`the worker process exited ${how}`)
     })
   }
 
-  /** It can be given nothing any more. */
+  /** Whether it accepts no more tasks. */
   get isLost(): boolean {
     return this.#lost !== null
   }
 
   /**
-   * Resolves when it can be given a task, with what the scenario says of its runs.
+   * Resolves with the traits of the scenario when the worker is ready for a task.
    *
-   * @throws {UsageError} with what the program says when it has nothing to run
+   * @throws {UsageError} if the worker cannot load the scenario
    */
   async ready(): Promise<Traits> {
     const report = await this.#within(START_MS, this.#next()).catch((error: unknown) => {
       throw new UsageError(error instanceof Error ? error.message : String(error))
     })
-    if (report.report !== 'ready') throw new UsageError(`it said ${report.report} before it was ready`)
+    if (report.report !== 'ready') throw new UsageError(`the worker process sent ${report.report} before it was ready`)
     return report.traits
   }
 
   /**
    * @throws {WorkerLostError} when the process ends before the task does
-   * @throws {Error} with what the task failed with
+   * @throws {Error} if the task fails
    */
   async perform(
     task: Task,
@@ -86,19 +86,19 @@ export class Worker {
     return this.#within(limitMs, next)
   }
 
-  /** Ends the task under way, if it can be ended early. */
+  /** Stops the current task early, if the task supports that. */
   stop(): void {
     if (this.#process.connected) this.#process.send({ task: 'stop' } satisfies Task)
   }
 
-  /** Ends it, and with it the task under way. */
+  /** Kills the process, and with it the current task. */
   close(): void {
     this.#process.kill('SIGKILL')
   }
 
   async #within<T>(limitMs: number, work: Promise<T>): Promise<T> {
     const timer = setTimeout(() => {
-      this.#lose(`it has not ended within ${limitMs / 1_000} s, and was killed`)
+      this.#lose(`the worker process did not finish within ${limitMs / 1_000} s and was killed`)
       this.close()
     }, limitMs)
     try {
