@@ -456,6 +456,8 @@ test('put and get of the command copy a folder unchanged; ls, stat and rm show a
     listed.entries.map(({ name }: { name: string }) => name),
     ['b c.txt', 'ü.json'],
   )
+  await fs('put', join(folder, 'tree', 'a.txt'), 'escaped/a\u202e\u009b')
+  t.regex((await fs('ls', 'escaped')).out.text, / a\\u202e\\u009b\n$/)
   t.regex((await fs('ls', 'tree')).out.text, / sub\/\n.*\n?.* 3 B .* a\.txt/)
   t.like(JSON.parse((await fs('stat', '--json', '/tree/a.txt')).out.text), {
     sizeBytes: 3,

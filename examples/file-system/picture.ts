@@ -15,7 +15,7 @@ const cluster = await startProcessCluster({ folder, size: 5, port: 0 })
 const browser = await chromium.launch({ executablePath: CHROMIUM, args: ['--no-sandbox', '--disable-dev-shm-usage'] })
 try {
   const { url } = await serveConsole(cluster.observer)
-  const page = await browser.newPage({ viewport: { width: 1_100, height: 720 }, deviceScaleFactor: 1.5 })
+  const page = await browser.newPage({ viewport: { width: 1_100, height: 695 }, deviceScaleFactor: 1.5 })
   await page.goto(url)
   const client = new GatewayClient(cluster.url)
   let isOver = false

@@ -13,7 +13,8 @@ export async function answerCluster({ files, request, response }: Exchange): Pro
 
 async function carryOut(fileSystem: FileSystem, request: IncomingMessage): Promise<unknown> {
   // Pages of other sites cannot send this type without asking.
-  if (request.headers['content-type'] !== 'application/json') throw badRequest('it has another Content-Type')
+  if (request.headers['content-type'] !== 'application/json')
+    throw badRequest('the Content-Type is not application/json')
   const { scrub, drain, replace } = await commandOf(request)
   if (scrub === true) return fileSystem.scrub()
   if (typeof drain === 'string') {
@@ -21,7 +22,7 @@ async function carryOut(fileSystem: FileSystem, request: IncomingMessage): Promi
     return {}
   }
   if (typeof replace === 'string') return { added: await fileSystem.replace(replace) }
-  throw badRequest('it names none of these')
+  throw badRequest('the command is unknown')
 }
 
 const MAX_COMMAND_BYTES = 1_000
@@ -31,17 +32,17 @@ async function commandOf(request: IncomingMessage): Promise<Readonly<Record<stri
   let bytes = 0
   for await (const chunk of request.iterator({ destroyOnReturn: false })) {
     bytes += chunk.length
-    if (bytes > MAX_COMMAND_BYTES) throw badRequest('it is too long')
+    if (bytes > MAX_COMMAND_BYTES) throw badRequest('the body is too long')
     chunks.push(chunk)
   }
   try {
     return Object(JSON.parse(new TextDecoder().decode(Buffer.concat(chunks))))
   } catch {
-    throw badRequest('it is no JSON')
+    throw badRequest('the body is not JSON')
   }
 }
 
 function badRequest(why: string): FileSystemError {
   const advice = 'Send {"scrub":true}, {"drain":"s1"} or {"replace":"s1"} as application/json.'
-  return new FileSystemError('BAD_REQUEST', `this is no command for the cluster: ${why}`, advice)
+  return new FileSystemError('BAD_REQUEST', `invalid cluster command: ${why}`, advice)
 }

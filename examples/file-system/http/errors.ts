@@ -20,7 +20,7 @@ export function answerError(request: IncomingMessage, response: ServerResponse, 
 
 function internal(thrown: unknown): FileSystemError {
   const message = thrown instanceof Error ? thrown.message : String(thrown)
-  return new FileSystemError('INTERNAL', message, 'This is a defect: please report it with the message.', {
+  return new FileSystemError('INTERNAL', message, 'This is a bug: please report it with the message.', {
     cause: thrown,
   })
 }

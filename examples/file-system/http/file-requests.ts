@@ -87,7 +87,7 @@ export async function answerDelete(exchange: Exchange): Promise<void> {
   if (name === '') throw badRequest('the root cannot be deleted', 'Delete the folders in it.')
   if (isFolderName(name)) {
     if (depthOf(request, 'infinity') !== 'infinity')
-      throw badRequest('a folder goes as a whole', 'Send Depth: infinity.')
+      throw badRequest('a folder can only be deleted with its contents', 'Send Depth: infinity.')
     checkConditions(request, await files.statFolder(name))
   }
   const only = isFolderName(name) ? undefined : await conditionsOn(exchange)
@@ -145,7 +145,7 @@ function chooseRange({ sizeBytes }: Manifest, range: string | undefined, respons
   if (wanted === null) return { start: 0, end: sizeBytes }
   if (wanted === 'unsatisfiable') {
     response.setHeader('Content-Range', `bytes */${sizeBytes}`)
-    const advice = `The file has ${sizeBytes} bytes: ask for a part of those.`
+    const advice = `The file has ${sizeBytes} bytes: request a range within them.`
     throw new FileSystemError('RANGE_NOT_SATISFIABLE', `no bytes in the range ${range}`, advice)
   }
   response.statusCode = 206

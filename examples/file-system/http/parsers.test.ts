@@ -5,7 +5,7 @@ import { anyOf } from '../../../scripts/any-of.ts'
 import { times } from '../../../scripts/slow-suite.ts'
 import { FileSystemError } from '../file-system-error.ts'
 import { pathOfName } from '../names/file-name.ts'
-import { checkLocks } from '../names/locks.ts'
+import { checkLocks, covers, locksIn } from '../names/locks.ts'
 import { parseRange } from './byte-range.ts'
 import { mediaTypeOf } from './media-type.ts'
 import { judgeConditions } from './preconditions.ts'
@@ -179,6 +179,23 @@ test('one token of many shared locks on a name is enough, and each locked name n
   const touched = [{ name: 'a', isTree: true }]
   t.notThrows(() => checkLocks(locks, ['t3999'], touched))
   t.throws(() => checkLocks([...locks, { ...LOCK, name: 'a/b' }], ['t3999'], touched), { code: 'LOCKED' })
+})
+
+test('the entries of a folder get exactly the locks that cover them', (t) => {
+  const names = ['', 'a', 'a/b', 'a/b/c', 'a/bc', 'b']
+  const locks = names.flatMap((name) => [true, false].map((isDeep) => ({ ...LOCK, name, isDeep })))
+  for (const [folder, entry] of [
+    ['', 'a/'],
+    ['', 'c'],
+    ['a/', 'a/b'],
+    ['a/', 'a/b/'],
+    ['a/b/', 'a/b/c'],
+  ])
+    t.deepEqual(
+      locksIn(folder, locks)(entry),
+      locks.filter((lock) => covers(lock, entry)),
+      entry,
+    )
 })
 
 test('a lock reports the time that is left (RFC 4918, section 14.29)', (t) => {

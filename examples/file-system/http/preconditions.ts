@@ -40,8 +40,8 @@ export function conditionsOf(headers: IncomingHttpHeaders): ((now: Validators | 
 }
 
 export function preconditionFailed(): FileSystemError {
-  const advice = 'Fetch the present state, then repeat the request with its ETag.'
-  return new FileSystemError('PRECONDITION_FAILED', 'a condition of the request does not hold', advice)
+  const advice = 'Fetch the current version, then repeat the request with its ETag.'
+  return new FileSystemError('PRECONDITION_FAILED', 'a precondition of the request failed', advice)
 }
 
 /** Whether a Range header counts: the client has a part of this very version. @see RFC 9110, section 13.1.5 */

@@ -48,7 +48,7 @@ export class Locks {
       if (rival !== undefined) throw locked(rival)
       const next = [...locks, lock]
       if (Buffer.byteLength(JSON.stringify(next)) <= MAX_BYTES) return next
-      throw new FileSystemError('UNAVAILABLE', 'there is no room for more locks', 'Try again when some have ended.')
+      throw new FileSystemError('UNAVAILABLE', 'the limit of locks is reached', 'Try again when some have expired.')
     })
     return lock
   }
@@ -114,6 +114,14 @@ export function covers(lock: Lock, name: string): boolean {
   return lock.name === plain(name) || (lock.isDeep && isWithin(name, lock.name))
 }
 
+/** Finds the locks on the entries of one folder, without a search of all locks for each entry. */
+export function locksIn(folder: string, locks: readonly Lock[]): (name: string) => readonly Lock[] {
+  const inherited = locks.filter((lock) => lock.isDeep && covers(lock, folder))
+  const own = new Map<string, Lock[]>(locks.map(({ name }) => [name, []]))
+  for (const lock of locks) own.get(lock.name)!.push(lock)
+  return (name) => [...inherited, ...(own.get(plain(name)) ?? [])]
+}
+
 function protects(lock: Lock, { name, isTree = false, isMember = false }: Touched): boolean {
   if (covers(lock, name) || (isTree && isWithin(lock.name, name))) return true
   return isMember && lock.name === plain(name).replace(/(^|\/)[^/]*$/, '')
@@ -138,8 +146,8 @@ function active(row: NameRow | undefined): readonly Lock[] {
 }
 
 function locked({ name }: Lock): FileSystemError {
-  const advice = 'Wait until its lock ends, or send the token of the lock in the header If.'
-  return new FileSystemError('LOCKED', `somebody has locked ${JSON.stringify(name)}`, advice)
+  const advice = 'Wait until the lock expires, or send its token in the If header.'
+  return new FileSystemError('LOCKED', `${JSON.stringify(name)} is locked`, advice)
 }
 
 async function told<T>(work: Promise<T>): Promise<T> {

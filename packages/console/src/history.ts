@@ -180,7 +180,7 @@ function describe(event: SystemEvent): Line | null {
     case 'peer-up':
       return line(event.peer.name, 'connected')
     case 'peer-lost':
-      return line(event.peer.name, `connection lost: ${event.why}`)
+      return line(event.peer.name, `disconnected: ${event.why}`)
     case 'peer-down':
       return line(event.peer.name, `disconnected permanently: ${event.reason}`)
     case 'system-backlog':

@@ -84,5 +84,5 @@ export function parseIf(header: string): readonly Conditions[] {
 }
 
 function badHeader(header: string): FileSystemError {
-  return badRequest(`the header If cannot be read: ${JSON.stringify(header)}`, 'Send lists such as (<TOKEN> ["ETAG"]).')
+  return badRequest(`the If header is malformed: ${JSON.stringify(header)}`, 'Send lists such as (<TOKEN> ["ETAG"]).')
 }

@@ -12,7 +12,7 @@ import { answerXml, DAV, depthOf, type Element, readXml } from './xml.ts'
 export async function answerLock(exchange: Exchange): Promise<void> {
   const { files, name, request, response } = exchange
   const depth = depthOf(request, 'infinity')
-  if (depth === 1) throw badRequest('Depth 1 has no meaning here', 'Send 0 or infinity.')
+  if (depth === 1) throw badRequest('Depth 1 is not allowed for LOCK', 'Send 0 or infinity.')
   const timeoutMs = timeoutOf(request)
   const body = await readXml(request, response)
   const now = await findOrNone(exchange)
@@ -45,9 +45,10 @@ async function makeEmpty({ files, name }: Exchange, { token }: Lock): Promise<vo
 
 export async function answerUnlock({ files, name, request, response }: Exchange): Promise<void> {
   const token = /^\s*<([^>]+)>\s*$/.exec(String(request.headers['lock-token'] ?? ''))?.[1]
-  if (token === undefined) throw badRequest('there is no lock token', 'Send the header Lock-Token as LOCK answered it.')
+  if (token === undefined)
+    throw badRequest('the lock token is missing', 'Send the Lock-Token header that LOCK returned.')
   if (!(await files.locks.remove(name, token))) {
-    const advice = 'Send the token of a lock on this name; it may have ended by itself.'
+    const advice = 'Send the token of a lock on this path. The lock may have expired.'
     throw new FileSystemError('CONFLICT', `${JSON.stringify(name)} has no such lock`, advice)
   }
   response.writeHead(204).end()
@@ -60,7 +61,10 @@ function lockOf({ namespace, name, children }: Element): Pick<Lock, 'isExclusive
   const scope = child('lockscope')?.children[0]?.name
   const isWrite = child('locktype')?.children[0]?.name === 'write'
   if (namespace !== DAV || name !== 'lockinfo' || !isWrite || (scope !== 'exclusive' && scope !== 'shared'))
-    throw badRequest('the XML is no lockinfo', 'Send the scope exclusive or shared, and the type write.')
+    throw badRequest(
+      'the body is not a valid lockinfo element',
+      'Send the scope exclusive or shared, and the type write.',
+    )
   const owner = child('owner')?.xml ?? ''
   if (owner.length > MAX_OWNER) throw badRequest('the owner is too long', `Send at most ${MAX_OWNER} characters.`)
   return { isExclusive: scope === 'exclusive', owner }

@@ -50,7 +50,7 @@ export function wantedOf(request: Element | undefined): Wanted {
     if (properties !== undefined) return { isAll: false, properties: distinct(properties) }
   }
   const advice = 'Send <propfind xmlns="DAV:"> with allprop, propname or prop in it.'
-  throw new FileSystemError('BAD_REQUEST', 'the XML is no propfind', advice)
+  throw new FileSystemError('BAD_REQUEST', 'the body is not a valid propfind element', advice)
 }
 
 /** Properties that one request may name. The answer repeats them, with their namespaces, for each entry of a folder. */
@@ -112,7 +112,7 @@ export interface PropertyUpdate {
 export function updateOf(request: Element | undefined): PropertyUpdate {
   if (request?.namespace !== DAV || request.name !== 'propertyupdate') {
     const advice = 'Send <propertyupdate xmlns="DAV:"> with set or remove in it.'
-    throw new FileSystemError('BAD_REQUEST', 'the XML is no propertyupdate', advice)
+    throw new FileSystemError('BAD_REQUEST', 'the body is not a propertyupdate element', advice)
   }
   const change = new Map<string, string | null>()
   const names: Name[] = []

@@ -2,7 +2,7 @@ import type { IncomingMessage } from 'node:http'
 import type { FileSystem } from '../../file-system.ts'
 import { FileSystemError } from '../../file-system-error.ts'
 import { isFolderName, pathOfName } from '../../names/file-name.ts'
-import { plain } from '../../names/locks.ts'
+import { locksIn, plain } from '../../names/locks.ts'
 import type { Entry, Folder } from '../../names/names.ts'
 import { badRequest, checkConditions, drained, type Exchange, find, findOrNone } from '../exchange.ts'
 import { preconditionFailed } from '../preconditions.ts'
@@ -31,18 +31,20 @@ async function answerPropfind({ files, name, request, response }: Exchange): Pro
   const wanted = wantedOf(await readXml(request, response))
   const entry = await find({ files, name })
   if (depth === 'infinity' && !('sha256' in entry)) {
-    const advice = 'Send the header Depth with 0 or 1, and ask for each folder.'
-    throw new FileSystemError('FORBIDDEN', 'a whole tree is not listed at once', advice)
+    const advice = 'Send Depth: 0 or Depth: 1, and list each folder separately.'
+    throw new FileSystemError('FORBIDDEN', 'PROPFIND does not support Depth: infinity on a folder', advice)
   }
   const present = await files.locks.all()
   response.writeHead(207, { 'Content-Type': XML_TYPE })
   response.write(`${XML_START}<D:multistatus xmlns:D="DAV:">\n${describe(entry, wanted, present)}`)
   if (depth === 1 && !('sha256' in entry)) {
+    const locksOn = locksIn(entry.name, present)
     let after: string | undefined
     do {
       const page = await files.list(entry.name, { after, limit: PAGE })
       for (const child of [...page.folders, ...page.files])
-        if (!response.destroyed && !response.write(describe(child, wanted, present))) await drained(response)
+        if (!response.destroyed && !response.write(describe(child, wanted, locksOn(child.name))))
+          await drained(response)
       after = page.next ?? undefined
     } while (after !== undefined && !response.destroyed)
   }
@@ -66,10 +68,11 @@ async function answerMkcol(exchange: Exchange): Promise<void> {
   const { files, name, request, response } = exchange
   if (hasBody(request)) {
     const advice = 'Send the request without a body.'
-    throw new FileSystemError('UNSUPPORTED_MEDIA_TYPE', 'a new folder has no content', advice)
+    throw new FileSystemError('UNSUPPORTED_MEDIA_TYPE', 'MKCOL does not accept a body', advice)
   }
   const folder = name === '' || name.endsWith('/') ? name : `${name}/`
-  if (folder === '') throw new FileSystemError('ALREADY_EXISTS', 'the root is there already', 'Name a folder in it.')
+  if (folder === '')
+    throw new FileSystemError('ALREADY_EXISTS', 'the root folder already exists', 'Name a folder in it.')
   const now = await findOrNone({ files, name: plain(folder) })
   checkConditions(request, now)
   await checkIfAndLocks(exchange, async () => [{ name: folder, isMember: now === undefined }])
@@ -83,12 +86,13 @@ async function answerCopyOrMove(exchange: Exchange): Promise<void> {
   const from = await find(exchange)
   const isFile = 'sha256' in from
   const depth = isFile ? 'infinity' : depthOf(request, 'infinity')
-  if (depth === 1 || (isMove && depth === 0)) throw badRequest(`Depth ${depth} has no meaning here`, 'Send infinity.')
+  if (depth === 1 || (isMove && depth === 0))
+    throw badRequest(`Depth ${depth} is not allowed for ${request.method}`, 'Send Depth: infinity.')
   const destination = plain(destinationOf(request))
   const to = isFile ? destination : `${destination}/`
   if (destination === plain(from.name)) throw forbidden('source and destination are the same')
   if (`${destination}/`.startsWith(`${plain(from.name)}/`) || from.name === '')
-    throw forbidden('a folder cannot be put into itself')
+    throw forbidden('a folder cannot be copied or moved into itself')
   if (destination === '') throw forbidden('the root cannot be replaced')
   const overwrite =
     String(request.headers.overwrite ?? 'T')
@@ -122,7 +126,8 @@ export async function remove(files: FileSystem, { name }: Entry | Folder): Promi
 /** @throws {FileSystemError} BAD_REQUEST | BAD_GATEWAY */
 function destinationOf({ headers, url = '' }: IncomingMessage): string {
   const { destination } = headers
-  if (destination === undefined) throw badRequest('there is no destination', 'Name it in the header Destination.')
+  if (destination === undefined)
+    throw badRequest('the Destination header is missing', 'Send the path or URL of the destination in it.')
   const { authority } = parseTarget(String(destination))
   const own = parseTarget(url).authority ?? headers.host
   if (authority !== undefined && authority.toLowerCase() !== own?.toLowerCase()) {

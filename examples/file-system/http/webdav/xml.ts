@@ -99,7 +99,7 @@ export async function parseXml(bytes: Uint8Array): Promise<Element> {
     return root[0]!
   } catch (error) {
     const advice = 'Send a well-formed document in UTF-8, without a DOCTYPE.'
-    throw new FileSystemError('BAD_REQUEST', `the XML cannot be read: ${(error as Error).message}`, advice)
+    throw new FileSystemError('BAD_REQUEST', `the XML cannot be parsed: ${(error as Error).message}`, advice)
   }
 }
 
@@ -158,5 +158,5 @@ export function depthOf({ headers }: IncomingMessage, fallback: Depth): Depth {
   if (depth === '0') return 0
   if (depth === '1') return 1
   if (depth === 'infinity') return depth
-  throw badRequest(`the header Depth is ${JSON.stringify(depth)}`, 'Send 0, 1 or infinity.')
+  throw badRequest(`the Depth header is ${JSON.stringify(depth)}`, 'Send 0, 1 or infinity.')
 }
