@@ -122,7 +122,7 @@ export function checkDecision(decision: Decision): Decision {
 }
 
 /** The log line of an actor that its first failure has ended, because nothing supervises it. */
-export const UNSUPERVISED =
+export const UNSUPERVISED: string =
   'has stopped because it is not supervised; to restart it after failures, pass `supervise: ' +
   'alwaysRestart` to spawn or createSystem'
 
