@@ -11,6 +11,13 @@ export interface EdnValue {
   readonly end: number
 }
 
+export interface EdnOptions {
+  /** Whether a vector or list at the top level stands for its items. Default false. */
+  readonly unwrap?: boolean
+  /** The number of the first line. Default 1. */
+  readonly line?: number
+}
+
 /** The checkers compare values up to this depth. */
 const MAX_DEPTH = 500
 /** The parser needs quadratic time for a keyword, symbol or number. */
@@ -41,11 +48,10 @@ interface Scope {
  * edn-data parses each value. It reports no positions, rounds integers, and accepts unbalanced brackets and a key without a
  * value. So this function finds the extent of each value first, and validates its structure.
  *
- * @param options.unwrap whether a vector or list at the top level stands for its items
- * @param options.line the number of the first line
  * @throws {HistoryError} with the line and the problem
  */
-export function* readEdn(text: string, { unwrap = false, line: firstLine = 1 } = {}): Generator<EdnValue> {
+export function* readEdn(text: string, options: EdnOptions = {}): Generator<EdnValue> {
+  const { unwrap = false, line: firstLine = 1 } = options
   const scopes: Scope[] = [{ opening: '', line: firstLine, items: 0, discards: 0 }]
   /** The number of scopes around a value that is yielded. */
   let top = 1
