@@ -642,6 +642,15 @@ test('history lines: at equal times a process completes an operation before it i
   t.deepEqual(order, ['a invoke', 'b invoke', 'a ok', 'a invoke', 'b ok'])
 })
 
+// With quadratic time this would take minutes.
+test('history lines: 100,000 events of one process at the same time keep their order', (t) => {
+  const types = Array.from({ length: 100_000 }, (_, i) => (i % 2 === 0 ? 'invoke' : 'ok'))
+
+  const history = readHistory(types.map((type, i) => [i + 1, { t: 1, process: 1, type, f: 'read', value: i }] as const))
+
+  t.true(history.length === types.length && history.every(({ value }, i) => value === i))
+})
+
 test('history lines: a written history is equal after it is read', (t) => {
   const value = fc.oneof(fc.jsonValue(), fc.string()).filter((json) => json !== null && !Object.is(json, -0))
   fc.assert(

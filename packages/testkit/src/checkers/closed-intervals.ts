@@ -18,28 +18,19 @@ export function closedIntervals(history: readonly HistoryEvent[]): HistoryEvent[
   return ordered
 }
 
+/**
+ * Orders the events of an instant in rounds. Each round has the invokes that are not blocked, and then the ends that block a
+ * later invoke of their process. All other ends come last.
+ */
 function invokesFirst(instant: readonly HistoryEvent[]): HistoryEvent[] {
-  const ordered: HistoryEvent[] = []
-  let left = instant
-  while (left.length > 0) {
-    // Events of a process after its first end must wait for that end.
-    const held = new Set<number | string>()
-    const waiting: HistoryEvent[] = []
-    for (const event of left) {
-      if (event.type === 'invoke' && !held.has(event.process)) ordered.push(event)
-      else waiting.push(event)
-      if (event.type !== 'invoke') held.add(event.process)
-    }
-    // Take the ends that block an invoke next. If none does, only ends are left.
-    const begins = new Set(waiting.filter(({ type }) => type === 'invoke').map(({ process }) => process))
-    const done = new Set<number | string>()
-    left = waiting.filter((event) => {
-      const { process } = event
-      const isDue = begins.size === 0 || (begins.has(process) && !done.has(process))
-      done.add(process)
-      if (isDue) ordered.push(event)
-      return !isDue
-    })
-  }
-  return ordered
+  const lastInvoke = new Map<number | string, number>()
+  for (const [i, { type, process }] of instant.entries()) if (type === 'invoke') lastInvoke.set(process, i)
+  const rounds = new Map<number | string, number>()
+  const ranked = instant.map((event, i) => {
+    const round = rounds.get(event.process) ?? 0
+    if (event.type === 'invoke') return { event, rank: 2 * round }
+    rounds.set(event.process, round + 1)
+    return { event, rank: i < (lastInvoke.get(event.process) ?? -1) ? 2 * round + 1 : 2 * instant.length }
+  })
+  return ranked.sort((a, b) => a.rank - b.rank).map(({ event }) => event)
 }

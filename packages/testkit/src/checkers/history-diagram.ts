@@ -25,8 +25,8 @@ export interface DiagramOptions {
 export function historyDiagram(history: readonly HistoryEvent[], options: DiagramOptions = {}): string {
   checkOptions('historyDiagram', options, { width: is.integer(60) })
   const rows = rowsOf(history)
-  const labelWidth = Math.max(...rows.map(({ label }) => label.length), 0)
-  const nameWidth = Math.max(...rows.map(({ name }) => name.length), 0)
+  const labelWidth = rows.reduce((width, { label }) => Math.max(width, label.length), 0)
+  const nameWidth = rows.reduce((width, { name }) => Math.max(width, name.length), 0)
   const room = (options.width ?? 100) - labelWidth - nameWidth - 8
   const columns = Math.max(10, Math.min(3 * history.length, room))
   const column = (place: number): number => Math.floor((place * columns) / Math.max(1, history.length))
