@@ -1,20 +1,22 @@
 // [real time]
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { createServer, type RequestListener } from 'node:http'
+import { createServer, type RequestListener, validateHeaderValue } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { text as textOf } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { serveConsole } from '@troupe/console'
-import { actor, alwaysResume, createSystem } from '@troupe/core'
+import { actor, alwaysResume, createSystem, protocol } from '@troupe/core'
 import test, { type ExecutionContext } from 'ava'
 import fc from 'fast-check'
+import { entities, entity } from 'troupe/data'
 import { memoryNetwork } from 'troupe/transport-memory'
 import { bundlePrograms } from '../../../scripts/bundle-programs.ts'
 import { eventData } from './commands/watch.ts'
 import { consoleAddress } from './console-address.ts'
 import { ConsoleClient, SilenceError } from './console-client.ts'
+import { CommandError } from './terminal.ts'
 import { called } from './testing/called.ts'
 
 const HOSTILE = 'a\u001B[2J\u009B\r\u2028\u202E\u2066b'
@@ -57,6 +59,29 @@ test('the address of a console may be copied from a browser, and the token from 
   })
   t.throws(() => consoleAddress({ url: 'ws://a:7001' }, {}), { message: /the address for other nodes/ })
   t.throws(() => consoleAddress({ url: 'a', token: '\uFFFD\uFFFDx' }, {}), { message: /save that as UTF-8/ })
+})
+
+test('fuzz: any address and token make a valid request, or an error without a stack', (t) => {
+  const part = fc.constantFrom(
+    ...'a1:/?#@%[]. "\\\n\u00e9\u20ac',
+    'http://',
+    'ws://',
+    '::1',
+    '?token=',
+    '%0A',
+    'statusz',
+  )
+  const text = fc.array(part).map((parts) => parts.join(''))
+  const property = fc.property(text, text, (given, token) => {
+    try {
+      const { url, authorization = '' } = consoleAddress({ url: given }, { TROUPE_TOKEN: token })
+      t.regex(new URL(`${url}/livez`).pathname, /\/livez$/)
+      validateHeaderValue('authorization', authorization)
+    } catch (error) {
+      if (!(error instanceof CommandError)) throw error
+    }
+  })
+  fc.assert(property, { seed: 29, numRuns: 2_000 })
 })
 
 test('a server that is not a console, or a proxy without one, is status 3', async (t) => {
@@ -149,6 +174,20 @@ test('ask delivers the payload that was typed, or refuses it', async (t) => {
   }
 })
 
+test('ask --id makes a request to an entity safe to repeat', async (t) => {
+  const { system, env } = await served(t)
+  const counter = entity(protocol<{ add: () => number }>('counter'), (ctx) => {
+    const state = ctx.state({ count: 0 })
+    return { add: () => ++state.count }
+  })
+  entities(system, counter, { shards: 1 })
+  const replies: string[] = []
+  for (const id of ['a', 'a', 'b'])
+    replies.push((await called(['ask', '/entities/counter/x', 'add', '--id', id, '--timeout', '60'], { env })).out)
+  t.deepEqual(replies, ['1', '1', '2'])
+  t.is((await called(['ask', 'echo', 'echo', '--id', 'a'], { env })).status, 2)
+})
+
 test('a name that several nodes have is refused as a target, and a uid is accepted', async (t) => {
   const network = memoryNetwork()
   const start = async (at: string) => {
@@ -168,6 +207,18 @@ test('a name that several nodes have is refused as a target, and a uid is accept
   }
   t.is((await called(['drain', second.system.uid], { env })).status, 0)
   t.deepEqual([first.system.stopped, second.system.stopped], [false, true])
+})
+
+test('a node that does not respond fails status, and keeps its name from meaning another node', async (t) => {
+  const { url } = await served(t)
+  const view = await new ConsoleClient({ url }, { env: {} }).cluster()
+  const silent = [HOSTILE, 'frozen'].map((name, i) => ({ uid: `uid-${i}`, name }))
+  const env = { TROUPE_CONSOLE: await mock(t, (_, response) => response.end(JSON.stringify({ ...view, silent }))) }
+
+  const { status, out } = await called(['status'], { env })
+  t.deepEqual([status, out.split('\n').at(-1)], [1, 'frozen is unreachable'])
+  t.regex((await called(['drain', 'frozen'], { env })).err, /^The node "frozen" does not respond/)
+  t.regex((await called(['drain', HOSTILE], { env })).err, /^2 nodes are named/)
 })
 
 test('all output reaches a slow pipe, and watch ends quietly when its pipe is closed', async (t) => {

@@ -194,12 +194,12 @@ export class ConsoleClient {
  *
  * @throws {CommandError} if several nodes have the name, or if no node with a console has it
  */
-export function nodeNamed({ nodes }: ClusterView, name: string): NodeReport {
+export function nodeNamed({ nodes, silent = [] }: ClusterView, name: string): NodeReport {
   const byUid = nodes.find(({ uid }) => uid === name)
   if (byUid !== undefined) return byUid
   // A member without a console, or a frozen one, may be the node that was meant.
   const members = nodes.flatMap(({ members }) => members).filter(({ state }) => state !== 'down' && state !== 'removed')
-  const named = new Set([...members, ...nodes].filter((node) => node.name === name).map(({ uid }) => uid))
+  const named = new Set([...members, ...silent, ...nodes].filter((node) => node.name === name).map(({ uid }) => uid))
   if (named.size > 1) {
     const choices = [...named].map((uid) => {
       return plain(`${uid} (${nodes.find((node) => node.uid === uid)?.address ?? 'no report'})`)
@@ -208,6 +208,8 @@ export function nodeNamed({ nodes }: ClusterView, name: string): NodeReport {
   }
   const found = nodes.find((node) => node.name === name)
   if (found !== undefined) return found
+  if (silent.some((node) => node.name === name || node.uid === name))
+    throw new CommandError(`The node "${name}" does not respond. Its process may be frozen or overloaded.`)
   const names = nodes.map((node) => plain(node.name)).join(', ')
   throw new CommandError(`No node with a console is named "${name}". Known nodes: ${names}`)
 }

@@ -98,6 +98,7 @@ export async function run(
   querying('ask <actor> <message> [json]', 'send a message to an actor or entity and print the reply')
     .option('--node <name>', 'name or uid of the target node, if it is not the one at --url')
     .option('--timeout <seconds>', 'how long to wait for the reply, default 5')
+    .option('--id <id>', 'idempotency key: an entity handles requests with the same id once')
     .action(async (actor: string, message: string, json: string | undefined, options: ActionOptions) => {
       result = await ask({ actor, message, json }, options, terminal)
     })

@@ -48,6 +48,8 @@ interface Action {
   readonly path?: unknown
   readonly message?: unknown
   readonly payload?: unknown
+  /** The idempotency key of a request to an entity. */
+  readonly id?: unknown
   readonly timeoutMs?: unknown
   readonly force?: unknown
   readonly omit?: unknown
@@ -137,17 +139,19 @@ export class Actions {
   }
 
   async #send(agent: Ref<ActionAgent>, isAsk: boolean, action: Action): Promise<ActionAnswer> {
-    const { path, message, payload, timeoutMs = 5_000 } = action
+    const { path, message, payload, id, timeoutMs = 5_000 } = action
     if (typeof path !== 'string' || typeof message !== 'string')
       return refused(400, 'The request needs two strings: the "path" of the actor and the name of the "message".')
     if (!isTimeout(timeoutMs)) return refused(400, WRONG_TIMEOUT)
+    if (id !== undefined && !(isAsk && typeof id === 'string' && path.startsWith('/entities/')))
+      return refused(400, '"id" must be a string, and applies only to an ask to an entity.')
     try {
       const found = (await agent.ask('actor', path, { timeoutMs: LOOKUP_MS })) as Anything | null
       if (found === null)
         return refused(404, `There is no actor ${path} on this node. "/actors" and "npx troupe tree" list them.`)
       this.#system.log.info(`console: ${isAsk ? 'asks' : 'tells'} ${found} ${JSON.stringify(message)}`)
       if (!isAsk) return { status: 202, body: { isQueued: found.tell(message, payload) } }
-      const answer = await found.ask(message, payload, { timeoutMs })
+      const answer = await found.ask(message, payload, { timeoutMs, ...(id !== undefined && { id }) })
       return { status: 200, body: { answer: plain(answer) } }
     } catch (error) {
       if (!(error instanceof Error)) throw error

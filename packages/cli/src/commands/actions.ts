@@ -11,6 +11,8 @@ export interface ActionOptions extends NodeOptions {
   readonly node?: string
   /** In seconds. */
   readonly timeout?: string
+  /** Makes a request to an entity safe to repeat. */
+  readonly id?: string
   readonly replicas?: boolean
   readonly force?: boolean
 }
@@ -41,19 +43,31 @@ export async function tell(typed: TypedMessage, options: ActionOptions, terminal
 async function send(
   path: string,
   { actor, message, json }: TypedMessage,
-  { node, timeout, ...options }: ActionOptions,
+  { node, timeout, id, ...options }: ActionOptions,
   terminal: Terminal,
 ): Promise<unknown> {
   const timeoutMs = timeoutMsOf(timeout ?? '5')
   const payload = payloadOf(json)
   const client = new ConsoleClient(options, terminal, timeoutMs)
+  if (id !== undefined) await checkId(client, actor)
   return client.post(path, {
     path: pathOf(actor),
     message,
     payload,
     timeoutMs,
+    id,
     ...(node !== undefined && { node: nodeNamed(await client.cluster(), node).uid }),
   })
+}
+
+/** Older consoles ignore an id, so a repeated request would run twice. */
+async function checkId(client: ConsoleClient, actor: string): Promise<void> {
+  if (!actor.startsWith('/entities/'))
+    throw new CommandError('--id applies only to entities, such as /entities/cart/ada.', CALLED_WRONGLY)
+  const { nodes, self } = await client.cluster()
+  // Reports have had an uptime since consoles pass on ids.
+  if (!nodes.some((node) => node.uid === self && 'uptimeMs' in node))
+    throw new CommandError('The version of Troupe on this node does not support --id. Update the node.')
 }
 
 /** @param timeout the option, in seconds */
@@ -152,5 +166,5 @@ async function isRunning(client: ConsoleClient, uid: string, isAsked: boolean): 
   }
   const members = view.nodes.find((node) => node.uid === view.self)?.members ?? []
   const isMember = members.some((member) => member.uid === uid && member.state !== 'down' && member.state !== 'removed')
-  return isMember || view.nodes.some((node) => node.uid === uid)
+  return isMember || [...view.nodes, ...(view.silent ?? [])].some((node) => node.uid === uid)
 }

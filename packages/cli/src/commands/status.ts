@@ -22,23 +22,22 @@ const HEADING = ['NODE', 'STATE', 'CPU', 'MEMORY', 'MESSAGES/S', 'ACTORS', 'PROB
 interface Node {
   readonly name: string
   readonly state: string
-  /** Undefined for a node without a console. */
+  /** Undefined for a node that has no console, or does not respond. */
   readonly report: NodeReport | undefined
 }
 
 /** The members as the queried node sees them, and connected nodes that are not members. */
-function nodesOf({ nodes, self }: ClusterView): readonly Node[] {
+function nodesOf({ nodes, self, silent = [] }: ClusterView): readonly Node[] {
   const members = nodes.find(({ uid }) => uid === self)?.members ?? []
-  const alone = nodes.filter(({ uid }) => !members.some((member) => member.uid === uid))
+  const alone = [...nodes, ...silent].filter(({ uid }) => !members.some((member) => member.uid === uid))
   const known = members.filter(({ state }) => state !== 'down' && state !== 'removed')
-  return [
-    ...known.map((member) => ({
-      name: member.name,
-      state: stateOf(member),
-      report: nodes.find(({ uid }) => uid === member.uid),
-    })),
-    ...alone.map((report) => ({ name: report.name, state: 'connected', report })),
-  ]
+  const nodeOf = ({ uid, name }: Pick<MemberView, 'uid' | 'name'>, state: string): Node => ({
+    name,
+    // A frozen node stops responding before the failure detector notices it.
+    state: silent.some((node) => node.uid === uid) ? 'unreachable' : state,
+    report: nodes.find((node) => node.uid === uid),
+  })
+  return [...known.map((member) => nodeOf(member, stateOf(member))), ...alone.map((node) => nodeOf(node, 'connected'))]
 }
 
 function stateOf({ state, isReachable }: MemberView): string {
@@ -46,7 +45,8 @@ function stateOf({ state, isReachable }: MemberView): string {
 }
 
 function rowOf({ name, state, report }: Node): readonly string[] {
-  if (report === undefined) return [plain(name), state, '-', '-', '-', '-', '-', 'no console']
+  if (report === undefined)
+    return [plain(name), state, '-', '-', '-', '-', '-', state === 'unreachable' ? '-' : 'no console']
   const { process, messagesPerSecond, stats, problems, address } = report
   return [
     plain(name),
