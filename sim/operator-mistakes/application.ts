@@ -15,6 +15,7 @@ import {
 } from '@troupe/data'
 import type { SimulatedNode } from '@troupe/testkit'
 import { checkReadiness } from '../../packages/console/src/readiness.ts'
+import { Consensus } from '../../packages/data/src/replication/consensus.ts'
 import { HALF_DEFAULTS } from '../checks/members.ts'
 import { ACCOUNTS, type Account, account, type Statement } from './bank.ts'
 import type { Ledger, Write } from './ledger.ts'
@@ -25,8 +26,12 @@ const ASK = { timeoutMs: 2_000 } as const
 const THINK_MS = 200
 const PROBE_MS = 300
 const FAST_DISK_MS = 0.2
-/** So many writes of 1 MB make a shard save a snapshot, and fill several log files. */
-const BALLAST_WRITES = 36
+/** A small snapshot lies in the log, and has no file that could be lost. */
+const BALLAST = {
+  none: { writes: 0, bytes: 0, snapshotEvery: undefined },
+  snapshots: { writes: 3, bytes: 20_000, snapshotEvery: 3 },
+  logs: { writes: 36, bytes: 1_000_000, snapshotEvery: undefined },
+} as const
 const TTLS_MS = [3_000, 20_000] as const
 const DELAYS_MS = [0, 0, 300, 3_000] as const
 
@@ -34,7 +39,7 @@ const DELAYS_MS = [0, 0, 300, 3_000] as const
 export async function startNode(node: SimulatedNode): Promise<void> {
   const site = Site.of(node)
   const { deployed } = site
-  if (!deployed.includes(node.name)) return
+  if (!deployed.includes(node.name) || site.idle.includes(node.name)) return
   const system = await node.createSystem({
     seeds: deployed.filter((name) => name !== node.name).map((name) => node.address.replace(node.name, name)),
     membership: { ...HALF_DEFAULTS, minMembers: (deployed.length >> 1) + 1, foundAfterMs: 100 },
@@ -66,16 +71,20 @@ export class Application {
     this.#system = system
     this.#site = site
     this.#ledger = site.ledger
-    const { isByRange, shards, replaceAfterMs, hasSnapshots } = site.configuration
+    const { isByRange, shards, replaceAfterMs, ballast } = site.configuration
     const option = node.mistake === 'wrong-options' ? this.#pick(['partition', 'replicate', 'copies']) : null
     // Another number of replicas is also a step of a rolling update.
     this.#wrong = node.mistake === 'foreign-folder' ? node.mistake : option === 'copies' ? null : option
     const disk = this.#wrong !== null || node.mistake === 'lost-files' ? this.#guarded(node.disk) : node.disk
-    this.store = store(system, { disk, replaceAfterMs, copies: option === 'copies' ? this.#pick([1, 2, 5]) : 3 })
+    const copies = option === 'copies' ? this.#pick([1, 2, 5]) : 3
+    this.store = store(system, { disk, replaceAfterMs, copies })
     const options: KeyspaceOptions = {
       shards,
       partition: isByRange === (option === 'partition') ? byHash() : byRange(),
-      ...(option === 'replicate' && { replicate: this.#pick([primaryBackup, synchronous])() }),
+      replicate:
+        option === 'replicate'
+          ? this.#pick([primaryBackup, synchronous])()
+          : new Consensus(copies, 'index', BALLAST[ballast].snapshotEvery),
     }
     this.#rows = keyspace<number>(system, 'rows', options)
     this.#accounts = entities(system, account(site.ledger, node.name), { shards })
@@ -86,7 +95,7 @@ export class Application {
       () => node.random.below(2 * THINK_MS * (node.others.length + 1)),
       () => this.#request(),
     )
-    if (hasSnapshots && node.name === 'n1' && node.incarnation === 1) this.#attempt(() => this.#forceSnapshot())
+    if (node.name === 'n1' && node.incarnation === 1) this.#attempt(() => this.#writeBallast())
     if (node.mistake !== null)
       this.#repeat(
         () => PROBE_MS,
@@ -100,9 +109,9 @@ export class Application {
     return checks.flatMap(({ name, isReady, reason }) => (isReady ? [] : `${name}: ${reason}`))
   }
 
-  /** Gives the folders snapshots to lose. */
-  async #forceSnapshot(): Promise<void> {
-    for (let i = 0; i < BALLAST_WRITES; i++) await this.#rows.put('ballast', new Uint8Array(1_000_000) as never, ASK)
+  async #writeBallast(): Promise<void> {
+    const { writes, bytes } = BALLAST[this.#site.configuration.ballast]
+    for (let i = 0; i < writes; i++) await this.#rows.put('ballast', new Uint8Array(bytes) as never, ASK)
   }
 
   async put(ttlMs?: number): Promise<void> {

@@ -78,7 +78,9 @@ export class Inspector {
           .find(({ id, expiresMs }) => ledger.isEarly(expiresMs) && !watched.has(id))
         return unseen && `it lacks ${unseen.id}`
       })
-    await this.until('each transfer arrives once', deployed[0]!, async (node) => imbalanceOf(await node.statements()))
+    await this.until('each transfer arrives once', deployed[0]!, async (node) =>
+      imbalanceOf(await node.statements(), ledger.doubtful),
+    )
   }
 }
 

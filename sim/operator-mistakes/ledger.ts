@@ -31,6 +31,8 @@ export class Ledger {
   readonly writes: Map<string, Write> = new Map()
   /** Violations that the simulator does not know yet. */
   readonly violations: Violation[] = []
+  /** The ids of the transfers that a recovery may have lost or doubled. */
+  readonly doubtful: Set<string> = new Set()
   readonly clock: Clock
 
   constructor(clock: Clock) {
@@ -67,6 +69,15 @@ export class Ledger {
     const isExpiry = lost.every(({ expiresMs }) => Number.isFinite(expiresMs))
     const detail = `a read finds ${found.length} of ${expected.length}, and not ${lost.map(({ id }) => id).join(', ')}`
     this.violate(isExpiry ? 'something expires early' : 'an acknowledged write is lost', node, detail)
+  }
+
+  /** A recovery has reported that it may lack writes. That excuses the earlier ones, and no later one. */
+  giveUp(kind: 'rows' | 'transfers'): void {
+    for (const write of this.writes.values()) {
+      if ((write.account === null) !== (kind === 'rows')) continue
+      write.acknowledgedMs = Number.POSITIVE_INFINITY
+      if (kind === 'transfers') this.doubtful.add(write.id)
+    }
   }
 
   /** A restore takes back the writes that were acknowledged after its backup began. */

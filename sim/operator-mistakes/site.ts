@@ -10,7 +10,8 @@ export interface Configuration {
   readonly isByRange: boolean
   readonly shards: number
   readonly replaceAfterMs: number
-  readonly hasSnapshots: boolean
+  /** The files beside one log that large rows give the folders: none, snapshots, or also further logs. */
+  readonly ballast: 'none' | 'snapshots' | 'logs'
 }
 
 /** The machines of a run as their operator sees them. It lives outside of all nodes. */
@@ -18,6 +19,8 @@ export class Site {
   readonly ledger: Ledger
   /** The machines that run the application. The others stay idle when they start. */
   deployed: readonly string[] = []
+  /** Deployed machines that stay idle for now. */
+  idle: readonly string[] = []
   configuration!: Configuration
   /** The latest process of each machine, which may have ended. */
   readonly applications: Map<string, Application> = new Map()
@@ -38,7 +41,7 @@ export class Site {
       isByRange: random.below(2) === 0,
       shards: 1 + random.below(2),
       replaceAfterMs: random.below(2) === 0 ? 3_000 : 15_000,
-      hasSnapshots: random.below(20) === 0,
+      ballast: random.below(20) === 0 ? 'logs' : random.below(4) === 0 ? 'none' : 'snapshots',
     }
     return site
   }

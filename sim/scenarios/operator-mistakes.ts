@@ -2,11 +2,11 @@ import { scenario } from '@troupe/testkit'
 import { SITE } from '../faults/network.ts'
 import { startNode } from '../operator-mistakes/application.ts'
 import { Inspector } from '../operator-mistakes/inspection.ts'
-import { resize, restore } from '../operator-mistakes/procedures.ts'
+import { recover, remove, resize, restore } from '../operator-mistakes/procedures.ts'
 import { Site } from '../operator-mistakes/site.ts'
 
 /**
- * A keyspace and entities on one store: wrong folders, options and clocks, stalled disks and simultaneous stops. Nothing
+ * A keyspace and entities on one store: wrong folders, options and clocks, stalled disks, partitions and simultaneous stops. Nothing
  * acknowledged is lost or expires early, a wrong node does not serve, and the cluster recovers.
  */
 export const operatorMistakes = scenario({
@@ -17,14 +17,14 @@ export const operatorMistakes = scenario({
   network: SITE,
   faults: {
     kinds: [
-      ...(['crash', 'stop', 'slow-disk', 'stalled-disk', 'wrong-clock', 'procedure'] as const),
+      ...(['crash', 'stop', 'partition', 'slow-disk', 'stalled-disk', 'wrong-clock', 'procedure'] as const),
       ...(['wipe', 'lost-files', 'old-folder', 'foreign-folder', 'wrong-options'] as const),
     ],
     maxDown: 3,
     afterMs: 2_000,
     meanGapMs: 800,
   },
-  procedures: { resize, restore },
+  procedures: { resize, restore, recover, remove },
   start: startNode,
   // The ledger judges each answer when it arrives.
   invariant(cluster) {

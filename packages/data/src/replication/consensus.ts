@@ -46,12 +46,15 @@ export class Consensus implements Replication {
   readonly guarantee: Guarantee = raftGuarantee
   readonly copies: number
   readonly #reads: 'index' | 'lease'
+  readonly #snapshotEvery: number | undefined
 
-  constructor(copies = 3, reads: 'index' | 'lease' = 'index') {
+  /** @param snapshotEvery see `raft`. Short simulations need a low number */
+  constructor(copies = 3, reads: 'index' | 'lease' = 'index', snapshotEvery?: number) {
     // All replicas of a group must use the same read mode, so it is part of the name.
     this.name = reads === 'lease' ? 'consensus with leases' : 'consensus'
     this.copies = copies
     this.#reads = reads
+    this.#snapshotEvery = snapshotEvery
   }
 
   copy<O, R, Q, A>({
@@ -68,6 +71,7 @@ export class Consensus implements Replication {
       isNewId: true,
       ...(founders[0] !== undefined && { firstLeader: founders[0] }),
       reads: this.#reads,
+      ...(this.#snapshotEvery !== undefined && { snapshotEvery: this.#snapshotEvery }),
       ...(storage !== null && { storage }),
       onEvent: (event) => {
         if (event.type === 'leader-changed') onLeader?.(event.leader)
