@@ -21,8 +21,8 @@ export interface KeyspaceStatus {
    */
   readonly waitingFor: readonly string[]
   /**
-   * The number of replicas that are moving to another node. With `multiWriter` it includes removed local replicas that still hand
-   * over writes.
+   * The number of replicas of shards and of the shard map that are moving to another node. With `multiWriter` it includes removed
+   * local replicas that still hand over writes.
    */
   readonly moving: number
   /** The moves, splits and merges that have taken more than 10 s, with their phase and last error. */
@@ -134,7 +134,7 @@ export function statusOf(
       0,
     ),
     waitingFor: !isReady || groups.some((group) => deferredOf(group) > 0) ? pending : [],
-    moving: copies.filter(({ isLeaving }) => isLeaving).length,
+    moving: groups.flatMap((group) => group.copies).filter(({ isLeaving }) => isLeaving).length,
     moves: [...present].flatMap(([node, { moves = [] }]) => (isPresent(node) ? moves : [])),
     withoutMajority: map?.shards.filter((shard) => hasTooFew(shard, neededCopies, isPresent)).length ?? 0,
     atRisk: map?.shards.filter(isAtRisk).length ?? 0,

@@ -56,6 +56,20 @@ test('one drain empties a node in all keyspaces, also in one that it has joined 
   await t.throwsAsync(cluster.during(data.drain('e')), { instanceOf: InvalidOptionError, message: /\(a\)/ })
 })
 
+test('a drain counts as moving until the replica of the shard map has moved too', async (t) => {
+  const cluster = await StoreCluster.start('abc', { copies: 1 })
+  await cluster.start('d', { copies: 1 })
+  await cluster.settle()
+  const data = cluster.store('a')
+  const { name } = (await cluster.during(data.status())).nodes.find(({ name, copies }) => name !== 'd' && copies === 0)
+  cluster.world.setDisk('d', { isStalled: true })
+  await cluster.during(data.drain(name))
+  await cluster.world.advance(2_000)
+  t.is((await cluster.during(data.status())).moving, 1)
+  cluster.world.setDisk('d', { isStalled: false })
+  await cluster.settle()
+})
+
 test('the other nodes serve all rows after two of five have stopped at the same moment', async (t) => {
   const cluster = await StoreCluster.start('abcde', { minMembers: 3, keyspaces: { rows: { shards: 10 } } })
   await cluster.fill('a', 100)
