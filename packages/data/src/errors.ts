@@ -111,12 +111,12 @@ export class KeyspaceFolderError extends TroupeError {
   readonly reason: 'incomplete' | 'foreign'
 
   constructor(reason: KeyspaceFolderError['reason'], what: string, cause?: unknown) {
-    super(`${what}; ${WAYS_OUT[reason]}`, { cause })
+    super(`${what}; ${ADVICE[reason]}`, { cause })
     this.reason = reason
   }
 }
 
-const WAYS_OUT = {
+const ADVICE = {
   incomplete:
     'restore the files and restart this node. If they are lost, start the node under the same name with an empty ' +
     'folder, or run "troupe remove" for it. If no other replicas exist, use "troupe restore" or "troupe recover"',
@@ -127,7 +127,7 @@ const WAYS_OUT = {
 } as const
 
 /** Rejects with the keyspace's own error instead of the `AskError` that wraps it. */
-export async function told<T>(answer: Promise<T>): Promise<T> {
+export async function unwrapped<T>(answer: Promise<T>): Promise<T> {
   try {
     return await answer
   } catch (error) {
@@ -138,7 +138,7 @@ export async function told<T>(answer: Promise<T>): Promise<T> {
 /** Waits for a change of the shard map. Rejects with the keyspace's own error, also after a timeout. */
 export async function mapChanged(answer: Promise<void>): Promise<void> {
   try {
-    await told(answer)
+    await unwrapped(answer)
   } catch (error) {
     throw isTimeout(error) ? noAnswer('the shard map', error) : error
   }

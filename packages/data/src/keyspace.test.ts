@@ -14,7 +14,7 @@ import { isSlow, slowTest } from '../../../scripts/slow-suite.ts'
 import { hasSmallDisks, withSmallDisk } from '../../../scripts/small-disk.ts'
 import { type LedShard, togetherMoves } from './control/leader-placement.ts'
 import { type PlanOptions, placed } from './control/placement.ts'
-import { type Copy, firstMap, type Group, type ShardMap } from './control/shard-map.ts'
+import { firstMap, type Group, type Replica, type ShardMap } from './control/shard-map.ts'
 import { statusOf } from './control/status.ts'
 import {
   byRange,
@@ -465,8 +465,8 @@ function emptyMap(): ShardMap {
 }
 
 /** Plans again and again, as if each planned copy were made at once. Returns also the copies that were added. */
-function settled(map: ShardMap, options: Partial<PlanOptions>): { readonly map: ShardMap; readonly added: Copy[] } {
-  const added: Copy[] = []
+function settled(map: ShardMap, options: Partial<PlanOptions>): { readonly map: ShardMap; readonly added: Replica[] } {
+  const added: Replica[] = []
   const cleared = <G extends Group>(group: G): G => ({
     ...group,
     copies: group.copies.filter(({ isLeaving }) => !isLeaving),
@@ -550,8 +550,8 @@ test('status misses no copy because of nodes that drain or only use the keyspace
 
 test('withoutMajority counts shards that no majority can decide for, neither of the old copies nor of the new ones', (t) => {
   const here = (...nodes: string[]) => new Map(nodes.map((node) => [node, { name: node, holdsCopies: true }]))
-  const copies = ['a', 'b', 'c'].map((node): Copy => ({ node, id: node }))
-  const of = (...more: Copy[]): ShardMap => ({
+  const copies = ['a', 'b', 'c'].map((node): Replica => ({ node, id: node }))
+  const of = (...more: Replica[]): ShardMap => ({
     ...emptyMap(),
     shards: [{ number: 2, founders: [], first: null, copies: [...copies, ...more] }],
   })

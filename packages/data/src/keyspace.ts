@@ -34,7 +34,7 @@ import {
   RevisionConflictError,
   reasonOf,
   titleOf,
-  told,
+  unwrapped,
 } from './errors.ts'
 import { clusterClockOf } from './host/health/cluster-clock.ts'
 import { diskMeterOf, RequestMeter } from './host/health/meters.ts'
@@ -314,7 +314,7 @@ export class Keyspace<V> {
   }
 
   /** The first requests wait longer: the other nodes may still be starting. */
-  #patient(options: AskOptions): AskOptions {
+  #withStartTimeout(options: AskOptions): AskOptions {
     return this.#parts.isReady() ? options : { timeoutMs: FIRST_MS, ...options }
   }
 
@@ -333,20 +333,20 @@ export class Keyspace<V> {
   put(key: string, value: V, options: PutOptions = {}): Promise<number> {
     const { revision, ttlMs, ...ask } = options
     const change = { key, value, ...(revision !== undefined && { revision }), ...(ttlMs !== undefined && { ttlMs }) }
-    return this.#answer('put', () => this.ref.ask('put', change, this.#patient(ask)))
+    return this.#answer('put', () => this.ref.ask('put', change, this.#withStartTimeout(ask)))
   }
 
   /** @returns undefined if the key does not exist */
   get(key: string, { columns, ...options }: GetOptions = {}): Promise<Versioned<V> | undefined> {
     const request = columns === undefined ? key : { key, columns }
-    return this.#answer('get', () => this.ref.ask('get', request, this.#patient(options)))
+    return this.#answer('get', () => this.ref.ask('get', request, this.#withStartTimeout(options)))
   }
 
   /** @returns whether the key existed */
   delete(key: string, options: Omit<PutOptions, 'ttlMs'> = {}): Promise<boolean> {
     const { revision, ...ask } = options
     const change = { key, ...(revision !== undefined && { revision }) }
-    return this.#answer('delete', () => this.ref.ask('delete', change, this.#patient(ask)))
+    return this.#answer('delete', () => this.ref.ask('delete', change, this.#withStartTimeout(ask)))
   }
 
   /**
@@ -367,7 +367,7 @@ export class Keyspace<V> {
 
   /** Applies several changes atomically. All keys must be in one shard. @returns the new revision */
   batch(changes: readonly (PutRequest<V> | DeleteRequest)[], options: AskOptions = {}): Promise<number> {
-    return this.#answer('batch', () => this.ref.ask('batch', changes, this.#patient(options)))
+    return this.#answer('batch', () => this.ref.ask('batch', changes, this.#withStartTimeout(options)))
   }
 
   /**
@@ -437,8 +437,8 @@ export class Keyspace<V> {
       ...(columns !== undefined && { columns }),
     }
     for (let left = limit; next !== null && left > 0; ) {
-      const page: KeyspacePage<V> = await told(
-        this.ref.ask('page', { ...next, limit: Math.min(left, PAGE_ROWS) }, this.#patient(ask)),
+      const page: KeyspacePage<V> = await unwrapped(
+        this.ref.ask('page', { ...next, limit: Math.min(left, PAGE_ROWS) }, this.#withStartTimeout(ask)),
       )
       for (const row of page.rows) yield row
       left -= page.rows.length

@@ -255,8 +255,8 @@ class Restoration {
 }
 
 function hasData({ keyspace }: Target): BackupError {
-  const wayOut = 'restore into a new cluster with empty folders, before the application writes to it'
-  return new BackupError('has-data', `nothing was restored: "${keyspace}" already has data; ${wayOut}`)
+  const advice = 'restore into a new cluster with empty folders, before the application writes to it'
+  return new BackupError('has-data', `nothing was restored: "${keyspace}" already has data; ${advice}`)
 }
 
 /** Rejects only when all calls have settled, so that none outlives the restore. */

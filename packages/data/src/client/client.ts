@@ -42,7 +42,7 @@ import type {
   Page,
   RowAnswer,
   RowOperation,
-  RowQuestion,
+  RowQuery,
   RowResult,
   StoredRow,
 } from '../rows/operations.ts'
@@ -71,7 +71,7 @@ export interface ClientOptions extends Named {
   readonly requests: Readonly<Record<'read' | 'write', RequestMeter>>
 }
 
-type ShardClient = Ref<GroupClient<RowOperation, RowResult, RowQuestion, RowAnswer>>
+type ShardClient = Ref<GroupClient<RowOperation, RowResult, RowQuery, RowAnswer>>
 
 interface Inner extends KeyspaceMessages<unknown> {
   $map: (map: ShardMap) => void
@@ -89,7 +89,7 @@ const MARGIN_MS = 50
 /** A request to a shard that no longer owns the key waits this long for the new map. */
 const REDIRECT_MS = 20
 /** Reads wait this long for the answer to earlier ones. */
-const PATIENCE_MS = 50
+const READ_BATCH_MS = 50
 
 /** A request that waits for its shard. */
 interface Request {
@@ -276,7 +276,7 @@ class Client {
     this.#reads = []
     if (map === null || this.#refusal !== null) return
     this.#flushWrites(map, writes)
-    const urgentMs = this.#ctx.clock.now() + 2 * PATIENCE_MS
+    const urgentMs = this.#ctx.clock.now() + 2 * READ_BATCH_MS
     for (const [shard, requests] of byShard(map, reads)) {
       const isUrgent = requests.some(({ untilMs }) => untilMs <= urgentMs)
       if (!isUrgent && this.#isReading(shard)) for (const request of requests) this.#reads.push(request)
@@ -318,7 +318,7 @@ class Client {
    */
   #isReading(shard: number): boolean {
     const sinceMs = this.#readingMs.get(shard)
-    if (sinceMs === undefined || this.#ctx.clock.now() - sinceMs >= PATIENCE_MS) return false
+    if (sinceMs === undefined || this.#ctx.clock.now() - sinceMs >= READ_BATCH_MS) return false
     this.#tryLater()
     return true
   }
@@ -404,7 +404,7 @@ class Client {
   #sendReads(shard: number, requests: readonly ReadRequest[]): void {
     const sinceMs = this.#ctx.clock.now()
     this.#readingMs.set(shard, sinceMs)
-    const question: RowQuestion = { kind: 'get', keys: requests.map(({ key }) => key), maxBytes: MAX_ANSWER_BYTES }
+    const question: RowQuery = { kind: 'get', keys: requests.map(({ key }) => key), maxBytes: MAX_ANSWER_BYTES }
     this.#clientOf(shard)
       .ask('read', question, { timeoutMs: this.#remainingMs(requests) })
       .then(

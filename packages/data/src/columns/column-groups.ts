@@ -13,7 +13,7 @@ import type {
 import { KeyspaceLimitError, RevisionConflictError } from '../errors.ts'
 import { evenStarts, hashOf, type Partition } from '../rows/partition.ts'
 import { type Front, frontActor } from './front.ts'
-import { behind, restOf, StoredValues, storedListing } from './stored-values.ts'
+import { prefixEnd, restOf, StoredValues, storedListing } from './stored-values.ts'
 
 /**
  * Stores each group of columns in its own shards, so that a request touches only the groups that it needs. `put` writes the groups
@@ -58,7 +58,7 @@ export function columnGroups(groups: Readonly<Record<string, readonly string[]>>
     },
     spanOf({ start }) {
       const { group } = partsOf(start)
-      return { from: prefixOf(group), to: behind(prefixOf(group)) }
+      return { from: prefixOf(group), to: prefixEnd(prefixOf(group)) }
     },
     front(rows, agreed) {
       const all = { names, groupOf: (column: string) => groupOf.get(column) ?? OTHERS }

@@ -16,7 +16,7 @@ export interface NewRow {
   readonly expiresAtMs?: number
 }
 
-export interface PresentRow {
+export interface CurrentRow {
   readonly row: Uint8Array
   readonly revision: number
 }
@@ -29,7 +29,7 @@ export interface BatchedChange extends NewRow {
 }
 
 /** The directory entry and the cell of a row, both read while the entry did not change. */
-interface Sight {
+interface RowView {
   readonly place: Versioned<Place>
   readonly cell: Versioned<Cell> | undefined
 }
@@ -61,14 +61,14 @@ export class MovingRows {
   // Requests
 
   /** @param known the directory entry, if the caller has just read it */
-  async get(key: string, known?: Versioned<Place>): Promise<PresentRow | undefined> {
+  async get(key: string, known?: Versioned<Place>): Promise<CurrentRow | undefined> {
     for (let place = known; ; place = undefined) {
       place ??= await this.#placeOf(key)
       if (place === undefined) return undefined
       const cell = await this.#cellOf(place.value.at, key)
       if (isSettled(cell)) return rowOf(cell)
       if (!(await this.#isCurrent(key, place))) continue
-      const row = this.#presentRow({ place, cell })
+      const row = this.#currentRow({ place, cell })
       if (row === undefined) this.#clear(key, { place, cell })
       return row
     }
@@ -86,9 +86,9 @@ export class MovingRows {
         if (revision !== null) return revision
         continue
       }
-      const sight = await this.#look(key)
-      checkRevision(key, sight && this.#presentRow(sight), expected)
-      const revision = await this.#change(key, sight, at, next, cell)
+      const view = await this.#read(key)
+      checkRevision(key, view && this.#currentRow(view), expected)
+      const revision = await this.#change(key, view, at, next, cell)
       if (revision !== null) return revision
     }
   }
@@ -96,13 +96,13 @@ export class MovingRows {
   /** @returns whether the row existed @throws {RevisionConflictError} */
   async delete(key: string, expected?: number): Promise<boolean> {
     for (;;) {
-      const sight = await this.#look(key)
-      const row = sight && this.#presentRow(sight)
+      const view = await this.#read(key)
+      const row = view && this.#currentRow(view)
       checkRevision(key, row, expected)
-      if (sight === undefined) return false
-      const { place, cell } = sight
+      if (view === undefined) return false
+      const { place, cell } = view
       if (row === undefined) {
-        this.#clear(key, sight)
+        this.#clear(key, view)
         return false
       }
       if (isSettled(cell) && place.value.arrival === undefined) {
@@ -111,7 +111,7 @@ export class MovingRows {
         this.#forget(key, place, cell)
         return true
       }
-      if ((await this.#change(key, sight, place.value.at, {})) !== null) return true
+      if ((await this.#change(key, view, place.value.at, {})) !== null) return true
     }
   }
 
@@ -122,39 +122,38 @@ export class MovingRows {
    */
   async batch(changes: readonly BatchedChange[]): Promise<number> {
     for (;;) {
-      const sights = await Promise.all(changes.map(({ key }) => this.#look(key)))
-      const settled = sights.map((sight, i) => this.#settledCell(changes[i]!, sight))
+      const views = await Promise.all(changes.map(({ key }) => this.#read(key)))
+      const settled = views.map((view, i) => this.#settledCell(changes[i]!, view))
       const moving = settled.indexOf(null)
       if (moving !== -1) {
         // Write the row back into its cell.
-        const sight = sights[moving]!
-        await this.#change(changes[moving]!.key, sight, sight.place.value.at, sight.cell!.value as RowCell)
+        const view = views[moving]!
+        await this.#change(changes[moving]!.key, view, view.place.value.at, view.cell!.value as RowCell)
         continue
       }
       const requests = changes.map(({ key, at, row, expiresAtMs }, i) => {
-        const common = { key: cellKey(sights[i]!.place.value.at, key), revision: settled[i]!.revision }
+        const common = { key: cellKey(views[i]!.place.value.at, key), revision: settled[i]!.revision }
         if (at === null) return common
         const ttlMs = expiresAtMs === undefined ? {} : { ttlMs: Math.max(0, expiresAtMs - this.#clock.wall()) }
         return { ...common, value: { row, ...(expiresAtMs !== undefined && { expiresAtMs }) }, ...ttlMs }
       })
       const revision = await unlessConflict(this.#values.batch(requests))
       if (revision === null) continue
-      for (const [i, { key, at }] of changes.entries())
-        if (at === null) this.#forget(key, sights[i]!.place, settled[i]!)
+      for (const [i, { key, at }] of changes.entries()) if (at === null) this.#forget(key, views[i]!.place, settled[i]!)
       return revision
     }
   }
 
   /** @returns null if the row is being moved */
-  #settledCell({ key, at, revision }: BatchedChange, sight: Sight | undefined): Versioned<RowCell> | null {
-    const row = sight && this.#presentRow(sight)
+  #settledCell({ key, at, revision }: BatchedChange, view: RowView | undefined): Versioned<RowCell> | null {
+    const row = view && this.#currentRow(view)
     checkRevision(key, row, revision)
-    if (sight === undefined || row === undefined || (at !== null && at !== sight.place.value.at))
+    if (view === undefined || row === undefined || (at !== null && at !== view.place.value.at))
       throw new KeyspaceLimitError(
         'batch',
         `a batch cannot insert "${key}" or change its partition column in a keyspace with byColumn(); use put()`,
       )
-    return isSettled(sight.cell) && sight.place.value.arrival === undefined ? sight.cell : null
+    return isSettled(view.cell) && view.place.value.arrival === undefined ? view.cell : null
   }
 
   // Moves
@@ -165,19 +164,19 @@ export class MovingRows {
    */
   async #change(
     key: string,
-    sight: Sight | undefined,
+    view: RowView | undefined,
     at: string,
     next: NewRow,
     cell?: Versioned<Cell>,
   ): Promise<number | null> {
-    if (sight?.place.value.arrival !== undefined) {
-      await this.settle(key, sight.place)
+    if (view?.place.value.arrival !== undefined) {
+      await this.settle(key, view.place)
       return null
     }
     const { row, expiresAtMs } = next
-    const old = sight?.place.value.at
+    const old = view?.place.value.at
     const [left, entered] = await Promise.all([
-      sight && this.#leave(key, sight),
+      view && this.#leave(key, view),
       at === old ? 0 : this.#expect(at, key, cell),
     ])
     if (left === null || entered === null) return null
@@ -189,14 +188,14 @@ export class MovingRows {
         ...(old !== undefined && old !== at && { from: { at: old, revision: left! } }),
       },
     }
-    const conditions = { revision: sight?.place.revision ?? 0, above: Math.max(left ?? 0, entered) }
+    const conditions = { revision: view?.place.revision ?? 0, above: Math.max(left ?? 0, entered) }
     const revision = await this.#values.swap(placeKey(key), place, conditions)
     if (revision !== null) this.#later((rows) => rows.settle(key, { value: place, revision }))
     return revision
   }
 
   /** Marks the cell of a row that may leave. @returns the cell's revision; null after a concurrent change */
-  async #leave(key: string, { place, cell }: Sight): Promise<number | null> {
+  async #leave(key: string, { place, cell }: RowView): Promise<number | null> {
     const at = cellKey(place.value.at, key)
     if (!isRow(cell)) return this.#values.swap(at, { sinceMs: this.#clock.wall() }, { revision: cell?.revision ?? 0 })
     if (cell.value.isLeaving) return cell.revision
@@ -238,8 +237,8 @@ export class MovingRows {
   }
 
   /** Deletes the directory entry of an expired row. */
-  #clear(key: string, sight: Sight): void {
-    this.#later((rows) => rows.#change(key, sight, sight.place.value.at, {}))
+  #clear(key: string, view: RowView): void {
+    this.#later((rows) => rows.#change(key, view, view.place.value.at, {}))
   }
 
   /** Deletes an abandoned placeholder cell. */
@@ -258,7 +257,7 @@ export class MovingRows {
 
   // Reads
 
-  async #look(key: string): Promise<Sight | undefined> {
+  async #read(key: string): Promise<RowView | undefined> {
     for (;;) {
       const place = await this.#placeOf(key)
       if (place === undefined) return undefined
@@ -267,7 +266,7 @@ export class MovingRows {
     }
   }
 
-  #presentRow({ place, cell }: Sight): PresentRow | undefined {
+  #currentRow({ place, cell }: RowView): CurrentRow | undefined {
     if (cell === undefined) return undefined
     if (isSettled(cell)) return rowOf(cell)
     const { arrival } = place.value
@@ -306,12 +305,12 @@ export function isSettled(cell: Versioned<Cell> | undefined): cell is Versioned<
   return isRow(cell) && cell.value.isLeaving !== true
 }
 
-export function rowOf({ value, revision }: Versioned<RowCell>): PresentRow {
+export function rowOf({ value, revision }: Versioned<RowCell>): CurrentRow {
   return { row: value.row, revision: value.revision ?? revision }
 }
 
 /** @throws {RevisionConflictError} */
-function checkRevision(key: string, row: PresentRow | undefined, expected: number | undefined): void {
-  const present = row?.revision ?? 0
-  if (expected !== undefined && present !== expected) throw new RevisionConflictError(key, present)
+function checkRevision(key: string, row: CurrentRow | undefined, expected: number | undefined): void {
+  const current = row?.revision ?? 0
+  if (expected !== undefined && current !== expected) throw new RevisionConflictError(key, current)
 }

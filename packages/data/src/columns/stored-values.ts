@@ -1,6 +1,6 @@
 import type { Clock, Ref } from '@troupe/core'
 import type { DeleteRequest, KeyspaceMessages, KeyspacePage, PutRequest, Versioned } from '../client/protocol.ts'
-import { RevisionConflictError, told } from '../errors.ts'
+import { RevisionConflictError, unwrapped } from '../errors.ts'
 import type { Listing } from '../rows/operations.ts'
 
 /** Conditions of a change. */
@@ -28,7 +28,7 @@ export class StoredValues {
   }
 
   async get<T>(key: string): Promise<Versioned<T> | undefined> {
-    return (await told(this.#rows.ask('get', key, this.#options))) as Versioned<T> | undefined
+    return (await unwrapped(this.#rows.ask('get', key, this.#options))) as Versioned<T> | undefined
   }
 
   /** Compare-and-swap. @returns the new revision; null on a revision conflict */
@@ -44,29 +44,29 @@ export class StoredValues {
   }
 
   put(request: PutRequest<unknown>): Promise<number> {
-    return told(this.#rows.ask('put', request, this.#options))
+    return unwrapped(this.#rows.ask('put', request, this.#options))
   }
 
   delete(request: DeleteRequest): Promise<boolean> {
-    return told(this.#rows.ask('delete', request, this.#options))
+    return unwrapped(this.#rows.ask('delete', request, this.#options))
   }
 
   batch(requests: readonly (PutRequest<unknown> | DeleteRequest)[]): Promise<number> {
-    return told(this.#rows.ask('batch', requests, this.#options))
+    return unwrapped(this.#rows.ask('batch', requests, this.#options))
   }
 
   async page<T>(listing: Listing): Promise<KeyspacePage<T>> {
-    return (await told(this.#rows.ask('page', listing, this.#options))) as KeyspacePage<T>
+    return (await unwrapped(this.#rows.ask('page', listing, this.#options))) as KeyspacePage<T>
   }
 }
 
 /** Translates a listing of row keys into one of stored keys with a prefix. */
 export function storedListing({ start, end, ...listing }: Listing, prefix: string): Listing {
-  return { ...listing, start: prefix + start, end: end === null ? behind(prefix) : prefix + end }
+  return { ...listing, start: prefix + start, end: end === null ? prefixEnd(prefix) : prefix + end }
 }
 
 /** The smallest string that is greater than all strings with the prefix. */
-export function behind(prefix: string): string {
+export function prefixEnd(prefix: string): string {
   return prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1)
 }
 

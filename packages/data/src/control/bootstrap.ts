@@ -1,9 +1,9 @@
 import { type ActorSystem, AskError, type Logger, type Member } from '@troupe/core'
 import { pledges } from '@troupe/core/internal'
 import { type Named, titleOf } from '../errors.ts'
-import { RIVAL, type Testimony, Witness, type WitnessRequest } from '../host/identity/witness.ts'
+import { RIVAL, Witness, type WitnessReport, type WitnessRequest } from '../host/identity/witness.ts'
 import { type HostView, hasEnded, isMajority, liveMembers } from './hosts.ts'
-import { controlCopies } from './placement.ts'
+import { controlReplicas } from './placement.ts'
 import { Rollout } from './rollout.ts'
 import { firstMap, nodesOf, type ShardMap, type Terms } from './shard-map.ts'
 
@@ -20,12 +20,12 @@ import { firstMap, nodesOf, type ShardMap, type Terms } from './shard-map.ts'
  */
 
 /** How long to wait for members that have not joined the keyspace yet. */
-const PATIENCE_MS = 2_000
+const JOIN_WAIT_MS = 2_000
 /** How long to wait for a member without a witness, which cannot be asked about its folders. */
 const SILENT_MS = 12_000
 /** After this time the log names the members that the bootstrap is waiting for. */
 const LATE_MS = 15_000
-const TESTIFY = { timeoutMs: 2_000 } as const
+const WITNESS_TIMEOUT = { timeoutMs: 2_000 } as const
 
 /** Decides when a keyspace gets its first map and its first shards. */
 export class Bootstrap {
@@ -38,7 +38,7 @@ export class Bootstrap {
   /** The last time at which the bootstrap was not waiting for any member. */
   #completeMs: number
   /** The latest testimony of each member, by uid, and the id of the map that it has promised. */
-  readonly #testimonies = new Map<string, { readonly objection: string | null; readonly promised: string | null }>()
+  readonly #reports = new Map<string, { readonly objection: string | null; readonly promised: string | null }>()
   /** The time since which each member has lacked the keyspace, by uid. */
   #lackingMs = new Map<string, number>()
   /** The uids of members whose version of Troupe does not support pledges. */
@@ -60,8 +60,8 @@ export class Bootstrap {
     const { rollout } = this
     const isDone = map !== null && map.shards.length > 0
     const wasDeferred = rollout.isDeferred
-    const isHeldUp = !isDone && this.#lacking(hosts).some(({ uid }) => this.#testimonies.get(uid)?.objection != null)
-    rollout.observe(hosts, isDone, isHeldUp || (!isDone && this.#awayFounders(map, hosts) !== null))
+    const isHeldUp = !isDone && this.#lacking(hosts).some(({ uid }) => this.#reports.get(uid)?.objection != null)
+    rollout.observe(hosts, isDone, isHeldUp || (!isDone && this.#offlineCreators(map, hosts) !== null))
     if (rollout.isDeferred !== wasDeferred)
       this.#log.info(
         `${titleOf(this.#keyspace)} is new: continue the rolling update with ${rollout.pending.join(', ')}`,
@@ -71,7 +71,7 @@ export class Bootstrap {
     const lacking = this.#lacking(hosts)
     this.#lackingMs = new Map(lacking.map(({ uid }) => [uid, this.#lackingMs.get(uid) ?? nowMs]))
     if (lacking.length > 0) this.#askMembers(lacking, map)
-    const overdue = this.#awayFounders(map, hosts) ?? this.#suspicion(hosts) ?? this.#lateMembers(lacking)
+    const overdue = this.#offlineCreators(map, hosts) ?? this.#existingData(hosts) ?? this.#lateMembers(lacking)
     if (overdue === null) this.#completeMs = nowMs
     return nowMs - this.#completeMs > LATE_MS ? overdue : null
   }
@@ -81,12 +81,12 @@ export class Bootstrap {
   }
 
   /** A witness stores only the first map. Its node cannot use the keyspace until it meets one of the initial members. */
-  #awayFounders(map: ShardMap | null, hosts: readonly HostView[]): string | null {
+  #offlineCreators(map: ShardMap | null, hosts: readonly HostView[]): string | null {
     if (map === null || hosts.some(({ node }) => nodesOf(map).has(node))) return null
-    return `${titleOf(this.#keyspace)} was created on nodes that are offline: start them with a program that uses it. ${this.#wayOut}`
+    return `${titleOf(this.#keyspace)} was created on nodes that are offline: start them with a program that uses it. ${this.#advice}`
   }
 
-  get #wayOut(): string {
+  get #advice(): string {
     return `If its data is lost, stop all nodes and delete keyspace-${this.#keyspace.name}.node in each folder to start empty`
   }
 
@@ -97,7 +97,7 @@ export class Bootstrap {
   }
 
   /** Describes a member that has data of the keyspace, or cannot tell yet. @returns null if there is none */
-  #suspicion(hosts: readonly HostView[]): string | null {
+  #existingData(hosts: readonly HostView[]): string | null {
     const described = (name: string, why: string, advice: string): string =>
       `${titleOf(this.#keyspace)} cannot be created yet, because ${name} ${why}: ${advice}`
     for (const { name, standing, keyspace, elsewhere } of hosts) {
@@ -112,12 +112,12 @@ export class Bootstrap {
         )
     }
     for (const { name, uid } of this.#lacking(hosts)) {
-      const objection = this.#testimonies.get(uid)?.objection ?? null
+      const objection = this.#reports.get(uid)?.objection ?? null
       if (objection !== null)
         return described(
           name,
           `has ${objection}`,
-          `start the nodes that stored it, with a program that uses it. ${this.#wayOut}`,
+          `start the nodes that stored it, with a program that uses it. ${this.#advice}`,
         )
     }
     return null
@@ -128,14 +128,14 @@ export class Bootstrap {
     if (this.#isAsking || !(isPromise || this.#isDurable)) return
     this.#isAsking = true
     const request: WitnessRequest = { keyspace: this.#keyspace.name, map, isPromise }
-    const testimonies = this.#isDurable
-      ? this.#system.findAll(Witness).map((witness) => witness.ask('testify', request, TESTIFY))
+    const reports = this.#isDurable
+      ? this.#system.findAll(Witness).map((witness) => witness.ask('testify', request, WITNESS_TIMEOUT))
       : lacking.map(({ uid }) => this.#pledgeOf(uid, map))
-    const answers = testimonies.map(async (answer) => {
-      const testimony = await answer
-      if (testimony === null) return
-      const { uid, objection } = testimony
-      this.#testimonies.set(uid, { objection, promised: isPromise && objection === null ? (map?.id ?? null) : null })
+    const answers = reports.map(async (answer) => {
+      const report = await answer
+      if (report === null) return
+      const { uid, objection } = report
+      this.#reports.set(uid, { objection, promised: isPromise && objection === null ? (map?.id ?? null) : null })
     })
     // A member that does not answer is asked again.
     void Promise.allSettled(answers).then(() => {
@@ -144,11 +144,15 @@ export class Bootstrap {
   }
 
   /** An in-memory keyspace has no files to check, so any member can promise. The id of a map is the uid of its proposer. */
-  async #pledgeOf(uid: string, map: ShardMap | null): Promise<Testimony | null> {
+  async #pledgeOf(uid: string, map: ShardMap | null): Promise<WitnessReport | null> {
     const service = this.#withoutPledges.has(uid) ? null : this.#system.extension(pledges).serviceOf(uid)
     if (service === null) return null
     try {
-      const isGranted = await service.ask('pledge', { topic: this.#keyspace.name, uid: map?.id ?? null }, TESTIFY)
+      const isGranted = await service.ask(
+        'pledge',
+        { topic: this.#keyspace.name, uid: map?.id ?? null },
+        WITNESS_TIMEOUT,
+      )
       return { uid, objection: isGranted ? null : RIVAL }
     } catch (error) {
       if (error instanceof AskError && error.reason === 'unhandled') this.#withoutPledges.add(uid)
@@ -158,12 +162,12 @@ export class Bootstrap {
 
   /** Whether it is certain that no member holds data of the keyspace. */
   #isNew(hosts: readonly HostView[]): boolean {
-    if (this.#suspicion(hosts) !== null) return false
+    if (this.#existingData(hosts) !== null) return false
     if (!this.#isDurable) return true
     const nowMs = this.#system.clock.now()
     const witnesses = this.#system.findAll(Witness)
     return this.#lacking(hosts).every(({ uid, name, reachable }) => {
-      if (this.#testimonies.has(uid)) return true
+      if (this.#reports.has(uid)) return true
       if (!reachable || witnesses.some(({ id }) => id.startsWith(`${uid}/`))) return false
       return this.rollout.pending.includes(name) || nowMs - (this.#lackingMs.get(uid) ?? nowMs) >= SILENT_MS
     })
@@ -180,14 +184,12 @@ export class Bootstrap {
     const joined = members.length === 0 ? hosts : counted.flatMap((one) => hosts.filter((host) => host.uid === one.uid))
     const holders = joined.filter(({ holdsCopies }) => holdsCopies)
     if (holders[0]?.uid !== uid || !this.#isNew(hosts)) return null
-    const witnesses = this.rollout.isDeferred
-      ? this.#lacking(hosts).filter(({ uid }) => this.#testimonies.has(uid))
-      : []
+    const witnesses = this.rollout.isDeferred ? this.#lacking(hosts).filter(({ uid }) => this.#reports.has(uid)) : []
     if (!this.#areEnough(joined.length + witnesses.length, counted.length)) return null
     return firstMap(
       uid,
       terms,
-      holders.slice(0, controlCopies(holders.length)).map(({ node }) => node),
+      holders.slice(0, controlReplicas(holders.length)).map(({ node }) => node),
     )
   }
 
@@ -195,13 +197,13 @@ export class Bootstrap {
   isAccepted({ id, shards }: ShardMap, hosts: readonly HostView[]): boolean {
     if (shards.length > 0 || !this.#isNew(hosts)) return false
     const following = hosts.filter(({ version }) => version?.id === id)
-    const witnesses = this.#lacking(hosts).filter(({ uid }) => this.#testimonies.get(uid)?.promised === id)
+    const witnesses = this.#lacking(hosts).filter(({ uid }) => this.#reports.get(uid)?.promised === id)
     return this.#areEnough(following.length + witnesses.length, liveMembers(this.#system.members).length)
   }
 
   #areEnough(nodes: number, all: number): boolean {
     const { members, clock } = this.#system
-    return nodes >= all || (clock.now() - this.#startedMs > PATIENCE_MS && isMajority(nodes, members))
+    return nodes >= all || (clock.now() - this.#startedMs > JOIN_WAIT_MS && isMajority(nodes, members))
   }
 
   /** Whether most initial members of an in-memory keyspace stopped before they created its first shards. */

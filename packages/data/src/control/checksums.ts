@@ -4,8 +4,8 @@ import type { Replication } from '../replication/replication.ts'
 import type { Digest } from '../rows/digest.ts'
 import { sleep } from '../sleep.ts'
 import { changeMap } from './control-group.ts'
-import type { Situation } from './controller.ts'
-import { type Copy, groupName, type Shard, type ShardMap, withLeaving } from './shard-map.ts'
+import type { ClusterView } from './controller.ts'
+import { groupName, type Replica, type Shard, type ShardMap, withLeaving } from './shard-map.ts'
 
 /** Reads the checksum of a round from the replica of a shard on a node; null if it has none yet. */
 export type ReadDigest = (node: string, shard: number, round: string) => Promise<Digest | null>
@@ -37,14 +37,14 @@ export class Checksums {
   }
 
   /** Starts a pass over all shards if one is due and this node is the controller. @returns a difference that needs an operator */
-  check(current: () => Situation | null, read: ReadDigest): string | null {
-    const situation = current()
-    if (situation?.control == null) return null
-    if (this.#system.clock.now() >= this.#dueMs) void this.#pass(situation.map, current, read)
-    return situation.map.shards.map(({ number }) => this.#unresolved.get(number)).find(Boolean) ?? null
+  check(current: () => ClusterView | null, read: ReadDigest): string | null {
+    const cluster = current()
+    if (cluster?.control == null) return null
+    if (this.#system.clock.now() >= this.#dueMs) void this.#pass(cluster.map, current, read)
+    return cluster.map.shards.map(({ number }) => this.#unresolved.get(number)).find(Boolean) ?? null
   }
 
-  async #pass({ shards }: ShardMap, current: () => Situation | null, read: ReadDigest): Promise<void> {
+  async #pass({ shards }: ShardMap, current: () => ClusterView | null, read: ReadDigest): Promise<void> {
     this.#dueMs = Number.POSITIVE_INFINITY
     for (const { number } of shards) {
       try {
@@ -58,12 +58,12 @@ export class Checksums {
   }
 
   /** @returns the first key of the next page; null when the shard is done for this pass */
-  async #compare(situation: Situation | null, number: number, start: string, read: ReadDigest): Promise<string | null> {
-    const shard = situation?.map.shards.find((one) => one.number === number)
-    if (situation?.control == null || shard === undefined) return null
-    const { map, hosts, control } = situation
+  async #compare(cluster: ClusterView | null, number: number, start: string, read: ReadDigest): Promise<string | null> {
+    const shard = cluster?.map.shards.find((one) => one.number === number)
+    if (cluster?.control == null || shard === undefined) return null
+    const { map, hosts, control } = cluster
     // A host of the first release has no `standing`, and computes no checksums.
-    const isAsked = ({ node }: Copy): boolean =>
+    const isAsked = ({ node }: Replica): boolean =>
       hosts.some((host) => host.node === node && host.standing === 'admitted' && host.isConnected)
     const replicas = shard.copies.filter(isAsked)
     if (shard.copies.length < 2) this.#unresolved.delete(number)
@@ -78,12 +78,12 @@ export class Checksums {
       return common.next
     }
     const { name, replicate } = this.#options
-    const on = (some: Iterable<Copy>): string =>
+    const on = (some: Iterable<Replica>): string =>
       `of shard ${number} of ${titleOf(this.#options)} on ` +
       `${[...some].map(({ node }) => new Map(map.names).get(node) ?? node).join(', ')}`
     if (2 * votes(common) <= shard.copies.length) {
-      const wayOut = 'compare their folders with "troupe export", and remove the node with the wrong data'
-      this.#unresolved.set(number, `the replicas ${on(digests.keys())} differ, and no majority agrees; ${wayOut}`)
+      const advice = 'compare their folders with "troupe export", and remove the node with the wrong data'
+      this.#unresolved.set(number, `the replicas ${on(digests.keys())} differ, and no majority agrees; ${advice}`)
       return null
     }
     // The difference remains a problem if the rebuild cannot be started.
@@ -103,15 +103,15 @@ export class Checksums {
   async #digests(
     map: ShardMap,
     { number }: Shard,
-    replicas: readonly Copy[],
+    replicas: readonly Replica[],
     start: string,
     read: ReadDigest,
-  ): Promise<ReadonlyMap<Copy, Digest>> {
+  ): Promise<ReadonlyMap<Replica, Digest>> {
     const system = this.#system
     const { name, replicate } = this.#options
     const round = `${system.uid}.${++this.#rounds}`
-    const digests = new Map<Copy, Digest>()
-    const ask = async (replica: Copy): Promise<void> => {
+    const digests = new Map<Replica, Digest>()
+    const ask = async (replica: Replica): Promise<void> => {
       const digest = digests.has(replica) ? null : await read(replica.node, number, round)
       if (digest !== null) digests.set(replica, digest)
     }

@@ -8,7 +8,7 @@ import type { LedShard } from './leader-placement.ts'
 import { type Holder, type LeaderOptions, LeaderPlacement } from './leader-placement.ts'
 import { Moves, type SlowMove } from './moves.ts'
 import { type PlanOptions, placed } from './placement.ts'
-import { type Copy, type Group, groupName, groupsOf, nodesOf, type Shard, type ShardMap } from './shard-map.ts'
+import { type Group, groupName, groupsOf, nodesOf, type Replica, type Shard, type ShardMap } from './shard-map.ts'
 import { SplitMerge, type SplitMergeOptions } from './split-merge.ts'
 
 export interface ControllerOptions extends Named, LeaderOptions, SplitMergeOptions {
@@ -21,7 +21,7 @@ export interface ControllerOptions extends Named, LeaderOptions, SplitMergeOptio
 const EMPTIED_MS = 10_000
 
 /** The cluster as this node sees it now. */
-export interface Situation {
+export interface ClusterView {
   readonly map: ShardMap
   /** This node first. */
   readonly hosts: readonly HostView[]
@@ -45,7 +45,7 @@ export class Controller {
   /** The confirmed replicas of each group, by group number. */
   readonly #settled = new Map<number, string>()
   /** The time since which each node of the map has been offline. */
-  readonly #awaySinceMs = new Map<string, number>()
+  readonly #offlineSinceMs = new Map<string, number>()
   #isPlacing = false
   #isResizing = false
 
@@ -64,9 +64,9 @@ export class Controller {
    *
    * @param mayBootstrap whether a map without shards may get its first shards
    */
-  place({ map, hosts, control }: Situation, mayBootstrap: boolean): void {
+  place({ map, hosts, control }: ClusterView, mayBootstrap: boolean): void {
     this.#moves.observe(control === null ? null : map, hosts, this.#system.clock.now())
-    if (control === null) this.#awaySinceMs.clear()
+    if (control === null) this.#offlineSinceMs.clear()
     if (control === null || this.#isPlacing) return
     this.#isPlacing = true
     this.#leaders.observe(map, hosts[0]!.node, holdersOf(hosts))
@@ -84,7 +84,7 @@ export class Controller {
    * @param loads measures the shards
    */
   balance(
-    { map, hosts, control }: Situation,
+    { map, hosts, control }: ClusterView,
     leaderOf: (shard: number) => string | null,
     loads: () => Promise<readonly LedShard[]>,
   ): void {
@@ -108,7 +108,7 @@ export class Controller {
 
   /** Whether a node is offline or recovering, so that replicas or leaders will have to move after a delay. */
   get isBusy(): boolean {
-    return this.#awaySinceMs.size > 0 || this.#leaders.isWaiting
+    return this.#offlineSinceMs.size > 0 || this.#leaders.isWaiting
   }
 
   get slowMoves(): readonly SlowMove[] {
@@ -121,7 +121,7 @@ export class Controller {
       .filter(({ isAvailable, version }) => isAvailable && version?.id === map.id)
       .map(({ node }) => node)
     const named = [...new Set([...map.draining, ...nodesOf(map)])]
-    const away = this.#awaySinceMs
+    const away = this.#offlineSinceMs
     for (const node of away.keys()) if (present.includes(node) || !named.includes(node)) away.delete(node)
     for (const node of named) if (!present.includes(node) && !away.has(node)) away.set(node, nowMs)
     // Only a node without a disk uses its uid as its id.
@@ -140,7 +140,7 @@ export class Controller {
   async #place(client: ControlClient, map: ShardMap, hosts: readonly HostView[], mayBootstrap: boolean): Promise<void> {
     const options = this.#planOptions(map, hosts)
     const planned = mayBootstrap ? this.#leaders.withFirstLeaders(this.#withShards(map, options)) : placed(map, options)
-    const next = withNames(withCopies(planned, hosts), hosts)
+    const next = withNames(withReplicaCount(planned, hosts), hosts)
     if (next !== map) return replace(client, map, next)
     const settled = await Promise.all(groupsOf(map).map((group) => this.#settle(map, group)))
     const done = new Set(groupsOf(map).filter((_, i) => settled[i]))
@@ -192,12 +192,12 @@ async function replace(client: ControlClient, map: ShardMap, next: ShardMap): Pr
 }
 
 /** The entry of a replica once its group has been reconfigured; none if it was leaving. */
-function joined({ node, id, isLeaving }: Copy): readonly Copy[] {
+function joined({ node, id, isLeaving }: Replica): readonly Replica[] {
   return isLeaving ? [] : [{ node, id }]
 }
 
 /** Changes the number of replicas when all nodes of the map are online and request the same new number. */
-function withCopies(map: ShardMap, hosts: readonly HostView[]): ShardMap {
+function withReplicaCount(map: ShardMap, hosts: readonly HostView[]): ShardMap {
   const following = hosts.filter(({ version }) => version?.id === map.id)
   const copies = hosts[0]!.copies ?? map.terms.copies
   if (copies === map.terms.copies || following.some((host) => host.copies !== copies)) return map
@@ -210,8 +210,8 @@ function withNames(map: ShardMap, hosts: readonly HostView[]): ShardMap {
   const stored = new Map(map.names)
   const names = [...new Set([...nodesOf(map), ...map.draining, ...(map.unreplaced ?? [])])].flatMap((node) => {
     // A node with a copy of another node's folder is about to be refused.
-    const [host, twin] = hosts.filter((host) => host.node === node && host.version !== null)
-    const name = (twin === undefined ? host?.name : undefined) ?? stored.get(node)
+    const [host, duplicate] = hosts.filter((host) => host.node === node && host.version !== null)
+    const name = (duplicate === undefined ? host?.name : undefined) ?? stored.get(node)
     return name === undefined ? [] : [[node, name] as const]
   })
   return names.every(([node, name]) => stored.get(node) === name) ? map : { ...map, names }

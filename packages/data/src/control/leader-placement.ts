@@ -1,6 +1,6 @@
 import { type ActorSystem, type Extension, extension } from '@troupe/core'
 import type { Replication } from '../replication/replication.ts'
-import type { Copy, ShardMap } from './shard-map.ts'
+import type { Replica, ShardMap } from './shard-map.ts'
 import { groupName } from './shard-map.ts'
 import type { ShardLoad } from './split-merge.ts'
 
@@ -79,7 +79,7 @@ export class LeaderPlacement {
         const leader = copies.find(({ id }) => id === founders[0])?.node ?? ''
         return { shard: number, leader, rows: 0, bytes: 0, writesPerSecond: 0, readsPerSecond: 0 }
       })
-      const leaders = new Map(this.#moves(map, loads).map(({ shard, copy }) => [shard, copy]))
+      const leaders = new Map(this.#moves(map, loads).map(({ shard, copy: replica }) => [shard, replica]))
       if (leaders.size === 0) return { ...map, shards }
       shards = shards.map((shard) => {
         const first = leaders.get(shard.number)
@@ -104,9 +104,9 @@ export class LeaderPlacement {
     const isHealthy = this.#holders.some(({ node, isHealthy }) => node === own && isHealthy)
     const shards = lower.length > 0 && isHealthy && !map.draining.includes(own) ? map.shards : []
     const moves = shards.flatMap(({ number, copies }): readonly LeadMove[] => {
-      const copy = copies.find(({ node, isJoining, isLeaving }) => node === own && !isJoining && !isLeaving)
+      const replica = copies.find(({ node, isJoining, isLeaving }) => node === own && !isJoining && !isLeaving)
       const isLedByLower = copies.some(({ id, node }) => id === leaderOf(number) && lower.includes(node))
-      return copy !== undefined && isLedByLower ? [{ shard: number, copy: copy.id }] : []
+      return replica !== undefined && isLedByLower ? [{ shard: number, copy: replica.id }] : []
     })
     return this.#move(map, moves)
   }
@@ -139,7 +139,9 @@ export class LeaderPlacement {
 
   async #move(map: ShardMap, moves: readonly LeadMove[]): Promise<void> {
     const { name, replicate } = this.#options
-    await Promise.all(moves.map(({ shard, copy }) => replicate.lead?.(this.#system, groupName(name, map, shard), copy)))
+    await Promise.all(
+      moves.map(({ shard, copy: replica }) => replicate.lead?.(this.#system, groupName(name, map, shard), replica)),
+    )
   }
 }
 
@@ -178,7 +180,7 @@ export function togetherMoves(
   const workOf = new Map<string, number>()
   for (const load of loads) workOf.set(load.leader, (workOf.get(load.leader) ?? 0) + work(load))
   const candidates = candidatesOf(map, targets)
-  const copiesOf = ({ shard }: LedShard): readonly Copy[] => candidates.get(shard) ?? []
+  const copiesOf = ({ shard }: LedShard): readonly Replica[] => candidates.get(shard) ?? []
   const sorted = [...loads].sort((a, b) => work(a) - work(b))
   let homeWork = workOf.get(home) ?? 0
   if (homeWork > MAX_WORK) {
@@ -190,12 +192,12 @@ export function togetherMoves(
   }
   const moves: LeadMove[] = []
   for (const load of sorted) {
-    const copy = load.leader === home ? undefined : copiesOf(load).find(({ node }) => node === home)
-    if (copy === undefined) continue
+    const replica = load.leader === home ? undefined : copiesOf(load).find(({ node }) => node === home)
+    if (replica === undefined) continue
     homeWork += work(load)
     // Stay far below the maximum, so that the shard does not move back.
     if (homeWork > MAX_WORK / 2 || moves.length === MAX_MOVES) break
-    moves.push({ shard: load.shard, copy: copy.id })
+    moves.push({ shard: load.shard, copy: replica.id })
   }
   return moves
 }
@@ -249,12 +251,12 @@ export function spreadMoves(
 interface Handover {
   readonly shard: number
   readonly from: string
-  readonly to: Copy
+  readonly to: Replica
 }
 
 /** The replicas on `targets`, by shard; none for a shard that is rebalancing. */
-function candidatesOf({ shards }: ShardMap, targets: readonly string[]): ReadonlyMap<number, readonly Copy[]> {
-  const isRebalancing = ({ isJoining, isLeaving }: Copy): boolean => isJoining === true || isLeaving === true
+function candidatesOf({ shards }: ShardMap, targets: readonly string[]): ReadonlyMap<number, readonly Replica[]> {
+  const isRebalancing = ({ isJoining, isLeaving }: Replica): boolean => isJoining === true || isLeaving === true
   return new Map(
     shards.map(({ number, copies }) => [
       number,

@@ -1,4 +1,4 @@
-import { type Copy, copyId, type Group, leaving, nodesOf, type Shard, type ShardMap } from './shard-map.ts'
+import { type Group, leaving, nodesOf, type Replica, replicaId, type Shard, type ShardMap } from './shard-map.ts'
 
 /** The maximum number of groups that get a new replica only for load balancing. Lost replicas are replaced immediately. */
 const MAX_MOVES = 4
@@ -24,12 +24,12 @@ export function placed(map: ShardMap, { copies, present, lost, emptied = [] }: P
   const usable = present.filter((node) => !map.draining.includes(node)).sort()
   if (usable.length === 0) return map
   const placement = new Placement(map, usable, lost)
-  const control = placement.repaired(map.control, controlCopies(placement.nodes))
+  const control = placement.repaired(map.control, controlReplicas(placement.nodes))
   let shards: readonly Shard[] = map.shards.map((shard) => placement.repaired(shard, copies))
   // An emptied node is about to get the replicas of its earlier id, and needs none of the others.
   const isRefilling = emptied.some((node) => nodesOf(map).has(node))
   // Plan one move at a time, so that they do not all draw from the same full node.
-  for (let moves = inMotion(shards); moves < MAX_MOVES && !isRefilling; moves++) {
+  for (let moves = movingCount(shards); moves < MAX_MOVES && !isRefilling; moves++) {
     const next = placement.balanced(shards)
     if (next === null) break
     shards = next
@@ -45,18 +45,18 @@ export function placed(map: ShardMap, { copies, present, lost, emptied = [] }: P
   const unreplaced = [...new Set([...before, ...newlyLost])]
     .filter((node) => !usable.includes(node))
     .slice([...holders].filter((node) => !earlier.has(node) && !before.includes(node)).length)
-    .slice(0, Math.max(0, Math.max(copies, controlCopies(0)) - placement.nodes))
+    .slice(0, Math.max(0, Math.max(copies, controlReplicas(0)) - placement.nodes))
   if (isSame && draining.length === map.draining.length && unreplaced.join() === before.join()) return map
   const next = { ...map, control, shards, draining, lastNumber: placement.lastNumber }
   return unreplaced.length + before.length === 0 ? next : { ...next, unreplaced }
 }
 
 /** The number of replicas of the shard map. */
-export function controlCopies(nodes: number): number {
+export function controlReplicas(nodes: number): number {
   return nodes >= 5 ? 5 : 3
 }
 
-function inMotion(shards: readonly Shard[]): number {
+function movingCount(shards: readonly Shard[]): number {
   return shards.filter(({ copies }) => copies.some(({ isLeaving }) => isLeaving)).length
 }
 
@@ -65,7 +65,7 @@ class Placement {
   readonly #usable: readonly string[]
   /** Nodes that are lost or draining. */
   readonly #over: ReadonlySet<string>
-  readonly #away: readonly string[]
+  readonly #offline: readonly string[]
   /** The number of shard replicas on each usable node, without the leaving ones. */
   readonly #load: Map<string, number>
 
@@ -78,14 +78,14 @@ class Placement {
     this.#usable = usable
     this.#over = new Set([...draining, ...lost])
     const holders = [control, ...shards].flatMap(({ copies }) => copies.map(({ node }) => node))
-    this.#away = holders.filter((node) => !this.#over.has(node))
+    this.#offline = holders.filter((node) => !this.#over.has(node))
     this.#load = new Map(usable.map((node) => [node, 0]))
-    for (const { copies } of shards) for (const copy of copies) if (!copy.isLeaving) this.#count(copy.node, 1)
+    for (const { copies } of shards) for (const replica of copies) if (!replica.isLeaving) this.#count(replica.node, 1)
   }
 
   /** The number of nodes that hold replicas or may do so, including those that are briefly offline. */
   get nodes(): number {
-    return new Set([...this.#usable, ...this.#away]).size
+    return new Set([...this.#usable, ...this.#offline]).size
   }
 
   #count(node: string, by: number): void {
@@ -98,20 +98,23 @@ class Placement {
     const staying = group.copies.filter(({ isLeaving }) => !isLeaving)
     // A node that is briefly offline keeps its replicas.
     const good = staying.filter(({ node }) => !this.#over.has(node))
-    const added: Copy[] = []
+    const added: Replica[] = []
     for (let i = good.length; i < wanted; i++) {
       const node = this.#emptiest([...group.copies, ...added])
       if (node === undefined) break
-      added.push(this.#newCopy(node))
+      added.push(this.#newReplica(node))
       this.#count(node, 1)
     }
-    const going = new Set(staying.filter((copy) => !good.includes(copy)))
+    const going = new Set(staying.filter((replica) => !good.includes(replica)))
     for (const surplus of this.#fullest(good).slice(0, Math.max(0, good.length - wanted))) {
       going.add(surplus)
       this.#count(surplus.node, -1)
     }
     if (added.length === 0 && going.size === 0) return group
-    return { ...group, copies: [...group.copies.map((copy) => (going.has(copy) ? leaving(copy) : copy)), ...added] }
+    return {
+      ...group,
+      copies: [...group.copies.map((replica) => (going.has(replica) ? leaving(replica) : replica)), ...added],
+    }
   }
 
   /** Moves one replica from the fullest node to the emptiest; null if they differ by less than two. */
@@ -126,20 +129,20 @@ class Placement {
     if (at === -1) return null
     this.#count(from, -1)
     this.#count(to, 1)
-    const copies = shards[at]!.copies.map((copy) => (copy.node === from ? leaving(copy) : copy))
-    return shards.with(at, { ...shards[at]!, copies: [...copies, this.#newCopy(to)] })
+    const copies = shards[at]!.copies.map((replica) => (replica.node === from ? leaving(replica) : replica))
+    return shards.with(at, { ...shards[at]!, copies: [...copies, this.#newReplica(to)] })
   }
 
-  #newCopy(node: string): Copy {
-    return { node, id: copyId(node, ++this.lastNumber), isJoining: true }
+  #newReplica(node: string): Replica {
+    return { node, id: replicaId(node, ++this.lastNumber), isJoining: true }
   }
 
-  #emptiest(taken: readonly Copy[]): string | undefined {
-    const free = this.#usable.filter((node) => taken.every((copy) => copy.node !== node))
+  #emptiest(taken: readonly Replica[]): string | undefined {
+    const free = this.#usable.filter((node) => taken.every((replica) => replica.node !== node))
     return free.sort((a, b) => this.#load.get(a)! - this.#load.get(b)!)[0]
   }
 
-  #fullest(copies: readonly Copy[]): readonly Copy[] {
+  #fullest(copies: readonly Replica[]): readonly Replica[] {
     return [...copies].sort((a, b) => (this.#load.get(b.node) ?? Infinity) - (this.#load.get(a.node) ?? Infinity))
   }
 }

@@ -40,10 +40,10 @@ export interface Group {
   readonly number: number
   /** The initial members. Later replicas join them. */
   readonly founders: readonly string[]
-  readonly copies: readonly Copy[]
+  readonly copies: readonly Replica[]
 }
 
-export interface Copy {
+export interface Replica {
   readonly node: string
   /** Never reused within its group. */
   readonly id: string
@@ -145,8 +145,8 @@ export class MapMachine
 
 /** @param nodes the initial members of the control group */
 export function firstMap(id: string, terms: Terms, nodes: readonly string[]): ShardMap {
-  const copies = nodes.map((node, i): Copy => ({ node, id: copyId(node, i + 1) }))
-  const control: Group = { number: 0, founders: copies.map((copy) => copy.id), copies }
+  const copies = nodes.map((node, i): Replica => ({ node, id: replicaId(node, i + 1) }))
+  const control: Group = { number: 0, founders: copies.map((replica) => replica.id), copies }
   return { id, epoch: 1, terms, control, shards: [], ranges: [], transfers: [], lastNumber: nodes.length, draining: [] }
 }
 
@@ -160,22 +160,22 @@ export function areCompatible(terms: Terms, own: Terms, { hasFixedCopies = false
   return isSame && (!hasFixedCopies || terms.copies === own.copies)
 }
 
-export function copyId(node: string, number: number): string {
+export function replicaId(node: string, number: number): string {
   return `${node}.${number}`
 }
 
-export function leaving(copy: Copy): Copy {
-  return { ...copy, isLeaving: true }
+export function leaving(replica: Replica): Replica {
+  return { ...replica, isLeaving: true }
 }
 
 /** Marks the replicas of some groups on a node as leaving. @returns the same map if none is left to mark */
 export function withLeaving(map: ShardMap, node: string, isMeant: (group: Group) => boolean): ShardMap {
   const isMarked = (group: Group): boolean =>
-    isMeant(group) && group.copies.some((copy) => copy.node === node && !copy.isLeaving)
+    isMeant(group) && group.copies.some((replica) => replica.node === node && !replica.isLeaving)
   if (!groupsOf(map).some(isMarked)) return map
   const marked = <G extends Group>(group: G): G =>
     isMarked(group)
-      ? { ...group, copies: group.copies.map((copy) => (copy.node === node ? leaving(copy) : copy)) }
+      ? { ...group, copies: group.copies.map((replica) => (replica.node === node ? leaving(replica) : replica)) }
       : group
   return { ...map, control: marked(map.control), shards: map.shards.map(marked) }
 }

@@ -1,9 +1,9 @@
-import type { ExportPage, RowOperation, RowQuestion, SourceState, TargetState, Transfer } from '../rows/operations.ts'
+import type { ExportPage, RowOperation, RowQuery, SourceState, TargetState, Transfer } from '../rows/operations.ts'
 
 /** Requests to a shard. Writes and reads must be linearizable. A rejection leaves the transfer where it is. */
 export interface ShardClient {
   write(operation: RowOperation): Promise<unknown>
-  read(question: RowQuestion): Promise<unknown>
+  read(query: RowQuery): Promise<unknown>
 }
 
 export interface TransferOptions {

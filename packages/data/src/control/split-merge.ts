@@ -3,7 +3,7 @@ import type { Replication, RowsClient } from '../replication/replication.ts'
 import type { Span } from '../rows/operations.ts'
 import { sleep } from '../sleep.ts'
 import { type ControlClient, changeMap } from './control-group.ts'
-import { copyId, groupName, type Range, type ShardMap, type SpanTransfer } from './shard-map.ts'
+import { groupName, type Range, replicaId, type ShardMap, type SpanTransfer } from './shard-map.ts'
 import { cancelTransfer, type ShardClient, transferSpan } from './span-transfer.ts'
 
 export interface SplitMergeOptions extends ResizeLimits {
@@ -41,12 +41,12 @@ export class SplitMerge {
     const large = toSplit(known, this.#options)
     if (large !== null) return this.#split(control, map, large)
     const merge = toMerge(map, known, this.#options)
-    if (merge !== null) await changeMap(control, (latest) => mergeBegun(latest, ...merge))
+    if (merge !== null) await changeMap(control, (latest) => mergeStarted(latest, ...merge))
   }
 
   async #split(control: ControlClient, map: ShardMap, shard: number): Promise<void> {
     const middle = await this.#with(map, [shard], ([client]) => client!.read({ kind: 'middle' }))
-    if (typeof middle === 'string') await changeMap(control, (latest) => splitBegun(latest, shard, middle))
+    if (typeof middle === 'string') await changeMap(control, (latest) => splitStarted(latest, shard, middle))
   }
 
   async #complete(control: ControlClient, map: ShardMap, transfer: SpanTransfer): Promise<void> {
@@ -72,7 +72,7 @@ export class SplitMerge {
       return await work(
         refs.map((ref) => ({
           write: (operation) => ref.ask('write', operation),
-          read: (question) => ref.ask('read', question),
+          read: (query) => ref.ask('read', query),
         })),
       )
     } finally {
@@ -131,14 +131,14 @@ export function toMerge(
 }
 
 /** Starts splitting a shard at a position. The new shard has its replicas on the same nodes. */
-export function splitBegun(map: ShardMap, number: number, at: string): ShardMap {
+export function splitStarted(map: ShardMap, number: number, at: string): ShardMap {
   const span = spanOf(map, number, at)
   const shard = map.shards.find((one) => one.number === number)
   if (span === null || shard === undefined) return map
   const target = map.lastNumber + 1
   const copies = shard.copies
     .filter(({ isLeaving }) => isLeaving !== true)
-    .map(({ node }, i) => ({ node, id: copyId(node, target + 1 + i) }))
+    .map(({ node }, i) => ({ node, id: replicaId(node, target + 1 + i) }))
   const lastNumber = target + copies.length + 1
   const created = { number: target, founders: copies.map(({ id }) => id), copies, first: null }
   const transfer: SpanTransfer = { transfer: lastNumber, span, source: number, target }
@@ -146,7 +146,7 @@ export function splitBegun(map: ShardMap, number: number, at: string): ShardMap 
 }
 
 /** Starts transferring one whole range of a shard to its neighbour. */
-export function mergeBegun(map: ShardMap, source: number, target: number): ShardMap {
+export function mergeStarted(map: ShardMap, source: number, target: number): ShardMap {
   const range = map.ranges.find(({ shard }) => shard === source)
   const span = range === undefined ? null : spanOf(map, source, range.from)
   if (span === null) return map

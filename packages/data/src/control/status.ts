@@ -1,8 +1,8 @@
 import type { Replication } from '../replication/replication.ts'
 import { type HostFacts, successorsOf } from './hosts.ts'
 import type { SlowMove } from './moves.ts'
-import { controlCopies } from './placement.ts'
-import { type Copy, type Group, groupsOf, type ShardMap } from './shard-map.ts'
+import { controlReplicas } from './placement.ts'
+import { type Group, groupsOf, type Replica, type ShardMap } from './shard-map.ts'
 
 /** A keyspace as one node sees it. */
 export interface KeyspaceStatus {
@@ -55,7 +55,7 @@ export interface NodeStatus {
   readonly problem: string | null
 }
 
-export interface PresentNode {
+export interface LiveNode {
   readonly uid?: string
   readonly name: string
   readonly holdsCopies: boolean
@@ -76,7 +76,7 @@ export interface PresentNode {
 export function statusOf(
   map: ShardMap | null,
   { copies: wanted, neededCopies }: Pick<Replication, 'copies' | 'neededCopies'>,
-  present: ReadonlyMap<string, PresentNode>,
+  present: ReadonlyMap<string, LiveNode>,
   names: ReadonlyMap<string, string> = new Map(),
   pending: readonly string[] = [],
 ): KeyspaceStatus {
@@ -88,7 +88,7 @@ export function statusOf(
     const host = present.get(node)
     return isPresent(node) && !host?.isStarting && !host?.behind?.includes(number)
   }
-  const isGood = (group: Group, { node, isJoining, isLeaving }: Copy): boolean =>
+  const isGood = (group: Group, { node, isJoining, isLeaving }: Replica): boolean =>
     !isJoining && !isLeaving && isCurrent(group, node)
   const isAtRisk = (group: Group): boolean =>
     !hasTooFew(group, neededCopies, isPresent) &&
@@ -96,7 +96,7 @@ export function statusOf(
       hasTooFew(group, neededCopies, (node) => node !== lost && isCurrent(group, node)),
     )
   const missingOf = (group: Group, wanted: number): number =>
-    Math.max(0, wanted - group.copies.filter((copy) => isGood(group, copy)).length)
+    Math.max(0, wanted - group.copies.filter((replica) => isGood(group, replica)).length)
   const copies = map === null ? [] : map.shards.flatMap((shard) => shard.copies)
   const holding = map === null ? [] : groupsOf(map).flatMap((group) => group.copies.map(({ node }) => node))
   const nodes = [...new Set([...present.keys(), ...holding, ...(map?.draining ?? []), ...(map?.unreplaced ?? [])])].map(
@@ -122,7 +122,7 @@ export function statusOf(
   )
   const placesOf = ({ copies }: Group): number =>
     Math.max(1, usable.length, copies.filter(({ isJoining, isLeaving }) => !isJoining && !isLeaving).length)
-  const wantedOf = (group: Group): number => (group === map?.control ? controlCopies(usable.length) : wanted)
+  const wantedOf = (group: Group): number => (group === map?.control ? controlReplicas(usable.length) : wanted)
   const deferredOf = (group: Group): number => Math.min(pending.length, neverPlaced(group, wantedOf(group)))
   const groups = map === null ? [] : groupsOf(map)
   const isReady = map !== null && map.shards.length > 0
@@ -154,7 +154,7 @@ export function hasTooFew(
   needed: number | undefined,
   isPresent: (node: string) => boolean,
 ): boolean {
-  const isLost = (voters: readonly Copy[]): boolean => {
+  const isLost = (voters: readonly Replica[]): boolean => {
     const present = voters.filter(({ node }) => isPresent(node)).length
     return needed === undefined ? 2 * present <= voters.length : present < Math.max(1, Math.min(needed, voters.length))
   }

@@ -26,7 +26,7 @@ import type { EntityTypes } from './types.ts'
 import { copyOf } from './values.ts'
 
 /** A uid that no actor has. */
-const NOBODY = -1
+const NO_UID = -1
 /** The first asks wait longer, as with a keyspace, because the other nodes may still be starting. */
 const FIRST: AskOptions = { timeoutMs: 60_000 }
 const DEFAULTS: AskOptions = {}
@@ -177,6 +177,6 @@ export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
       if (!(error instanceof SystemStoppedError)) throw error
     }
     // A node that is stopping, or lacks the type, cannot forward asks, so return a dead ref.
-    return ['', this.#types.system.uid, this.path, NOBODY]
+    return ['', this.#types.system.uid, this.path, NO_UID]
   }
 }

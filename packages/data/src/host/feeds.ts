@@ -96,7 +96,7 @@ export class Feeds {
    * Redirects watchers to other hosts if changes may not arrive here, and ends long polls, whose watchers may be gone. Call it
    * every second.
    */
-  look(): void {
+  poll(): void {
     const nowMs = this.#ctx.clock.now()
     this.#revisions.dropOld()
     for (const [shard, waiters] of this.#waiting) {

@@ -9,7 +9,7 @@ import {
 } from '@troupe/core'
 import { Bootstrap, replaces } from '../control/bootstrap.ts'
 import { ControlledViews, changeMap, MapEditor } from '../control/control-group.ts'
-import { Controller, type Situation } from '../control/controller.ts'
+import { type ClusterView, Controller } from '../control/controller.ts'
 import { type HostView, type MapVersion, versionOf } from '../control/hosts.ts'
 import type { LedShard } from '../control/leader-placement.ts'
 import {
@@ -137,7 +137,7 @@ export class HostNode {
     identity.standing = 'admitted'
     this.#listener.admit()
     if (this.stored !== null) {
-      this.#carryOut(this.stored)
+      this.#applyMap(this.stored)
       this.adopt(this.stored)
       this.stored = null
       this.replicas.restarted()
@@ -215,7 +215,7 @@ export class HostNode {
     const { folder } = this.identity
     if (map === null || map === this.saved || !this.isAdmitted || this.#isSaving) return
     if (folder === null) {
-      this.#carryOut(map)
+      this.#applyMap(map)
       return
     }
     this.#isSaving = true
@@ -227,7 +227,7 @@ export class HostNode {
     this.#isSaving = false
     if (!this.isAdmitted) return
     this.problems.recovered()
-    this.#carryOut(map)
+    this.#applyMap(map)
     this.#save()
   }
 
@@ -237,7 +237,7 @@ export class HostNode {
     this.problems.report('this node cannot apply the new shard map, because its disk is not writable', error)
   }
 
-  #carryOut(map: ShardMap): void {
+  #applyMap(map: ShardMap): void {
     this.saved = map
     this.replicas.follow(map, this.identity.node)
     this.#editor.connect(groupName(this.#options.name, map, 0))
@@ -246,7 +246,7 @@ export class HostNode {
   async ended(replica: EndedReplica): Promise<void> {
     await this.replicas.ended(replica)
     // A newer map may have brought another replica of its group here.
-    if (this.saved !== null) this.#carryOut(this.saved)
+    if (this.saved !== null) this.#applyMap(this.saved)
   }
 
   // Periodic work
@@ -285,17 +285,17 @@ export class HostNode {
     if (this.map !== null && this.bootstrap.isAbandoned(this.map)) this.#forgetMap()
     const map = this.map
     if (map !== null) {
-      this.controller.place(this.#situation(map, hosts), this.bootstrap.isAccepted(map, hosts))
+      this.controller.place(this.#clusterView(map, hosts), this.bootstrap.isAccepted(map, hosts))
       return
     }
     const first = this.bootstrap.propose(hosts, termsOf(this.#options.partition, this.#options.replicate))
     if (first !== null) this.adopt(first)
   }
 
-  look(): void {
+  poll(): void {
     const { replicas, peers } = this
-    replicas.look()
-    this.feeds.look()
+    replicas.poll()
+    this.feeds.poll()
     if (!this.replicas.isStarting) void replicas.checkBehind(this.#system)
     if (this.map === null || !this.isAdmitted) return
     if (this.#options.diskMeter?.isStalled === true)
@@ -304,9 +304,10 @@ export class HostNode {
       ...replicas.loads.map((load) => ({ ...load, leader: this.identity.node })),
       ...(await peers.loads()),
     ]
-    const situation = this.#situation(this.map, this.report.hosts)
-    this.controller.balance(situation, (shard) => replicas.leaderOf(shard), loads)
-    const current = (): Situation | null => (this.map === null ? null : this.#situation(this.map, this.report.hosts))
+    const cluster = this.#clusterView(this.map, this.report.hosts)
+    this.controller.balance(cluster, (shard) => replicas.leaderOf(shard), loads)
+    const current = (): ClusterView | null =>
+      this.map === null ? null : this.#clusterView(this.map, this.report.hosts)
     const difference = this.controller.checksums.check(current, (node, shard, round) =>
       node === this.identity.node ? replicas.digest(shard, round) : peers.digest(node, shard, round),
     )
@@ -326,7 +327,7 @@ export class HostNode {
     )
   }
 
-  #situation(map: ShardMap, hosts: readonly HostView[]): Situation {
+  #clusterView(map: ShardMap, hosts: readonly HostView[]): ClusterView {
     return { map, hosts, control: this.replicas.leads(0) ? this.#editor.client : null }
   }
 
@@ -346,7 +347,7 @@ export class HostNode {
         'They are rebuilt if the other nodes have a quorum; otherwise restore the files, or use "troupe restore"',
     )
     const isBroken = ({ number, copies }: Group): boolean =>
-      broken.includes(number) && copies.some((copy) => copy.node !== node && !copy.isLeaving)
+      broken.includes(number) && copies.some((replica) => replica.node !== node && !replica.isLeaving)
     const replaced = (map: ShardMap): ShardMap => withLeaving(map, node, isBroken)
     if (this.saved !== null && replaced(this.saved) !== this.saved) this.#editor.propose('rebuild', replaced)
   }

@@ -46,9 +46,9 @@ export interface Inner extends Host {
   $met: (host: Met) => void
   $saved: (map: ShardMap) => void
   $notSaved: (error: Error) => void
-  $ended: (copy: EndedReplica) => void
+  $ended: (replica: EndedReplica) => void
   $tick: () => void
-  $look: () => void
+  $poll: () => void
 }
 
 export interface HostOptions extends ControllerOptions, ReplicasOptions {
@@ -67,7 +67,7 @@ export interface HostListener {
 
 const TICK_MS = 200
 /** How often expired rows are deleted, and shards are measured. */
-const LOOK_MS = 1_000
+const POLL_MS = 1_000
 
 export function hostProtocol(name: string): Protocol<Host> {
   return protocol<Host>(`keyspace-host/${name}`)
@@ -83,9 +83,9 @@ export function host(system: ActorSystem, options: HostOptions, listener: HostLi
       ctx.subscribe<Host>(token, '$hosts')
       ctx.subscribe<Host>(token, '$connected', { reachable: true })
       const quiescence = new Quiescence(system, {
-        start: () => (ctx.signal.aborted ? [] : [ctx.every(TICK_MS, '$tick'), ctx.every(LOOK_MS, '$look')]),
+        start: () => (ctx.signal.aborted ? [] : [ctx.every(TICK_MS, '$tick'), ctx.every(POLL_MS, '$poll')]),
         isBusy: () => node.isBusy(),
-        poll: () => ctx.self.tell('$tick') && ctx.self.tell('$look'),
+        poll: () => ctx.self.tell('$tick') && ctx.self.tell('$poll'),
       })
       const waking =
         <T, R>(handle: (payload: T) => R) =>
@@ -116,9 +116,9 @@ export function host(system: ActorSystem, options: HostOptions, listener: HostLi
         $met: (host) => node.meet(host),
         $saved: (map) => node.wasSaved(map),
         $notSaved: (error) => node.notSaved(error),
-        $ended: (copy) => node.ended(copy),
+        $ended: (replica) => node.ended(replica),
         $tick: () => node.tick(),
-        $look: () => node.look(),
+        $poll: () => node.poll(),
         $wake: () => quiescence.wake(),
         $loads: () => node.replicas.loads,
         $digest: ({ shard, round }) => {

@@ -1,7 +1,7 @@
 import { type ActorSystem, type Context, type Disk, hash32, type Ref } from '@troupe/core'
 import { type SharedRaftLog, sharedRaftLog, type ViewStore } from '@troupe/strategies/consensus'
 import { CONTROL } from '../control/control-group.ts'
-import { type Copy, type Group, groupName, groupsOf, MapMachine, type ShardMap } from '../control/shard-map.ts'
+import { type Group, groupName, groupsOf, MapMachine, type Replica, type ShardMap } from '../control/shard-map.ts'
 import type { ShardLoad } from '../control/split-merge.ts'
 import type { Named } from '../errors.ts'
 import type { Replication, RowsClient, RowsCopyOptions } from '../replication/replication.ts'
@@ -51,7 +51,7 @@ interface Running extends EndedReplica {
 /** The messages that the replicas send to the host actor. */
 export interface ReplicaMessages {
   $map: (map: ShardMap) => void
-  $ended: (copy: EndedReplica) => void
+  $ended: (replica: EndedReplica) => void
   /** This node may lead the control group now, or have caught up. */
   $tick: () => void
 }
@@ -133,10 +133,10 @@ export class Replicas {
     const groups = map === null ? [] : groupsOf(map)
     const wanted = new Set<string>()
     for (const group of groups) {
-      const copy = group.copies.find((one) => one.node === node)
-      if (copy === undefined || map === null) continue
-      wanted.add(fileOf(map, group.number, copy.id))
-      if (!this.#running.has(group.number)) this.#start(map, group, copy)
+      const replica = group.copies.find((one) => one.node === node)
+      if (replica === undefined || map === null) continue
+      wanted.add(fileOf(map, group.number, replica.id))
+      if (!this.#running.has(group.number)) this.#start(map, group, replica)
     }
     for (const running of this.#running.values()) {
       if (running.state === 'ending' || wanted.has(running.file)) continue
@@ -147,7 +147,7 @@ export class Replicas {
     }
   }
 
-  #start(map: ShardMap, { number, founders }: Group, { id }: Copy): void {
+  #start(map: ShardMap, { number, founders }: Group, { id }: Replica): void {
     const file = fileOf(map, number, id)
     if (number !== 0) this.#options.revisions.started(number)
     const common = {
@@ -216,8 +216,8 @@ export class Replicas {
   }
 
   /** Called when a replica or its handover has stopped. Deletes its data if it has moved to another node. */
-  async ended(copy: EndedReplica): Promise<void> {
-    const { number, file } = copy
+  async ended(replica: EndedReplica): Promise<void> {
+    const { number, file } = replica
     const running = this.#running.get(number)
     if (running?.file === file) {
       running.leads = false
@@ -237,7 +237,7 @@ export class Replicas {
       this.#ctx.log.warn(
         `cannot delete the data of a replica that has moved to another node, retrying: ${String(error)}`,
       )
-      this.#ctx.after(RETRY_MS, '$ended', copy)
+      this.#ctx.after(RETRY_MS, '$ended', replica)
     }
   }
 
@@ -249,17 +249,18 @@ export class Replicas {
   async inventory(
     map: ShardMap,
     node: string,
-  ): Promise<{ readonly absent: readonly number[]; readonly strangers: readonly string[] }> {
+  ): Promise<{ readonly absent: readonly number[]; readonly unknownLogs: readonly string[] }> {
     this.#stored = (await this.#log?.groups()) ?? []
     const isAbsent = ({ number, copies }: Group): boolean =>
       copies.some(
-        (copy) => copy.node === node && !copy.isJoining && !this.#stored.includes(fileOf(map, number, copy.id)),
+        (replica) =>
+          replica.node === node && !replica.isJoining && !this.#stored.includes(fileOf(map, number, replica.id)),
       )
     const absent = groupsOf(map)
       .filter(isAbsent)
       .map(({ number }) => number)
     // An abandoned proposal leaves the log of a control group, which has no rows.
-    return { absent, strangers: this.#stored.filter((file) => !isKnown(map, node, file) && !/^\w+-0-/.test(file)) }
+    return { absent, unknownLogs: this.#stored.filter((file) => !isKnown(map, node, file) && !/^\w+-0-/.test(file)) }
   }
 
   /** Call it after `inventory`. Deletes the replicas that the map has removed, if the node crashed before it could. */
@@ -375,18 +376,20 @@ export class Replicas {
   }
 
   /** Deletes the expired rows of the shards that this node leads, and measures those shards. */
-  look(): void {
+  poll(): void {
     for (const running of this.#running.values()) {
       if (running.leads && running.number !== 0)
         this.#ctx.task(() =>
-          this.#lookAt(running).catch((error) => this.#ctx.log.debug('retrying to measure the size of a shard', error)),
+          this.#pollShard(running).catch((error) =>
+            this.#ctx.log.debug('retrying to measure the size of a shard', error),
+          ),
         )
       else running.meter = null
     }
   }
 
   /** A shard that does not answer now is measured later. */
-  async #lookAt(running: Running): Promise<void> {
+  async #pollShard(running: Running): Promise<void> {
     const shard = running.ref as ShardRef
     const { clock } = this.#options
     const load = (await shard.ask('staleRead', { kind: 'load' })) as Load

@@ -70,9 +70,9 @@ export class Shutdown {
 /** Whether a group would lose its quorum without a node, although another node could take that replica. */
 function isMissed({ copies }: Group, node: string, others: readonly string[]): boolean {
   const voting = copies.filter(({ isJoining }) => !isJoining)
-  const left = voting.filter((copy) => others.includes(copy.node)).length
-  const isSpare = others.some((other) => voting.every((copy) => copy.node !== other))
-  return isSpare && 2 * left <= voting.length && voting.some((copy) => copy.node === node)
+  const left = voting.filter((replica) => others.includes(replica.node)).length
+  const isSpare = others.some((other) => voting.every((replica) => replica.node !== other))
+  return isSpare && 2 * left <= voting.length && voting.some((replica) => replica.node === node)
 }
 
 /** A stop is not a removal: the node counts as missing until another node takes its place. */

@@ -102,17 +102,17 @@ export class Consensus implements Replication {
     return false
   }
 
-  hasCaughtUp(system: ActorSystem, group: string, copy: string): Promise<boolean> {
-    return isCurrentVoter(system, group, copy)
+  hasCaughtUp(system: ActorSystem, group: string, replica: string): Promise<boolean> {
+    return isCurrentVoter(system, group, replica)
   }
 
-  async lead(system: ActorSystem, group: string, copy: string): Promise<void> {
+  async lead(system: ActorSystem, group: string, replica: string): Promise<void> {
     const { members, answers } = await statuses(system, group)
     const leader = answers.findIndex((answer) => answer?.role === 'leader')
-    const next = answers.find((answer) => answer?.id === copy)
+    const next = answers.find((answer) => answer?.id === replica)
     // The group accepts no writes until the next leader has caught up.
     if (next && (answers[leader]?.commit ?? Infinity) - next.applied < MAX_LAG)
-      await members[leader]!.ask('transfer', copy)
+      await members[leader]!.ask('transfer', replica)
   }
 }
 

@@ -68,8 +68,8 @@ class MultiWriter implements Replication {
     return handOver(options, this.#rule)
   }
 
-  revisionOf(copy: string, revision: number): number {
-    return new OwnRevisions(copy).told({ revision }).revision
+  revisionOf(replica: string, revision: number): number {
+    return new OwnRevisions(replica).tagged({ revision }).revision
   }
 
   client(group: string): Actor<RowsClient> {
@@ -85,10 +85,12 @@ class MultiWriter implements Replication {
       .findAll(writerProtocol(group))
       .map((ref) => ref.ask('$status', undefined, { timeoutMs: STATUS_MS }))
     const answers = await Promise.all(asked)
-    const copies = answers.map(({ copy }) => copy)
+    const copies = answers.map(({ copy: replica }) => replica)
     return (
       wanted.every((one) => copies.includes(one)) &&
-      answers.every(({ copy, lags }) => wanted.every((one) => one === copy || (lags[one] ?? MAX_LAG) < MAX_LAG))
+      answers.every(({ copy: replica, lags }) =>
+        wanted.every((one) => one === replica || (lags[one] ?? MAX_LAG) < MAX_LAG),
+      )
     )
   }
 }

@@ -1,7 +1,7 @@
 import { type Actor, type ActorSystem, checkOptions, InvalidOptionError, is } from '@troupe/core'
 import { type ArbiterOptions, raft, raftClient, raftGroup } from '@troupe/strategies/consensus'
 import type { Guarantee } from '@troupe/strategies/replication'
-import type { RowAnswer, RowOperation, RowQuestion, RowResult } from '../rows/operations.ts'
+import type { RowAnswer, RowOperation, RowQuery, RowResult } from '../rows/operations.ts'
 import { isCurrentVoter } from './consensus.ts'
 import type { Replication, RowsClient, RowsCopyOptions } from './replication.ts'
 
@@ -103,7 +103,7 @@ class ArbitratedReplication implements Replication {
 
   copy(options: RowsCopyOptions): Actor<RowsClient> {
     const { group, id, founders, machine, storage, views, onLeader } = options
-    return raft(raftGroup<RowOperation, RowResult, RowQuestion, RowAnswer>(group), machine, {
+    return raft(raftGroup<RowOperation, RowResult, RowQuery, RowAnswer>(group), machine, {
       id,
       members: founders,
       ...(storage !== null && { storage }),
@@ -115,11 +115,11 @@ class ArbitratedReplication implements Replication {
   }
 
   client(group: string): Actor<RowsClient> {
-    return raftClient(raftGroup<RowOperation, RowResult, RowQuestion, RowAnswer>(group), { reads: this.#reads })
+    return raftClient(raftGroup<RowOperation, RowResult, RowQuery, RowAnswer>(group), { reads: this.#reads })
   }
 
-  hasCaughtUp(system: ActorSystem, group: string, copy: string): Promise<boolean> {
-    return isCurrentVoter(system, group, copy)
+  hasCaughtUp(system: ActorSystem, group: string, replica: string): Promise<boolean> {
+    return isCurrentVoter(system, group, replica)
   }
 
   async settle(system: ActorSystem, group: string, wanted: readonly string[]): Promise<boolean> {

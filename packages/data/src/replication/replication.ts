@@ -1,16 +1,16 @@
 import type { Actor, ActorSystem, Ref } from '@troupe/core'
 import type { RaftMachine, RaftStorage, ViewStore } from '@troupe/strategies/consensus'
 import type { Guarantee } from '@troupe/strategies/replication'
-import type { RowAnswer, RowOperation, RowQuestion, RowResult } from '../rows/operations.ts'
+import type { RowAnswer, RowOperation, RowQuery, RowResult } from '../rows/operations.ts'
 
 /** The messages that reach a replicated state machine from any node. Requests are retried until their deadline. */
 export interface GroupClient<O, R, Q, A> {
   /** Applies an operation exactly once. */
   write: (operation: O) => R
   /** Reads with the consistency that the strategy guarantees. */
-  read: (question: Q) => A
+  read: (query: Q) => A
   /** Reads from any replica, immediately. */
-  staleRead: (question: Q) => A
+  staleRead: (query: Q) => A
 }
 
 /** Options of one replica of a group. */
@@ -31,9 +31,9 @@ export interface CopyOptions<O, R, Q, A> {
 }
 
 /** The messages of a shard. */
-export type RowsClient = GroupClient<RowOperation, RowResult, RowQuestion, RowAnswer>
+export type RowsClient = GroupClient<RowOperation, RowResult, RowQuery, RowAnswer>
 /** Options of a replica of a shard. */
-export type RowsCopyOptions = CopyOptions<RowOperation, RowResult, RowQuestion, RowAnswer>
+export type RowsCopyOptions = CopyOptions<RowOperation, RowResult, RowQuery, RowAnswer>
 
 /** Decides how the replicas of a shard agree, and what an acknowledged write guarantees. */
 export interface Replication {
@@ -57,7 +57,7 @@ export interface Replication {
    */
   handOver?(options: RowsCopyOptions): Actor<object>
   /** Maps a replica's revision to the one that clients see, if replicas count independently. Absent: they are the same. */
-  revisionOf?(copy: string, revision: number): number
+  revisionOf?(replica: string, revision: number): number
   /** An actor that reaches a group from any node. */
   client(group: string): Actor<RowsClient>
   /** The running replicas of a group, if each accepts writes independently. Absent if all apply one log. */
@@ -69,7 +69,7 @@ export interface Replication {
    */
   settle(system: ActorSystem, group: string, wanted: readonly string[]): Promise<boolean>
   /** Whether a restarted replica has caught up, so that its group can tolerate another failure. Absent: always. */
-  hasCaughtUp?(system: ActorSystem, group: string, copy: string): Promise<boolean>
+  hasCaughtUp?(system: ActorSystem, group: string, replica: string): Promise<boolean>
   /** Transfers leadership to a replica, if possible. Absent if the leader does not matter, or is chosen elsewhere. */
-  lead?(system: ActorSystem, group: string, copy: string): Promise<void>
+  lead?(system: ActorSystem, group: string, replica: string): Promise<void>
 }

@@ -75,8 +75,8 @@ class Voting implements Replication {
     return this.#consensus.settle(system, group, wanted)
   }
 
-  hasCaughtUp(system: ActorSystem, group: string, copy: string): Promise<boolean> {
-    return this.#consensus.hasCaughtUp(system, group, copy)
+  hasCaughtUp(system: ActorSystem, group: string, replica: string): Promise<boolean> {
+    return this.#consensus.hasCaughtUp(system, group, replica)
   }
 }
 

@@ -40,21 +40,21 @@ export async function lmdbRows(options: { readonly path: string }): Promise<RowS
   }
   const files = new Map<string, LmdbTables[]>()
   return {
-    tables(copy) {
-      const present = files.get(copy) ?? []
+    tables(replica) {
+      const current = files.get(replica) ?? []
       // The latest tables stay in use until the new ones have loaded a snapshot. Failed tables only waste space.
-      const kept = present.slice(-1).filter(({ hasFailed }) => !hasFailed)
-      for (const old of present) if (!kept.includes(old)) old.remove()
+      const kept = current.slice(-1).filter(({ hasFailed }) => !hasFailed)
+      for (const old of current) if (!kept.includes(old)) old.remove()
       // The name must be unique in this folder, or LMDB would give two stores the same rows.
       const file = join(path, `rows.${randomBytes(8).toString('hex')}.mdb`)
       checkRoom(path, file)
       const tables = new LmdbTables(open, file)
-      files.set(copy, [...kept, tables])
+      files.set(replica, [...kept, tables])
       return tables
     },
-    drop(copy) {
-      for (const tables of files.get(copy) ?? []) tables.remove()
-      files.delete(copy)
+    drop(replica) {
+      for (const tables of files.get(replica) ?? []) tables.remove()
+      files.delete(replica)
     },
   }
 }

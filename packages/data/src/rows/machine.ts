@@ -12,7 +12,7 @@ import type {
   Page,
   RowAnswer,
   RowOperation,
-  RowQuestion,
+  RowQuery,
   RowResult,
   Span,
   StoredRow,
@@ -60,7 +60,7 @@ const PAGE_BYTES = 1024 * 1024
 const PAGE_STEPS = 20_000
 
 /** The rows of a shard, ordered by key. It knows which positions it owns, and answers `elsewhere` for other keys. */
-export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQuestion, RowAnswer> {
+export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQuery, RowAnswer> {
   readonly #partition: Partition
   readonly #ownership: Ownership
   readonly #rows: StoredRows
@@ -161,8 +161,8 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQues
     return this.#transfers.apply(operation)
   }
 
-  query(question: RowQuestion): RowAnswer {
-    switch (question.kind) {
+  query(query: RowQuery): RowAnswer {
+    switch (query.kind) {
       case 'load':
         return {
           ...this.size,
@@ -177,24 +177,24 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQues
         return { rows: this.size.rows, pieces: this.#ownership.pieces, outgoing, incoming, isRestoring }
       }
       case 'digest':
-        return this.#digests.read(question.round)
+        return this.#digests.read(query.round)
       case 'freeze':
-        this.#onFreeze(this.#freeze(question.round))
+        this.#onFreeze(this.#freeze(query.round))
         return null
       case 'fence':
         return this.#fence
       case 'middle':
         return this.#rows.middle()
       case 'get': {
-        const found = this.#get(question.keys, question.maxBytes ?? Infinity)
-        return question.withRevision === true ? { ...found, revision: this.#revision } : found
+        const found = this.#get(query.keys, query.maxBytes ?? Infinity)
+        return query.withRevision === true ? { ...found, revision: this.#revision } : found
       }
       case 'list':
-        return this.#list(question)
+        return this.#list(query)
       case 'changes':
-        return this.#history.read(question, this.#revision)
+        return this.#history.read(query, this.#revision)
       case 'export':
-        return this.#transfers.export(question)
+        return this.#transfers.export(query)
     }
   }
 
@@ -203,8 +203,8 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQues
       if (!this.#rows.owns(key)) return { elsewhere: true }
       if (revision === undefined) continue
       const row = this.#rows.get(key)
-      const present = row === undefined || isExpired(row, nowMs) ? 0 : row.revision
-      if (present !== revision) return { conflict: { key, revision: present } }
+      const current = row === undefined || isExpired(row, nowMs) ? 0 : row.revision
+      if (current !== revision) return { conflict: { key, revision: current } }
     }
     for (const { above } of batch) if (above !== undefined && above > this.#revision) this.#revision = above
     const revision = ++this.#revision

@@ -67,7 +67,7 @@ export interface StoredRow {
   readonly expiresAtMs?: number
 }
 
-export type RowQuestion =
+export type RowQuery =
   /** Returns a {@link Load}. */
   | { readonly kind: 'load' }
   /**

@@ -36,9 +36,9 @@ export interface RowTables {
 /** Stores the rows of a node's replicas. */
 export interface RowStore {
   /** Returns new, empty tables. All tables of the replica except its previous ones are deleted. */
-  tables(copy: string): RowTables
+  tables(replica: string): RowTables
   /** Deletes the tables of a replica. */
-  drop(copy: string): void
+  drop(replica: string): void
 }
 
 export function memoryTables(): RowTables {

@@ -112,8 +112,8 @@ export class Transfers {
   // Source
 
   #begin({ transfer, span }: Transfer): SourceState {
-    const present = this.#outgoing.find((one) => one.transfer === transfer)
-    if (present !== undefined) return present.state
+    const current = this.#outgoing.find((one) => one.transfer === transfer)
+    if (current !== undefined) return current.state
     if (!this.#isNew({ transfer, span }, true)) return this.#past(transfer)
     if (this.#outgoing.some((other) => overlap(other.span, span))) return 'refused'
     this.#shard.ownership.change(span, { transfer })
@@ -135,9 +135,9 @@ export class Transfers {
 
   /** @returns null if the transfer is over */
   export(request: ExportRequest): ExportPage | null {
-    const present = this.#outgoing.find((one) => one.transfer === request.transfer)
-    if (present?.state !== 'copying' && present?.state !== 'fenced') return null
-    return request.after.startsWith('c') ? this.#exportChanges(present, request) : this.#exportRows(present, request)
+    const current = this.#outgoing.find((one) => one.transfer === request.transfer)
+    if (current?.state !== 'copying' && current?.state !== 'fenced') return null
+    return request.after.startsWith('c') ? this.#exportChanges(current, request) : this.#exportRows(current, request)
   }
 
   #exportRows({ span }: Outgoing, { after, limit }: ExportRequest): ExportPage {
@@ -176,34 +176,34 @@ export class Transfers {
   }
 
   #fence(transfer: number): SourceState {
-    const present = this.#outgoing.find((one) => one.transfer === transfer)
-    if (present?.state !== 'copying') return present?.state ?? this.#past(transfer)
+    const current = this.#outgoing.find((one) => one.transfer === transfer)
+    if (current?.state !== 'copying') return current?.state ?? this.#past(transfer)
     // A restore deletes the rows of the span, so it must not take one that has any.
     if (isRestore(transfer) && this.#shard.rows.size.rows > 0) return 'copying'
-    this.#shard.ownership.change(present.span, { isOwned: false })
-    this.#replace(present, { ...present, state: 'fenced', revision: this.#shard.moved(present, false, 0) })
+    this.#shard.ownership.change(current.span, { isOwned: false })
+    this.#replace(current, { ...current, state: 'fenced', revision: this.#shard.moved(current, false, 0) })
     return 'fenced'
   }
 
   #forget(transfer: number): SourceState {
-    const present = this.#outgoing.find((one) => one.transfer === transfer)
-    if (present?.state !== 'fenced' && present?.state !== 'forgetting') return present?.state ?? this.#past(transfer)
-    let cleared: string | null = present.cleared
-    if (this.#dropChanges(transfer)) cleared = this.#shard.rows.clearSpan(present.span, cleared)
-    this.#replace(present, cleared === null ? null : { ...present, state: 'forgetting', cleared })
+    const current = this.#outgoing.find((one) => one.transfer === transfer)
+    if (current?.state !== 'fenced' && current?.state !== 'forgetting') return current?.state ?? this.#past(transfer)
+    let cleared: string | null = current.cleared
+    if (this.#dropChanges(transfer)) cleared = this.#shard.rows.clearSpan(current.span, cleared)
+    this.#replace(current, cleared === null ? null : { ...current, state: 'forgetting', cleared })
     return cleared === null ? 'moved' : 'forgetting'
   }
 
   #cancel({ transfer, span }: Transfer): SourceState {
-    const present = this.#outgoing.find((one) => one.transfer === transfer)
-    if (present === undefined) {
+    const current = this.#outgoing.find((one) => one.transfer === transfer)
+    if (current === undefined) {
       // A late `begin` is refused.
       if (this.#isNew({ transfer, span }, true)) this.#shard.ownership.change(span, { transfer })
       return this.#past(transfer)
     }
-    if (present.state !== 'copying' && present.state !== 'cancelling') return present.state
+    if (current.state !== 'copying' && current.state !== 'cancelling') return current.state
     const isDone = this.#dropChanges(transfer)
-    this.#replace(present, isDone ? null : { ...present, state: 'cancelling' })
+    this.#replace(current, isDone ? null : { ...current, state: 'cancelling' })
     return isDone ? 'refused' : 'cancelling'
   }
 
@@ -213,8 +213,8 @@ export class Transfers {
     return isMoved ? 'moved' : 'refused'
   }
 
-  #replace(present: Outgoing, next: Outgoing | null): void {
-    this.#outgoing = this.#outgoing.flatMap((one) => (one === present ? (next ?? []) : one))
+  #replace(current: Outgoing, next: Outgoing | null): void {
+    this.#outgoing = this.#outgoing.flatMap((one) => (one === current ? (next ?? []) : one))
   }
 
   /** @returns whether all changes are dropped */
@@ -232,8 +232,8 @@ export class Transfers {
   // Target
 
   #receive({ transfer, span }: Transfer): TargetState {
-    const present = this.#incoming.find((one) => one.transfer === transfer)
-    if (present !== undefined) return present.isCancelled ? 'refused' : { after: present.after }
+    const current = this.#incoming.find((one) => one.transfer === transfer)
+    if (current !== undefined) return current.isCancelled ? 'refused' : { after: current.after }
     if (!this.#isNew({ transfer, span }, false)) return this.#result(transfer)
     // The source owned the span when it started, so all earlier transfers of the span have finished.
     const gone = this.#outgoing.find((earlier) => overlap(earlier.span, span))
@@ -253,30 +253,30 @@ export class Transfers {
 
   /** @param revision the revision of the fence with the last page, otherwise null */
   #import({ transfer, after, next, rows }: ImportedPage, revision: number | null): TargetState {
-    const present = this.#incoming.find((one) => one.transfer === transfer)
-    if (present === undefined) return this.#result(transfer)
-    if (present.isCancelled) return 'refused'
-    if (present.after !== after) return { after: present.after }
+    const current = this.#incoming.find((one) => one.transfer === transfer)
+    if (current === undefined) return this.#result(transfer)
+    if (current.isCancelled) return 'refused'
+    if (current.after !== after) return { after: current.after }
     for (const [key, row] of rows) this.#shard.rows.set(key, row && { ...row, value: row.value.slice() })
     if (revision === null) {
-      this.#renew(present, { ...present, after: next })
+      this.#renew(current, { ...current, after: next })
       return { after: next }
     }
-    this.#shard.ownership.change(present.span, { isOwned: true })
-    this.#shard.moved(present, true, revision)
-    this.#renew(present, null)
+    this.#shard.ownership.change(current.span, { isOwned: true })
+    this.#shard.moved(current, true, revision)
+    this.#renew(current, null)
     return 'owned'
   }
 
   #discard({ transfer, span }: Transfer): TargetState {
-    const present = this.#incoming.find((one) => one.transfer === transfer)
-    if (present === undefined) {
+    const current = this.#incoming.find((one) => one.transfer === transfer)
+    if (current === undefined) {
       // A late `receive` is refused.
       if (this.#isNew({ transfer, span }, false)) this.#shard.ownership.change(span, { transfer })
       return this.#result(transfer)
     }
-    const cleared = this.#shard.rows.clearSpan(present.span, present.cleared)
-    this.#renew(present, cleared === null ? null : { ...present, isCancelled: true, cleared })
+    const cleared = this.#shard.rows.clearSpan(current.span, current.cleared)
+    this.#renew(current, cleared === null ? null : { ...current, isCancelled: true, cleared })
     return cleared === null ? 'refused' : 'clearing'
   }
 
@@ -286,8 +286,8 @@ export class Transfers {
     return isOwned ? 'owned' : 'refused'
   }
 
-  #renew(present: Incoming, next: Incoming | null): void {
-    this.#incoming = this.#incoming.flatMap((one) => (one === present ? (next ?? []) : one))
+  #renew(current: Incoming, next: Incoming | null): void {
+    this.#incoming = this.#incoming.flatMap((one) => (one === current ? (next ?? []) : one))
   }
 
   /** Whether no later transfer has changed the span, and the span is entirely owned or entirely unowned. */

@@ -72,10 +72,10 @@ function check(name: string, { keyspace, status, node }: Removal, force: boolean
   }
   const left = present.filter(({ id, isDraining }) => id !== node && !isDraining).length
   if (left >= (force ? 1 : map.terms.copies)) return
-  const wayOut = left === 0 ? 'add a node first' : 'add a node first, lower "copies", or set "force"'
+  const advice = left === 0 ? 'add a node first' : 'add a node first, lower "copies", or set "force"'
   const expected =
     `a node that is safe to remove: "${keyspaceName}" needs ${map.terms.copies} replicas of each row, but ` +
-    `only ${left} of its nodes would be left; ${wayOut}`
+    `only ${left} of its nodes would be left; ${advice}`
   throw new InvalidOptionError('remove', 'node', expected, name)
 }
 
@@ -88,6 +88,6 @@ async function checkUnjoined(system: ActorSystem, name: string, [removal]: reado
   const what =
     `its folder contains replicas of ${unjoined.map((one) => `"${one}"`).join(', ')}, which its program has ` +
     'not joined'
-  const wayOut = 'deploy a program that joins them, or set "force" to discard them'
-  throw new InvalidOptionError('remove', 'node', `a node that is safe to remove: ${what}; ${wayOut}`, name)
+  const advice = 'deploy a program that joins them, or set "force" to discard them'
+  throw new InvalidOptionError('remove', 'node', `a node that is safe to remove: ${what}; ${advice}`, name)
 }

@@ -92,7 +92,7 @@ class Gates {
         if (!(error instanceof AskError) || error.outcome === 'failed') throw error
         if (error.outcome === 'unknown') unknown = error
         const isOver = clock.now() + RETRY_MS >= untilMs || options.signal?.aborted === true
-        const isOnTheWay = ON_THE_WAY.has(error.reason) || (isRepeatable && error.reason === 'link-lost')
+        const isOnTheWay = IN_TRANSIT.has(error.reason) || (isRepeatable && error.reason === 'link-lost')
         if (isOver || !isOnTheWay || (unknown !== null && !isRepeatable)) throw unknown ?? error
       }
       await sleep(this.system, RETRY_MS)
@@ -116,7 +116,7 @@ function ofEntity(
 const HINT = 'no reachable server exposes this entity type; check that a server is connected and lists it in `expose`'
 
 /** The reasons of failures between this client and a server. */
-const ON_THE_WAY: ReadonlySet<string> = new Set([
+const IN_TRANSIT: ReadonlySet<string> = new Set([
   ...['unreachable', 'node-down', 'stale-ref', 'stopping', 'stopped', 'not-found', 'outbound-full'],
 ])
 

@@ -10,16 +10,18 @@ export type Need = { readonly handler: string } | { readonly stateVersion: numbe
 /** Whether the program of this node has what an entity needs. */
 export function canRun(definition: Entity<never>, types: EntityTypes, key: string, need: Need): boolean {
   if ('type' in need) return types.joined.has(need.type)
-  const trial = new Trial(key, types.system.clock)
+  const dryRun = new DryRun(key, types.system.clock)
   try {
-    const handlers = definition.setup(trial.context)
-    return 'handler' in need ? handlerOf(handlers, need.handler) !== undefined : trial.stateVersion >= need.stateVersion
+    const handlers = definition.setup(dryRun.context)
+    return 'handler' in need
+      ? handlerOf(handlers, need.handler) !== undefined
+      : dryRun.stateVersion >= need.stateVersion
   } catch {
     return false
   } finally {
     const report = (error: unknown): void =>
       types.system.log.error(`a clean-up callback of entity "${key}" failed`, error)
-    for (const cleanUp of trial.cleanUps.reverse()) (async () => cleanUp())().catch(report)
+    for (const cleanUp of dryRun.cleanUps.reverse()) (async () => cleanUp())().catch(report)
   }
 }
 
@@ -30,7 +32,7 @@ const INERT: unknown = /* @__PURE__ */ new Proxy(() => {}, {
 })
 
 /** A dry run of the setup, with a context that saves, sends and starts nothing. Only the setup reveals the entity's handlers. */
-class Trial {
+class DryRun {
   stateVersion = 0
   readonly cleanUps: (() => unknown)[] = []
   readonly context: EntityContext<never>

@@ -14,7 +14,7 @@ import { Runner } from '../turn/runner.ts'
 import { Turn } from '../turn/turn.ts'
 import type { ClaimedShard } from './claimed-shard.ts'
 import { type Follower, Followers, Query } from './followers.ts'
-import { Delivery, type Inbound, Request, Ring } from './inbound.ts'
+import { Delivery, DueAlarm, type Inbound, Request } from './inbound.ts'
 import type { Admission } from './mailbox.ts'
 
 /** State that few entities need. */
@@ -25,7 +25,7 @@ class Extras {
   /** Messages to `ctx.self` that arrived before the row was loaded. */
   readonly starts: ((actor: AnyRef | null) => void)[] = []
   /** The names of the alarms that are queued or running. */
-  readonly ringing: Set<string> = new Set()
+  readonly firing: Set<string> = new Set()
   /** Requests without an outcome, by their id. */
   readonly ids: Map<string, Request> = new Map()
 }
@@ -80,7 +80,7 @@ export class Activation {
     for (const started of this.#extras?.starts.splice(0) ?? []) this.start(started)
     for (const task of this.#extras?.early.splice(0) ?? []) task()
     this.#extras?.followers?.changed('not-found')
-    this.#ringDue()
+    this.#fireDue()
     this.runner.wake()
   }
 
@@ -109,11 +109,11 @@ export class Activation {
   #identify(request: Request, id: string): boolean {
     const { ids } = this.#ownExtras
     const { clock, types } = this.shard.region
-    const twin = ids.get(id)
-    if (twin !== undefined) {
-      if (twin.name !== request.name) request.respond(reused(id, twin.name), types)
-      else if (twin.twins === null) twin.twins = [request]
-      else twin.twins.push(request)
+    const duplicate = ids.get(id)
+    if (duplicate !== undefined) {
+      if (duplicate.name !== request.name) request.respond(reused(id, duplicate.name), types)
+      else if (duplicate.duplicates === null) duplicate.duplicates = [request]
+      else duplicate.duplicates.push(request)
       return false
     }
     ids.set(id, request)
@@ -158,25 +158,25 @@ export class Activation {
   }
 
   /** Called when this entity's row in the alarm index is due. @returns whether it must be called again */
-  ring(atMs: number): boolean {
+  fire(atMs: number): boolean {
     const { row } = this
     if (row === null) {
-      this.#ownExtras.early.push(() => this.ring(atMs))
+      this.#ownExtras.early.push(() => this.fire(atMs))
       return true
     }
-    this.#ringDue()
+    this.#fireDue()
     // A write in progress may be deleting that row.
     if (this.#gate?.isOpen === false) return true
     if (row.indexedAt(atMs)) void this.#cleanUp(row)
     return atMs === row.alarms[0]?.atMs
   }
 
-  #ringDue(): void {
+  #fireDue(): void {
     for (const { name, atMs } of this.row!.alarms) {
       if (atMs > this.shard.region.clock.wall()) return
-      if (this.#ownExtras.ringing.has(name)) continue
-      this.#ownExtras.ringing.add(name)
-      this.enqueue(new Ring(name))
+      if (this.#ownExtras.firing.has(name)) continue
+      this.#ownExtras.firing.add(name)
+      this.enqueue(new DueAlarm(name))
     }
   }
 
@@ -196,7 +196,7 @@ export class Activation {
       message.isAdmitted = true
     } else if (message instanceof Delivery) {
       if (message.source !== null && row.inbox?.has(message.source) === true) return this.#skip(message, NO_ANSWER)
-    } else if (message instanceof Ring) {
+    } else if (message instanceof DueAlarm) {
       // The alarm may have been changed meanwhile.
       const alarm = row.alarms.find(({ name }) => name === message.name)
       if (alarm === undefined || alarm.atMs > this.shard.region.clock.wall()) return this.#skip(message, null)
@@ -252,7 +252,7 @@ export class Activation {
   /** Answers a message when all turns so far are saved. @param outcome null if the sender no longer waits */
   respond(message: Inbound, outcome: Outcome | null): void {
     message.isDone = true
-    if (message instanceof Ring) this.#ownExtras.ringing.delete(message.name)
+    if (message instanceof DueAlarm) this.#ownExtras.firing.delete(message.name)
     const isDeadLetter = message instanceof Delivery && outcome !== null && !(outcome instanceof Uint8Array)
     // Report before the save, so that a crash repeats the report instead of losing it.
     if (isDeadLetter) this.#reportDeadLetter(message, outcome)
@@ -263,7 +263,7 @@ export class Activation {
         this.#ownExtras.ids.delete(message.id.id)
         // These duplicates arrived after the earlier callers had given up.
         if (outcome === null)
-          for (const twin of message.twins?.splice(0) ?? []) this.request(twin, false, message.id.id)
+          for (const duplicate of message.duplicates?.splice(0) ?? []) this.request(duplicate, false, message.id.id)
       }
       message.respond(isDeadLetter ? NO_ANSWER : outcome, this.shard.region.types)
     })
@@ -333,7 +333,7 @@ export class Activation {
     shard.activations.delete(this.key)
     if (row.requests?.hasUnsaved === true) shard.evicted.set(this.key, row.requests)
     if (row.side !== null) shard.sideRows.set(this.key, row.side)
-    shard.remains.keep(this.key, this.runner.life?.state?.unsavedFields(this) ?? null)
+    shard.evictionCache.keep(this.key, this.runner.life?.state?.unsavedFields(this) ?? null)
     this.runner.stop()
     return true
   }

@@ -27,7 +27,7 @@ export class AlarmClock {
     const waitMs = Math.min(MAX_WAIT_MS, atMs - this.#wallMs)
     this.#timer = this.#shard.after(Math.max(0, Math.ceil(waitMs)), () => {
       this.#atMs = Number.POSITIVE_INFINITY
-      this.#ring().catch((error) => {
+      this.#fire().catch((error) => {
         this.#shard.region.retries(`read the alarms of shard ${this.#shard.number}`, error)
         this.set(this.#wallMs + RETRY_MS)
       })
@@ -39,12 +39,12 @@ export class AlarmClock {
   }
 
   /** Wakes the entities that are due, repeatedly until their index rows are deleted, and then waits for the next one. */
-  async #ring(): Promise<void> {
+  async #fire(): Promise<void> {
     const nowMs = this.#wallMs
     for await (const [row] of this.#shard.rows(ALARMS, `${ALARMS}\uffff`)) {
       const atMs = numberAt(row, 1)
       if (atMs > nowMs) return this.set(atMs)
-      if (this.#shard.activationOf(keyOf(row)).ring(atMs)) this.set(nowMs + RETRY_MS)
+      if (this.#shard.activationOf(keyOf(row)).fire(atMs)) this.set(nowMs + RETRY_MS)
     }
   }
 

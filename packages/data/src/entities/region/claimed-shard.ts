@@ -9,9 +9,9 @@ import { bytesOfChange, IDS, keyOf, OUTBOX, positionOf, SIDE_ROWS } from '../sto
 import { Activation } from './activation.ts'
 import { AlarmClock } from './alarm-clock.ts'
 import { Backlog } from './backlog.ts'
+import { EvictionCache } from './eviction-cache.ts'
 import { Stream } from './inbound.ts'
 import type { RegionNode } from './region.ts'
-import { Remains } from './remains.ts'
 
 type Row = readonly [key: string, row: StoredRow]
 
@@ -49,7 +49,7 @@ export class ClaimedShard {
   readonly evicted: Map<string, Deduplication> = new Map()
   /** The side rows of entities that are not loaded, by key. */
   readonly sideRows: Map<string, Uint8Array> = new Map()
-  readonly remains: Remains = new Remains(this)
+  readonly evictionCache: EvictionCache = new EvictionCache(this)
   /** By client. */
   readonly streams: Map<string, Stream> = new Map()
   readonly alarms: AlarmClock = new AlarmClock(this)
@@ -173,7 +173,7 @@ export class ClaimedShard {
     for (const { held } of this.streams.values()) for (const request of held.values()) request.move(moved)
     for (const activation of this.activations.values()) activation.end(moved)
     this.activations.clear()
-    this.remains.endAll()
+    this.evictionCache.endAll()
     this.region.claims.ended(this)
   }
 

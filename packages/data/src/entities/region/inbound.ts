@@ -115,7 +115,7 @@ export class Request extends Routed {
   /** With an id, a deferred reply can be settled until this time, even if no caller waits. In ms of the system's clock. */
   idKeptUntilMs = 0
   /** Later requests with the same id. They get the same outcome. */
-  twins: Request[] | null = null
+  duplicates: Request[] | null = null
   /** Created by its first committed turn. */
   record: RequestRecord | null = null
 
@@ -141,7 +141,8 @@ export class Request extends Routed {
   override remainingMs(): number | null {
     if (this.isTell) return null
     let leftMs = this.address?.origin.remainingMs() ?? 0
-    if (this.twins !== null) for (const twin of this.twins) leftMs = Math.max(leftMs, twin.remainingMs() ?? 0)
+    if (this.duplicates !== null)
+      for (const duplicate of this.duplicates) leftMs = Math.max(leftMs, duplicate.remainingMs() ?? 0)
     return leftMs
   }
 
@@ -152,7 +153,7 @@ export class Request extends Routed {
 
   override respond(outcome: Outcome | null, types: EntityTypes): void {
     super.respond(outcome, types)
-    if (this.twins !== null) for (const twin of this.twins) twin.respond(outcome, types)
+    if (this.duplicates !== null) for (const duplicate of this.duplicates) duplicate.respond(outcome, types)
   }
 }
 
@@ -183,7 +184,7 @@ export class Delivery extends Routed {
 }
 
 /** An alarm that is due. */
-export class Ring extends Inbound {
+export class DueAlarm extends Inbound {
   /** The payload of the alarm when the turn starts. */
   encoded: Uint8Array | null = null
 

@@ -4,14 +4,14 @@ import { type Claim, type Mode, REPEATED_MS } from '../messages.ts'
 import type { Router } from './router.ts'
 
 /** The outbox that waits for a durable message. */
-export interface Courier {
+export interface DeliveryListener {
   /** False once the message must no longer be sent. */
   isWanted(): boolean
   /** @param isDone false if the router has given up, after {@link REPEATED_MS} */
   ended(isDone: boolean): void
 }
 
-/** A message to an entity. It has an `ask`, a `courier`, or neither if it is a tell. */
+/** A message to an entity. It has an `ask`, a `listener`, or neither if it is a tell. */
 export interface Outgoing {
   readonly key: string
   readonly name: string
@@ -19,7 +19,7 @@ export interface Outgoing {
   readonly trace: Uint8Array | undefined
   readonly mode: Mode
   readonly ask: PendingAsk | null
-  readonly courier: Courier | null
+  readonly listener: DeliveryListener | null
 }
 
 /** A message that is not answered yet. */

@@ -18,7 +18,7 @@ import { positionOf } from '../storage/row-keys.ts'
 import type { EntityTypes } from '../types.ts'
 import { Copier } from '../values.ts'
 import { LongPolls } from './long-polls.ts'
-import { Attempt, type Courier, type Outgoing, type Pending, PendingRequests, Route } from './route.ts'
+import { Attempt, type DeliveryListener, type Outgoing, type Pending, PendingRequests, Route } from './route.ts'
 import { Tells } from './tells.ts'
 
 /** The entity that a message is for. */
@@ -69,7 +69,7 @@ export class Router {
   /** @param payload a copy that is never mutated */
   ask(to: Target, name: string, payload: unknown, ask: PendingAsk, id?: string): void {
     const trace = this.types.carrier.traceOf(name, 'ask', to)
-    this.#add({ key: to.key, name, payload, trace, mode: id ?? null, ask, courier: null })
+    this.#add({ key: to.key, name, payload, trace, mode: id ?? null, ask, listener: null })
   }
 
   tell(to: Target, name: string, payload: unknown): void {
@@ -87,7 +87,7 @@ export class Router {
       return
     }
     const trace = this.types.carrier.traceOf(name, 'tell', to)
-    this.#add({ key: to.key, name, payload: copy, trace, mode: TELL, ask: null, courier: null }, bytes)
+    this.#add({ key: to.key, name, payload: copy, trace, mode: TELL, ask: null, listener: null }, bytes)
   }
 
   /** Sends a message of an outbox. */
@@ -95,13 +95,13 @@ export class Router {
     { key, name, payload }: { readonly key: string; readonly name: string; readonly payload: Uint8Array },
     trace: Uint8Array | undefined,
     source: Source,
-    courier: Courier,
+    listener: DeliveryListener,
   ): void {
-    this.#add({ key, name, payload, trace, mode: source, ask: null, courier })
+    this.#add({ key, name, payload, trace, mode: source, ask: null, listener })
   }
 
   /** @param bytes the memory of a tell's payload */
-  #add({ key, name, payload, trace, mode, ask, courier }: Outgoing, bytes = 0): void {
+  #add({ key, name, payload, trace, mode, ask, listener }: Outgoing, bytes = 0): void {
     const position = positionOf(key)
     const route = this.#routeOf(position)
     const number = ++this.#lastNumber
@@ -114,7 +114,7 @@ export class Router {
       trace,
       mode,
       ask,
-      courier,
+      listener,
       route,
       attempts: 0,
       late: null,
@@ -181,7 +181,7 @@ export class Router {
     const { key, number, name, payload, trace, mode } = pending
     if (version === undefined) {
       if (typeof mode === 'string') route.heldKeys.add(key)
-      if (pending.courier !== null || route.heldKeys.has(key)) {
+      if (pending.listener !== null || route.heldKeys.has(key)) {
         pending.ask?.explain(
           'the entity runs on a node with an older version of Troupe, which does not support request ids',
         )
@@ -218,18 +218,18 @@ export class Router {
     if (!this.#remove(pending)) return
     pending.outcome = 'answered'
     pending.ask?.settle(value)
-    pending.courier?.ended(true)
+    pending.listener?.ended(true)
   }
 
   /** Called when an attempt has failed, either in the entity or in transit. A failure in transit does not end the request. */
   failed(attempt: Attempt, failure: AttemptFailure): void {
     const { pending, route, stream, number } = attempt
     if (number !== pending.attempts) return
-    const { ask, courier } = pending
+    const { ask, listener } = pending
     const { outcome, reason, cause } = failure
     // An ask has its own deadline.
     if (ask !== null && reason === 'timeout' && cause === undefined) return
-    if (courier !== null || !isFinal(failure)) {
+    if (listener !== null || !isFinal(failure)) {
       if (route.stream === stream) this.#interrupt(route)
       return
     }
@@ -320,9 +320,9 @@ export class Router {
   #restart(route: Route): void {
     const isOver = route.stalledMs > REPEATED_MS
     for (const pending of route.pending.values()) {
-      if (pending.courier?.isWanted() === false) this.#remove(pending)
+      if (pending.listener?.isWanted() === false) this.#remove(pending)
       // The receiver may soon forget that it has handled the message.
-      else if (isOver && (pending.courier !== null || (pending.ask === null && pending.attempts > 0)))
+      else if (isOver && (pending.listener !== null || (pending.ask === null && pending.attempts > 0)))
         this.#giveUp(pending, 'unreachable')
     }
     if (isOver || route.pending.size === 0) route.stall = null
@@ -343,10 +343,10 @@ export class Router {
   }
 
   #giveUp(pending: Pending, reason: 'stopped' | 'unreachable'): void {
-    const { key, name, payload, ask, courier } = pending
+    const { key, name, payload, ask, listener } = pending
     const isSent = pending.attempts > 0
     this.#remove(pending)
-    if (courier !== null) courier.ended(false)
+    if (listener !== null) listener.ended(false)
     else if (ask === null) {
       const why =
         reason === 'stopped' ? 'this node is stopping' : (this.#refusal?.message ?? "the entity's shard is unreachable")

@@ -4,7 +4,7 @@ import type { Change, Span, StoredRow } from '../../rows/operations.ts'
 import { isIn } from '../../rows/ownership.ts'
 import { pathOf, type Source, type Stamp } from '../messages.ts'
 import type { ClaimedShard } from '../region/claimed-shard.ts'
-import type { Courier } from '../routing/route.ts'
+import type { DeliveryListener } from '../routing/route.ts'
 import { compareStamps } from './inbox.ts'
 import { bytesOfChange, keyOf, OUTBOX, outboxRow, positionOf } from './row-keys.ts'
 
@@ -188,11 +188,11 @@ export class Outbox {
       const position = positionOf(sender)
       const { from, to } = shard.spans.find((span) => isIn(span, position)) as Span
       const source: Source = [type, shard.region.claims.storage, from, to, sender, stamp, stamp[0] !== shard.fence]
-      router.deliver(message, message.trace, source, this.#courierOf(entry))
+      router.deliver(message, message.trace, source, this.#listenerOf(entry))
     }
   }
 
-  #courierOf(entry: OutboxEntry): Courier {
+  #listenerOf(entry: OutboxEntry): DeliveryListener {
     const shard = this.#shard
     const { channel } = entry
     const { round } = channel

@@ -21,7 +21,7 @@ export interface ReplicatedShardsOptions extends ConsensusOptions {
 const MAX_READ_BYTES = 2 * 1024 * 1024
 
 /** A write that times out is resent as a new one, so a commit that takes longer than this would never be acknowledged. */
-const PATIENT = { timeoutMs: 30_000 } as const
+const LONG_TIMEOUT = { timeoutMs: 30_000 } as const
 
 /** Shards as Raft groups on the nodes of the cluster. A shard is assigned to its leader. */
 export class ReplicatedShards implements Shards {
@@ -109,7 +109,7 @@ export class ReplicatedShards implements Shards {
   async claim(shard: number): Promise<number> {
     // The owner of a shard decides when alarms are due, and when ids expire.
     if (!this.#clock.isCompared) await this.#clock.compared()
-    return (await this.#clientsOf(shard)[0].ask('write', { kind: 'claim' }, PATIENT)) as number
+    return (await this.#clientsOf(shard)[0].ask('write', { kind: 'claim' }, LONG_TIMEOUT)) as number
   }
 
   async fence(shard: number): Promise<number> {
@@ -119,7 +119,7 @@ export class ReplicatedShards implements Shards {
   async write(shard: number, fence: number, batches: readonly Batch[]): Promise<readonly BatchResult[]> {
     if (this.#pause.ended !== null) await this.#pause.ended
     const operation = { kind: 'write', nowMs: this.#clock.wall(), batches, fence } as const
-    return (await this.#clientsOf(shard)[0].ask('write', operation, PATIENT)) as readonly BatchResult[]
+    return (await this.#clientsOf(shard)[0].ask('write', operation, LONG_TIMEOUT)) as readonly BatchResult[]
   }
 
   async get(shard: number, keys: readonly string[], revision: number): Promise<Found> {

@@ -2,7 +2,7 @@ import { InvalidOptionError, is, requireOptions } from '@troupe/core'
 import { Cron } from 'croner'
 import type { ClusterClock } from '../../host/health/cluster-clock.ts'
 import type { AlarmTime } from '../entity.ts'
-import { Ring } from '../region/inbound.ts'
+import { DueAlarm } from '../region/inbound.ts'
 import type { Alarm } from '../storage/entity-row.ts'
 import { digestOf } from '../values.ts'
 import type { Life } from './life.ts'
@@ -65,7 +65,7 @@ function nextTime([pattern, timezone]: Repetition, afterMs: number): number | nu
 export function alarmsAfter(alarms: readonly Alarm[], turn: Turn, wallMs: number): readonly Alarm[] {
   let changes = turn.alarms
   for (const [message, result] of turn.results) {
-    if (!(message instanceof Ring) || result === 'stashed' || changes?.has(message.name) === true) continue
+    if (!(message instanceof DueAlarm) || result === 'stashed' || changes?.has(message.name) === true) continue
     const alarm = alarms.find(({ name }) => name === message.name)
     const atMs = alarm?.repetition == null ? null : nextTime(alarm.repetition, Math.max(wallMs, alarm.atMs))
     changes = new Map(changes).set(message.name, atMs === null ? null : { ...alarm!, atMs })

@@ -1,5 +1,5 @@
 import type { Activation } from '../region/activation.ts'
-import { Delivery, type Inbound, Request, Ring } from '../region/inbound.ts'
+import { Delivery, DueAlarm, type Inbound, Request } from '../region/inbound.ts'
 import { Deduplication, pollSender } from '../storage/deduplication.ts'
 import type { EntityRow } from '../storage/entity-row.ts'
 import { EventLog } from '../storage/event-log.ts'
@@ -45,7 +45,7 @@ export function commit(activation: Activation, turn: Turn): void {
 /** Whether a turn without effects needs a write, because its message must not be handled again. */
 function mustSave(message: Inbound, result: Result): boolean {
   if (message instanceof Delivery) return result !== 'stashed' || message.source !== null
-  if (message instanceof Ring) return result !== 'stashed'
+  if (message instanceof DueAlarm) return result !== 'stashed'
   return message instanceof Request && (result === 'forwarded' || (message.id !== null && result !== 'stashed'))
 }
 

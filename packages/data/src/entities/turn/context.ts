@@ -71,7 +71,7 @@ export class LifeContext {
   get self(): AnyRef {
     const { activation, ctx, background } = this.#life
     const { shard, key } = activation
-    background.self ??= shard.isOver ? ctx.self : shard.remains.addressOf(key)
+    background.self ??= shard.isOver ? ctx.self : shard.evictionCache.addressOf(key)
     return background.self
   }
 

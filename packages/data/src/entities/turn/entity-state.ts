@@ -48,7 +48,7 @@ export class EntityState {
   /** Restores unsaved fields to their values from before an eviction, because a default may be random or a timestamp. */
   #restore({ shard, key }: Activation): void {
     const { types } = shard.region
-    const bytes = shard.remains.takeDefaults(key)
+    const bytes = shard.evictionCache.takeDefaults(key)
     if (bytes === null) return
     for (const [name, field] of Object.entries(types.decode(bytes) as object)) {
       // Keep an equal value: it may have a class, which the decoded one has lost.

@@ -2,7 +2,7 @@ import { NewerFormatError } from '@troupe/core'
 import { type ActorRef, type Origin, spawnedActor } from '@troupe/core/internal'
 import { entityAt } from '../messages.ts'
 import type { Activation } from '../region/activation.ts'
-import { Delivery, type Inbound, Request, Ring } from '../region/inbound.ts'
+import { Delivery, DueAlarm, type Inbound, Request } from '../region/inbound.ts'
 import { Mailbox } from '../region/mailbox.ts'
 import { type Failure, failureOf } from '../storage/outcome.ts'
 import { positionOf } from '../storage/row-keys.ts'
@@ -171,7 +171,7 @@ export class Runner {
   retire(reason: 'stopped' | 'failed'): void {
     const { shard, key } = this.activation
     if (this.life !== null) this.life.background.self ??= this.life.ctx.self
-    shard.remains.end(key, reason)
+    shard.evictionCache.end(key, reason)
     this.renew()
   }
 
@@ -194,7 +194,7 @@ export class Runner {
   /** Called when the turn of a message has failed. */
   failed(message: Inbound, failure: Failure): void {
     message.failures++
-    if (message instanceof Ring) this.#retry(message, ALARM_DELAY_MS)
+    if (message instanceof DueAlarm) this.#retry(message, ALARM_DELAY_MS)
     else if (!(message instanceof Delivery)) this.activation.fail(message, failure)
     else if (message.failures < attemptsAfter(failure.cause)) this.#retry(message)
     else this.activation.settle(message, failure)
@@ -211,11 +211,11 @@ export class Runner {
     }
     const giveUp = (): void => {
       message.failures++
-      const isDurable = message instanceof Ring || message instanceof Delivery
+      const isDurable = message instanceof DueAlarm || message instanceof Delivery
       if (!isDurable) activation.fail(message, failure)
       else if (message instanceof Delivery && (isKnown || this.#isMistake(message))) activation.settle(message, failure)
       else {
-        const what = `the ${message instanceof Ring ? 'alarm' : 'message'} "${message.name}" of ${path}`
+        const what = `the ${message instanceof DueAlarm ? 'alarm' : 'message'} "${message.name}" of ${path}`
         shard.region.warn(
           `${what} is waiting because no node has a handler for it; deploy a program that has one`,
           message.name,

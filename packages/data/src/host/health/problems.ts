@@ -1,7 +1,7 @@
 import type { Context } from '@troupe/core'
 
 /** A failure counts as resolved after this time, which is longer than the retry interval. */
-const WELL_AFTER_MS = 5_000
+const RESOLVED_AFTER_MS = 5_000
 
 /** The failures of one keyspace on this node, for the log and for `problem` of the status. */
 export class Problems {
@@ -16,7 +16,7 @@ export class Problems {
 
   /** The failure that is being retried; null when everything works. */
   get current(): string | null {
-    return this.#ctx.clock.now() - this.#latest.atMs < WELL_AFTER_MS ? this.#latest.text : null
+    return this.#ctx.clock.now() - this.#latest.atMs < RESOLVED_AFTER_MS ? this.#latest.text : null
   }
 
   /** Records a failure, and logs it once as long as it stays the same. Call it for each failed attempt. */

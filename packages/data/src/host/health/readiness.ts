@@ -1,6 +1,6 @@
 import type { ActorSystem } from '@troupe/core'
 import { type HostView, liveMembers, successorsOf } from '../../control/hosts.ts'
-import { controlCopies } from '../../control/placement.ts'
+import { controlReplicas } from '../../control/placement.ts'
 import { type Group, groupsOf, type ShardMap } from '../../control/shard-map.ts'
 import { hasTooFew } from '../../control/status.ts'
 
@@ -77,6 +77,6 @@ export class Readiness {
     if (this.#hasDisk && away.some(({ node }) => isEarlierSelf(node))) return true
     const others = group.copies.filter(({ node }) => node !== own.node && isPresent(node))
     const enough = mine === undefined ? others : others.filter(({ isJoining }) => isJoining !== true)
-    return enough.length < (group === map.control ? controlCopies(0) : map.terms.copies)
+    return enough.length < (group === map.control ? controlReplicas(0) : map.terms.copies)
   }
 }

@@ -1,6 +1,6 @@
 import type { ActorSystem } from '@troupe/core'
 import { type HostFacts, type HostView, versionOf } from '../../control/hosts.ts'
-import { type KeyspaceStatus, lagOf, type PresentNode, statusOf } from '../../control/status.ts'
+import { type KeyspaceStatus, type LiveNode, lagOf, statusOf } from '../../control/status.ts'
 import type { HostOptions } from '../host.ts'
 import type { HostNode } from '../host-node.ts'
 import { Readiness } from './readiness.ts'
@@ -64,7 +64,7 @@ export class HostReport {
     const known = this.hosts.filter(({ standing, problem }, i) => i === 0 || standing !== 'loading' || problem !== null)
     const isDisconnected = (host: HostView): boolean =>
       !host.isConnected || !host.isReachable || host.standing === 'refused'
-    const present = new Map<string, PresentNode>(
+    const present = new Map<string, LiveNode>(
       // The first host with an id wins. A refused host may have another's id, if its folder is a copy.
       known
         .toSorted((a, b) => Number(a.standing === 'refused') - Number(b.standing === 'refused'))

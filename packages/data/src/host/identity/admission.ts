@@ -11,7 +11,7 @@ import { type HostView, isMajority, liveMembers } from '../../control/hosts.ts'
  */
 
 /** How long to wait for members that have not joined the keyspace. */
-const PATIENCE_MS = 2_000
+const JOIN_WAIT_MS = 2_000
 /** How long to wait for a cluster to form, and for unresponsive disks. */
 const ALONE_MS = 10_000
 
@@ -36,7 +36,7 @@ export class Admission {
     const rivals = rivalsOf(hosts)
     const isUp = members.some((member) => member.uid === uid && member.state !== 'joining')
     if (isUp && this.#since?.rivals !== rivals.length) this.#since = { atMs: clock.now(), rivals: rivals.length }
-    const hasWaited = this.#since !== null && clock.now() - this.#since.atMs >= PATIENCE_MS
+    const hasWaited = this.#since !== null && clock.now() - this.#since.atMs >= JOIN_WAIT_MS
     const [ours, theirs] = [allies.filter(isAdmitted), rivals.filter(isAdmitted)]
     if (ours.length > theirs.length) return 'admitted'
     if (theirs.length > 0) {

@@ -141,14 +141,14 @@ export class Folder {
    * Checks replicas that the record's map has on this node, but the log lacks. A crash before their first write explains that only
    * if no log file can have been lost.
    *
-   * @param hasStrangers whether the log has replicas that the record does not know
+   * @param hasUnknownLogs whether the log has replicas that the record does not know
    * @throws {KeyspaceFolderError}
    */
-  checkAbsent(groups: readonly number[], hasStrangers: boolean): void {
+  checkAbsent(groups: readonly number[], hasUnknownLogs: boolean): void {
     const { logs, map } = this.#record!
     if (groups.length === 0 || map?.shards.length === 0) return
     const what = `lacks the log of ${groups.map((group) => (group === 0 ? 'the shard map' : `shard ${group}`)).join(', ')}`
-    if (hasStrangers)
+    if (hasUnknownLogs)
       throw this.#incomplete(`${what}, and contains logs that keyspace-${this.#keyspace}.node does not list`)
     const isCut = logs === undefined ? this.#found.last === 0 : this.#found.first > Math.max(1, logs.first)
     if (isCut) throw this.#incomplete(`${what}: files ${this.#logPrefix}N are missing`)

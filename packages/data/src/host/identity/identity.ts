@@ -57,11 +57,11 @@ export class Identity {
         return null
       }
       this.accept(map)
-      const { absent, strangers } = await replicas.inventory(map, node)
-      folder.checkAbsent(absent, strangers.length > 0)
-      if (strangers.length > 0)
+      const { absent, unknownLogs } = await replicas.inventory(map, node)
+      folder.checkAbsent(absent, unknownLogs.length > 0)
+      if (unknownLogs.length > 0)
         log.warn(
-          `${titleOf(this.#options)} ignores logs that keyspace-${name}.node does not list: ${strangers.join(', ')}`,
+          `${titleOf(this.#options)} ignores logs that keyspace-${name}.node does not list: ${unknownLogs.join(', ')}`,
         )
       await replicas.sweep(map, node)
       return map
@@ -97,7 +97,7 @@ export class Identity {
    */
   isAdmitted(hosts: readonly HostView[], map: ShardMap | null): boolean {
     if (this.#keyspace === null) return true
-    this.#checkTwin(hosts, map)
+    this.#checkDuplicateId(hosts, map)
     this.#admission ??= new Admission(this.#system)
     const decision = this.#admission.decide(hosts)
     if (decision === 'foreign') throw this.#foreign(namesOf(rivalsOf(hosts)))
@@ -105,19 +105,19 @@ export class Identity {
   }
 
   /** Refuses this node if another node has the same id. The node that the map names wins, or else the older member. */
-  #checkTwin([own, ...others]: readonly HostView[], map: ShardMap | null): void {
-    const twin = others.find(
+  #checkDuplicateId([own, ...others]: readonly HostView[], map: ShardMap | null): void {
+    const duplicate = others.find(
       ({ node, isConnected, standing }) => node === this.node && isConnected && standing !== 'refused',
     )
-    if (twin === undefined) return
-    const named = [own!, twin].filter(({ name }) =>
+    if (duplicate === undefined) return
+    const named = [own!, duplicate].filter(({ name }) =>
       map?.names?.some((pair) => pair[0] === this.node && pair[1] === name),
     )
-    const older = this.#system.members.find(({ uid }) => uid === own!.uid || uid === twin.uid)
-    if ((named.length === 1 ? named[0]! : older)?.uid !== twin.uid) return
+    const older = this.#system.members.find(({ uid }) => uid === own!.uid || uid === duplicate.uid)
+    if ((named.length === 1 ? named[0]! : older)?.uid !== duplicate.uid) return
     throw new KeyspaceFolderError(
       'foreign',
-      `the data folder of ${titleOf(this.#options)} is a copy of the folder of ${twin.name}`,
+      `the data folder of ${titleOf(this.#options)} is a copy of the folder of ${duplicate.name}`,
     )
   }
 

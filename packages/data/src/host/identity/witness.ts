@@ -15,7 +15,7 @@ import { Folder, keyspacesIn, MARKER, type Trace } from './folder.ts'
 /** Answers for a node about the durable keyspaces that its program has not joined, so that other nodes can bootstrap them safely. */
 export interface Witness {
   /** Null while the program may still be joining its keyspaces, and once it has joined this one. */
-  testify: (request: WitnessRequest) => Testimony | null
+  testify: (request: WitnessRequest) => WitnessReport | null
   /** The keyspaces that have data in its folders, and that its program has not joined. */
   unjoined: () => readonly string[]
 }
@@ -28,7 +28,7 @@ export interface WitnessRequest {
   readonly isPromise: boolean
 }
 
-export interface Testimony {
+export interface WitnessReport {
   /** The uid of its system. */
   readonly uid: string
   /** Evidence that the keyspace exists or was proposed with another map; null if this node has none. */
@@ -65,7 +65,7 @@ export class NodeWitness {
         },
         testify: (request) => {
           if (this.#joined.has(request.keyspace) || ctx.clock.now() - this.#joinedMs < JOINING_MS) return null
-          const reply = ctx.reply<Testimony>()
+          const reply = ctx.reply<WitnessReport>()
           void this.#serial
             .run(() => this.#objectionTo(request))
             .catch((error: Error) => `a folder that cannot be used (${error.message})`)

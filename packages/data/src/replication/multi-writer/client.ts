@@ -44,8 +44,8 @@ export function writerClient(group: string): Actor<RowsClient> {
       ctx.subscribe(writerProtocol(group), '$writers', { reachable: true })
       return {
         write: (operation) => client.add('write', operation),
-        read: (question) => client.add('read', question),
-        staleRead: (question) => client.add('staleRead', question),
+        read: (query) => client.add('read', query),
+        staleRead: (query) => client.add('staleRead', query),
         $writers: (refs) => client.update(refs),
         $again: () => client.again(),
       }

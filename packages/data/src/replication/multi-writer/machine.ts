@@ -8,13 +8,13 @@ import type {
   Page,
   RowAnswer,
   RowOperation,
-  RowQuestion,
+  RowQuery,
   RowResult,
 } from '../../rows/operations.ts'
 import { BTree } from '../../rows/table.ts'
 import { compareVersions, joinVersions, type MergeRule, type Versions, type Written } from './merge.ts'
 
-export type Rows = RaftMachine<RowOperation, RowResult, RowQuestion, RowAnswer>
+export type Rows = RaftMachine<RowOperation, RowResult, RowQuery, RowAnswer>
 
 /** The metadata of the last write to a key, which may be a deletion. */
 interface Entry {
@@ -68,7 +68,7 @@ interface Header {
   readonly version: number
   readonly place: number
   readonly stamp: number
-  readonly received: readonly (readonly [copy: string, place: number])[]
+  readonly received: readonly (readonly [replica: string, place: number])[]
   /** The number of rows that are entries. The rows of the inner state machine follow them. */
   readonly entries: number
 }
@@ -83,10 +83,10 @@ const STAMPS_PER_MS = 1_024
 
 /** The rows of a replica that accepts writes independently, with the metadata to merge them with other replicas. */
 export class MultiWriterRows
-  implements RaftMachine<RowOperation | MergeOperation, RowResult | readonly MergeConflict[], RowQuestion, RowAnswer>
+  implements RaftMachine<RowOperation | MergeOperation, RowResult | readonly MergeConflict[], RowQuery, RowAnswer>
 {
   readonly #rows: Rows
-  readonly #copy: string
+  readonly #replica: string
   readonly #rule: MergeRule
   readonly #changed: () => void
   readonly #codec = new DataCodec()
@@ -100,10 +100,10 @@ export class MultiWriterRows
   #received = new Map<string, number>()
 
   /** @param changed called after each change that other replicas may lack */
-  constructor(rows: Rows, copy: string, rule: MergeRule, changed: () => void) {
+  constructor(rows: Rows, replica: string, rule: MergeRule, changed: () => void) {
     this.#rows = rows
-    this.#copy = copy
-    this.#revisions = new OwnRevisions(copy)
+    this.#replica = replica
+    this.#revisions = new OwnRevisions(replica)
     this.#rule = rule
     this.#changed = changed
   }
@@ -113,8 +113,8 @@ export class MultiWriterRows
     return this.#place
   }
 
-  receivedFrom(copy: string): number {
-    return this.#received.get(copy) ?? 0
+  receivedFrom(replica: string): number {
+    return this.#received.get(replica) ?? 0
   }
 
   apply(operation: RowOperation | MergeOperation): RowResult | readonly MergeConflict[] {
@@ -126,15 +126,15 @@ export class MultiWriterRows
     return results
   }
 
-  query(question: RowQuestion): RowAnswer {
+  query(query: RowQuery): RowAnswer {
     // The revision of a load is only a count of writes.
-    if (question.kind === 'load') return this.#rows.query(question)
-    if (question.kind === 'changes') {
+    if (query.kind === 'load') return this.#rows.query(query)
+    if (query.kind === 'changes') {
       // A position in another replica's changes is meaningless here.
-      if (!this.#revisions.isOwn(question.after)) return { tooOld: true }
-      return this.#revisions.told(this.#rows.query({ ...question, after: this.#revisions.inner(question.after) }))
+      if (!this.#revisions.isOwn(query.after)) return { tooOld: true }
+      return this.#revisions.tagged(this.#rows.query({ ...query, after: this.#revisions.inner(query.after) }))
     }
-    return this.#revisions.told(this.#rows.query(question))
+    return this.#revisions.tagged(this.#rows.query(query))
   }
 
   #write(batch: Batch, nowMs: number): BatchResult {
@@ -149,7 +149,7 @@ export class MultiWriterRows
     )
     const [result] = this.#rows.apply({ kind: 'write', batches: [inner], nowMs }) as readonly BatchResult[]
     if ('revision' in result!) for (const { key, value } of batch) this.#wrote(key, value, nowMs)
-    return this.#revisions.told(result!)
+    return this.#revisions.tagged(result!)
   }
 
   // Local writes
@@ -158,17 +158,17 @@ export class MultiWriterRows
     const old = this.#entries.get(key)
     const place = this.#place + 1
     this.#stamp = Math.max(this.#stamp + 1, Math.floor(nowMs) * STAMPS_PER_MS)
-    const versions = { ...old?.versions, [this.#copy]: place }
+    const versions = { ...old?.versions, [this.#replica]: place }
     const noted = this.#rule.noted?.(
       old === undefined ? null : { value: undefined, versions: old.versions, notes: old.notes },
       this.#decoded(value),
-      this.#copy,
+      this.#replica,
       place,
     )
     this.#set(key, {
       versions,
       stamp: this.#stamp,
-      writer: this.#copy,
+      writer: this.#replica,
       source: null,
       ...(noted !== undefined && { notes: noted }),
     })
@@ -211,7 +211,7 @@ export class MultiWriterRows
   // Replication
 
   /** The changes after a position that another replica may lack. */
-  changesFor(copy: string, after: number): SentPage {
+  changesFor(replica: string, after: number): SentPage {
     const entries: SentEntry[] = []
     let next = after
     let bytes = 0
@@ -221,7 +221,7 @@ export class MultiWriterRows
       if (entries.length === PAGE_ENTRIES || bytes >= PAGE_BYTES) return { entries, next }
       next = place
       const { versions, stamp, writer, notes, source } = this.#entries.get(key)!
-      if (source === copy) continue
+      if (source === replica) continue
       const row = this.#rowOf(key)
       const expiry = row?.expiresAtMs === undefined ? {} : { expiresAtMs: row.expiresAtMs }
       const value = row?.value ?? null
@@ -340,8 +340,8 @@ export class MultiWriterRows
 export class OwnRevisions {
   readonly #mark: number
 
-  constructor(copy: string) {
-    this.#mark = hash32(copy) % MARKS
+  constructor(replica: string) {
+    this.#mark = hash32(replica) % MARKS
   }
 
   isOwn(revision: number): boolean {
@@ -353,12 +353,12 @@ export class OwnRevisions {
   }
 
   /** Tags all revisions in an answer. */
-  told<T>(answer: T): T {
-    if (Array.isArray(answer)) return answer.map((part) => this.told(part)) as T
+  tagged<T>(answer: T): T {
+    if (Array.isArray(answer)) return answer.map((part) => this.tagged(part)) as T
     if (typeof answer !== 'object' || answer === null || answer instanceof Uint8Array) return answer
     const parts = Object.entries(answer).map(([name, part]) => {
       const isRevision = typeof part === 'number' && part > 0 && (name === 'revision' || name === 'next')
-      return [name, isRevision ? part * MARKS + this.#mark : this.told(part)]
+      return [name, isRevision ? part * MARKS + this.#mark : this.tagged(part)]
     })
     return Object.fromEntries(parts) as T
   }

@@ -19,7 +19,7 @@ export interface Written {
 export interface MergeRule {
   readonly name: string
   /** @returns the metadata that the rule needs to merge this write later: plain data, or undefined */
-  noted?(before: Written | null, value: unknown, copy: string, count: number): unknown
+  noted?(before: Written | null, value: unknown, replica: string, count: number): unknown
   /**
    * Must give the same result on all replicas, in any merge order.
    *
@@ -39,17 +39,17 @@ export function counters(): MergeRule {
   const partsOf = ({ notes }: Written): Versions => (notes ?? {}) as Versions
   return {
     name: 'counters',
-    noted(before, value, copy) {
+    noted(before, value, replica) {
       const parts = before === null ? {} : partsOf(before)
       const change = (typeof value === 'number' ? value : 0) - sum(parts)
-      return { ...parts, [copy]: (parts[copy] ?? 0) + change }
+      return { ...parts, [replica]: (parts[replica] ?? 0) + change }
     },
     merged(earlier, later) {
       const [a, b] = [partsOf(earlier), partsOf(later)]
       const parts: Record<string, number> = { ...a }
       // Each replica changes only its own part, so the side that has seen more of its writes has the newer part.
-      for (const [copy, part] of Object.entries(b))
-        if ((later.versions[copy] ?? 0) >= (earlier.versions[copy] ?? 0)) parts[copy] = part
+      for (const [replica, part] of Object.entries(b))
+        if ((later.versions[replica] ?? 0) >= (earlier.versions[replica] ?? 0)) parts[replica] = part
       const isDeleted = earlier.value === undefined && later.value === undefined
       return { value: isDeleted ? undefined : sum(parts), notes: parts }
     },
@@ -57,7 +57,7 @@ export function counters(): MergeRule {
 }
 
 /** Elements by their encoded form, each with the write that added it. */
-type Elements = Readonly<Record<string, readonly [element: unknown, copy: string, count: number]>>
+type Elements = Readonly<Record<string, readonly [element: unknown, replica: string, count: number]>>
 
 /**
  * For arrays of distinct elements: an element added on any replica is kept, unless a replica that had seen it removed it.
@@ -71,10 +71,10 @@ export function sets(): MergeRule {
   const elementsOf = ({ notes }: Written): Elements => (notes ?? {}) as Elements
   return {
     name: 'sets',
-    noted(before, value, copy, count) {
+    noted(before, value, replica, count) {
       const known = before === null ? {} : elementsOf(before)
       const elements = Array.isArray(value) ? value.map((element) => [nameOf(element), element] as const) : []
-      return Object.fromEntries(elements.map(([name, element]) => [name, known[name] ?? [element, copy, count]]))
+      return Object.fromEntries(elements.map(([name, element]) => [name, known[name] ?? [element, replica, count]]))
     },
     merged(earlier, later) {
       const joined = { ...unseen(elementsOf(earlier), later), ...unseen(elementsOf(later), earlier) }
@@ -86,8 +86,8 @@ export function sets(): MergeRule {
   /** The elements that the other side also has, or has not seen and so cannot have removed. */
   function unseen(own: Elements, other: Written): Elements {
     const others = elementsOf(other)
-    const isKept = ([name, [, copy, count]]: readonly [string, Elements[string]]): boolean =>
-      name in others || count > (other.versions[copy] ?? 0)
+    const isKept = ([name, [, replica, count]]: readonly [string, Elements[string]]): boolean =>
+      name in others || count > (other.versions[replica] ?? 0)
     return Object.fromEntries(Object.entries(own).filter(isKept))
   }
 }
@@ -106,14 +106,14 @@ export function mergedBy(merge: (earlier: unknown, later: unknown, key: string) 
 
 /** @returns the order of `a` relative to `b` */
 export function compareVersions(a: Versions, b: Versions): Order {
-  const hasMore = Object.entries(a).some(([copy, count]) => count > (b[copy] ?? 0))
-  const hasLess = Object.entries(b).some(([copy, count]) => count > (a[copy] ?? 0))
+  const hasMore = Object.entries(a).some(([replica, count]) => count > (b[replica] ?? 0))
+  const hasLess = Object.entries(b).some(([replica, count]) => count > (a[replica] ?? 0))
   if (hasMore) return hasLess ? 'concurrent' : 'later'
   return hasLess ? 'earlier' : 'equal'
 }
 
 export function joinVersions(a: Versions, b: Versions): Versions {
   const joined: Record<string, number> = { ...a }
-  for (const [copy, count] of Object.entries(b)) joined[copy] = Math.max(joined[copy] ?? 0, count)
+  for (const [replica, count] of Object.entries(b)) joined[replica] = Math.max(joined[replica] ?? 0, count)
   return joined
 }

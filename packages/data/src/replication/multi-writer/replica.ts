@@ -1,14 +1,14 @@
 import { type Actor, actor, alwaysResume, type Context, type Protocol, protocol, type Ref, relayed } from '@troupe/core'
 import { type RaftGroup, raft, raftGroup } from '@troupe/strategies/consensus'
-import type { RowAnswer, RowOperation, RowQuestion, RowResult } from '../../rows/operations.ts'
+import type { RowAnswer, RowOperation, RowQuery, RowResult } from '../../rows/operations.ts'
 import type { GroupClient, RowsCopyOptions } from '../replication.ts'
 import { type MergeConflict, type MergeOperation, MultiWriterRows, type SentPage } from './machine.ts'
 import type { MergeRule } from './merge.ts'
 
 /** The messages between replicas. */
-export interface Writer extends GroupClient<RowOperation, RowResult, RowQuestion, RowAnswer> {
+export interface Writer extends GroupClient<RowOperation, RowResult, RowQuery, RowAnswer> {
   /** Returns the name of this replica, and the position up to which it has the caller's changes. */
-  $meet: (copy: string) => Meeting
+  $meet: (replica: string) => Meeting
   /** Merges changes. Returns when they are stored. */
   $merge: (page: SentPage & { readonly from: string }) => void
   $status: () => WriterStatus
@@ -35,7 +35,7 @@ interface Inner extends Writer {
   $push: () => void
 }
 
-type Store = RaftGroup<RowOperation | MergeOperation, RowResult | readonly MergeConflict[], RowQuestion, RowAnswer>
+type Store = RaftGroup<RowOperation | MergeOperation, RowResult | readonly MergeConflict[], RowQuery, RowAnswer>
 
 /** Another replica. */
 interface Receiver {
@@ -100,7 +100,7 @@ export function writer(
         },
         $writers: (refs) => exchange.update(refs),
         $met: ({ ref, meeting }) => exchange.meet(ref, meeting),
-        $meet: (copy) => ({ copy: id, received: rows.receivedFrom(copy) }),
+        $meet: (replica) => ({ copy: id, received: rows.receivedFrom(replica) }),
         $merge: (page) => {
           const reply = ctx.reply<void>()
           const operation: MergeOperation = { kind: 'merge', ...page, nowMs: ctx.clock.wall() }
@@ -143,8 +143,8 @@ export function handOver(options: RowsCopyOptions, rule: MergeRule): Actor<HandO
       const sendAll = async (ref: Ref<Writer>): Promise<boolean> => {
         const before = rows
         await ctx.ask(store, 'read', { kind: 'load' })
-        const { copy, received } = await ctx.ask(ref, '$meet', id)
-        const heir: Receiver = { ref, copy, sent: received }
+        const { copy: replica, received } = await ctx.ask(ref, '$meet', id)
+        const heir: Receiver = { ref, copy: replica, sent: received }
         while (!ctx.signal.aborted && (await sendPage(rows, id, heir, MERGE_MS)));
         // A store that has restarted meanwhile may not have applied its whole log.
         return rows === before
@@ -193,16 +193,16 @@ async function sendPage(rows: MultiWriterRows, from: string, peer: Receiver, tim
 /** Sends the changes of a replica to each peer, at that peer's pace. */
 class Exchange {
   readonly #ctx: Context<Inner>
-  readonly #copy: string
+  readonly #replica: string
   readonly #rows: () => MultiWriterRows
   /** By ref id. */
   readonly #peers = new Map<string, Peer>()
   #known = new Set<string>()
   #isAwake = false
 
-  constructor(ctx: Context<Inner>, copy: string, rows: () => MultiWriterRows) {
+  constructor(ctx: Context<Inner>, replica: string, rows: () => MultiWriterRows) {
     this.#ctx = ctx
-    this.#copy = copy
+    this.#replica = replica
     this.#rows = rows
   }
 
@@ -216,7 +216,7 @@ class Exchange {
 
   introduce(ref: Ref<Writer>): void {
     if (!this.#known.has(ref.id)) return
-    ref.ask('$meet', this.#copy).then(
+    ref.ask('$meet', this.#replica).then(
       (meeting) => this.#ctx.self.tell('$met', { ref, meeting }),
       () => {
         if (!this.#ctx.signal.aborted) this.#ctx.after(RETRY_MS, '$introduce', ref)
@@ -224,9 +224,9 @@ class Exchange {
     )
   }
 
-  meet(ref: Ref<Writer>, { copy, received }: Meeting): void {
+  meet(ref: Ref<Writer>, { copy: replica, received }: Meeting): void {
     if (!this.#known.has(ref.id)) return
-    this.#peers.set(ref.id, { ref, copy, sent: received, isBusy: false })
+    this.#peers.set(ref.id, { ref, copy: replica, sent: received, isBusy: false })
     this.push()
   }
 
@@ -245,7 +245,7 @@ class Exchange {
   async #send(peer: Peer): Promise<void> {
     peer.isBusy = true
     try {
-      while (await sendPage(this.#rows(), this.#copy, peer, MERGE_MS));
+      while (await sendPage(this.#rows(), this.#replica, peer, MERGE_MS));
     } catch {
       if (!this.#ctx.signal.aborted) this.#ctx.after(RETRY_MS, '$push')
     } finally {
@@ -256,8 +256,8 @@ class Exchange {
   status(): WriterStatus {
     const { place } = this.#rows()
     return {
-      copy: this.#copy,
-      lags: Object.fromEntries([...this.#peers.values()].map(({ copy, sent }) => [copy, place - sent])),
+      copy: this.#replica,
+      lags: Object.fromEntries([...this.#peers.values()].map(({ copy: replica, sent }) => [replica, place - sent])),
     }
   }
 
@@ -267,6 +267,6 @@ class Exchange {
   }
 
   async #finish(peer: Peer): Promise<void> {
-    while (await sendPage(this.#rows(), this.#copy, peer, FLUSH_MS));
+    while (await sendPage(this.#rows(), this.#replica, peer, FLUSH_MS));
   }
 }

@@ -1,14 +1,6 @@
 import { NewerFormatError } from '@troupe/core'
 import type { RaftMachine } from '@troupe/strategies/consensus'
-import type {
-  Batch,
-  BatchResult,
-  Found,
-  RowAnswer,
-  RowOperation,
-  RowQuestion,
-  RowResult,
-} from '../../rows/operations.ts'
+import type { Batch, BatchResult, Found, RowAnswer, RowOperation, RowQuery, RowResult } from '../../rows/operations.ts'
 import type { Rows } from '../multi-writer/machine.ts'
 
 /** Changes that the replicas vote on. */
@@ -61,7 +53,7 @@ const MOST_OUTCOMES = 10_000
 
 /** The rows of a shard whose changes are applied after enough votes. Votes are log entries, so all replicas count them alike. */
 export class VotingRows
-  implements RaftMachine<RowOperation | VoteOperation, RowResult | Proposed, RowQuestion, RowAnswer>
+  implements RaftMachine<RowOperation | VoteOperation, RowResult | Proposed, RowQuery, RowAnswer>
 {
   readonly #rows: Rows
   readonly #options: VotingOptions
@@ -107,10 +99,10 @@ export class VotingRows
     return 'rows' in found ? found.rows.map((row) => row?.revision ?? 0) : []
   }
 
-  #count(copy: string, { id, round, isYes }: Vote): void {
+  #count(replica: string, { id, round, isYes }: Vote): void {
     const proposal = this.#open.get(id)
     if (proposal === undefined || proposal.round !== round) return
-    const votes = { ...proposal.votes, [copy]: isYes }
+    const votes = { ...proposal.votes, [replica]: isYes }
     this.#open.set(id, { ...proposal, votes })
     const all = Object.values(votes)
     const agreed = all.filter((vote) => vote).length
@@ -133,8 +125,8 @@ export class VotingRows
     if (this.#outcomes.size > MOST_OUTCOMES) this.#outcomes.delete(this.#outcomes.keys().next().value!)
   }
 
-  query(question: RowQuestion): RowAnswer {
-    return this.#rows.query(question)
+  query(query: RowQuery): RowAnswer {
+    return this.#rows.query(query)
   }
 
   // Snapshots

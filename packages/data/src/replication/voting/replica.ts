@@ -9,7 +9,7 @@ import {
   protocol,
   type Ref,
 } from '@troupe/core'
-import type { BatchResult, Found, RowAnswer, RowOperation, RowQuestion, RowResult } from '../../rows/operations.ts'
+import type { BatchResult, Found, RowAnswer, RowOperation, RowQuery, RowResult } from '../../rows/operations.ts'
 import type { Consensus } from '../consensus.ts'
 import type { GroupClient, RowsClient, RowsCopyOptions } from '../replication.ts'
 import {
@@ -39,11 +39,11 @@ export interface Voter extends RowsClient {
 }
 
 interface Inner extends Voter {
-  $look: () => void
+  $poll: () => void
   $ended: () => void
 }
 
-export type VotingClient = Ref<GroupClient<RowOperation | VoteOperation, RowResult | Proposed, RowQuestion, RowAnswer>>
+export type VotingClient = Ref<GroupClient<RowOperation | VoteOperation, RowResult | Proposed, RowQuery, RowAnswer>>
 
 interface Asked {
   readonly ids: readonly number[]
@@ -71,20 +71,20 @@ export function voter(
     (ctx) => {
       let rows!: VotingRows
       const make = (): VotingRows => {
-        rows = new VotingRows(options.machine(), voting, () => booth.wake())
+        rows = new VotingRows(options.machine(), voting, () => caster.wake())
         return rows
       }
       const member = ctx.spawn(consensus.copy({ ...options, machine: make }), { name: 'member' })
       const client: VotingClient = ctx.spawn(consensus.client(options.group), { name: 'client' })
-      const booth = new Booth(ctx, options.id, () => rows, client, validate)
+      const caster = new VoteCaster(ctx, options.id, () => rows, client, validate)
       ctx.watch(member, '$ended')
       ctx.register(token)
       return {
         write: () => ctx.forward(member),
         read: () => ctx.forward(member),
         staleRead: () => ctx.forward(member),
-        $outcomes: (ids) => booth.ask(ids),
-        $look: () => booth.look(),
+        $outcomes: (ids) => caster.ask(ids),
+        $poll: () => caster.poll(),
         // The storage is corrupt: the keyspace rebuilds the replica.
         $ended: () => ctx.stop(),
       }
@@ -94,9 +94,9 @@ export function voter(
 }
 
 /** Casts the votes of one replica, and reports outcomes to the waiting proposers. */
-class Booth {
+class VoteCaster {
   readonly #ctx: Context<Inner>
-  readonly #copy: string
+  readonly #replica: string
   readonly #rows: () => VotingRows
   readonly #client: VotingClient
   readonly #validate: Validator
@@ -106,9 +106,9 @@ class Booth {
   #asked: Asked[] = []
   #isAwake = false
 
-  constructor(ctx: Context<Inner>, copy: string, rows: () => VotingRows, client: VotingClient, validate: Validator) {
+  constructor(ctx: Context<Inner>, replica: string, rows: () => VotingRows, client: VotingClient, validate: Validator) {
     this.#ctx = ctx
-    this.#copy = copy
+    this.#replica = replica
     this.#rows = rows
     this.#client = client
     this.#validate = validate
@@ -117,7 +117,7 @@ class Booth {
   wake(): void {
     if (this.#isAwake || this.#ctx.signal.aborted) return
     this.#isAwake = true
-    this.#ctx.self.tell('$look')
+    this.#ctx.self.tell('$poll')
   }
 
   ask(ids: readonly number[]): Deferred<readonly BatchResult[]> {
@@ -129,7 +129,7 @@ class Booth {
     return reply
   }
 
-  look(): void {
+  poll(): void {
     this.#isAwake = false
     const rows = this.#rows()
     const nowMs = this.#ctx.clock.now()
@@ -142,7 +142,7 @@ class Booth {
     const open = [...rows.open]
     const ids = new Set(open.map(({ id }) => id))
     for (const id of this.#voted.keys()) if (!ids.has(id)) this.#voted.delete(id)
-    const due = open.filter(({ id, round, votes }) => this.#voted.get(id) !== round && !(this.#copy in votes))
+    const due = open.filter(({ id, round, votes }) => this.#voted.get(id) !== round && !(this.#replica in votes))
     if (due.length === 0) return
     for (const { id, round } of due) this.#voted.set(id, round)
     void this.#vote(due)
@@ -150,13 +150,13 @@ class Booth {
 
   async #vote(due: readonly Proposal[]): Promise<void> {
     const votes = await Promise.all(due.map((proposal) => this.#judge(proposal)))
-    const operation: VoteOperation = { kind: 'vote', copy: this.#copy, votes }
+    const operation: VoteOperation = { kind: 'vote', copy: this.#replica, votes }
     try {
       await this.#client.ask('write', operation, { timeoutMs: VOTE_MS })
     } catch {
       // Cast the same votes again while the proposals are open.
       for (const { id } of due) this.#voted.delete(id)
-      if (!this.#ctx.signal.aborted) this.#ctx.after(RETRY_MS, '$look')
+      if (!this.#ctx.signal.aborted) this.#ctx.after(RETRY_MS, '$poll')
     }
   }
 

@@ -12,7 +12,7 @@ const ENTRY_BYTES = 128
 const LOW_WATER = 0.9
 
 /** Makes evictions invisible. It keeps an entity's address and unsaved defaults, which are in no row, until the claim ends. */
-export class Remains {
+export class EvictionCache {
   readonly #shard: ClaimedShard
   /** The addresses of the entities that have used `ctx.self`, by key, in eviction order. */
   readonly #addresses = new Map<string, StandIn>()
