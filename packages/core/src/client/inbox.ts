@@ -10,7 +10,7 @@ import {
   textsOf,
   unsentAnswer,
 } from '../errors.ts'
-import { MOST_NAME_BYTES, MOST_NAMES } from '../remoting/wire/envelopes.ts'
+import { MAX_NAME_BYTES, MAX_NAMES } from '../remoting/wire/envelopes.ts'
 import type { Page } from './page.ts'
 import { offering, type QueuedMessage } from './queue.ts'
 import { CREDIT, type Envelope, EVERYBODY, FAILURE, OFFER, REPLY } from './wire.ts'
@@ -21,7 +21,7 @@ const WORTH_BYTES = 512 * 1024
 
 /** Whether a name that has just travelled in full is a number from then on. Both sides count, and must agree. */
 export const hasNumber = (name: string, known: number): boolean =>
-  known < MOST_NAMES && new TextEncoder().encode(name).length <= MOST_NAME_BYTES
+  known < MAX_NAMES && new TextEncoder().encode(name).length <= MAX_NAME_BYTES
 
 /** The messages from one server that are not read or not handled. */
 export interface Inbox {

@@ -8,12 +8,12 @@ import { fail, failed, goOnEnding, NO_HANDLERS } from './life.ts'
 import { join, next, type Offer, type QueuedMessage, sift, takeBack } from './queue.ts'
 
 /** Maximum of messages in `interleave` that pass a bounded mailbox. */
-const MOST_BESIDE = 128
+const MAX_BESIDE = 128
 /** Members of a behaviour that are no messages. Members of every object are none either. */
 const RESERVED: ReadonlySet<string> = new Set(['constructor', 'unhandled', CHILD_FAILED])
 
 /** Turns that are scheduled for one actor, as on nodes. A restart or a pending handler wastes them all. */
-const MOST_VISITS = 128
+const MAX_VISITS = 128
 
 /**
  * Queues a message.
@@ -29,7 +29,7 @@ export function put(cell: Cell, queued: QueuedMessage): boolean {
   if (state >= STOPPING) return refused(state === STOPPING ? 'stopping' : 'stopped')
   const isInterleaved = cell.actor.options?.interleave?.has(queued.message)
   if (isInterleaved && !cell.busy) cell.isMixed = true
-  if (isInterleaved && cell.busy && (!mailbox || beside.length < MOST_BESIDE)) beside.push(queued)
+  if (isInterleaved && cell.busy && (!mailbox || beside.length < MAX_BESIDE)) beside.push(queued)
   else if (!mailbox) cell.back.push(queued)
   else {
     const pushed = mailbox.push(queued, queued.payload)
@@ -58,7 +58,7 @@ export function goOn(cell: Cell): void {
   if (cell.isParked) cell.options.supervise?.enforcement?.wanted(cell)
   if (cell.state !== RUNNING) return
   const ready = cell.beside.length + (cell.busy ? 0 : cell.front.length + cell.back.length + (cell.mailbox?.size ?? 0))
-  while (cell.visits < ready && cell.visits < MOST_VISITS) {
+  while (cell.visits < ready && cell.visits < MAX_VISITS) {
     cell.visits++
     cell.page.post(() => {
       cell.visits--

@@ -9,12 +9,12 @@ import { CHUNK, type Envelope, EVERYBODY, encodePayload, JOIN } from './wire.ts'
 /** A frame is sent when it has grown to this size, in bytes. */
 const FRAME_BYTES = 64 * 1024
 /** Larger payloads are sent in pieces, one in a frame. */
-const MOST_WHOLE_BYTES = 128 * 1024
+const MAX_WHOLE_BYTES = 128 * 1024
 const PIECE_BYTES = 56 * 1024
 /** Maximum of waiting messages for one server, for one of its actors, and of their bytes. */
-const MOST_MESSAGES = 4_096
-const MOST_OF_ONE = 2_048
-const MOST_BYTES = 8 * 1024 * 1024
+const MAX_MESSAGES = 4_096
+const MAX_OF_ONE = 2_048
+const MAX_BYTES = 8 * 1024 * 1024
 
 /** Why a message was not sent. */
 export type Lost = 'link-lost' | 'outbound-full' | 'unreachable' | 'node-down'
@@ -87,8 +87,8 @@ export function outbox(): Outbox {
       if (asker !== undefined) {
         const users = waiting.filter((other) => other.asker !== undefined)
         const bytes = users.reduce((sum, other) => sum + other.payload.length, payload.length)
-        const isCrowded = users.length >= MOST_OF_ONE && users.filter((other) => other.to === to).length >= MOST_OF_ONE
-        if (isCrowded || users.length >= MOST_MESSAGES || (users.length > 0 && bytes > MOST_BYTES)) return false
+        const isCrowded = users.length >= MAX_OF_ONE && users.filter((other) => other.to === to).length >= MAX_OF_ONE
+        if (isCrowded || users.length >= MAX_MESSAGES || (users.length > 0 && bytes > MAX_BYTES)) return false
       }
       waiting.push(item)
       return true
@@ -100,7 +100,7 @@ export function outbox(): Outbox {
       let bytes = 0
       waiting = waiting.filter((item) => {
         const { to, payload, asker } = item
-        const isLarge = payload.length > MOST_WHOLE_BYTES
+        const isLarge = payload.length > MAX_WHOLE_BYTES
         const isUser = asker !== undefined
         if (bytes > FRAME_BYTES || held.has(to || -1) || (isUser && !hasCredit(to)) || (isLarge && large !== null)) {
           held.add(to)
@@ -137,7 +137,7 @@ export function outbox(): Outbox {
 }
 
 /** Maximum of asks without an answer. Most of so many have timed out. */
-const MOST_ASKS = 65_536
+const MAX_ASKS = 65_536
 
 /** Encodes the messages of users for one server, and remembers the asks among them. */
 export interface Mail {
@@ -169,7 +169,7 @@ export function mailOf(page: Page): Mail {
           const told = [kind, to, number ?? message, part]
           if (origin === null) return told
           // An ask that has timed out is kept, as its answer may still come and is reported then.
-          if (asks.size > MOST_ASKS) asks.delete(asks.keys().next().value!)
+          if (asks.size > MAX_ASKS) asks.delete(asks.keys().next().value!)
           asks.set(++lastId, [origin, ref])
           return [...told, lastId, Math.floor(origin.remainingMs() ?? 0)]
         },

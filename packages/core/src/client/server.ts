@@ -57,7 +57,7 @@ export interface Server {
 }
 
 /** A server that is silent for so many heartbeats is disconnected. */
-const MOST_BEATS = 4
+const MAX_BEATS = 4
 const NOTHING = new Uint8Array()
 /** Another link has replaced this one, so its end is no loss. */
 export const SUPERSEDED = 'superseded'
@@ -126,7 +126,7 @@ export function serverOf(
       isFull = false
       first = [...log, ...incoming.opened()]
       pulse = pulseOf(page, opened, heartbeatMs, (silentBeats) => {
-        if (silentBeats >= MOST_BEATS) return server.closed('silent')
+        if (silentBeats >= MAX_BEATS) return server.closed('silent')
         if (silentBeats >= 0.5) send([[PING]])
         flushSoon()
       })

@@ -18,7 +18,7 @@ import { type Server, SUPERSEDED, serverOf } from './server.ts'
 
 /** How often a seed is checked, and the longest wait between two attempts of `connect`, in ms. */
 const SEED_MS = 1_000
-const MOST_REFUSED_MS = 60_000
+const MAX_REFUSED_MS = 60_000
 
 export interface ServersSettings {
   readonly name: string
@@ -157,7 +157,7 @@ export function serversOf(page: Page, transport: Transport, settings: ServersSet
         if (isOver()) return null
         const error = toError(thrown)
         // Only a restart of either side changes a refusal.
-        limitMs = mayRetry(error) ? mostMs : MOST_REFUSED_MS
+        limitMs = mayRetry(error) ? mostMs : MAX_REFUSED_MS
         onFailure(error)
       }
     }

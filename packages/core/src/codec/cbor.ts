@@ -13,8 +13,8 @@ import {
   checkedObjects,
   checkWellFormed,
   hasOddTexts,
+  MAX_HASHED_NUMBERS,
   MAX_OBJECTS,
-  MOST_HASHED_NUMBERS,
 } from './well-formed.ts'
 
 /** The parts of a ref, as they travel. */
@@ -136,8 +136,8 @@ export class Cbor implements RefForm {
    */
   decodeAny(bytes: Uint8Array, resolve: ResolveRef, isStrange = false): unknown {
     checkWellFormed(bytes)
-    if (isStrange && checkedNumbers() > MOST_HASHED_NUMBERS) {
-      const limit = MOST_HASHED_NUMBERS.toLocaleString('en')
+    if (isStrange && checkedNumbers() > MAX_HASHED_NUMBERS) {
+      const limit = MAX_HASHED_NUMBERS.toLocaleString('en')
       throw new MalformedFrameError(
         `more than ${limit} numbers as set members or map keys; clients must send them as arrays`,
       )

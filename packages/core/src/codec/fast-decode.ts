@@ -1,6 +1,6 @@
 import { ownBytes, textWithin } from './block.ts'
 import { REF_TAG, type RefForm } from './forms.ts'
-import { cachedText, type KnownKey, keyChain, knownKey, MOST_CACHED } from './known-texts.ts'
+import { cachedText, type KnownKey, keyChain, knownKey, MAX_CACHED } from './known-texts.ts'
 import { MAX_DEPTH, MAX_OBJECTS } from './well-formed.ts'
 
 /** Returned by {@link fastDecode} for a value that it does not decode. */
@@ -136,7 +136,7 @@ function readArray(length: number, depth: number): unknown {
 }
 
 /** Maximum of keys in a map that are looked up among known ones. A map with more keys has data for keys. */
-const MOST_WORDS = 256
+const MAX_WORDS = 256
 
 /** The first key of the last map, by the number of keys and by depth. */
 const chains: readonly KnownKey[] = Array.from({ length: 64 }, keyChain)
@@ -148,16 +148,16 @@ function readMap(length: number, depth: number): unknown {
   for (let i = 0; i < length; i++) {
     const known = previous.next
     let key: string
-    if (known !== null && i < MOST_WORDS && isHere(known.bytes)) {
+    if (known !== null && i < MAX_WORDS && isHere(known.bytes)) {
       at += known.bytes.length
       key = known.text
       previous = known
     } else {
-      const text = i < MOST_WORDS ? readKey() : readNewKey()
+      const text = i < MAX_WORDS ? readKey() : readNewKey()
       // Setting this key would change the prototype of the object.
       if (text === undefined || text === '__proto__') return leave()
       key = text
-      const found = i < MOST_WORDS ? knownKey(text) : null
+      const found = i < MAX_WORDS ? knownKey(text) : null
       if (found !== null) {
         previous.next = found
         previous = found
@@ -198,7 +198,7 @@ function readNewKey(): string | undefined {
 function readKey(): string | undefined {
   const length = readKeyLength()
   if (length < 0) return undefined
-  if (length <= MOST_CACHED) {
+  if (length <= MAX_CACHED) {
     const text = cachedText(bytes, at, length)
     if (text !== null) {
       at += length

@@ -11,7 +11,7 @@ const BLOCK_BYTES = 64 * 1024
 /** Up to this length, in characters, a loop is faster than a call of the platform. */
 const SHORT = 40
 /** A longer byte string moves its value to a block of its size: another value would not need so much. */
-const MOST_BYTES = BLOCK_BYTES / 2
+const MAX_BYTES = BLOCK_BYTES / 2
 /** Free space before each value, in bytes. It is enough for any value but a long text, and the next key. */
 const SLACK = 128
 
@@ -127,7 +127,7 @@ function grown(at: number, needed: number): number {
   const done = at - begun
   const sizeBytes = done + needed + SLACK
   // At least twice what is moved, so that a value of many parts moves a few times only.
-  if (needed > MOST_BYTES && needed > done) own = new Block(sizeBytes + SLACK)
+  if (needed > MAX_BYTES && needed > done) own = new Block(sizeBytes + SLACK)
   else own = new Block(sizeBytes <= BLOCK_BYTES / 2 ? BLOCK_BYTES : 2 * sizeBytes)
   own.bytes.set(bytes.subarray(begun, at))
   use(own)
@@ -203,7 +203,7 @@ function writeRef(value: object, at: number, depth: number): number {
 /** @returns {@link NOT_ENCODED} for a long one, if the value may not move */
 function writeBytes(value: Uint8Array, from: number): number {
   // An object that only inherits from the class has no bytes.
-  if (!ArrayBuffer.isView(value) || (value.length > MOST_BYTES && !mayMove)) return NOT_ENCODED
+  if (!ArrayBuffer.isView(value) || (value.length > MAX_BYTES && !mayMove)) return NOT_ENCODED
   const { length } = value
   const at = from + length > limit ? grown(from, length) : from
   const start = writeHead(0x40, length, at)

@@ -1,11 +1,11 @@
 import { textWithin } from './block.ts'
 
 /** Longest key that is remembered, in bytes. Its head takes one byte. */
-const MOST_BYTES = 23
+const MAX_BYTES = 23
 /** Maximum of remembered keys. Others are then written and read letter by letter. */
-const MOST_KEYS = 4_096
+const MAX_KEYS = 4_096
 /** After so many other keys all are forgotten: some of them came from data or from a malicious sender. */
-const MOST_MISSED = 4 * MOST_KEYS
+const MAX_MISSED = 4 * MAX_KEYS
 
 /** A key that was used before, as text and as encoded bytes. */
 export class KnownKey {
@@ -37,10 +37,10 @@ let missed = 0
 export function knownKey(text: string): KnownKey | null {
   const known = keys.get(text)
   if (known !== undefined) return known
-  if (text.length > MOST_BYTES || text === '__proto__') return null
+  if (text.length > MAX_BYTES || text === '__proto__') return null
   for (let i = 0; i < text.length; i++) if (text.charCodeAt(i) > 0x7f) return null
-  if (keys.size >= MOST_KEYS) {
-    if (++missed < MOST_MISSED) return null
+  if (keys.size >= MAX_KEYS) {
+    if (++missed < MAX_MISSED) return null
     keys.clear()
     missed = 0
   }
@@ -57,7 +57,7 @@ export function keyChain(): KnownKey {
 /** Number of cached texts, a power of two. A text replaces another one with the same hash. */
 const SLOTS = 1_024
 /** Longest text that is cached, in bytes. */
-export const MOST_CACHED = 24
+export const MAX_CACHED = 24
 
 const texts: string[] = new Array<string>(SLOTS).fill('')
 

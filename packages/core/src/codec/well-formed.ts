@@ -16,7 +16,7 @@ export const MAX_OBJECTS: number = 1_048_576
  * engine's hash of a number is public, and each of those with the same hash costs as much as all before it: 30,000 in
  * 150 kB took 3 s, and 1 MiB of them takes minutes.
  */
-export const MOST_HASHED_NUMBERS: number = 4_096
+export const MAX_HASHED_NUMBERS: number = 4_096
 
 /** Counted in the item that was checked last. */
 let objects = 0

@@ -5,7 +5,7 @@ import type { Clock } from '../runtime/runtime.ts'
 import type { Directive } from '../supervision/supervision.ts'
 
 /** At most so many different mistakes of one kind are logged: another node may send any number of wrong names. */
-const MOST_MISTAKES = 100
+const MAX_MISTAKES = 100
 
 export type MistakeKind = 'connection' | 'unawaited' | 'unhandled' | 'unsupervised'
 
@@ -17,16 +17,16 @@ export class Mistakes {
   isNew(kind: MistakeKind, mistake: string): boolean {
     const known = this.#known.get(kind) ?? new Set()
     this.#known.set(kind, known)
-    return known.size < MOST_MISTAKES && !known.has(mistake) && known.add(mistake).size > 0
+    return known.size < MAX_MISTAKES && !known.has(mistake) && known.add(mistake).size > 0
   }
 }
 
 /** After so long without another line the next one begins a new row, in ms. Actors usually wait less for their next restart. */
 const ROW_MS = 60_000
 /** At most so many actors have rows of their own for each kind. The lines of all others are one row. */
-const MOST_ACTORS = 100
+const MAX_ACTORS = 100
 /** So often a row begins anew with another text. Then any text continues it: each request may have one of its own. */
-const MOST_TEXTS = 10
+const MAX_TEXTS = 10
 /** Longer texts all count as equal, because they are kept: they may have in them what a stranger has sent. */
 const LONGEST_TEXT = 256
 
@@ -105,12 +105,12 @@ export function warnLimited(
 function nextRow(last: Row | undefined, text: string, atMs: number): Row {
   if (last === undefined || atMs - last.atMs >= ROW_MS) return { text, texts: 1, count: 1, atMs }
   const { texts, count } = last
-  if (text !== last.text && texts < MOST_TEXTS) return { text, texts: texts + 1, count: 1, atMs }
+  if (text !== last.text && texts < MAX_TEXTS) return { text, texts: texts + 1, count: 1, atMs }
   return { text, texts, count: count + 1, atMs }
 }
 
 function placeFor(path: string, rows: Map<string, Row>, nowMs: number): string {
-  if (rows.has(path) || rows.size < MOST_ACTORS) return path
+  if (rows.has(path) || rows.size < MAX_ACTORS) return path
   const [oldest, { atMs }] = rows.entries().next().value!
   if (nowMs - atMs < ROW_MS) return ''
   rows.delete(oldest)

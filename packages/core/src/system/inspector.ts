@@ -41,7 +41,7 @@ const DEFAULT_LIMIT = 100
 const MAX_LIMIT = 1_000
 const DEFAULT_DEPTH = 32
 /** The search for the busiest actors includes at most so many, which takes about 5 ms. */
-const MOST_VISITED = 100_000
+const MAX_VISITED = 100_000
 
 const CHECKS = {
   below: is.string,
@@ -103,7 +103,7 @@ function fullest(walk: Walk, limit: number): Inspection {
   const found: Cell[] = []
   let visited = 0
   let cell: Cell | null = walk.top
-  for (; cell !== null && visited < MOST_VISITED; cell = walk.following(cell)) {
+  for (; cell !== null && visited < MAX_VISITED; cell = walk.following(cell)) {
     visited++
     const { queued } = cell
     if (queued === 0 || (found.length === limit && queued <= found[limit - 1]!.queued)) continue

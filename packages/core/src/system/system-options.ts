@@ -9,7 +9,7 @@ import {
 import { describe, InvalidOptionError } from '../errors.ts'
 import { checkOptions, defined, is, type OptionCheck, requireOptions } from '../options.ts'
 import { MIN_SECRET_BYTES } from '../remoting/handshake/proofs.ts'
-import { LEAST_LIMIT_BYTES } from '../remoting/wire/dialect.ts'
+import { MIN_LIMIT_BYTES } from '../remoting/wire/dialect.ts'
 import { MAX_MESSAGE_BYTES } from '../remoting/wire/envelopes.ts'
 import { realRuntime } from '../runtime/host.ts'
 import type { Runtime } from '../runtime/runtime.ts'
@@ -204,7 +204,7 @@ const KNOWN = {
   disconnectGraceMs: is.number(0),
   clientGraceMs: is.number(0),
   clientMemoryBytes: is.integer(1),
-  clientMessageBytes: is.integer(LEAST_LIMIT_BYTES, MAX_MESSAGE_BYTES),
+  clientMessageBytes: is.integer(MIN_LIMIT_BYTES, MAX_MESSAGE_BYTES),
   heartbeatMs: is.number(1),
   handshakeTimeoutMs: is.number(1),
   maxPendingHandshakes: is.integer(1),

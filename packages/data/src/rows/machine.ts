@@ -24,7 +24,7 @@ import { memoryTables, type RowTables } from './table.ts'
 import { type Incoming, isRestore, type Outgoing, Transfers } from './transfers.ts'
 
 /** Larger values get their own buffer. */
-const MOST_BYTES = 256
+const MAX_BYTES = 256
 /** Small values share buffers of this size. A buffer per value costs 150 more bytes, and 5 % of the CPU time of a replicated write. */
 const SHARED_BYTES = 1024
 
@@ -379,7 +379,7 @@ class ValueCopies {
 
   of(value: Uint8Array): Uint8Array {
     const { length } = value
-    if (length > MOST_BYTES) return value.slice()
+    if (length > MAX_BYTES) return value.slice()
     if (this.#used + length > this.#shared.length) {
       this.#shared = new Uint8Array(SHARED_BYTES)
       this.#used = 0

@@ -25,7 +25,7 @@ export interface Target {
  * Shorter service times count as this long, in ms. Below it, they say more about the event loop than about a target,
  * and one caller would send everything to the target that was fastest by chance.
  */
-export const LEAST_SERVICE_MS = 1
+export const MIN_SERVICE_MS = 1
 
 /** Maximum number of service times in a mean. */
 export const SAMPLES = 32

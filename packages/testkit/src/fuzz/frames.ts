@@ -2,12 +2,12 @@ import type { Random } from '@troupe/core'
 import { cbor, sealed, sealedBytes, Tagged } from '@troupe/core/testing'
 
 /**
- * One frame in 10,000 is full of small envelopes, up to `MOST_BYTES`. With more of them a run would do nothing else.
+ * One frame in 10,000 is full of small envelopes, up to `MAX_BYTES`. With more of them a run would do nothing else.
  */
 const CROWD_ONE_IN = 10_000
-const MOST_BYTES = 16 * 1024 * 1024
+const MAX_BYTES = 16 * 1024 * 1024
 /** Nodes number their actors. Those of the runtime are among the first. */
-const MOST_ACTORS = 32
+const MAX_ACTORS = 32
 const AT_ONCE = 8
 
 /**
@@ -48,7 +48,7 @@ export class Frames {
   /** Returns a frame full of the smallest envelopes, as large as a frame may be, or smaller. */
   #crowd(): Uint8Array {
     const one = cbor(this.#pick<unknown>([7], [8], [2, 0, new Uint8Array(0)], [13, -1, 0, 0], [0, 1, 0, cbor(1)]))
-    const count = Math.floor(MOST_BYTES / one.length) >> this.below(12)
+    const count = Math.floor(MAX_BYTES / one.length) >> this.below(12)
     const batch = new Uint8Array(7 + count * one.length)
     batch.set([0x82, 0, 0x9a])
     new DataView(batch.buffer).setUint32(3, count)
@@ -90,12 +90,12 @@ export class Frames {
   /** Returns a message that some actor knows, to several actors, as tells or asks. */
   #known(): unknown[][] {
     const { below } = this
-    const first = below(MOST_ACTORS)
+    const first = below(MAX_ACTORS)
     const name = this.#pick(...this.#messages)
     const payload = cbor(this.#pick(this.#odd(0), this.#plain(), null))
     const isTell = below(2) === 0
     return Array.from({ length: AT_ONCE }, (_, i) => {
-      const message = [(first + i) % MOST_ACTORS, name, payload]
+      const message = [(first + i) % MAX_ACTORS, name, payload]
       return isTell ? [0, ...message] : [1, ...message, below(50), below(1_000)]
     })
   }

@@ -2,7 +2,7 @@ import type { Dispatcher, Runnable } from '../../runtime/dispatcher.ts'
 import { type Asker, type NestedAsk, NO_TURN } from './nested-ask.ts'
 
 /** Circles are reported once each; so many are remembered. */
-const MOST_REMEMBERED = 1_000
+const MAX_REMEMBERED = 1_000
 
 /** Actors that wait for one another: none of them will ever get its answer. */
 export interface AskCycle {
@@ -48,7 +48,7 @@ export class WaitGraph {
   found(paths: readonly string[], messages: readonly string[]): void {
     const key = keyOf(paths)
     if (this.#reported.has(key)) return
-    if (this.#reported.size >= MOST_REMEMBERED) this.#reported.clear()
+    if (this.#reported.size >= MAX_REMEMBERED) this.#reported.clear()
     this.#reported.add(key)
     this.#report({ type: 'ask-cycle', paths, messages })
   }

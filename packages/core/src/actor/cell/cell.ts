@@ -57,7 +57,7 @@ const NO_NAME = '\ud800'
 function noHandler(): undefined {}
 
 /** Handlers cached besides the first one, each with its name: searching more takes longer than a look-up. */
-const MOST_CACHED = 10
+const MAX_CACHED = 10
 
 /** `toString` and the like are messages only where a behaviour defines them itself. */
 const INHERITED = Object.prototype as object as HandlerTable
@@ -615,7 +615,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
       return
     }
     const { otherHandlers } = this.ownWaiting
-    if (otherHandlers.length < MOST_CACHED) otherHandlers.push(name, handler)
+    if (otherHandlers.length < MAX_CACHED) otherHandlers.push(name, handler)
   }
 
   /** Names of messages that need not wait for a pending handler. */

@@ -39,7 +39,7 @@ export interface Tracer {
 }
 
 /** Maximum of a context, in bytes. `tracestate` of W3C Trace Context has up to 512 characters. */
-const MOST_BYTES = 1024
+const MAX_BYTES = 1024
 
 interface Context {
   readonly tracer: Tracer
@@ -127,7 +127,7 @@ export class Tracing {
     for (const tracer of this.#tracers) {
       try {
         const bytes = tracer.sent(message)
-        if (bytes === null || bytes.length > MOST_BYTES) continue
+        if (bytes === null || bytes.length > MAX_BYTES) continue
         contexts ??= []
         contexts.push({ tracer, bytes })
       } catch (thrown) {

@@ -9,7 +9,7 @@ import {
   commonVersion,
   type Dialect,
   Feature,
-  LEAST_LIMIT_BYTES,
+  MIN_LIMIT_BYTES,
   type VersionRange,
   versionRange,
   type WireLimits,
@@ -158,11 +158,11 @@ export function decodeGreeting(cbor: Cbor, frame: Uint8Array): Greeting {
 }
 
 /** Maximum length of a text in a greeting, in characters. Texts are kept and logged. */
-const MOST_TEXT = 1_024
+const MAX_TEXT = 1_024
 
 type Check = (value: unknown) => boolean
 
-const text: Check = (value) => typeof value === 'string' && value.length <= MOST_TEXT
+const text: Check = (value) => typeof value === 'string' && value.length <= MAX_TEXT
 const identity: Check = (value) => text(value) && value !== ''
 /** A refusal may repeat other texts, so it may be longer. */
 const words: Check = (value) => typeof value === 'string'
@@ -172,7 +172,7 @@ const roleOrNone: Check = (value) => value === undefined || value === 'client'
 const count: Check = (value) => Number.isSafeInteger(value) && (value as number) >= 0
 const bits: Check = (value) => value === undefined || count(value)
 /** Every node accepts at least this much. */
-const limit: Check = (value) => value === undefined || (count(value) && (value as number) >= LEAST_LIMIT_BYTES)
+const limit: Check = (value) => value === undefined || (count(value) && (value as number) >= MIN_LIMIT_BYTES)
 const nonce: Check = (value) => typeof value === 'string' && value.length >= 16 && value.length <= 64
 const bytes: Check = (value) => value instanceof Uint8Array
 

@@ -178,7 +178,7 @@ function isDeadLetterReason(text: string): text is DeadLetterReason {
 }
 
 /** Maximum of remembered asks that were given up and may still get an answer. */
-const MOST_GIVEN_UP = 1_000
+const MAX_GIVEN_UP = 1_000
 
 /** The pending asks to one peer, by the number that their answers will have. */
 export class OpenAsks {
@@ -216,7 +216,7 @@ export class OpenAsks {
   #ended(correlation: number, pending: PendingAsk): void {
     this.#pending.delete(correlation)
     if (!pending.givenUp || !pending.sent) return
-    if (this.#givenUp.size >= MOST_GIVEN_UP) this.#givenUp.delete(this.#givenUp.keys().next().value!)
+    if (this.#givenUp.size >= MAX_GIVEN_UP) this.#givenUp.delete(this.#givenUp.keys().next().value!)
     this.#givenUp.set(correlation, pending)
   }
 }

@@ -2,7 +2,7 @@ import { OwnMessage } from '../../actor/ask/origin.ts'
 import type { CellHost, LocalTarget } from '../../actor/cell/cell-host.ts'
 import { MalformedFrameError } from '../../errors.ts'
 import type { Deadline } from '../../runtime/timer-queue.ts'
-import { MOST_LANES, WINDOW_BYTES, WINDOW_MESSAGES } from '../outbound/lanes.ts'
+import { MAX_LANES, WINDOW_BYTES, WINDOW_MESSAGES } from '../outbound/lanes.ts'
 import { chosenKey, type Envelope, EVERYBODY, Kind } from '../wire/envelopes.ts'
 
 /**
@@ -13,14 +13,14 @@ const MARK_MESSAGES: number = WINDOW_MESSAGES / 8
 const MARK_BYTES: number = WINDOW_BYTES / 8
 const REST_MS = 1_000
 /** A marker is also queued when so many actors have new messages, so that a sender may have many receivers. */
-const MARK_ACCOUNTS: number = MOST_LANES / 8
+const MARK_ACCOUNTS: number = MAX_LANES / 8
 
 /** Less credit than an eighth of a window, or for fewer actors than this, goes with the next frame. */
 const WORTH_ACCOUNTS = 64
 
 /** Maximum of unhandled messages of one peer for all actors, and of their bytes; then its messages are dead letters. */
-const MOST_BYTES = 64 * 1024 * 1024
-const MOST_MESSAGES = 262_144
+const MAX_BYTES = 64 * 1024 * 1024
+const MAX_MESSAGES = 262_144
 /** Approximate memory of an array or a map, in bytes. An empty one is a byte on the wire. */
 const OBJECT_BYTES = 64
 
@@ -108,7 +108,7 @@ export class CreditLedger {
    * letters.
    */
   isFullFor(to: number): boolean {
-    if (this.#owed > MOST_MESSAGES || this.#owedBytes + this.#extra > MOST_BYTES) return true
+    if (this.#owed > MAX_MESSAGES || this.#owedBytes + this.#extra > MAX_BYTES) return true
     return this.#clients?.isFull(to, this.#owedBytes) === true
   }
 
@@ -122,9 +122,9 @@ export class CreditLedger {
     if (account === null || account.to !== to) {
       account = this.#accounts.get(chosenKey(to)) ?? null
       if (account === null) {
-        if (this.#accounts.size >= MOST_LANES) {
+        if (this.#accounts.size >= MAX_LANES) {
           throw new MalformedFrameError(
-            `messages for more than ${MOST_LANES.toLocaleString('en')} actors without credit`,
+            `messages for more than ${MAX_LANES.toLocaleString('en')} actors without credit`,
           )
         }
         account = new Account(to)
@@ -287,7 +287,7 @@ export class CreditLedger {
 }
 
 /** Maximum of unhandled messages of all clients for one actor, in bytes. */
-const MOST_CLIENT_BYTES = 64 * 1024 * 1024
+const MAX_CLIENT_BYTES = 64 * 1024 * 1024
 /** A client with less than this waiting, in bytes, may still send when others have reached the maximum. */
 const SMALL_BYTES = 64 * 1024
 
@@ -308,7 +308,7 @@ export class ClientLoad {
 
   /** Whether a client with `ownBytes` waiting may send no more to that actor. */
   isFull(to: number, ownBytes: number): boolean {
-    if ((this.#bytes.get(to) ?? 0) >= MOST_CLIENT_BYTES) return true
+    if ((this.#bytes.get(to) ?? 0) >= MAX_CLIENT_BYTES) return true
     return this.#totalBytes >= (ownBytes < SMALL_BYTES ? 2 * this.#mostBytes : this.#mostBytes)
   }
 

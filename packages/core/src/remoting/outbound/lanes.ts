@@ -59,7 +59,7 @@ export class Lanes {
 
   /** Whether there are too many lanes to use another one. */
   hasNoRoomFor(lane: Lane): boolean {
-    return this.#byTo.size > MOST_LANES && lane.isCounted && lane.sent === 0 && lane.queued === 0
+    return this.#byTo.size > MAX_LANES && lane.isCounted && lane.sent === 0 && lane.queued === 0
   }
 
   known(to: To): Lane | null {
@@ -134,11 +134,11 @@ export const WINDOW_MESSAGES = 4_096
 export const WINDOW_BYTES = 4_194_304
 
 /** Maximum of actors with unhandled messages from one node. Both sides keep some state for each. */
-export const MOST_LANES = 65_536
+export const MAX_LANES = 65_536
 
 /** Messages to one slow actor may fill half of the send queue. */
-const MOST_PARKED = 2_048
-const MOST_PARKED_BYTES = 4 * 1024 * 1024
+const MAX_PARKED = 2_048
+const MAX_PARKED_BYTES = 4 * 1024 * 1024
 
 /** A message, or a notice that must not overtake earlier messages. */
 export interface Parked {
@@ -200,7 +200,7 @@ export class Lane {
 
   /** No more messages may wait. */
   get isFull(): boolean {
-    return this.#parkedMessages >= MOST_PARKED || this.#parkedBytes >= MOST_PARKED_BYTES
+    return this.#parkedMessages >= MAX_PARKED || this.#parkedBytes >= MAX_PARKED_BYTES
   }
 
   /** The lane can be removed. */

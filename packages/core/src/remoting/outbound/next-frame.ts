@@ -15,7 +15,7 @@ import { type MessageEnvelope, OutgoingAnswer, OutgoingMessage } from './message
 import type { SendQueue } from './send-queue.ts'
 
 /** Size of the longest name with a number, as `encodePayload` counts it. */
-const MOST_NAME_BYTES = 3 * 64
+const MAX_NAME_BYTES = 3 * 64
 
 /**
  * Writes messages into the next frame at once, past the queue of the peer. The frame is sent before all queued
@@ -40,7 +40,7 @@ export class NextFrame {
 
   opened(link: OpenLink, terms: LinkTerms, { wholeBytes }: Portions): void {
     this.#link = link
-    this.#mostBytes = Math.min(wholeBytes, terms.messageBytes - MOST_NAME_BYTES)
+    this.#mostBytes = Math.min(wholeBytes, terms.messageBytes - MAX_NAME_BYTES)
   }
 
   /** The link is lost: the messages of the next frame are queued before all others. */
@@ -135,7 +135,7 @@ function isUint32(value: To): value is number {
 }
 
 /** Maximum of frames that are being written. Messages to further peers are queued. */
-const MOST_OPEN = 8
+const MAX_OPEN = 8
 
 /** The connection of a frame. It tells when all frames have left, so that their memory may be written again. */
 type Way = Pick<Connection, 'hasReleased'>
@@ -290,7 +290,7 @@ export class OpenFrames {
   }
 
   #another(): OpenFrame | null {
-    if (this.#made === MOST_OPEN) return null
+    if (this.#made === MAX_OPEN) return null
     this.#made++
     return new OpenFrame()
   }

@@ -316,7 +316,7 @@ slowTest('waiting answers count by their size in memory: 700,000 empty ones are 
   t.true(queue.backlog.answersOverflow)
 })
 
-const MOST_WAITING = 65_536
+const MAX_WAITING = 65_536
 const payload = { bytes: Uint8Array.of(0xf6), start: 0, end: 1 }
 
 test('messages go to 65,536 actors of a peer without credit; one more is rejected until it gives some', (t) => {
@@ -328,24 +328,24 @@ test('messages go to 65,536 actors of a peer without credit; one more is rejecte
     queue.takeBatch(batch)
     return isTaken && batch.length === 1
   }
-  for (let to = 1; to <= MOST_WAITING; to++) if (!push(to)) return t.fail(`${to} is turned down`)
+  for (let to = 1; to <= MAX_WAITING; to++) if (!push(to)) return t.fail(`${to} is turned down`)
 
-  t.false(push(MOST_WAITING + 1))
-  t.false(push(MOST_WAITING + 2))
+  t.false(push(MAX_WAITING + 1))
+  t.false(push(MAX_WAITING + 2))
   t.true(push(7))
   queue.lanes.credit(1, 1, 1)
-  t.true(push(MOST_WAITING + 1))
-  t.false(push(MOST_WAITING + 2))
-  t.is([...queue.lanes.all].length, MOST_WAITING)
+  t.true(push(MAX_WAITING + 1))
+  t.false(push(MAX_WAITING + 2))
+  t.is([...queue.lanes.all].length, MAX_WAITING)
 })
 
 test('messages to more than 65,536 actors without credit are malformed', (t) => {
   const timers = { after: () => ({ cancel: () => {} }) }
   const ledger = new CreditLedger({ dispatcher: {}, timers } as never, () => {})
   ledger.connected(false)
-  for (let to = 1; to <= MOST_WAITING; to++) ledger.received(to, 1)
+  for (let to = 1; to <= MAX_WAITING; to++) ledger.received(to, 1)
 
-  t.throws(() => ledger.received(MOST_WAITING + 1, 1), { code: 'MALFORMED_FRAME', message: /65,536 actors/ })
+  t.throws(() => ledger.received(MAX_WAITING + 1, 1), { code: 'MALFORMED_FRAME', message: /65,536 actors/ })
 })
 
 test('credit for messages to thousands of actors is sent within a second', (t) => {
@@ -356,12 +356,12 @@ test('credit for messages to thousands of actors is sent within a second', (t) =
   })
   ledger.connected(false)
   const send = (to: number): void => ledger.queued(ledger.received(to, 1), 1, 0, null, false)
-  for (let to = 1; to < MOST_WAITING / 8; to++) send(to)
+  for (let to = 1; to < MAX_WAITING / 8; to++) send(to)
   t.false(isDue)
-  send(MOST_WAITING / 8)
+  send(MAX_WAITING / 8)
 
   t.true(isDue)
-  t.is(ledger.take().length, MOST_WAITING / 8 + 1)
+  t.is(ledger.take().length, MAX_WAITING / 8 + 1)
 })
 
 test('credit for 512 messages, 512 KiB or 64 actors gets a frame of its own', (t) => {

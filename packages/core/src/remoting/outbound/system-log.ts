@@ -5,7 +5,7 @@ import { type Envelope, Kind, type SystemEnvelope } from '../wire/envelopes.ts'
 /** Maximum of unacknowledged system messages; then the peer counts as down. */
 export const MAX_BACKLOG = 20_000
 /** The maximum also applies to sent messages, if the peer acknowledges none for so many heartbeats. */
-const MOST_STILL_BEATS = 4
+const MAX_STILL_BEATS = 4
 /** With so many received messages the acknowledgement does not wait, so that the sender need not keep them. */
 const MAX_UNACKNOWLEDGED = 64
 /** Number of messages in one batch that is sent again. */
@@ -81,7 +81,7 @@ export class SystemLog {
   /** Called at each heartbeat. @returns whether too many messages were not acknowledged for too long */
   beat(): boolean {
     this.#stillBeats++
-    return this.#onLink.size > MAX_BACKLOG && this.#stillBeats > MOST_STILL_BEATS
+    return this.#onLink.size > MAX_BACKLOG && this.#stillBeats > MAX_STILL_BEATS
   }
 
   /** Number of kept messages. */

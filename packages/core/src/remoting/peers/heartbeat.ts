@@ -2,7 +2,7 @@ import type { CellHost } from '../../actor/cell/cell-host.ts'
 import { Deadline } from '../../runtime/timer-queue.ts'
 
 /** A peer that was silent, or accepted nothing, for this many periods is disconnected. */
-const MOST_PERIODS = 4
+const MAX_PERIODS = 4
 
 /** The link that a heartbeat watches. */
 export interface Pulse {
@@ -84,7 +84,7 @@ export class Heartbeat extends Deadline {
     if (quietMs >= this.#periodMs) this.#listen()
     const silentMs = nowMs - this.#lastHeardMs
     const fullMs = nowMs - (this.#fullMs ?? nowMs)
-    const limitMs = MOST_PERIODS * this.#periodMs
+    const limitMs = MAX_PERIODS * this.#periodMs
     if (silentMs >= limitMs) return void this.#pulse.dead(`the peer was silent for ${Math.round(silentMs)} ms`)
     if (fullMs >= limitMs) return void this.#pulse.dead(`the peer accepted no data for ${Math.round(fullMs)} ms`)
     this.#node.timers.add(this, this.#periodMs)

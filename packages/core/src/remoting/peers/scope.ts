@@ -10,7 +10,7 @@ import type { Peer } from './peer.ts'
 export const NOBODY: number = -1
 
 /** Maximum length of an actor's path that a client may send, in characters. Paths are kept with refs. */
-const MOST_PATH = 1_024
+const MAX_PATH = 1_024
 const TOO_LONG = '/…'
 
 /**
@@ -71,7 +71,7 @@ export class PeerScope implements RefEncoder {
   readonly resolveRef = (parts: RefParts): AnyRef => {
     const { node, refTo } = this.#remoting
     if (this.#given === null) return refTo(parts)
-    const path = parts.path.length > MOST_PATH ? TOO_LONG : parts.path
+    const path = parts.path.length > MAX_PATH ? TOO_LONG : parts.path
     // Refs by path lead to services of the runtime, which clients must not reach.
     const isOwn = parts.nodeUid === this.#peer.uid && Number.isSafeInteger(parts.uid) && parts.uid > 0
     if (isOwn) return refTo({ ...parts, path, address: this.#peer.address })

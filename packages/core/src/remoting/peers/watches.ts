@@ -5,7 +5,7 @@ import type { Sender } from '../outbound/sender.ts'
 import { chosenKey, Kind, type To } from '../wire/envelopes.ts'
 
 /** Maximum of watches that one peer may have here. Each takes memory as long as its actor lives. */
-const MOST_WATCHES = 262_144
+const MAX_WATCHES = 262_144
 /** Approximate memory of one watch, in bytes. */
 const WATCH_BYTES = 200
 
@@ -95,8 +95,8 @@ export class RemoteWatches {
    */
   watchedBy(to: To, id: number, by: number): void {
     if (this.#inward.has(chosenKey(id))) return
-    if (this.#inward.size >= MOST_WATCHES)
-      throw new MalformedFrameError(`more than ${MOST_WATCHES.toLocaleString('en')} watches`)
+    if (this.#inward.size >= MAX_WATCHES)
+      throw new MalformedFrameError(`more than ${MAX_WATCHES.toLocaleString('en')} watches`)
     const target = this.#local(to)
     const inward = new Inward(target, (reason) => {
       this.#inward.delete(chosenKey(id))

@@ -39,7 +39,7 @@ export interface Dialect extends WireLimits {
 }
 
 /** Smallest limit that a node may announce. */
-export const LEAST_LIMIT_BYTES: number = 256 * 1024
+export const MIN_LIMIT_BYTES: number = 256 * 1024
 
 /**
  * A frame may have this much besides one message of any size, in bytes. A batch is sent when it has grown to half of

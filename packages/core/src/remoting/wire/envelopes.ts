@@ -162,7 +162,7 @@ export function withPayload(envelope: Envelope, payload: Encoded): Envelope {
 }
 
 /** Too few smaller numbers have the same hash to do harm: 128 in a map of 200,000. */
-const LEAST_CHOSEN = 2 ** 24
+const MIN_CHOSEN = 2 ** 24
 
 /**
  * The key for a number that a peer has chosen, in a map that the peer may fill. The engine's hash of a number is
@@ -170,13 +170,13 @@ const LEAST_CHOSEN = 2 ** 24
  * The hash of a text is secret.
  */
 export function chosenKey(number: number): number | string {
-  return number >>> 0 === number && number < LEAST_CHOSEN ? number : `#${number}`
+  return number >>> 0 === number && number < MIN_CHOSEN ? number : `#${number}`
 }
 
 /** Maximum of numbered names in each direction of a connection. */
-export const MOST_NAMES = 256
+export const MAX_NAMES = 256
 /** Longest name that gets a number, in bytes. */
-export const MOST_NAME_BYTES = 64
+export const MAX_NAME_BYTES = 64
 
 /**
  * Numbers for names of messages and paths. A name is sent in full for the first time. Both sides count, and later send
@@ -210,7 +210,7 @@ export class SentNames {
 
   /** The name was just written in full, in so many bytes. */
   wrote(name: string, bytes: number): void {
-    if (this.#numbers.size < MOST_NAMES && bytes <= MOST_NAME_BYTES) this.#numbers.set(name, this.#numbers.size)
+    if (this.#numbers.size < MAX_NAMES && bytes <= MAX_NAME_BYTES) this.#numbers.set(name, this.#numbers.size)
   }
 }
 
@@ -231,7 +231,7 @@ export class ReceivedNames {
 
   /** The name was just read in full, in so many bytes. */
   read(name: string, bytes: number): void {
-    if (this.#names.length < MOST_NAMES && bytes <= MOST_NAME_BYTES) this.#names.push(name)
+    if (this.#names.length < MAX_NAMES && bytes <= MAX_NAME_BYTES) this.#names.push(name)
   }
 }
 

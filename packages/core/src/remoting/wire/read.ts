@@ -1,6 +1,6 @@
 import { textWithin } from '../../codec/block.ts'
 import type { Encoded } from '../../codec/encoded.ts'
-import { cachedText, MOST_CACHED } from '../../codec/known-texts.ts'
+import { cachedText, MAX_CACHED } from '../../codec/known-texts.ts'
 import { skipItem } from '../../codec/well-formed.ts'
 import { MalformedFrameError } from '../../errors.ts'
 import { askOf, type Envelope, Kind, ReceivedNames, type To, tellOf } from './envelopes.ts'
@@ -10,7 +10,7 @@ import { CONTENT_AT, checkSeal } from './seal.ts'
  * Maximum of envelopes in one frame. The shortest has two bytes, and takes many times that in memory. An honest frame
  * has at most twice the credit for 65,536 actors, and a batch.
  */
-const MOST_ENVELOPES = 262_144
+const MAX_ENVELOPES = 262_144
 
 let frame: Uint8Array = new Uint8Array(0)
 let at = 0
@@ -39,7 +39,7 @@ export function decodeBatch(
   if (readHead(4, 'expected a batch') !== 2) throw new MalformedFrameError('expected a batch')
   const acknowledged = readNumber()
   const count = readHead(4, 'expected a batch')
-  if (count > MOST_ENVELOPES) throw new MalformedFrameError(`${count} envelopes, above the limit of ${MOST_ENVELOPES}`)
+  if (count > MAX_ENVELOPES) throw new MalformedFrameError(`${count} envelopes, above the limit of ${MAX_ENVELOPES}`)
   const envelopes: Envelope[] = []
   // Each envelope takes at least a byte, so a wrong count is found early.
   for (let i = 0; i < count; i++) envelopes.push(readEnvelope())
@@ -152,7 +152,7 @@ function readText(): string {
 function textHere(length: number): string {
   const start = at
   advance(length)
-  const known = length <= MOST_CACHED ? cachedText(frame, start, length) : null
+  const known = length <= MAX_CACHED ? cachedText(frame, start, length) : null
   return known ?? textWithin(frame, start, at)
 }
 

@@ -15,7 +15,7 @@ const HEAD_BYTES: number = CONTENT_AT + 1 + 9 + 5
 /** Free space for a new frame, in bytes, if blocks are large. */
 const ROOM_BYTES = 96 * 1024
 /** Maximum size of an envelope before its payload, in bytes. */
-const MOST_BEFORE_BYTES = 32
+const MAX_BEFORE_BYTES = 32
 /** Maximum size of an envelope behind its payload, in bytes: two numbers. */
 const BEHIND_BYTES = 10
 
@@ -90,7 +90,7 @@ export class FrameWriter {
     if (isFirst) this.reserve(Math.min(ROOM_BYTES, this.block.bytes.length >> 1))
     const { block, at: begin } = this
     const { bytes } = block
-    if (bytes.length - begin < MOST_BEFORE_BYTES) {
+    if (bytes.length - begin < MAX_BEFORE_BYTES) {
       this.#isTight = true
       return NOT_ENCODED
     }
@@ -188,7 +188,7 @@ function putHead({ bytes, view }: Block, major: number, value: number, at: numbe
 }
 
 /** Maximum size of an envelope without its texts and its payload, in bytes. */
-const MOST_ENVELOPE_BYTES = 48
+const MAX_ENVELOPE_BYTES = 48
 
 /** For frames that are written in one step. */
 const whole = new FrameWriter()
@@ -232,7 +232,7 @@ export function giveUpBatch(): void {
  */
 export function writeBatch(frame: FrameWriter, envelopes: readonly Envelope[], over: SentNames): boolean {
   let most = 0
-  for (const envelope of envelopes) most += MOST_ENVELOPE_BYTES + variableBytes(envelope)
+  for (const envelope of envelopes) most += MAX_ENVELOPE_BYTES + variableBytes(envelope)
   if (!frame.reserve(most)) return false
   target = frame.block
   block = target.bytes

@@ -49,7 +49,7 @@ interface Header {
 
 const VERSION = 1
 /** The number of outcomes kept for proposers, which ask for them immediately. */
-const MOST_OUTCOMES = 10_000
+const MAX_OUTCOMES = 10_000
 
 /** The rows of a shard whose changes are applied after enough votes. Votes are log entries, so all replicas count them alike. */
 export class VotingRows
@@ -122,7 +122,7 @@ export class VotingRows
   #end(id: number, outcome: BatchResult): void {
     this.#open.delete(id)
     this.#outcomes.set(id, outcome)
-    if (this.#outcomes.size > MOST_OUTCOMES) this.#outcomes.delete(this.#outcomes.keys().next().value!)
+    if (this.#outcomes.size > MAX_OUTCOMES) this.#outcomes.delete(this.#outcomes.keys().next().value!)
   }
 
   query(query: RowQuery): RowAnswer {

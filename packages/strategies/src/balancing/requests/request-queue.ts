@@ -230,7 +230,7 @@ export class Shedding {
 }
 
 /** Maximum of values that are counted of a payload. */
-const MOST_VALUES = 1_000
+const MAX_VALUES = 1_000
 /** Bytes that an object costs besides its content. */
 const OBJECT_BYTES = 32
 
@@ -241,7 +241,7 @@ const OBJECT_BYTES = 32
 export function payloadSize(payload: unknown): number {
   let sizeBytes = 0
   const left: unknown[] = [payload]
-  for (let seen = 0; left.length > 0 && seen < MOST_VALUES; seen++) {
+  for (let seen = 0; left.length > 0 && seen < MAX_VALUES; seen++) {
     const value = left.pop()
     if (typeof value === 'string') sizeBytes += 2 * value.length
     else if (value instanceof ArrayBuffer || ArrayBuffer.isView(value)) sizeBytes += value.byteLength
@@ -253,7 +253,7 @@ export function payloadSize(payload: unknown): number {
 
 /** @returns bytes of the keys */
 function pushContent(value: object, left: unknown[]): number {
-  const most = left.length + MOST_VALUES
+  const most = left.length + MAX_VALUES
   if (value instanceof Map || value instanceof Set || Array.isArray(value)) {
     for (const item of value) {
       if (left.length >= most) break

@@ -1,8 +1,8 @@
 import type { Random } from '@troupe/core'
 import {
   type BalancingStrategy,
-  LEAST_SERVICE_MS,
   type LoadReport,
+  MIN_SERVICE_MS,
   recentMean,
   SAMPLES,
   type Target,
@@ -147,11 +147,11 @@ export class LeastLoaded implements BalancingStrategy {
 
   #serviceOf({ oddMs, atMs, heard }: Known, nowMs: number): number {
     const averageMs = this.#serviceMs || 1
-    if (oddMs === 0) return Math.max(LEAST_SERVICE_MS, averageMs)
+    if (oddMs === 0) return Math.max(MIN_SERVICE_MS, averageMs)
     const memoryMs = (LONG_MEMORY * averageMs * Math.min(heard, SAMPLES)) / SAMPLES
     const ageMs = nowMs - atMs
     const presentMs = ageMs > memoryMs ? averageMs : averageMs + ((oddMs - averageMs) * memoryMs) / (memoryMs + ageMs)
-    return Math.max(LEAST_SERVICE_MS, presentMs)
+    return Math.max(MIN_SERVICE_MS, presentMs)
   }
 
   /** The expected duration of a request at the target, including its wait. */

@@ -1,5 +1,5 @@
 import { checkOptions, is, type Random } from '@troupe/core'
-import { type BalancingStrategy, LEAST_SERVICE_MS, type Target } from '../strategy.ts'
+import { type BalancingStrategy, MIN_SERVICE_MS, type Target } from '../strategy.ts'
 import { checkedRandom } from './checked-random.ts'
 import { PerTarget } from './per-target.ts'
 import { drawTwo } from './two-choices.ts'
@@ -68,7 +68,7 @@ export class PeakEwma implements BalancingStrategy {
     const latencyMs = latency.ms * this.#kept(latency, nowMs)
     // A new target gets one request, and no other until that is answered.
     if (latencyMs === 0) return inFlight === 0 ? 0 : UNKNOWN_MS + inFlight
-    return (Math.max(LEAST_SERVICE_MS, latencyMs) * (inFlight + 1)) / weight
+    return (Math.max(MIN_SERVICE_MS, latencyMs) * (inFlight + 1)) / weight
   }
 
   /** The part of a mean that is left after the time since its last update. */

@@ -1,5 +1,5 @@
 import { checkOptions, is, type Random } from '@troupe/core'
-import { type BalancingStrategy, LEAST_SERVICE_MS, type LoadReport, type Target } from '../strategy.ts'
+import { type BalancingStrategy, type LoadReport, MIN_SERVICE_MS, type Target } from '../strategy.ts'
 import { checkedRandom } from './checked-random.ts'
 
 /** The number of probes, and the use of reports. */
@@ -95,7 +95,7 @@ export class Prequal implements BalancingStrategy {
     this.#seen[this.#reports++ % 64] = requests
     if (serviceMs !== null) this.#serviceMs += (serviceMs - this.#serviceMs) / (this.#serviceMs === 0 ? 1 : 32)
     // Without a successful answer, a target is expected to be like the others.
-    const expectedMs = Math.max(LEAST_SERVICE_MS, serviceMs ?? this.#serviceMs)
+    const expectedMs = Math.max(MIN_SERVICE_MS, serviceMs ?? this.#serviceMs)
     this.#pool.push({ target, atMs: nowMs, requests, serviceMs: expectedMs })
     if (this.#pool.length > poolSize) this.#pool.shift()
   }

@@ -58,7 +58,7 @@ export class RingHash implements BalancingStrategy {
   }
 }
 
-const MOST_POINTS = 2 ** 20
+const MAX_POINTS = 2 ** 20
 
 function ringOf(members: readonly Target[], pointsForOne: number): Float64Array {
   const ring: number[] = []
@@ -67,7 +67,7 @@ function ringOf(members: readonly Target[], pointsForOne: number): Float64Array 
   const least = members.reduce((weight, other) => Math.min(weight, other.weight), 1)
   const enough = pointsForOne * 2 ** Math.ceil(-Math.log2(least))
   const all = members.reduce((sum, { weight }) => sum + weight, 0) * enough
-  const pointsPerWeight = all <= MOST_POINTS ? enough : enough * 2 ** Math.floor(Math.log2(MOST_POINTS / all))
+  const pointsPerWeight = all <= MAX_POINTS ? enough : enough * 2 ** Math.floor(Math.log2(MAX_POINTS / all))
   for (const [seat, { id, weight }] of members.entries()) {
     const points = Math.max(1, Math.round(pointsPerWeight * weight))
     for (let i = 0; i < points; i++) ring.push(hash32(`${id}#${i}`) * SEATS + seat)

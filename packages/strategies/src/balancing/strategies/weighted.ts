@@ -15,7 +15,7 @@ interface Turn {
 }
 
 /** The maximum number of turns until a target has its weight back. A weight may be a size in bytes. */
-const MOST_TURNS = 100
+const MAX_TURNS = 100
 
 /**
  * Picks in turn by weight, evenly distributed: 5, 1, 1 gives a a b a c a a, and not five in a row. A target that fails
@@ -63,7 +63,7 @@ export class Weighted implements BalancingStrategy {
       const weight = Math.max(0, whole - turn.lost)
       turn.current += weight
       total += weight
-      if (turn.lost > 0) turn.lost = Math.max(0, turn.lost - Math.max(1, whole / MOST_TURNS))
+      if (turn.lost > 0) turn.lost = Math.max(0, turn.lost - Math.max(1, whole / MAX_TURNS))
       if (turn.current > turns[bestAt]!.current) bestAt = at
     }
     if (turns.length > 0) turns[bestAt]!.current -= total

@@ -38,7 +38,7 @@ const MAX_KEPT = 10_000
 /** Keys deleted by one command. */
 const BATCH = 1_000
 /** The shortest delay before stale entries are deleted again, in ms. */
-const LEAST_RETRY_MS = 100
+const MIN_RETRY_MS = 100
 
 /**
  * A store on a shared server. If the server is unavailable, reads are misses at once and writes are dropped. Keys that
@@ -206,7 +206,7 @@ export class ServerStore<V> implements CacheStore<V> {
       this.#isRetrying = false
       void this.#deleteStale()
     }
-    this.#scheduler.after(Math.max(this.#awayTimeoutMs, LEAST_RETRY_MS), again, true)
+    this.#scheduler.after(Math.max(this.#awayTimeoutMs, MIN_RETRY_MS), again, true)
   }
 
   /** @returns false when the server is unavailable */

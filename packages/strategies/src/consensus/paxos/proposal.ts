@@ -94,15 +94,15 @@ export const NOTHING: Accepted = {
 }
 
 /** More proposers rarely change one key at the same time. Each takes about 30 bytes in every message with a value. */
-const MOST_EARLIER = 8
+const MAX_EARLIER = 8
 
 /** Returns the successor of `before` with a new value from a later ballot. */
 export function succeeded(before: Accepted, ballot: Ballot, value: unknown): Accepted {
   const known = before.ballot.counter === 0 ? [] : [before.ballot, ...before.earlier]
   const others = known.filter(({ writer }) => writer !== ballot.writer)
-  const forgotten = others[MOST_EARLIER]?.counter ?? before.forgotten
+  const forgotten = others[MAX_EARLIER]?.counter ?? before.forgotten
   const deleted = value === undefined
-  return { ballot, deleted, value: deleted ? null : value, earlier: others.slice(0, MOST_EARLIER), forgotten }
+  return { ballot, deleted, value: deleted ? null : value, earlier: others.slice(0, MAX_EARLIER), forgotten }
 }
 
 /**

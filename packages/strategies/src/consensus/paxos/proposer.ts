@@ -18,10 +18,10 @@ interface Held {
 }
 
 /** Maximum number of keys whose next change skips phase 1. Each costs the memory of its value. */
-const MOST_HELD = 1_000
+const MAX_HELD = 1_000
 
 /** An attempt may have taken hours, if the machine was asleep. */
-const MOST_PAUSE_MS = 60_000
+const MAX_PAUSE_MS = 60_000
 
 type Sent = 'not-sent' | 'unknown'
 
@@ -72,7 +72,7 @@ export class Proposer {
       }
       // Wait up to the duration of this attempt, so that one of two proposers succeeds; longer after more conflicts.
       const nowMs = clock.now()
-      const mostMs = Math.min((nowMs - startMs + 1) * 2 ** Math.min(tries - 1, 6), MOST_PAUSE_MS)
+      const mostMs = Math.min((nowMs - startMs + 1) * 2 ** Math.min(tries - 1, 6), MAX_PAUSE_MS)
       const pauseMs = random.below(Math.ceil(mostMs))
       if (nowMs + pauseMs >= endMs) throw failure ?? new ConflictLostError(key, sent(proposal))
       await new Promise<void>((resolve) => void scheduler.after(pauseMs, resolve))
@@ -138,7 +138,7 @@ export class Proposer {
 
   #hold(key: string, held: Held): void {
     this.#held.set(key, held)
-    if (this.#held.size <= MOST_HELD) return
+    if (this.#held.size <= MAX_HELD) return
     const [oldest] = this.#held.keys()
     this.#held.delete(oldest!)
   }
