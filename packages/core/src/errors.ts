@@ -56,7 +56,7 @@ export class NameTakenError extends TroupeError {
   readonly code = 'NAME_TAKEN'
 
   constructor(path: string) {
-    super(`${path} already exists; choose another name, or stop the existing one first`)
+    super(`${path} already exists; choose another name, or stop it first`)
   }
 }
 
@@ -68,7 +68,7 @@ export class MailboxFullError extends TroupeError {
   override readonly retryable = true
 
   constructor(path: string) {
-    super(`the mailbox of ${path} is full; use offer for backpressure, or raise its capacity`)
+    super(`the mailbox of ${path} is full; use offer, or raise its capacity`)
   }
 }
 
@@ -80,10 +80,7 @@ export class StashFullError extends TroupeError {
   readonly capacity: number
 
   constructor(path: string, capacity: number) {
-    super(
-      `the stash of ${path} is full (${capacity} messages); ` +
-        'call ctx.unstash, reject messages with ctx.replyError, or raise stashCapacity',
-    )
+    super(`the stash of ${path} is full (${capacity} messages); call ctx.unstash, or raise stashCapacity`)
     this.capacity = capacity
   }
 }
@@ -112,9 +109,7 @@ export class NoHandlersError extends TroupeError {
 
   constructor(path: string, got: unknown) {
     super(
-      `the setup function of ${path} returned ${describe(got)}: ` +
-        'it must synchronously return an object with one function per message; ' +
-        'start slow work with ctx.pipe or ctx.task',
+      `the setup function of ${path} returned ${describe(got)}: it must return an object of handlers, and cannot be async`,
     )
   }
 }
@@ -140,7 +135,7 @@ export class LinkedActorError extends TroupeError {
   readonly reason: TerminationReason
 
   constructor(path: string, linked: string, reason: TerminationReason) {
-    super(`${path} is linked to ${linked}, which has terminated (${reason}); if that is expected, unlink it first`)
+    super(`${path} is linked to ${linked}, which has ended (${reason}); if that is expected, unlink it first`)
     this.linked = linked
     this.reason = reason
   }
@@ -206,7 +201,7 @@ export class ServiceNotFoundError extends TroupeError {
 
   /** @param isolation why no other node was searched, and what to do about that; null if one is connected */
   constructor(protocol: string, timeoutMs: number, isolation: string | null = null) {
-    const hint = isolation ?? 'register one, or connect to its node (clients find only exposed protocols)'
+    const hint = isolation ?? 'register one, or connect to its node (clients need `expose`)'
     super(`no actor registered for protocol "${protocol}" within ${timeoutMs} ms; ${hint}`)
   }
 }
@@ -286,7 +281,7 @@ export class FrameTooLargeError extends TroupeError {
   readonly limitBytes: number
 
   constructor(sizeBytes: number, limitBytes: number) {
-    super(`a message of ${sizeBytes} bytes exceeds the limit of ${limitBytes}; split it into smaller messages`)
+    super(`a message of ${sizeBytes} bytes exceeds the limit of ${limitBytes}; send it in parts`)
     this.sizeBytes = sizeBytes
     this.limitBytes = limitBytes
   }

@@ -82,8 +82,7 @@ export function periodOf(where: string, periodMs: number): number {
 }
 
 function atLeast(leastMs: number, where: string, option: string, ms: number): number {
-  if (typeof ms !== 'number' || Number.isNaN(ms))
-    throw new InvalidOptionError(where, option, 'a number of milliseconds', ms)
+  if (typeof ms !== 'number' || Number.isNaN(ms)) throw new InvalidOptionError(where, option, 'a number of ms', ms)
   return Math.max(leastMs, ms)
 }
 

@@ -42,12 +42,7 @@ export function browserTransport(options: BrowserTransportOptions = {}): Transpo
   checkOptions('browserTransport', options, checks)
   const webSocket = options.webSocket ?? (globalThis as { WebSocket?: PlatformSocketClass }).WebSocket
   if (webSocket === undefined) {
-    throw new InvalidOptionError(
-      'browserTransport',
-      'webSocket',
-      'provided, because there is no global WebSocket',
-      undefined,
-    )
+    throw new InvalidOptionError('browserTransport', 'webSocket', 'set if there is no global WebSocket', undefined)
   }
   const { handshakeTimeoutMs = 10_000 } = options
   const links = new Map<Link, Promise<void>>()
@@ -106,7 +101,7 @@ export function browserTransport(options: BrowserTransportOptions = {}): Transpo
       if (scheduler === null) throw new NotListeningError('browserTransport')
       if (isClosed) throw new DialError(address, 'this transport is closed')
       if (!isWebSocketUrl(address))
-        throw new DialError(address, 'the address must be a URL that starts with ws:// or wss://', { retryable: false })
+        throw new DialError(address, 'the address must start with ws:// or wss://', { retryable: false })
       return dial(address, signal, scheduler)
     },
     async close() {
@@ -224,7 +219,7 @@ function platformLink(
       }
       // Needed even if the peer closes, as its close may not complete either.
       terminator ??= scheduler.after(closeTimeoutMs, () =>
-        finish('lost', `the close handshake did not finish within ${closeTimeoutMs} ms`),
+        finish('lost', `closing did not finish within ${closeTimeoutMs} ms`),
       )
     },
   }

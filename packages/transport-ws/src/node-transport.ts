@@ -75,7 +75,7 @@ export class NodeTransport implements WebSocketTransport {
     if (runtime === null) throw new NotListeningError('webSocketTransport')
     if (this.#closing !== null) throw new DialError(address, 'this transport is closed')
     if (!isWebSocketUrl(address))
-      throw new DialError(address, 'the address must be a URL that starts with ws:// or wss://', { retryable: false })
+      throw new DialError(address, 'the address must start with ws:// or wss://', { retryable: false })
     const dial = new Dial(address, signal, this.#settings, runtime.scheduler)
     this.#dials.add(dial)
     try {

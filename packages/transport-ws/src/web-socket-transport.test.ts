@@ -125,7 +125,7 @@ test('connect rejects an address that is no URL at once', async (t) => {
 
 test('dial rejects an address that is no WebSocket URL', async (t) => {
   for (const address of ['memory://a', 'http://127.0.0.1:1', 'ws://', '']) {
-    await t.throwsAsync(dialler(t)(address), { instanceOf: DialError, message: /must be a URL/ })
+    await t.throwsAsync(dialler(t)(address), { instanceOf: DialError, message: /must start with ws:/ })
   }
 })
 
@@ -542,9 +542,12 @@ test('browserTransport does not listen, and dials only WebSocket addresses', asy
 
   t.is(await transport.listen(() => {}, runtime), null)
   for (const address of ['http://127.0.0.1:1', 'memory://a', '', 'ws://a#b'])
-    t.like(await t.throwsAsync(transport.dial(address, never), { instanceOf: DialError, message: /must be a URL/ }), {
-      retryable: false,
-    })
+    t.like(
+      await t.throwsAsync(transport.dial(address, never), { instanceOf: DialError, message: /must start with ws:/ }),
+      {
+        retryable: false,
+      },
+    )
 })
 
 test('browserTransport rejects wrong options', (t) => {

@@ -698,7 +698,7 @@ test('a clean-up that throws or rejects is reported and keeps no other from runn
   await system.stop(ref)
 
   t.deepEqual(log, ['last'])
-  t.deepEqual(lines, ['error a clean-up callback failed: thrown', 'error a clean-up callback failed: rejected'])
+  t.deepEqual(lines, ['error a cleanup failed: thrown', 'error a cleanup failed: rejected'])
 })
 
 test('a drain handles all that is queued by then and stops; what comes later is a dead letter', async (t) => {

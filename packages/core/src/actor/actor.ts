@@ -28,7 +28,7 @@ export function actor(
 ): AnyActor {
   const id: unknown = typeof protocol === 'string' ? protocol : protocol?.id
   if (typeof id !== 'string' || id === '')
-    throw new InvalidOptionError('actor', 'protocol', 'a name or the result of protocol(...)', protocol)
+    throw new InvalidOptionError('actor', 'protocol', 'a name or a protocol', protocol)
   if (typeof setup !== 'function')
     throw new InvalidOptionError(`actor "${id}"`, 'setup', 'a function that returns the handlers', setup)
   return { id, setup, options: checkActorOptions(options) }
@@ -84,7 +84,7 @@ export const DEFAULT_ACTOR_OPTIONS: AnyActorOptions = {
 }
 
 /** Checks an option `supervise`. */
-export const isSupervision: OptionCheck = is.objectWith('a supervision strategy, such as oneForOne()', 'supervise')
+export const isSupervision: OptionCheck = is.objectWith('a strategy, such as oneForOne()', 'supervise')
 
 const CHECKS = {
   interleave: (value: unknown) =>

@@ -642,7 +642,7 @@ test('linking an actor that is gone already throws LinkedActorError: not-found',
   const error = await refusal(t, a.ask('link', gone))
 
   t.like(error.cause, { causeName: 'LinkedActorError', causeCode: 'LINKED_ACTOR' })
-  t.regex(error.message, /is linked to \/user\/gone, which has terminated \(not-found\)/)
+  t.regex(error.message, /is linked to \/user\/gone, which has ended \(not-found\)/)
 })
 
 test('a set-up that links an actor that is gone does not spin, whatever its backoff', async (t) => {
@@ -818,7 +818,7 @@ test('a drain may take longer than stopTimeoutMs in the actor itself; its childr
 
   t.like(
     events.find((event) => event.type === 'actor-killed'),
-    { path: ref.path, why: 'children or clean-up callbacks did not finish within 250 ms' },
+    { path: ref.path, why: 'children or cleanups did not finish within 250 ms' },
   )
   t.deepEqual(
     events.flatMap((event) => (event.type === 'dead-letter' ? [event.payload] : [])),

@@ -17,7 +17,7 @@ export type MessageName<P> = Exclude<keyof P & string, Reserved>
 
 /** For callers without type checks: a message whose name is no text would close the connection that it is sent over. */
 export function wrongName(where: string, name: unknown): InvalidOptionError {
-  return new InvalidOptionError(where, 'name', 'a message name (a string)', name)
+  return new InvalidOptionError(where, 'name', 'a message name', name)
 }
 
 /** @throws {InvalidOptionError} for a function, say, as `setTimeout` takes one: an actor sends itself a message instead */

@@ -125,7 +125,7 @@ export async function createSystem(options: ClientOptions): Promise<ClientSystem
   }
   const log = loggerFor(sink, '/')
   const actors = new ActorLog(clock, sink)
-  const events = new SystemEvents((error) => actors.threw('a system event listener threw an error', error))
+  const events = new SystemEvents((error) => actors.threw('a system event listener failed', error))
   const timers = new Set<Cancellable>()
   const mistakes = new Mistakes()
   let lastUid = 0
@@ -161,10 +161,8 @@ export async function createSystem(options: ClientOptions): Promise<ClientSystem
     registry: registryOf(uid, after, {
       isReachable: (node) => node === uid || (servers?.peers ?? []).some((peer) => peer.uid === node),
       get isolation() {
-        if (servers === null) return 'register one on this page: without a `transport` only local actors are found'
-        return servers.peers.length > 0
-          ? null
-          : 'this page is not connected to a server: check `seeds`, or call `connect`'
+        if (servers === null) return 'register one on this page, or set `transport`'
+        return servers.peers.length > 0 ? null : 'this page is not connected to a server: check `seeds`'
       },
     }),
     known: new Map(),
@@ -179,8 +177,7 @@ export async function createSystem(options: ClientOptions): Promise<ClientSystem
     report(event) {
       const { type } = event
       if (type === 'actor-failed') actors.failed(event.path, event.directive, event.error)
-      if (type === 'restart-limit')
-        actors.write(type, 'error', event.path, 'exceeded its restart limit and is stopping', '')
+      if (type === 'restart-limit') actors.write(type, 'error', event.path, 'exceeded its restart limit and stops', '')
       if (type === 'actor-killed') actors.write(type, 'warn', event.path, `was killed: ${event.why}`, event.why)
       if (type === 'peer-up' || type === 'peer-lost') page.registry.reachChanged()
       if (type === 'unawaited-ask') {
@@ -213,7 +210,7 @@ export async function createSystem(options: ClientOptions): Promise<ClientSystem
       if ('state' in ref.target) stop(ref.target as never, isDraining)
     })
   if (transport !== undefined) {
-    await transport.listen((link) => link.close('normal', `${name} does not accept connections`), runtime)
+    await transport.listen((link) => link.close('normal', `${name} accepts no connections`), runtime)
     servers = serversOf(page, transport, { ...settings, key })
   }
   const system = {
@@ -234,12 +231,7 @@ export async function createSystem(options: ClientOptions): Promise<ClientSystem
       if (stopping !== null) throw new SystemStoppedError(name, 'spawn')
       const checked = checkedSpawnOptions('system.spawn', given, definition, page)
       if (checked.significant)
-        throw new InvalidOptionError(
-          'system.spawn',
-          'significant',
-          'false for a top-level actor, which has no parent to stop',
-          true,
-        )
+        throw new InvalidOptionError('system.spawn', 'significant', 'false for a top-level actor', true)
       return spawn(page, user, definition, checked).ref
     },
     register({ id }: Protocol<unknown>, ref: AnyRef) {
@@ -256,14 +248,13 @@ export async function createSystem(options: ClientOptions): Promise<ClientSystem
       page.unawaited.work('system.connect', address, async () => {
         const timeoutMs = timeoutOf('system.connect', wait, askTimeoutMs)
         if (stopping !== null) throw new SystemStoppedError(name, 'connect')
-        if (servers === null)
-          throw new InvalidOptionError('createSystem', 'transport', 'set in order to connect', transport)
+        if (servers === null) throw new InvalidOptionError('createSystem', 'transport', 'set to connect', transport)
         return servers.connect(address, timeoutMs)
       }),
     after: (delayMs: number, task: () => void) =>
       after(
         delayOf('system.after', delayMs),
-        () => void attempt(task, (error) => actors.threw('a system.after callback threw an error', error)),
+        () => void attempt(task, (error) => actors.threw('a system.after callback failed', error)),
       ),
     async stop(ref?: AnyRef, given?: StopOptions) {
       if (ref !== undefined) return ended(ownRef('system.stop', ref), drains('system.stop', given))

@@ -96,7 +96,7 @@ function release(cell: Cell): void {
   if (ending && !ending.limit) {
     ending.dueMs = page.now() + limitMs
     ending.limit = page.after(limitMs, () => {
-      const what = cell.pending.size > 0 ? 'a handler' : 'children or clean-up callbacks'
+      const what = cell.pending.size > 0 ? 'a handler' : 'children or cleanups'
       kill(cell, `${what} did not finish within ${limitMs} ms`, true)
     })
   }
@@ -116,7 +116,7 @@ function step(cell: Cell): void {
   const cleanUp = life?.cleanUps.pop()
   if (!cleanUp) return void over(cell, ending)
   cell.isCleaning = true
-  void attempt(cleanUp, (error) => page.log(cell.ref.path).error('a clean-up callback failed', error)).then(() => {
+  void attempt(cleanUp, (error) => page.log(cell.ref.path).error('a cleanup failed', error)).then(() => {
     if (cell.life !== life) return
     cell.isCleaning = false
     goOnEnding(cell)

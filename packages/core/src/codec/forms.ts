@@ -135,8 +135,7 @@ export function itemOf(value: unknown, message: string, piecesOf: RefEncoder['pi
       fields.set(key, visit(value[key as keyof typeof value], depth + 1))
       path.pop()
     }
-    if (fields.size === 0 && hidesState(value))
-      throw new Refusal('an instance of a class without own properties (add a toJSON method)')
+    if (fields.size === 0 && hidesState(value)) throw new Refusal('an object without own properties (add toJSON)')
     return fields
   }
   /** @returns undefined for an object without a special form */

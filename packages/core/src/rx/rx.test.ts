@@ -777,7 +777,7 @@ test('an error in scheduled work goes to the log, and the work is not repeated',
   scheduler.schedule(() => note('still here'), 10)
   await runtime.advance(100)
 
-  t.deepEqual(lines, ['a system.after callback threw an error: Error: on purpose'])
+  t.deepEqual(lines, ['a system.after callback failed: Error: on purpose'])
   t.deepEqual([got, failing.closed], [[['still here', 10]], true])
 })
 

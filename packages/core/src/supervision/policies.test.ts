@@ -209,7 +209,7 @@ test('spawn rejects restart and significant if the other options do not fit', as
     [{ significant: true }, 'false unless "supervise" sets "shutdown"'],
     [{ significant: true, supervise: atOnce }, 'false unless "supervise" sets "shutdown"'],
     [{ significant: true, supervise: stops, restart: 'permanent' }, 'false when "restart" is permanent'],
-    [{ significant: true, supervise: stops }, 'false for a top-level actor, which has no parent to stop'],
+    [{ significant: true, supervise: stops }, 'false for a top-level actor'],
   ]
 
   for (const [options, message] of wrong) {

@@ -112,7 +112,7 @@ export function checkDecision(decision: Decision): Decision {
   if (!DIRECTIVES.includes(directive as Directive))
     throw new InvalidOptionError('decide', 'directive', DIRECTIVES.join(', '), directive)
   if (directive === 'restart' && (typeof delayMs !== 'number' || Number.isNaN(delayMs)))
-    throw new InvalidOptionError('decide', 'delayMs', 'a number of milliseconds', delayMs)
+    throw new InvalidOptionError('decide', 'delayMs', 'a number of ms', delayMs)
   return {
     directive: directive as Directive,
     delayMs: delayMs ?? 0,
@@ -123,8 +123,7 @@ export function checkDecision(decision: Decision): Decision {
 
 /** The log line of an actor that its first failure has ended, because nothing supervises it. */
 export const UNSUPERVISED: string =
-  'has stopped because it is not supervised; to restart it after failures, pass `supervise: ' +
-  'alwaysRestart` to spawn or createSystem'
+  'has stopped because it is not supervised; pass `supervise: alwaysRestart` to spawn or createSystem'
 
 /** System events about failures and decisions. */
 export type SupervisionEvent =

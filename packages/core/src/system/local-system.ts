@@ -200,7 +200,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   }
 
   get isolation(): string | null {
-    if (this.#remote === null) return 'register one on this system: without a `transport` only local actors are found'
+    if (this.#remote === null) return 'register one on this system, or set `transport`'
     if (this.#remote.peers.some(({ role }) => role !== 'client')) return null
     return `this system is not connected to any other node: ${this.#hasSeeds ? SEEDS_SILENT : NO_SEEDS}`
   }
@@ -213,12 +213,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     checkActor('system.spawn', definition)
     const checked = checkSpawnOptions('system.spawn', options, definition, this)
     if (checked.significant === true)
-      throw new InvalidOptionError(
-        'system.spawn',
-        'significant',
-        'false for a top-level actor, which has no parent to stop',
-        true,
-      )
+      throw new InvalidOptionError('system.spawn', 'significant', 'false for a top-level actor', true)
     if (this.#stopping !== null) throw new SystemStoppedError(this.name, `spawn "${checked.name ?? definition.id}"`)
     return this.#user.spawn(definition, checked).ref as ActorRef<P>
   }
@@ -249,7 +244,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
       const timeoutMs = timeoutOf('system.connect', options, this.askTimeoutMs)
       if (this.#stopping !== null) throw new SystemStoppedError(this.name, `connect to ${address}`)
       if (this.#remote === null)
-        throw new InvalidOptionError('createSystem', 'transport', 'set in order to connect to other nodes', undefined)
+        throw new InvalidOptionError('createSystem', 'transport', 'set to connect to other nodes', undefined)
       return this.#remote.connect(address, timeoutMs)
     })
   }
@@ -268,7 +263,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
       try {
         task()
       } catch (thrown) {
-        this.#reports.threw('a system.after callback threw an error', toError(thrown))
+        this.#reports.threw('a system.after callback failed', toError(thrown))
       }
     })
   }

@@ -33,7 +33,7 @@ export class Reports {
   constructor(system: string, clock: Clock, log: LogSink | FieldLogger | boolean = true) {
     this.#sink = guarded(sinkOf(system, clock, log))
     this.#actors = new ActorLog(clock, this.#sink)
-    this.events = new SystemEvents((error) => this.threw('a system event listener threw an error', error))
+    this.events = new SystemEvents((error) => this.threw('a system event listener failed', error))
   }
 
   logger(path: string): Logger {
@@ -106,7 +106,7 @@ export class Reports {
     const { path, type } = event
     if (type === 'actor-failed') this.#actors.failed(path, event.directive, event.error)
     else if (type === 'restart-limit')
-      this.#actors.write(type, 'error', path, 'exceeded its restart limit and is stopping', '')
+      this.#actors.write(type, 'error', path, 'exceeded its restart limit and stops', '')
     else if (type === 'actor-killed') this.#actors.write(type, 'warn', path, `was killed: ${event.why}`, event.why)
     else if (type === 'stuck-handler') {
       const { message, pendingMs, queued } = event

@@ -150,10 +150,7 @@ test('every listener gets every event, twice if subscribed twice, until it unsub
   await t.throwsAsync(ref.ask('x'))
 
   t.deepEqual(heard, ['dead-letter', 'dead-letter', 'dead-letter'])
-  t.deepEqual(lines, [
-    'error a system event listener threw an error',
-    'error a system event listener threw an error, 2 times in a row',
-  ])
+  t.deepEqual(lines, ['error a system event listener failed', 'error a system event listener failed, 2 times in a row'])
 })
 
 // Names and registrations
@@ -166,7 +163,7 @@ test('find resolves at once or later, or rejects with ServiceNotFoundError and a
   await runtime.advance(50)
   t.regex(
     (await nobody).message,
-    /no actor registered for protocol "echo" within 50 ms; register one on this \w+: without a `transport` only local actors are found/,
+    /no actor registered for protocol "echo" within 50 ms; register one on this \w+, or set `transport`/,
   )
 
   const ref = system.spawn(echo)
@@ -307,7 +304,7 @@ test('protocol, actor, createSystem and ask reject invalid arguments, and say wh
   t.throws(() => actor('x', undefined as never), {
     message: /actor "x": option "setup" must be a function that returns/,
   })
-  t.throws(() => actor({} as never, () => ({})), { message: /a name or the result of protocol/ })
+  t.throws(() => actor({} as never, () => ({})), { message: /a name or a protocol/ })
   await t.throwsAsync(createSystem({ name: 'a', seeds: [''] }), { message: /an array of non-empty addresses/ })
   const system = await createSystem({ name: 'a', log: false })
   const ref = system.spawn(echo)
@@ -391,7 +388,7 @@ test('an error in a task of system.after goes to the log, and the other tasks ru
   await runtime.advance(1)
 
   t.true(ran)
-  t.deepEqual(lines, ['error / a system.after callback threw an error: Error: on purpose'])
+  t.deepEqual(lines, ['error / a system.after callback failed: Error: on purpose'])
 })
 
 test('system.log writes to the same log as the actors, under the path /', async (t) => {
@@ -863,8 +860,8 @@ test('a listener or a task that always throws makes a short log', async (t) => {
   }
   await runtime.advance(10)
   const count = (what: string): number => lines.filter((line) => line.includes(what)).length
-  t.true(count('a system event listener threw an error') > 0 && count('a system event listener threw an error') < 20)
-  t.true(count('a system.after callback threw an error') > 0 && count('a system.after callback threw an error') < 20)
+  t.true(count('a system event listener failed') > 0 && count('a system event listener failed') < 20)
+  t.true(count('a system.after callback failed') > 0 && count('a system.after callback failed') < 20)
 })
 
 nodeTest('unhandled names of strangers are logged 100 times at most, and never if longer than 256 characters', (t) => {

@@ -35,7 +35,7 @@ export async function survey(system: ActorSystem, omit: readonly string[]): Prom
     const id = joined.get(keyspace.name)?.id ?? null
     if (id === null) joined.set(keyspace.name, keyspace)
     else if (keyspace.id !== null && keyspace.id !== id)
-      return `the nodes have two different keyspaces "${keyspace.name}"`
+      return `the nodes have two different keyspaces named "${keyspace.name}"`
   }
   refuseOldNodes(system, joined.keys(), 'backup')
   const lacking = [...signs].filter(([name]) => joined.get(name)?.id == null && !omit.includes(name))
@@ -118,7 +118,7 @@ export function refuseOldNodes(system: ActorSystem, keyspaces: Iterable<string>,
   const names = [...old].sort().join(', ')
   throw new BackupError(
     'old-nodes',
-    `the version of Troupe on ${names} has no ${action}; finish the rolling update first`,
+    `the version of Troupe on ${names} does not support ${action}; finish the rolling update first`,
   )
 }
 

@@ -234,7 +234,7 @@ class Watcher {
   fail(refusal: Refusal): void {
     const { onError } = this.#request
     if (onError !== null) this.#call('onError', onError, refusal)
-    else this.#ctx.log.error('a watch has ended; pass onError to handle that', refusal)
+    else this.#ctx.log.error('a watch has ended; pass onError to handle this', refusal)
   }
 
   #begin(run: Run, map: ShardMap): void {

@@ -196,7 +196,7 @@ function find(call: string, name: string, nodes: readonly StoreNode[]): StoreNod
   if (node !== undefined && second === undefined) return node
   const listed = (node === undefined ? nodes : having('lastName')).map(summaryOf)
   const choices = listed.map(
-    ({ id, name, lastName }) => `${id} (${lastName ?? 'no name'}${name === null ? ', away' : ''})`,
+    ({ id, name, lastName }) => `${id} (${lastName ?? 'no name'}${name === null ? ', offline' : ''})`,
   )
   const expected = node === undefined ? 'the name or id of a node' : 'a node id, because several nodes have that name'
   throw new InvalidOptionError(call, 'node', `${expected}: ${choices.join(', ')}`, name)

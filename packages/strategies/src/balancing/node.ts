@@ -94,7 +94,7 @@ export function node(service: Actor<AnyProtocol>, options: NodeOptions = {}): Ac
     maxInFlight: is.integer(1),
     maxQueued: is.integer(0),
     tellTimeoutMs: is.number(1),
-    supervise: is.objectWith('a supervision strategy, such as oneForOne()', 'supervise'),
+    supervise: is.objectWith('a strategy, such as oneForOne()', 'supervise'),
   })
   const token: Protocol<Inner> = { id: service.id }
   return actor(

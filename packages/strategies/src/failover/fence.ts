@@ -60,7 +60,7 @@ export function fenced(resource: Actor<AnyProtocol>, options: FencedOptions = {}
   checkActor('fenced', 'resource', resource)
   checkOptions('fenced', options, {
     highest: is.integer(0),
-    supervise: is.objectWith('a supervision strategy, such as oneForOne()', 'supervise'),
+    supervise: is.objectWith('a strategy, such as oneForOne()', 'supervise'),
   })
   const token: Protocol<Fenced<Ended>> = { id: resource.id }
   return actor(

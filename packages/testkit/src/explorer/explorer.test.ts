@@ -382,10 +382,13 @@ test('parseRepro rejects an unknown fault, which would replay without a violatio
   }
   refused({ op: 'crash' }, /nemesis: atMs must be a time in ms, got \{"op":"crash"\}/)
   refused({ atMs: 1, op: 'partitoin', groups: [] }, /nemesis: op must be one of crash, .*partition.*, got \{/)
-  refused({ atMs: 1, op: 'partition', group: [['n1']] }, /nemesis: partition has groups, oneWay, and no group,/)
+  refused(
+    { atMs: 1, op: 'partition', group: [['n1']] },
+    /nemesis: partition has no field "group" \(its fields: groups, oneWay\),/,
+  )
   refused({ atMs: 1, op: 'partition', groups: 'n1' }, /nemesis: partition needs groups/)
   refused({ atMs: 1, op: 'crash' }, /nemesis: crash needs node/)
-  refused({ atMs: 1, op: 'heal', node: 'n1' }, /nemesis: heal has no more fields, and no node/)
+  refused({ atMs: 1, op: 'heal', node: 'n1' }, /nemesis: heal has no field "node"/)
   refused(null, /nemesis: each must be/)
 })
 

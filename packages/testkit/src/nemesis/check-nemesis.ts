@@ -60,7 +60,7 @@ export function nemesisProblem(value: unknown): string | null {
   if (fields === undefined) return `op must be one of ${[...OPERATIONS.keys()].join(', ')}`
   const unknown = Object.keys(rest).find((field) => !Object.hasOwn(fields, field))
   if (unknown !== undefined)
-    return `${String(op)} has ${Object.keys(fields).join(', ') || 'no more fields'}, and no ${unknown}`
+    return `${String(op)} has no field "${unknown}" (its fields: ${Object.keys(fields).join(', ') || 'none'})`
   const wrong = Object.entries(fields).find(([field, check]) => !check(rest[field]))
   return wrong === undefined ? null : `${String(op)} needs ${wrong[0]}`
 }

@@ -169,6 +169,6 @@ function kindsOf(known: readonly string[]): (value: unknown) => string | null {
     const expected = `a subset of ${known.join(', ')}`
     if (!Array.isArray(value)) return expected
     const unknown = value.find((kind) => !known.includes(kind))
-    return unknown === undefined ? null : `${expected}, and not "${String(unknown)}"`
+    return unknown === undefined ? null : `${expected} ("${String(unknown)}" is unknown)`
   }
 }

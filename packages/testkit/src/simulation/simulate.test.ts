@@ -618,7 +618,7 @@ test('simulate rejects invalid options', async (t) => {
   t.throws(() => scenario(alone({ nodes: ['a', 'a'] })), { instanceOf: InvalidOptionError })
   t.throws(() => scenario(alone({ clients: 1 })), { instanceOf: InvalidOptionError, message: /"client"/ })
   t.throws(() => scenario(alone({ faults: { kinds: ['quake'] } } as never)), { message: /crash, wipe/ })
-  t.throws(() => scenario(alone({ faults: { kinds: ['quake'] } } as never)), { message: /and not "quake"/ })
+  t.throws(() => scenario(alone({ faults: { kinds: ['quake'] } } as never)), { message: /"quake" is unknown/ })
   t.throws(() => scenario(alone({ client: async () => {} })), {
     message: /"clients" must be the number of clients/,
   })

@@ -108,7 +108,7 @@ export const UNDELIVERED: Readonly<Record<DeadLetterReason, string>> = {
 
 /** Why no answer comes, in words. */
 export const ABANDONED: Readonly<Record<AbandonReason, string>> = {
-  stopped: 'the actor ended before it answered',
+  stopped: 'the actor stopped before it answered',
   'link-lost': 'the connection closed before the answer arrived',
   'node-down': 'the remote node went down before the answer arrived',
   timeout: 'the actor timed out while waiting for a reply from another actor',

@@ -113,7 +113,7 @@ export class Belongings {
   }
 
   onStop(cleanUp: CleanUp): void {
-    this.#cleanUps ??= new CleanUps((error) => this.log.error('a clean-up callback failed', error))
+    this.#cleanUps ??= new CleanUps((error) => this.log.error('a cleanup failed', error))
     this.#cleanUps.add(cleanUp)
   }
 

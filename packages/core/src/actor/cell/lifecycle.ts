@@ -254,7 +254,7 @@ function timeToStopMs({ options, host }: Cell): number {
 }
 
 function overdue(cell: Cell): void {
-  const why = cell.busy ? 'a handler did not finish' : 'children or clean-up callbacks did not finish'
+  const why = cell.busy ? 'a handler did not finish' : 'children or cleanups did not finish'
   if (cell.state === STOPPING) {
     kill(cell, `${why} within ${timeToStopMs(cell)} ms`)
     return

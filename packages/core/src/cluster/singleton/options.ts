@@ -41,7 +41,7 @@ export function checkSingletonOptions<P>(options: SingletonOptions<P>): Singleto
     { name: isName, service: is.function },
     {
       role: is.string,
-      supervise: is.objectWith('a supervision strategy, such as oneForOne()', 'supervise'),
+      supervise: is.objectWith('a strategy, such as oneForOne()', 'supervise'),
       bufferMessages: is.integer(0),
       bufferBytes: is.integer(0),
       handOverMs: is.number(1),

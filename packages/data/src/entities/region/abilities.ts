@@ -19,8 +19,7 @@ export function canRun(definition: Entity<never>, types: EntityTypes, key: strin
   } catch {
     return false
   } finally {
-    const report = (error: unknown): void =>
-      types.system.log.error(`a clean-up callback of entity "${key}" failed`, error)
+    const report = (error: unknown): void => types.system.log.error(`a cleanup of entity "${key}" failed`, error)
     for (const cleanUp of dryRun.cleanUps.reverse()) (async () => cleanUp())().catch(report)
   }
 }

@@ -525,5 +525,5 @@ test('a clean-up that fails after a trial of the set-up is logged', async (t) =>
   }
   const cluster = await EntityCluster.start({ cell }, { nodes: ['a', 'b'] })
   t.like(await cluster.ask('x', 'unknown'), { reason: 'unhandled' })
-  t.regex(cluster.log.join(), /a clean-up callback of entity "x" failed/)
+  t.regex(cluster.log.join(), /a cleanup of entity "x" failed/)
 })

@@ -47,7 +47,7 @@ const WORDS: Readonly<Record<RaftRefusedError['reason'], string>> = {
     'a majority of the new voters is unreachable, so the group would lose its quorum; ' +
     'start new members first, and remove lost ones',
   refused: 'there would be no voters left, or there is no joint configuration to leave',
-  'too-large': 'an operation may have at most 4 MiB when encoded; split it',
+  'too-large': 'the encoded operation exceeds 4 MiB; split it',
   malformed: 'the message does not match its type',
   outdated: 'it has not heard from a leader recently; ask another member',
   arbiter: 'an arbiter controls the membership of this group; use "settle"',
