@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { hostname, tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { text as textOf } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { serveConsole } from '@troupe/console'
@@ -327,14 +328,17 @@ slowTest('status ends with status 0 at each step of an update that adds a keyspa
   }
 })
 
-test('node runs the actors of a file until it is drained', async (t) => {
+test('node runs the actors of a file until it is drained, and delivers their output', async (t) => {
   const folder = emptyFolder(t)
   writeFileSync(
     join(folder, 'shop.ts'),
     `import { type ActorSystem, actor, protocol } from 'troupe'
     const stock = actor(protocol<{ count: (name: string) => number }>('stock'), () => ({ count: (name) => name.length }))
     setInterval(() => {}, 1_000) // The process ends all the same.
-    export const start = (system: ActorSystem): unknown => system.spawn(stock, { name: 'stock' })`,
+    export function start(system: ActorSystem): void {
+      system.spawn(stock, { name: 'stock' })
+      system.onStop('before-stop', 'report', () => console.log('x'.repeat(1_000_000)))
+    }`,
   )
   // As plain JavaScript: the command has to load what runs TypeScript itself.
   const programs = await bundlePrograms([fileURLToPath(new URL('./testing/command.ts', import.meta.url))])
@@ -351,7 +355,12 @@ test('node runs the actors of a file until it is drained', async (t) => {
   t.regex(address, /^ws:\/\/127\.0\.0\.1:\d+/)
   const env = { TROUPE_CONSOLE: url }
   t.is((await called(['ask', 'stock', 'count', '"tea"'], { env })).out, '3')
-  t.is((await called(['drain'], { env })).out, 'ada has stopped.')
+  // The reader of its output is slow.
+  child.stdout.pause()
+  const drained = called(['drain'], { env })
+  await sleep(500)
+  t.is((await textOf(child.stdout)).length, 1_000_001)
+  t.is((await drained).out, 'ada has stopped.')
   t.deepEqual(await exit, [0, null])
 })
 

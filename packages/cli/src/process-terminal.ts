@@ -38,7 +38,7 @@ export class ProcessTerminal {
 }
 
 /** Resolves after earlier writes have ended, and their errors have been emitted. */
-function flushed(stream: NodeJS.WriteStream): Promise<void> {
+export function flushed(stream: NodeJS.WriteStream): Promise<void> {
   return new Promise((resolve) => {
     const done = (): void => void setImmediate(resolve)
     // Even an empty write fails on a full disk, so it is made only as a marker behind pending ones.

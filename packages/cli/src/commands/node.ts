@@ -4,6 +4,7 @@ import { resolve } from 'node:path'
 import { serveConsole } from '@troupe/console'
 import { type ActorSystem, alwaysRestart, createSystem, TroupeError } from '@troupe/core'
 import { webSocketTransport } from '@troupe/transport-ws'
+import { flushed } from '../process-terminal.ts'
 import { CALLED_WRONGLY, CommandError, DONE, FAILED, type Terminal } from '../terminal.ts'
 import { importFile } from '../typescript.ts'
 
@@ -28,6 +29,10 @@ type Start = (system: ActorSystem) => unknown
 export async function node(file: string | undefined, options: NodeCommandOptions, terminal: Terminal): Promise<number> {
   const start = file === undefined ? () => {} : await startOf(file, terminal.folder)
   const system = await withoutStack(() => createSystem(systemOptions(options, terminal.env)))
+  // After a signal the system exits the process itself, which would drop the output that a slow pipe has not accepted.
+  system.onStop('connections-closed', 'output', async () => {
+    await Promise.all([flushed(process.stdout), flushed(process.stderr)])
+  })
   try {
     const token = options.token ?? terminal.env.TROUPE_TOKEN
     const { url } = await withoutStack(() =>

@@ -15,15 +15,11 @@ const { HOST = '127.0.0.1', PORT = '7001', PAGE_PORT = '8080', CONSOLE_PORT = '0
 const { NAME = `${hostname()}-${PORT}`, ORIGIN = `http://localhost:${PAGE_PORT}`, DATA_FOLDER = 'data' } = process.env
 const page = new URL(ORIGIN)
 const { ADVERTISE = HOST === '127.0.0.1' ? undefined : `ws://${page.hostname}:${PORT}` } = process.env
+const advertised = ADVERTISE ? { advertise: ADVERTISE } : {}
 const origins = [page.origin, `http://127.0.0.1:${PAGE_PORT}`]
 const system = await createSystem({
   name: NAME,
-  transport: webSocketTransport({
-    port: Number(PORT),
-    host: HOST,
-    origins,
-    ...(ADVERTISE && { advertise: ADVERTISE }),
-  }),
+  transport: webSocketTransport({ port: Number(PORT), host: HOST, origins, ...advertised }),
   secret: randomBytes(32), // this server is the only node, so nobody else may join as one
   clientSecret: CLIENT_SECRET,
   membership: true,
