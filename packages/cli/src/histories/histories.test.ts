@@ -161,7 +161,7 @@ test('the EDN reader converts values to those of JavaScript', (t) => {
 test('an error names the line of the file and the problem', (t) => {
   const [edn, log] = [textOf('edn', done('write', '1')), textOf('jepsen-log', done('write', '1'))]
   for (const [format, text, message] of [
-    ['edn', `${edn}${edn.split('\n')[1]}`, /^line 3: process 0 has invoked nothing/],
+    ['edn', `${edn}${edn.split('\n')[1]}`, /^line 3: process 0 completes an operation that it has not invoked/],
     ['edn', `\n[${edn}`, /^line 2: invalid EDN: \[ is not closed/],
     ['edn', `${edn}{:a "b`, /^line 3: invalid EDN: a string is not closed/],
     ['edn', `${edn}]`, /^line 3: invalid EDN: unexpected ]/],

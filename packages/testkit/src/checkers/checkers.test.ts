@@ -581,12 +581,12 @@ const wrong: readonly (readonly [lines: readonly string[], message: RegExp])[] =
   [['{"process": 1, "type": "ok", "f": 3}'], /^line 1: "f" is 3, which is not a string$/],
   [['{"i": 1.5, "process": 1, "type": "invoke", "f": "r"}'], /^line 1: "i" is 1.5, which is not an integer$/],
   [['{"t": "1", "process": 1, "type": "invoke", "f": "r"}'], /^line 1: "t" is "1", which is not a number of ms$/],
-  [[invokeLine, '', invokeLine], /^line 3: process 1 invokes while it is busy since line 1$/],
-  [[okLine], /^line 1: process 1 has invoked nothing$/],
-  [[invokeLine, okLine, okLine], /^line 3: process 1 has invoked nothing$/],
-  [[invokeLine, okLine.replace('read', 'write')], /^line 2: process 1 ends write, but invoked read in line 1$/],
-  [[invokeLine, info, invokeLine], /^line 3: process 1 has ended with the info of line 2$/],
-  [[invokeLine.replace('{', '{"i": 4, '), okLine], /^line 2: either all lines have "i", or none$/],
+  [[invokeLine, '', invokeLine], /^line 3: process 1 invokes an operation while the one from line 1 is pending$/],
+  [[okLine], /^line 1: process 1 completes an operation that it has not invoked$/],
+  [[invokeLine, okLine, okLine], /^line 3: process 1 completes an operation that it has not invoked$/],
+  [[invokeLine, okLine.replace('read', 'write')], /^line 2: process 1 completes write, but invoked read in line 1$/],
+  [[invokeLine, info, invokeLine], /^line 3: process 1 cannot continue after its info result in line 2$/],
+  [[invokeLine.replace('{', '{"i": 4, '), okLine], /^line 2: either all lines must have "i", or none$/],
   [[invokeLine.replace('{', '{"i": 4, '), okLine.replace('{', '{"i": 4, ')], /^line 2: "i" is 4 after 4$/],
 ]
 for (const [lines, message] of wrong) {
@@ -839,9 +839,12 @@ test('an invalid history, or an operation unknown to the model, is an error with
   const thrown = (history: readonly HistoryEvent[]): string =>
     t.throws(() => verdictOf(history), { instanceOf: HistoryError, code: 'HISTORY_INVALID' }).message
 
-  t.is(thrown([...call(1, 'read'), ...call(1, 'read')]), 'event 1: process 1 is busy since 0')
-  t.is(thrown([ok(1, 'read')]), 'event 0: process 1 has invoked nothing')
-  t.is(thrown([...call(1, 'read'), ok(1, 'write')]), 'event 1: process 1 ends write, but invoked read')
+  t.is(
+    thrown([...call(1, 'read'), ...call(1, 'read')]),
+    'event 1: process 1 invokes an operation while the one from event 0 is pending',
+  )
+  t.is(thrown([ok(1, 'read')]), 'event 0: process 1 completes an operation that it has not invoked')
+  t.is(thrown([...call(1, 'read'), ok(1, 'write')]), 'event 1: process 1 completes write, but invoked read')
   t.is(thrown([...call(1, 'pop'), ok(1, 'pop')]), 'a register supports read, write and cas, not pop')
   t.throws(() => checkLinearizable([], registerModel(), { maxStep: 1 } as object), {
     message: /did you mean "maxSteps"/,

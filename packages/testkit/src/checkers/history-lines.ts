@@ -35,7 +35,7 @@ export function readHistory(source: string | Iterable<NumberedRecord>): HistoryE
   for (const line of lines) {
     const { i, event } = line.read(origin)
     if (lastIndex !== undefined && (lastIndex === null) !== (i === null))
-      throw wrong(line.number, 'either all lines have "i", or none')
+      throw wrong(line.number, 'either all lines must have "i", or none')
     if (typeof lastIndex === 'number' && i! <= lastIndex) throw wrong(line.number, `"i" is ${i} after ${lastIndex}`)
     lastIndex = i
     if (event.process !== NEMESIS) lineOf.set(event, line.number)
@@ -165,12 +165,16 @@ function checkProcesses(history: readonly HistoryEvent[], lineOf: ReadonlyMap<Hi
     const before = last.get(process)
     const line = lineOf.get(event)!
     if (before?.type === 'info')
-      throw wrong(line, `process ${process} has ended with the info of line ${lineOf.get(before)}`)
+      throw wrong(line, `process ${process} cannot continue after its info result in line ${lineOf.get(before)}`)
     if (type === 'invoke' && before?.type === 'invoke')
-      throw wrong(line, `process ${process} invokes while it is busy since line ${lineOf.get(before)}`)
-    if (type !== 'invoke' && before?.type !== 'invoke') throw wrong(line, `process ${process} has invoked nothing`)
+      throw wrong(
+        line,
+        `process ${process} invokes an operation while the one from line ${lineOf.get(before)} is pending`,
+      )
+    if (type !== 'invoke' && before?.type !== 'invoke')
+      throw wrong(line, `process ${process} completes an operation that it has not invoked`)
     if (type !== 'invoke' && before?.f !== f)
-      throw wrong(line, `process ${process} ends ${f}, but invoked ${before?.f} in line ${lineOf.get(before!)}`)
+      throw wrong(line, `process ${process} completes ${f}, but invoked ${before?.f} in line ${lineOf.get(before!)}`)
     last.set(process, event)
   }
 }

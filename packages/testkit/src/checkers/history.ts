@@ -66,13 +66,17 @@ export function operations(history: readonly HistoryEvent[]): Operation[] {
     if (isNote({ process })) return
     const calledAt = open.get(process)
     if (type === 'invoke') {
-      if (calledAt !== undefined) throw new HistoryError(`event ${at}: process ${process} is busy since ${calledAt}`)
+      if (calledAt !== undefined)
+        throw new HistoryError(
+          `event ${at}: process ${process} invokes an operation while the one from event ${calledAt} is pending`,
+        )
       open.set(process, at)
       return
     }
-    if (calledAt === undefined) throw new HistoryError(`event ${at}: process ${process} has invoked nothing`)
+    if (calledAt === undefined)
+      throw new HistoryError(`event ${at}: process ${process} completes an operation that it has not invoked`)
     if (history[calledAt]!.f !== f)
-      throw new HistoryError(`event ${at}: process ${process} ends ${f}, but invoked ${history[calledAt]!.f}`)
+      throw new HistoryError(`event ${at}: process ${process} completes ${f}, but invoked ${history[calledAt]!.f}`)
     open.delete(process)
     if (type === 'ok') join(calledAt, 'ok', at, value)
     if (type === 'fail' && error === undefined) join(calledAt, 'refused', at)
