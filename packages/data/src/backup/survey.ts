@@ -50,7 +50,8 @@ export async function survey(system: ActorSystem, omit: readonly string[]): Prom
   if (name !== undefined)
     return `"${name}" may have data, but no node serves it; start its nodes, or ${omission([name])}`
   const keyspaces = [...joined.values()].filter(({ id }) => id !== null)
-  if (keyspaces.length === 0) return 'no keyspace or entity type is initialized'
+  if (keyspaces.length === 0)
+    return `no keyspace or entity type is initialized${omit.length > 0 ? ' except omitted ones' : ''}`
   const empty = [...joined.values()].flatMap(({ name, id }) => (id === null ? name : []))
   return { agents: answers.map(([agent]) => agent), keyspaces, empty }
 }
@@ -85,8 +86,9 @@ function omission(names: readonly string[]): string {
 }
 
 /**
- * Asks all nodes, this one first. A keyspace is on a majority of them, so a minority may not know it. @returns null without a
- * majority
+ * Asks all nodes, this one first. A keyspace is on a majority of them, so a minority may not know it.
+ *
+ * @returns null without a majority
  */
 async function majorityOf<T>(
   system: ActorSystem,
