@@ -34,7 +34,7 @@ export function failed(cell: Cell, error: Error, how: Causes = {}): void {
   if (!isOver && supervise?.enforcement) return void supervise.enforcement.judge(cell, error, how)
   // The actor at the top has no parent to decide. An end that has begun goes on.
   const directive = parent === null ? 'resume' : state === RESTARTING ? 'restart' : 'stop'
-  const { escalations = 0 } = how
+  const { escalations = 0, message } = how
   page.report({
     type: 'actor-failed',
     path: ref.path,
@@ -44,6 +44,7 @@ export function failed(cell: Cell, error: Error, how: Causes = {}): void {
     directive,
     delayMs: 0,
     escalations,
+    message,
   })
   if (isOver) return
   if (!(CHILD_FAILED in parent.handlers)) page.warnOnce('unsupervised', ref.path, UNSUPERVISED)

@@ -132,7 +132,7 @@ export type SupervisionEvent =
       readonly type: 'actor-failed'
       readonly path: string
       readonly error: Error
-      /** The name of the message whose handler failed. Undefined for other failures, and in browsers. */
+      /** The name of the message whose handler failed. Undefined for other failures. */
       readonly message?: string | undefined
       readonly directive: Directive
       /** Name of the supervision that decided. */
