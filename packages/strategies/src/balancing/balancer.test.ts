@@ -224,7 +224,7 @@ test('requests that a stopped node has not begun go to another one', async (t) =
   for (const job of b.jobs()) b.finish(job)
   t.deepEqual(await within(runtime, Promise.all(answers.slice(1))), ['b: queued', 'b: queued too'])
 
-  await t.throwsAsync(within(runtime, answers[0]!), { message: /ended before it answered/ })
+  await t.throwsAsync(within(runtime, answers[0]!), { message: /stopped before it answered/ })
   await within(runtime, stopped)
 })
 
