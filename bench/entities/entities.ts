@@ -61,13 +61,23 @@ const MEASUREMENTS: Readonly<Record<string, Measurement>> = {
   'idle-types': {
     needsCluster: false,
     isSteady: true,
-    run: (variant, quick) =>
-      variant.alone(async () => {
-        const cpuOf = (types: number): Promise<number> =>
-          variant.ask('alone', 'idle', { types, forMs: quick ? 100 : 10_000 })
-        const [few, many] = [await cpuOf(3), await cpuOf(30)]
-        return { idle3CpuMsPerSecond: few, idle30CpuMsPerSecond: many, idle30Vs3: many / few }
-      }),
+    async run(variant, quick) {
+      const cpuOf = (idleMs: number): Promise<readonly [few: number, many: number]> =>
+        variant.alone(async () => {
+          const work = { idleMs, forMs: quick ? 100 : 10_000 }
+          const few = await variant.ask('alone', 'idle', { types: 3, ...work })
+          return [few, await variant.ask('alone', 'idle', { types: 30, ...work })]
+        })
+      const [few, many] = await cpuOf(5_000)
+      const [fewLoaded, manyLoaded] = await cpuOf(3_600_000)
+      return {
+        idle3CpuMsPerSecond: few,
+        idle30CpuMsPerSecond: many,
+        idle30Vs3: many / few,
+        loaded30CpuMsPerSecond: manyLoaded,
+        loaded30Vs3: manyLoaded / fewLoaded,
+      }
+    },
   },
   hops: { needsCluster: false, isSteady: true, run: (variant) => variant.hops() },
   saved: {

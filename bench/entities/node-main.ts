@@ -67,7 +67,9 @@ const board = entity(protocol<Board>('board'), (ctx) => {
 const boards = port === null ? entities(system, board) : null
 
 /** All types but `boards`. */
-const counts = [all, leased]
+/** `all` and `leased`. */
+const USED_TYPES = 2
+const idleTypes: Entities<Count>[] = []
 let outages: Promise<readonly number[]> = Promise.resolve([])
 
 const works: Works = {
@@ -121,11 +123,14 @@ const works: Works = {
     await Promise.all(followed.map((versions) => versions.return()))
     return eachMs
   },
-  async idle({ types, forMs }) {
-    while (counts.length + 1 < types) counts.push(entities(system, count, { name: `idle-${counts.length}` }))
-    await Promise.all(counts.map((type) => type.get('0').ask('add', 1, PATIENT)))
-    // The shards quiesce, and the engine collects the garbage of their start.
-    await sleep(2 * forMs)
+  async idle({ types, idleMs, forMs }) {
+    while (USED_TYPES + idleTypes.length < types)
+      idleTypes.push(entities(system, count, { name: `idle-${idleTypes.length}`, idleMs }))
+    await Promise.all(idleTypes.map((type) => type.get('0').ask('add', 1, PATIENT)))
+    // The shards quiesce. Without a collection now, V8 would collect the garbage of their start during the measurement.
+    await sleep(forMs)
+    liveBytes()
+    await sleep(forMs)
     const startMs = cpuMs()
     await sleep(forMs)
     return (1_000 * (cpuMs() - startMs)) / forMs

@@ -39,7 +39,7 @@ export interface Works {
   /** Changes a state of 900 kB until its followers have seen it. @returns the CPU time of a change, in ms */
   followed(work: { readonly followers: number; readonly changes: number }): Promise<number>
   /** Adds types of entities up to that number, and uses each once. @returns the CPU time of an idle second after that, in ms */
-  idle(work: { readonly types: number; readonly forMs: number }): Promise<number>
+  idle(work: { readonly types: number; readonly idleMs: number; readonly forMs: number }): Promise<number>
   /** Sends requests to the entities of one node. @returns its name */
   outage(): Promise<string>
   /** @returns how long each of those entities gave no answer, in ms */
