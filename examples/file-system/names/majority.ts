@@ -1,24 +1,28 @@
-import type { Keyspace } from '@troupe/data'
+import type { Keyspace, KeyspaceStatus } from '@troupe/data'
 import { FileSystemError } from '../file-system-error.ts'
 import type { NameRow } from './rows.ts'
 
-/** A request that takes longer than this has its nodes looked at, in ms; then again and again. */
-const LOOK_MS = 200
+/** A pending request checks the status of the nodes at this interval, in ms. */
+const POLL_MS = 200
+
+/** The status that all pending requests share for one interval. */
+const statuses = new WeakMap<Keyspace<NameRow>, Promise<KeyspaceStatus>>()
 
 /**
- * Waits for a request about names, but not for nodes that are known to be gone: without a majority it would end with its time.
+ * Waits for a request about names, but fails early if a quorum is known to be lost. The request itself would wait for its timeout.
  *
  * @throws {FileSystemError} UNAVAILABLE
  */
 export async function whileMajority<T>(rows: Keyspace<NameRow>, request: Promise<T>): Promise<T> {
   let timer: ReturnType<typeof setTimeout> | undefined
   const lost = new Promise<never>((_, reject) => {
-    const look = async (): Promise<void> => {
-      const { withoutMajority, nodes } = await rows.status()
+    const poll = async (): Promise<void> => {
+      const { withoutMajority, nodes } = await recentStatus(rows)
       if (withoutMajority > 0) return reject(tooFew(nodes.filter(({ copies }) => copies > 0)))
       timer?.refresh()
     }
-    timer = setTimeout(() => void look().catch(() => {}), LOOK_MS)
+    // Without a status, the request ends by its own timeout.
+    timer = setTimeout(() => void poll().catch(() => {}), POLL_MS)
   })
   try {
     return await Promise.race([request, lost])
@@ -26,6 +30,15 @@ export async function whileMajority<T>(rows: Keyspace<NameRow>, request: Promise
     clearTimeout(timer)
     timer = undefined
   }
+}
+
+function recentStatus(rows: Keyspace<NameRow>): Promise<KeyspaceStatus> {
+  const known = statuses.get(rows)
+  if (known !== undefined) return known
+  const status = rows.status()
+  statuses.set(rows, status)
+  setTimeout(() => statuses.delete(rows), POLL_MS).unref()
+  return status
 }
 
 function tooFew(holders: readonly { readonly name: string | null }[]): FileSystemError {
