@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, w
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { type BuildOptions, build, type Plugin } from 'esbuild'
-import { cachedBuild } from '../scripts/cached-build.ts'
+import { cachedBuild } from '../scripts/testing/cached-build.ts'
 
 const dist = fileURLToPath(new URL('dist', import.meta.url))
 const packages = fileURLToPath(new URL('../packages', import.meta.url))

@@ -7,9 +7,9 @@ import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import test, { type ExecutionContext } from 'ava'
-import { bundlePrograms } from '../scripts/bundle-programs.ts'
-import { printed } from '../scripts/printed.ts'
-import { isSlow, slowTest } from '../scripts/slow-suite.ts'
+import { bundlePrograms } from '../scripts/testing/bundle-programs.ts'
+import { printed } from '../scripts/testing/printed.ts'
+import { isSlow, slowTest } from '../scripts/testing/slow-suite.ts'
 
 const run = promisify(execFile)
 const folder = dirname(fileURLToPath(import.meta.url))

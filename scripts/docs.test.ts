@@ -10,9 +10,9 @@ import { promisify } from 'node:util'
 import test, { type ExecutionContext } from 'ava'
 import { checkMembershipOptions } from '../packages/core/src/cluster/membership/options.ts'
 import { checkSystemOptions } from '../packages/core/src/system/system-options.ts'
-import { freePort } from './free-port.ts'
-import { printed } from './printed.ts'
-import { isSlow, slowTest } from './slow-suite.ts'
+import { freePort } from './testing/free-port.ts'
+import { printed } from './testing/printed.ts'
+import { isSlow, slowTest } from './testing/slow-suite.ts'
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
 const folders = ['packages', 'examples'].flatMap((parent) => foldersIn(join(root, parent)))

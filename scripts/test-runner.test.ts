@@ -4,7 +4,7 @@ import { copyFileSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSyn
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'ava'
-import { anyOf } from './any-of.ts'
+import { anyOf } from './testing/any-of.ts'
 
 /** A test that fails in its first run only. */
 const flaky = (title) => `

@@ -3,7 +3,7 @@ import { basename, dirname, extname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { UsageError } from '../packages/cli/src/simulation/printer.ts'
 import { constantName, type Program, type ScenarioFile } from '../packages/cli/src/simulation/scenario-file.ts'
-import { cachedBuild } from '../scripts/cached-build.ts'
+import { cachedBuild } from '../scripts/testing/cached-build.ts'
 
 const here = fileURLToPath(new URL('.', import.meta.url))
 /** Stays outside of the bundle: the simulator allows its unused reads of the time by the path of its file. */

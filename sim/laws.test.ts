@@ -22,7 +22,7 @@ import {
 } from '@troupe/testkit'
 import test from 'ava'
 import { cbor, sealed } from '../packages/transport-memory/src/testing/raw-peer.ts'
-import { isSlow, slowTest, times } from '../scripts/slow-suite.ts'
+import { isSlow, slowTest, times } from '../scripts/testing/slow-suite.ts'
 import { join, MEMBERSHIP } from './checks/members.ts'
 import { oneAtATime } from './checks/singleton-laws.ts'
 import { DistantLease } from './faults/distant-lease.ts'

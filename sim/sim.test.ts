@@ -10,7 +10,7 @@ import { type HistoryEvent, parseRepro, type Violation, writeHistory } from '@tr
 import test, { type ExecutionContext } from 'ava'
 import { exitStatus } from '../packages/cli/src/simulation/printer.ts'
 import { WorkerErrors } from '../packages/cli/src/simulation/worker-errors.ts'
-import { slowTest, times } from '../scripts/slow-suite.ts'
+import { slowTest, times } from '../scripts/testing/slow-suite.ts'
 import { simFrom } from './called-from.ts'
 import { check } from './check-command.ts'
 import { main } from './command.ts'

@@ -13,7 +13,7 @@ import { fileKey, folderKey, newFolder } from '../../examples/file-system/names/
 import type { Cluster } from '../../examples/file-system/nodes/cluster.ts'
 import { groupName } from '../../packages/data/src/control/shard-map.ts'
 import { hostProtocol } from '../../packages/data/src/host/host.ts'
-import { bundlePrograms } from '../../scripts/bundle-programs.ts'
+import { bundlePrograms } from '../../scripts/testing/bundle-programs.ts'
 import { type Bench, median, type Report, type RunOptions } from '../bench.ts'
 import { answerOf, killAll } from '../replication/processes.ts'
 

@@ -5,8 +5,8 @@ import {
   type Sighting,
   sharedNowMs,
 } from '../../packages/transport-ws/src/testing/member-process.ts'
-import { bundlePrograms, type Programs } from '../../scripts/bundle-programs.ts'
-import type { Place } from '../../scripts/namespaces.ts'
+import { bundlePrograms, type Programs } from '../../scripts/testing/bundle-programs.ts'
+import type { Place } from '../../scripts/testing/namespaces.ts'
 
 const PROGRAM = fileURLToPath(new URL('../../packages/transport-ws/src/testing/member.ts', import.meta.url))
 

@@ -9,7 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { type ActorSystem, hash32 } from '@troupe/core'
 import type { Keyspace, KeyspaceStatus } from '@troupe/data'
 import { hostProtocol } from '../../packages/data/src/host/host.ts'
-import { freePort } from '../../scripts/free-port.ts'
+import { freePort } from '../../scripts/testing/free-port.ts'
 import { contestant, joined, type MemberOptions } from './contestants/keyspace.ts'
 import { forkMember, killAll } from './processes.ts'
 

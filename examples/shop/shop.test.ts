@@ -5,8 +5,8 @@ import { promisify } from 'node:util'
 import { type ActorSystem, createSystem, memorySeeds } from '@troupe/core'
 import { memoryNetwork } from '@troupe/transport-memory'
 import test from 'ava'
-import { bundlePrograms } from '../../scripts/bundle-programs.ts'
-import { slowTest } from '../../scripts/slow-suite.ts'
+import { bundlePrograms } from '../../scripts/testing/bundle-programs.ts'
+import { slowTest } from '../../scripts/testing/slow-suite.ts'
 import { openShop, type Shop } from './shop.ts'
 
 /** Long enough for a request on a busy machine. */

@@ -4,7 +4,7 @@ import { type ActorSystem, createSystem } from '@troupe/core'
 import { nodeDisk } from '@troupe/core/node-disk'
 import { type Keyspace, type KeyspaceOptions, keyspace } from '@troupe/data'
 import { webSocketTransport } from '@troupe/transport-ws'
-import { freePort } from '../../../scripts/free-port.ts'
+import { freePort } from '../../../scripts/testing/free-port.ts'
 import type { Contestant, Store } from '../contestant.ts'
 import { forkMember, killAll } from '../processes.ts'
 

@@ -4,7 +4,7 @@ import { createSystem } from '@troupe/core'
 import { nodeDisk } from '@troupe/core/node-disk'
 import { diskRaftStorage, type RaftMachine, raft, raftClient, raftGroup } from '@troupe/strategies/consensus'
 import { webSocketTransport } from '@troupe/transport-ws'
-import { freePort } from '../../../scripts/free-port.ts'
+import { freePort } from '../../../scripts/testing/free-port.ts'
 import type { Contestant } from '../contestant.ts'
 import { forkMember, killAll } from '../processes.ts'
 

@@ -1,5 +1,5 @@
 import { createClient } from 'redis'
-import { freePort } from '../../../scripts/free-port.ts'
+import { freePort } from '../../../scripts/testing/free-port.ts'
 import type { Contestant } from '../contestant.ts'
 import { killAll, spawnServer } from '../processes.ts'
 

@@ -32,10 +32,10 @@ import {
 } from '@troupe/core/testing'
 import test, { type ExecutionContext } from 'ava'
 import fc from 'fast-check'
-import { anyText } from '../../../scripts/any-character.ts'
-import { anyValue } from '../../../scripts/any-value.ts'
-import { cachedBuild } from '../../../scripts/cached-build.ts'
-import { slowTest, times } from '../../../scripts/slow-suite.ts'
+import { anyText } from '../../../scripts/testing/any-character.ts'
+import { anyValue } from '../../../scripts/testing/any-value.ts'
+import { cachedBuild } from '../../../scripts/testing/cached-build.ts'
+import { slowTest, times } from '../../../scripts/testing/slow-suite.ts'
 import { type MemoryNetwork, memoryNetwork, memoryTransport } from './index.ts'
 import {
   eventsOf,

@@ -14,7 +14,7 @@ import { type ClientSystem, proofs } from '@troupe/core/client'
 import { DIALECT } from '@troupe/core/testing'
 import test, { type ExecutionContext } from 'ava'
 import fc from 'fast-check'
-import { slowTest, times } from '../../../scripts/slow-suite.ts'
+import { slowTest, times } from '../../../scripts/testing/slow-suite.ts'
 import { simulatedNetwork } from './simulated.ts'
 import {
   cbor,

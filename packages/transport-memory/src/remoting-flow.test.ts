@@ -12,7 +12,7 @@ import {
   type Transport,
 } from '@troupe/core'
 import test from 'ava'
-import { slowTest, times } from '../../../scripts/slow-suite.ts'
+import { slowTest, times } from '../../../scripts/testing/slow-suite.ts'
 import { MemoryLink, memoryNetwork } from './memory-network.ts'
 import { simulatedNetwork } from './simulated.ts'
 import { cbor, Kind } from './testing/raw-peer.ts'

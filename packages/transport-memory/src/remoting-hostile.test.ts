@@ -11,7 +11,7 @@ import {
 } from '@troupe/core'
 import { type Consumer, consumer, producer } from '@troupe/core/cluster'
 import test, { type ExecutionContext } from 'ava'
-import { slowTest, times } from '../../../scripts/slow-suite.ts'
+import { slowTest, times } from '../../../scripts/testing/slow-suite.ts'
 import { cbor, clientOf, Kind, type RawLink, type RawPeer, sealed, Tagged } from './testing/raw-peer.ts'
 import { eventsOf, type Node, Recorder, recorder, World } from './testing/world.ts'
 

@@ -11,7 +11,7 @@ import {
 import { DIALECT, type Dialect, Feature } from '@troupe/core/testing'
 import test, { type ExecutionContext } from 'ava'
 import fc from 'fast-check'
-import { slowTest, times } from '../../../scripts/slow-suite.ts'
+import { slowTest, times } from '../../../scripts/testing/slow-suite.ts'
 import { memoryNetwork } from './memory-network.ts'
 import { cbor, Kind, type RawLink, type RawPeer, Tagged } from './testing/raw-peer.ts'
 import { eventsOf, type Node, type Recorder, recorder, World, watcher } from './testing/world.ts'

@@ -1,7 +1,7 @@
 import { AskError, actor, NotSerializableError, OfferError, protocol, type Ref, SeededRandom } from '@troupe/core'
 import test, { type ExecutionContext } from 'ava'
 import fc from 'fast-check'
-import { slowTest } from '../../../scripts/slow-suite.ts'
+import { slowTest } from '../../../scripts/testing/slow-suite.ts'
 import { memoryNetwork } from './memory-network.ts'
 import { type LinkModel, type SimulatedNetwork, type SimulatedNetworkOptions, simulatedNetwork } from './simulated.ts'
 import { Kind } from './testing/raw-peer.ts'

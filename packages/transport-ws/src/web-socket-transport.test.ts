@@ -25,7 +25,7 @@ import {
 } from '@troupe/core/testing'
 import test, { type ExecutionContext } from 'ava'
 import { WebSocket } from 'ws'
-import { freePort } from '../../../scripts/free-port.ts'
+import { freePort } from '../../../scripts/testing/free-port.ts'
 import { type BrowserTransportOptions, browserTransport, type PlatformSocketClass } from './browser.ts'
 import { type WebSocketTransportOptions, webSocketTransport } from './index.ts'
 

@@ -1,6 +1,6 @@
 import test from 'ava'
-import { anyOf } from '../../../../scripts/any-of.ts'
-import { slowTest } from '../../../../scripts/slow-suite.ts'
+import { anyOf } from '../../../../scripts/testing/any-of.ts'
+import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { actor } from '../actor/actor.ts'
 import { protocol } from '../actor/protocol.ts'
 import type { Ref } from '../actor/ref.ts'

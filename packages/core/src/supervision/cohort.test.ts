@@ -1,6 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
-import { times } from '../../../../scripts/slow-suite.ts'
+import { times } from '../../../../scripts/testing/slow-suite.ts'
 import { actor } from '../actor/actor.ts'
 import type { Context, SpawnOptions } from '../actor/context.ts'
 import { type ChildFailed, type Protocol, protocol } from '../actor/protocol.ts'

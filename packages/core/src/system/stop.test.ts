@@ -1,7 +1,7 @@
 import { type ChildProcess, fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import test from 'ava'
-import { bundlePrograms } from '../../../../scripts/bundle-programs.ts'
+import { bundlePrograms } from '../../../../scripts/testing/bundle-programs.ts'
 import { actor } from '../actor/actor.ts'
 import { createSystem } from '../create-system.ts'
 import { InvalidOptionError, SystemStoppedError } from '../errors.ts'

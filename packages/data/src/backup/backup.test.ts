@@ -2,7 +2,7 @@ import { actor, protocol } from '@troupe/core'
 import { statusParts } from '@troupe/core/internal'
 import { World } from '@troupe/testkit'
 import test from 'ava'
-import { slowTest } from '../../../../scripts/slow-suite.ts'
+import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { regionProtocol } from '../entities/messages.ts'
 import {
   asynchronous,

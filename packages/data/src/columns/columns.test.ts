@@ -1,7 +1,7 @@
 import { createSystem, DataCodec, type Ref, ReplyError } from '@troupe/core'
 import { type Action, checkLinearizable, type HistoryEvent, type Model, manualRuntime } from '@troupe/testkit'
 import test, { type ExecutionContext } from 'ava'
-import { slowTest, times } from '../../../../scripts/slow-suite.ts'
+import { slowTest, times } from '../../../../scripts/testing/slow-suite.ts'
 import type { KeyspaceMessages, PutRequest, Versioned } from '../client/protocol.ts'
 import {
   byColumn,

@@ -18,7 +18,7 @@ import { nodeDisk } from '@troupe/core/node-disk'
 import { webSocketTransport } from '@troupe/transport-ws'
 import test, { type ExecutionContext } from 'ava'
 import { from, take, toArray } from 'rxjs'
-import { slowTest, times } from '../../../../scripts/slow-suite.ts'
+import { slowTest, times } from '../../../../scripts/testing/slow-suite.ts'
 import {
   type AlarmTime,
   type Entities,

@@ -2,7 +2,7 @@ import { actor, createSystem, type Disk, InvalidOptionError, type LogSink, proto
 import { raftGroup } from '@troupe/strategies/consensus'
 import { World } from '@troupe/testkit'
 import test from 'ava'
-import { slowTest, times } from '../../../../scripts/slow-suite.ts'
+import { slowTest, times } from '../../../../scripts/testing/slow-suite.ts'
 import { rangeAt, type ShardMap } from '../control/shard-map.ts'
 import {
   asynchronous,

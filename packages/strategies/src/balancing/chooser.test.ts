@@ -12,7 +12,7 @@ import {
 } from '@troupe/core'
 import { type ManualRuntime, manualRuntime } from '@troupe/core/testing'
 import test from 'ava'
-import { isSlow } from '../../../../scripts/slow-suite.ts'
+import { isSlow } from '../../../../scripts/testing/slow-suite.ts'
 import { within } from '../testing/within.ts'
 import type { Reporting } from './chooser.ts'
 import {

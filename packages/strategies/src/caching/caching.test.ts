@@ -2,7 +2,7 @@ import { type ActorSystem, actor, createSystem, InvalidOptionError, type Ref, Un
 import { type ManualRuntime, manualRuntime } from '@troupe/core/testing'
 import test from 'ava'
 import fc from 'fast-check'
-import { slowTest } from '../../../../scripts/slow-suite.ts'
+import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { within } from '../testing/within.ts'
 import {
   type Cache,

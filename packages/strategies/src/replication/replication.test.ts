@@ -25,9 +25,9 @@ import {
 import { type MemoryNetwork, memoryNetwork } from '@troupe/transport-memory'
 import test from 'ava'
 import fc from 'fast-check'
-import { anyKey, anyText } from '../../../../scripts/any-character.ts'
-import { anyValue } from '../../../../scripts/any-value.ts'
-import { slowTest, times } from '../../../../scripts/slow-suite.ts'
+import { anyKey, anyText } from '../../../../scripts/testing/any-character.ts'
+import { anyValue } from '../../../../scripts/testing/any-value.ts'
+import { slowTest, times } from '../../../../scripts/testing/slow-suite.ts'
 import { recordOf } from '../consensus/raft/storage/file-record.ts'
 import {
   Asynchronous,

@@ -1,6 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
-import { times } from '../../../../scripts/slow-suite.ts'
+import { times } from '../../../../scripts/testing/slow-suite.ts'
 import { canonical } from './canonical.ts'
 import { convergence } from './convergence.ts'
 import { counterInterval } from './counters.ts'

@@ -20,7 +20,7 @@ import {
   UnknownOptionError,
 } from '@troupe/core'
 import test from 'ava'
-import { slowTest, times } from '../../../../scripts/slow-suite.ts'
+import { slowTest, times } from '../../../../scripts/testing/slow-suite.ts'
 import { registerModel } from '../checkers/models/register.ts'
 import { fuzzed } from '../fuzz/fuzz.ts'
 import { counting } from '../testing/counting.ts'

@@ -1,6 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
-import { slowTest, times } from '../../../../../scripts/slow-suite.ts'
+import { slowTest, times } from '../../../../../scripts/testing/slow-suite.ts'
 import { Cbor } from '../../codec/cbor.ts'
 import { createSystem } from '../../create-system.ts'
 import { type GossipLoop, type LoopNode, settled } from '../../testing/gossip-loop.ts'

@@ -2,7 +2,7 @@
 import { actor, protocol } from '@troupe/core'
 import { statusParts } from '@troupe/core/internal'
 import test from 'ava'
-import { slowTest, times } from '../../../../../scripts/slow-suite.ts'
+import { slowTest, times } from '../../../../../scripts/testing/slow-suite.ts'
 import { EntityCluster } from '../../testing/entity-cluster.ts'
 
 const THREE = { nodes: ['a', 'b', 'c'] }

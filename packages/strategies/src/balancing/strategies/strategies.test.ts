@@ -1,7 +1,7 @@
 import { InvalidOptionError, type Random, SeededRandom } from '@troupe/core'
 import test from 'ava'
 import fc from 'fast-check'
-import { isSlow, slowTest } from '../../../../../scripts/slow-suite.ts'
+import { isSlow, slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import {
   Aperture,
   type BalancingStrategy,

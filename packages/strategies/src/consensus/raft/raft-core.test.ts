@@ -1,6 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
-import { times } from '../../../../../scripts/slow-suite.ts'
+import { times } from '../../../../../scripts/testing/slow-suite.ts'
 import { Cluster, ELECTION_MS } from '../../testing/raft/cluster.ts'
 import { Walk } from '../../testing/raft/walk.ts'
 import {

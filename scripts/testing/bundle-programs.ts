@@ -3,7 +3,7 @@ import { basename, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { cachedBuild } from './cached-build.ts'
 
-const cache = fileURLToPath(new URL('../node_modules/.cache/troupe', import.meta.url))
+const cache = fileURLToPath(new URL('../../node_modules/.cache/troupe', import.meta.url))
 
 /** Programs as plain JavaScript, for one run of a test. */
 export interface Programs {
