@@ -127,13 +127,13 @@ export class Controller {
     // Only a node without a disk uses its uid as its id.
     const hasDisks = hosts.some(({ hasDisk }) => hasDisk === true)
     const successors = successorsOf(
-      map.names,
+      map,
       hosts.filter(({ isConnected }) => isConnected),
     )
-    const patienceMs = (node: string): number =>
+    const graceMs = (node: string): number =>
       Math.min(this.#options.replaceAfterMs, successors.has(node) ? EMPTIED_MS : Number.POSITIVE_INFINITY)
     const isLost = (node: string): boolean =>
-      hasDisks ? nowMs - (away.get(node) ?? nowMs) > patienceMs(node) : hasEnded(node, this.#system)
+      hasDisks ? nowMs - (away.get(node) ?? nowMs) > graceMs(node) : hasEnded(node, this.#system)
     return { copies: map.terms.copies, present, lost: new Set(named.filter(isLost)), emptied: [...successors.keys()] }
   }
 
@@ -214,7 +214,14 @@ function withNames(map: ShardMap, hosts: readonly HostView[]): ShardMap {
     const name = (duplicate === undefined ? host?.name : undefined) ?? stored.get(node)
     return name === undefined ? [] : [[node, name] as const]
   })
-  return names.every(([node, name]) => stored.get(node) === name) ? map : { ...map, names }
+  const connected = new Set(hosts.filter(({ isConnected }) => isConnected).map(({ node }) => node))
+  const running = names.filter(([node]) => connected.has(node)).map(([, name]) => name)
+  const wasShared = (name: string): boolean => map.sharedNames?.includes(name) === true
+  const sharedNames = [...new Set(names.map(([, name]) => name))].filter(
+    (name) => wasShared(name) || running.indexOf(name) !== running.lastIndexOf(name),
+  )
+  if (sharedNames.every(wasShared) && names.every(([node, name]) => stored.get(node) === name)) return map
+  return { ...map, names, sharedNames }
 }
 
 function holdersOf(hosts: readonly HostView[]): readonly Holder[] {

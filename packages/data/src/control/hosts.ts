@@ -1,5 +1,6 @@
 import type { Member } from '@troupe/core'
 import type { SlowMove } from './moves.ts'
+import type { ShardMap } from './shard-map.ts'
 
 export interface MapVersion {
   readonly id: string
@@ -65,20 +66,19 @@ export function versionOf(map: MapVersion | null): MapVersion | null {
 }
 
 /**
- * Finds the nodes that have restarted with an empty folder, and so under a new id. Names need not be unique, so a name counts only
- * if exactly one running node has it.
+ * Finds the nodes that have restarted with an empty folder, and therefore under a new id. Names need not be unique, so a name counts
+ * only if it has always belonged to a single running node.
  *
- * @param names the last known names of the map's nodes, by id
- * @param running the connected nodes
- * @returns the new ids, by old id
+ * @param running the nodes that are connected
+ * @returns the new id by the old one
  */
 export function successorsOf(
-  names: Iterable<readonly [node: string, name: string]> | undefined,
+  { names = [], sharedNames = [] }: Pick<ShardMap, 'names' | 'sharedNames'>,
   running: readonly Pick<HostFacts, 'node' | 'name' | 'holdsCopies'>[],
 ): ReadonlyMap<string, string> {
   const successors = new Map<string, string>()
-  for (const [node, name] of names ?? []) {
-    if (running.some((host) => host.node === node)) continue
+  for (const [node, name] of names) {
+    if (sharedNames.includes(name) || running.some((host) => host.node === node)) continue
     const [host, namesake] = running.filter((host) => host.name === name)
     if (host?.holdsCopies === true && namesake === undefined) successors.set(node, host.node)
   }

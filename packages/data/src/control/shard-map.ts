@@ -24,6 +24,8 @@ export interface ShardMap {
   readonly draining: readonly string[]
   /** The system names of the map's nodes, for reports about offline ones. Absent in the first release. */
   readonly names?: readonly (readonly [node: string, name: string])[]
+  /** The names that several running nodes have had at the same time. Such a name identifies no node. */
+  readonly sharedNames?: readonly string[]
   /** Lost or stopped nodes whose replicas no other node could take. They count as missing until a node joins, or they are drained. */
   readonly unreplaced?: readonly string[]
 }

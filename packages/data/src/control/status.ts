@@ -112,7 +112,7 @@ export function statusOf(
     }),
   )
   const running = [...present].flatMap(([node, host]) => (host.isDisconnected ? [] : { ...host, node }))
-  const successors = successorsOf(names, running)
+  const successors = successorsOf(map ?? {}, running)
   // The nodes on which the map itself is placed. A node with a new id counts once.
   const usable = nodes.filter(
     ({ id, isDraining }) =>

@@ -10,6 +10,8 @@ export interface Program {
   /** Default: one called `rows`, with one shard. */
   readonly keyspaces?: Readonly<Record<string, KeyspaceOptions>>
   readonly copies?: number
+  /** The name of the system. Default: that of the machine. */
+  readonly systemName?: string
   /** Default 2. */
   readonly minMembers?: number
   /** The names of the nodes that it dials. Default: all. */
@@ -54,11 +56,13 @@ export class StoreCluster {
           seeds,
           lateMs = 0,
           disk,
+          systemName = name,
         } = this.#programs.get(name)!
         const log: LogSink = (level, _path, text) =>
           void (/warn|error/.test(level) && this.log.push(`${name}: ${text}`))
         const dialled = node.others.filter((address) => seeds?.some((seed) => address.includes(`//${seed}`)) ?? true)
-        const system = await node.createSystem({ seeds: dialled, membership: { minMembers, foundAfterMs: 100 }, log })
+        const membership = { minMembers, foundAfterMs: 100 }
+        const system = await node.createSystem({ name: systemName, seeds: dialled, membership, log })
         this.#disks.set(name, node.disk)
         const join = (): void => {
           const own = disk === undefined ? node.disk : disk(node.disk)

@@ -353,6 +353,17 @@ for (const [names, emptied] of [
     for (const node of names) t.true((await cluster.health(node)).isReady)
   })
 
+test('a node that is offline keeps its replicas, although another node has the same name', async (t) => {
+  const cluster = new StoreCluster()
+  await Promise.all([cluster.start('ab', { systemName: 'one' }), cluster.start('cd', { systemName: 'two' })])
+  await cluster.settle()
+  const { nodes } = await cluster.during(cluster.on('a').status())
+  const { id, uid } = nodes.find(({ uid, copies }) => uid !== cluster.system('a').uid && copies > 0)!
+  await cluster.stop([...'bcd'].find((node) => cluster.system(node).uid === uid)!)
+  await cluster.world.advance(60_000)
+  t.is((await cluster.during(cluster.on('a').status())).nodes.find((node) => node.id === id)?.copies, 1)
+})
+
 for (const names of [['a'], ['a', 'b']])
   test(`a cluster of ${names.length} nodes has no replica missing`, async (t) => {
     const { world, on, during } = await simulated<number>(names, () => ({}))

@@ -40,7 +40,7 @@ export class Readiness {
         (host) => host.node === node && host.isConnected && host.isStalled !== true && host.standing !== 'refused',
       )
     const successors = successorsOf(
-      map.names,
+      map,
       hosts.filter(({ isConnected }) => isConnected),
     )
     const isEarlierSelf = (node: string): boolean => successors.get(node) === hosts[0]!.node
