@@ -79,6 +79,18 @@ test('status ends with 0 for a single node with entities, and with 1 while a key
   t.regex(shown.out, /^entities carts on ada \[31m: 1 key cannot start/m)
 })
 
+test('status ends with 1 if a keyspace gives no status', async (t) => {
+  const system = await createSystem({ name: 'a', log: false })
+  t.teardown(() => system.stop())
+  system
+    .extension(statusParts)
+    .add({ kind: 'keyspace', name: 'seats', read: () => Promise.reject(new Error('broken')) })
+  const { url } = await serveConsole(system, { port: 0 })
+  const shown = await called(['status', '--url', url])
+  t.is(shown.status, 1)
+  t.regex(shown.out, /^a is not ready: no status from keyspace seats$/m)
+})
+
 test('status ends with 1 while one node is not ready, also on the console of another one', async (t) => {
   const network = memoryNetwork()
   const systems: ActorSystem[] = []

@@ -34,8 +34,9 @@ export function consoleAddress(options: NodeOptions, env: Terminal['env']): Cons
   const address = /^[a-z][\w+.-]*:\/\//i.test(given) ? given : `http://${given}`
   const url = URL.canParse(address) ? new URL(address) : null
   if (url === null || !/^https?:$/.test(url.protocol)) {
-    // The query may contain the token.
-    const problem = `The console address must look like http://127.0.0.1:9001, not ${given.split('?')[0]}`
+    // The query may contain the token, and the user information a password.
+    const shown = given.split('?')[0]!.replace(/^(\w+:\/\/)?.*@/s, '$1')
+    const problem = `The console address must look like http://127.0.0.1:9001, not ${shown}`
     if (!url?.protocol.startsWith('ws')) throw new CommandError(problem, CALLED_WRONGLY)
     throw new CommandError(`${problem}, which is the address for other nodes.`, UNREACHABLE)
   }

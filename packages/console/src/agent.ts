@@ -97,7 +97,8 @@ export class NodeAgent {
   /** @param partMs how long each keyspace may take for its status */
   async report(partMs: number): Promise<NodeReport> {
     const system = this.#system
-    const parts = await Promise.all([...system.extension(statusParts)].map((part) => this.#read(part, partMs)))
+    const known = [...system.extension(statusParts)]
+    const parts = await Promise.all(known.map((part) => this.#read(part, partMs)))
     const stats = system.stats()
     this.#measurement ??= new Measurement(system, () => this.#endMeasurement())
     const { loads, tookMs, messages, process } = this.#measurement.take(stats.messagesHandled)
@@ -121,6 +122,7 @@ export class NodeAgent {
       events: this.history.latest(EVENTS),
       problems: this.history.problems,
       parts: parts.flat(),
+      silentParts: known.filter((_, i) => parts[i]!.length === 0).map(({ kind, name }) => `${kind} ${name}`),
     }
   }
 

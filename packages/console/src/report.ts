@@ -31,6 +31,8 @@ export interface NodeReport {
   readonly problems: readonly Problem[]
   /** Keyspaces and other parts that describe themselves. */
   readonly parts: readonly PartRow[]
+  /** The parts that gave no status, as `keyspace NAME`. */
+  readonly silentParts?: readonly string[]
 }
 
 /** Figures of the operating system and of Node about the process. */

@@ -140,13 +140,14 @@ function faultsOf(view: ClusterView): readonly string[] {
   ]
 }
 
-/** The nodes that fail a check of `/readyz`, unless another fault says why. */
+/** The nodes that fail a built-in check of `/readyz`, unless another fault says why. */
 function unreadyOf(view: ClusterView): readonly string[] {
   const known = keyspaces(view)
   return nodesOf(view).flatMap(({ name, state, report }) => {
     const unready = (why: string): string => `${plain(name)} is not ready: ${why}`
     if (report?.isStopping) return unready('it is about to stop')
     if (!['up', 'connected', 'unreachable'].includes(state)) return unready(`its state is "${plain(state)}"`)
+    if (report?.silentParts?.length) return unready(`no status from ${plain(report.silentParts.join(', '))}`)
     return (report === undefined ? [] : keyspacesOn(report))
       .filter(([keyspace, { isReady, problem }]) => !isReady && !problem && known.get(keyspace)?.isReady)
       .map(([keyspace, { waiting }]) => unready(`keyspace ${plain(keyspace)}: ${plain(waiting ?? 'it is starting')}`))
