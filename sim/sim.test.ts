@@ -211,7 +211,7 @@ slowTest('sim finds, reduces, replays and draws the loss of an acknowledged writ
   writeFileSync(path, JSON.stringify({ ...repro, nemesis: [] }))
   const healed = await sim('replay', again!)
   t.is(healed.status, 0)
-  t.regex(lastLine(healed.out), /^another run.* does not show safety violation linearizable register any more$/)
+  t.regex(lastLine(healed.out), /^a different run.* no longer shows safety violation linearizable register$/)
 })
 
 test('sim ends with the status of the kind of violation, the lowest if there are several', (t) => {

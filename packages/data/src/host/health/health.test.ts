@@ -355,7 +355,8 @@ for (const [names, emptied] of [
 
 test('a node that is offline keeps its replicas, although another node has the same name', async (t) => {
   const cluster = new StoreCluster()
-  await Promise.all([cluster.start('ab', { systemName: 'one' }), cluster.start('cd', { systemName: 'two' })])
+  await cluster.start('ab', { systemName: 'one' })
+  await cluster.start('cd', { systemName: 'two' })
   await cluster.settle()
   const { nodes } = await cluster.during(cluster.on('a').status())
   const { id, uid } = nodes.find(({ uid, copies }) => uid !== cluster.system('a').uid && copies > 0)!
