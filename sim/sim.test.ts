@@ -305,7 +305,7 @@ slowTest('sim finds and reduces a loop that fills the memory', async (t) => {
   const { status, out } = await sim(file, '--seeds', '10', '--jobs', '1', '--shrink', '200', '--out', dir)
 
   t.is(status, 4)
-  t.regex(out, /crash violation livelock\n.*the last by \/user\/one with "take"[\s\S]*shrunk to: .* 1 faults/)
+  t.regex(out, /crash violation livelock\n.*last active: \/user\/one with "take"[\s\S]*shrunk to: .* 1 faults/)
 })
 
 slowTest('sim reports a nondeterministic run as that, and does not claim to have reduced it', async (t) => {
@@ -511,7 +511,7 @@ test('check prints unknown if the search takes too long, with status 2', (t) => 
   const { status, out } = checked(t, writeHistory(BAD), '--model', 'register', '--max-steps=3')
 
   t.is(status, 2)
-  t.is(out, 'unknown\n\nnot decided after 3 steps\n')
+  t.is(out, 'unknown\n\nthe check was not decided after 3 steps\n')
 })
 
 test('check accepts other checkers than linearizability by name', (t) => {
@@ -520,7 +520,7 @@ test('check accepts other checkers than linearizability by name', (t) => {
   const { status, out } = checked(t, writeHistory(add), '--checker', 'sessions')
 
   t.is(status, 1)
-  t.regex(out, /^illegal\n\nmonotonic reads: process b has read 1, and later it was gone\n/)
+  t.regex(out, /^illegal\n\nmonotonic reads: process b read 1, but its later read did not return that value\n/)
 })
 
 test('check splits keys from values of Jepsen if its option says so', (t) => {

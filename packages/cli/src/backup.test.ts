@@ -122,7 +122,7 @@ test('recover refuses the folder of a running node, reports first, and restores 
   const folder = join(old.folder, 'data')
   const lines = await exported(old.troupe)
   const { troupe, seats } = await served(t)
-  t.regex((await troupe(['recover', folder, '--yes'])).err, /is in use by .*; stop that first/)
+  t.regex((await troupe(['recover', folder, '--yes'])).err, /is in use by .*; stop it first/)
   await old.system.stop()
   t.deepEqual(await exported(troupe, folder), lines)
   const declined = await troupe(['recover', folder], { input: Readable.from([]) })

@@ -118,7 +118,7 @@ test('a node that cannot read its folder says so in /readyz and /metrics, and is
     )?.[1]
 
   let before = await readiness()
-  for (; !/^this node cannot load its replicas, .*: E\w+/.test(before.reason); before = await readiness())
+  for (; !/^this node cannot load its replicas .*: E\w+/.test(before.reason); before = await readiness())
     t.is(before.status, 503)
   t.is(before.status, 503)
   while ((await gauge('problem')) !== '1') await sleep(10)

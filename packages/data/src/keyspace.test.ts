@@ -224,7 +224,7 @@ else
     const { stored, lost, refusal } = JSON.parse(stdout)
     t.true(stored > 0)
     t.is(lost, 0)
-    t.regex(refusal, /the disk of the cache is full/)
+    t.regex(refusal, /the cache's disk is full/)
   })
 
 test('a failed request that nobody awaits is an event, and the process goes on', async (t) => {

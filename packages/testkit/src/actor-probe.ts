@@ -211,7 +211,7 @@ export class ActorProbe<P> implements Probe<P> {
 }
 
 function after(pending: readonly AnyReceived[]): string {
-  return pending.length === 0 ? 'nothing after it' : `after it ${shown(pending)}`
+  return pending.length === 0 ? 'no other messages are queued' : `it was followed by ${shown(pending)}`
 }
 
 /** Formats the first messages of a list. */

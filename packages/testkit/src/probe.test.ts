@@ -55,7 +55,7 @@ test('a failed expect names the missing message, the one that came instead and t
   await fails(t, seen.expect(), 'no message within 1000 ms: nothing came')
   seen.ref.tell('a', 1)
   seen.ref.tell('c', ['x'])
-  await fails(t, seen.expect('b'), 'got "a" 1 instead of "b"; after it "c" ["x"]')
+  await fails(t, seen.expect('b'), 'got "a" 1 instead of "b"; it was followed by "c" ["x"]')
   await fails(t, seen.expectNone(), 'got "c" ["x"], expected nothing')
   seen.ref.tell('c', ['x'.repeat(100)])
   for (let i = 0; i < 6; i++) seen.ref.tell('a', i)
@@ -73,7 +73,7 @@ test('a failed expect shows payloads that JSON cannot encode', async (t) => {
   circle.self = circle
   seen.ref.tell('big' as never, ...([1n] as never))
   seen.ref.tell('circle' as never, ...([circle] as never))
-  await fails(t, seen.expect('other'), 'got "big" "1n" instead of "other"; after it "circle" [object Object]')
+  await fails(t, seen.expect('other'), 'got "big" "1n" instead of "other"; it was followed by "circle" [object Object]')
 })
 
 test('expectAll accepts messages in any order, each as often as it is named', async (t) => {
@@ -89,7 +89,7 @@ test('expectAll accepts messages in any order, each as often as it is named', as
   seen.ref.tell('a', 4)
   seen.ref.tell('a', 5)
   seen.ref.tell('c', [])
-  await fails(t, seen.expectAll(['c', 'a']), 'got "a" 5, expected "c"; after it "c" []')
+  await fails(t, seen.expectAll(['c', 'a']), 'got "a" 5, expected "c"; it was followed by "c" []')
 })
 
 test('ignore hides messages of a name, pending ones too, and answers them', async (t) => {

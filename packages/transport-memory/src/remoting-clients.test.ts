@@ -653,7 +653,7 @@ test('a welcome without a proof opens no link, before the challenge or instead o
       else link.send(raw.welcome())
     }
     await t.throwsAsync(world.during(a.system.connect(raw.address, { timeoutMs: 300 })), {
-      message: /expected .*, got a \w+/,
+      message: /expected .*, but received the handshake message "\w+"/,
     })
     t.deepEqual(a.system.peers, [])
     t.true(eventsOf(a, 'link-broken').length > 0)

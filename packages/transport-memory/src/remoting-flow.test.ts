@@ -242,13 +242,13 @@ test('a peer that sends without credit, or gives credit for nothing, loses its l
     greedy.batch(...Array.from({ length: 64 }, () => [Kind.tell, uid, 'work', cbor(1)]))
   await world.time.advance(5)
   t.truthy(greedy.ended)
-  t.regex(eventsOf(a, 'link-broken')[0]!.message, /a message for actor \d+ without credit/)
+  t.regex(eventsOf(a, 'link-broken')[0]!.message, /a message to actor \d+ without flow-control credit/)
   t.true(actor.queued() <= WINDOW + 8)
 
   const generous = await raw.join(a.system.address, { uid: 'generous', address: '' })
   generous.batch([Kind.credit, 7, 1, 1])
   await world.time.advance(5)
-  t.regex(eventsOf(a, 'link-broken')[1]!.message, /credit for 1 messages to actor 7, which was sent 0/)
+  t.regex(eventsOf(a, 'link-broken')[1]!.message, /credit for 1 messages to actor 7, but only 0 were sent/)
 
   const odd = await raw.join(a.system.address, { uid: 'odd', address: '' })
   odd.batch([Kind.credit, 7, 0.5, 1])

@@ -432,7 +432,7 @@ test('messages without a receiver give no credit for waiting ones', async (t) =>
     cbor(1),
   ])
 
-  t.regex(eventsOf(a, 'link-broken')[0]?.message ?? '', /without credit/)
+  t.regex(eventsOf(a, 'link-broken')[0]?.message ?? '', /without flow-control credit/)
   t.true(queued(a) <= WINDOW + 16, `${queued(a)} wait`)
   await world.stop()
 })

@@ -438,7 +438,7 @@ test('a link without an introduction is closed after handshakeTimeoutMs, on eith
   const raw = await world.raw('mute')
   const dialled = await raw.dial(a.system.address)
   const failing = t.throwsAsync(world.during(a.system.connect('memory://mute', { timeoutMs: 1_050 })), {
-    message: /no handshake within 1000 ms/,
+    message: /handshake did not finish within 1000 ms/,
   })
   await failing
 

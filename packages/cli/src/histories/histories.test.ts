@@ -111,7 +111,7 @@ test('check names the cause if a file is not a text in one encoding', async (t) 
     [`${text}\0\0\0`, /line 3 has a NUL character/],
     [Buffer.concat([Buffer.from(text), Buffer.from(text, 'latin1')]), /line 3 is not valid UTF-8, but other parts are/],
     [Buffer.from(text, 'utf16le').subarray(0, -1), /truncated or invalid UTF-16/],
-    [`[${text.trim().replace('\n', ',')}]`, /line 1: an array, not an object; `jq/],
+    [`[${text.trim().replace('\n', ',')}]`, /line 1: expected an object, but got an array; `jq/],
   ] as const) {
     const { status, err } = await checked(t, content)
     t.is(status, 2)

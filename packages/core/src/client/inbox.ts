@@ -71,7 +71,7 @@ export function inbox(page: Page, refOf: (pieces: unknown) => AnyRef, onWorth: (
     },
     nameOf(said) {
       const name = typeof said === 'string' ? said : names[said as number]
-      if (name === undefined) throw new MalformedFrameError('a name')
+      if (name === undefined) throw new MalformedFrameError('unknown name index')
       if (name === said && hasNumber(name, names.length)) names.push(name)
       return name
     },

@@ -139,7 +139,7 @@ export class Cbor implements RefForm {
     if (isStrange && checkedNumbers() > MAX_HASHED_NUMBERS) {
       const limit = MAX_HASHED_NUMBERS.toLocaleString('en')
       throw new MalformedFrameError(
-        `more than ${limit} numbers as set members or map keys; clients must send them as arrays`,
+        `the message has more than ${limit} numbers as set members or map keys; clients must send them as arrays`,
       )
     }
     this.objects = checkedObjects()
@@ -198,7 +198,7 @@ export class Cbor implements RefForm {
       typeof path !== 'string' ||
       typeof uid !== 'number'
     ) {
-      throw new MalformedFrameError('invalid ref')
+      throw new MalformedFrameError('the message contains an invalid ref')
     }
     return this.#resolveRef({ address, nodeUid, path, uid })
   }

@@ -49,7 +49,8 @@ const MAP = 5
 export function checkWellFormed(bytes: Uint8Array): void {
   mayHaveHalves = bytes.includes(0xed)
   const end = skipItem(bytes, 0, 0)
-  if (end !== bytes.length) throw new MalformedFrameError(`${bytes.length - end} trailing bytes`)
+  if (end !== bytes.length)
+    throw new MalformedFrameError(`the value is followed by ${bytes.length - end} trailing bytes`)
 }
 
 /** Number of arrays, maps, byte strings and tags in the item that was checked last. */
@@ -82,14 +83,14 @@ export function skipItem(bytes: Uint8Array, at: number, depth: number): number {
 
 /** @param hashed the type that the content of a set or map must have; null for other items */
 function skip(bytes: Uint8Array, at: number, depth: number, hashed: typeof ARRAY | typeof MAP | null): number {
-  if (depth > MAX_DEPTH) throw new MalformedFrameError(`nested deeper than ${MAX_DEPTH}`)
-  if (at >= bytes.length) throw new MalformedFrameError('truncated')
+  if (depth > MAX_DEPTH) throw new MalformedFrameError(`a value is nested deeper than ${MAX_DEPTH} levels`)
+  if (at >= bytes.length) throw new MalformedFrameError('the data is truncated')
   const major = bytes[at]! >> 5
   const info = bytes[at]! & 31
-  if (hashed !== null && major !== hashed) throw new MalformedFrameError('invalid content in a set or map')
+  if (hashed !== null && major !== hashed) throw new MalformedFrameError('a set or map has invalid content')
   if (info === 31) return indefinite(bytes, at, major, depth, hashed !== null)
   const afterHead = at + headLength(info)
-  if (afterHead > bytes.length) throw new MalformedFrameError('truncated')
+  if (afterHead > bytes.length) throw new MalformedFrameError('the data is truncated')
   if (major <= 1 || major === 7) return afterHead
   if (major !== 3) countObject()
   const value = argument(bytes, at, info)
@@ -99,10 +100,10 @@ function skip(bytes: Uint8Array, at: number, depth: number, hashed: typeof ARRAY
     return end
   }
   if (major === 6) {
-    if (!ALLOWED_TAGS.has(value)) throw new MalformedFrameError(`tag ${value} is not allowed`)
+    if (!ALLOWED_TAGS.has(value)) throw new MalformedFrameError(`CBOR tag ${value} is not allowed`)
     const end = skip(bytes, afterHead, depth + 1, value === SET_TAG ? ARRAY : value === MAP_TAG ? MAP : null)
     if (isBigInteger(value) && end - afterHead > MAX_BIGINT_BYTES)
-      throw new MalformedFrameError(`a big integer of more than ${MAX_BIGINT_BYTES} bytes`)
+      throw new MalformedFrameError(`a big integer has more than ${MAX_BIGINT_BYTES} bytes`)
     return end
   }
   const items = major === 5 ? value * 2 : value
@@ -149,12 +150,13 @@ function isBigInteger(tag: number): boolean {
 }
 
 function countObject(): void {
-  if (++objects > MAX_OBJECTS) throw new MalformedFrameError(`more than ${MAX_OBJECTS.toLocaleString('en')} objects`)
+  if (++objects > MAX_OBJECTS)
+    throw new MalformedFrameError(`the message contains more than ${MAX_OBJECTS.toLocaleString('en')} objects`)
 }
 
 /** Checks an array or map without a length. Strings in pieces are rejected, as no encoder here makes them. */
 function indefinite(bytes: Uint8Array, at: number, major: number, depth: number, isHashed: boolean): number {
-  if (major !== 4 && major !== 5) throw new MalformedFrameError('a string, a tag or a break without a length')
+  if (major !== 4 && major !== 5) throw new MalformedFrameError('only arrays and maps may have an indefinite length')
   let next = at + 1
   countObject()
   for (let i = 0; bytes[next] !== 0xff; i++) {
@@ -167,7 +169,7 @@ function indefinite(bytes: Uint8Array, at: number, major: number, depth: number,
 function headLength(info: number): number {
   if (info < 24) return 1
   if (info < 28) return 1 + (1 << (info - 24))
-  throw new MalformedFrameError('a reserved length code')
+  throw new MalformedFrameError('a CBOR item uses a reserved length code')
 }
 
 function argument(bytes: Uint8Array, at: number, info: number): number {
@@ -178,6 +180,6 @@ function argument(bytes: Uint8Array, at: number, info: number): number {
 }
 
 function within(bytes: Uint8Array, at: number, length: number): number {
-  if (at + length > bytes.length) throw new MalformedFrameError(`a length of ${length} exceeds the frame`)
+  if (at + length > bytes.length) throw new MalformedFrameError(`a declared length of ${length} exceeds the frame size`)
   return at + length
 }

@@ -142,7 +142,7 @@ test('an unknown name number and a wrong count are malformed', (t) => {
   const unknownName = sealed([0x82, 0, 0x81, 0x84, Kind.tell, 1, 0, 0x41, 1])
   const millions = sealed([0x82, 0, 0x9a, 0xff, 0xff, 0xff, 0xff])
 
-  t.throws(() => decoded(unknownName), { instanceOf: MalformedFrameError, message: /name 0 of 0/ })
+  t.throws(() => decoded(unknownName), { instanceOf: MalformedFrameError, message: /unknown name index 0$/ })
   t.throws(() => decoded(millions), { instanceOf: MalformedFrameError })
 })
 
@@ -194,7 +194,7 @@ test('the table of names is limited, and a repeated name takes two numbers', (t)
   t.is(numbered(1)[0]![2], 'twice')
   t.is(numbered(2)[0]![2], 'name 2')
   t.is(numbered(0x18, 255)[0]![2], 'name 255')
-  t.throws(() => numbered(0x19, 1, 0), { instanceOf: MalformedFrameError, message: /name 256 of 256/ })
+  t.throws(() => numbered(0x19, 1, 0), { instanceOf: MalformedFrameError, message: /unknown name index 256$/ })
 })
 
 test('name numbers are valid for one connection only', (t) => {
@@ -203,7 +203,7 @@ test('name numbers are valid for one connection only', (t) => {
   encodeBatch([message], names)
   const second = encodeBatch([message], names)
 
-  t.throws(() => decoded(second), { instanceOf: MalformedFrameError, message: /name 0 of 0/ })
+  t.throws(() => decoded(second), { instanceOf: MalformedFrameError, message: /unknown name index 0$/ })
 })
 
 test('additional fields of a later version are ignored', (t) => {

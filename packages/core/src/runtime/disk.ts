@@ -183,7 +183,7 @@ export class FileInUseError extends TroupeError {
     super(
       owner === null
         ? `cannot ${action} "${file}": the file is open; close it first`
-        : `cannot ${action} "${file}": the file is in use by ${owner}; stop that first, or use another folder`,
+        : `cannot ${action} "${file}": the file is in use by ${owner}; stop it first, or use another folder`,
     )
     this.file = file
     this.owner = owner

@@ -367,7 +367,7 @@ async function flock(fd: number, path: string): Promise<boolean> {
   } catch (error) {
     // There is no such command, or this process may start none.
     if (!['ENOENT', 'EACCES', 'EPERM', 'ERR_ACCESS_DENIED'].includes(codeOf(error))) throw error
-    warn(path, `flock(1) of util-linux cannot be run: ${toError(error).message}`)
+    warn(path, `cannot run flock(1) from util-linux: ${toError(error).message}`)
     return true
   }
   if (status === 0) return true

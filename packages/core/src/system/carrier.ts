@@ -33,7 +33,9 @@ export class Carrier {
     this.storedCodec = new DataCodec((parts) => {
       const ref = this.clusterRefs.find(parts)
       if (ref !== null) return ref
-      throw new MalformedFrameError(`a ref to ${parts.path}, which this node has not joined`)
+      throw new MalformedFrameError(
+        `the data contains a ref to ${parts.path}, whose entity type this node has not joined`,
+      )
     })
   }
 

@@ -600,5 +600,5 @@ test('a recovery reports a keyspace of which only the marker is left', async (t)
     keyspaces.map(({ name }) => name),
     ['account'],
   )
-  t.regex(warnings.join(), /^all rows of "rows" are lost.* a has its marker store-has\.rows/)
+  t.regex(warnings.join(), /^all rows of "rows" are lost.* a contains the marker file store-has\.rows/)
 })

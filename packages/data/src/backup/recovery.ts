@@ -89,7 +89,7 @@ export async function readFolders(
       if (map !== null) plans.push(await planOf(name, keyspace, map, options.partitions ?? []))
       else if (!marked.has(name)) keyspace.warnings.add(`"${name}" is skipped: no folder contains its shard map`)
       else {
-        const why = `${marked.get(name)} has its marker ${MARKER}${name}, but no folder has its shard map`
+        const why = `${marked.get(name)} contains the marker file ${MARKER}${name}, but no folder contains the shard map`
         keyspace.warnings.add(`all rows of "${name}" are lost, unless you have more folders: ${why}`)
       }
       warnings.push(...keyspace.warnings)

@@ -114,7 +114,7 @@ export class HostNode {
       this.#refuse(error)
       return
     }
-    this.problems.report('this node cannot load its replicas, and retries reading its disk every second', error)
+    this.problems.report('this node cannot load its replicas from disk; retrying every second', error)
     this.#ctx.after(RETRY_MS, '$load')
   }
 

@@ -381,7 +381,7 @@ export class Replicas {
       if (running.leads && running.number !== 0)
         this.#ctx.task(() =>
           this.#pollShard(running).catch((error) =>
-            this.#ctx.log.debug('retrying to measure the size of a shard', error),
+            this.#ctx.log.debug('cannot measure the size of a shard; retrying', error),
           ),
         )
       else running.meter = null

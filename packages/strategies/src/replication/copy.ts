@@ -36,7 +36,7 @@ export class Copy {
   /** Applies the next entry. @returns its result @throws what the state machine throws, after counting it as applied */
   applyNext(): unknown {
     const entry = this.log.at(this.#applied + 1)
-    if (entry === undefined) throw new RangeError(`no entry ${this.#applied + 1} to apply`)
+    if (entry === undefined) throw new RangeError(`cannot apply entry ${this.#applied + 1}, because it is missing`)
     this.#applied++
     return this.#machine.apply(entry.operation)
   }

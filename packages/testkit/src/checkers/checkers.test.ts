@@ -75,7 +75,7 @@ test('convergence: a deleted key that returns is a violation', (t) => {
   const deleted = [...write('a', 1), ...remove('a')]
 
   t.is(judge(...deleted, ...contents('n', {})).verdict, 'ok')
-  t.like(judge(...deleted, ...contents('n', { a: 1 })), { message: '"a" holds 1 again, which was deleted' })
+  t.like(judge(...deleted, ...contents('n', { a: 1 })), { message: '"a" holds 1 again, although it was deleted' })
   t.is(judge(...deleted, ...write('a', 2), ...contents('n', { a: 2 })).verdict, 'ok')
   t.is(judge(...deleted, ...write('a', 2), ...contents('n', {})).verdict, 'illegal')
 })
@@ -94,7 +94,7 @@ test('convergence: a strategy that may lose writes may still not return a value 
 test('convergence: contents that were read during writes are ignored', (t) => {
   t.deepEqual(judge(...contents('n', {}), ...write('a', 1)), {
     verdict: 'unknown',
-    message: 'no contents were requested after the last write',
+    message: 'the history has no "contents" operation after the last write',
   })
   t.is(judge(...contents('n', {}), ...write('a', 1), ...contents('n', { a: 1 })).verdict, 'ok')
 })
@@ -137,7 +137,7 @@ test('counterInterval: a failed add never counts, and allowed losses lower the m
   const open = invokeAdd('y', 'add', -3)
 
   const result = counterInterval({ initial: 7 }).check([...failed, open, ...readCounter(3)])
-  t.like(result, { verdict: 'illegal', message: 'a read answered 3; expected 4 to 7' })
+  t.like(result, { verdict: 'illegal', message: 'a read returned 3; expected 4 to 7' })
   t.is(counterInterval({ initial: 7 }).check([...failed, open, ...readCounter(4)]).verdict, 'ok')
 })
 
@@ -149,7 +149,7 @@ test('counterInterval: only the last reads are checked if the counter is eventua
     ...readCounter(2),
   ]
 
-  t.like(counterInterval().check(history), { message: 'a read answered 0; expected 1' })
+  t.like(counterInterval().check(history), { message: 'a read returned 0; expected 1' })
   t.is(counterInterval({ reads: 'last' }).check(history).verdict, 'ok')
   t.is(counterInterval({ reads: 'last' }).check([...history, ...readCounter(1)]).verdict, 'illegal')
 })
@@ -286,7 +286,10 @@ test('setFull: an element that is read before any attempt to add it is a violati
 })
 
 test('setFull: the verdict is unknown without reads, and ok without operations', (t) => {
-  t.deepEqual(setFull().check(addElement(1)), { verdict: 'unknown', message: 'no element was read, in 0 reads' })
+  t.deepEqual(setFull().check(addElement(1)), {
+    verdict: 'unknown',
+    message: 'none of the 0 reads returned an element',
+  })
   t.is(setFull().check([]).verdict, 'ok')
 })
 
@@ -574,7 +577,7 @@ const okLine = '{"process": 1, "type": "ok", "f": "read", "value": 1}'
 const info = '{"process": 1, "type": "info", "f": "read"}'
 const wrong: readonly (readonly [lines: readonly string[], message: RegExp])[] = [
   [[invokeLine, 'oops'], /^line 2: invalid JSON: /],
-  [['[1]'], /^line 1: an array, not an object; `jq/],
+  [['[1]'], /^line 1: expected an object, but got an array; `jq/],
   [['{"type": "ok", "f": "read"}'], /^line 1: "process" is missing$/],
   [['{"process": {}, "type": "ok", "f": "read"}'], /^line 1: "process" is \{\}, which is not a number or a string$/],
   [['{"process": 1, "type": "done", "f": "read"}'], /^line 1: "type" is "done", which is not invoke, ok, fail, info$/],
@@ -587,7 +590,10 @@ const wrong: readonly (readonly [lines: readonly string[], message: RegExp])[] =
   [[invokeLine, okLine.replace('read', 'write')], /^line 2: process 1 completes write, but invoked read in line 1$/],
   [[invokeLine, info, invokeLine], /^line 3: process 1 cannot continue after its info result in line 2$/],
   [[invokeLine.replace('{', '{"i": 4, '), okLine], /^line 2: either all lines must have "i", or none$/],
-  [[invokeLine.replace('{', '{"i": 4, '), okLine.replace('{', '{"i": 4, ')], /^line 2: "i" is 4 after 4$/],
+  [
+    [invokeLine.replace('{', '{"i": 4, '), okLine.replace('{', '{"i": 4, ')],
+    /^line 2: "i" must increase, but 4 follows 4$/,
+  ],
 ]
 for (const [lines, message] of wrong) {
   test(`history lines: an error names the line: ${message.source}`, (t) => {
@@ -812,11 +818,11 @@ test('a search over its limit of time or memory returns unknown with the keys', 
 
   t.deepEqual(checkLinearizable(history, registerModel(), { maxSteps: 2_000 }), {
     verdict: 'unknown',
-    message: 'not decided after 2000 steps: key "crowd"',
+    message: 'the check was not decided after 2000 steps: key "crowd"',
   })
   t.deepEqual(checkLinearizable(history, registerModel(), { maxBytes: 4_096 }), {
     verdict: 'unknown',
-    message: 'not decided within 4096 bytes of memory: key "crowd"',
+    message: 'the check was not decided within 4096 bytes of memory: key "crowd"',
   })
   t.is(checkLinearizable(history, registerModel()).verdict, 'illegal')
 })

@@ -39,7 +39,7 @@ export function convergence(options: ConvergenceOptions = {}): Checker {
       }, -1)
       const final = all.filter(({ f, outcome, calledAt }) => f === 'contents' && outcome === 'ok' && calledAt > end)
       if (final.length === 0) {
-        return { verdict: 'unknown', message: 'no contents were requested after the last write' }
+        return { verdict: 'unknown', message: 'the history has no "contents" operation after the last write' }
       }
       return diverged(history, final) ?? invalidValue(history, final, byKey(writes)) ?? { verdict: 'ok' }
     },
@@ -97,7 +97,7 @@ function invalidValue(
       value !== undefined && source === undefined
         ? `${name} holds ${value}, which was never written`
         : lost?.f === 'delete'
-          ? `${name} holds ${value} again, which was deleted`
+          ? `${name} holds ${value} again, although it was deleted`
           : `${name} ${value === undefined ? 'is absent' : `holds ${value}`}: an acknowledged write of ${canonical(lost?.input)} is lost`
     const shown = new Set([source, lost].flatMap((write) => (write === undefined ? [] : [write.calledAt])))
     const original = operations(history).filter(({ calledAt }) => shown.has(calledAt) || calledAt === contents.calledAt)

@@ -35,7 +35,7 @@ export function counterInterval(options: CounterOptions = {}): Checker {
         if (wrong === null) continue
         const { read, low, high } = wrong
         const range = low === high ? `${low}` : `${low} to ${high}`
-        const message = `a read answered ${String(read.output)}${onKey(key)}; expected ${range}`
+        const message = `a read returned ${String(read.output)}${onKey(key)}; expected ${range}`
         const counted = all.filter(({ f, calledAt }) => f === 'add' && calledAt < read.returnedAt)
         return { verdict: 'illegal', message, key, conflict: eventsOf(history, [...counted, read]) }
       }

@@ -36,7 +36,8 @@ export function readHistory(source: string | Iterable<NumberedRecord>): HistoryE
     const { i, event } = line.read(origin)
     if (lastIndex !== undefined && (lastIndex === null) !== (i === null))
       throw wrong(line.number, 'either all lines must have "i", or none')
-    if (typeof lastIndex === 'number' && i! <= lastIndex) throw wrong(line.number, `"i" is ${i} after ${lastIndex}`)
+    if (typeof lastIndex === 'number' && i! <= lastIndex)
+      throw wrong(line.number, `"i" must increase, but ${i} follows ${lastIndex}`)
     lastIndex = i
     if (event.process !== NEMESIS) lineOf.set(event, line.number)
   }
@@ -77,7 +78,8 @@ function* recordsOf(text: string): Generator<NumberedRecord> {
     // `trim` removes a byte-order mark too.
     const json = line.trim()
     if (json === '') continue
-    if (json.startsWith('[')) throw wrong(at + 1, "an array, not an object; `jq -c '.[]'` prints one event per line")
+    if (json.startsWith('['))
+      throw wrong(at + 1, "expected an object, but got an array; `jq -c '.[]'` prints one event per line")
     try {
       yield [at + 1, fromJson(json)]
     } catch (cause) {
@@ -104,7 +106,7 @@ class Line {
 
   constructor(number: number, record: unknown) {
     this.number = number
-    if (typeof record !== 'object' || record === null) throw wrong(number, 'not an object')
+    if (typeof record !== 'object' || record === null) throw wrong(number, 'the event is not an object')
     this.#members = record as Readonly<Record<string, unknown>>
   }
 

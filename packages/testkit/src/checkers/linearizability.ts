@@ -76,11 +76,17 @@ export function checkLinearizable<S>(
     }
     if (steps >= maxSteps && searches.length > 0) {
       const keys = searches.map(({ key }) => key)
-      return { verdict: 'unknown', message: `not decided after ${maxSteps} steps${ofKeys([...keys, ...tooLarge])}` }
+      return {
+        verdict: 'unknown',
+        message: `the check was not decided after ${maxSteps} steps${ofKeys([...keys, ...tooLarge])}`,
+      }
     }
   }
   if (tooLarge.length === 0) return { verdict: 'ok' }
-  return { verdict: 'unknown', message: `not decided within ${maxBytes} bytes of memory${ofKeys(tooLarge)}` }
+  return {
+    verdict: 'unknown',
+    message: `the check was not decided within ${maxBytes} bytes of memory${ofKeys(tooLarge)}`,
+  }
 }
 
 const isModel = is.objectWith('a model, such as registerModel()', 'step', 'identify', 'isRead')

@@ -109,19 +109,19 @@ class Collection {
     const missing = ({ value }: { readonly value: string }): boolean => !values.has(value)
     const unread = wanted.has('monotonic reads') && session.seen.slice(0, seenBefore).find(missing)
     if (unread) {
-      const text = `process ${read.process} has read ${unread.value}, and later it was gone`
+      const text = `process ${read.process} read ${unread.value}, but its later read did not return that value`
       return { guarantee: 'monotonic reads', text, shown: [...this.#writeOf(unread.value), unread.operation, read] }
     }
     const unseen = wanted.has('read your writes') && session.acknowledged.slice(0, writesBefore).find(missing)
     if (!unseen) return null
-    const text = `process ${read.process} has written ${unseen.value}, and later did not read it`
+    const text = `process ${read.process} wrote ${unseen.value}, but its later read did not return that value`
     return { guarantee: 'read your writes', text, shown: [unseen.operation, read] }
   }
 
   #ofOthers(read: Operation, values: ReadonlySet<string>, wanted: ReadonlySet<SessionGuarantee>): Broken | null {
     const missing = ({ value }: { readonly value: string }): boolean => !values.has(value)
     for (const { operation, session, writesBefore, seenBefore } of this.#lastWrites(values)) {
-      const which = `process ${read.process} read ${canonical(operation.input)} of process ${operation.process}`
+      const which = `process ${read.process} read ${canonical(operation.input)} from process ${operation.process}`
       const earlier = wanted.has('monotonic writes') && session.acknowledged.slice(0, writesBefore).find(missing)
       if (earlier) {
         const text = `${which}, but not ${earlier.value}, which ${operation.process} had written before`

@@ -62,7 +62,7 @@ export function setFull(options: SetFullOptions = {}): Checker {
         if (linearizable && wasMissing(element)) return missing(history, element, 'was missing for a while')
       }
       if (read.length > 0 || elements.size === 0) return { verdict: 'ok' }
-      return { verdict: 'unknown', message: `no element was read, in ${reads} reads` }
+      return { verdict: 'unknown', message: `none of the ${reads} reads returned an element` }
     },
   }
 }

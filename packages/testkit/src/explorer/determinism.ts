@@ -36,10 +36,10 @@ function violation(first: Run, second: Run): Violation {
   const other = second.trace[at]
   const difference =
     one !== undefined
-      ? `the first differing events: ${line(one)}, and ${line(other)}; ` +
+      ? `the first run recorded ${line(one)} where the second recorded ${line(other)}; ` +
         'check for state that survives between runs, such as module-level variables'
       : second.trace.length > first.trace.length
-        ? `the first differing events: none, and ${line(second.trace[first.trace.length])}`
+        ? `the first run ended where the second recorded ${line(second.trace[first.trace.length])}`
         : 'the recorded events are the same: check for state that survives between runs (such as module-level ' +
           'variables), and compare message bytes and actor turns'
   const event = one ?? other

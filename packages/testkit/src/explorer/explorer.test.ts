@@ -247,7 +247,10 @@ test('a run that differs for the same seed is a violation that names the first e
   const { failures } = await explore(toy, { seeds: 1, simulate })
 
   t.like(failures[0]!.violation, { kind: 'nondeterminism', name: 'trace', atMs: 1, node: 'n1' })
-  t.regex(failures[0]!.violation.message, /"1 ms n1 sent n2 frame 1 put 1", and "1 ms n1 sent n2 frame 1 put 0"/)
+  t.regex(
+    failures[0]!.violation.message,
+    /"1 ms n1 sent n2 frame 1 put 1" where the second recorded "1 ms n1 sent n2 frame 1 put 0"/,
+  )
   t.deepEqual((await explore(toy, { seeds: 1, simulate, recheckOneIn: 0 })).failures, [])
 })
 
@@ -386,10 +389,10 @@ test('parseRepro rejects an unknown fault, which would replay without a violatio
     { atMs: 1, op: 'partition', group: [['n1']] },
     /nemesis: partition has no field "group" \(its fields: groups, oneWay\),/,
   )
-  refused({ atMs: 1, op: 'partition', groups: 'n1' }, /nemesis: partition needs groups/)
-  refused({ atMs: 1, op: 'crash' }, /nemesis: crash needs node/)
+  refused({ atMs: 1, op: 'partition', groups: 'n1' }, /nemesis: partition needs a valid "groups"/)
+  refused({ atMs: 1, op: 'crash' }, /nemesis: crash needs a valid "node"/)
   refused({ atMs: 1, op: 'heal', node: 'n1' }, /nemesis: heal has no field "node"/)
-  refused(null, /nemesis: each must be/)
+  refused(null, /nemesis: each fault must be/)
 })
 
 slowTest('parseRepro reads every fault that a seed can draw', (t) => {

@@ -53,7 +53,7 @@ export function passes(check: () => void): boolean {
 
 /** Explains why a value, such as one from a file, is not a valid `NemesisOperation`. Returns null if it is. */
 export function nemesisProblem(value: unknown): string | null {
-  if (!isObject(value)) return 'each must be { atMs, op, ... }'
+  if (!isObject(value)) return 'each fault must be { atMs, op, ... }'
   const { atMs, op, ...rest } = value as Readonly<Record<string, unknown>>
   if (!isTime(atMs)) return 'atMs must be a time in ms'
   const fields = OPERATIONS.get(op)
@@ -62,7 +62,7 @@ export function nemesisProblem(value: unknown): string | null {
   if (unknown !== undefined)
     return `${String(op)} has no field "${unknown}" (its fields: ${Object.keys(fields).join(', ') || 'none'})`
   const wrong = Object.entries(fields).find(([field, check]) => !check(rest[field]))
-  return wrong === undefined ? null : `${String(op)} needs ${wrong[0]}`
+  return wrong === undefined ? null : `${String(op)} needs a valid "${wrong[0]}"`
 }
 
 export function isNemesisOperation(value: unknown): boolean {

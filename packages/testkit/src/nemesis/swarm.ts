@@ -302,7 +302,7 @@ function pickWeighted(random: Random, kinds: readonly { kind: FaultKind; weight:
     if (left < weight) return kind
     left -= weight
   }
-  throw new RangeError('weights do not add up')
+  throw new RangeError('the fault weights do not add up to their total')
 }
 
 function drawDurationMs(random: Random): number {

@@ -148,7 +148,7 @@ export class Clients {
           this.rejection ??= (error as Error).message
           continue
         }
-        const message = `${stackOf(error)}\na client may reject with an AskError, an OfferError or a ServiceNotFoundError only`
+        const message = `${stackOf(error)}\na client may reject only with an AskError, an OfferError or a ServiceNotFoundError`
         this.#violate({ kind: 'crash', name: crashClass('client', error), message, node: client.name })
         return
       }

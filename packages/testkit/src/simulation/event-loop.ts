@@ -221,7 +221,7 @@ export class EventLoop {
     if (this.#instantMs <= this.#turnLimitMs) return
     this.#instantMs = 0
     throw new LivelockError(
-      tooLong('the turns of one instant', this.#turnLimitMs),
+      tooLong('the turns at one virtual instant', this.#turnLimitMs),
       this.current?.clock.watch.last ?? null,
     )
   }
@@ -230,7 +230,7 @@ export class EventLoop {
     if (++this.#turnsAtOnce <= MAX_TURNS_AT_ONCE) return
     this.#turnsAtOnce = 0
     this.current = process
-    const what = `${MAX_TURNS_AT_ONCE.toLocaleString('en')} turns at one instant`
+    const what = `${MAX_TURNS_AT_ONCE.toLocaleString('en')} turns ran at one instant`
     throw new LivelockError(what, process.clock.watch.last)
   }
 

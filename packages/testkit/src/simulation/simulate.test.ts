@@ -417,7 +417,7 @@ test('a client may fail with errors of an unavailable cluster, and any other err
     node: 'c1',
   })
   const thrown = await violationOf({ clients: 1, client: () => Promise.reject(new RangeError('oops')) })
-  t.regex(messageOf(thrown), /oops[\s\S]*a client may reject with an AskError/)
+  t.regex(messageOf(thrown), /oops[\s\S]*a client may reject only with an AskError/)
 })
 
 slowTest(
@@ -453,7 +453,7 @@ slowTest(
     })
     const { violations } = await simulate({ scenario: heavy, seed: 1, turnLimitMs: 200 })
     t.like(violations, [{ kind: 'crash', name: 'livelock', node: 'n1' }])
-    t.regex(violations[0]!.message, /the turns of one instant did not finish within 200 ms/)
+    t.regex(violations[0]!.message, /the turns at one virtual instant did not finish within 200 ms/)
     t.like(
       await violationOf({
         start({ runtime: { clock } }) {
@@ -492,7 +492,7 @@ test('an endless loop, or an endless chain of promises, is aborted, with the sam
     t.like(run.violations[0], { kind: 'crash', name: 'livelock', node: 'n1' })
     t.regex(
       run.violations[0]!.message,
-      /a turn did not finish within 300 ms of real time, the last by \/user\/one with "a?sync"/,
+      /a turn did not finish within 300 ms of real time \(last active: \/user\/one with "a?sync"/,
     )
     t.deepEqual([again.hash, again.events, again.simulatedMs], [run.hash, run.events, run.simulatedMs])
   }
@@ -523,7 +523,7 @@ slowTest(
       const { violations, hash } = await simulate({ scenario: circling, seed: 1, ...unhurried })
 
       t.like(violations[0], { kind: 'crash', name: 'livelock', node: 'n1' })
-      t.regex(violations[0]!.message, new RegExp(`1,000,000 .*, the last by /user/one with "${how}"`))
+      t.regex(violations[0]!.message, new RegExp(`1,000,000 .*last active: /user/one with "${how}"`))
       const cutOff = await simulate({ scenario: circling, seed: 1, turnLimitMs: 250 })
       t.is(cutOff.hash, hash)
     }

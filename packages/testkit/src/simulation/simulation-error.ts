@@ -30,7 +30,7 @@ export class LivelockError extends TroupeError {
   readonly last: string | null
 
   constructor(what: string, last: string | null) {
-    const who = last === null ? '' : `, the last by ${last}`
+    const who = last === null ? '' : ` (last active: ${last})`
     super(`${what}${who}: virtual time cannot advance; check for an actor that sends itself messages without a delay`)
     this.last = last
   }
@@ -60,7 +60,7 @@ export class NotInTimeError extends TroupeError {
 
   constructor(what: string, withinMs: number) {
     super(
-      `${what} within ${withinMs} ms of virtual time; raise withinMs, or look for the cause in world.trace.events, with record: true`,
+      `${what} within ${withinMs} ms of virtual time; raise withinMs, or set record: true and inspect world.trace.events`,
     )
     this.withinMs = withinMs
   }
@@ -99,7 +99,7 @@ export class ViolationError extends TroupeError {
 
   constructor(violation: Violation) {
     const { kind, name, message, atMs, node } = violation
-    super(`${kind}, ${name}, at ${atMs} ms${node === undefined ? '' : ` on ${node}`}: ${message}`)
+    super(`${kind} violation "${name}" at ${atMs} ms${node === undefined ? '' : ` on ${node}`}: ${message}`)
     this.violation = violation
   }
 }

@@ -383,7 +383,7 @@ test('a step rejects with an uncaught error', async (t) => {
 
   await t.throwsAsync(world.advance(100), {
     instanceOf: ViolationError,
-    message: /TypeError at world\.test\.ts:\d+, at \d+ ms on a: .*oops/,
+    message: /TypeError at world\.test\.ts:\d+" at \d+ ms on a: .*oops/,
   })
 })
 
@@ -392,7 +392,7 @@ test('an unknown node is an error that names it', async (t) => {
   addProgram(world, () => {})
   await world.start()
 
-  t.throws(() => world.crash('b'), { instanceOf: NoNodeError, message: /no machine b, only a/ })
+  t.throws(() => world.crash('b'), { instanceOf: NoNodeError, message: /no machine b; the machines are a/ })
   t.throws(() => world.add('a', () => {}), { instanceOf: NoNodeError })
   t.throws(() => systemOf(world, 'a'), { instanceOf: NoNodeError, message: /has no system/ })
 })

@@ -268,7 +268,7 @@ export class World {
   #machine(name: string): Machine {
     const machine = this.#machines.get(name)
     if (machine === undefined) {
-      throw new NoNodeError(`there is no machine ${name}, only ${[...this.#machines.keys()].join(', ')}`)
+      throw new NoNodeError(`there is no machine ${name}; the machines are ${[...this.#machines.keys()].join(', ')}`)
     }
     return machine
   }

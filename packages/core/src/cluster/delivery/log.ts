@@ -67,7 +67,7 @@ export class DeliveryLogDamagedError extends TroupeError {
   constructor(file: string, at: number, unconfirmed: readonly unknown[]) {
     super(
       `the delivery log "${file}" is corrupt at byte ${at}; ` +
-        `restore the file from a backup, or move it away and resend the ${unconfirmed.length} readable messages ` +
+        `restore the file from a backup, or rename it and resend the ${unconfirmed.length} readable messages ` +
         `in \`unconfirmed\``,
     )
     this.file = file

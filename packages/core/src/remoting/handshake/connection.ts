@@ -92,7 +92,7 @@ export class Connection implements LinkHandlers {
     this.#greeting = greeting
     this.#link.limit?.(STRANGER_BYTES)
     this.#deadline = this.#remoting.node.timers.after(timeoutMs, () =>
-      this.#break(new DialError(this.peer, `no handshake within ${timeoutMs} ms`)),
+      this.#break(new DialError(this.peer, `the handshake did not finish within ${timeoutMs} ms`)),
     )
     this.#link.open(this)
   }
@@ -147,7 +147,8 @@ export class Connection implements LinkHandlers {
   }
 
   #checkSize(bytes: number, mostBytes: number): void {
-    if (bytes > mostBytes) throw new MalformedFrameError(`${bytes} bytes, above the limit of ${mostBytes}`)
+    if (bytes > mostBytes)
+      throw new MalformedFrameError(`the frame has ${bytes} bytes, above the limit of ${mostBytes}`)
     this.#boundNext()
   }
 

@@ -225,7 +225,7 @@ export function refusal(uid: string, code: RefusalCode, message: string, { min, 
 
 /** The error for a greeting at the wrong time. */
 export function misplaced({ troupe }: Greeting, due: string): MalformedFrameError {
-  return new MalformedFrameError(`expected ${due}, got a ${troupe}`)
+  return new MalformedFrameError(`expected ${due}, but received the handshake message "${troupe}"`)
 }
 
 export function challenge(nonce: string, { min, max }: VersionRange): Challenge {

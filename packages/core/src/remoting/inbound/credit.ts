@@ -124,7 +124,7 @@ export class CreditLedger {
       if (account === null) {
         if (this.#accounts.size >= MAX_LANES) {
           throw new MalformedFrameError(
-            `messages for more than ${MAX_LANES.toLocaleString('en')} actors without credit`,
+            `the peer sent messages to more than ${MAX_LANES.toLocaleString('en')} actors without flow-control credit`,
           )
         }
         account = new Account(to)
@@ -133,7 +133,7 @@ export class CreditLedger {
       this.#last = account
     }
     if (account.owed >= WINDOW_MESSAGES || account.owedBytes >= WINDOW_BYTES) {
-      throw new MalformedFrameError(`a message for actor ${to} without credit`)
+      throw new MalformedFrameError(`the peer sent a message to actor ${to} without flow-control credit`)
     }
     account.owed++
     account.owedBytes += payloadBytes

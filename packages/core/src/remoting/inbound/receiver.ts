@@ -108,7 +108,7 @@ export class Receiver {
       case Kind.credit:
         return void sender.credit(envelope[1], envelope[2], envelope[3])
       default:
-        throw new MalformedFrameError('a chunk of an already complete message')
+        throw new MalformedFrameError('received a chunk of a message that is already complete')
     }
   }
 

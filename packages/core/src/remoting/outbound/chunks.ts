@@ -212,14 +212,15 @@ export class Reassembly {
     if (envelope[0] !== Kind.join) return envelope
     this.#joining = this.#streams[envelope[1]] ?? null
     if (this.#joining === null)
-      throw new MalformedFrameError(`the last chunk of message ${envelope[1]}, which was never started`)
+      throw new MalformedFrameError(`received the last chunk of message ${envelope[1]}, but none of its earlier chunks`)
     this.#streams[envelope[1]] = null
     return null
   }
 
   /** @throws {MalformedFrameError} if an announced end of a message is missing */
   frameEnds(): void {
-    if (this.#joining !== null) throw new MalformedFrameError('a last chunk without a message')
+    if (this.#joining !== null)
+      throw new MalformedFrameError('the frame ended before the announced last chunk of a message')
   }
 
   /** The connection is over. Incomplete messages are dropped. */
@@ -233,21 +234,25 @@ export class Reassembly {
   #add(number: number, totalBytes: number, offset: number, piece: Encoded): void {
     const known = this.#streams[number]
     if (known === undefined)
-      throw new MalformedFrameError(`a chunk of message ${number}, but only 0 to ${STREAMS - 1} may be open`)
+      throw new MalformedFrameError(
+        `received a chunk for stream ${number}, but streams are numbered 0 to ${STREAMS - 1}`,
+      )
     if (!Number.isInteger(totalBytes) || totalBytes < 1 || totalBytes > this.#mostBytes)
-      throw new MalformedFrameError(`a message of ${totalBytes} bytes, above the limit of ${this.#mostBytes}`)
+      throw new MalformedFrameError(
+        `a message declares ${totalBytes} bytes, but its size must be 1 to ${this.#mostBytes} bytes`,
+      )
     const stream = known ?? new Partial(totalBytes)
     if (totalBytes !== stream.totalBytes)
       throw new MalformedFrameError(
         `the declared size of a message changed from ${stream.totalBytes} to ${totalBytes} bytes`,
       )
     if (offset !== stream.length)
-      throw new MalformedFrameError(`a chunk at offset ${offset} instead of ${stream.length}`)
+      throw new MalformedFrameError(`received a chunk at offset ${offset} instead of ${stream.length}`)
     const length = piece.end - piece.start
     // The last piece comes with the envelope.
     if (length === 0 || offset + length >= totalBytes)
       throw new MalformedFrameError(
-        `a chunk of ${length} bytes at offset ${offset} does not fit a message of ${totalBytes}`,
+        `a chunk of ${length} bytes at offset ${offset} does not fit a message of ${totalBytes} bytes`,
       )
     stream.add(piece)
     stream.lastMs = this.#timers.nowMs()
@@ -258,7 +263,7 @@ export class Reassembly {
   #joined(stream: Partial, envelope: Envelope): Envelope {
     this.#joining = null
     const last = payloadOf(envelope)
-    if (last === null) throw new MalformedFrameError('a last chunk without a message')
+    if (last === null) throw new MalformedFrameError('the last chunk of a message has no payload')
     const length = last.end - last.start
     if (stream.length + length !== stream.totalBytes)
       throw new MalformedFrameError(`a message declared ${stream.totalBytes} bytes but has ${stream.length + length}`)

@@ -94,11 +94,13 @@ export class Lanes {
    */
   credit(to: number, messages: number, payloadBytes: number): void {
     if (!Number.isInteger(messages) || !Number.isInteger(payloadBytes))
-      throw new MalformedFrameError(`invalid credit of ${messages} messages and ${payloadBytes} bytes`)
+      throw new MalformedFrameError(`received invalid credit of ${messages} messages and ${payloadBytes} bytes`)
     if (to === EVERYBODY) return void this.#forgetEarlier()
     const lane = this.known(to)
     if (lane === null || !lane.credit(messages, payloadBytes))
-      throw new MalformedFrameError(`credit for ${messages} messages to actor ${to}, which was sent ${lane?.sent ?? 0}`)
+      throw new MalformedFrameError(
+        `received credit for ${messages} messages to actor ${to}, but only ${lane?.sent ?? 0} were sent`,
+      )
     this.changed(lane)
   }
 

@@ -539,14 +539,14 @@ const hostile: readonly (readonly [what: string, words: RegExp, ...envelopes: En
   ['of a message that changes its length', /changed from 1048576 to 7 bytes/, piece(0, MIB, 0, 1), piece(0, 7, 1, 1)],
   ['of more than was said', /a chunk of 101 bytes at offset 0 does not fit a message of 100/, piece(0, 100, 0, 101)],
   ['without bytes', /a chunk of 0 bytes at offset 0/, piece(0, 100, 0, 0)],
-  ['of a message above 16 MiB', /16777217 bytes, above the limit of 16777216/, piece(0, 16 * MIB + 1, 0, 1)],
-  ['of a message of -1 bytes', /a message of -1 bytes/, piece(0, -1, 0, 1)],
-  ['of a fifth message', /a chunk of message 4, but only 0 to 3 may be open/, piece(4, MIB, 0, 1)],
-  ['of message 0.5', /a chunk of message 0.5/, piece(0.5, MIB, 0, 1)],
+  ['of a message above 16 MiB', /16777217 bytes, but .* 1 to 16777216/, piece(0, 16 * MIB + 1, 0, 1)],
+  ['of a message of -1 bytes', /a message declares -1 bytes/, piece(0, -1, 0, 1)],
+  ['of a fifth message', /stream 4, but streams are numbered 0 to 3/, piece(4, MIB, 0, 1)],
+  ['of message 0.5', /a chunk for stream 0.5/, piece(0.5, MIB, 0, 1)],
   ['that end too early', /declared 1048576 bytes but has 110/, piece(0, MIB, 0, 100), join, toldTo1],
   ['whose last one is too long', /declared 105 bytes but has 110/, piece(0, 105, 0, 100), join, toldTo1],
-  ['of which only the end comes', /message 0, which was never started/, join, toldTo1],
-  ['that end in no message', /a last chunk without a message/, piece(0, 110, 0, 100), join, [Kind.ping]],
+  ['of which only the end comes', /message 0, but none of its earlier chunks/, join, toldTo1],
+  ['that end in no message', /last chunk of a message has no payload/, piece(0, 110, 0, 100), join, [Kind.ping]],
 ]
 
 for (const [what, message, ...envelopes] of hostile) {

@@ -73,7 +73,7 @@ export class SystemLog {
     // Frames that are encoded ahead acknowledge nothing new.
     if (number <= this.#acknowledged) return
     if (number > this.#acknowledged + this.kept)
-      throw new MalformedFrameError(`system message ${number} was never sent`)
+      throw new MalformedFrameError(`the peer acknowledged system message ${number}, which was never sent`)
     for (; this.#acknowledged < number; this.#acknowledged++) this.#onLink.shift() ?? this.#resends.shift()
     this.#stillBeats = 0
   }
@@ -96,11 +96,11 @@ export class SystemLog {
    * @throws {MalformedFrameError} if an earlier one is missing, or it has no number
    */
   received(number: number | undefined): boolean {
-    if (number === undefined) throw new MalformedFrameError('a system message without a sequence number')
+    if (number === undefined) throw new MalformedFrameError('received a system message without a sequence number')
     this.#isDue = true
     if (number <= this.#received) return false
     if (number !== this.#received + 1) {
-      throw new MalformedFrameError(`system message ${number} instead of ${this.#received + 1}`)
+      throw new MalformedFrameError(`received system message ${number} instead of ${this.#received + 1}`)
     }
     this.#received = number
     return true

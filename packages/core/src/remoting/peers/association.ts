@@ -190,7 +190,8 @@ export class Association {
 
   /** Too many bytes of answers wait for the peer. */
   answersOverflow(): void {
-    if (this.#link !== null) this.closed(this.#link.connection, 'too many bytes of answers are queued')
+    if (this.#link !== null)
+      this.closed(this.#link.connection, 'the queue of replies to the peer exceeded its size limit')
   }
 
   /** Ends this run of the peer for good, and tells all who wait for it. */

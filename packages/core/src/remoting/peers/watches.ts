@@ -96,7 +96,7 @@ export class RemoteWatches {
   watchedBy(to: To, id: number, by: number): void {
     if (this.#inward.has(chosenKey(id))) return
     if (this.#inward.size >= MAX_WATCHES)
-      throw new MalformedFrameError(`more than ${MAX_WATCHES.toLocaleString('en')} watches`)
+      throw new MalformedFrameError(`the peer requested more than ${MAX_WATCHES.toLocaleString('en')} watches`)
     const target = this.#local(to)
     const inward = new Inward(target, (reason) => {
       this.#inward.delete(chosenKey(id))

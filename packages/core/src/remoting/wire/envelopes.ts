@@ -225,7 +225,7 @@ export class ReceivedNames {
   /** @throws {MalformedFrameError} for an unknown number */
   get(number: number): string {
     const name = this.#names[number]
-    if (name === undefined) throw new MalformedFrameError(`name ${number} of ${this.#names.length}`)
+    if (name === undefined) throw new MalformedFrameError(`unknown name index ${number}`)
     return name
   }
 

@@ -39,11 +39,12 @@ export function decodeBatch(
   if (readHead(4, 'expected a batch') !== 2) throw new MalformedFrameError('expected a batch')
   const acknowledged = readNumber()
   const count = readHead(4, 'expected a batch')
-  if (count > MAX_ENVELOPES) throw new MalformedFrameError(`${count} envelopes, above the limit of ${MAX_ENVELOPES}`)
+  if (count > MAX_ENVELOPES)
+    throw new MalformedFrameError(`the batch has ${count} envelopes, above the limit of ${MAX_ENVELOPES}`)
   const envelopes: Envelope[] = []
   // Each envelope takes at least a byte, so a wrong count is found early.
   for (let i = 0; i < count; i++) envelopes.push(readEnvelope())
-  if (at !== frame.length) throw new MalformedFrameError(`${frame.length - at} trailing bytes`)
+  if (at !== frame.length) throw new MalformedFrameError(`the batch is followed by ${frame.length - at} trailing bytes`)
   onAcknowledged(acknowledged)
   return envelopes
 }
@@ -54,7 +55,8 @@ function readEnvelope(): Envelope {
   const kind = length === 0 ? -1 : readHead(0, 'unknown envelope kind')
   const fields = FIELDS[kind]
   if (fields === undefined) throw new MalformedFrameError('unknown envelope kind')
-  if (length <= fields) throw new MalformedFrameError(`an envelope of kind ${kind} with ${length - 1} fields`)
+  if (length <= fields)
+    throw new MalformedFrameError(`an envelope of kind ${kind} needs ${fields} fields, but has ${length - 1}`)
   const isNumbered = length > fields + 1 && NUMBERED.has(kind)
   const envelope = readFields(kind, isNumbered)
   let read = fields + (isNumbered ? 2 : 1)
@@ -179,7 +181,7 @@ function readHead(major: number, otherwise: string): number {
   const info = frame[at++]! & 31
   if (info < 24) return info
   const length = 1 << (info - 24)
-  if (info > 27 || at + length > frame.length) throw new MalformedFrameError('an invalid length')
+  if (info > 27 || at + length > frame.length) throw new MalformedFrameError('a field has an invalid length')
   let value = 0
   for (let i = 0; i < length; i++) value = value * 256 + frame[at + i]!
   at += length
@@ -187,7 +189,7 @@ function readHead(major: number, otherwise: string): number {
 }
 
 function advance(length: number): void {
-  if (at + length > frame.length) throw new MalformedFrameError(`a length of ${length} exceeds the frame`)
+  if (at + length > frame.length) throw new MalformedFrameError(`a declared length of ${length} exceeds the frame size`)
   at += length
 }
 

@@ -337,8 +337,8 @@ export class RegionNode {
     // An entity that is only busy with messages can be evicted soon.
     const held = count > maxActive ? all.filter((one) => one.usedMs <= nowMs - HELD_MS && one.isActive) : []
     if (held.length <= maxActive) return
-    const why = 'tasks, followers, timers, children, watches or ctx.become prevent their eviction'
-    const way = 'stop those, use ctx.alarm and ctx.state instead, or raise maxActive'
+    const why = 'they cannot be evicted while they use tasks, followers, timers, children, watches or ctx.become'
+    const way = 'release these, use ctx.alarm and ctx.state instead, or raise maxActive'
     this.warn(`${held.length} idle entities such as ${held[0]!.path} exceed maxActive: ${why}; ${way}`, 'maxActive')
   }
 

@@ -620,7 +620,7 @@ test('a newer state, a ref to a new type and a message to it pass through nodes 
   t.true(others.includes(await cluster.ask('other', 'where')))
   await cluster.ask('other', 'greet')
   t.like(await cluster.ask('newer', 'add', undefined, { timeoutMs: 2_000 }), { reason: 'timeout' })
-  t.regex(cluster.log.join(), /\/entities\/cell\/newer has version 2.*deploy that again/)
+  t.regex(cluster.log.join(), /\/entities\/cell\/newer has version 2.*redeploy the newer program/)
   await cluster.restart([kept])
   t.is(await cluster.ask('newer', 'add'), 2)
   updated.add(others[0])

@@ -195,6 +195,6 @@ function newerState({ path }: Activation, saved: number, known: number): NewerFo
   const error = new NewerFormatError(`the state of ${path}`, saved, known)
   error.message =
     `the state of ${path} has version ${saved}, but this program supports versions up to ${known}; ` +
-    'its messages wait until a node runs the newer program, so deploy that again'
+    'redeploy the newer program; until then, messages to this entity wait'
   return error
 }

@@ -217,7 +217,7 @@ export class Runner {
       else {
         const what = `the ${message instanceof DueAlarm ? 'alarm' : 'message'} "${message.name}" of ${path}`
         shard.region.warn(
-          `${what} is waiting because no node has a handler for it; deploy a program that has one`,
+          `${what} is waiting because no node has a handler for it; deploy a program with that handler`,
           message.name,
         )
         this.#retry(message)

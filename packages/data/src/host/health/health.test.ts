@@ -211,7 +211,7 @@ test('a node whose disk hangs gives up all its groups, shows in every status, an
   for (const name of ABC) {
     const { missing, atRisk, nodes, isReady, lag } = await viewOf(cluster, name)
     t.deepEqual([missing, atRisk, isReady, lag], [4, 3, true, name === hanging ? 1 : 0])
-    t.regex(nodes!.find((node) => node.name === hanging)!.problem!, /^the disk of this node hangs/)
+    t.regex(nodes!.find((node) => node.name === hanging)!.problem!, /^this node's disk is not responding/)
   }
 
   world.setDisk(hanging, syncsOf(1))

@@ -96,9 +96,9 @@ export class DiskMeter {
     if (!this.isSlow) return null
     const seconds = (this.#slow.tookMs / 1_000).toFixed(this.isStalled ? 0 : 1)
     return this.isStalled
-      ? `the disk of this node hangs: a write has been pending for ${seconds} s; ` +
+      ? `this node's disk is not responding: a write has been pending for ${seconds} s; ` +
           'check the disk, and do not stop other nodes in the meantime'
-      : `the disk of this node is slow: a write took at least ${seconds} s; check the disk and its load`
+      : `this node's disk is slow: a write took at least ${seconds} s; check the disk and its load`
   }
 
   /** A hung disk must not block the status, so the free space is that of the last measurement. */

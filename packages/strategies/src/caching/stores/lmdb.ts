@@ -497,7 +497,7 @@ function checkRoom(folder: string): void {
   mkdirSync(folder, { recursive: true })
   const { bavail, blocks, bsize } = statfsSync(folder)
   // File systems without a size have no blocks.
-  if (blocks > 0 && bavail * bsize < ROOM_BYTES) throw new Error('the disk of the cache is full; free some space')
+  if (blocks > 0 && bavail * bsize < ROOM_BYTES) throw new Error("the cache's disk is full; free some space")
 }
 
 /** Deletes the file, so that the cache starts empty. */

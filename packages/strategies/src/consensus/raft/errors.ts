@@ -42,7 +42,7 @@ const WORDS: Readonly<Record<RaftRefusedError['reason'], string>> = {
   full: 'too many operations are pending; try again later, and send fewer concurrently',
   transferring: 'a leadership transfer is in progress; try again shortly',
   changing: 'another membership change is in progress; try again when it has finished',
-  'no-member': 'it is not, or not yet, a member of the group; ask another member',
+  'no-member': 'it is not a member of the group, or has not been added yet; ask another member',
   unreachable:
     'a majority of the new voters is unreachable, so the group would lose its quorum; ' +
     'start new members first, and remove lost ones',
@@ -122,7 +122,7 @@ export class RaftStorageDamagedError extends TroupeError {
     super(
       `the Raft file "${file}" ${what}, so the member may have lost its vote or acknowledged entries; ` +
         'remove the member from its group, delete all its files, and add it again under a new id. ' +
-        'Do not restore a backup, which loses them too',
+        'Do not restore the files from a backup, which may lack the same data',
     )
     this.file = file
     this.intactBytes = intactBytes

@@ -378,7 +378,7 @@ export class Member {
   step(message: RaftMessage): void {
     const { id } = this.#core
     if (!isMessageTo(id, message))
-      return void this.#ctx.log.warn('ignored a malformed message, or one for another member')
+      return void this.#ctx.log.warn('ignored a message that is malformed or addressed to another member')
     const nowMs = this.#clock.now()
     // The answer would come late, and could depose a leader that was elected meanwhile. The candidate asks again.
     if (message.kind === 'vote' && message.isPre && this.#writes.isSlow(nowMs)) return
