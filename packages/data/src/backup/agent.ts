@@ -118,7 +118,8 @@ async function tracesOn(system: ActorSystem): Promise<readonly Trace[]> {
   const traceOf = async ([name, { host }]: readonly [string, JoinedKeyspace]): Promise<Trace> => {
     const { node, standing, keyspace, elsewhere, map } = await host.ask('$introduce', null)
     const mayHaveData = standing !== 'admitted' || keyspace != null || elsewhere != null
-    return { keyspace: name, mayHaveData, node, founders: map?.control.copies.map(({ node }) => node) ?? [] }
+    const founders = map?.control.copies.map(({ node }) => node) ?? []
+    return { keyspace: name, mayHaveData, node, founders, rejected: standing === 'refused' ? (keyspace ?? null) : null }
   }
   return [...unjoined, ...(await Promise.all([...system.extension(localData).keyspaces].map(traceOf)))]
 }

@@ -591,6 +591,22 @@ test('the only folder gives the writes before a corrupt part of its log, and say
   t.deepEqual((await old.during(filesOf(folders.a)))[name], bytes)
 })
 
+for (const damage of ['truncated', 'missing'])
+  test(`a recovery does not claim to have all writes if the log is ${damage}`, async (t) => {
+    const old = await StoreCluster.start('a')
+    await old.fill('a', 20)
+    await old.stop('a')
+    const files = new Map(old.world.files('a'))
+    const name = 'keyspace-rows.groups.1'
+    if (damage === 'missing') files.delete(name)
+    else files.set(name, files.get(name).slice(0, -200))
+    old.world.setFiles('a', files)
+    await old.start('a', { minMembers: 1, keyspaces: {} })
+    const { warnings, keyspaces } = await old.during(readFolders({ a: old.disk('a') }))
+    t.regex(warnings.join(), /groups.1 in a .* this folder lacks its latest writes/)
+    t.is(keyspaces[0].lost.length + keyspaces[0].behind.length, 1)
+  })
+
 test('a recovery reports a keyspace of which only the marker is left', async (t) => {
   const old = await cluster(1, (system) => ({ ...withRows()(system), ...bank(1)(system) }))
   const { a } = await stopped(old, 'a')

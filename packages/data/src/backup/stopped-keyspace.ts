@@ -14,7 +14,7 @@ import { MapMachine, type ShardMap, type Terms } from '../control/shard-map.ts'
 import { byEntity } from '../entities/storage/row-keys.ts'
 import { BackupError } from '../errors.ts'
 import { keyspacesIn } from '../host/identity/folder.ts'
-import { NodeRecordFile } from '../host/identity/node-record.ts'
+import { type LogRange, NodeRecordFile } from '../host/identity/node-record.ts'
 import { fileOf } from '../host/replicas.ts'
 import { MultiWriterRows, type Rows } from '../replication/multi-writer/machine.ts'
 import { counters, lastWriter, sets } from '../replication/multi-writer/merge.ts'
@@ -48,7 +48,7 @@ export class StoppedKeyspace {
   readonly #replicas: Replica[] = []
   /** By folder. */
   readonly #maps = new Map<string, ShardMap>()
-  /** The folders whose log was read up to a corrupt part. */
+  /** The folders whose log was truncated, or was read up to a corrupt part. */
   readonly #cut = new Set<string>()
 
   constructor(name: string) {
@@ -99,11 +99,28 @@ export class StoppedKeyspace {
   async #readRecord(folder: string, disk: Disk): Promise<void> {
     const file = new NodeRecordFile(disk, `keyspace-${this.#name}.node`)
     try {
-      const map = (await file.open())?.map ?? null
-      if (map !== null) this.#maps.set(folder, map)
+      const record = await file.open()
+      if (record?.map != null) this.#maps.set(folder, record.map)
+      if (record?.logs !== undefined) await this.#checkLog(folder, disk, record.logs)
     } finally {
       await file.close()
     }
+  }
+
+  /** A truncated log looks like one after a crash. Only the node's record shows that synced writes are missing. */
+  async #checkLog(folder: string, disk: Disk, { last, lastBytes = 0 }: LogRange): Promise<void> {
+    if (last === 0) return
+    const name = `keyspace-${this.#name}.groups.${last}`
+    let problem = 'is missing'
+    if ((await disk.list()).includes(name)) {
+      const file = await disk.open(name, { create: false })
+      const { sizeBytes } = file
+      await file.close()
+      if (sizeBytes >= lastBytes) return
+      problem = `has only ${sizeBytes} of at least ${lastBytes} bytes`
+    }
+    this.#cut.add(folder)
+    this.warnings.add(`${name} in ${folder} ${problem}: this folder lacks its latest writes`)
   }
 
   async #readControlGroup(folder: string): Promise<void> {

@@ -1,6 +1,7 @@
 import type { ActorSystem, Ref } from '@troupe/core'
 import { BackupError } from '../errors.ts'
 import { hostProtocol } from '../host/host.ts'
+import type { Trace } from '../host/identity/folder.ts'
 import { BackupAgent, backupNode, type KnownKeyspace } from './agent.ts'
 
 export type Agent = Ref<BackupAgent>
@@ -27,9 +28,10 @@ const SILENT = 'most nodes are not responding, or cannot read their disks'
  * @throws {BackupError}
  */
 export async function survey(system: ActorSystem, omit: readonly string[]): Promise<Survey | string> {
-  const signs = await signsOfData(system)
-  const answers = signs && (await majorityOf(system, (agent) => agent.ask('keyspaces', undefined, AGENT)))
-  if (signs === null || answers === null) return SILENT
+  const traces = await tracesIn(system)
+  const answers = traces && (await majorityOf(system, (agent) => agent.ask('keyspaces', undefined, AGENT)))
+  if (traces === null || answers === null) return SILENT
+  const signs = signsOfData(system, traces)
   const joined = new Map<string, KnownKeyspace>()
   for (const keyspace of answers.flatMap(([, known]) => known.filter(({ name }) => !omit.includes(name)))) {
     const id = joined.get(keyspace.name)?.id ?? null
@@ -38,6 +40,13 @@ export async function survey(system: ActorSystem, omit: readonly string[]): Prom
       return `the nodes have two different keyspaces named "${keyspace.name}"`
   }
   refuseOldNodes(system, joined.keys(), 'backup')
+  for (const [{ address }, own] of traces)
+    for (const { keyspace, rejected } of own) {
+      const id = joined.get(keyspace)?.id
+      if (rejected == null || id == null || rejected === id) continue
+      const what = `${nameAt(system, address)} has "${keyspace}" from a different cluster, which may be the real data`
+      return `${what}; check that folder with "troupe export", and stop the node or correct its folder`
+    }
   const lacking = [...signs].filter(([name]) => joined.get(name)?.id == null && !omit.includes(name))
   const unjoined = lacking.filter(([name]) => !joined.has(name))
   if (unjoined.length > 0) {
@@ -59,19 +68,26 @@ export async function survey(system: ActorSystem, omit: readonly string[]): Prom
 /** Whether these keyspaces have never had shards. */
 export async function areEmpty(system: ActorSystem, names: readonly string[]): Promise<boolean> {
   if (names.length === 0) return true
-  const signs = await signsOfData(system)
-  return signs !== null && !names.some((name) => signs.has(name))
+  const traces = await tracesIn(system)
+  if (traces === null) return false
+  const signs = signsOfData(system, traces)
+  return !names.some((name) => signs.has(name))
+}
+
+type Traces = readonly (readonly [Agent, readonly Trace[]])[]
+
+/** @returns null without a majority */
+function tracesIn(system: ActorSystem): Promise<Traces | null> {
+  return majorityOf(system, (agent) => agent.ask('traces', undefined, AGENT))
 }
 
 /**
  * Finds the keyspaces that may have data. A majority has the first map of a keyspace before it gets shards, and its initial members
  * learn of the shards first. So a keyspace is empty if no node knows of shards, and all initial members have answered.
  *
- * @returns the names of the nodes with evidence, by keyspace; null without a majority
+ * @returns the names of the nodes with evidence, by keyspace
  */
-async function signsOfData(system: ActorSystem): Promise<ReadonlyMap<string, ReadonlySet<string>> | null> {
-  const answers = await majorityOf(system, (agent) => agent.ask('traces', undefined, AGENT))
-  if (answers === null) return null
+function signsOfData(system: ActorSystem, answers: Traces): ReadonlyMap<string, ReadonlySet<string>> {
   const answered = new Set(answers.flatMap(([, traces]) => traces.map(({ keyspace, node }) => `${keyspace}/${node}`)))
   const signs = new Map<string, Set<string>>()
   for (const [{ address }, traces] of answers)

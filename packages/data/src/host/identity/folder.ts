@@ -12,6 +12,8 @@ export interface Trace {
   readonly keyspace: string
   /** Whether it has had shards, or the node cannot tell. */
   readonly mayHaveData: boolean
+  /** The id of the keyspace in a folder that the node has rejected. */
+  readonly rejected?: string | null
   /** The id of the node in the keyspace; null if it is unknown. */
   readonly node: string | null
   /** The nodes with replicas of its shard map. Only these can create the first shards. */

@@ -155,6 +155,8 @@ test('a node with the folder of another cluster refuses, whether it joins later 
     t.false((await cluster.health('d')).isReady)
     t.is(await cluster.count('a'), 30)
   }
+  // Nothing tells which of the two has the real data.
+  await t.throwsAsync(cluster.during(cluster.store('a').backup().next()), { message: /d has "rows" from a different/ })
 })
 
 for (const [hangsMs, changes] of [
