@@ -58,7 +58,9 @@ export function metricsOf(system: ActorSystem): Registry {
     registers,
     collect() {
       this.reset()
-      for (const [reason, count] of Object.entries(system.stats().deadLetters)) this.inc({ reason }, count)
+      // `increase()` misses the first dead letter of a series that did not exist before. These are the reasons of `ctx.tell`.
+      const counts = { rejected: 0, unhandled: 0, ...system.stats().deadLetters }
+      for (const [reason, count] of Object.entries(counts)) this.inc({ reason }, count)
     },
   })
   new Gauge({
