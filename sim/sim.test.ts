@@ -537,7 +537,7 @@ test('check splits keys from values of Jepsen if its option says so', (t) => {
   const other = checked(t, lines.replaceAll('[4 nil]', '[3 nil]'), '--model', 'register', '--independent')
   t.regex(other.out, /on key "3"[\s\S]*read -> null/)
   const { status, err } = checked(t, writeHistory(GOOD), '--model', 'register', '--independent')
-  t.deepEqual([status, err], [3, 'event 0: with --independent a value is [key, value], not 1\n'])
+  t.deepEqual([status, err], [3, 'event 0: with --independent, each value must be [key, value], not 1\n'])
 })
 
 test('check needs no model for formats of a single object', (t) => {
@@ -588,7 +588,7 @@ test('check rejects a file over the maximum length of a string without reading i
 
   const out = { log: t.fail, error: (line: unknown) => errors.push(line) }
   t.is(check(['large.jsonl', '--model', 'register'], out, folder), 3)
-  t.regex(String(errors), /large\.jsonl has 2048 MiB, and the limit is \d+ MiB/)
+  t.regex(String(errors), /large\.jsonl is 2048 MiB, but the limit is \d+ MiB/)
 })
 
 test('check ends with status 3 if the file is missing or no history', (t) => {

@@ -57,7 +57,7 @@ function tokenOf(given: string | undefined): string | undefined {
   const token = given?.trim() || undefined
   if (token === undefined || /^[\t\x20-\x7e\x80-\xff]+$/.test(token)) return token
   throw new CommandError(
-    'The token contains a line break, a control character or a character outside Latin-1. If it comes from a file, save that as UTF-8.',
+    'The token contains a line break, a control character or a character outside Latin-1. If the token comes from a file, save that file as UTF-8.',
     CALLED_WRONGLY,
   )
 }

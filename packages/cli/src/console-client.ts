@@ -173,7 +173,10 @@ export class ConsoleClient {
   }
 
   #noConsole(path: string): CommandError {
-    return new CommandError(`${this.#url} is not a Troupe console: ${path} returned something else.`, UNREACHABLE)
+    return new CommandError(
+      `${this.#url} is not a Troupe console: ${path} returned an unexpected response.`,
+      UNREACHABLE,
+    )
   }
 
   #unreachable(error: Error): CommandError {
@@ -204,7 +207,7 @@ export function nodeNamed({ nodes, silent = [] }: ClusterView, name: string): No
     const choices = [...named].map((uid) => {
       return plain(`${uid} (${nodes.find((node) => node.uid === uid)?.address ?? 'no report'})`)
     })
-    throw new CommandError(`${named.size} nodes are named "${name}". Use the uid of one: ${choices.join(', ')}`)
+    throw new CommandError(`${named.size} nodes are named "${name}". Specify one by its uid: ${choices.join(', ')}`)
   }
   const found = nodes.find((node) => node.name === name)
   if (found !== undefined) return found

@@ -15,7 +15,7 @@ export function readTextFile(path: string): string {
   const { size } = statSync(path)
   if (size > constants.MAX_STRING_LENGTH) {
     const [given, limit] = [size, constants.MAX_STRING_LENGTH].map((bytes) => Math.floor(bytes / 2 ** 20))
-    throw new TextFileError(`${path} has ${given} MiB, and the limit is ${limit} MiB. Split it.`)
+    throw new TextFileError(`${path} is ${given} MiB, but the limit is ${limit} MiB. Split the file.`)
   }
   return decodeText(readFileSync(path), path)
 }
@@ -44,7 +44,9 @@ function decoded(bytes: Uint8Array, path: string): string {
   // Latin-1 has practically no valid multi-byte sequence. In a mixture, one word would get two spellings.
   if (!/[\u0080-\uFFFC]/.test(text)) return new TextDecoder('windows-1252').decode(bytes)
   const line = lineAt(text, text.indexOf('\uFFFD'))
-  throw new TextFileError(`${path}: line ${line} is not valid UTF-8, but other parts are. Save it in one encoding.`)
+  throw new TextFileError(
+    `${path}: line ${line} is not valid UTF-8, so the file has mixed encodings. Save the file as UTF-8.`,
+  )
 }
 
 /** Detects UTF-16 by its byte-order mark, or by the zero byte of a first ASCII character. */

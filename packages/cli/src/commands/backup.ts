@@ -115,7 +115,10 @@ async function chunksOf(
   const [first, second] = sources
   if (first === undefined) return download(options, terminal)
   if (options.omit !== undefined)
-    throw new CommandError('--omit applies to a running cluster only. Filter the lines instead.', CALLED_WRONGLY)
+    throw new CommandError(
+      '--omit applies to a running cluster only. Filter the exported lines instead.',
+      CALLED_WRONGLY,
+    )
   const isFolder = (await statOf(resolve(terminal.folder, first)))?.isDirectory() === true
   if (second === undefined && !isFolder) return read(first, terminal)
   const recovery = await recoveryOf(sources, terminal)

@@ -108,7 +108,9 @@ function independent(history: readonly HistoryEvent[]): HistoryEvent[] {
     const { value } = event
     if (Array.isArray(value) && value.length === 2) return { ...event, key: nameOf(value[0]), value: value[1] }
     if (event.type !== 'invoke') return event
-    throw new HistoryError(`event ${at}: with --independent a value is [key, value], not ${nameOf(value ?? null)}`)
+    throw new HistoryError(
+      `event ${at}: with --independent, each value must be [key, value], not ${nameOf(value ?? null)}`,
+    )
   })
 }
 

@@ -109,7 +109,10 @@ test('check names the cause if a file is not a text in one encoding', async (t) 
   for (const [content, cause] of [
     [gzipSync(text), /is compressed/],
     [`${text}\0\0\0`, /line 3 has a NUL character/],
-    [Buffer.concat([Buffer.from(text), Buffer.from(text, 'latin1')]), /line 3 is not valid UTF-8, but other parts are/],
+    [
+      Buffer.concat([Buffer.from(text), Buffer.from(text, 'latin1')]),
+      /line 3 is not valid UTF-8, so the file has mixed encodings/,
+    ],
     [Buffer.from(text, 'utf16le').subarray(0, -1), /truncated or invalid UTF-16/],
     [`[${text.trim().replace('\n', ',')}]`, /line 1: expected an object, but got an array; `jq/],
   ] as const) {
@@ -171,7 +174,7 @@ test('an error names the line of the file and the problem', (t) => {
     ['edn', `${edn}nil`, /^line 3: an operation must be a map, not null/],
     ['jepsen-log', log.replace(':ok', ':invoke'), /^line 2: process 0 invokes/],
     ['jepsen-log', log.slice(0, -2), /^line 2: the value is missing/],
-    ['jepsen-log', log.replace('\n', ' '), /^line 1: a log has one operation per line/],
+    ['jepsen-log', log.replace('\n', ' '), /^line 1: a log must have one operation per line/],
     ['jepsen-log', `${log}worker 3 :invoke :read nil`, /^line 3: an operation must have the form/],
   ] as const)
     t.throws(() => parseHistory(text, format), { instanceOf: HistoryError, message })
@@ -257,7 +260,7 @@ test('fuzz: any bytes are decoded, or rejected with a cause', (t) => {
 test('the readers end on long repetitions of any fragment', (t) => {
   const keys = Array.from({ length: 50_000 }, (_, i) => `:k${i} 1`).join(' ')
   t.is(Object.keys(valuesOf(`{${keys}}`)[0]!).length, 50_000)
-  t.throws(() => valuesOf(`${'{'.repeat(99)}"a" 1${'} 1'.repeat(98)}}`), { message: /is a key is longer than/ })
+  t.throws(() => valuesOf(`${'{'.repeat(99)}"a" 1${'} 1'.repeat(98)}}`), { message: /as a map key is longer than/ })
   for (const fragment of FRAGMENTS)
     for (const start of ['', '{:a ', 'jepsen.util - 0 :ok :read ']) {
       const text = `${start}${fragment.repeat(100_000 / fragment.length)} :ok :read 1`

@@ -74,6 +74,6 @@ function outcomeOf(columns: string, type: string, line: number): { readonly valu
     throw new HistoryError(`line ${line}: the value is missing; the file may be truncated`)
   if (first === undefined) return {}
   const rest = columns.slice(first.end).trim()
-  if (OPERATION.test(rest)) throw new HistoryError(`line ${line}: a log has one operation per line`)
+  if (OPERATION.test(rest)) throw new HistoryError(`line ${line}: a log must have one operation per line`)
   return { value: first.value, ...(mayHaveError && rest !== '' && { error: rest }) }
 }

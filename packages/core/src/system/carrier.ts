@@ -34,7 +34,7 @@ export class Carrier {
       const ref = this.clusterRefs.find(parts)
       if (ref !== null) return ref
       throw new MalformedFrameError(
-        `the data contains a ref to ${parts.path}, whose entity type this node has not joined`,
+        `the data contains a ref to ${parts.path}, but entities() was not called for that entity type on this node`,
       )
     })
   }

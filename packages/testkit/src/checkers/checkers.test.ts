@@ -587,7 +587,10 @@ const wrong: readonly (readonly [lines: readonly string[], message: RegExp])[] =
   [[invokeLine, '', invokeLine], /^line 3: process 1 invokes an operation while the one from line 1 is pending$/],
   [[okLine], /^line 1: process 1 completes an operation that it has not invoked$/],
   [[invokeLine, okLine, okLine], /^line 3: process 1 completes an operation that it has not invoked$/],
-  [[invokeLine, okLine.replace('read', 'write')], /^line 2: process 1 completes write, but invoked read in line 1$/],
+  [
+    [invokeLine, okLine.replace('read', 'write')],
+    /^line 2: process 1 completes write, but its pending operation is read in line 1$/,
+  ],
   [[invokeLine, info, invokeLine], /^line 3: process 1 cannot continue after its info result in line 2$/],
   [[invokeLine.replace('{', '{"i": 4, '), okLine], /^line 2: either all lines must have "i", or none$/],
   [
@@ -850,7 +853,10 @@ test('an invalid history, or an operation unknown to the model, is an error with
     'event 1: process 1 invokes an operation while the one from event 0 is pending',
   )
   t.is(thrown([ok(1, 'read')]), 'event 0: process 1 completes an operation that it has not invoked')
-  t.is(thrown([...call(1, 'read'), ok(1, 'write')]), 'event 1: process 1 completes write, but invoked read')
+  t.is(
+    thrown([...call(1, 'read'), ok(1, 'write')]),
+    'event 1: process 1 completes write, but its pending operation is read',
+  )
   t.is(thrown([...call(1, 'pop'), ok(1, 'pop')]), 'a register supports read, write and cas, not pop')
   t.throws(() => checkLinearizable([], registerModel(), { maxStep: 1 } as object), {
     message: /did you mean "maxSteps"/,
@@ -977,7 +983,7 @@ test('an operation unknown to a model is an error that lists the known ones', (t
     message: 'the value of a cas must be [from, to]',
   })
   t.throws(() => verdictBy(keyValueModel(), ['p', 'put', 3, null]), {
-    message: 'the value of put and append must be a string, not number',
+    message: 'the value of a put or append must be a string, not number',
   })
   t.throws(() => verdictBy(counterModel(), ['p', 'add', 0.5, null]), { message: 'the value of add must be an integer' })
   t.throws(() => verdictBy(setModel(), ['p', 'read', null, 3]), { message: 'a read of a set must return a list' })

@@ -176,7 +176,10 @@ function checkProcesses(history: readonly HistoryEvent[], lineOf: ReadonlyMap<Hi
     if (type !== 'invoke' && before?.type !== 'invoke')
       throw wrong(line, `process ${process} completes an operation that it has not invoked`)
     if (type !== 'invoke' && before?.f !== f)
-      throw wrong(line, `process ${process} completes ${f}, but invoked ${before?.f} in line ${lineOf.get(before!)}`)
+      throw wrong(
+        line,
+        `process ${process} completes ${f}, but its pending operation is ${before?.f} in line ${lineOf.get(before!)}`,
+      )
     last.set(process, event)
   }
 }

@@ -76,7 +76,9 @@ export function operations(history: readonly HistoryEvent[]): Operation[] {
     if (calledAt === undefined)
       throw new HistoryError(`event ${at}: process ${process} completes an operation that it has not invoked`)
     if (history[calledAt]!.f !== f)
-      throw new HistoryError(`event ${at}: process ${process} completes ${f}, but invoked ${history[calledAt]!.f}`)
+      throw new HistoryError(
+        `event ${at}: process ${process} completes ${f}, but its pending operation is ${history[calledAt]!.f}`,
+      )
     open.delete(process)
     if (type === 'ok') join(calledAt, 'ok', at, value)
     if (type === 'fail' && error === undefined) join(calledAt, 'refused', at)

@@ -61,7 +61,7 @@ export class TurnWatch {
     }
     // In a promise job an error would end only that job. The next turn will report it.
     if (!this.#isInJobs && handled - this.#handledBefore > MAX_MESSAGES)
-      throw new LivelockError(`${MAX_MESSAGES.toLocaleString('en')} messages were handled at one instant`, this.#last)
+      throw new LivelockError(`${MAX_MESSAGES.toLocaleString('en')} messages were handled in a loop`, this.#last)
     // If the error is caught, for example by a supervisor, the next clock read throws again.
     if (this.#reads > MAX_READS)
       throw new LivelockError(`one turn read the clock ${MAX_READS.toLocaleString('en')} times`, this.#last)

@@ -181,7 +181,7 @@ function check(activation: Activation, initial: object, options: StateOptions<ob
   const name = lostClassIn(initial)
   if (name !== null && Object.getPrototypeOf(initial) !== Object.prototype)
     activation.shard.region.warn(
-      `ctx.state of ${activation.path} keeps only the fields of a ${name}, not its methods`,
+      `ctx.state of ${activation.path} saves only the fields of the ${name} instance, not its methods`,
       name,
     )
   return options

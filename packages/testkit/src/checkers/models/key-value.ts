@@ -22,6 +22,6 @@ export function keyValueModel(): Model<string> {
 
 function text(input: unknown): string {
   if (typeof input !== 'string')
-    throw new HistoryError(`the value of put and append must be a string, not ${typeof input}`)
+    throw new HistoryError(`the value of a put or append must be a string, not ${typeof input}`)
   return input
 }

@@ -83,7 +83,7 @@ export class RaftCore {
   constructor(options: RaftCoreOptions, stored: Stored, nowMs: number) {
     if (stored.snapshot.index === 0 && stored.snapshot.configuration.voters.length > 0)
       throw new RangeError(
-        'the initial voters have no log entry, so members that join later would never learn of them: ' +
+        'the initial voters are not recorded in the log, so members that join later would never learn of them: ' +
           'start from beginning(voters)',
       )
     this.id = options.id
