@@ -549,9 +549,9 @@ test('check needs no model for formats of a single object', (t) => {
 })
 
 test('check rejects a file without operations, which may have another format', (t) => {
-  const edn = '{:process 1, :type :invoke, :f :get, :key "a"}\n'
+  const csv = 'process,type\n1,invoke\n'
 
-  for (const { status, err } of [checked(t, '', '--model', 'register'), checked(t, edn, '--format', 'jepsen-log')]) {
+  for (const { status, err } of [checked(t, '', '--model', 'register'), checked(t, csv, '--format', 'jepsen-log')]) {
     t.is(status, 3)
     t.regex(err, /contains no operations in the format/)
   }

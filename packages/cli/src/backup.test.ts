@@ -92,7 +92,7 @@ test('backup, export and restore need the token and allowActions', async (t) => 
   writeFileSync(join(folder, 'large'), Buffer.alloc(20_000_000))
   for (const args of [['backup', 'shop.backup'], ['export'], ['restore', 'large'], ['undrain']]) {
     t.regex((await troupe(args)).err, /allowActions/)
-    t.regex((await troupe([...args, '--token', 'wrong'])).err, /Send the token/)
+    t.regex((await troupe([...args, '--token', 'wrong'])).err, /rejected the token/)
   }
   t.false(existsSync(join(folder, 'shop.backup')))
 })
@@ -114,7 +114,7 @@ test('wrong files and a terminal as the pipe are wrong calls', async (t) => {
   const { troupe } = await served(t)
   for (const args of [['restore', 'none'], ['restore', '.'], ['export', 'none'], ['recover', 'none'], ['backup']])
     t.is((await troupe(args, { isTerminal: true })).status, 2, args.join(' '))
-  t.regex((await troupe(['backup', 'none/shop.backup'])).err, /^ENOENT[^\n]*$/)
+  t.regex((await troupe(['backup', 'none/shop.backup'])).err, /^Folder not found: none\./)
 })
 
 test('recover refuses the folder of a running node, reports first, and restores only after a yes', async (t) => {
@@ -123,6 +123,7 @@ test('recover refuses the folder of a running node, reports first, and restores 
   const lines = await exported(old.troupe)
   const { troupe, seats } = await served(t)
   t.regex((await troupe(['recover', folder, '--yes'])).err, /is in use by .*; stop it first/)
+  t.regex((await troupe(['export', folder])).err, /is in use by .*"troupe export --url/)
   await old.system.stop()
   t.deepEqual(await exported(troupe, folder), lines)
   const declined = await troupe(['recover', folder], { input: Readable.from([]) })
@@ -142,7 +143,10 @@ test('drain --replicas and undrain act on all keyspaces', async (t) => {
   await keyspace(system, 'second').put('k', 1)
   const draining = async () =>
     Object.values((await store(system).status()).keyspaces).map(({ nodes }) => nodes[0].isDraining)
-  t.regex((await troupe(['drain', '--replicas'])).out, /^a is moving its replicas/)
+  const { status, out, err } = await troupe(['drain', '--replicas'])
+  t.is(status, 0)
+  t.regex(out, /^a is drained, but keeps its replicas/)
+  t.regex(err, /^Warning: keyspace seats has 1 replica of each row, but 0 other nodes/)
   t.deepEqual(await draining(), [true, true])
   t.is((await troupe(['undrain', 'a'])).status, 0)
   t.deepEqual(await draining(), [false, false])
@@ -163,7 +167,9 @@ test('remove refuses to leave too few nodes, and with --force ends when the node
   const [seats] = systems.map((system) => keyspace(system, 'seats', { shards: 1 }))
   await seats.put('k', 1)
   const { url } = await serveConsole(systems[0], { allowActions: true })
-  t.like(await called(['remove', 'b', '--url', url]), { status: 1 })
+  const refused = await called(['remove', 'b', '--url', url])
+  t.is(refused.status, 1)
+  t.regex(refused.err, /or pass --force/)
   t.regex((await called(['remove', 'b', '--force', '--url', url])).out, /^b has no replicas/)
   t.is((await seats.status()).nodes.find(({ name }) => name === 'b').copies, 0)
 })

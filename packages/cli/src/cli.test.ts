@@ -123,6 +123,26 @@ test('status shows the phase and the error of a move that is stuck', async (t) =
   t.regex(out, /^keyspace seats: a move of shard 7 has been in the phase "adding" for 61 s: c is away$/m)
 })
 
+test('status marks a drained node and says how to regain a quorum, and drain warns of shards at risk', async (t) => {
+  const system = await createSystem({ name: 'a', log: false })
+  t.teardown(() => system.stop())
+  const nodes = [{ id: '1', uid: system.uid, name: 'a', isDraining: true }]
+  const read = () => ({ isReady: true, missing: 2, moving: 0, shards: [], withoutMajority: 1, atRisk: 2, nodes })
+  system.extension(statusParts).add({ kind: 'keyspace', name: 'seats', read })
+  const { url } = await serveConsole(system, { allowActions: true })
+  const { out } = await called(['status', '--url', url])
+  t.regex(out, /^a +connected, drained /m)
+  t.regex(
+    out,
+    /^keyspace seats has 1 shard without a quorum: start the offline .*"troupe recover" or "troupe restore"$/m,
+  )
+  t.deepEqual(await called(['drain', '--url', url]), {
+    status: 0,
+    out: 'a has stopped.',
+    err: 'Warning: 2 shards of keyspace seats may have no quorum while a is stopped.',
+  })
+})
+
 test('doctor has colours on a terminal only, and not with NO_COLOR', async (t) => {
   t.true((await called(['doctor'], { isTerminal: true })).out.includes('\u001B[32m'))
   t.false((await called(['doctor'], { isTerminal: true, env: { NO_COLOR: '1' } })).out.includes('\u001B'))
@@ -181,7 +201,7 @@ test('a node that does not answer is status 3, a refusal 1, a wrong call 2', asy
 
   const refused = await called(['status', '--token', 'wrong'], { env })
   t.is(refused.status, 1)
-  t.regex(refused.err, /Send the token/)
+  t.regex(refused.err, /rejected the token.* --token .*TROUPE_TOKEN/)
 
   for (const args of [['perform'], ['explain'], ['top', '--sort', 'name'], ['status', '--jason']]) {
     const { status, err } = await called(args)

@@ -189,6 +189,18 @@ test('ask --id makes a request to an entity safe to repeat', async (t) => {
   t.is((await called(['ask', 'echo', 'echo', '--id', 'a'], { env })).status, 2)
 })
 
+test('ask lists the entity types for an unknown one, and keeps an error about a key on one line', async (t) => {
+  const { system, env } = await served(t)
+  const show = entity(protocol<{ fail: () => void }>('show'), () => ({ fail: () => Promise.reject(new Error('no')) }))
+  entities(system, show, { shards: 1 })
+  const ask = (path: string) => called(['ask', path, 'fail', '--timeout', '60'], { env })
+  t.regex((await ask('/entities/show/a\nb')).err, /^[^\n]*a\\u000ab: no$/)
+  t.like(await ask('/entities/shwo/k'), {
+    status: 1,
+    err: 'There is no entity type "shwo" on this node. Its entity types: show',
+  })
+})
+
 test('a name that several nodes have is refused as a target, and a uid is accepted', async (t) => {
   const network = memoryNetwork()
   const start = async (at: string) => {

@@ -153,6 +153,11 @@ export class ConsoleClient {
     // The commands send POST to actions only.
     if (status === 405)
       throw new CommandError(`The version of Troupe at ${this.#url} does not support ${path}. Update the node.`)
+    // A console also answers 401 to a host name that it does not know.
+    if (status === 401 && typeof error === 'string' && error.startsWith('Send the token')) {
+      const problem = this.#authorization?.startsWith('Bearer ') ? 'rejected the token' : 'needs a token'
+      throw new CommandError(`The console at ${this.#url} ${problem}. Pass its token with --token or in TROUPE_TOKEN.`)
+    }
     if (typeof error === 'string') throw new CommandError(error)
     const answer = `${this.#url}${path} returned HTTP status ${status}`
     if (headers.location !== undefined)

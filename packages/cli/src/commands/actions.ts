@@ -1,9 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { ClusterView } from '@troupe/console'
+import type { ClusterView, KeyspaceView } from '@troupe/console'
 import { isInteger, parse } from 'lossless-json'
 import { ConsoleClient, type NodeOptions, nodeNamed, SilenceError } from '../console-client.ts'
 import { CALLED_WRONGLY, CommandError, DONE, FAILED, plain, type Terminal, UNREACHABLE } from '../terminal.ts'
 import { pathOf } from './actors.ts'
+import { keyspaces, shardsOf } from './status.ts'
 
 export interface ActionOptions extends NodeOptions {
   readonly json?: boolean
@@ -50,14 +51,25 @@ async function send(
   const payload = payloadOf(json)
   const client = new ConsoleClient(options, terminal, timeoutMs)
   if (id !== undefined) await checkId(client, actor)
-  return client.post(path, {
-    path: pathOf(actor),
-    message,
-    payload,
-    timeoutMs,
-    id,
-    ...(node !== undefined && { node: nodeNamed(await client.cluster(), node).uid }),
-  })
+  const uid = node === undefined ? undefined : nodeNamed(await client.cluster(), node).uid
+  try {
+    return await client.post(path, { path: pathOf(actor), message, payload, timeoutMs, id, node: uid })
+  } catch (error) {
+    if (!(error instanceof CommandError)) throw error
+    if (error.message.startsWith('There is no actor /entities/')) checkEntityType(await client.cluster(), uid, actor)
+    // The error quotes the key of an entity, which may contain a line feed.
+    throw options.json ? error : new CommandError(error.message.replaceAll('\n', '\\u000a'), error.status)
+  }
+}
+
+/** @param uid of the node; by default that of the console */
+function checkEntityType({ nodes, self }: ClusterView, uid: string | undefined, path: string): void {
+  const type = path.split('/')[2]
+  const parts = nodes.find((node) => node.uid === (uid ?? self))?.parts ?? []
+  const types = parts.filter(({ kind }) => kind === 'entities').map(({ name }) => name)
+  if (types.some((name) => name === type)) return
+  const known = types.length === 0 ? 'It has no entities.' : `Its entity types: ${plain(types.join(', '))}`
+  throw new CommandError(`There is no entity type ${JSON.stringify(type)} on this node. ${known}`)
 }
 
 /** Older consoles ignore an id, so a repeated request would run twice. */
@@ -114,6 +126,11 @@ export async function drain(name: string | undefined, options: ActionOptions, te
   const view = await client.cluster()
   const { uid, name: node } =
     name === undefined ? view.nodes.find((each) => each.uid === view.self)! : nodeNamed(view, name)
+  for (const [keyspace, { atRisk = 0 }] of keyspaces(view))
+    if (atRisk > 0)
+      terminal.err(
+        `Warning: ${shardsOf(atRisk)} of keyspace ${plain(keyspace)} may have no quorum while ${plain(node)} is stopped.`,
+      )
   await client.post('/stop', { node: uid })
   for (let poll = 0; poll < MAX_POLLS; poll++) {
     await sleep(POLL_MS)
@@ -133,19 +150,45 @@ export async function moveReplicas(
   options: ActionOptions,
   terminal: Terminal,
 ): Promise<number> {
-  const { node } = (await new ConsoleClient(options, terminal).post(path, { node: name })) as { readonly node: string }
+  const client = new ConsoleClient(options, terminal)
   const isDraining = path === '/drain'
+  const before = isDraining ? [...keyspaces(await client.cluster())] : []
+  const { node } = (await client.post(path, { node: name })) as { readonly node: string }
+  const rooms = before.map(([keyspace, status]) => ({ keyspace, ...roomWithout(node, status) }))
+  for (const { keyspace, left, needed } of rooms)
+    if (left < needed)
+      terminal.err(
+        `Warning: keyspace ${plain(keyspace)} has ${needed} ${needed === 1 ? 'replica' : 'replicas'} of each row, but ` +
+          `${left} other ${left === 1 ? 'node' : 'nodes'} can hold replicas. Add a node, or run "troupe undrain".`,
+      )
+  const isAlone = rooms.length > 0 && rooms.every(({ left }) => left === 0)
   const what = isDraining ? 'is moving its replicas to other nodes' : 'accepts replicas again'
-  terminal.out(
-    options.json ? JSON.stringify({ node, isDraining }) : `${plain(node)} ${what}. "troupe status" shows the progress.`,
-  )
+  const text = isAlone
+    ? 'is drained, but keeps its replicas until another node can take them.'
+    : `${what}. "troupe status" shows the progress.`
+  terminal.out(options.json ? JSON.stringify({ node, isDraining }) : `${plain(node)} ${text}`)
   return DONE
+}
+
+/** Counts the other nodes that can hold replicas, and the replicas of a shard. @param node a name or an id */
+function roomWithout(node: string, { nodes = [], shards }: KeyspaceView): Readonly<Record<'left' | 'needed', number>> {
+  const others = nodes.filter(({ id, name }) => id !== node && name !== node)
+  return {
+    left: others.filter(({ holdsCopies, isDraining }) => holdsCopies && !isDraining).length,
+    needed: Math.max(0, ...shards.map(({ copies }) => copies.filter(({ isJoining }) => !isJoining).length)),
+  }
 }
 
 /** `troupe remove NODE`: ends when the node has no replica. */
 export async function remove(node: string, options: ActionOptions, terminal: Terminal): Promise<number> {
   const request = { node, force: options.force === true, timeoutMs: timeoutMsOf(options.timeout ?? '600') }
-  await new ConsoleClient(options, terminal, request.timeoutMs).post('/remove', request)
+  try {
+    await new ConsoleClient(options, terminal, request.timeoutMs).post('/remove', request)
+  } catch (error) {
+    if (!(error instanceof CommandError)) throw error
+    // The node names the option of `store.remove`.
+    throw new CommandError(error.message.replace('set "force"', 'pass --force'), error.status)
+  }
   terminal.out(
     options.json
       ? JSON.stringify({ node, isRemoved: true })

@@ -3,7 +3,7 @@ import { open, realpath, rename, rm, stat } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import type { Writable } from 'node:stream'
-import { TroupeError } from '@troupe/core'
+import { FileInUseError, TroupeError } from '@troupe/core'
 import { nodeDisk } from '@troupe/core/node-disk'
 import { type BackupSummary, checkBackup, exportBackup, type Recovery, readFolders } from '@troupe/data'
 import { ConsoleClient, type NodeOptions } from '../console-client.ts'
@@ -121,7 +121,10 @@ async function chunksOf(
     )
   const isFolder = (await statOf(resolve(terminal.folder, first)))?.isDirectory() === true
   if (second === undefined && !isFolder) return read(first, terminal)
-  const recovery = await recoveryOf(sources, terminal)
+  const recovery = await recoveryOf(sources, terminal).catch((error: unknown) => {
+    if (!(error instanceof FileInUseError)) throw error
+    throw new CommandError(`${plain(error.message)}. For a running node, use "troupe export --url CONSOLE".`)
+  })
   if (recovery.warnings.length > 0 || recovery.keyspaces.some(({ lost, behind }) => lost.length + behind.length > 0))
     terminal.err(lossesOf(recovery))
   return recovery.backup()
@@ -202,6 +205,8 @@ async function save(file: string, chunks: Chunks, terminal: Terminal): Promise<B
   }
   const given = resolve(terminal.folder, file)
   const found = await statOf(given)
+  if (found === null && (await statOf(dirname(given))) === null)
+    throw new CommandError(`Folder not found: ${plain(dirname(file))}. Create it first.`)
   // A pipe or a device must not be replaced, nor a link to the file.
   const isDirect = found !== null && !found.isFile()
   const path = found?.isFile() ? await realpath(given) : given

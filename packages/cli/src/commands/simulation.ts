@@ -44,8 +44,8 @@ export function check(
 ): Promise<number> {
   return outcome(async () => {
     const checked = checkHistory(resolve(terminal.folder, file), options)
-    const { result, operations } = checked
-    terminal.out(json ? stringify({ ...result, operations })! : describe(checked))
+    const { result, ...rest } = checked
+    terminal.out(json ? stringify({ ...result, ...rest })! : describe(checked))
     return result.verdict === 'ok' ? DONE : FAILED
   })
 }

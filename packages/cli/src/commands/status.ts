@@ -8,7 +8,7 @@ export async function status(options: NodeOptions & { readonly json?: boolean },
   const faults = faultsOf(view)
   if (options.json) terminal.out(JSON.stringify({ ...view, faults }))
   else {
-    terminal.out(table([HEADING, ...nodesOf(view).map(rowOf)]))
+    terminal.out(table([HEADING, ...nodesOf(view).map((node) => rowOf(node, view))]))
     for (const line of linesOf(view)) terminal.out(line)
     for (const fault of faults) terminal.out(coloured(terminal, 'bad', fault))
   }
@@ -20,6 +20,7 @@ const MEASURED_MS = 200
 const HEADING = ['NODE', 'STATE', 'CPU', 'MEMORY', 'MESSAGES/S', 'ACTORS', 'PROBLEMS', 'ADDRESS']
 
 interface Node {
+  readonly uid: string
   readonly name: string
   readonly state: string
   /** Undefined for a node that has no console, or does not respond. */
@@ -32,6 +33,7 @@ function nodesOf({ nodes, self, silent = [] }: ClusterView): readonly Node[] {
   const alone = [...nodes, ...silent].filter(({ uid }) => !members.some((member) => member.uid === uid))
   const known = members.filter(({ state }) => state !== 'down' && state !== 'removed')
   const nodeOf = ({ uid, name }: Pick<MemberView, 'uid' | 'name'>, state: string): Node => ({
+    uid,
     name,
     // A frozen node stops responding before the failure detector notices it.
     state: silent.some((node) => node.uid === uid) ? 'unreachable' : state,
@@ -44,13 +46,17 @@ function stateOf({ state, isReachable }: MemberView): string {
   return isReachable ? state : 'unreachable'
 }
 
-function rowOf({ name, state, report }: Node): readonly string[] {
+function rowOf({ uid, name, state, report }: Node, view: ClusterView): readonly string[] {
+  const isDrained = [...keyspaces(view).values()].some(({ nodes = [] }) =>
+    nodes.some((node) => node.uid === uid && node.isDraining),
+  )
+  const shown = `${report?.isStopping ? 'stopping' : state}${isDrained ? ', drained' : ''}`
   if (report === undefined)
-    return [plain(name), state, '-', '-', '-', '-', '-', state === 'unreachable' ? '-' : 'no console']
+    return [plain(name), shown, '-', '-', '-', '-', '-', state === 'unreachable' ? '-' : 'no console']
   const { process, messagesPerSecond, stats, problems, address } = report
   return [
     plain(name),
-    report.isStopping ? 'stopping' : state,
+    shown,
     `${Math.round(100 * process.cpu)} %`,
     `${Math.round(process.memoryBytes / 2 ** 20)} MiB`,
     String(Math.round(messagesPerSecond)),
@@ -61,7 +67,7 @@ function rowOf({ name, state, report }: Node): readonly string[] {
 }
 
 /** The keyspaces by name, as reported by a node that hosts them. */
-function keyspaces({ nodes }: ClusterView): ReadonlyMap<string, KeyspaceView> {
+export function keyspaces({ nodes }: ClusterView): ReadonlyMap<string, KeyspaceView> {
   const found = new Map<string, KeyspaceView>()
   const rank = (view?: KeyspaceView): number => (view?.isReady ? 1 + Math.sign(view.shards.length) : 0)
   for (const [name, view] of nodes.flatMap(keyspacesOn))
@@ -124,9 +130,12 @@ function riskOf({ atRisk, withoutMajority = 0, shards }: KeyspaceView): string {
     : `, losing one more node would stop ${shardsOf(atRisk)}`
 }
 
-function shardsOf(count: number): string {
+export function shardsOf(count: number): string {
   return `${count} ${count === 1 ? 'shard' : 'shards'}`
 }
+
+const REGAIN_QUORUM =
+  'start the offline nodes with their folders; if the folders are lost, use "troupe recover" or "troupe restore"'
 
 function faultsOf(view: ClusterView): readonly string[] {
   const lost = nodesOf(view).filter(({ state }) => state === 'unreachable')
@@ -134,6 +143,11 @@ function faultsOf(view: ClusterView): readonly string[] {
   return [
     ...lost.map(({ name }) => `${plain(name)} is unreachable`),
     ...missing.map(([name, status]) => `keyspace ${plain(name)} ${status.isReady ? lackOf(status) : 'is not ready'}`),
+    ...[...keyspaces(view)].flatMap(([name, { withoutMajority = 0 }]) =>
+      withoutMajority === 0
+        ? []
+        : `keyspace ${plain(name)} has ${shardsOf(withoutMajority)} without a quorum: ${REGAIN_QUORUM}`,
+    ),
     ...unreadyOf(view),
     ...problemsOf(view),
     ...view.nodes.flatMap(entityFaultsOf),

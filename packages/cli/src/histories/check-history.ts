@@ -61,7 +61,11 @@ export interface HistoryResult {
   readonly result: CheckResult
   /** Number of operations. */
   readonly operations: number
+  /** The reason why an `ok` says nothing about the system under test. */
+  readonly warning?: string
 }
+
+const NO_RESULT = 'no operation has completed with a result, so there was nothing to check'
 
 /** The model for a format, if none is given. */
 const DEFAULT_MODEL: Readonly<Record<Format, string | null>> = { jsonl: null, edn: 'kv', 'jepsen-log': 'register' }
@@ -85,12 +89,14 @@ export function checkHistory(path: string, options: HistoryOptions): HistoryResu
   const history = options.independent ? independent(events) : events
   const operations = countOf(history)
   if (history.length === 0) throw new HistoryError(`${path} contains no operations in the format ${format}`)
-  return { result: checker.check(history), operations }
+  const result = checker.check(history)
+  const hasResult = history.some(({ type, error }) => type === 'ok' || (type === 'fail' && error === undefined))
+  return { result, operations, ...(result.verdict === 'ok' && !hasResult && { warning: NO_RESULT }) }
 }
 
 /** The verdict as text, with a diagram of the conflict. */
-export function describe({ result, operations }: HistoryResult): string {
-  if (result.verdict === 'ok') return result.verdict
+export function describe({ result, operations, warning }: HistoryResult): string {
+  if (result.verdict === 'ok') return warning === undefined ? 'ok' : `ok, but ${warning}`
   const verdict = `${result.verdict}\n\n${result.message}`
   if (result.verdict === 'unknown') return verdict
   const shown = `${countOf(result.conflict)} of ${operations} operations`

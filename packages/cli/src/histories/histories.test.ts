@@ -198,6 +198,25 @@ INFO  jepsen.util - 0\t:info\t:cas\t:timed-out
   t.deepEqual(['\n{"process": 1}', '', 'process,type'].map(recognize), ['jsonl', 'jsonl', null])
 })
 
+test('a log is rejected at a line that only begins like an operation, or has one in EDN', async (t) => {
+  const log = textOf('jepsen-log', [...done('write', '1'), [1, 'invoke', 'read', 'null']])
+  const ends = ['', '1', '1\t:o', '1\t:ok', '1\t:ok\n:read\t2', '1\t:OK\t:read\t2', '1\tok\t:read\t2', 'c1\t:ok']
+  const maps = ['{:process 1 :type :ok :f :read :value 2}', ' #jepsen.history.Op{:index 3, :type :ok, :process 1}']
+  for (const last of [...ends.map((end) => `INFO  jepsen.util - ${end}`), '1\t:ok', ...maps])
+    t.throws(() => parseHistory(log + last, 'jepsen-log'), { instanceOf: HistoryError, message: /^line 4: / }, last)
+  t.throws(() => parseHistory('1\t:invoke\t:read\tnil\n1', 'jepsen-log'), { message: /^line 2: / })
+  t.like(await checked(t, log + maps[0]), { status: 2, out: '' })
+
+  const others = `INFO  jepsen.util - 5 nodes are up\n0\nINFO  jepsen.core - {:valid? true,\n :op\n ${maps[0]}}\n`
+  t.deepEqual(parseHistory(log + others, 'jepsen-log'), parseHistory(log, 'jepsen-log'))
+})
+
+test('check says so if no operation has completed', async (t) => {
+  const text = textOf('jsonl', [[0, 'invoke', 'write', '1']])
+  t.regex((await checked(t, text)).out, /^ok, but no operation has completed/)
+  t.regex(JSON.parse((await checked(t, text, '--model', 'register', '--json')).out).warning, /^no operation/)
+})
+
 const SEEDED = { seed: 29, numRuns: 500 }
 
 function ednOf(value: unknown, gap: string): string {

@@ -13,6 +13,13 @@ type NumberedRecord = readonly [line: number, record: unknown]
 const OPERATION = /\s:(invoke|ok|fail|info)[^\S\n]+:(\S+)/
 /** The columns before them: `INFO  jepsen.util - PROCESS` in `jepsen.log`, or only `PROCESS` in `history.txt`. */
 const PROCESS = /(?:^|\bjepsen\.(?:util|print)(?: -|:)?\s)\s*:?([^\s:]+)\s*$/
+/** The text after the name of the logger that prints operations. */
+const LOGGED = /\bjepsen\.(?:util|print)(?: -|:)?(?: |$)(.*)/s
+/** The start of an operation that is truncated, wrapped or misspelled. */
+const BROKEN = /^(?:\d+(?: :| (?:invoke|ok|fail|info) :)|(?!:?nemesis )\S+ :(?:invoke|ok|fail|info)(?: |$))/i
+/** The start of an operation in EDN. */
+const OPERATION_MAP = /^(?:[[(] ?)?(?:#[\w.]+ ?)?\{ ?:(?:process|type|f|value|key|index|time) /
+const FORM = 'an operation must have the form "jepsen.util - PROCESS :TYPE :F VALUE"'
 
 /** Detects the format of a text. @returns null for an unknown one */
 export function recognize(text: string): Format | null {
@@ -48,17 +55,32 @@ function* ednRecords(text: string): Generator<NumberedRecord> {
 }
 
 function* logRecords(text: string): Generator<NumberedRecord> {
+  /** Whether the last operation had no logger before it, as in `history.txt`. */
+  let isBare = false
+  /** Whether indented lines continue a map, such as the analysis, which quotes operations. */
+  let isInMap = false
   for (const [at, content] of stripVTControlCharacters(text).split('\n').entries()) {
-    const found = OPERATION.exec(content)
-    if (found === null) continue
     const line = at + 1
+    const words = content.replace(/\s+/g, ' ').trim()
+    const logged = LOGGED.exec(words)?.[1]
+    const isIndented = /^\s|^$/.test(content)
+    if (isIndented && isInMap && logged === undefined && !OPERATION.test(content)) continue
+    if (!(isIndented && isInMap) && OPERATION_MAP.test(logged ?? words))
+      throw new HistoryError(`line ${line}: a log cannot contain operations in EDN; use one format for the whole file`)
+    if (!isIndented) isInMap = words.includes('{') && !words.endsWith('}')
+    const found = OPERATION.exec(content)
+    if (found === null) {
+      const endsEarly = logged === undefined ? isBare && /^\d+$/.test(words) : /^\d*$/.test(logged)
+      if (!endsEarly && !((logged !== undefined || /^\d/.test(words)) && BROKEN.test(logged ?? words))) continue
+      throw new HistoryError(`line ${line}: ${FORM}; the line may be truncated or wrapped`)
+    }
     const [columns, type, f] = found
     const before = content.slice(0, found.index)
     const process = PROCESS.exec(before.replace(/\s+/g, ' '))?.[1]
     // Other lines may quote an operation as a map. Skipping a real operation would change the verdict.
     if (process === undefined && /[{[(]\s*:/.test(before)) continue
-    if (process === undefined)
-      throw new HistoryError(`line ${line}: an operation must have the form "jepsen.util - PROCESS :TYPE :F VALUE"`)
+    if (process === undefined) throw new HistoryError(`line ${line}: ${FORM}`)
+    isBare = logged === undefined
     if (process === 'nemesis') continue
     yield [line, { process, type, f, ...outcomeOf(content.slice(found.index + columns.length).trim(), type!, line) }]
   }

@@ -91,6 +91,8 @@ export interface KeyspaceNode {
   /** Its name when it was there last. */
   readonly lastName?: string | null
   readonly copies: number
+  /** Whether it is online and can hold replicas. */
+  readonly holdsCopies?: boolean
   readonly isDraining?: boolean
   readonly problem?: string | null
 }
