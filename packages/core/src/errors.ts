@@ -56,7 +56,7 @@ export class NameTakenError extends TroupeError {
   readonly code = 'NAME_TAKEN'
 
   constructor(path: string) {
-    super(`${path} already exists; choose another name, or stop it first`)
+    super(`${path} already exists; choose another name, or stop that actor`)
   }
 }
 
@@ -94,7 +94,7 @@ export class HandlerOverdueError extends TroupeError {
 
   constructor(path: string, message: string, overdueMs: number) {
     super(
-      `${path} is still handling "${message}" ${Math.round(overdueMs)} ms after its ask ended, and blocks ` +
+      `${path} is still handling "${message}" ${Math.round(overdueMs)} ms after its ask ended, blocking ` +
         'other messages; pass a timeout and ctx.signal to the calls that the handler awaits',
     )
     this.messageName = message
@@ -121,7 +121,7 @@ export class NoMessageError extends TroupeError {
   readonly code = 'NO_MESSAGE'
 
   constructor(path: string, action: string) {
-    super(`${path}: ${action} without a current message; call it in a handler, once per message`)
+    super(`${path}: ${action} requires a current message; call it in a handler, once per message`)
   }
 }
 
@@ -135,7 +135,7 @@ export class LinkedActorError extends TroupeError {
   readonly reason: TerminationReason
 
   constructor(path: string, linked: string, reason: TerminationReason) {
-    super(`${path} is linked to ${linked}, which has ended (${reason}); if that is expected, unlink it first`)
+    super(`${path} is linked to ${linked}, which has terminated (${reason}); if expected, call ctx.unlink first`)
     this.linked = linked
     this.reason = reason
   }

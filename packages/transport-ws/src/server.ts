@@ -70,7 +70,7 @@ export async function startServer(
   })
   const server = listener(options, (_request, response) => {
     response.writeHead(426, { connection: 'close', 'content-type': 'text/plain' })
-    response.end('This port speaks WebSocket only.\n')
+    response.end('This port accepts only WebSocket connections.\n')
   })
   let { port } = options
   const pending = new PendingSockets(options.maxPendingConnections, counters, options.tls !== null)

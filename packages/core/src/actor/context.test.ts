@@ -642,7 +642,7 @@ test('linking an actor that is gone already throws LinkedActorError: not-found',
   const error = await refusal(t, a.ask('link', gone))
 
   t.like(error.cause, { causeName: 'LinkedActorError', causeCode: 'LINKED_ACTOR' })
-  t.regex(error.message, /is linked to \/user\/gone, which has ended \(not-found\)/)
+  t.regex(error.message, /is linked to \/user\/gone, which has terminated \(not-found\)/)
 })
 
 test('a set-up that links an actor that is gone does not spin, whatever its backoff', async (t) => {

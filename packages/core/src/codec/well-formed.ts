@@ -103,7 +103,7 @@ function skip(bytes: Uint8Array, at: number, depth: number, hashed: typeof ARRAY
     if (!ALLOWED_TAGS.has(value)) throw new MalformedFrameError(`CBOR tag ${value} is not allowed`)
     const end = skip(bytes, afterHead, depth + 1, value === SET_TAG ? ARRAY : value === MAP_TAG ? MAP : null)
     if (isBigInteger(value) && end - afterHead > MAX_BIGINT_BYTES)
-      throw new MalformedFrameError(`a big integer has more than ${MAX_BIGINT_BYTES} bytes`)
+      throw new MalformedFrameError(`a big integer exceeds ${MAX_BIGINT_BYTES} bytes`)
     return end
   }
   const items = major === 5 ? value * 2 : value

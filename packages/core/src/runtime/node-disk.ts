@@ -384,8 +384,8 @@ function warn(path: string, why: string): void {
   if (hasWarned) return
   hasWarned = true
   process.emitWarning(
-    `${path} cannot be locked (${why}); make sure that no second process uses this folder, because Troupe ` +
-      'cannot detect it',
+    `${path} cannot be locked (${why}); make sure that only one process uses this folder, because Troupe ` +
+      'cannot detect concurrent access',
     { code: 'TROUPE_NO_LOCK' },
   )
 }

@@ -106,7 +106,7 @@ export class Reports {
     const { path, type } = event
     if (type === 'actor-failed') this.#actors.failed(path, event.directive, event.error)
     else if (type === 'restart-limit')
-      this.#actors.write(type, 'error', path, 'exceeded its restart limit and stops', '')
+      this.#actors.write(type, 'error', path, 'exceeded its restart limit and will stop', '')
     else if (type === 'actor-killed') this.#actors.write(type, 'warn', path, `was killed: ${event.why}`, event.why)
     else if (type === 'stuck-handler') {
       const { message, pendingMs, queued } = event
@@ -115,7 +115,7 @@ export class Reports {
         type,
         'warn',
         path,
-        `the handler for "${message}" ${since}, with ${queued} queued behind it`,
+        `the handler for "${message}" ${since} (queued messages: ${queued})`,
         message,
       )
     }
@@ -123,7 +123,7 @@ export class Reports {
 
   interceptorFailed(interceptor: string, step: string, thrown: unknown): void {
     const error = toError(thrown)
-    this.threw(`${interceptor} threw in ${step}`, error)
+    this.threw(`${interceptor} threw an error in ${step}`, error)
     this.events.emit({ type: 'interceptor-failed', interceptor, step, error })
   }
 

@@ -83,7 +83,7 @@ export class StrategyFailedError extends TroupeError {
   readonly code = 'STRATEGY_FAILED'
 
   constructor(strategy: string, cause: unknown) {
-    super(`the balancing strategy "${strategy}" threw: ${cause}; fix it, or use another strategy`, { cause })
+    super(`the balancing strategy "${strategy}" threw: ${cause}; fix the strategy, or use another one`, { cause })
   }
 }
 

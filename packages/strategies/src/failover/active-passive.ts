@@ -179,7 +179,7 @@ class Candidate {
       return
     }
     this.#ctx.watch(this.#service, '$ended')
-    this.#ctx.log.info(`active in epoch ${epoch}`)
+    this.#ctx.log.info(`became active in epoch ${epoch}`)
   }
 
   #deactivate(): void {
@@ -190,7 +190,7 @@ class Candidate {
     if (this.#ctx.signal.aborted) return
     this.#ctx.unwatch(service)
     this.#ctx.stop(service)
-    this.#ctx.log.info(`standby, after epoch ${this.#epoch}`)
+    this.#ctx.log.info(`returned to standby after epoch ${this.#epoch}`)
   }
 }
 

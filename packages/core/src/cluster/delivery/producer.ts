@@ -353,6 +353,8 @@ export class DeliveryBufferFullError extends TroupeError {
   override readonly retryable = true
 
   constructor(id: string, capacity: number) {
-    super(`producer "${id}" has ${capacity} unconfirmed messages; wait for some confirmations, then try again`)
+    super(
+      `producer "${id}" has reached its limit of ${capacity} unconfirmed messages; wait for confirmations, then try again`,
+    )
   }
 }

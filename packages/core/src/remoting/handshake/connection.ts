@@ -147,8 +147,7 @@ export class Connection implements LinkHandlers {
   }
 
   #checkSize(bytes: number, mostBytes: number): void {
-    if (bytes > mostBytes)
-      throw new MalformedFrameError(`the frame has ${bytes} bytes, above the limit of ${mostBytes}`)
+    if (bytes > mostBytes) throw new MalformedFrameError(`the frame is too large (${bytes} bytes, limit ${mostBytes})`)
     this.#boundNext()
   }
 

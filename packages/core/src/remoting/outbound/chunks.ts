@@ -266,7 +266,9 @@ export class Reassembly {
     if (last === null) throw new MalformedFrameError('the last chunk of a message has no payload')
     const length = last.end - last.start
     if (stream.length + length !== stream.totalBytes)
-      throw new MalformedFrameError(`a message declared ${stream.totalBytes} bytes but has ${stream.length + length}`)
+      throw new MalformedFrameError(
+        `a message declared ${stream.totalBytes} bytes, but ${stream.length + length} arrived`,
+      )
     stream.add(last)
     return withPayload(envelope, stream.whole)
   }

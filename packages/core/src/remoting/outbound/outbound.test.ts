@@ -543,8 +543,8 @@ const hostile: readonly (readonly [what: string, words: RegExp, ...envelopes: En
   ['of a message of -1 bytes', /a message declares -1 bytes/, piece(0, -1, 0, 1)],
   ['of a fifth message', /stream 4, but streams are numbered 0 to 3/, piece(4, MIB, 0, 1)],
   ['of message 0.5', /a chunk for stream 0.5/, piece(0.5, MIB, 0, 1)],
-  ['that end too early', /declared 1048576 bytes but has 110/, piece(0, MIB, 0, 100), join, toldTo1],
-  ['whose last one is too long', /declared 105 bytes but has 110/, piece(0, 105, 0, 100), join, toldTo1],
+  ['that end too early', /declared 1048576 bytes, but 110 arrived/, piece(0, MIB, 0, 100), join, toldTo1],
+  ['whose last one is too long', /declared 105 bytes, but 110 arrived/, piece(0, 105, 0, 100), join, toldTo1],
   ['of which only the end comes', /message 0, but none of its earlier chunks/, join, toldTo1],
   ['that end in no message', /last chunk of a message has no payload/, piece(0, 110, 0, 100), join, [Kind.ping]],
 ]

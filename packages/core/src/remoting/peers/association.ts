@@ -174,7 +174,7 @@ export class Association {
     if (role === 'client' || this.peer.role === 'client' || rules !== null) return undefined
     const what = `node ${this.peer.name || this.peer.address} was unreachable for ${disconnectGraceMs} ms, and is marked as down`
     const wayOut = 'To prevent this, raise disconnectGraceMs, or use membership with exitWhenDown'
-    return `${what}. If it is still running, restart it or this node: the two do not reconnect otherwise. ${wayOut}`
+    return `${what}. If that node is still running, you must restart it or this node to reconnect. ${wayOut}`
   }
 
   undelivered(reason: DeadLetterReason, { target, name, payload, pending }: OutgoingMessage): void {

@@ -40,7 +40,7 @@ export function decodeBatch(
   const acknowledged = readNumber()
   const count = readHead(4, 'expected a batch')
   if (count > MAX_ENVELOPES)
-    throw new MalformedFrameError(`the batch has ${count} envelopes, above the limit of ${MAX_ENVELOPES}`)
+    throw new MalformedFrameError(`the batch is too large (${count} envelopes, limit ${MAX_ENVELOPES})`)
   const envelopes: Envelope[] = []
   // Each envelope takes at least a byte, so a wrong count is found early.
   for (let i = 0; i < count; i++) envelopes.push(readEnvelope())

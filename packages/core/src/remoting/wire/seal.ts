@@ -49,7 +49,7 @@ export function unseal(cbor: Cbor, frame: Uint8Array, resolve: ResolveRef): unkn
  */
 export function checkSeal(frame: Uint8Array, isSure = false): void {
   if (frame.length <= CONTENT_AT || frame[0] !== ARRAY_OF_TWO || frame[1] !== UINT_32) {
-    throw new MalformedFrameError('not a frame of the Troupe protocol')
+    throw new MalformedFrameError('the data is not a Troupe frame')
   }
   if (!isSure && viewOf(frame).getUint32(2) !== checksum(frame))
     throw new MalformedFrameError('checksum mismatch: corrupted in transit')

@@ -159,7 +159,7 @@ export class Sender {
       this.#ask(target, request, nowMs)
     } catch (error) {
       // The first target may still answer.
-      warnLimited(this.#ctx, `"${request.name}" is not retried on another target`, error, 'hedge')
+      warnLimited(this.#ctx, `could not retry "${request.name}" on another target`, error, 'hedge')
     }
   }
 

@@ -39,17 +39,17 @@ export class RaftRefusedError extends TroupeError {
 }
 
 const WORDS: Readonly<Record<RaftRefusedError['reason'], string>> = {
-  full: 'too many operations are pending; try again later, and send fewer concurrently',
+  full: 'too many operations are pending; try again later with fewer concurrent operations',
   transferring: 'a leadership transfer is in progress; try again shortly',
   changing: 'another membership change is in progress; try again when it has finished',
-  'no-member': 'it is not a member of the group, or has not been added yet; ask another member',
+  'no-member': 'this node is not a member of the group, or has not been added yet; ask another member',
   unreachable:
     'a majority of the new voters is unreachable, so the group would lose its quorum; ' +
     'start new members first, and remove lost ones',
-  refused: 'there would be no voters left, or there is no joint configuration to leave',
+  refused: 'the change would remove all voters, or the group has no joint configuration to leave',
   'too-large': 'the encoded operation exceeds 4 MiB; split it',
   malformed: 'the message does not match its type',
-  outdated: 'it has not heard from a leader recently; ask another member',
+  outdated: 'this member has not heard from a leader recently; ask another member',
   arbiter: 'an arbiter controls the membership of this group; use "settle"',
   'no-arbiter': 'the group has no arbiter; use "change"',
 }

@@ -55,7 +55,7 @@ export class Peers {
         const { id } = other
         if (id === this.#ownId)
           return this.#ctx.log.error(
-            `${ref} also runs as member "${id}": stop one of the two, or the group may lose data`,
+            `${ref} has the same member id as this member ("${id}"): stop one of them, or the group may lose data`,
           )
         if (this.#hasForgotten(ref, other)) return
         this.#refs.set(id, ref)
@@ -80,7 +80,7 @@ export class Peers {
     if (!this.#replacements.has(storage ?? id)) return false
     this.#ctx.log.error(
       this.#refs.has(id)
-        ? `${ref} is a duplicate of member "${id}" with empty storage: stop it`
+        ? `${ref} is a duplicate of member "${id}" with empty storage: stop the duplicate`
         : `"${id}" lost its storage and rejoined under its old id: remove it, and add it under a new id`,
     )
     ref.tell('$forgotten', storage)

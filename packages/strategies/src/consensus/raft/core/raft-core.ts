@@ -84,7 +84,7 @@ export class RaftCore {
     if (stored.snapshot.index === 0 && stored.snapshot.configuration.voters.length > 0)
       throw new RangeError(
         'the initial voters are not recorded in the log, so members that join later would never learn of them: ' +
-          'start from beginning(voters)',
+          'create the initial state with beginning(voters)',
       )
     this.id = options.id
     this.#options = options
@@ -327,7 +327,7 @@ export class RaftCore {
   #isAgreed({ index }: EntryId): boolean {
     if (this.#options.arbiter !== 'lossy' || this.#agreedTerm === this.term) return true
     if (index < this.log.firstIndex - 1)
-      throw new RangeError(`the leader's log ends at ${index}, but later entries are committed`)
+      throw new RangeError(`the leader's log ends at entry ${index}, but later entries are committed`)
     return false
   }
 
@@ -338,7 +338,7 @@ export class RaftCore {
   #install({ from, snapshot }: InstallRequest): void {
     const { log } = this
     if (snapshot.index <= log.committed && !this.#isAgreed(snapshot))
-      throw new RangeError(`the leader's snapshot ends at ${snapshot.index}, but later entries are committed`)
+      throw new RangeError(`the leader's snapshot ends at entry ${snapshot.index}, but later entries are committed`)
     this.#agreedTerm = this.term
     // The snapshot need not list this member: the change that adds it may follow as an entry.
     if (snapshot.index > log.committed && log.has(snapshot)) log.commitTo(snapshot.index)

@@ -77,7 +77,10 @@ export class DiskStorage implements RaftStorage {
     const { content } = log
     const { base, last, hard } = content
     if (snapshot.index < base.index)
-      throw new RaftStorageDamagedError(this.#names.log, `starts at ${base.index}, after the end of the snapshot`)
+      throw new RaftStorageDamagedError(
+        this.#names.log,
+        `starts at entry ${base.index}, which leaves a gap after the snapshot`,
+      )
     const stored = startFrom(snapshot, content)
     const next = stored.entries.at(-1) ?? snapshot
     const isReset = next.index !== last.index || next.term !== last.term
