@@ -100,7 +100,7 @@ export class Actions {
     const agent = this.#system.findAll(ActionAgent).find((ref) => nodeOf(ref) === node)
     if (agent === undefined) return refused(403, `No node with that uid allows actions. ${WAY_OUT}`)
     if (path !== '/stop') return this.#send(agent, path === '/ask', action)
-    this.#system.log.info(`console: stops node ${node}`)
+    this.#system.log.info(`console: stopping node ${node}`)
     agent.tell('stop')
     return { status: 202, body: { node } }
   }
@@ -111,7 +111,7 @@ export class Actions {
     if (typeof node !== 'string') return refused(400, '"node" must be the name or the id of a node.')
     if (!isTimeout(timeoutMs)) return refused(400, WRONG_TIMEOUT)
     if (!Array.isArray(omit) || omit.some((name) => typeof name !== 'string'))
-      return refused(400, '"omit" must be an array with names of keyspaces and entity types.')
+      return refused(400, '"omit" must be an array of names of keyspaces and entity types.')
     return this.#onStore(path, response, async (store) => {
       if (path === '/backup') return sendBackup(store, { timeoutMs, omit }, response)
       if (path === '/remove') await store.remove(node, { force: force === true, timeoutMs })
@@ -128,7 +128,7 @@ export class Actions {
     const { store } = this.#system.extension(storeActions)
     if (store === null)
       return refused(404, 'This node has no keyspace and no entities. Use the console of a node that has them.')
-    this.#system.log.info(`console: ${path.slice(1)} of the store`)
+    this.#system.log.info(`console: received the store request ${path}`)
     try {
       const body = await work(store)
       return response.headersSent ? null : { status: 200, body }

@@ -12,7 +12,7 @@ export interface Explanation {
 export function explain(code: string): Explanation {
   const { manual } = files()
   const text = sectionOf(manual, code.toUpperCase().replaceAll('-', '_')) ?? reasonOf(manual, code)
-  return { text, hint: text === null ? `The manual has no "${code}". ${similar(manual, code)}` : '' }
+  return { text, hint: text === null ? `The manual has no entry for "${code}". ${similar(manual, code)}` : '' }
 }
 
 /** @returns the section without its heading; null if there is none */
@@ -32,5 +32,5 @@ function similar(manual: string, code: string): string {
   const codes = [...manual.matchAll(/^### `(\w+)`$/gm)].map(([, each]) => each!)
   const words = code.toUpperCase().split(/[_-]/)
   const near = codes.filter((each) => words.some((word) => word.length > 2 && each.includes(word)))
-  return near.length > 0 ? `Do you mean ${near.join(', ')}?` : `Codes are written like ${codes[0]}.`
+  return near.length > 0 ? `Do you mean ${near.join(', ')}?` : `An example of a valid code is ${codes[0]}.`
 }

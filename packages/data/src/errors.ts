@@ -62,7 +62,7 @@ export function notInitialized(keyspace: Named): KeyspaceUnavailableError {
 }
 
 export function overloaded(shard: number): KeyspaceUnavailableError {
-  const what = `shard ${shard} is overloaded and cannot commit this write within its timeout, so it was not sent`
+  const what = `shard ${shard} is overloaded and cannot commit this write within its timeout, so the write was not sent`
   return new KeyspaceUnavailableError('not-sent', `${what}; send fewer writes concurrently, or raise timeoutMs`)
 }
 

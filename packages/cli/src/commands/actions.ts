@@ -68,7 +68,7 @@ function checkEntityType({ nodes, self }: ClusterView, uid: string | undefined, 
   const parts = nodes.find((node) => node.uid === (uid ?? self))?.parts ?? []
   const types = parts.filter(({ kind }) => kind === 'entities').map(({ name }) => name)
   if (types.some((name) => name === type)) return
-  const known = types.length === 0 ? 'It has no entities.' : `Its entity types: ${plain(types.join(', '))}`
+  const known = types.length === 0 ? 'The node has no entity types.' : `Its entity types: ${plain(types.join(', '))}`
   throw new CommandError(`There is no entity type ${JSON.stringify(type)} on this node. ${known}`)
 }
 
@@ -99,7 +99,7 @@ function payloadOf(json: string | undefined): unknown {
     return parse(json.trim(), null, { parseNumber: exactNumber })
   } catch (error) {
     if (error instanceof CommandError) throw error
-    const hint = `A string needs double quotes, inside those of the shell: '"tea"'.`
+    const hint = `A string needs double quotes inside the shell's quotes: '"tea"'.`
     throw new CommandError(`The payload is not valid JSON: ${(error as Error).message}. ${hint}`, CALLED_WRONGLY)
   }
 }

@@ -139,7 +139,7 @@ async function* download(options: BackupCommandOptions, terminal: Terminal): Chu
   } catch (error) {
     if (error instanceof CommandError)
       throw new CommandError(`The backup is incomplete. ${error.message}`, error.status)
-    const why = `the node closed the connection (${(error as Error).message}); its log has the cause`
+    const why = `the node closed the connection (${(error as Error).message}); see the node's log for the cause`
     throw new CommandError(`The backup is incomplete: ${why}. Run the command again.`)
   }
 }
@@ -176,7 +176,7 @@ function lossesOf({ keyspaces, warnings }: Recovery): string {
   const rows = keyspaces.map(({ name, shards, lost, behind }) => [plain(name), `${shards}`, list(lost), list(behind)])
   const lines = [table([['KEYSPACE', 'SHARDS', 'LOST', 'MAY BE BEHIND'], ...rows]), ...warnings.map(plain)]
   if (keyspaces.some(({ lost }) => lost.length > 0))
-    lines.push('The rows of the lost shards are gone, unless you have more folders.')
+    lines.push('The rows of the lost shards cannot be recovered from these folders. Pass more folders if you have any.')
   if (keyspaces.some(({ behind }) => behind.length > 0))
     lines.push(
       'A shard that is behind lacks its latest acknowledged writes. A message between entities may then be lost, or arrive twice.',

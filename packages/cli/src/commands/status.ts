@@ -159,12 +159,14 @@ function unreadyOf(view: ClusterView): readonly string[] {
   const known = keyspaces(view)
   return nodesOf(view).flatMap(({ name, state, report }) => {
     const unready = (why: string): string => `${plain(name)} is not ready: ${why}`
-    if (report?.isStopping) return unready('it is about to stop')
+    if (report?.isStopping) return unready('the node is shutting down')
     if (!['up', 'connected', 'unreachable'].includes(state)) return unready(`its state is "${plain(state)}"`)
     if (report?.silentParts?.length) return unready(`no status from ${plain(report.silentParts.join(', '))}`)
     return (report === undefined ? [] : keyspacesOn(report))
       .filter(([keyspace, { isReady, problem }]) => !isReady && !problem && known.get(keyspace)?.isReady)
-      .map(([keyspace, { waiting }]) => unready(`keyspace ${plain(keyspace)}: ${plain(waiting ?? 'it is starting')}`))
+      .map(([keyspace, { waiting }]) =>
+        unready(`keyspace ${plain(keyspace)}: ${plain(waiting ?? 'the keyspace is starting')}`),
+      )
   })
 }
 

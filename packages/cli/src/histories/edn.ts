@@ -116,7 +116,7 @@ function normalized(token: string, line: number): string {
   if (/^\\\W/.test(token)) return JSON.stringify(token.slice(1))
   if (/^##(?:-?Inf|NaN)$/.test(token)) return `"${token}"`
   if (token.startsWith('#') && token !== '#{' && token !== '#_') throw invalid(line, `${token} is not supported`)
-  if (/^[“”„]/.test(token)) throw invalid(line, `${token} has typographic quotes; use "`)
+  if (/^[“”„]/.test(token)) throw invalid(line, `${token} contains typographic quotes; use straight quotes (")`)
   return token
 }
 

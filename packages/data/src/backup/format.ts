@@ -210,7 +210,7 @@ export async function checkBackup(chunks: BackupChunks): Promise<BackupSummary> 
 }
 
 function corruptAt(offset: number): BackupError {
-  return new BackupError('corrupt', `the backup is corrupt from byte ${offset} on; use another copy`)
+  return new BackupError('corrupt', `the backup is corrupt from byte ${offset} onward; use another copy`)
 }
 
 function viewOf({ buffer, byteOffset, length }: Uint8Array): DataView {

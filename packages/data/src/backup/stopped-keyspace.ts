@@ -85,7 +85,9 @@ export class StoppedKeyspace {
       if (!(error instanceof RaftStorageDamagedError) || error.intactBytes === null) throw error
       const { file, intactBytes } = error
       this.#cut.add(folder)
-      this.warnings.add(`${file} in ${folder} is corrupt from byte ${intactBytes} on: later writes in it are skipped`)
+      this.warnings.add(
+        `${file} in ${folder} is corrupt from byte ${intactBytes} onward: later writes in this file are skipped`,
+      )
       const prefix = file.replace(/\d+$/, '')
       const numberOf = (name: string): number => (name.startsWith(prefix) ? Number(name.slice(prefix.length)) : 0)
       for (const name of await disk.list()) if (numberOf(name) > numberOf(file)) await disk.remove(name)
@@ -117,7 +119,7 @@ export class StoppedKeyspace {
       const { sizeBytes } = file
       await file.close()
       if (sizeBytes >= lastBytes) return
-      problem = `has only ${sizeBytes} of at least ${lastBytes} bytes`
+      problem = `is truncated (${sizeBytes} bytes, expected at least ${lastBytes})`
     }
     this.#cut.add(folder)
     this.warnings.add(`${name} in ${folder} ${problem}: this folder lacks its latest writes`)

@@ -23,7 +23,7 @@ export function encodedValue(
   if (bytes.length > MAX_VALUE_BYTES + spare)
     throw new KeyspaceLimitError(
       'value',
-      `the value of "${key}" has ${bytes.length} bytes, but at most 1 MiB is allowed; split it over several keys`,
+      `the value of "${key}" is too large (${bytes.length} bytes); at most 1 MiB is allowed, so split the value across several keys`,
     )
   return bytes
 }

@@ -234,7 +234,7 @@ class Watcher {
   fail(refusal: Refusal): void {
     const { onError } = this.#request
     if (onError !== null) this.#call('onError', onError, refusal)
-    else this.#ctx.log.error('a watch has ended; pass onError to handle this', refusal)
+    else this.#ctx.log.error('a watch has terminated with an error; pass onError to handle the error', refusal)
   }
 
   #begin(run: Run, map: ShardMap): void {
@@ -268,8 +268,7 @@ class Watcher {
     this.#begin(this.run, this.#sources.map!)
     const { onLost } = this.#request
     if (onLost !== null) this.#call('onLost', onLost, undefined)
-    else
-      this.#ctx.log.warn('a watch missed changes and now delivers all current rows again; pass onLost to handle this')
+    else this.#ctx.log.warn('a watch missed changes and is redelivering all current rows; pass onLost to handle this')
   }
 
   async #follow(run: Run, shard: number): Promise<void> {

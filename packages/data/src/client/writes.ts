@@ -72,7 +72,10 @@ export class Writes {
     let bytes = 0
     for (const { key, value } of batch) bytes += key.length + (value?.length ?? 0)
     if (bytes > MAX_BATCH_BYTES)
-      throw new KeyspaceLimitError('batch', `the batch has ${bytes} bytes, but at most 2 MiB are allowed; split it`)
+      throw new KeyspaceLimitError(
+        'batch',
+        `the batch is too large (${bytes} bytes); at most 2 MiB is allowed, so split the batch`,
+      )
     // List the fields one by one: a spread takes a quarter of the CPU time of a single-node write, and of a read.
     const { position, reply, sinceMs, untilMs } = this.#routing.request(batch[0]!.key)
     const request: WriteRequest = { position, reply, sinceMs, untilMs, batch, bytes, answer }

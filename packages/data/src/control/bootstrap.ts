@@ -83,11 +83,11 @@ export class Bootstrap {
   /** A witness stores only the first map. Its node cannot use the keyspace until it meets one of the initial members. */
   #offlineCreators(map: ShardMap | null, hosts: readonly HostView[]): string | null {
     if (map === null || hosts.some(({ node }) => nodesOf(map).has(node))) return null
-    return `${titleOf(this.#keyspace)} was created on nodes that are offline: start them with a program that uses it. ${this.#advice}`
+    return `${titleOf(this.#keyspace)} was created on nodes that are offline: start those nodes with a program that uses this data. ${this.#advice}`
   }
 
   get #advice(): string {
-    return `If its data is lost, stop all nodes and delete keyspace-${this.#keyspace.name}.node in each folder to start empty`
+    return `If the data is lost, stop all nodes and delete keyspace-${this.#keyspace.name}.node in each folder to start without data`
   }
 
   #lateMembers(lacking: readonly Member[]): string | null {
@@ -103,12 +103,12 @@ export class Bootstrap {
     for (const { name, standing, keyspace, elsewhere } of hosts) {
       if (standing === 'loading')
         return described(name, 'has not read its disk, which may contain existing data', 'see the log of that node')
-      if (keyspace != null) return described(name, 'has existing data for it', 'see the log of that node')
+      if (keyspace != null) return described(name, 'already has data under that name', 'see the log of that node')
       if (elsewhere != null)
         return described(
           name,
           `has ${elsewhere} in another folder`,
-          'start that node with that folder, or delete the file to start empty',
+          'start that node with that folder, or delete the file to start without data',
         )
     }
     for (const { name, uid } of this.#lacking(hosts)) {
@@ -117,7 +117,7 @@ export class Bootstrap {
         return described(
           name,
           `has ${objection}`,
-          `start the nodes that stored it, with a program that uses it. ${this.#advice}`,
+          `start the nodes that stored the data, with a program that uses that data. ${this.#advice}`,
         )
     }
     return null

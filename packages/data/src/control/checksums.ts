@@ -51,7 +51,7 @@ export class Checksums {
         for (let start: string | null = ''; start !== null; await sleep(this.#system, PAGE_MS))
           start = await this.#compare(current(), number, start, read)
       } catch (error) {
-        this.#log.debug(`the replicas of shard ${number} will be compared in the next pass`, error)
+        this.#log.debug(`the replicas of shard ${number} could not be compared; retrying in the next pass`, error)
       }
     }
     this.#dueMs = this.#system.clock.now() + (this.#unresolved.size > 0 ? FIRST_MS : PASS_MS)

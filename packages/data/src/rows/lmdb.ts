@@ -110,7 +110,7 @@ class LmdbTables implements RowTables {
   #check(): void {
     if (this.#failure !== null) throw this.#failure
     // LMDB crashes the process if it is used after it was closed.
-    if (this.#isRemoved) throw new Error(`${this.#file} was replaced by the rows of a later snapshot`)
+    if (this.#isRemoved) throw new Error(`${this.#file} can no longer be used: a later snapshot has replaced its rows`)
   }
 
   remove(): void {

@@ -628,7 +628,7 @@ test('history lines: a newer format is rejected with a hint to use a newer versi
   t.is(readHistory(written.replace('{', '{"format":1,')).length, 1)
   t.throws(() => readHistory(written.replace('{', '{"format":2,')), {
     code: 'HISTORY_INVALID',
-    message: /^line 1: a newer version of Troupe wrote this, in format 2/,
+    message: /^line 1: the history was written by a newer version of Troupe \(format 2\)/,
   })
 })
 

@@ -117,7 +117,10 @@ class Line {
   read(origin: bigint | null): { readonly i: number | null; readonly event: HistoryEvent } {
     const { value, format } = this.#members
     if (typeof format === 'number' && format > FORMAT)
-      throw wrong(this.number, `a newer version of Troupe wrote this, in format ${format}; read it with that version`)
+      throw wrong(
+        this.number,
+        `the history was written by a newer version of Troupe (format ${format}); read the history with that version`,
+      )
     const i = this.#member('i', 'an integer', Number.isSafeInteger) as number | undefined
     const { time } = this
     const process = this.#member('process', 'a number or a string', isName, true) as number | bigint | string

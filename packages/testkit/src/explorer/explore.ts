@@ -188,5 +188,5 @@ function report({ scenario, mode, seeds, failures }: Exploration): string {
       timeline(run, { maxLines: 12 }),
     ].join('\n')
   })
-  return `${scenario} fails; showing ${failures.length} of the ${seeds} seeds that ran\n\n${parts.join('\n\n')}`
+  return `${scenario} failed; showing ${failures.length} of the ${seeds} seeds that ran\n\n${parts.join('\n\n')}`
 }

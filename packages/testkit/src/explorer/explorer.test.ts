@@ -347,7 +347,7 @@ test('parseRepro rejects an invalid file with the reason', (t) => {
   const refused = (change: object, message: RegExp): void => {
     t.throws(() => parseRepro(JSON.stringify({ ...repro, ...change })), { instanceOf: ReproFormatError, message })
   }
-  refused({ format: 2 }, /format 2, written by a newer version of Troupe/)
+  refused({ format: 2 }, /written by a newer version of Troupe \(format 2\)/)
   refused({ seed: 3 }, /seed must be a string, got 3/)
   refused({ nemesis: {} }, /nemesis must be a list/)
   refused({ nodes: undefined }, /nodes must be a number from 1 to 1,000, got nothing/)

@@ -59,12 +59,12 @@ export function parseRepro(text: string): Repro {
 }
 
 function checkRepro(value: unknown): asserts value is Repro {
-  if (!isObject(value)) throw new ReproFormatError('it must be an object')
+  if (!isObject(value)) throw new ReproFormatError('the top-level value must be an object')
   if (Number(value.format) > 1)
     throw new ReproFormatError(
-      `it has format ${value.format}, written by a newer version of Troupe; replay it with that version`,
+      `the file was written by a newer version of Troupe (format ${value.format}); replay the file with that version`,
     )
-  if (value.format !== 1) throw new ReproFormatError(`its format must be 1, got ${JSON.stringify(value.format)}`)
+  if (value.format !== 1) throw new ReproFormatError(`format must be 1, got ${JSON.stringify(value.format)}`)
   for (const [field, expected, holds] of FIELDS) {
     if (!holds(value[field])) throw new ReproFormatError(`${field} must be ${expected}, got ${short(value[field])}`)
   }

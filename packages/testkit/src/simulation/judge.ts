@@ -40,7 +40,7 @@ export class Judge {
     else if (isWrong(wrong)) this.#violate({ kind: 'safety', name: 'invariant', ...wrong })
     else {
       const message =
-        `the invariant returned ${String(wrong)}; it must return null if it holds, and otherwise a string or { ` +
+        `the invariant returned ${String(wrong)}; an invariant must return null if it holds, and otherwise a string or { ` +
         'message, conflict }'
       this.#violate({ kind: 'crash', name: 'invariant: no text', message })
     }

@@ -112,7 +112,7 @@ export class World {
    * @param isClient whether it is a client, which is not among the `others` of nodes
    */
   add(name: string, program: Program, isClient = false): void {
-    if (this.#machines.has(name)) throw new NoNodeError(`a machine called ${name} already exists`)
+    if (this.#machines.has(name)) throw new NoNodeError(`a machine named ${name} already exists`)
     const number = this.#machines.size + 1
     const disk = this.#newDisk(name, isClient)
     this.#machines.set(name, new Machine(this.#machineContext, number, name, program, disk, isClient))

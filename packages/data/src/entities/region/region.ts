@@ -338,7 +338,7 @@ export class RegionNode {
     const held = count > maxActive ? all.filter((one) => one.usedMs <= nowMs - HELD_MS && one.isActive) : []
     if (held.length <= maxActive) return
     const why = 'they cannot be evicted while they use tasks, followers, timers, children, watches or ctx.become'
-    const way = 'release these, use ctx.alarm and ctx.state instead, or raise maxActive'
+    const way = 'release these resources, use ctx.alarm and ctx.state instead, or raise maxActive'
     this.warn(`${held.length} idle entities such as ${held[0]!.path} exceed maxActive: ${why}; ${way}`, 'maxActive')
   }
 

@@ -32,7 +32,7 @@ const RETRY_MS = 50
 const EXPLAIN_MS = 500
 /** Failures further apart than this are not a series: the requests were waiting in their entities meanwhile. */
 const SERIES_MS = 60_000
-const NO_NODE = 'no node could run the entity in time; its shard may have no quorum'
+const NO_NODE = "no node could activate the entity in time; the entity's shard may have no quorum"
 
 /** Sends the requests for one entity type to the nodes that run them, in order, and retries until they are answered. */
 export class Router {
@@ -183,7 +183,7 @@ export class Router {
       if (typeof mode === 'string') route.heldKeys.add(key)
       if (pending.listener !== null || route.heldKeys.has(key)) {
         pending.ask?.explain(
-          'the entity runs on a node with an older version of Troupe, which does not support request ids',
+          'the entity is hosted on a node with an older version of Troupe, which does not support request ids',
         )
         this.#poll(route)
         return

@@ -134,7 +134,7 @@ export class EntityState {
   #warnOfLosses(activation: Activation): void {
     if (hasSharedObject(this.value)) {
       const why =
-        'after an eviction or a restart they become two separate objects, so store the object once and refer to it by key'
+        'after an eviction or a restart the references point to two separate objects, so store the object once and refer to it by key'
       activation.shard.region.warn(
         `the state of ${activation.path} references the same object in two places: ${why}`,
         'shared object',
@@ -143,7 +143,7 @@ export class EntityState {
     const name = lostClassIn(this.value)
     if (name === null) return
     const why =
-      'it loses its class and methods after a restart, and may be shared between keys, so store plain data only'
+      'the instance loses its class and methods after a restart, and may be shared between keys, so store plain data only'
     activation.shard.region.warn(`the state of ${activation.path} contains an instance of ${name}: ${why}`, name)
   }
 }

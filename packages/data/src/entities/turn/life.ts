@@ -284,7 +284,8 @@ export class Life {
     }
     if (message !== null) runner.failed(message, failure ?? unknown('the entity restarted before its handler finished'))
     for (const deferred of this.#replies?.deferred ?? []) {
-      const cause = failure?.cause.message ?? 'it was stopped or deleted, or one of its tasks failed (see the log)'
+      const cause =
+        failure?.cause.message ?? 'the entity was stopped or deleted, or one of its tasks failed (see the log)'
       activation.fail(deferred, unknown(`the entity restarted before it answered: ${cause}`))
     }
     // Stashed messages are handled by the next incarnation.

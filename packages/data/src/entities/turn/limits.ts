@@ -117,5 +117,8 @@ function check(
 ): void {
   if (bytes <= maxMiB * MIB) return
   const limit = `at most ${Math.round(maxMiB)} MiB is allowed, so spread the data over several turns or keys`
-  throw new KeyspaceLimitError(reason, `${what} of ${activation.path} would have ${bytes} bytes; ${limit}`)
+  throw new KeyspaceLimitError(
+    reason,
+    `the size of ${what} of ${activation.path} is too large (${bytes} bytes); ${limit}`,
+  )
 }

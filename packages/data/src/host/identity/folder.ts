@@ -109,7 +109,8 @@ export class Folder {
     const file = await this.#disk.open(name, { create: false })
     const { sizeBytes } = file
     await file.close()
-    if (sizeBytes < lastBytes) throw this.#incomplete(`has only ${sizeBytes} of at least ${lastBytes} bytes of ${name}`)
+    if (sizeBytes < lastBytes)
+      throw this.#incomplete(`contains a truncated file ${name} (${sizeBytes} bytes, expected at least ${lastBytes})`)
   }
 
   /** Tracks the durable size of a log file. */

@@ -79,7 +79,7 @@ for (const [what, change, message] of [
     'the end of its log',
     (files: Files) =>
       new Map([...files].map(([name, bytes]) => [name, /\.groups\./.test(name) ? bytes.slice(0, -500) : bytes])),
-    /has only \d+ of at least \d+ bytes of keyspace-rows\.groups\.1/,
+    /contains a truncated file keyspace-rows\.groups\.1 \(\d+ bytes, expected at least \d+\)/,
   ],
   [
     'the end of its record',
@@ -181,7 +181,7 @@ for (const [hangsMs, changes] of [
     await cluster.fill('a', 30)
     await cluster.world.advance(3_000)
     t.deepEqual(seen, [...Array(changes).fill('change'), 'KEYSPACE_FOLDER', 'KEYSPACE_FOLDER'])
-    t.is(cluster.log.filter((line) => line.startsWith('c: a watch has ended')).length, 1)
+    t.is(cluster.log.filter((line) => line.startsWith('c: a watch has terminated')).length, 1)
   })
 
 test('a watch that begins while its node reads its own folder gets the changes since its call', async (t) => {
