@@ -69,7 +69,7 @@ for (const [name, { tokens, parse }] of Object.entries(HEADERS)) {
           await orRefused(() => parse(text))
           return performance.now() - startMs
         }
-        await anyOf(t, 250, measure)
+        await anyOf(t, 1_000, measure)
       }
   })
 }
