@@ -654,7 +654,7 @@ test('both nodes warn once if only one of them has the option membership', async
         ...[`${other}: ${member} at memory://${member} has the "membership" option, but this node does not: `],
       ]
         .map(
-          (line) => `${line}the nodes are connected but do not form a cluster; set the option on all nodes or on none`,
+          (line) => `${line}the nodes are connected but do not form a cluster; set membership on all nodes or on none`,
         )
         .toSorted(),
     )

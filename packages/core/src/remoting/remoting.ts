@@ -183,7 +183,7 @@ export class Remoting {
       : `${other} lacks the "membership" option`
     this.node
       .logger('/')
-      .warn(`${who}: the nodes are connected but do not form a cluster; set the option on all nodes or on none`)
+      .warn(`${who}: the nodes are connected but do not form a cluster; set membership on all nodes or on none`)
   }
 }
 

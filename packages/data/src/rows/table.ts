@@ -1,10 +1,6 @@
-import sorted from 'sorted-btree'
 import { bulkLoad } from 'sorted-btree/extended/bulkLoad.js'
+import { BTree } from './b-tree.ts'
 import type { StoredRow } from './operations.ts'
-
-export type BTree<K, V> = sorted.default<K, V>
-/** The default import of this CommonJS package is its `exports` in Node, and the class itself in Bun. */
-export const BTree: typeof sorted.default = typeof sorted === 'function' ? sorted : sorted.default
 
 /** A map sorted by key, in UTF-16 code units. Entries must not change during iteration. */
 export interface Table<V> {

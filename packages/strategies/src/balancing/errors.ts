@@ -60,7 +60,7 @@ export class QueueClosedError extends TroupeError {
   override readonly retryable = true
 
   constructor(path: string) {
-    super(`${path} stopped while the request was queued; look it up again and resend the request`)
+    super(`${path} stopped while the request was queued; look up the actor again and resend the request`)
   }
 }
 

@@ -1,5 +1,6 @@
 import { DataCodec, hash32, NewerFormatError } from '@troupe/core'
 import type { RaftMachine } from '@troupe/strategies/consensus'
+import { BTree } from '../../rows/b-tree.ts'
 import type {
   Batch,
   BatchResult,
@@ -11,7 +12,6 @@ import type {
   RowQuery,
   RowResult,
 } from '../../rows/operations.ts'
-import { BTree } from '../../rows/table.ts'
 import { compareVersions, joinVersions, type MergeRule, type Versions, type Written } from './merge.ts'
 
 export type Rows = RaftMachine<RowOperation, RowResult, RowQuery, RowAnswer>
