@@ -42,8 +42,8 @@ export function clusterClockOf(system: ActorSystem): ClusterClock {
  * The wall clock for expiry and alarms: this node's while it agrees with the others, and otherwise the median of all. The other
  * nodes' clocks are stored relative to the monotonic clock, so a step of the local wall clock never has an effect.
  *
- * A tie, as between two nodes, goes to the clock that continues the last agreed time. Without such a clock, `wall` is the earlier
- * clock and `latestWall` the later one, so that data expires late, never early.
+ * If no majority agrees, as between two nodes, the clock that continues the last agreed time wins. Without such a clock, `wall` is
+ * the earlier of the middle clocks and `latestWall` the later one, so that data expires late, never early.
  */
 export class ClusterClock implements Clock {
   readonly #system: ActorSystem
@@ -135,8 +135,9 @@ export class ClusterClock implements Clock {
     const nearest = ([least, most]: Offset): number => Math.min(most, Math.max(least, own))
     const all = [own, ...[...this.#others.values()].map(nearest)].sort((a, b) => a - b)
     let middle = [all[(all.length - 1) >> 1]!, all[all.length >> 1]!] as const
-    const continued = middle.find((offset) => this.#agreed !== null && isNear(offset, this.#agreed))
-    if (isNear(...middle)) this.#agreed = all.length > 1 ? middle[0] : this.#agreed
+    const continued = all.find((offset) => this.#agreed !== null && isNear(offset, this.#agreed))
+    const hasMajority = 2 * all.filter((offset) => isNear(offset, middle[0])).length > all.length
+    if (hasMajority && isNear(...middle)) this.#agreed = all.length > 1 ? middle[0] : this.#agreed
     else if (continued !== undefined) middle = [continued, continued]
     const correction = (offset: number): number => (isNear(offset, own) ? 0 : Math.round(offset - own))
     this.#early = correction(middle[0])

@@ -62,6 +62,16 @@ test('rows expire without a warning when all clocks are set forward together', a
   t.deepEqual(log, [])
 })
 
+test('a row does not expire early when one clock jumps right after another one was corrected', async (t) => {
+  const { world, on, during } = await simulated<string>(ABC, () => ({}))
+  await during(on('a').put('lock', 'first', { ttlMs: HOUR }))
+  world.setClock('a', { stepMs: 2 * HOUR })
+  await world.advance(5_000)
+  world.setClock('a', { stepMs: -2 * HOUR })
+  world.setClock('b', { stepMs: 48 * HOUR })
+  t.is((await during(on('b').get('lock')))?.value, 'first')
+})
+
 test('a single node logs a jump of its clock', async (t) => {
   const { world, on, during, log } = await simulated<string>(['a'], () => ({}))
   await during(on('a').put('key', 'value'))
