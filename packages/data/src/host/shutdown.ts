@@ -61,18 +61,26 @@ export class Shutdown {
     const others = staying.filter((other) => this.#answered!.has(other))
     const isNeeded = (group: Group): boolean => isMissed(group, node, others)
     if (!groupsOf(map).some(isNeeded)) return true
-    if (withLeaving(map, node, isNeeded) !== map)
-      this.#editor.propose('hand-over', (latest) => withLeaving(latest, node, isNeeded))
+    const mayLeave = (group: Group): boolean => isNeeded(group) && hasReplacement(group, others)
+    if (withLeaving(map, node, mayLeave) !== map)
+      this.#editor.propose('hand-over', (latest) => withLeaving(latest, node, mayLeave))
     return false
   }
 }
 
-/** Whether a group would lose its quorum without a node, although another node could take that replica. */
+/** Whether a group would lose its quorum without a node, although the other nodes could form one. */
 function isMissed({ copies }: Group, node: string, others: readonly string[]): boolean {
   const voting = copies.filter(({ isJoining }) => !isJoining)
   const left = voting.filter((replica) => others.includes(replica.node)).length
   const isSpare = others.some((other) => voting.every((replica) => replica.node !== other))
-  return isSpare && 2 * left <= voting.length && voting.some((replica) => replica.node === node)
+  const canHaveQuorum = isSpare && 2 * others.length > voting.length
+  return canHaveQuorum && 2 * left <= voting.length && voting.some((replica) => replica.node === node)
+}
+
+/** Whether a node is free to replace one more replica. A group must not shrink, or the loss of one disk could lose its data. */
+function hasReplacement({ copies }: Group, others: readonly string[]): boolean {
+  const free = others.filter((other) => copies.every(({ node }) => node !== other)).length
+  return free > copies.filter(({ isLeaving }) => isLeaving).length - copies.filter(({ isJoining }) => isJoining).length
 }
 
 /** A stop is not a removal: the node counts as missing until another node takes its place. */

@@ -79,6 +79,20 @@ test('the other nodes serve all rows after two of five have stopped at the same 
   t.is(await cluster.count(third!, 'rows', 20_000), 100)
 })
 
+for (const stopping of [2, 3])
+  test(`each shard keeps three replicas when ${stopping} of four nodes stop at the same moment`, async (t) => {
+    const cluster = await StoreCluster.start('abcd', { keyspaces: { rows: { shards: 4 } } })
+    await cluster.fill('a', 40)
+    await cluster.stop('abc'.slice(0, stopping))
+    await cluster.world.advance(5_000)
+    const { nodes } = await cluster.during(cluster.on('d').status())
+    t.is(
+      nodes.reduce((sum, { copies }) => sum + copies, 0),
+      12,
+    )
+    if (stopping === 2) t.is(await cluster.count('d', 'rows', 20_000), 40)
+  })
+
 test('a cluster grows from one node to three and shrinks to one, which remove allows only by force', async (t) => {
   const program = { minMembers: 1, keyspaces: { rows: { shards: 2 }, more: {} } }
   const cluster = await StoreCluster.start('a', program)
