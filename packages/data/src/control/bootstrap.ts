@@ -43,6 +43,8 @@ export class Bootstrap {
   #lackingMs = new Map<string, number>()
   /** The uids of members whose version of Troupe does not support pledges. */
   readonly #withoutPledges = new Set<string>()
+  /** The members that may hold the data, by name, each with the time until which it blocks the bootstrap after it has left. */
+  readonly #suspects = new Map<string, number>()
   #isAsking = false
 
   constructor(system: ActorSystem, keyspace: Named, isDurable: boolean, log: Logger) {
@@ -70,10 +72,22 @@ export class Bootstrap {
     const nowMs = this.#system.clock.now()
     const lacking = this.#lacking(hosts)
     this.#lackingMs = new Map(lacking.map(({ uid }) => [uid, this.#lackingMs.get(uid) ?? nowMs]))
+    if (this.#isDurable) this.#noteSuspects(hosts, nowMs)
     if (lacking.length > 0) this.#askMembers(lacking, map)
     const overdue = this.#offlineCreators(map, hosts) ?? this.#existingData(hosts) ?? this.#lateMembers(lacking)
     if (overdue === null) this.#completeMs = nowMs
     return nowMs - this.#completeMs > LATE_MS ? overdue : null
+  }
+
+  /** A member must not clear the way for an empty keyspace by stopping. */
+  #noteSuspects(hosts: readonly HostView[], nowMs: number): void {
+    for (const { uid, name } of liveMembers(this.#system.members)) {
+      const host = hosts.find((one) => one.uid === uid)
+      const isAsked = this.#reports.get(uid)?.objection === null || this.rollout.pending.includes(name)
+      if (host?.keyspace != null) this.#suspects.set(name, Number.POSITIVE_INFINITY)
+      else if (host === undefined ? isAsked : host.standing !== 'loading') this.#suspects.delete(name)
+      else this.#suspects.set(name, Math.max(this.#suspects.get(name) ?? 0, nowMs + SILENT_MS))
+    }
   }
 
   #lacking(hosts: readonly HostView[]): readonly Member[] {
@@ -120,6 +134,10 @@ export class Bootstrap {
           `start the nodes that stored the data, with a program that uses that data. ${this.#advice}`,
         )
     }
+    const live = liveMembers(this.#system.members)
+    for (const [name, untilMs] of this.#suspects)
+      if (untilMs > this.#system.clock.now() && live.every((member) => member.name !== name))
+        return described(name, 'has stopped, and may hold existing data', 'start that node, or restart this one')
     return null
   }
 

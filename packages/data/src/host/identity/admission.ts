@@ -21,6 +21,8 @@ export class Admission {
   readonly #startedMs: number
   /** The time since which this node has been up and has seen the same rivals; null before it is up. */
   #since: { readonly atMs: number; readonly rivals: number } | null = null
+  /** The rivals that this node has met while it was waiting, by id. One that stops still counts. */
+  readonly #met = new Map<string, HostView>()
 
   constructor(system: ActorSystem) {
     this.#system = system
@@ -33,7 +35,7 @@ export class Admission {
     if (members.length === 0) return 'admitted'
     const own = hosts[0]!
     const allies = hosts.filter(({ keyspace }) => keyspace === own.keyspace)
-    const rivals = rivalsOf(hosts)
+    const rivals = [...rivalsOf(hosts), ...this.#stoppedRivals(hosts)]
     const isUp = members.some((member) => member.uid === uid && member.state !== 'joining')
     if (isUp && this.#since?.rivals !== rivals.length) this.#since = { atMs: clock.now(), rivals: rivals.length }
     const hasWaited = this.#since !== null && clock.now() - this.#since.atMs >= JOIN_WAIT_MS
@@ -49,6 +51,14 @@ export class Admission {
     const hasHeard = hasWaited || (isUp && hosts.length >= liveMembers(members).length)
     const isDecided = hasHeard && hosts.every(({ standing }) => standing !== 'loading')
     return isDecided || clock.now() - this.#startedMs >= ALONE_MS ? 'admitted' : 'waiting'
+  }
+
+  #stoppedRivals(hosts: readonly HostView[]): readonly HostView[] {
+    if (isAdmitted(hosts[0]!)) return []
+    for (const { node } of hosts) this.#met.delete(node)
+    const stopped = [...this.#met.values()]
+    for (const rival of rivalsOf(hosts).filter(isAdmitted)) this.#met.set(rival.node, rival)
+    return stopped
   }
 }
 

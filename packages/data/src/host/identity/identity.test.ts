@@ -159,6 +159,30 @@ test('a node with the folder of another cluster refuses, whether it joins later 
   await t.throwsAsync(cluster.during(cluster.store('a').backup().next()), { message: /d has "rows" from a different/ })
 })
 
+test('a node with a foreign folder refuses it, although the others stop right after it has met them', async (t) => {
+  const foreign = await staging()
+  const cluster = await StoreCluster.start('abc')
+  await changeFiles(cluster, 'c', () => foreign)
+  await cluster.start('c')
+  await cluster.world.advance(500)
+  await cluster.stop('ab')
+  await cluster.world.advance(20_000)
+  t.false((await cluster.health('c')).isReady)
+})
+
+test('an empty node creates no keyspace when the node with the data stops before it has read its disk', async (t) => {
+  const cluster = await StoreCluster.start('a')
+  await cluster.fill('a', 5)
+  await cluster.stop('a')
+  await cluster.start('a', { lateMs: 1, disk: hanging(cluster, 'a', 3_000) })
+  await cluster.start('b')
+  await cluster.world.advance(1_000)
+  await cluster.stop('a')
+  await cluster.world.advance(3_000)
+  await cluster.start('a')
+  t.is(await cluster.count('b'), 5)
+})
+
 for (const [hangsMs, changes] of [
   [5_000, 0],
   [15_000, 30],

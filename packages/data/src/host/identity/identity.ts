@@ -100,7 +100,7 @@ export class Identity {
     this.#checkDuplicateId(hosts, map)
     this.#admission ??= new Admission(this.#system)
     const decision = this.#admission.decide(hosts)
-    if (decision === 'foreign') throw this.#foreign(namesOf(rivalsOf(hosts)))
+    if (decision === 'foreign') throw this.#foreign(namesOf(rivalsOf(hosts)) || 'nodes that have since stopped')
     return decision === 'admitted'
   }
 
