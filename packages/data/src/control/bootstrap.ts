@@ -45,6 +45,8 @@ export class Bootstrap {
   readonly #withoutPledges = new Set<string>()
   /** The members that may hold the data, by name, each with the time until which it blocks the bootstrap after it has left. */
   readonly #suspects = new Map<string, number>()
+  /** The uids of the members at the last tick, including those that are down. */
+  #known = new Set<string>()
   #isAsking = false
 
   constructor(system: ActorSystem, keyspace: Named, isDurable: boolean, log: Logger) {
@@ -81,7 +83,12 @@ export class Bootstrap {
 
   /** A member must not clear the way for an empty keyspace by stopping. */
   #noteSuspects(hosts: readonly HostView[], nowMs: number): void {
-    for (const { uid, name } of liveMembers(this.#system.members)) {
+    const { members } = this.#system
+    // A member may join and leave between two ticks.
+    for (const { uid, name } of members)
+      if (!this.#known.has(uid) && !this.#suspects.has(name)) this.#suspects.set(name, nowMs + SILENT_MS)
+    this.#known = new Set(members.map(({ uid }) => uid))
+    for (const { uid, name } of liveMembers(members)) {
       const host = hosts.find((one) => one.uid === uid)
       const isAsked = this.#reports.get(uid)?.objection === null || this.rollout.pending.includes(name)
       if (host?.keyspace != null) this.#suspects.set(name, Number.POSITIVE_INFINITY)
