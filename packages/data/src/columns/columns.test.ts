@@ -122,7 +122,7 @@ test('a row without a usable column, or that is too large, is refused with a way
   })
   await t.throwsAsync(rows.put('a', 1 as never), { instanceOf: KeyspaceLimitError })
   await t.throwsAsync(rows.put('k'.repeat(513), { name: '' }), { instanceOf: KeyspaceLimitError })
-  await t.throwsAsync(rows.put('a', { name: 'n'.repeat(1024 * 1024) }), { message: /^the value of "a" has \d+ bytes/ })
+  await t.throwsAsync(rows.put('a', { name: 'n'.repeat(1024 * 1024) }), { message: /^the value of "a" is too large/ })
   await rows.put('k'.repeat(512), { name: 'n'.repeat(1024 * 1024 - 100) })
   t.throws(() => byColumn(''), { code: 'INVALID_OPTION' })
 })

@@ -324,7 +324,7 @@ test('a checker that throws, and an invariant that returns no text, are crash vi
 
   const odd = await violationOf({ invariant: () => true as never })
   t.like(odd, { kind: 'crash', name: 'invariant: no text' })
-  t.regex(messageOf(odd), /returned true; it must return null/)
+  t.regex(messageOf(odd), /returned true; an invariant must return null/)
 })
 
 test('a run has the results of clients, and tells whether two nodes were connected', async (t) => {
