@@ -175,7 +175,7 @@ test('sim saves a violation to a file whose replay is the same run', async (t) =
 
   t.deepEqual([status, replayed.status], [1, 1], out)
   t.regex(out, /^\nseed 0: safety violation invariant\n/)
-  t.is(lastLine(replayed.out), 'the same run: its hash matches')
+  t.is(lastLine(replayed.out), 'the same run, by its hash')
 })
 
 slowTest('sim finds, reduces, replays and draws the loss of an acknowledged write', async (t) => {
@@ -198,7 +198,7 @@ slowTest('sim finds, reduces, replays and draws the loss of an acknowledged writ
   const html = join(out, 'again', 'diagram.html')
   const replayed = await sim('replay', again!, '--html', html)
   t.is(replayed.status, 1, replayed.err)
-  t.is(lastLine(replayed.out), 'the same run: its hash matches')
+  t.is(lastLine(replayed.out), 'the same run, by its hash')
   t.true(text.includes(replayed.out.split('\n\n')[0]!), 'the same timeline')
   t.is(readFileSync(html, 'utf8'), beside('space-time.html'))
 
@@ -211,7 +211,7 @@ slowTest('sim finds, reduces, replays and draws the loss of an acknowledged writ
   writeFileSync(path, JSON.stringify({ ...repro, nemesis: [] }))
   const healed = await sim('replay', again!)
   t.is(healed.status, 0)
-  t.regex(lastLine(healed.out), /^a different run.* no longer shows safety violation linearizable register$/)
+  t.regex(lastLine(healed.out), /^another run.* no longer shows safety violation linearizable register$/)
 })
 
 test('sim ends with the status of the kind of violation, the lowest if there are several', (t) => {
@@ -329,7 +329,7 @@ slowTest('sim reports a nondeterministic run as that, and does not claim to have
 
   t.deepEqual([status, replayed.status], [5, 5])
   t.regex(out, /not shrunk, because it differs from run to run: [\s\S]* VIOLATION nondeterminism trace: /)
-  t.is(lastLine(replayed.out), 'a different run, as on every replay: that is the violation')
+  t.is(lastLine(replayed.out), 'another run, by its hash, as on every replay: that is the violation')
 })
 
 slowTest('sim reports no violation of later seeds after it has aborted a loop', async (t) => {

@@ -382,10 +382,6 @@ test.serial('clear refuses a store that cannot tell the namespace of their Keyv 
   await Promise.all([first!.set('a', 1), second!.set('a', 2)])
   await t.throwsAsync(first!.clear(), { code: 'INVALID_OPTION', message: /its own new KeyvStore/ })
   t.deepEqual([await first!.get('a'), await second!.get('a')], [1, 2])
-
-  const bare = new Keyv({ store: store(), namespace: 'bare', useKeyPrefix: false, throwOnErrors: true })
-  await bare.set('a', 3)
-  await t.throwsAsync(bare.clear(), { code: 'INVALID_OPTION', message: /useKeyPrefix/ })
 })
 
 test.serial('keyv reports a value that is too large, and set resolves to false', async (t) => {

@@ -25,8 +25,6 @@ export class KeyvStore {
   /** The namespaces of the instances of Keyv that have used this store before the latest one. */
   readonly #earlier = new Set<string | undefined>()
   #isUsed = false
-  /** Whether a key was saved without the prefix of the namespace, as with `useKeyPrefix: false`. */
-  #hasBareKeys = false
 
   constructor(rows: Keyspace<unknown>) {
     this.#rows = rows
@@ -38,7 +36,6 @@ export class KeyvStore {
   }
 
   async set(key: string, value: unknown, ttlMs?: number): Promise<boolean> {
-    this.#hasBareKeys ||= !key.startsWith(prefixOf(this.namespace))
     await this.#rows.put(key, value, ttlMs === undefined ? {} : { ttlMs })
     return true
   }
@@ -79,13 +76,11 @@ export class KeyvStore {
 
   /** Keyv 5 does not tell a store which instance calls it, so a shared store would clear the namespace that was set last. */
   #checkNamespace(): void {
-    const where = 'KeyvStore.clear'
     const namespaces = [...new Set([...this.#earlier, this.namespace])]
     if (namespaces.length > 1) {
       const expected = 'the same in each Keyv that uses this store: give each one its own new KeyvStore(keyspace)'
-      throw new InvalidOptionError(where, 'namespace', expected, namespaces.join(', '))
+      throw new InvalidOptionError('KeyvStore.clear', 'namespace', expected, namespaces.join(', '))
     }
-    if (this.#hasBareKeys) throw new InvalidOptionError(where, 'useKeyPrefix', 'true in a Keyv with a namespace', false)
   }
 }
 

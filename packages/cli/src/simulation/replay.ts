@@ -126,8 +126,8 @@ function print(
 function verdict(violation: Violation, violations: readonly Violation[], isSame: boolean): string {
   const { kind, name } = violation
   const shown = violations.some((other) => other.kind === kind && other.name === name)
-  if (isSame) return 'the same run: its hash matches'
-  if (shown && isNondeterminism(violation)) return 'a different run, as on every replay: that is the violation'
-  if (shown) return 'a different run, because the code has changed; it shows the same violation'
-  return `a different run, because the code has changed; it no longer shows ${kind} violation ${name}`
+  if (isSame) return 'the same run, by its hash'
+  if (shown && isNondeterminism(violation)) return 'another run, by its hash, as on every replay: that is the violation'
+  if (shown) return 'another run, by its hash, because the code has changed; it shows the same violation'
+  return `another run, by its hash, because the code has changed; it no longer shows ${kind} violation ${name}`
 }
