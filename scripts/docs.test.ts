@@ -165,6 +165,7 @@ const programPages = [
   'docs/balancing.md',
   'docs/data.md',
   'docs/entities.md',
+  'docs/engines.md',
   'docs/replication.md',
   'docs/errors.md',
 ].map((path) => {

@@ -80,6 +80,11 @@ const MEASUREMENTS: Readonly<Record<string, Measurement>> = {
     },
   },
   hops: { needsCluster: false, isSteady: true, run: (variant) => variant.hops() },
+  engine: {
+    needsCluster: false,
+    isSteady: true,
+    run: (variant, quick) => variant.engine(quick),
+  },
   saved: {
     needsCluster: true,
     comparesSpread: true,

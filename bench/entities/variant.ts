@@ -3,6 +3,7 @@ import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { freePort } from '../../scripts/testing/free-port.ts'
+import { noPostgres } from '../../scripts/testing/postgres-server.ts'
 import { type Bundle, bundle } from '../bundle.ts'
 import { stopClient } from '../replication/contest.ts'
 import type { Load, Sample } from '../replication/load.ts'
@@ -73,10 +74,24 @@ export class Variant {
   }
 
   /** Runs `hops-main.ts`. */
-  async hops(): Promise<Readonly<Record<string, number>>> {
-    const built = await bundle('entities/hops-main.ts', this.#commit)
+  hops(): Promise<Readonly<Record<string, number>>> {
+    return this.#figuresOf('hops-main')
+  }
+
+  /** Runs `engine-main.ts`, for this checkout only. */
+  async engine(quick: boolean): Promise<Readonly<Record<string, readonly number[]>>> {
+    if (this.name !== 'now') return {}
+    if (noPostgres === null) return this.#figuresOf('engine-main', quick ? 'quick' : '')
+    console.error(`engine is skipped: it ${noPostgres}`)
+    return {}
+  }
+
+  async #figuresOf<T>(program: string, ...args: readonly string[]): Promise<T> {
+    const built = await bundle(`entities/${program}.ts`, this.#commit)
     try {
-      return JSON.parse((await promisify(execFile)(process.execPath, [join(built.dir, 'hops-main.js')])).stdout)
+      return JSON.parse(
+        (await promisify(execFile)(process.execPath, [join(built.dir, `${program}.js`), ...args])).stdout,
+      )
     } finally {
       built.remove()
     }

@@ -12,6 +12,7 @@ import { entities as clientEntities } from '@troupe/data/client'
 import { webSocketTransport } from '@troupe/transport-ws'
 import test from 'ava'
 import { bundlePrograms } from '../../scripts/testing/bundle-programs.ts'
+import { noPostgres, PostgresServer } from '../../scripts/testing/postgres-server.ts'
 import { slowTest } from '../../scripts/testing/slow-suite.ts'
 import { Account, account, OPENING_CENTS } from './account.ts'
 import { Servers } from './servers.ts'
@@ -38,6 +39,29 @@ slowTest('2,000 transfers are each made once through two kills and a restart of 
   t.is(stdout.match(/kill -9/g)?.length, 3)
   t.regex(stdout, /\n2000 sent, 2000 received\n20000 of 20000 cents\neach transfer was made once\n$/)
 })
+
+const ON_POSTGRES =
+  'on PostgreSQL, 2,000 transfers are each made once through the same kills and a crash of the database'
+if (noPostgres !== null) test.skip(`${ON_POSTGRES} [${noPostgres}]`, () => {})
+else
+  slowTest(ON_POSTGRES, async (t) => {
+    t.timeout(180_000)
+    const main = fileURLToPath(new URL('main.ts', import.meta.url))
+    const [programs, database] = await Promise.all([bundlePrograms([main]), PostgresServer.start()])
+    t.teardown(() => database.stop().then(() => programs.remove()))
+    const env = { ...process.env, BANK_DATABASE_URL: database.url }
+    const run = promisify(execFile)(process.execPath, [programs.path(main)], { env, timeout: 170_000 })
+    const secondKill = new Promise((resolve) =>
+      run.child.stdout.on('data', (chunk) => chunk.includes('transfer 1000') && resolve()),
+    )
+    await Promise.race([secondKill, run])
+    await database.crash()
+    await database.resume()
+    const { stdout } = await run
+
+    t.is(stdout.match(/kill -9/g)?.length, 3)
+    t.regex(stdout, /\n2000 sent, 2000 received\n20000 of 20000 cents\neach transfer was made once\n$/)
+  })
 
 const KEYS = Array.from({ length: 20 }, (_, i) => `${i}`)
 const PATIENT = { timeoutMs: 60_000 }

@@ -1,8 +1,10 @@
 import { serveConsole } from '@troupe/console'
 import { createSystem } from '@troupe/core'
 import { nodeDisk } from '@troupe/core/node-disk'
-import { entities, entitiesOf } from '@troupe/data'
+import { entities, entitiesOf, store } from '@troupe/data'
+import { postgres } from '@troupe/data/postgres'
 import { webSocketTransport } from '@troupe/transport-ws'
+import pg from 'pg'
 import { Account, account } from './account.ts'
 
 export interface ServerOptions {
@@ -25,7 +27,10 @@ export async function serve({ name, port, seeds, folder }: ServerOptions): Promi
     exitWhenDown: true,
     log: false,
   })
-  const accounts = entities(system, account, { disk: nodeDisk(folder) })
+  const connectionString = process.env.BANK_DATABASE_URL
+  if (connectionString === undefined) store(system, { disk: nodeDisk(folder) })
+  else store(system, { engine: postgres(new pg.Pool({ connectionString }), { schema: 'bank' }) })
+  const accounts = entities(system, account)
   // For `troupe backup` and `troupe restore`.
   const { url } = await serveConsole(system, { allowActions: true })
   process.send?.({ address: system.address, url })

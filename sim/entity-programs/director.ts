@@ -1,6 +1,6 @@
 import { type ActorSystem, actor } from '@troupe/core'
 import type { ClientSystem } from '@troupe/core/client'
-import { type Entities, entities, entitiesOf } from '@troupe/data'
+import { type EngineFault, type Entities, entities, entitiesOf, memoryEngine, store } from '@troupe/data'
 import { entities as clientEntities, type FollowedRef } from '@troupe/data/client'
 import type { SimulatedCluster, SimulatedNode, World } from '@troupe/testkit'
 import { join } from '../checks/members.ts'
@@ -21,10 +21,19 @@ const LAST_READ: Part = { op: 'ask', body: [{ op: 'read events' }] }
 /** The entities of each node, by type. */
 const joinedOf = (): Map<SimulatedNode, ReadonlyMap<string, Entities<Interpreted>>> => new Map()
 
+export const storageOf = (): { hasEngine: boolean } => ({ hasEngine: false })
+
 /** Starts a node. At its first start the program is not drawn yet. */
 export async function startNode(node: SimulatedNode): Promise<void> {
   await join(node, { foundAfterMs: 100 }, { expose: Object.values(PROTOCOLS).map(entitiesOf) })
+  if (node.outside(storageOf).hasEngine) store(node.system, { engine: node.outside(memoryEngine) })
   joinEntities(node)
+}
+
+/** Starts a node whose store has the engine in memory. */
+export function startEngineNode(node: SimulatedNode): Promise<void> {
+  node.outside(storageOf).hasEngine = true
+  return startNode(node)
 }
 
 function joinEntities(node: SimulatedNode): void {
@@ -40,12 +49,15 @@ function joinEntities(node: SimulatedNode): void {
     if (message) message.isDeadLetter = true
   })
   const surroundings = { system, journal, version: Number(node.version), plain, stopped }
+  const replicas = {
+    ...(has(program, 'split') && { maxShardBytes: SPLIT_BYTES }),
+    ...(program.some((line) => line.op !== 'split' && has([line], ...FAULTS)) && { disk: node.disk }),
+  }
   const options = {
     shards: settingOf(program, 'shards') ?? 1,
     idleMs: settingOf(program, 'idleMs') ?? 3_600_000,
     maxActive: settingOf(program, 'maxActive') ?? 1_000,
-    ...(has(program, 'split') && { maxShardBytes: SPLIT_BYTES }),
-    ...(program.some((line) => line.op !== 'split' && has([line], ...FAULTS)) && { disk: node.disk }),
+    ...(!node.outside(storageOf).hasEngine && replicas),
   }
   // A node without any type cannot confirm that a type is new.
   const named = keysOf(program).flatMap((key) => (key === ADDED ? ['cell', typeOf(key)] : typeOf(key)))
@@ -270,6 +282,12 @@ export class Director {
         return during(stop, () => world.boot(name))
       case 'update':
         return during(stop, () => [world.crash(name), world.boot(name, '2')])
+      case 'database outage':
+      case 'database lost-answers':
+      case 'database delay': {
+        const end = node.outside(memoryEngine).inject(op.split(' ')[1] as EngineFault, n % 2 === 0 ? name : undefined)
+        return world.sleep(n).then(end)
+      }
       case 'break set-up':
         this.#journal.brokenUntilMs.set(to, world.nowMs + n)
         return world.sleep(n)

@@ -43,6 +43,14 @@ const FAULTS: readonly Feature[] = [
   ['break set-up', 8, [600]],
 ]
 
+/** The longest ones outlast a lease. */
+const ENGINE_FAULTS: readonly Feature[] = [
+  ['database outage', 35, [60, 61, 1_501, 6_500, 6_501]],
+  ['database lost-answers', 45, [20, 21, 300, 301, 6_500]],
+  ['database delay', 35, [20, 21, 1_200, 1_201]],
+  ['pause', 15, [6_500]],
+]
+
 const STEPS: readonly Feature[] = [
   ['write', 100],
   ['silent event', 30],
@@ -113,7 +121,7 @@ const MAX_FAULTS = 3
  *
  * @see Groce et al. 2012, "Swarm Testing"
  */
-export function drawProgram(random: Random, nodes: number): Program {
+export function drawProgram(random: Random, nodes: number, hasEngine = false): Program {
   const pick = <T>(items: readonly T[]): T => items[random.below(items.length)]!
   const chance = (percent: number): boolean => random.below(100) < percent
   const some = (features: readonly Feature[]): Feature[] => features.filter(([, percent]) => chance(percent))
@@ -123,7 +131,9 @@ export function drawProgram(random: Random, nodes: number): Program {
   const [keys, calls, steps, endings] = [[...pick(KEYS)], some(CALLS), some(STEPS), some(ENDINGS)]
   const [hasPage, hasHang, addsType] = [chance(20), chance(8), chance(10)]
   // A drained node needs a successor. It could also be the only updated node.
-  const drawn = some(FAULTS).filter(([op]) => op !== 'drain' || (nodes > 3 && !addsType))
+  const drawn = some(hasEngine ? [...FAULTS, ...ENGINE_FAULTS] : FAULTS).filter(
+    ([op]) => op !== 'drain' || (nodes > 3 && !addsType),
+  )
   const faults = drawn.filter(([op]) => op !== 'update' || !drawn.some(([other]) => other === 'drain'))
 
   const partOf = ([op, , values]: Feature, depth: number, mayAlwaysFail = false): Part => ({

@@ -8,7 +8,10 @@ export type Setting =
 /** Calls of a node or of the page. `n` is the timeout of a hasty ask, the id of an ask, or the number of asks in a burst or stream. */
 export type Call = 'ask' | 'hasty ask' | 'ask with id' | 'burst' | 'stream' | 'tell' | 'tell and stop' | 'follow'
 
-/** A fault hits a node, or else the owner of an entity. It heals after `n` ms, while the next lines run. */
+/**
+ * A fault hits a node, or else the owner of an entity. It heals after `n` ms, while the next lines run. A fault of the database with
+ * an odd `n` hits all nodes.
+ */
 export const FAULTS = [
   'lose answers',
   'crash',
@@ -20,6 +23,9 @@ export const FAULTS = [
   'update',
   'split',
   'break set-up',
+  'database outage',
+  'database lost-answers',
+  'database delay',
 ] as const
 export type Fault = (typeof FAULTS)[number]
 

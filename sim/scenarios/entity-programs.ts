@@ -1,6 +1,6 @@
 import { scenario } from '@troupe/testkit'
 import { agree } from '../checks/members.ts'
-import { Director, startNode } from '../entity-programs/director.ts'
+import { Director, startNode, storageOf } from '../entity-programs/director.ts'
 import { drawProgram } from '../entity-programs/generator.ts'
 import { partsOf, printed, pruned } from '../entity-programs/program.ts'
 import { SITE } from '../faults/network.ts'
@@ -22,7 +22,8 @@ export const entityPrograms = scenario({
   async settle(cluster) {
     const { world, nodes } = cluster
     const { size } = nodes
-    const drawn = drawProgram(world.random.stream('program'), size)
+    const { hasEngine } = nodes.values().next().value!.outside(storageOf)
+    const drawn = drawProgram(world.random.stream('program'), size, hasEngine)
     const program = pruned(drawn, new Set(cluster.shrinkable(partsOf(drawn))))
     const text = program.map((line) => `  ${printed(line, size)}`).join('\n')
     const complaints = await new Director(cluster, program).run()

@@ -4,9 +4,9 @@ import { createServer } from 'node:http'
 import { join } from 'node:path'
 import { Readable, Writable } from 'node:stream'
 import { serveConsole } from '@troupe/console'
-import { createSystem } from '@troupe/core'
+import { createSystem, protocol } from '@troupe/core'
 import { nodeDisk } from '@troupe/core/node-disk'
-import { keyspace, store } from '@troupe/data'
+import { entities, entity, keyspace, memoryEngine, store } from '@troupe/data'
 import { lmdbRows } from '@troupe/data/lmdb'
 import test from 'ava'
 import { memoryNetwork, memoryTransport } from 'troupe/transport-memory'
@@ -172,4 +172,32 @@ test('remove refuses to leave too few nodes, and with --force ends when the node
   t.regex(refused.err, /or pass --force/)
   t.regex((await called(['remove', 'b', '--force', '--url', url])).out, /^b has no replicas/)
   t.is((await seats.status()).nodes.find(({ name }) => name === 'b').copies, 0)
+})
+
+test('a store with an engine refuses a backup, and status and /readyz show an outage of its database', async (t) => {
+  t.timeout(120_000)
+  const folder = emptyFolder(t)
+  const system = await createSystem({ name: 'a', askTimeoutMs: 60_000, log: false })
+  t.teardown(() => system.stop())
+  const engine = memoryEngine(system.clock)
+  const data = store(system, { engine })
+  const cart = entity(protocol('cart'), () => ({ get: () => 1 }))
+  await entities(system, cart).get('x').ask('get')
+  const { url } = await serveConsole(system, { token: 'secret', allowActions: true })
+  const troupe = (...args) => called(args, { env: { TROUPE_CONSOLE: url, TROUPE_TOKEN: 'secret' }, folder })
+
+  const healthy = await troupe('status')
+  t.regex(healthy.out, /keyspace cart: 16 shards in the engine in memory, 0 rebalancing, 0 unavailable/)
+  t.deepEqual([healthy.status, (await fetch(`${url}/readyz`)).status], [0, 200])
+  t.regex(
+    (await troupe('backup', 'shop.backup')).err,
+    /cannot back up the engine in memory; use the database's own tools/,
+  )
+  t.deepEqual(readdirSync(folder), [])
+
+  engine.inject('outage')
+  await t.throwsAsync(data.drain('a'), { code: 'ENGINE_FAILED' })
+  const failing = await troupe('status')
+  t.regex(failing.out + failing.err, /16 unavailable.*keyspace cart on a: the engine in memory has the injected fault/s)
+  t.deepEqual([failing.status, (await fetch(`${url}/readyz`)).status], [1, 503])
 })

@@ -48,6 +48,7 @@ export function together(keyspaces) {
     atRisk,
     nodes: ready.flatMap(({ nodes = [] }) => nodes),
     shards: [],
+    ...(keyspaces[0]?.engine !== undefined && { engine: keyspaces[0].engine }),
   }
 }
 
@@ -57,7 +58,13 @@ export function together(keyspaces) {
  * @param {KeyspaceView} status
  * @param {ReadonlySet<string>} silent
  */
-export function healthOf({ isReady, missing, withoutMajority = 0, atRisk = 0, nodes = [] }, silent) {
+export function healthOf({ isReady, missing, withoutMajority = 0, atRisk = 0, nodes = [], engine }, silent) {
+  if (engine !== undefined) {
+    const copies = 'in the database'
+    if (!isReady) return { severity: 3, copies, risk: `no node can use ${engine}` }
+    if (withoutMajority > 0) return { severity: 3, copies, risk: `${shards(withoutMajority)} without a node` }
+    return { severity: 0, copies, risk: `stored in ${engine}` }
+  }
   if (!isReady) return { severity: 1, copies: 'none yet', risk: 'waiting for more nodes' }
   const holders = nodes.filter((node) => isSilent(node, silent) && node.copies > 0)
   // `missing` includes the replicas of unreachable nodes, unless the node that reports it has not noticed the loss yet.

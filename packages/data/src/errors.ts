@@ -173,9 +173,31 @@ export class BackupError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.BackupError')
   override readonly name = 'BackupError'
   readonly code = 'BACKUP_FAILED'
-  readonly reason: 'corrupt' | 'unavailable' | 'unjoined' | 'old-nodes' | 'has-data' | 'mismatch'
+  readonly reason: 'corrupt' | 'unavailable' | 'unjoined' | 'old-nodes' | 'has-data' | 'mismatch' | 'engine'
 
   constructor(reason: BackupError['reason'], what: string, cause?: unknown) {
+    super(what, { cause })
+    this.reason = reason
+  }
+}
+
+/** A query to the database of an engine has failed. Troupe retries it, and the node is not ready meanwhile. */
+export class EngineError extends TroupeError {
+  static override readonly brand: symbol = Symbol.for('troupe.EngineError')
+  override readonly name = 'EngineError'
+  readonly code = 'ENGINE_FAILED'
+  readonly reason:
+    | 'unreachable'
+    | 'credentials'
+    | 'privilege'
+    | 'read-only'
+    | 'full'
+    | 'pool'
+    | 'timeout'
+    | 'schema'
+    | 'query'
+
+  constructor(reason: EngineError['reason'], what: string, cause?: unknown) {
     super(what, { cause })
     this.reason = reason
   }

@@ -18,6 +18,8 @@ export { byColumn } from './columns/by-column.ts'
 export { columnGroups } from './columns/column-groups.ts'
 export type { SlowMove } from './control/moves.ts'
 export type { KeyspaceStatus, NodeStatus } from './control/status.ts'
+export type { Engine } from './engine/engine.ts'
+export { type EngineFault, type MemoryEngine, memoryEngine } from './engine/memory-engine.ts'
 export { type EntityGate, entitiesOf } from './entities/clients/gateway.ts'
 export { type EntityAskOptions, type FollowedRef, Live, type LiveObserver } from './entities/clients/live.ts'
 export { Entities, type EntitiesOptions, entities } from './entities/entities.ts'
@@ -35,6 +37,7 @@ export {
 export { EntityRef } from './entities/entity-ref.ts'
 export {
   BackupError,
+  EngineError,
   KeyspaceFolderError,
   KeyspaceLimitError,
   KeyspaceOptionsError,

@@ -178,7 +178,12 @@ export function joinKeyspace<V>(
       'a system with the "membership" option if it listens for connections',
       system.name,
     )
-  const { defaults, keyspaces } = system.extension(localData)
+  const { defaults, keyspaces, engine } = system.extension(localData)
+  if (engine !== null) {
+    const expected =
+      'a system whose store has no engine, because an engine stores only entities; use an entity for each key'
+    throw new InvalidOptionError(kind, 'system', expected, system.name)
+  }
   const owner = keyspaces.get(name)?.kind
   if (owner !== undefined) throw new NameTakenError(titleOf({ name, kind: owner }))
   const disk = options.disk ?? defaults?.disk ?? null

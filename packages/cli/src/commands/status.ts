@@ -114,7 +114,9 @@ function entityFaultsOf({ name: node, parts }: NodeReport): readonly string[] {
 }
 
 function summaryOf(status: KeyspaceView): string {
-  const { shards, moving, waitingFor = [] } = status
+  const { shards, moving, waitingFor = [], engine, withoutMajority = 0 } = status
+  if (engine !== undefined)
+    return `${shardsOf(shards.length)} in ${plain(engine)}, ${moving} rebalancing, ${withoutMajority} unavailable`
   const summary = `${shardsOf(shards.length)}, ${moving} ${moving === 1 ? 'replica' : 'replicas'} rebalancing${riskOf(status)}`
   if (waitingFor.length === 0) return summary
   const next = `continue the rolling update with ${waitingFor.map(plain).join(', ')}`
@@ -143,11 +145,11 @@ function faultsOf(view: ClusterView): readonly string[] {
   return [
     ...lost.map(({ name }) => `${plain(name)} is unreachable`),
     ...missing.map(([name, status]) => `keyspace ${plain(name)} ${status.isReady ? lackOf(status) : 'is not ready'}`),
-    ...[...keyspaces(view)].flatMap(([name, { withoutMajority = 0 }]) =>
-      withoutMajority === 0
-        ? []
-        : `keyspace ${plain(name)} has ${shardsOf(withoutMajority)} without a quorum: ${REGAIN_QUORUM}`,
-    ),
+    ...[...keyspaces(view)].flatMap(([name, { engine, isReady, withoutMajority = 0 }]) => {
+      if (withoutMajority === 0) return []
+      if (engine !== undefined) return isReady ? `keyspace ${plain(name)} has shards that no node runs` : []
+      return `keyspace ${plain(name)} has ${shardsOf(withoutMajority)} without a quorum: ${REGAIN_QUORUM}`
+    }),
     ...unreadyOf(view),
     ...problemsOf(view),
     ...view.nodes.flatMap(entityFaultsOf),

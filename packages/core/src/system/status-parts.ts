@@ -51,6 +51,8 @@ export interface KeyspaceView {
   readonly waiting?: string | null
   /** The problem that keeps this node from its part of the work; null for none. */
   readonly problem?: string | null
+  /** Names the database that has the rows; absent for replicas. Then the only replica of a shard stands for its owner. */
+  readonly engine?: string
   readonly missing: number
   /** Names of the nodes that a rolling update has yet to give the keyspace. */
   readonly waitingFor?: readonly string[]

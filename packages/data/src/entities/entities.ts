@@ -10,6 +10,7 @@ import {
 import { defined, statusParts } from '@troupe/core/internal'
 import { checkKey } from '../client/limits.ts'
 import type { KeyspaceStatus } from '../control/status.ts'
+import { checkNoReplicaOptions, type EngineNode } from '../engine/engine-node.ts'
 import type { Keyspace, KeyspaceOptions } from '../keyspace.ts'
 import { localData } from '../store/local-data.ts'
 import { gateway } from './clients/gateway.ts'
@@ -17,6 +18,7 @@ import type { Entity } from './entity.ts'
 import type { EntityRef } from './entity-ref.ts'
 import { RegionNode } from './region/region.ts'
 import { Router } from './routing/router.ts'
+import { EngineShards } from './storage/engine-shards.ts'
 import { savedState } from './storage/entity-row.ts'
 import { ReplicatedShards } from './storage/replicated-shards.ts'
 import { type EntityTypes, entityTypesOf } from './types.ts'
@@ -37,7 +39,7 @@ export interface EntitiesOptions extends Pick<KeyspaceOptions, 'rows' | 'replace
   readonly reads?: 'index' | 'lease'
   /** Whether this node runs entities. Default true; false for a node that only uses them. */
   readonly runsEntities?: boolean
-  /** The initial number of shards, which are the units of rebalancing. Default 4. */
+  /** The initial number of shards, which are the units of rebalancing. Default 4, and 16 with an engine, which never changes it. */
   readonly shards?: number
   /** A shard is split when it exceeds this size. Default 64 MiB. */
   readonly maxShardBytes?: number
@@ -105,8 +107,12 @@ export function entities<P>(system: ActorSystem, definition: Entity<P>, options:
     maxShardBytes,
   }) as KeyspaceOptions
   // Actors stop in the reverse order of their start: the gateway, the region, the storage.
-  const storage = new ReplicatedShards(system, name, { copies, reads, spread, keyspace })
+  const { engine } = system.extension(localData)
   const router = new Router(types, name)
+  const storage =
+    engine === null
+      ? new ReplicatedShards(system, name, { copies, reads, spread, keyspace })
+      : joinEngine(engine, router, options)
   const settings = { shards: storage, router, runsEntities, idleMs, maxActive }
   const region = new RegionNode({ ...settings, definition: definition as unknown as Entity<never> })
   router.self = system.spawn(region.actor(), { name: `entities-${name}` })
@@ -133,13 +139,24 @@ export function entities<P>(system: ActorSystem, definition: Entity<P>, options:
   return all
 }
 
+function joinEngine(engine: EngineNode, router: Router, options: EntitiesOptions): EngineShards {
+  const { name, idleMs, maxActive, shards = 16, runsEntities = true, ...replicaOptions } = options
+  checkNoReplicaOptions('entities', replicaOptions)
+  const type = engine.join(router.type, shards, runsEntities)
+  router.stallReason = () => type.problem ?? 'status() shows whether a node runs its shard'
+  return new EngineShards(type)
+}
+
+/** The operations on the storage of an entity type. */
+type Operations = Pick<Keyspace<unknown>, 'status' | 'drain' | 'undrain'>
+
 /** The entities of a cluster. */
 export class Entities<P> {
   readonly name: string
   readonly #types: EntityTypes
-  readonly #states: Keyspace<unknown>
+  readonly #states: Operations
 
-  constructor(types: EntityTypes, name: string, states: Keyspace<unknown>) {
+  constructor(types: EntityTypes, name: string, states: Operations) {
     this.#types = types
     this.name = name
     this.#states = states

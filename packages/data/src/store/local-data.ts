@@ -1,5 +1,7 @@
 import { type Disk, type Extension, extension, type Ref } from '@troupe/core'
 import type { ShardMap } from '../control/shard-map.ts'
+import type { Engine } from '../engine/engine.ts'
+import type { EngineNode } from '../engine/engine-node.ts'
 import type { Host, HostOptions } from '../host/host.ts'
 import type { RowStore } from '../rows/table.ts'
 
@@ -13,6 +15,8 @@ export interface StoreOptions {
   readonly rows?: RowStore
   /** How long a node with a disk may be offline before its replicas are rebuilt on other nodes. Default 5 min. */
   readonly replaceAfterMs?: number
+  /** `postgres(pool)` of `troupe/postgres`: entities are in a database instead of replicas. Excludes the other options. */
+  readonly engine?: Engine
 }
 
 /** A keyspace that this node has joined, directly or as the storage of an entity type. */
@@ -27,6 +31,8 @@ export interface JoinedKeyspace {
 export interface LocalData {
   /** Null until `store` is called with options. */
   defaults: StoreOptions | null
+  /** Null unless the store has an engine. Then `keyspaces` stays empty. */
+  engine: EngineNode | null
   /** By name. */
   readonly keyspaces: Map<string, JoinedKeyspace>
 }
@@ -34,5 +40,6 @@ export interface LocalData {
 /** The keyspaces of a node. It has them whether or not its program calls `store`. */
 export const localData: Extension<LocalData> = /* @__PURE__ */ extension<LocalData>('data', () => ({
   defaults: null,
+  engine: null,
   keyspaces: new Map(),
 }))

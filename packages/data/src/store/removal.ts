@@ -1,6 +1,7 @@
 import { type ActorSystem, type AskOptions, InvalidOptionError } from '@troupe/core'
 import { type Group, groupsOf, nodesOf } from '../control/shard-map.ts'
 import type { KeyspaceStatus } from '../control/status.ts'
+import type { EngineNode } from '../engine/engine-node.ts'
 import { KeyspaceUnavailableError, mapChanged, notInitialized } from '../errors.ts'
 import { Witness } from '../host/identity/witness.ts'
 import { sleep } from '../sleep.ts'
@@ -51,6 +52,32 @@ export async function removeNode(
     if (isAway) await mapChanged(host.ask('drain', { node, isDraining: false }, options))
   }
   await Promise.all(removals.map(remove))
+}
+
+/** Drains a node of a store with an engine, and waits until it runs no shard. @param name for errors */
+export async function removeEngineNode(
+  engine: EngineNode,
+  name: string,
+  node: string,
+  { timeoutMs = 600_000, signal }: RemoveOptions,
+): Promise<void> {
+  const types = [...engine.types.values()]
+  const holding = (): readonly KeyspaceStatus[] =>
+    types.map((type) => type.status()).filter(({ nodes }) => nodes.some(({ id, copies }) => id === node && copies > 0))
+  const hasSuccessor = ({ nodes }: KeyspaceStatus): boolean =>
+    nodes.some(({ id, holdsCopies, isDraining }) => id !== node && holdsCopies && !isDraining)
+  if (!holding().every(hasSuccessor)) {
+    const expected = 'a node that is safe to remove: no other node could run its entities; add a node first'
+    throw new InvalidOptionError('remove', 'node', expected, name)
+  }
+  const untilMs = engine.clock.now() + timeoutMs
+  for (const type of types) if (type.status().nodes.some(({ id }) => id === node)) await type.drain(node, true)
+  while (holding().length > 0) {
+    signal?.throwIfAborted()
+    if (engine.clock.now() >= untilMs)
+      throw new KeyspaceUnavailableError('unknown', `${name} still runs shards after ${timeoutMs} ms; see status()`)
+    await sleep(engine.system, POLL_MS)
+  }
 }
 
 /** @throws {InvalidOptionError | KeyspaceUnavailableError} unless the other nodes can take the replicas */

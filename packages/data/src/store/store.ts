@@ -1,13 +1,16 @@
 import { type ActorSystem, type AskOptions, checkOptions, InvalidOptionError, is } from '@troupe/core'
+import { storeActions } from '@troupe/core/internal'
 import { backupNode } from '../backup/agent.ts'
 import { type BackupOptions, backup } from '../backup/backup.ts'
 import type { BackupChunks, BackupSummary } from '../backup/format.ts'
 import { restore } from '../backup/restore.ts'
 import type { KeyspaceStatus, NodeStatus } from '../control/status.ts'
-import { mapChanged } from '../errors.ts'
+import type { Engine } from '../engine/engine.ts'
+import { checkNoReplicaOptions, EngineNode } from '../engine/engine-node.ts'
+import { BackupError, mapChanged } from '../errors.ts'
 import { nodeWitness } from '../host/identity/witness.ts'
 import { localData, type StoreOptions } from './local-data.ts'
-import { type RemoveOptions, removeNode } from './removal.ts'
+import { type RemoveOptions, removeEngineNode, removeNode } from './removal.ts'
 
 /** All keyspaces and entity types of a node together. The counts are sums, and a node is listed once. */
 export interface StoreStatus extends KeyspaceStatus {
@@ -33,7 +36,11 @@ export function store(system: ActorSystem, options?: StoreOptions): Store {
     copies: is.integer(1, 9),
     rows: is.object,
     replaceAfterMs: is.number(0),
+    engine: (value) =>
+      typeof (value as Partial<Engine> | null)?.leaseMs === 'number' ? null : 'an engine, such as postgres(pool)',
   })
+  const { engine, ...replicaOptions } = options
+  if (engine !== undefined) checkNoReplicaOptions('store', replicaOptions)
   if (options.rows !== undefined && options.disk === undefined)
     throw new InvalidOptionError('store', 'rows', 'used together with "disk", which stores the snapshots', options.rows)
   const data = system.extension(localData)
@@ -43,6 +50,11 @@ export function store(system: ActorSystem, options?: StoreOptions): Store {
     throw new InvalidOptionError('store', 'options', `set only once${before}`, options)
   }
   data.defaults = { ...options }
+  if (engine !== undefined) {
+    data.engine = new EngineNode(system, engine)
+    system.extension(storeActions).store ??= new Store(system)
+    return new Store(system)
+  }
   system.extension(nodeWitness).add(options.disk ?? null)
   // A backup also asks about the folders of a node that joins no keyspace.
   system.extension(backupNode)
@@ -100,8 +112,10 @@ export class Store {
    */
   async remove(node: string, options: RemoveOptions = {}): Promise<void> {
     checkOptions('remove', options, { force: is.boolean, timeoutMs: is.number(1), signal: is.object })
-    const { keyspaces } = this.#system.extension(localData)
+    const { keyspaces, engine } = this.#system.extension(localData)
     const statuses = await this.#statuses({})
+    if (engine !== null)
+      return removeEngineNode(engine, node, summaryOf(find('remove', node, nodesIn(statuses))).id, options)
     const removals = [...find('remove', node, nodesIn(statuses))].map(([name, { id }]) => ({
       keyspace: keyspaces.get(name)!,
       status: statuses.get(name)!,
@@ -120,8 +134,9 @@ export class Store {
    * @throws {BackupError} if it would lack data that `omit` does not name. It may throw after the first chunks, which then lack the
    * end marker
    */
-  backup(options: BackupOptions = {}): AsyncGenerator<Uint8Array, void, undefined> {
-    return backup(this.#system, options)
+  async *backup(options: BackupOptions = {}): AsyncGenerator<Uint8Array, void, undefined> {
+    this.#checkNoEngine('back up')
+    yield* backup(this.#system, options)
   }
 
   /**
@@ -134,22 +149,33 @@ export class Store {
    * @param read opens the backup. It is called twice
    * @returns rejects with {@link BackupError} or {@link NewerFormatError}
    */
-  restore(read: () => BackupChunks, options: Pick<BackupOptions, 'timeoutMs'> = {}): Promise<BackupSummary> {
+  async restore(read: () => BackupChunks, options: Pick<BackupOptions, 'timeoutMs'> = {}): Promise<BackupSummary> {
+    this.#checkNoEngine('restore into')
     return restore(this.#system, read, options)
   }
 
+  #checkNoEngine(action: string): void {
+    const name = this.#system.extension(localData).engine?.engine.name
+    if (name === undefined) return
+    throw new BackupError('engine', `Troupe cannot ${action} ${name}; use the database's own tools, such as pg_dump`)
+  }
+
   async #setDraining(call: 'drain' | 'undrain', name: string, options: AskOptions): Promise<void> {
-    const { keyspaces } = this.#system.extension(localData)
+    const { keyspaces, engine } = this.#system.extension(localData)
     const node = find(call, name, nodesIn(await this.#statuses(options)))
     const isDraining = call === 'drain'
     await Promise.all(
-      [...node].map(([keyspace, { id }]) =>
-        mapChanged(keyspaces.get(keyspace)!.host.ask('drain', { node: id, isDraining }, options)),
+      [...node].map(
+        ([keyspace, { id }]) =>
+          engine?.types.get(keyspace)?.drain(id, isDraining) ??
+          mapChanged(keyspaces.get(keyspace)!.host.ask('drain', { node: id, isDraining }, options)),
       ),
     )
   }
 
   async #statuses(options: AskOptions): Promise<ReadonlyMap<string, KeyspaceStatus>> {
+    const { engine } = this.#system.extension(localData)
+    if (engine !== null) return new Map([...engine.types].map(([name, type]) => [name, type.status()]))
     const keyspaces = [...this.#system.extension(localData).keyspaces]
     const ask = keyspaces.map(async ([name, { host }]) => [name, await host.ask('status', undefined, options)] as const)
     return new Map(await Promise.all(ask))

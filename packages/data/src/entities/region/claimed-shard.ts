@@ -1,11 +1,12 @@
 import type { Cancellable } from '@troupe/core'
-import type { Batch, BatchResult, Span, StoredRow } from '../../rows/operations.ts'
+import type { Batch, Span, StoredRow } from '../../rows/operations.ts'
 import { isIn } from '../../rows/ownership.ts'
 import { MovedError } from '../messages.ts'
 import type { Deduplication } from '../storage/deduplication.ts'
 import { Outbox } from '../storage/outbox.ts'
 import type { OutputGate } from '../storage/output-gate.ts'
 import { bytesOfChange, IDS, keyOf, OUTBOX, positionOf, SIDE_ROWS } from '../storage/row-keys.ts'
+import type { WriteResult } from '../storage/shards.ts'
 import { Activation } from './activation.ts'
 import { AlarmClock } from './alarm-clock.ts'
 import { Backlog } from './backlog.ts'
@@ -286,7 +287,7 @@ export class ClaimedShard {
     attempt()
   }
 
-  #written(flush: number, writers: readonly Writer[], results: readonly BatchResult[]): void {
+  #written(flush: number, writers: readonly Writer[], results: readonly WriteResult[]): void {
     if (results.some((result) => !('revision' in result || 'conflict' in result))) this.end()
     if (this.isOver) return
     this.#confirmed(flush)

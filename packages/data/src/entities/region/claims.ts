@@ -55,6 +55,10 @@ export class Claims implements ShardListener {
     for (const number of this.#assigned) this.#claimSoon(number, 0)
   }
 
+  fenced(number: number): void {
+    this.claimed.get(number)?.confirm()
+  }
+
   refused(error: Error): void {
     this.#spans.clear()
     this.endAll()

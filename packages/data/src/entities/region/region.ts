@@ -11,6 +11,7 @@ import {
   type Supervision,
 } from '@troupe/core'
 import { type ActorRef, type KeyedActor, type Origin, spawnedActor, warnLimited } from '@troupe/core/internal'
+import { EngineError } from '../../errors.ts'
 import { type ClusterClock, clusterClockOf } from '../../host/health/cluster-clock.ts'
 import { Quiescence } from '../../host/quiescence.ts'
 import { isIn } from '../../rows/ownership.ts'
@@ -265,11 +266,11 @@ export class RegionNode {
     warnLimited(this.types.system, line, undefined, `${this.type} ${kind}`)
   }
 
-  /** Logs a failure that the caller recovers from. Failed asks are normal during a failover; any other error is a warning. */
+  /** Logs a failure that the caller recovers from. Failed asks are normal in a failover, and an engine logs its own errors. */
   retries(what: string, error: unknown): null {
     const { system } = this.types
     const line = `entity type "${this.type}" could not ${what}; retrying`
-    if (error instanceof AskError || this.isStopping) system.log.debug(line, error)
+    if (error instanceof AskError || error instanceof EngineError || this.isStopping) system.log.debug(line, error)
     else warnLimited(system, line, error, `${this.type} retry`)
     return null
   }

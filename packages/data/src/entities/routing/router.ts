@@ -32,7 +32,7 @@ const RETRY_MS = 50
 const EXPLAIN_MS = 500
 /** Failures further apart than this are not a series: the requests were waiting in their entities meanwhile. */
 const SERIES_MS = 60_000
-const NO_NODE = "no node could activate the entity in time; the entity's shard may have no quorum"
+const NO_NODE = 'no node could activate the entity in time'
 
 /** Sends the requests for one entity type to the nodes that run them, in order, and retries until they are answered. */
 export class Router {
@@ -47,6 +47,8 @@ export class Router {
   /** The region of this node. */
   self: Ref<Region> | null = null
   isStopped = false
+  /** The likely reason why requests find no node. */
+  stallReason = (): string => 'its shard may have no quorum'
   readonly #routes = new Map<number, Route>()
   /** Requests made before the first shards exist. */
   readonly #unrouted = new Route()
@@ -312,7 +314,9 @@ export class Router {
       if (route.pending.size > 0) this.askForClaims()
       this.#restart(route)
       const isDown = route.claim === null || route.stalledMs > EXPLAIN_MS
-      if (isDown) for (const { ask } of route.pending.values()) ask?.explain(NO_NODE)
+      if (!isDown) return
+      const why = `${NO_NODE}; ${this.stallReason()}`
+      for (const { ask } of route.pending.values()) ask?.explain(why)
     })
   }
 

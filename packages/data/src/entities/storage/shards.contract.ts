@@ -1,10 +1,10 @@
 import type { World } from '@troupe/testkit'
 import type { TestFn } from 'ava'
 import { type Range, rangeAt } from '../../control/shard-map.ts'
-import type { BatchResult, Change, Listing, StoredRow } from '../../rows/operations.ts'
+import type { Change, Listing, StoredRow } from '../../rows/operations.ts'
 import { isIn } from '../../rows/ownership.ts'
 import { alarmRow, bytesOfChange, eventRow, positionOf, stateRow } from './row-keys.ts'
-import { MAX_WRITE_BYTES, type ShardListener, type Shards } from './shards.ts'
+import { MAX_WRITE_BYTES, type ShardListener, type Shards, type WriteResult } from './shards.ts'
 
 /** Records the notifications of a node. */
 export class Notices implements ShardListener {
@@ -23,6 +23,8 @@ export class Notices implements ShardListener {
     if (isAssigned) this.own.add(shard)
     else this.own.delete(shard)
   }
+
+  fenced(): void {}
 
   refused(error: Error): void {
     throw error
@@ -183,7 +185,7 @@ export function shardsContract(
   })
 }
 
-function revisionOf(result: BatchResult): number {
+function revisionOf(result: WriteResult): number {
   if ('revision' in result) return result.revision
   throw new Error(`a write was not applied: ${JSON.stringify(result)}`)
 }
@@ -209,7 +211,7 @@ class Writer {
     return this.call(node, (shards, shard) => shards.claim(shard))
   }
 
-  async write(node: string, fence: number, changes: readonly Change[]): Promise<BatchResult> {
+  async write(node: string, fence: number, changes: readonly Change[]): Promise<WriteResult> {
     return (await this.call(node, (shards, shard) => shards.write(shard, fence, [changes])))[0]!
   }
 

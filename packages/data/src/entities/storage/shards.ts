@@ -4,6 +4,9 @@ import type { Batch, BatchResult, Found, Listing, Page } from '../../rows/operat
 /** The maximum size of a write, measured by `bytesOfChange`. A Raft operation has at most 4 MiB. */
 export const MAX_WRITE_BYTES: number = 4 * 1024 * 1024 - 16 * 1024
 
+/** A `BatchResult` without the number of deleted rows. Batches with different rows may share a revision. */
+export type WriteResult = { readonly revision: number } | Exclude<BatchResult, { readonly revision: number }>
+
 /**
  * The storage of one entity type: rows in shards, each shard with one fenced writer. `shardsContract` tests an implementation.
  *
@@ -24,7 +27,7 @@ export interface Shards {
    * Applies each batch atomically and durably, if its revisions match. With a stale fencing token each result is `elsewhere`, and
    * nothing changes. A row counts as absent from its `expiresAtMs` on, though reads may return it a while longer.
    */
-  write(shard: number, fence: number, batches: readonly Batch[]): Promise<readonly BatchResult[]>
+  write(shard: number, fence: number, batches: readonly Batch[]): Promise<readonly WriteResult[]>
   /**
    * Reads rows by key: as many of the first keys as fit in one answer, and at least one.
    *
@@ -45,6 +48,8 @@ export interface ShardListener {
   layout(storage: string, shards: readonly number[], ranges: readonly Range[]): void
   /** Tells this node to claim a shard, or to release it. A shard is usually assigned to one node; safety relies on fencing. */
   assigned(shard: number, isAssigned: boolean): void
+  /** A claim of this node may have ended. A storage calls this where an idle node would not notice otherwise. */
+  fenced(shard: number): void
   /** This node cannot use the storage until it is restarted. */
   refused(error: Error): void
 }

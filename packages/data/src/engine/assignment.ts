@@ -1,0 +1,33 @@
+import { hash32 } from '@troupe/core'
+import type { Move } from './engine.ts'
+
+/**
+ * Computes the fewest moves that spread shards evenly over the candidates. All nodes get the same result from the same table.
+ *
+ * @param owners the owner of each shard, by shard number
+ * @param space breaks ties, so that spaces with few shards do not all choose the same node
+ */
+export function movesOf(
+  owners: ReadonlyMap<number, string | null>,
+  candidates: readonly string[],
+  space: number,
+): readonly Move[] {
+  const counts = new Map(candidates.map((uid) => [uid, 0]))
+  for (const owner of owners.values())
+    if (owner !== null && counts.has(owner)) counts.set(owner, counts.get(owner)! + 1)
+  const rank = (uid: string): number => hash32(`${space}/${uid}`)
+  const fullestFirst = candidates.toSorted(
+    (a, b) => counts.get(b)! - counts.get(a)! || rank(a) - rank(b) || (a < b ? -1 : 1),
+  )
+  const [share, rest] = [Math.floor(owners.size / candidates.length), owners.size % candidates.length]
+  const room = new Map(fullestFirst.map((uid, i) => [uid, share + (i < rest ? 1 : 0)]))
+  const unplaced: (readonly [shard: number, from: string | null])[] = []
+  for (const [shard, owner] of owners) {
+    const left = owner === null ? 0 : (room.get(owner) ?? 0)
+    if (left > 0) room.set(owner!, left - 1)
+    else unplaced.push([shard, owner])
+  }
+  return [...room]
+    .flatMap(([uid, left]) => Array.from({ length: left }, () => uid))
+    .map((to, i) => ({ shard: unplaced[i]![0], from: unplaced[i]![1], to }))
+}

@@ -1,0 +1,88 @@
+import { type ActorSystem, NewerFormatError } from '@troupe/core'
+import type { Database } from './engine.ts'
+
+const MIN_BACKOFF_MS = 50
+const MAX_BACKOFF_MS = 1_000
+/** A failure counts as resolved if no caller has retried the operation for this long. */
+const FORGOTTEN_MS = 5_000
+
+interface Failure {
+  readonly error: Error
+  readonly backoffMs: number
+  /** The time of the next attempt; infinite while that attempt runs. */
+  retryMs: number
+}
+
+/**
+ * A circuit breaker for each operation of a database. After a failure one call at a time reaches the database, with exponential
+ * backoff. The other calls reject immediately with the same error, so that callers may retry as often as they like.
+ */
+export class Breakers {
+  readonly #system: ActorSystem
+  readonly #database: Database
+  readonly #failures = new Map<keyof Database, Failure>()
+  /** The messages that were logged since everything last worked. */
+  readonly #logged = new Set<string>()
+  #refusal: NewerFormatError | null = null
+
+  constructor(system: ActorSystem, database: Database) {
+    this.#system = system
+    this.#database = database
+  }
+
+  /** The reason why this node must never use the database again. */
+  get refusal(): Error | null {
+    return this.#refusal
+  }
+
+  /** The failure that is being retried; null when everything works. */
+  get failure(): Error | null {
+    if (this.#refusal !== null) return this.#refusal
+    const nowMs = this.#system.clock.now()
+    for (const { error, retryMs } of this.#failures.values()) if (nowMs < retryMs + FORGOTTEN_MS) return error
+    return null
+  }
+
+  get problem(): string | null {
+    return this.failure?.message ?? null
+  }
+
+  /** The time until an operation may be tried again. */
+  waitMs(operation: keyof Database): number {
+    return Math.max(0, (this.#failures.get(operation)?.retryMs ?? 0) - this.#system.clock.now())
+  }
+
+  async call<T>(operation: keyof Database, run: (database: Database) => Promise<T>): Promise<T> {
+    if (this.#refusal !== null) throw this.#refusal
+    const failure = this.#failures.get(operation)
+    if (failure !== undefined) {
+      if (this.waitMs(operation) > 0) throw failure.error
+      failure.retryMs = Number.POSITIVE_INFINITY
+    }
+    try {
+      const result = await run(this.#database)
+      if (failure !== undefined) this.#recovered(operation)
+      return result
+    } catch (error) {
+      this.#failed(operation, error as Error, failure)
+      throw error
+    }
+  }
+
+  #failed(operation: keyof Database, error: Error, previous: Failure | undefined): void {
+    if (error instanceof NewerFormatError) this.#refusal = error
+    const backoffMs = previous === undefined ? MIN_BACKOFF_MS : Math.min(MAX_BACKOFF_MS, 2 * previous.backoffMs)
+    this.#failures.set(operation, { error, backoffMs, retryMs: this.#system.clock.now() + backoffMs })
+    if (!this.#logged.has(error.message)) this.#system.log.error(error.message)
+    this.#logged.add(error.message)
+  }
+
+  #recovered(operation: keyof Database): void {
+    // The end of an outage explains the failures of the other operations too.
+    if (operation === 'heartbeat') this.#failures.clear()
+    else this.#failures.delete(operation)
+    if (this.problem !== null || this.#logged.size === 0) return
+    this.#logged.clear()
+    this.#system.log.info('the database works again')
+  }
+}

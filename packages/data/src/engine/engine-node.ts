@@ -1,0 +1,194 @@
+import {
+  type ActorSystem,
+  actor,
+  alwaysResume,
+  type Cancellable,
+  InvalidOptionError,
+  NameTakenError,
+  type Protocol,
+  protocol,
+} from '@troupe/core'
+import { statusParts } from '@troupe/core/internal'
+import { titleOf } from '../errors.ts'
+import { type ClusterClock, clusterClockOf } from '../host/health/cluster-clock.ts'
+import { sleep } from '../sleep.ts'
+import { Breakers } from './breakers.ts'
+import type { Engine, NodeLease } from './engine.ts'
+import { EngineSpace } from './engine-space.ts'
+
+/** Makes a node read the table before its next heartbeat is due. A lost message only delays a move. */
+interface Wakeup {
+  $wake: () => void
+}
+
+const Wakeup: Protocol<Wakeup> = /* @__PURE__ */ protocol<Wakeup>('troupe/engine')
+
+const HEARTBEATS_PER_LEASE = 5
+/** How long a stopping node waits for other nodes to claim its shards. */
+const HAND_OVER_MS = 2_000
+const POLL_MS = 20
+
+/** @throws {InvalidOptionError} if one of the options is set */
+export function checkNoReplicaOptions(call: string, options: object): void {
+  for (const [name, value] of Object.entries(options))
+    if (value !== undefined)
+      throw new InvalidOptionError(call, name, 'left out when the store has an engine, which keeps no replicas', value)
+}
+
+/**
+ * The lease of one node in an engine. One heartbeat renews the lease for all entity types, and reads the owners of their shards.
+ *
+ * Leases only decide when shards move. Fences keep the data safe, whatever the nodes believe.
+ */
+export class EngineNode {
+  readonly system: ActorSystem
+  readonly engine: Engine
+  readonly clock: ClusterClock
+  readonly breakers: Breakers
+  /** By the name of the entity type. */
+  readonly types: Map<string, EngineSpace> = new Map()
+  /** The nodes at the last heartbeat. */
+  nodes: readonly NodeLease[] = []
+  isLeaving = false
+  /** The time at which the last successful heartbeat was sent; null before the first. */
+  #renewedMs: number | null = null
+  /** Until this time expired nodes keep their shards, because the outage that this node saw may have affected them too. */
+  #graceMs = 0
+  #timer: Cancellable | null = null
+  /** The latest round, and the one that has yet to start. */
+  #latest: Promise<void> = Promise.resolve()
+  #queued: Promise<void> | null = null
+  #hasLeft = false
+
+  constructor(system: ActorSystem, engine: Engine) {
+    this.system = system
+    this.engine = engine
+    this.clock = clusterClockOf(system)
+    this.breakers = new Breakers(system, engine.connect(system))
+    const receiver = actor(Wakeup, (ctx) => {
+      ctx.register(Wakeup)
+      return { $wake: () => void this.refresh() }
+    })
+    system.spawn(receiver, { name: 'keyspace:engine', supervise: alwaysResume })
+    system.onStop('before-stop', 'hand-over of shards', () => this.#handOver())
+    system.onStop('actors-stopped', 'lease of shards', () => this.#leave())
+  }
+
+  /** @throws {InvalidOptionError | NameTakenError} */
+  join(name: string, shards: number, runsEntities: boolean): EngineSpace {
+    const { system } = this
+    if (system.members.length === 0 && system.address !== '') {
+      const expected = 'a system with the "membership" option if it listens for connections'
+      throw new InvalidOptionError('entities', 'system', expected, system.name)
+    }
+    if (this.types.has(name)) throw new NameTakenError(titleOf({ name, kind: 'entities' }))
+    const type = new EngineSpace(this, name, shards, runsEntities)
+    this.types.set(name, type)
+    system.extension(statusParts).add({ kind: 'keyspace', name, read: () => type.view() })
+    void this.refresh()
+    // The owner of a shard decides when alarms are due, so it needs the time of the cluster.
+    if (!this.clock.isCompared) void this.clock.compared().then(() => this.refresh())
+    return type
+  }
+
+  /** Whether other nodes may have taken the shards of this node. */
+  get hasLapsed(): boolean {
+    return this.#renewedMs === null || this.clock.now() - this.#renewedMs >= this.engine.leaseMs
+  }
+
+  get isInGrace(): boolean {
+    return this.clock.now() < this.#graceMs
+  }
+
+  /** Resolves after a heartbeat that starts later than the call, whether or not that succeeds. */
+  refresh(): Promise<void> {
+    this.#queued ??= this.#latest.then(() => {
+      this.#queued = null
+      return this.#round()
+    })
+    this.#latest = this.#queued
+    return this.#queued
+  }
+
+  /** Makes all nodes read the table, after a change that they should act on. */
+  wakeAll(): void {
+    for (const node of this.system.findAll(Wakeup)) node.tell('$wake')
+  }
+
+  async #round(): Promise<void> {
+    if (this.#hasLeft) return
+    this.#timer?.cancel()
+    const { breakers, engine } = this
+    let waitMs = engine.leaseMs / HEARTBEATS_PER_LEASE
+    try {
+      await this.#heartbeat()
+      // The next heartbeat comes right after the earliest expiry.
+      for (const { remainingMs } of this.nodes) if (remainingMs > 0) waitMs = Math.min(waitMs, remainingMs + 1)
+    } catch (error) {
+      this.system.log.debug('a heartbeat failed; retrying', error)
+      waitMs = Math.min(waitMs, Math.max(POLL_MS, breakers.waitMs('heartbeat'), breakers.waitMs('open')))
+    }
+    const { refusal } = breakers
+    for (const type of this.types.values())
+      if (refusal !== null) type.refuse(refusal)
+      else if (this.hasLapsed) type.release()
+    if (refusal === null) this.#timer = this.system.after(waitMs, () => void this.refresh())
+  }
+
+  async #heartbeat(): Promise<void> {
+    const { system, breakers, clock } = this
+    const { leaseMs } = this.engine
+    // A type that cannot be opened must not cost the other types their lease.
+    for (const type of this.types.values()) await type.open()
+    const types = [...this.types.values()].filter(({ space }) => space !== null)
+    if (types.length === 0) return
+    const offers = types.filter(({ isOffered }) => isOffered).map(({ space }) => space!.id)
+    const { uid, name } = system
+    const heartbeat = { uid, name, leaseMs, offers, problem: breakers.problem }
+    const before = this.nodes.find((node) => node.uid === uid)
+    const claims = types.map((type) => type.claims())
+    const ids = types.map(({ space }) => space!.id)
+    const sentMs = clock.now()
+    const { nodes, spaces } = await breakers.call('heartbeat', (database) => database.heartbeat(heartbeat, ids))
+    const wasInterrupted = this.#renewedMs !== null && clock.now() - this.#renewedMs > leaseMs / 2
+    if (wasInterrupted) this.#graceMs = clock.now() + leaseMs
+    this.#renewedMs = sentMs
+    this.nodes = nodes
+    const moved = await Promise.all(types.map((type, i) => type.apply(spaces[i]!, claims[i]!)))
+    if (moved.includes(true) || before?.offers.length !== offers.length) this.wakeAll()
+  }
+
+  /** The entities keep running here until their next owner has claimed them. */
+  async #handOver(): Promise<void> {
+    this.isLeaving = true
+    const handOver = async (): Promise<void> => {
+      await this.refresh()
+      while (this.breakers.problem === null && [...this.types.values()].some((type) => type.isHandingOver)) {
+        await sleep(this.system, POLL_MS)
+        if (this.#hasLeft) return
+        await this.refresh()
+      }
+    }
+    await this.#atMost(HAND_OVER_MS, handOver())
+  }
+
+  async #leave(): Promise<void> {
+    this.#hasLeft = true
+    const leave = async (): Promise<void> => {
+      // A heartbeat in flight would bring the row back.
+      await this.#latest
+      this.#timer?.cancel()
+      if (this.#renewedMs !== null) await this.breakers.call('leave', (database) => database.leave(this.system.uid))
+    }
+    const left = leave().catch((error) => this.system.log.debug('the lease of this node is left to expire', error))
+    await this.#atMost(HAND_OVER_MS, left)
+  }
+
+  /** An unreachable database must not hold up a stop. */
+  #atMost(ms: number, work: Promise<void>): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const timer = this.system.after(ms, resolve)
+      work.then(resolve, reject).finally(() => timer.cancel())
+    })
+  }
+}

@@ -1,0 +1,282 @@
+import { InvalidOptionError } from '@troupe/core'
+import { type KeyspaceView, warnLimited } from '@troupe/core/internal'
+import type { Range } from '../control/shard-map.ts'
+import type { KeyspaceStatus, NodeStatus } from '../control/status.ts'
+import type { ShardListener } from '../entities/storage/shards.ts'
+import { EngineError } from '../errors.ts'
+import { evenStarts } from '../rows/partition.ts'
+import { movesOf } from './assignment.ts'
+import type { Move, NodeLease, OwnedShard, ShardState, Space } from './engine.ts'
+import type { EngineNode } from './engine-node.ts'
+
+/** The number of expired rows that one query deletes. */
+const EXPIRED_ROWS = 1_000
+
+/** Tracks the owners of one entity type's shards, and makes the moves that are up to this node. */
+export class EngineSpace {
+  readonly node: EngineNode
+  /** Null until the space is open. */
+  space: Space | null = null
+  /** The range at index `i` belongs to shard `i + 1`. */
+  ranges: readonly Range[] = []
+  /** The latest claim of this node on each shard, with the revision of its latest write, until the table shows another fence. */
+  readonly claimed: Map<number, ShardState> = new Map()
+  readonly #name: string
+  readonly #initialShards: number
+  readonly #runsEntities: boolean
+  #listener: ShardListener | null = null
+  /** The shards at the last heartbeat; null before the first. */
+  #shards: readonly OwnedShard[] | null = null
+  #moves: readonly Move[] = []
+  readonly #assigned = new Set<number>()
+  /** The owners that this node has no connection to, and since when. */
+  #strangers = new Map<string, number>()
+  #isExpiring = false
+
+  constructor(node: EngineNode, name: string, shards: number, runsEntities: boolean) {
+    this.node = node
+    this.#name = name
+    this.#initialShards = shards
+    this.#runsEntities = runsEntities
+  }
+
+  start(listener: ShardListener): void {
+    this.#listener = listener
+    const { refusal } = this.node.breakers
+    if (refusal !== null) listener.refused(refusal)
+    this.#announceLayout()
+    for (const shard of this.#assigned) listener.assigned(shard, true)
+  }
+
+  /** Whether this node accepts shards. */
+  get isOffered(): boolean {
+    return this.#runsEntities && !this.node.isLeaving && this.node.clock.isCompared
+  }
+
+  /** Whether this node still runs shards that another node should run. */
+  get isHandingOver(): boolean {
+    return this.claimed.size > 0 && this.#candidates().length > 0
+  }
+
+  /** Opens the space, unless it is open. The next heartbeat retries after a failure. */
+  async open(): Promise<void> {
+    if (this.space !== null) return
+    try {
+      this.space = await this.node.breakers.call('open', (database) => database.open(this.#name, this.#initialShards))
+    } catch (error) {
+      return this.node.system.log.debug(`entity type "${this.#name}" is not open yet; retrying`, error)
+    }
+    this.ranges = evenStarts(this.space.shards).map((from, i) => ({ from, shard: i + 1 }))
+    this.#announceLayout()
+  }
+
+  #announceLayout(): void {
+    const numbers = this.ranges.map(({ shard }) => shard)
+    if (this.space !== null) this.#listener?.layout(String(this.space.id), numbers, this.ranges)
+  }
+
+  /** A copy of `claimed`, to compare with a later read of the table. */
+  claims(): ReadonlyMap<number, ShardState> {
+    return new Map(this.claimed)
+  }
+
+  /**
+   * Applies the result of a heartbeat.
+   *
+   * @param claims the claims of this node from before the heartbeat
+   * @returns whether this node has moved shards
+   */
+  async apply(shards: readonly OwnedShard[], claims: ReadonlyMap<number, ShardState>): Promise<boolean> {
+    const { system, breakers, nodes, isInGrace } = this.node
+    const { id } = this.space!
+    this.#shards = shards
+    this.#checkClaims(shards, claims)
+    const live = new Set(this.#live().map(({ uid }) => uid))
+    const isSpared = (owner: string | null): boolean =>
+      isInGrace && nodes.some(({ uid, remainingMs }) => uid === owner && remainingMs <= 0)
+    const owners = shards.map(({ owner }, i) => [i + 1, owner] as const).filter(([, owner]) => !isSpared(owner))
+    this.#moves = movesOf(new Map(owners), this.#candidates(), id)
+    // Only its owner gives a shard away, so that two live nodes never both consider it theirs.
+    const moves = this.#moves.filter(({ from }) => from === system.uid || from === null || !live.has(from))
+    const given = new Set(moves.map(({ shard }) => shard))
+    for (const { shard } of this.ranges)
+      this.#assign(shard, shards[shard - 1]?.owner === system.uid && !given.has(shard))
+    this.#findStrangers(shards, live)
+    if (this.#assigned.has(1)) void this.#expire()
+    if (moves.length > 0) await breakers.call('assign', (database) => database.assign(id, moves))
+    return moves.length > 0
+  }
+
+  /** An idle shard makes no queries, so only the heartbeat shows that its claim has ended. */
+  #checkClaims(shards: readonly OwnedShard[], claims: ReadonlyMap<number, ShardState>): void {
+    let isRewound = false
+    for (const [number, { fence, revision }] of claims) {
+      const shard = shards[number - 1]
+      if (shard?.fence === fence && shard.revision >= revision) continue
+      isRewound ||= shard !== undefined && shard.revision < revision
+      this.#listener?.fenced(number)
+      if (shard?.fence !== fence && this.claimed.get(number)?.fence === fence) this.claimed.delete(number)
+    }
+    if (isRewound) this.rewound()
+  }
+
+  /** Reports that a shard has a lower revision than the database has acknowledged. */
+  rewound(): void {
+    const what = `${this.node.engine.name} has lost acknowledged saves of entity type "${this.#name}"`
+    const why = 'probably in a restore, or in a failover to an asynchronous standby'
+    warnLimited(this.node.system, `${what}, ${why}; the entities continue from the stored states`, undefined, what)
+  }
+
+  #assign(shard: number, isAssigned: boolean): void {
+    if (isAssigned === this.#assigned.has(shard)) return
+    if (isAssigned) this.#assigned.add(shard)
+    else this.#assigned.delete(shard)
+    this.#listener?.assigned(shard, isAssigned)
+  }
+
+  /** Gives up all shards until the next heartbeat. @returns whether this node had any */
+  release(): boolean {
+    const shards = [...this.#assigned]
+    for (const shard of shards) this.#assign(shard, false)
+    return shards.length > 0
+  }
+
+  refuse(refusal: Error): void {
+    this.release()
+    this.#listener?.refused(refusal)
+  }
+
+  /** The nodes with a lease. A member that is down never returns, so its lease does not count. */
+  #live(): readonly NodeLease[] {
+    const { nodes, system } = this.node
+    const down = new Set(system.members.filter(({ state }) => state === 'down').map(({ uid }) => uid))
+    return nodes.filter(({ uid, remainingMs }) => remainingMs > 0 && !down.has(uid))
+  }
+
+  /** The nodes that should run shards. Drained nodes do so only while there is no other. */
+  #candidates(): readonly string[] {
+    const id = this.space?.id ?? 0
+    const offering = this.#live().filter(({ offers }) => offers.includes(id))
+    const undrained = offering.filter(({ drained }) => !drained.includes(id))
+    return (undrained.length > 0 ? undrained : offering).map(({ uid }) => uid)
+  }
+
+  #findStrangers(shards: readonly OwnedShard[], live: ReadonlySet<string>): void {
+    const { system, clock } = this.node
+    const known = new Set([system.uid, ...system.members.map(({ uid }) => uid)])
+    const strangers = shards.flatMap(({ owner }) =>
+      owner !== null && live.has(owner) && !known.has(owner) ? owner : [],
+    )
+    this.#strangers = new Map(strangers.map((uid) => [uid, this.#strangers.get(uid) ?? clock.now()]))
+  }
+
+  /** The owner of the first shard deletes the expired rows of all shards. */
+  async #expire(): Promise<void> {
+    if (this.#isExpiring) return
+    this.#isExpiring = true
+    const { breakers, clock, system } = this.node
+    const expire = (): Promise<number> =>
+      breakers.call('expire', (database) => database.expire(this.space!.id, clock.wall(), EXPIRED_ROWS))
+    try {
+      while ((await expire()) === EXPIRED_ROWS && !this.node.isLeaving);
+    } catch (error) {
+      system.log.debug('expired rows were not deleted; retrying after the next heartbeat', error)
+    }
+    this.#isExpiring = false
+  }
+
+  // Operation
+
+  /** The reason why this node cannot serve all entities; null if it can. */
+  get problem(): string | null {
+    const { breakers, engine, clock, nodes } = this.node
+    if (breakers.problem !== null) return breakers.problem
+    if (this.#shards?.length === 0)
+      return `${engine.name} no longer has entity type "${this.#name}"; restore the database, or restart the nodes to begin without data`
+    // A killed node is a stranger to its successor until its lease ends.
+    const stranger = nodes.find(({ uid }) => clock.now() - (this.#strangers.get(uid) ?? Infinity) > 2 * engine.leaseMs)
+    if (stranger === undefined) return null
+    const what = `node "${stranger.name}" runs shards from ${engine.name}, but is not a member of this node's cluster`
+    return `${what}; connect the nodes with "seeds" and "membership", or give each cluster its own schema`
+  }
+
+  /** The work that keeps this node from being ready; null for none. */
+  get #waiting(): string | null {
+    if (this.node.hasLapsed || this.#shards === null) return `this node is waiting for ${this.node.engine.name}`
+    if (!this.node.clock.isCompared) return 'this node is joining its cluster'
+    return null
+  }
+
+  /** The error for work that needs a lease, or an open space. */
+  unavailable(): Error {
+    return this.node.breakers.failure ?? new EngineError('unreachable', `${this.node.engine.name} has not answered yet`)
+  }
+
+  /** The status as of the last heartbeat. */
+  status(): KeyspaceStatus {
+    const { system, clock, hasLapsed, breakers } = this.node
+    const { problem } = this
+    const shards = this.#shards ?? []
+    const id = this.space?.id ?? 0
+    const live = new Set(this.#live().map(({ uid }) => uid))
+    const own = { uid: system.uid, name: system.name, offers: [], drained: [], problem, remainingMs: 0 }
+    const nodes = this.node.nodes.some(({ uid }) => uid === system.uid) ? this.node.nodes : [...this.node.nodes, own]
+    const statusOf = ({ uid, name, offers, drained, ...node }: NodeLease): NodeStatus => {
+      const isPresent = live.has(uid) || uid === system.uid
+      return {
+        id: uid,
+        uid: isPresent ? uid : null,
+        name: isPresent ? name : null,
+        lastName: name,
+        holdsCopies: live.has(uid) && offers.includes(id),
+        copies: shards.filter(({ owner }) => owner === uid).length,
+        isDraining: drained.includes(id),
+        problem: uid === system.uid ? (problem ?? clock.problem) : isPresent ? node.problem : null,
+      }
+    }
+    const unowned = shards.filter(({ owner }) => owner === null || !live.has(owner)).length
+    return {
+      isReady: problem === null && this.#waiting === null,
+      shards: this.ranges.length,
+      missing: 0,
+      waitingFor: [],
+      moving: this.#moves.length,
+      moves: [],
+      withoutMajority: hasLapsed || breakers.problem !== null ? this.ranges.length : unowned,
+      atRisk: 0,
+      nodes: nodes
+        .map(statusOf)
+        .filter(({ uid, copies }) => uid !== null || copies > 0)
+        .sort((a, b) => (a.id < b.id ? -1 : 1)),
+    }
+  }
+
+  /** The status for consoles. The owner of a shard appears as its only replica. */
+  view(): KeyspaceView {
+    const shards = this.ranges.map(({ shard }) => {
+      const owner = this.#shards?.[shard - 1]?.owner ?? null
+      return { number: shard, copies: owner === null ? [] : [{ node: owner }] }
+    })
+    const problem = this.problem ?? this.node.clock.problem
+    return { ...this.status(), shards, engine: this.node.engine.name, problem, waiting: this.#waiting }
+  }
+
+  /** @param node an `id` of the status */
+  async drain(node: string, isDraining: boolean): Promise<void> {
+    const { breakers } = this.node
+    await this.node.refresh()
+    const { space } = this
+    if (space === null || this.node.hasLapsed) throw this.unavailable()
+    const ids = this.status().nodes.map(({ id }) => id)
+    if (!ids.includes(node))
+      throw new InvalidOptionError(
+        isDraining ? 'drain' : 'undrain',
+        'node',
+        `the id of a node: ${ids.join(', ')}`,
+        node,
+      )
+    await breakers.call('drain', (database) => database.drain(node, space.id, isDraining))
+    await this.node.refresh()
+    this.node.wakeAll()
+  }
+}

@@ -1,0 +1,260 @@
+import { createSystem, protocol } from '@troupe/core'
+import { statusParts } from '@troupe/core/internal'
+import { World } from '@troupe/testkit'
+import test from 'ava'
+import fc from 'fast-check'
+import { EngineShards } from '../entities/storage/engine-shards.ts'
+import { stateRow } from '../entities/storage/row-keys.ts'
+import { Notices, shardsContract } from '../entities/storage/shards.contract.ts'
+import { entities, entity, keyspace, memoryEngine, store } from '../index.ts'
+import { movesOf } from './assignment.ts'
+import { EngineNode } from './engine-node.ts'
+
+const PATIENT = { timeoutMs: 120_000 }
+const KEYS = Array.from({ length: 40 }, (_, i) => `${i}`)
+
+async function threeNodes() {
+  const world = new World({ seed: 1, mode: 'fifo' })
+  const nodes = new Map()
+  for (const name of ['a', 'b', 'c'])
+    world.add(name, async (node) => {
+      const membership = { minMembers: 3, foundAfterMs: 100 }
+      const system = await node.createSystem({ seeds: node.others, membership, log: false })
+      const engine = node.outside(memoryEngine)
+      const [shards, notices] = [new EngineShards(new EngineNode(system, engine).join('rows', 2, true)), new Notices()]
+      shards.start(notices)
+      nodes.set(name, { shards, notices, engine })
+    })
+  await world.start()
+  return { world, on: (name) => nodes.get(name) }
+}
+
+shardsContract(test, 'the engine in memory', threeNodes)
+
+/** Counters on three nodes. `queries` has the name of each operation that a node has sent to the database. */
+async function counters({ hasSeeds = true } = {}) {
+  const world = new World({ seed: 1 })
+  const [nodes, log, queries] = [new Map(), [], []]
+  const program = async (node) => {
+    const system = await node.createSystem({
+      seeds: hasSeeds ? node.others : [],
+      membership: { minMembers: hasSeeds ? 2 : 1, foundAfterMs: 100 },
+      log: (level, _, line) => void (['warn', 'error'].includes(level) && log.push(`${node.name}: ${line}`)),
+    })
+    const engine = node.outside(memoryEngine)
+    const connect = () =>
+      new Proxy(engine.connect(system), { get: (database, name) => queries.push(name) && database[name] })
+    const data = store(system, { engine: { name: engine.name, leaseMs: engine.leaseMs, connect } })
+    const counter = entity(protocol('counter'), (ctx) => {
+      const state = ctx.state({ n: 0 })
+      return { add: () => ++state.n, get: () => state.n, where: () => node.name }
+    })
+    nodes.set(node.name, { system, engine, data, all: entities(system, counter) })
+  }
+  for (const name of 'abc') world.add(name, program)
+  await world.start()
+  await world.advance(3_000)
+  const ask = (node, message, options = PATIENT) =>
+    Promise.all(KEYS.map((key) => nodes.get(node).all.get(key).ask(message, undefined, options)))
+  return {
+    ...{ world, log, queries, ask, engine: nodes.get('a').engine },
+    on: (name) => nodes.get(name),
+    /** The distinct answers of all counters. */
+    answers: async (node, message) => [...new Set(await world.during(ask(node, message), 120_000))].sort(),
+    status: (node) => world.during(nodes.get(node).data.status()),
+  }
+}
+
+const shardsByName = ({ nodes }) => Object.fromEntries(nodes.map(({ lastName, copies }) => [lastName, copies]))
+
+test('the moves of an engine spread shards evenly, and no shard moves without need', (t) => {
+  const uid = fc.constantFrom(...'abcdef')
+  const input = [fc.array(fc.option(uid), { maxLength: 40 }), fc.uniqueArray(uid, { minLength: 1 })]
+  fc.assert(
+    fc.property(...input, (list, candidates) => {
+      const owners = new Map(list.map((owner, i) => [i + 1, owner]))
+      const moves = movesOf(owners, candidates, 7)
+      t.deepEqual(movesOf(owners, candidates.toReversed(), 7), moves)
+      t.false(moves.some(({ from }) => moves.some(({ to }) => to === from)))
+      for (const { shard, to } of moves) owners.set(shard, to)
+      const counts = candidates.map((one) => [...owners.values()].filter((owner) => owner === one).length)
+      t.is(
+        counts.reduce((a, b) => a + b),
+        list.length,
+      )
+      t.true(Math.max(...counts) - Math.min(...counts) <= 1)
+      t.deepEqual(movesOf(owners, candidates, 7), [])
+    }),
+  )
+})
+
+test('concurrent saves to many shards share commits', async (t) => {
+  const { answers, queries, status, log } = await counters()
+  t.deepEqual(Object.values(shardsByName(await status('a'))).sort(), [5, 5, 6])
+  await answers('a', 'add')
+  queries.length = 0
+  t.deepEqual(await answers('a', 'add'), [2])
+  t.true(queries.filter((name) => name === 'commit').length <= 12)
+  t.deepEqual(log, [])
+})
+
+test('batches with the same row are applied in order, and the last change of a batch wins', async (t) => {
+  const { world, on } = await threeNodes()
+  await world.advance(3_000)
+  const { shards, notices } = on('a')
+  const [key, shard] = [stateRow('x'), notices.shardOf('x')]
+  const fence = await world.during(shards.claim(shard))
+  const put = (n, more) => ({ key, value: Uint8Array.of(n), ...more })
+  const batches = [[put(1, { revision: 0 })], [put(2, { revision: 0 }), put(3)], [put(4), put(5)]]
+  t.deepEqual(await world.during(shards.write(shard, fence, batches)), [
+    { revision: fence + 1 },
+    { conflict: { key, revision: fence + 1 } },
+    { revision: fence + 3 },
+  ])
+  t.deepEqual((await world.during(shards.get(shard, [key], 0))).rows[0].value, Uint8Array.of(5))
+})
+
+test('a commit that arrives after a later one does not bring a deleted row back', async (t) => {
+  const { world, on } = await threeNodes()
+  await world.advance(3_000)
+  const { shards, notices, engine } = on('a')
+  const [key, shard] = [stateRow('x'), notices.shardOf('x')]
+  const fence = await world.during(shards.claim(shard))
+  const write = (value) => world.during(shards.write(shard, fence, [[{ key, value }]]))
+  const end = engine.inject('delay', 'a')
+  await t.throwsAsync(write(Uint8Array.of(1)), { code: 'ENGINE_FAILED' })
+  end()
+  await world.advance(100)
+  await write(null)
+  await world.advance(2_000)
+  t.deepEqual(await world.during(shards.get(shard, [key], 0)), { rows: [null] })
+})
+
+test("a killed node's entities answer again within the lease and one second", async (t) => {
+  const { world, answers, engine } = await counters()
+  await answers('a', 'add')
+  const killedMs = world.nowMs
+  world.crash('c')
+  t.deepEqual(await answers('a', 'add'), [2])
+  t.true(world.nowMs - killedMs < engine.leaseMs + 1_000)
+})
+
+test('a graceful stop hands the shards over immediately, and a start from zero nodes waits for no lease', async (t) => {
+  const { world, answers, ask, status, log } = await counters()
+  const startMs = world.nowMs
+  await world.during(Promise.all([ask('a', 'add'), world.stop('c'), world.sleep(5).then(() => ask('a', 'add'))]))
+  t.deepEqual([await answers('a', 'get'), await answers('a', 'where')], [[2], ['a', 'b']])
+  t.true(world.nowMs - startMs < 1_000)
+  t.deepEqual(shardsByName(await status('a')), { a: 8, b: 8 })
+  await world.during(Promise.all([world.stop('a'), world.stop('b')]))
+  await world.start()
+  t.deepEqual(await answers('c', 'add'), [3])
+  t.true(world.nowMs - startMs < 4_000)
+  t.deepEqual(log, [])
+})
+
+for (const fault of ['outage', 'lost-answers', 'delay'])
+  test(`requests wait through the engine's fault "${fault}", with backoff, and no shard moves`, async (t) => {
+    const { world, answers, ask, engine, queries, status, on, log } = await counters()
+    const owners = await world.during(ask('a', 'where'))
+    await answers('a', 'add')
+    const end = engine.inject(fault)
+    const added = ask('a', 'add')
+    await world.advance(10_000)
+    queries.length = 0
+    await world.advance(20_000)
+    t.true(queries.length <= 3 * 4 * 21, `${queries.length} queries`)
+    t.like(await status('b'), { isReady: false, withoutMajority: 16 })
+    const part = [...on('b').system.extension(statusParts)].find(({ kind }) => kind === 'keyspace')
+    t.like(part.read(), { isReady: false, problem: `the engine in memory has the injected fault "${fault}"` })
+    await t.throwsAsync(world.during(on('a').data.drain('b')), { code: 'ENGINE_FAILED' })
+    end()
+    t.deepEqual([...new Set(await world.during(added, 3_000))], [2])
+    await world.advance(10_000)
+    t.like(await status('b'), { isReady: true, withoutMajority: 0, moving: 0 })
+    t.deepEqual(await world.during(ask('a', 'where')), owners)
+    t.is(log.length, 3)
+  })
+
+test('a node that cannot reach the database loses its shards, and gets its share back', async (t) => {
+  const { world, answers, engine } = await counters()
+  await answers('a', 'add')
+  const end = engine.inject('outage', 'c')
+  t.deepEqual([await answers('c', 'add'), await answers('c', 'where')], [[2], ['a', 'b']])
+  end()
+  await world.advance(2_000)
+  t.deepEqual([await answers('c', 'add'), await answers('c', 'where')], [[3], ['a', 'b', 'c']])
+})
+
+for (const [message, expected] of [
+  ['add', 2],
+  ['get', 1],
+  [null, 1],
+])
+  test(`after a rewind of the database all entities continue from its states (${message ?? 'idle'})`, async (t) => {
+    const { world, answers, engine, log } = await counters()
+    await answers('a', 'add')
+    const rewind = engine.snapshot()
+    await answers('a', 'add')
+    await answers('a', 'add')
+    rewind()
+    if (message === null) await world.advance(1_100)
+    if (message === null) t.is(new Set(log.map(([node]) => node)).size, 3)
+    t.deepEqual(await answers('a', message ?? 'get'), [expected])
+    t.regex(log[0], /has lost acknowledged saves of entity type "counter"/)
+  })
+
+test('routers follow new claims after a rewind to before a takeover', async (t) => {
+  const { world, answers, engine } = await counters()
+  await answers('a', 'add')
+  const rewind = engine.snapshot()
+  await world.during(world.stop('c'))
+  await answers('a', 'add')
+  rewind()
+  t.deepEqual([await answers('a', 'add'), await answers('b', 'add')], [[2], [3]])
+})
+
+test('drain, undrain and remove move the shards of an engine, and the last node keeps them', async (t) => {
+  const { world, answers, on, status } = await counters()
+  const { data, all } = on('a')
+  await answers('a', 'add')
+  await world.during(data.drain('b'))
+  await world.advance(100)
+  t.deepEqual(shardsByName(await status('c')), { a: 8, b: 0, c: 8 })
+  await world.during(data.remove('c'))
+  t.deepEqual(shardsByName(await status('a')), { a: 16, b: 0, c: 0 })
+  await t.throwsAsync(world.during(data.remove('a')), { message: /no other node could run its entities/ })
+  await t.throwsAsync(world.during(all.drain('nobody')), { code: 'INVALID_OPTION' })
+  await world.during(all.undrain(on('b').system.uid))
+  await world.advance(100)
+  t.deepEqual([await answers('c', 'add'), await answers('c', 'where')], [[2], ['a', 'b']])
+  t.deepEqual(
+    (await status('b')).nodes.flatMap(({ name, isDraining }) => (isDraining ? name : [])),
+    ['c'],
+  )
+})
+
+test('separate clusters on one database are not ready, and say why', async (t) => {
+  const { world, ask, status } = await counters({ hasSeeds: false })
+  await world.advance(12_000)
+  t.false((await status('a')).isReady)
+  await t.throwsAsync(world.during(ask('a', 'add', { timeoutMs: 1_000 })), {
+    message: /node "[bc]" runs shards from the engine in memory, but is not a member of this node's cluster/,
+  })
+})
+
+test('a store with an engine refuses replica options, keyspaces, backups and restores', async (t) => {
+  const system = await createSystem({ name: 'a', log: false })
+  t.teardown(() => system.stop())
+  const engine = memoryEngine(system.clock)
+  const counter = entity(protocol('counter'), () => ({}))
+  t.throws(() => store(system, { engine, copies: 3 }), { message: /"copies".*left out when the store has an engine/ })
+  t.throws(() => store(system, { engine: { connect() {} } }), { message: /an engine, such as postgres\(pool\)/ })
+  const data = store(system, { engine })
+  t.throws(() => entities(system, counter, { reads: 'lease' }), { message: /"reads".*left out/ })
+  entities(system, counter)
+  t.throws(() => entities(system, counter), { code: 'NAME_TAKEN' })
+  t.throws(() => keyspace(system, 'rows'), { message: /an engine stores only entities/ })
+  t.like(await t.throwsAsync(data.backup().next()), { code: 'BACKUP_FAILED', reason: 'engine' })
+  t.like(await t.throwsAsync(data.restore(() => [])), { code: 'BACKUP_FAILED', reason: 'engine' })
+})

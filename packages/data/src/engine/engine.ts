@@ -1,0 +1,124 @@
+import type { ActorSystem } from '@troupe/core'
+import type { Change, Listing, StoredRow } from '../rows/operations.ts'
+
+/** A database that stores the entities of a cluster, such as `postgres(pool)`. Pass it to `store`. */
+export interface Engine {
+  /** Names the database in errors and statuses. */
+  readonly name: string
+  /** The time after its last heartbeat at which a node loses its shards. */
+  readonly leaseMs: number
+  /** Called once by each node. Applications do not call it. */
+  connect(system: ActorSystem): Database
+}
+
+/**
+ * The operations of an engine. Each one is atomic and durable, and has a deadline. Batching, retries and placement are decided above
+ * this interface, so that the simulator runs the same code as a real cluster.
+ *
+ * An operation rejects with `EngineError`, and may then have taken effect, or may still do so. `NewerFormatError` is permanent.
+ */
+export interface Database {
+  /** Creates the tables and the space, unless they exist. An existing space keeps its number of shards. */
+  open(name: string, shards: number): Promise<Space>
+  /** Renews the lease of a node, and reads all nodes and the shards of `spaces`. */
+  heartbeat(node: Heartbeat, spaces: readonly number[]): Promise<Leases>
+  /** Deletes the row of a node, which frees its shards. */
+  leave(uid: string): Promise<void>
+  drain(uid: string, space: number, isDraining: boolean): Promise<void>
+  /** Applies each move whose shard still belongs to `from`. */
+  assign(space: number, moves: readonly Move[]): Promise<void>
+  /**
+   * Sets the fence and the revision of a shard to a number above its revision, and not below the database's time in µs. So fences
+   * also grow after the database has lost its latest writes.
+   */
+  claim(space: number, shard: number): Promise<number>
+  commit(space: number, commit: Commit): Promise<Committed>
+  /** Reads the states of `shards`, and as many of the first keys as fit in `maxBytes`, but at least one. */
+  read(space: number, shards: readonly number[], keys: readonly ShardKey[], maxBytes: number): Promise<Read>
+  /** Reads rows in key order. The page ends after `limit` rows, or once it has `maxBytes`. */
+  list(space: number, shard: number, listing: Listing, maxBytes: number): Promise<Listed>
+  /** Deletes at most `limit` rows that have expired by `nowMs`, and returns their number. */
+  expire(space: number, nowMs: number, limit: number): Promise<number>
+}
+
+/** The rows of one entity type. */
+export interface Space {
+  /** Differs from the id of any earlier space, also one with the same name. */
+  readonly id: number
+  /** The shards are numbered from 1 to this. */
+  readonly shards: number
+}
+
+export interface Heartbeat {
+  readonly uid: string
+  readonly name: string
+  readonly leaseMs: number
+  /** The spaces whose shards the node accepts. */
+  readonly offers: readonly number[]
+  readonly problem: string | null
+}
+
+export interface NodeLease extends Omit<Heartbeat, 'leaseMs'> {
+  /** The rest of the lease by the database's clock; not positive once it has expired. */
+  readonly remainingMs: number
+  /** The spaces from which the node is drained. */
+  readonly drained: readonly number[]
+}
+
+export interface Leases {
+  readonly nodes: readonly NodeLease[]
+  /** For each requested space, its shards in order. Empty for a space that does not exist. */
+  readonly spaces: readonly (readonly OwnedShard[])[]
+}
+
+export interface ShardState {
+  readonly fence: number
+  /** Increases with each claim and each commit. */
+  readonly revision: number
+}
+
+export interface OwnedShard extends ShardState {
+  /** The uid of a node, which may have left. */
+  readonly owner: string | null
+}
+
+export interface Move {
+  readonly shard: number
+  readonly from: string | null
+  readonly to: string
+}
+
+/** The writes of one node to several shards. No key occurs twice in a shard. */
+export interface Commit {
+  /** Increases with each commit of the node. A shard refuses a commit that a later one of the same claim has overtaken. */
+  readonly serial: number
+  /** Rows that have expired by this time count as absent. */
+  readonly nowMs: number
+  /** In ascending order. A shard accepts its batches if it has that fence, and at least that revision. */
+  readonly shards: readonly (ShardState & { readonly shard: number })[]
+  /** Each batch is applied if its revisions match. */
+  readonly batches: readonly { readonly shard: number; readonly changes: readonly Change[] }[]
+}
+
+export interface Committed {
+  /** For each shard of the commit, the new revision of the shard and of the written rows; 0 if the shard refused. */
+  readonly revisions: readonly number[]
+  /** The rows whose revisions differ, each with the index of its batch. */
+  readonly conflicts: readonly { readonly batch: number; readonly key: string; readonly revision: number }[]
+}
+
+export type ShardKey = readonly [shard: number, key: string]
+
+export interface Read {
+  /** In the order of the request. Null for a shard that does not exist. */
+  readonly shards: readonly (ShardState | null)[]
+  readonly rows: readonly (StoredRow | null)[]
+}
+
+export interface Listed {
+  readonly rows: readonly (readonly [key: string, row: StoredRow])[]
+  /** The key that follows the page; null for none. */
+  readonly following: string | null
+  /** The revision of the shard. */
+  readonly revision: number
+}

@@ -1,0 +1,219 @@
+import type { ActorSystem, Clock } from '@troupe/core'
+import { EngineError } from '../errors.ts'
+import type { StoredRow } from '../rows/operations.ts'
+import type { Commit, Committed, Database, Engine, Heartbeat, Space } from './engine.ts'
+
+/**
+ * - `outage`: queries fail without an effect
+ * - `lost-answers`: queries take effect, and then fail
+ * - `delay`: queries miss their deadline, and take effect later
+ */
+export type EngineFault = 'outage' | 'lost-answers' | 'delay'
+
+/** The time for each way of a query. */
+const LATENCY_MS = 1
+const TIMEOUT_MS = 1_000
+/** A delayed query takes effect after its caller has retried. */
+const DELAY_MS = 1_500
+
+interface Shard {
+  owner: string | null
+  fence: number
+  revision: number
+  serial: number
+  readonly rows: Map<string, StoredRow>
+}
+
+interface Tables {
+  readonly nodes: Map<string, Heartbeat & { readonly untilMs: number; drained: readonly number[] }>
+  readonly spaces: Map<string, Space>
+  /** By the id of their space. */
+  readonly shards: Map<number, readonly Shard[]>
+}
+
+/**
+ * An engine in memory that all nodes of a simulation share, and that survives their crashes.
+ *
+ * ```ts
+ * store(system, { engine: node.outside(memoryEngine) })
+ * ```
+ * @param clock the clock of the database
+ */
+export function memoryEngine(clock: Clock): MemoryEngine {
+  return new MemoryEngine(clock)
+}
+
+/** Behaves as `postgres` does, and injects the faults of a database. */
+export class MemoryEngine implements Engine {
+  readonly name = 'the engine in memory'
+  readonly leaseMs = 5_000
+  readonly #clock: Clock
+  #tables: Tables = { nodes: new Map(), spaces: new Map(), shards: new Map() }
+  readonly #faults = new Set<{ readonly fault: EngineFault; readonly node: string | undefined }>()
+  #lastId = 0
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  /**
+   * Starts a fault.
+   *
+   * @param node the name of the affected node. Default: all nodes
+   * @returns ends the fault
+   */
+  inject(fault: EngineFault, node?: string): () => void {
+    const injected = { fault, node }
+    this.#faults.add(injected)
+    return () => void this.#faults.delete(injected)
+  }
+
+  /** @returns rewinds the database to this moment, as a failover to an asynchronous standby does */
+  snapshot(): () => void {
+    const tables = copyOf(this.#tables)
+    return () => {
+      this.#tables = copyOf(tables)
+    }
+  }
+
+  connect(system: ActorSystem): Database {
+    const query =
+      <A extends readonly unknown[], R>(run: (...values: A) => R) =>
+      (...values: A): Promise<R> =>
+        this.#query(system, () => run(...values))
+    return {
+      open: query((name, shards) => this.#open(name, shards)),
+      heartbeat: query((node, spaces) => {
+        const { nodes, shards } = this.#tables
+        const nowMs = this.#clock.now()
+        nodes.set(node.uid, { ...node, untilMs: nowMs + node.leaseMs, drained: nodes.get(node.uid)?.drained ?? [] })
+        return {
+          nodes: [...nodes.values()].map((node) => ({ ...node, remainingMs: node.untilMs - nowMs })),
+          spaces: spaces.map((id) => (shards.get(id) ?? []).map((shard) => ({ ...shard }))),
+        }
+      }),
+      leave: query((uid) => void this.#tables.nodes.delete(uid)),
+      drain: query((uid, space, isDraining) => {
+        const node = this.#tables.nodes.get(uid)
+        if (node !== undefined) node.drained = node.drained.filter((id) => id !== space).concat(isDraining ? space : [])
+      }),
+      assign: query((space, moves) => {
+        for (const { shard: number, from, to } of moves) {
+          const shard = this.#shard(space, number)
+          if (shard?.owner === from) shard.owner = to
+        }
+      }),
+      claim: query((space, number) => {
+        const shard = this.#shard(space, number)
+        if (shard === undefined) throw new EngineError('schema', `${this.name} has no such shard; restart the nodes`)
+        const fence = Math.max(shard.revision + 1, Math.floor(1_000 * this.#clock.wall()))
+        Object.assign(shard, { fence, revision: fence, serial: 0 })
+        return fence
+      }),
+      commit: query((space, commit) => this.#commit(space, commit)),
+      read: query((space, shards, keys, maxBytes) => {
+        const rows = keys.map(([shard, key]) => this.#shard(space, shard)?.rows.get(key) ?? null)
+        let bytes = 0
+        return {
+          shards: shards.map((number) => this.#shard(space, number)).map((shard) => (shard ? { ...shard } : null)),
+          rows: rows.filter((row, i) => {
+            bytes += row?.value.length ?? 0
+            return i === 0 || bytes <= maxBytes
+          }),
+        }
+      }),
+      list: query((space, number, { start, end, reverse, limit }, maxBytes) => {
+        const shard = this.#shard(space, number)
+        const all = [...(shard?.rows ?? [])]
+          .filter(([key]) => key >= start && (end === null || key < end))
+          .sort(([a], [b]) => (a < b === reverse ? 1 : -1))
+        let count = 0
+        for (let bytes = 0; count < Math.min(limit, all.length) && bytes < maxBytes; count++)
+          bytes += all[count]![1].value.length
+        return { rows: all.slice(0, count), following: all[count]?.[0] ?? null, revision: shard?.revision ?? 0 }
+      }),
+      expire: query((space, nowMs, limit) => {
+        let count = 0
+        for (const { rows } of this.#tables.shards.get(space) ?? [])
+          for (const [key, row] of rows) if (count < limit && isExpired(row, nowMs) && rows.delete(key)) count++
+        return count
+      }),
+    }
+  }
+
+  #query<T>(system: ActorSystem, run: () => T): Promise<T> {
+    const fault = [...this.#faults].find(({ node = system.name }) => node === system.name)?.fault
+    return new Promise((resolve, reject) => {
+      if (fault !== undefined) {
+        const reason = fault === 'delay' ? 'timeout' : 'unreachable'
+        const fail = (): void => reject(new EngineError(reason, `${this.name} has the injected fault "${fault}"`))
+        system.after(fault === 'delay' ? TIMEOUT_MS : 2 * LATENCY_MS, fail)
+      }
+      if (fault === 'outage') return
+      system.after(fault === 'delay' ? DELAY_MS : LATENCY_MS, () => {
+        try {
+          const result = run()
+          if (fault === undefined) system.after(LATENCY_MS, () => resolve(result))
+        } catch (error) {
+          reject(error)
+        }
+      })
+    })
+  }
+
+  #shard(space: number, number: number): Shard | undefined {
+    return this.#tables.shards.get(space)?.[number - 1]
+  }
+
+  #open(name: string, count: number): Space {
+    const { spaces, shards } = this.#tables
+    const known = spaces.get(name)
+    if (known !== undefined) return known
+    const space = { id: ++this.#lastId, shards: count }
+    const empty = (): Shard => ({ owner: null, fence: 0, revision: 0, serial: 0, rows: new Map() })
+    spaces.set(name, space)
+    shards.set(space.id, Array.from({ length: count }, empty))
+    return space
+  }
+
+  #commit(space: number, { serial, nowMs, shards, batches }: Commit): Committed {
+    const accepted = new Map<number, Shard>()
+    const revisions = shards.map(({ shard: number, fence, revision }) => {
+      const shard = this.#shard(space, number)
+      if (shard?.fence !== fence || shard.revision < revision || shard.serial >= serial) return 0
+      accepted.set(number, shard)
+      shard.serial = serial
+      return ++shard.revision
+    })
+    const conflicts = batches.flatMap(({ shard: number, changes }, batch) => {
+      const shard = accepted.get(number)
+      if (shard === undefined) return []
+      const { rows, revision } = shard
+      for (const change of changes) {
+        const row = rows.get(change.key)
+        const actual = row === undefined || isExpired(row, nowMs) ? 0 : row.revision
+        if ((change.revision ?? actual) !== actual) return { batch, key: change.key, revision: actual }
+      }
+      for (const { key, value, expiresAtMs } of changes)
+        if (value === null) rows.delete(key)
+        else
+          rows.set(key, { value: new Uint8Array(value), revision, ...(expiresAtMs !== undefined && { expiresAtMs }) })
+      return []
+    })
+    return { revisions, conflicts }
+  }
+}
+
+function isExpired({ expiresAtMs = Number.POSITIVE_INFINITY }: StoredRow, nowMs: number): boolean {
+  return expiresAtMs <= nowMs
+}
+
+/** Rows are never mutated, so the copy shares them. */
+function copyOf({ nodes, spaces, shards }: Tables): Tables {
+  const copied = (shard: Shard): Shard => ({ ...shard, rows: new Map(shard.rows) })
+  return {
+    nodes: new Map([...nodes].map(([uid, node]) => [uid, { ...node }])),
+    spaces: new Map(spaces),
+    shards: new Map([...shards].map(([id, all]) => [id, all.map(copied)])),
+  }
+}

@@ -1,0 +1,428 @@
+// [real time]
+import { once } from 'node:events'
+import { createServer } from 'node:net'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { createSystem, protocol, SeededRandom } from '@troupe/core'
+import { webSocketTransport } from '@troupe/transport-ws'
+import test from 'ava'
+import pg from 'pg'
+import { freePort } from '../../../../../scripts/testing/free-port.ts'
+import { noPgBouncer, noPostgres, PostgresServer } from '../../../../../scripts/testing/postgres-server.ts'
+import { isSlow } from '../../../../../scripts/testing/slow-suite.ts'
+import { EngineShards } from '../../entities/storage/engine-shards.ts'
+import { Notices, shardsContract } from '../../entities/storage/shards.contract.ts'
+import { entities, entity, memoryEngine, store } from '../../index.ts'
+import { EngineNode } from '../engine-node.ts'
+import { postgres } from './postgres.ts'
+
+const PATIENT = { timeoutMs: 60_000 }
+
+/** Declares tests, or skips them for a reason. */
+const unless = (reason, declare) => (title, run) =>
+  reason === null
+    ? declare(title, (t) => {
+        t.timeout(120_000)
+        return run(t)
+      })
+    : test.skip(`${title} [${reason}]`, run)
+const notSlow = isSlow ? null : 'npm run test:slow'
+const quickTest = unless(noPostgres, test.serial)
+const slowTest = unless(noPostgres ?? notSlow, test.serial)
+
+let server: PostgresServer
+let admin: pg.Pool
+let schemas = 0
+/** Run in reverse order after all tests. */
+const cleanUps = []
+
+test.before(async (t) => {
+  t.timeout(120_000)
+  if (noPostgres !== null) return
+  server = await PostgresServer.start()
+  admin = poolOf().on('error', () => {})
+})
+
+test.after.always(async () => {
+  for (const cleanUp of cleanUps.reverse()) await cleanUp()
+  await server?.stop()
+})
+
+function poolOf(options = {}) {
+  const pool = new pg.Pool({
+    host: '127.0.0.1',
+    port: server.port,
+    user: 'troupe',
+    database: 'postgres',
+    max: 3,
+    idleTimeoutMillis: 500,
+    ...options,
+  })
+  cleanUps.push(() => void pool.end())
+  return pool
+}
+
+const newSchema = () => `test_${++schemas}`
+
+async function until(what, holds) {
+  for (const endMs = performance.now() + 60_000; !(await holds()); await sleep(10))
+    if (performance.now() > endMs) throw new Error(what)
+}
+
+async function databaseOf(t, schema, pool = poolOf()) {
+  const system = await createSystem({ name: 'a', log: false })
+  t.teardown(() => system.stop())
+  return postgres(pool, { schema, ...PATIENT }).connect(system)
+}
+
+const Cart = protocol('cart')
+const cart = entity(Cart, (ctx) => {
+  const state = ctx.state({ n: 0 })
+  return {
+    add: () => ++state.n,
+    get: () => state.n,
+    send: (key) => ctx.tell(ctx.entity(Cart, key), 'add'),
+    later: (afterMs) => ctx.alarm('add', { afterMs }),
+  }
+})
+
+/** A node without a cluster. */
+async function nodeOf(t, pool, options) {
+  const log = []
+  const system = await createSystem({ name: 'a', log: (level, _, line) => void (level === 'error' && log.push(line)) })
+  t.teardown(() => system.stop())
+  const data = store(system, { engine: postgres(pool, options) })
+  const carts = entities(system, cart, { shards: 4 })
+  const problem = async () => (await data.status()).nodes.find(({ uid }) => uid === system.uid).problem ?? ''
+  return {
+    ...{ system, data, log, carts },
+    ask: (key, message, payload, options) => carts.get(key).ask(message, payload, { ...PATIENT, ...options }),
+    async fails(pattern) {
+      await until('', async () => pattern.test(await problem())).catch(async () => t.fail(await problem()))
+      t.false((await data.status()).isReady)
+    },
+    ready: () => until('the node is not ready', async () => (await data.status()).isReady),
+  }
+}
+
+// The contract, on real time. Its tests mostly wait, so they run concurrently.
+shardsContract(unless(noPostgres ?? notSlow, test), 'PostgreSQL', async () => {
+  const [schema, nodes] = [newSchema(), new Map()]
+  const boot = async (name) => {
+    const pool = poolOf()
+    let isCrashed = false
+    const connect = pool.connect.bind(pool)
+    pool.connect = () => (isCrashed ? Promise.reject(new Error('crashed')) : connect())
+    const system = await createSystem({ name, log: false })
+    cleanUps.push(() => system.stop())
+    const engine = new EngineNode(system, postgres(pool, { schema, ...PATIENT }))
+    const [shards, notices] = [new EngineShards(engine.join('rows', 2, true)), new Notices()]
+    shards.start(notices)
+    nodes.set(name, { system, shards, notices, crash: () => (isCrashed = true) })
+    world.nodes.set(name, { system })
+  }
+  const world = {
+    nodes: new Map(),
+    ...{ until, sleep, advance: sleep, during: (work) => work },
+    start: () => Promise.all([...'abc'].map(boot)),
+    crash: (name) => world.nodes.delete(name) && nodes.get(name).crash(),
+  }
+  await world.start()
+  return { world, on: (name) => nodes.get(name) }
+})
+
+async function keepsEverything(t, pool, schema) {
+  const first = await nodeOf(t, pool, { schema })
+  const keys = ['', 'a\0b', "'; DROP TABLE x; --", '\ud800', '\uffff'.repeat(512)]
+  for (const key of keys) t.is(await first.ask(key, 'add', undefined, { id: 'once' }), 1)
+  await first.ask('sender', 'send', 'receiver')
+  await first.ask('sleeper', 'later', 300)
+  await first.system.stop()
+  const second = await nodeOf(t, pool, { schema })
+  for (const key of keys)
+    t.deepEqual([await second.ask(key, 'add', undefined, { id: 'once' }), await second.ask(key, 'add')], [1, 2])
+  for (const key of ['receiver', 'sleeper'])
+    await until(`${key} got no message`, async () => (await second.ask(key, 'get')) === 1)
+  t.deepEqual([...first.log, ...second.log], [])
+}
+
+quickTest('states, ids, messages and alarms survive a restart, with any key and any schema name', (t) =>
+  keepsEverything(
+    t,
+    poolOf({ types: { getTypeParser: (oid) => (oid === 25 ? String : () => 'own type') } }),
+    'a "$$\'; b',
+  ),
+)
+
+unless(noPgBouncer ?? notSlow, test.serial)('entities work behind PgBouncer in transaction mode', async (t) =>
+  keepsEverything(t, poolOf({ connectionString: await server.pgBouncer(), max: 10 }), newSchema()),
+)
+
+quickTest('twelve nodes that start together create the tables and the entity type once', async (t) => {
+  const schema = newSchema()
+  const databases = await Promise.all(Array.from({ length: 12 }, () => databaseOf(t, schema)))
+  const spaces = await Promise.all(databases.map((database, i) => database.open('cart', 1 + i)))
+  t.is(new Set(spaces.map((space) => JSON.stringify(space))).size, 1)
+  t.is((await admin.query(`SELECT FROM ${schema}.troupe_shards`)).rowCount, spaces[0].shards)
+})
+
+for (const isolation of ['read\\ committed', 'serializable'])
+  slowTest(
+    `1,000 takeovers that race with saves miss no acknowledged save, and accept no stale one (${isolation.replace('\\', '')})`,
+    async (t) => {
+      const [schema, options] = [newSchema(), { options: `-c default_transaction_isolation=${isolation}` }]
+      const [old, next] = [await databaseOf(t, schema, poolOf(options)), await databaseOf(t, schema, poolOf(options))]
+      const { id } = await old.open('cart', 2)
+      const outcomes = { saved: 0, refused: 0 }
+      const other = await old.claim(id, 1)
+      for (let round = 1; round <= 1_000; round++) {
+        const fence = await old.claim(id, 2)
+        const changes = [{ key: 'x', value: Uint8Array.of(round >> 8, round & 255) }]
+        const shards = [
+          { shard: 1, fence: other, revision: 0 },
+          { shard: 2, fence, revision: 0 },
+        ]
+        const save = (serial) =>
+          old.commit(id, {
+            serial,
+            nowMs: 0,
+            shards,
+            batches: [
+              { shard: 1, changes },
+              { shard: 2, changes },
+            ],
+          })
+        const takeOver = async () => {
+          await next.claim(id, 2)
+          return (await next.read(id, [2], [[2, 'x']], 100)).rows[0]
+        }
+        // Each side starts first in half of the rounds.
+        const early = round % 2 === 0 ? takeOver() : null
+        const [{ revisions }, row] = await Promise.all([save(2 * round), early ?? takeOver()])
+        const isSeen = row !== null && row.value[0] * 256 + row.value[1] === round
+        if (isSeen !== revisions[1] > 0 || revisions[0] === 0)
+          t.fail(`round ${round}: revisions ${revisions}, seen: ${isSeen}`)
+        if (round % 10 === 0) t.is((await save(2 * round + 1)).revisions[1], 0)
+        outcomes[isSeen ? 'saved' : 'refused']++
+      }
+      t.log(outcomes)
+      t.true(outcomes.saved > 0 && outcomes.refused > 0)
+    },
+  )
+
+quickTest('PostgreSQL and the engine in memory give the same answers to random operations', async (t) => {
+  const system = await createSystem({ name: 'a', log: false })
+  t.teardown(() => system.stop())
+  const run = async (database) => {
+    const random = new SeededRandom(7)
+    const pick = (...values) => values[random.below(values.length)]
+    const keys = ['', '\0', 'a', 'a\0', 'b', '\u00ff', '\u0100', '\ud83d\ude00', '\uff5e']
+    const { id } = await database.open('cart', 2)
+    const fence = await database.claim(id, 1)
+    const answers = []
+    for (let step = 1; step <= 60; step++) {
+      const { rows } = await database.read(
+        id,
+        [],
+        keys.map((key) => [1, key]),
+        1_000,
+      )
+      const changes = keys.map((key, i) => ({
+        key,
+        value: pick(null, new Uint8Array(random.below(4)).fill(step)),
+        ...pick({}, { revision: 0 }, { revision: rows[i]?.revision ?? 0 }),
+        ...pick({}, { expiresAtMs: step + 2.5 }),
+      }))
+      const batches = [changes.slice(0, 1), changes.slice(1, 3), changes.slice(3, 6)].concat([changes.slice(6)])
+      const shards = [{ shard: 1, fence: pick(fence, fence, fence, 1), revision: pick(0, 0, 0, fence + step) }]
+      const commit = {
+        serial: step - pick(0, 0, 0, 2),
+        nowMs: step,
+        shards,
+        batches: batches.map((changes) => ({ shard: 1, changes })),
+      }
+      const { revisions, conflicts } = await database.commit(id, commit)
+      const listing = {
+        start: pick(...keys),
+        end: pick(null, ...keys),
+        reverse: pick(true, false),
+        limit: 1 + random.below(4),
+      }
+      answers.push(rows, revisions, [...new Set(conflicts.map(({ batch }) => batch))])
+      answers.push(await database.list(id, 1, listing, pick(2, 100)))
+      answers.push(
+        (
+          await database.read(
+            id,
+            [1],
+            keys.map((key) => [1, key]),
+            3,
+          )
+        ).rows,
+      )
+      if (step % 5 === 0) answers.push(await database.expire(id, step, 100))
+    }
+    return JSON.parse(
+      JSON.stringify(answers, (_, value) =>
+        typeof value === 'number' && value >= fence ? `+${value - fence}` : value,
+      ),
+    )
+  }
+  t.deepEqual(await run(await databaseOf(t, newSchema())), await run(memoryEngine(system.clock).connect(system)))
+})
+
+slowTest('three nodes share the entities, and a graceful stop fails no request', async (t) => {
+  const [schema, nodes] = [newSchema(), []]
+  for (const name of 'abc') {
+    const seeds = nodes.map(({ system }) => system.address)
+    const system = await createSystem({
+      name,
+      transport: webSocketTransport({ port: 0 }),
+      seeds,
+      membership: true,
+      log: false,
+    })
+    t.teardown(() => system.stop())
+    nodes.push({
+      system,
+      data: store(system, { engine: postgres(poolOf(), { schema }) }),
+      carts: entities(system, cart),
+    })
+  }
+  const [{ data, carts }, second, third] = nodes
+  const counts = async () =>
+    (await data.status()).nodes
+      .map(({ copies }) => copies)
+      .sort()
+      .join()
+  await until('the shards are not spread', async () => (await counts()) === '5,5,6')
+  let isOver = false
+  const adders = Array.from({ length: 32 }, async (_, key) => {
+    for (let n = 1; !isOver; n++) t.is(await carts.get(`${key}`).ask('add', undefined, PATIENT), n)
+  })
+  await data.remove('b')
+  await second.system.stop()
+  await third.system.stop()
+  isOver = true
+  await Promise.all(adders)
+  await until('a shard has no owner', async () => (await counts()) === '16')
+})
+
+// Bad input and faults
+
+test('postgres rejects a value that is no pool without showing it, and an invalid schema', (t) => {
+  for (const value of ['postgres://u:secret@h/d', { password: 'secret' }, new pg.Client(), undefined])
+    t.notRegex(t.throws(() => postgres(value), { message: /a Pool of the package pg/ }).message, /secret/)
+  for (const schema of ['', 'x'.repeat(64), 'é'.repeat(32), 'a\0', 'pg_temp', '$user'])
+    t.throws(() => postgres(new pg.Pool(), { schema }), { code: 'INVALID_OPTION' })
+})
+
+quickTest(
+  'a wrong address, database, password or privilege is logged once with its way out, and explains timeouts',
+  async (t) => {
+    await admin.query("CREATE ROLE guest LOGIN PASSWORD 'right'")
+    const cases = [
+      [{ port: await freePort() }, /ECONNREFUSED.*check that the server runs/],
+      [{ database: 'none' }, /database "none" does not exist; check .* database of the pool/],
+      [{ user: 'guest', password: 'wrong' }, /password authentication failed.*check the user and password/],
+      [{ user: 'guest', password: 'right' }, /permission denied.*grant the user CREATE/],
+    ]
+    for (const [options, pattern] of cases) {
+      const node = await nodeOf(t, poolOf(options), { schema: newSchema() })
+      await node.fails(pattern)
+      await t.throwsAsync(node.ask('x', 'add', undefined, { timeoutMs: 200 }), { message: pattern })
+      t.is(node.log.length, 1)
+      await node.system.stop()
+    }
+  },
+)
+
+slowTest('a user who may only read and write rows runs on existing tables, once that is granted', async (t) => {
+  const schema = newSchema()
+  await (await databaseOf(t, schema)).open('other', 1)
+  const tables = `ALL TABLES IN SCHEMA ${schema}`
+  await admin.query(`CREATE ROLE app LOGIN PASSWORD 'right'; GRANT USAGE ON SCHEMA ${schema} TO app;
+    GRANT SELECT, INSERT, UPDATE, DELETE ON ${tables} TO app; REVOKE DELETE ON ${schema}.troupe_rows FROM app`)
+  const node = await nodeOf(t, poolOf({ user: 'app', password: 'right' }), { schema })
+  await node.fails(/permission denied for table troupe_rows/)
+  await admin.query(`GRANT DELETE ON ${tables} TO app`)
+  t.is(await node.ask('x', 'add'), 1)
+})
+
+slowTest('a newer format is refused by running and by starting nodes, and a foreign table is left alone', async (t) => {
+  const schema = newSchema()
+  const running = await nodeOf(t, poolOf(), { schema })
+  await running.ask('x', 'add')
+  await admin.query(`INSERT INTO ${schema}.troupe_format VALUES (2)`)
+  for (const node of [running, await nodeOf(t, poolOf(), { schema })]) {
+    await node.fails(/newer version of Troupe in format 2/)
+    t.like(await t.throwsAsync(node.ask('x', 'add')), {
+      outcome: 'not-sent',
+      cause: { cause: { code: 'NEWER_FORMAT' } },
+    })
+  }
+  await admin.query('CREATE SCHEMA taken; CREATE TABLE taken.troupe_rows (n integer)')
+  await (await nodeOf(t, poolOf(), { schema: 'taken' })).fails(/"troupe_rows" already exists; name another schema/)
+})
+
+slowTest('tables that vanish are reported, and are not created again', async (t) => {
+  const schema = newSchema()
+  const node = await nodeOf(t, poolOf(), { schema })
+  await node.ask('x', 'add')
+  await admin.query(`ALTER SCHEMA ${schema} RENAME TO moved`)
+  const added = node.ask('x', 'add')
+  await node.fails(/tables of Troupe are missing/)
+  await admin.query(`ALTER SCHEMA moved RENAME TO ${schema}`)
+  t.is(await added, 2)
+})
+
+slowTest('a full database, an exhausted pool and a lock delay a save, which is then made once', async (t) => {
+  const [schema, pool] = [newSchema(), poolOf()]
+  const node = await nodeOf(t, pool, { schema, timeoutMs: 500 })
+  let n = await node.ask('x', 'add')
+  const survives = async (pattern, mend) => {
+    const added = node.ask('x', 'add')
+    await node.fails(pattern)
+    await mend()
+    t.is(await added, ++n)
+    await node.ready()
+  }
+  // The trigger raises the error of a full disk.
+  await admin.query(`CREATE FUNCTION ${schema}.no_room() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE disk_full; END';
+    CREATE TRIGGER no_room BEFORE INSERT ON ${schema}.troupe_rows EXECUTE FUNCTION ${schema}.no_room()`)
+  await survives(/free disk space/, () => admin.query(`DROP TRIGGER no_room ON ${schema}.troupe_rows`))
+  const held = await Promise.all([1, 2, 3].map(() => pool.connect()))
+  await survives(/none of the pool's 3 connections.*a pool of its own/, () => held.map((client) => client.release()))
+  const locker = await admin.connect()
+  await locker.query(`BEGIN; LOCK ${schema}.troupe_rows`)
+  await survives(/no answer within 500 ms/, () => locker.query('COMMIT').then(() => locker.release()))
+})
+
+slowTest(
+  'a server that accepts connections and never answers fails at the deadline, and holds up no stop',
+  async (t) => {
+    const sockets = []
+    const silent = createServer((socket) => sockets.push(socket)).listen(0, '127.0.0.1')
+    await once(silent, 'listening')
+    t.teardown(() => silent.close() && sockets.map((socket) => socket.destroy()))
+    const node = await nodeOf(t, poolOf({ port: silent.address().port }), { timeoutMs: 100 })
+    await node.fails(/no connection within 100 ms|none of the pool's/)
+    await node.system.stop()
+    t.regex(node.log[0], /no connection within 100 ms/)
+  },
+)
+
+slowTest(
+  'acknowledged saves survive a crash of the server without synchronous_commit, and a standby is refused',
+  async (t) => {
+    const schema = newSchema()
+    const node = await nodeOf(t, poolOf({ options: '-c synchronous_commit=off' }), { schema })
+    for (let n = 1; n <= 20; n++) await node.ask('x', 'add')
+    await server.crash()
+    await node.fails(/check that the server runs/)
+    await server.resume('standby')
+    const answers = [node.ask('x', 'get'), node.ask('x', 'add')]
+    await node.fails(/connect the pool to the primary/)
+    await admin.query('SELECT pg_promote()')
+    t.deepEqual(await Promise.all(answers), [20, 21])
+  },
+)

@@ -1,0 +1,213 @@
+import { checkOptions, InvalidOptionError, is, NewerFormatError } from '@troupe/core'
+import { EngineError } from '../../errors.ts'
+import type { Listing, StoredRow } from '../../rows/operations.ts'
+import type {
+  Commit,
+  Committed,
+  Database,
+  Engine,
+  Heartbeat,
+  Leases,
+  Listed,
+  Move,
+  Read,
+  ShardKey,
+  Space,
+} from '../engine.ts'
+import { codeOf, type PostgresPool, Queries } from './queries.ts'
+import { migrations } from './schema.ts'
+
+export type { PostgresPool }
+
+export interface PostgresOptions {
+  /** The schema of Troupe's tables, which is created if it is missing. Each cluster needs its own. Default `troupe`. */
+  readonly schema?: string
+  /** The shards of a lost node move after this time. Default 5,000. */
+  readonly leaseMs?: number
+  /** The deadline of each query, including the wait for a connection. Default 5,000. */
+  readonly timeoutMs?: number
+}
+
+/**
+ * An engine that stores entities in PostgreSQL. The first node creates the tables.
+ *
+ * ```ts
+ * store(system, { engine: postgres(new pg.Pool({ connectionString })) })
+ * const carts = entities(system, cart)
+ * ```
+ * @param pool a `Pool` of the `pg` package. End it after the system has stopped
+ * @throws {InvalidOptionError | UnknownOptionError}
+ */
+export function postgres(pool: PostgresPool, options: PostgresOptions = {}): Engine {
+  // The value is not shown, because a connection string or the options of a pool contain the password.
+  if (typeof pool?.connect !== 'function' || typeof pool.totalCount !== 'number')
+    throw new InvalidOptionError('postgres', 'pool', 'a Pool of the package pg: new pg.Pool(options)', typeof pool)
+  checkOptions('postgres', options, { schema: is.string, leaseMs: is.number(100, 3_600_000), timeoutMs: is.number(1) })
+  const { schema = 'troupe', leaseMs = 5_000, timeoutMs = 5_000 } = options
+  // PostgreSQL would truncate a longer name, so that two clusters could share a schema. `$user` has a meaning in a search path.
+  if (Buffer.byteLength(schema) > 63 || /\0|\p{Surrogate}|^pg_|^\$user$/u.test(schema))
+    throw new InvalidOptionError(
+      'postgres',
+      'schema',
+      'a name of at most 63 bytes that does not start with pg_',
+      schema,
+    )
+  const name = `PostgreSQL schema "${schema}"`
+  return {
+    name,
+    leaseMs,
+    connect: (system) => new PostgresDatabase(new Queries(system, pool, name, timeoutMs), schema, name),
+  }
+}
+
+/** SQLSTATE codes of an object or a row that another node has created at the same time. */
+const DUPLICATE: readonly string[] = ['23505', '42P06', '42P07', '42710', '42723']
+/** Sorts after every key, which has at most 1,024 characters. */
+const END = '\uffff'.repeat(1_025)
+
+type Row = readonly [value: string, revision: number, expiresAtMs: number | null]
+
+class PostgresDatabase implements Database {
+  readonly #queries: Queries
+  readonly #schema: string
+  readonly #quoted: string
+  readonly #title: string
+  readonly #migrations: readonly string[]
+  #isMigrated = false
+
+  constructor(queries: Queries, schema: string, title: string) {
+    this.#queries = queries
+    this.#schema = schema
+    this.#quoted = `"${schema.replaceAll('"', '""')}"`
+    this.#title = title
+    this.#migrations = migrations(this.#quoted)
+  }
+
+  async open(name: string, shards: number): Promise<Space> {
+    if (!this.#isMigrated) await this.#migrate()
+    this.#isMigrated = true
+    return this.#call('open', name, shards)
+  }
+
+  /** Runs no DDL on a current schema, so that later starts need no privilege to create anything. */
+  async #migrate(): Promise<void> {
+    for (let format = await this.#format(); format !== this.#migrations.length; ) {
+      this.#checkFormat(format)
+      const step = format < 0 ? `CREATE SCHEMA ${this.#quoted}` : this.#migrations[format]!
+      const duplicate = await this.#queries.run(step).then(
+        () => null,
+        (error: EngineError) => {
+          if (!DUPLICATE.includes(codeOf(error.cause))) throw error
+          return error.cause as Error
+        },
+      )
+      const previous = format
+      format = await this.#format()
+      if (duplicate !== null && format === previous)
+        throw new EngineError('schema', `${this.#title}: ${duplicate.message}; name another schema`, duplicate)
+    }
+  }
+
+  /** @returns 0 for a schema without the tables, and -1 without the schema */
+  async #format(): Promise<number> {
+    const found = await this.#queries.run(
+      `SELECT (SELECT count(*) FROM pg_catalog.pg_class WHERE relnamespace = n.oid AND relname = 'troupe_format')::text AS result
+       FROM pg_catalog.pg_namespace n WHERE nspname = $1`,
+      [this.#schema],
+    )
+    if (found !== '1') return found === undefined ? -1 : 0
+    return Number(await this.#queries.run(`SELECT max(version)::text AS result FROM ${this.#quoted}.troupe_format`))
+  }
+
+  #checkFormat(format: number): void {
+    const known = this.#migrations.length
+    if (format > known) throw new NewerFormatError(`${this.#schema}.troupe_format`, format, known)
+  }
+
+  async heartbeat({ uid, name, leaseMs, offers, problem }: Heartbeat, spaces: readonly number[]): Promise<Leases> {
+    const values = [uid, name, leaseMs, offers, problem, spaces]
+    const leases = await this.#call<Leases & { readonly format: number }>('heartbeat', ...values)
+    this.#checkFormat(leases.format)
+    return leases
+  }
+
+  leave(uid: string): Promise<void> {
+    return this.#call('leave', uid)
+  }
+
+  drain(uid: string, space: number, isDraining: boolean): Promise<void> {
+    return this.#call('drain', uid, space, isDraining)
+  }
+
+  assign(space: number, moves: readonly Move[]): Promise<void> {
+    return this.#call('assign', space, ...columnsOf(moves, 'shard', 'from', 'to'))
+  }
+
+  claim(space: number, shard: number): Promise<number> {
+    return this.#call('claim', space, shard)
+  }
+
+  async commit(space: number, { serial, nowMs, shards, batches }: Commit): Promise<Committed> {
+    const slots = new Map(shards.map(({ shard }, i) => [shard, i + 1]))
+    const changes = batches.flatMap(({ shard, changes }, batch) =>
+      changes.map(({ key, value, revision, expiresAtMs }) => {
+        return { slot: slots.get(shard), batch, key, bytes: bytesOf(key), value, revision, expiresAtMs }
+      }),
+    )
+    const [revisions, conflicts] = await this.#call<[number[], [change: number, revision: number][]]>(
+      'commit',
+      ...[space, serial, nowMs],
+      ...columnsOf(shards, 'shard', 'fence', 'revision'),
+      ...columnsOf(changes, 'slot', 'batch', 'bytes', 'value', 'revision', 'expiresAtMs'),
+    )
+    return {
+      revisions,
+      conflicts: conflicts.map(([i, revision]) => ({ batch: changes[i]!.batch, key: changes[i]!.key, revision })),
+    }
+  }
+
+  async read(space: number, shards: readonly number[], keys: readonly ShardKey[], maxBytes: number): Promise<Read> {
+    const values = [space, shards, keys.map(([shard]) => shard), keys.map(([, key]) => bytesOf(key)), maxBytes]
+    const [states, rows] = await this.#call<[Read['shards'], (Row | null)[]]>('read', ...values)
+    return { shards: states, rows: rows.map((row) => row && rowOf(row)) }
+  }
+
+  async list(space: number, shard: number, { start, end, reverse, limit }: Listing, maxBytes: number): Promise<Listed> {
+    const values = [space, shard, bytesOf(start), bytesOf(end ?? END), reverse, limit, maxBytes]
+    const [rows, following, revision] = await this.#call<[[string, ...Row][], string | null, number]>('list', ...values)
+    return {
+      rows: rows.map(([key, ...row]) => [keyOf(key), rowOf(row)]),
+      following: following === null ? null : keyOf(following),
+      revision,
+    }
+  }
+
+  expire(space: number, nowMs: number, limit: number): Promise<number> {
+    return this.#call('expire', space, nowMs, limit)
+  }
+
+  /** The result comes as text, so that the application's type parsers have no effect on it. */
+  async #call<T>(operation: keyof Database, ...values: unknown[]): Promise<T> {
+    const parameters = values.map((_, i) => `$${i + 1}`).join()
+    const text = `SELECT ${this.#quoted}.troupe_${operation}(${parameters})::text AS result`
+    return JSON.parse(String(await this.#queries.run(text, values)))
+  }
+}
+
+function columnsOf<T>(rows: readonly T[], ...names: readonly (keyof T)[]): readonly unknown[] {
+  return names.map((name) => rows.map((row) => row[name]))
+}
+
+function bytesOf(key: string): Uint8Array {
+  return Buffer.from(key, 'utf16le').swap16()
+}
+
+function keyOf(base64: string): string {
+  return Buffer.from(base64, 'base64').swap16().toString('utf16le')
+}
+
+/** The value is copied, because a small `Buffer` would keep its whole slab in memory. */
+function rowOf([base64, revision, expiresAtMs]: Row): StoredRow {
+  const value = new Uint8Array(Buffer.from(base64, 'base64'))
+  return expiresAtMs === null ? { value, revision } : { value, revision, expiresAtMs }
+}

@@ -1,0 +1,161 @@
+import type { ActorSystem } from '@troupe/core'
+import { EngineError } from '../../errors.ts'
+
+/** The part of `Pool` from the `pg` package that Troupe uses. */
+export interface PostgresPool {
+  connect(): Promise<PostgresClient>
+  on(event: 'error', listener: (error: Error) => void): unknown
+  readonly totalCount: number
+  readonly waitingCount: number
+}
+
+interface PostgresClient {
+  query(query: {
+    text: string
+    values: unknown[]
+  }): Promise<{ readonly rows: readonly { readonly result?: unknown }[] }>
+  release(destroy?: boolean): void
+  on(event: 'error', listener: (error: Error) => void): unknown
+  off(event: 'error', listener: (error: Error) => void): unknown
+}
+
+/** A pool cannot cancel a request for a connection. Above this number of abandoned requests, queries fail without making another. */
+const MAX_ABANDONED = 16
+/** The attempts of a query that fails because of a concurrent transaction, which happens above the isolation level READ COMMITTED. */
+const MAX_ATTEMPTS = 10
+/** SQLSTATE codes, from "PostgreSQL Error Codes". */
+const CONCURRENT: readonly string[] = ['40001', '40P01']
+
+const guarded = new WeakSet<PostgresPool>()
+
+/** Runs queries on a pool, each with a deadline, and explains their failures. */
+export class Queries {
+  readonly #system: ActorSystem
+  readonly #pool: PostgresPool
+  readonly #title: string
+  readonly #timeoutMs: number
+  #abandoned = 0
+
+  /** @param title names the database in errors */
+  constructor(system: ActorSystem, pool: PostgresPool, title: string, timeoutMs: number) {
+    this.#system = system
+    this.#pool = pool
+    this.#title = title
+    this.#timeoutMs = timeoutMs
+    // Without a listener, an idle connection that the server closes would end the process. The next query reports a lasting failure.
+    if (!guarded.has(pool)) pool.on('error', (error) => system.log.debug('an idle database connection was lost', error))
+    guarded.add(pool)
+  }
+
+  /** @returns the column `result` of the first row, if the query has one statement. Rejects with {@link EngineError} */
+  async run(text: string, values: unknown[] = []): Promise<unknown> {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await this.#attempt(text, values)
+      } catch (error) {
+        if (error instanceof EngineError) throw error
+        if (attempt === MAX_ATTEMPTS || !CONCURRENT.includes(codeOf(error))) throw this.#explained(error as Error)
+      }
+    }
+  }
+
+  async #attempt(text: string, values: unknown[]): Promise<unknown> {
+    if (this.#abandoned >= MAX_ABANDONED) throw this.#noConnection()
+    const connecting = this.#pool.connect()
+    let client: PostgresClient | null = null
+    let fail: (error: Error) => void
+    const failed = new Promise<never>((_, reject) => {
+      fail = reject
+    })
+    const timer = this.#system.after(this.#timeoutMs, () => {
+      if (client !== null) return fail(this.#error('timeout', `no answer within ${this.#timeoutMs} ms`))
+      this.#abandon(connecting)
+      fail(this.#noConnection())
+    })
+    let isUsable = false
+    try {
+      client = await Promise.race([connecting, failed])
+      client.on('error', fail!)
+      const { rows } = await Promise.race([client.query({ text, values }), failed])
+      isUsable = true
+      return rows?.[0]?.result
+    } catch (error) {
+      isUsable = CONCURRENT.includes(codeOf(error))
+      throw error
+    } finally {
+      timer.cancel()
+      // A connection that has failed may lead to a former primary, or still run the query.
+      client?.release(!isUsable)
+      client?.off('error', fail!)
+    }
+  }
+
+  #abandon(connecting: Promise<PostgresClient>): void {
+    this.#abandoned++
+    connecting
+      .then((client) => client.release())
+      .catch((error) => this.#system.log.debug('a database connection failed after its deadline', error))
+      .finally(() => this.#abandoned--)
+  }
+
+  #noConnection(cause?: Error): EngineError {
+    const { waitingCount, totalCount } = this.#pool
+    if (waitingCount > 0 || cause !== undefined)
+      return this.#error('pool', `none of the pool's ${totalCount} connections became available in time`, cause)
+    return this.#error('unreachable', `no connection within ${this.#timeoutMs} ms`)
+  }
+
+  #explained(error: Error): EngineError {
+    // The message of `pg-pool` after `connectionTimeoutMillis` in its queue.
+    if (error.message === 'timeout exceeded when trying to connect') return this.#noConnection(error)
+    const code = codeOf(error)
+    // A host with several addresses fails with an `AggregateError`, which has no message.
+    const what = error.message || code
+    const isFromServer = 'severity' in error
+    if (!isFromServer) return this.#error(/password|SASL/.test(what) ? 'credentials' : 'unreachable', what, error)
+    // PgBouncer reports all of its own errors with the code 08P01.
+    if (code === '08P01' && /authentication failed/.test(what)) return this.#error('credentials', what, error)
+    return this.#error(REASONS[code] ?? REASONS[code.slice(0, 2)] ?? 'query', what, error)
+  }
+
+  #error(reason: EngineError['reason'], what: string, cause?: Error): EngineError {
+    return new EngineError(reason, `${this.#title}: ${what}; ${WAYS_OUT[reason]}`, cause)
+  }
+}
+
+/** The SQLSTATE code of a server's error, or the code of a system error; empty for none. */
+export function codeOf(error: unknown): string {
+  return error instanceof Error && 'code' in error && typeof error.code === 'string' ? error.code : ''
+}
+
+/** By SQLSTATE code, or by its class. */
+const REASONS: Readonly<Record<string, EngineError['reason']>> = {
+  '08': 'unreachable',
+  '57': 'unreachable',
+  '3D000': 'unreachable',
+  '28': 'credentials',
+  '42501': 'privilege',
+  '25006': 'read-only',
+  '53100': 'full',
+  '53300': 'pool',
+  '55P03': 'timeout',
+  '57014': 'timeout',
+  '3F000': 'schema',
+  '42P01': 'schema',
+  '42703': 'schema',
+  '42883': 'schema',
+  P0002: 'schema',
+}
+
+const WAYS_OUT: Readonly<Record<EngineError['reason'], string>> = {
+  unreachable: 'check that the server runs, and the host, port and database of the pool',
+  credentials: 'check the user and password of the pool, and pg_hba.conf',
+  privilege:
+    'grant the user CREATE for the first start, and USAGE on the schema with SELECT, INSERT, UPDATE and DELETE on its tables',
+  'read-only': 'connect the pool to the primary, and check default_transaction_read_only',
+  full: 'free disk space on the database server',
+  pool: 'give Troupe a pool of its own, or check "max" of the pool and max_connections of the server',
+  timeout: 'check the load, the locks and the network of the server, or raise "timeoutMs"',
+  schema: 'tables of Troupe are missing or were changed. Restore them, or name another schema',
+  query: 'see the log of the database server',
+}

@@ -1,0 +1,196 @@
+/*
+ * The tables and functions in PostgreSQL. Each operation is one call of a function, so it is one round trip and one transaction. The
+ * server caches the plans of functions, which needs no prepared statements, and so works behind a pooler in transaction mode.
+ *
+ * Keys are big-endian UTF-16 in `bytea`: `text` rejects NUL, and no collation sorts as JavaScript does. Functions return JSON.
+ */
+
+/**
+ * The statements that lead to each format, from format 1 on. A step runs in one transaction, and fails with a duplicate if another
+ * node has taken it. Never change a released step: append one.
+ *
+ * @param schema a quoted identifier
+ */
+export function migrations(schema: string): readonly string[] {
+  // A plan that was cached while a table was empty must not scan that table later. JIT would start at the cost of a forbidden scan.
+  // `lock_timeout` frees the backend of a client that has given up.
+  const define = (signature: string, body: string): string => `
+    CREATE FUNCTION ${schema}.troupe_${signature} RETURNS json LANGUAGE plpgsql
+    SET search_path = ${schema}, pg_temp SET lock_timeout = '5s'
+    SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
+    AS $$ ${body} $$;`
+  const functions = Object.entries(FUNCTIONS).map(([signature, body]) => define(signature, body))
+  return [tables(schema) + functions.join('')]
+}
+
+const tables = (schema: string): string => `
+  CREATE TABLE ${schema}.troupe_format (version integer PRIMARY KEY);
+  INSERT INTO ${schema}.troupe_format VALUES (1);
+  CREATE TABLE ${schema}.troupe_nodes (
+    uid text PRIMARY KEY, name text NOT NULL, until timestamptz NOT NULL,
+    offers bigint[] NOT NULL, drained bigint[] NOT NULL DEFAULT '{}', problem text);
+  CREATE TABLE ${schema}.troupe_spaces (name text PRIMARY KEY, id bigint NOT NULL UNIQUE, shards integer NOT NULL);
+  CREATE TABLE ${schema}.troupe_shards (
+    space bigint, shard integer, owner text,
+    fence bigint NOT NULL DEFAULT 0, revision bigint NOT NULL DEFAULT 0, serial bigint NOT NULL DEFAULT 0,
+    PRIMARY KEY (space, shard)) WITH (fillfactor = 20);
+  CREATE TABLE ${schema}.troupe_rows (
+    space bigint, shard integer, key bytea, value bytea NOT NULL, revision bigint NOT NULL, expires double precision,
+    PRIMARY KEY (space, shard, key)) WITH (fillfactor = 80);
+  CREATE INDEX troupe_rows_expires ON ${schema}.troupe_rows (space, expires) WHERE expires IS NOT NULL;`
+
+const NOW_US = '(extract(epoch FROM clock_timestamp()) * 1000000)::bigint'
+
+/** An acknowledged write must survive a crash of the server, whatever its default. The setting lasts until the commit. */
+const DURABLE = `
+  IF current_setting('synchronous_commit') = 'off' THEN PERFORM set_config('synchronous_commit', 'on', true); END IF;`
+
+const ROW = `encode(r.value, 'base64'), r.revision, r.expires`
+
+/** One more row than the page has, in one direction. */
+const scan = (order: 'ASC' | 'DESC'): string => `(
+  SELECT key, value, revision, expires, row_number() OVER w AS n, sum(length(value)) OVER w - length(value) AS before
+  FROM troupe_rows WHERE _reverse = ${order === 'DESC'} AND space = _space AND shard = _shard AND key >= _start AND key < _end
+  WINDOW w AS (ORDER BY key ${order} ROWS UNBOUNDED PRECEDING) ORDER BY key ${order} LIMIT _limit + 1)`
+
+/** The bodies by signature. `Database` describes each operation. */
+const FUNCTIONS: Readonly<Record<string, string>> = {
+  'open(_name text, _shards integer)': `
+    BEGIN
+      ${DURABLE}
+      -- A node without the privileges to save must fail here, before it takes shards.
+      INSERT INTO troupe_rows SELECT * FROM troupe_rows WHERE false ON CONFLICT (space, shard, key) DO UPDATE SET revision = 0;
+      DELETE FROM troupe_rows WHERE false;
+      WITH created AS (
+        INSERT INTO troupe_spaces VALUES (_name, ${NOW_US}, _shards) ON CONFLICT (name) DO NOTHING RETURNING id)
+      INSERT INTO troupe_shards (space, shard) SELECT id, generate_series(1, _shards) FROM created;
+      RETURN (SELECT json_build_object('id', id, 'shards', shards) FROM troupe_spaces WHERE name = _name);
+    END`,
+
+  'heartbeat(_uid text, _name text, _lease_ms double precision, _offers bigint[], _problem text, _spaces bigint[])': `
+    BEGIN
+      INSERT INTO troupe_nodes (uid, name, until, offers, problem)
+      VALUES (_uid, _name, clock_timestamp() + _lease_ms * interval '1 ms', _offers, _problem)
+      ON CONFLICT (uid) DO UPDATE SET until = excluded.until, offers = _offers, problem = _problem;
+      DELETE FROM troupe_nodes WHERE uid IN (
+        SELECT uid FROM troupe_nodes n WHERE until < now() - interval '1 hour'
+        AND NOT EXISTS (SELECT FROM troupe_shards WHERE owner = n.uid) FOR UPDATE SKIP LOCKED);
+      RETURN json_build_object(
+        'format', (SELECT max(version) FROM troupe_format),
+        'nodes', (
+          SELECT json_agg(json_build_object(
+            'uid', uid, 'name', name, 'offers', offers, 'drained', drained, 'problem', problem,
+            'remainingMs', extract(epoch FROM until - clock_timestamp()) * 1000))
+          FROM troupe_nodes),
+        'spaces', ARRAY(
+          SELECT (
+            SELECT coalesce(json_agg(json_build_object('owner', owner, 'fence', fence, 'revision', revision) ORDER BY shard), '[]')
+            FROM troupe_shards WHERE space = s.id)
+          FROM unnest(_spaces) WITH ORDINALITY s(id, n) ORDER BY n));
+    END`,
+
+  'leave(_uid text)': `
+    BEGIN
+      DELETE FROM troupe_nodes WHERE uid = _uid;
+      RETURN 'null';
+    END`,
+
+  'drain(_uid text, _space bigint, _is_draining boolean)': `
+    BEGIN
+      UPDATE troupe_nodes SET drained = array_remove(drained, _space) || ARRAY(SELECT _space WHERE _is_draining) WHERE uid = _uid;
+      RETURN 'null';
+    END`,
+
+  // All functions lock shards in ascending order, so that they cannot deadlock.
+  'assign(_space bigint, _shards integer[], _from text[], _to text[])': `
+    DECLARE m record;
+    BEGIN
+      FOR m IN SELECT * FROM unnest(_shards, _from, _to) u(shard, source, target) ORDER BY shard LOOP
+        UPDATE troupe_shards SET owner = m.target
+        WHERE space = _space AND shard = m.shard AND owner IS NOT DISTINCT FROM m.source;
+      END LOOP;
+      RETURN 'null';
+    END`,
+
+  'claim(_space bigint, _shard integer)': `
+    DECLARE _now bigint := ${NOW_US}; _fence bigint;
+    BEGIN
+      ${DURABLE}
+      UPDATE troupe_shards SET fence = greatest(revision + 1, _now), revision = greatest(revision + 1, _now), serial = 0
+      WHERE space = _space AND shard = _shard RETURNING fence INTO STRICT _fence;
+      RETURN to_json(_fence);
+    END`,
+
+  // The fence is checked by an UPDATE, whose row lock orders the commit against claims. A subquery would read a snapshot, and miss a
+  // concurrent claim. The rows are read by a later statement, which sees all earlier commits of the locked shards.
+  [`commit(_space bigint, _serial bigint, _now double precision, _shards integer[], _fences bigint[], _least bigint[],
+    _slots integer[], _batches integer[], _keys bytea[], _values bytea[], _expected bigint[], _expires double precision[])`]: `
+    DECLARE _revisions bigint[] := '{}'; _revision bigint; _conflicts json;
+    BEGIN
+      ${DURABLE}
+      FOR i IN 1 .. cardinality(_shards) LOOP
+        UPDATE troupe_shards SET revision = revision + 1, serial = _serial
+        WHERE space = _space AND shard = _shards[i] AND fence = _fences[i] AND revision >= _least[i] AND serial < _serial
+        RETURNING revision INTO _revision;
+        _revisions[i] := coalesce(_revision, 0);
+      END LOOP;
+      WITH changes AS MATERIALIZED (
+        SELECT c.*, _shards[slot] AS shard, r.ctid AS place,
+          CASE WHEN r.expires <= _now THEN 0 ELSE coalesce(r.revision, 0) END AS actual
+        FROM unnest(_slots, _batches, _keys, _values, _expected, _expires)
+          WITH ORDINALITY c(slot, batch, key, value, expected, expires, n)
+        LEFT JOIN LATERAL (
+          SELECT ctid, revision, expires FROM troupe_rows
+          WHERE space = _space AND shard = _shards[slot] AND key = c.key LIMIT 1) r ON true
+        WHERE _revisions[slot] > 0
+      ), applied AS (
+        SELECT * FROM changes WHERE batch NOT IN (SELECT batch FROM changes WHERE expected <> actual)
+      ), deleted AS (
+        DELETE FROM troupe_rows WHERE ctid = ANY (ARRAY(SELECT place FROM applied WHERE value IS NULL AND place IS NOT NULL))
+      ), written AS (
+        INSERT INTO troupe_rows SELECT _space, shard, key, value, _revisions[slot], expires FROM applied WHERE value IS NOT NULL
+        ON CONFLICT (space, shard, key) DO UPDATE SET value = excluded.value, revision = excluded.revision, expires = excluded.expires
+      )
+      SELECT coalesce(json_agg(json_build_array(n - 1, actual)), '[]') INTO _conflicts FROM changes WHERE expected <> actual;
+      RETURN json_build_array(_revisions, _conflicts);
+    END`,
+
+  'read(_space bigint, _shards integer[], _key_shards integer[], _keys bytea[], _max_bytes integer)': `
+    BEGIN
+      -- A standby may show a fence that has ended.
+      IF pg_is_in_recovery() THEN RAISE read_only_sql_transaction USING MESSAGE = 'the server is a standby'; END IF;
+      RETURN json_build_array(
+        ARRAY(
+          SELECT (SELECT json_build_object('fence', fence, 'revision', revision) FROM troupe_shards WHERE space = _space AND shard = s.shard)
+          FROM unnest(_shards) WITH ORDINALITY s(shard, n) ORDER BY n),
+        ARRAY(
+          SELECT CASE WHEN r.revision IS NOT NULL THEN json_build_array(${ROW}) END
+          FROM (
+            SELECT k.n, found.*, coalesce(sum(length(found.value)) OVER (ORDER BY k.n), 0) AS bytes
+            FROM unnest(_key_shards, _keys) WITH ORDINALITY k(shard, key, n)
+            LEFT JOIN LATERAL (
+              SELECT value, revision, expires FROM troupe_rows
+              WHERE space = _space AND shard = k.shard AND key = k.key LIMIT 1) found ON true) r
+          WHERE n = 1 OR bytes <= _max_bytes ORDER BY n));
+    END`,
+
+  'list(_space bigint, _shard integer, _start bytea, _end bytea, _reverse boolean, _limit integer, _max_bytes integer)': `
+    BEGIN
+      RETURN (
+        WITH r AS (SELECT *, n <= _limit AND before < _max_bytes AS fits FROM (${scan('ASC')} UNION ALL ${scan('DESC')}) scanned)
+        SELECT json_build_array(
+          ARRAY(SELECT json_build_array(encode(key, 'base64'), ${ROW}) FROM r WHERE fits ORDER BY n),
+          (SELECT encode(key, 'base64') FROM r WHERE NOT fits ORDER BY n LIMIT 1),
+          (SELECT coalesce(max(revision), 0) FROM troupe_shards WHERE space = _space AND shard = _shard)));
+    END`,
+
+  // Locked rows are skipped, so that this never waits for a commit.
+  'expire(_space bigint, _now double precision, _limit integer)': `
+    DECLARE _count integer;
+    BEGIN
+      DELETE FROM troupe_rows WHERE ctid = ANY (ARRAY(
+        SELECT ctid FROM troupe_rows WHERE space = _space AND expires <= _now ORDER BY expires LIMIT _limit FOR UPDATE SKIP LOCKED));
+      GET DIAGNOSTICS _count = ROW_COUNT;
+      RETURN to_json(_count);
+    END`,
+}

@@ -1,0 +1,240 @@
+import { rangeAt } from '../../control/shard-map.ts'
+import type { Commit, Committed, Read, ShardKey, ShardState } from '../../engine/engine.ts'
+import type { EngineSpace } from '../../engine/engine-space.ts'
+import type { Keyspace } from '../../keyspace.ts'
+import type { Batch, Change, Found, Listing, Page, StoredRow } from '../../rows/operations.ts'
+import { bytesOfChange, positionOf, stateRow } from './row-keys.ts'
+import { MAX_WRITE_BYTES, type ShardListener, type Shards, type WriteResult } from './shards.ts'
+
+/** The size of the answer to a read, and of a page. */
+const MAX_READ_BYTES = 2 * 1024 * 1024
+/** Reads share a query up to this number of keys. */
+const MAX_READ_KEYS = 2_048
+
+interface Pending<T> {
+  readonly shard: number
+  resolve(result: T): void
+  reject(error: unknown): void
+}
+
+interface PendingWrite extends Pending<readonly WriteResult[]> {
+  readonly fence: number
+  readonly batches: readonly Batch[]
+  /** The results of the first batches, which earlier commits have carried. */
+  readonly results: WriteResult[]
+}
+
+interface PendingRead extends Pending<{ readonly state: ShardState | null; readonly rows: Read['rows'] }> {
+  readonly keys: readonly string[]
+}
+
+/** Shards in the database of an engine. Concurrent writes to many shards share one query, and so do reads. */
+export class EngineShards implements Shards {
+  /** The status and the operations of the entity type. */
+  readonly keyspace: Pick<Keyspace<unknown>, 'status' | 'drain' | 'undrain'>
+  readonly #type: EngineSpace
+  /** Odd and even shards take turns, so that this node runs handlers while the database commits. */
+  readonly #writes = [0, 1].map(() => new Queue<PendingWrite>((writes) => this.#commit(writes)))
+  readonly #reads = new Queue<PendingRead>((reads) => this.#read(reads))
+  #serial = 0
+
+  constructor(type: EngineSpace) {
+    this.#type = type
+    this.keyspace = {
+      status: async () => type.status(),
+      drain: (node) => type.drain(node, true),
+      undrain: (node) => type.drain(node, false),
+    }
+  }
+
+  start(listener: ShardListener): void {
+    this.#type.start(listener)
+  }
+
+  get #id(): number {
+    const { space } = this.#type
+    if (space === null) throw this.#type.unavailable()
+    return space.id
+  }
+
+  async claim(shard: number): Promise<number> {
+    const { node, claimed } = this.#type
+    // A node that resumes after a pause must not take its former shards from their new owners.
+    if (node.hasLapsed && this.#type.release()) throw this.#type.unavailable()
+    const id = this.#id
+    const fence = await node.breakers.call('claim', (database) => database.claim(id, shard))
+    claimed.set(shard, { fence, revision: fence })
+    return fence
+  }
+
+  /** Returns 0 if the database has lost writes of this node's claim, which ends that claim. */
+  async fence(shard: number): Promise<number> {
+    const known = this.#type.claimed.get(shard)
+    const { state } = await this.#get(shard, [])
+    if (state === null) return 0
+    if (known === undefined || state.revision >= known.revision) return state.fence
+    this.#type.rewound()
+    return state.fence === known.fence ? 0 : state.fence
+  }
+
+  write(shard: number, fence: number, batches: readonly Batch[]): Promise<readonly WriteResult[]> {
+    if (batches.length === 0) return Promise.resolve([])
+    return new Promise((resolve, reject) =>
+      this.#writes[shard % 2]!.add({ shard, fence, batches, results: [], resolve, reject }),
+    )
+  }
+
+  async get(shard: number, keys: readonly string[], revision: number): Promise<Found> {
+    const { state, rows } = await this.#get(shard, keys)
+    if (state !== null && state.revision >= revision) return { rows }
+    if (state !== null) this.#type.rewound()
+    return { elsewhere: true }
+  }
+
+  /** Reads the latest row of an entity, from any node; null if there is none. */
+  async read(key: string): Promise<Uint8Array | null> {
+    const shard = rangeAt(this.#type, positionOf(key)) + 1
+    return (await this.#get(shard, [stateRow(key)])).rows[0]?.value ?? null
+  }
+
+  async list(shard: number, listing: Listing): Promise<Page> {
+    const { node, ranges } = this.#type
+    const id = this.#id
+    const { rows, following, revision } = await node.breakers.call('list', (database) =>
+      database.list(id, shard, listing, MAX_READ_BYTES),
+    )
+    const spans = [{ from: ranges[shard - 1]!.from, to: ranges[shard]?.from ?? null }]
+    // The smallest string after a key is the key followed by a zero character.
+    return { rows, next: following !== null && listing.reverse ? `${following}\0` : following, spans, revision }
+  }
+
+  #get(
+    shard: number,
+    keys: readonly string[],
+  ): Promise<{ readonly state: ShardState | null; readonly rows: readonly (StoredRow | null)[] }> {
+    return new Promise((resolve, reject) => this.#reads.add({ shard, keys, resolve, reject }))
+  }
+
+  /** @returns the reads that have no answer yet */
+  async #read(reads: readonly PendingRead[]): Promise<readonly PendingRead[]> {
+    const id = this.#id
+    const shards = [...new Set(reads.map(({ shard }) => shard))]
+    const keys: ShardKey[] = []
+    for (const read of reads) if (keys.length < MAX_READ_KEYS) for (const key of read.keys) keys.push([read.shard, key])
+    const found = await this.#type.node.breakers.call('read', (database) =>
+      database.read(id, shards, keys, MAX_READ_BYTES),
+    )
+    const states = new Map(shards.map((shard, i) => [shard, found.shards[i]!]))
+    const unanswered: PendingRead[] = []
+    let next = 0
+    for (const read of reads) {
+      const rows = found.rows.slice(next, next + read.keys.length)
+      next += read.keys.length
+      if (rows.length > 0 || read.keys.length === 0) read.resolve({ state: states.get(read.shard)!, rows })
+      else unanswered.push(read)
+    }
+    return unanswered
+  }
+
+  /** @returns the writes with batches that did not fit in the commit */
+  async #commit(writes: readonly PendingWrite[]): Promise<readonly PendingWrite[]> {
+    const { node, claimed } = this.#type
+    const id = this.#id
+    const { fences, batches } = packed(writes)
+    const shards = [...fences]
+      .sort(([a], [b]) => a - b)
+      .map(([shard, fence]) => {
+        const claim = claimed.get(shard)
+        return { shard, fence, revision: claim?.fence === fence ? claim.revision : 0 }
+      })
+    const commit: Commit = { serial: ++this.#serial, nowMs: node.clock.wall(), shards, batches }
+    const committed = await node.breakers.call('commit', (database) => database.commit(id, commit))
+    const revisions = new Map(shards.map(({ shard }, i) => [shard, committed.revisions[i]!]))
+    for (const { shard, fence } of shards) {
+      const revision = revisions.get(shard)!
+      if (revision > 0 && claimed.get(shard)?.fence === fence) claimed.set(shard, { fence, revision })
+    }
+    // A heartbeat shows whether the shard has another owner, or the database has lost writes.
+    if (committed.revisions.includes(0)) void node.refresh()
+    const conflicts = new Map<number, Committed['conflicts'][number]>()
+    for (const conflict of committed.conflicts) conflicts.set(conflict.batch, conflict)
+    for (const [i, { shard, write }] of batches.entries()) {
+      const [revision, conflict] = [revisions.get(shard)!, conflicts.get(i)]
+      if (conflict !== undefined) write.results.push({ conflict: { key: conflict.key, revision: conflict.revision } })
+      else write.results.push(revision === 0 ? { elsewhere: true } : { revision })
+      if (write.results.length === write.batches.length) write.resolve(write.results)
+    }
+    return writes.filter(({ results, batches }) => results.length < batches.length)
+  }
+}
+
+interface Packed {
+  /** By shard. */
+  readonly fences: ReadonlyMap<number, number>
+  readonly batches: readonly (Commit['batches'][number] & { readonly write: PendingWrite })[]
+}
+
+/** Takes batches in order, until the commit is full, a key repeats, or a shard would have two fences. */
+function packed(writes: readonly PendingWrite[]): Packed {
+  const fences = new Map<number, number>()
+  const batches: Packed['batches'][number][] = []
+  const keys = new Set<string>()
+  let bytes = 0
+  for (const write of writes) {
+    const { shard, fence } = write
+    if ((fences.get(shard) ?? fence) !== fence) break
+    for (const batch of write.batches.slice(write.results.length)) {
+      for (const { key, value } of batch) bytes += bytesOfChange(key, value?.length ?? 0)
+      if (batches.length > 0 && (bytes > MAX_WRITE_BYTES || batch.some(({ key }) => keys.has(key))))
+        return { fences, batches }
+      const before = keys.size
+      for (const { key } of batch) keys.add(key)
+      fences.set(shard, fence)
+      batches.push({ shard, write, changes: keys.size - before === batch.length ? batch : merged(batch) })
+    }
+  }
+  return { fences, batches }
+}
+
+/** Keeps the last change of each key, with the revision that an earlier change requires. */
+function merged(batch: Batch): Batch {
+  const changes = new Map<string, Change>()
+  for (const change of batch) {
+    const revision = changes.get(change.key)?.revision
+    changes.set(change.key, revision === undefined ? change : { ...change, revision })
+  }
+  return [...changes.values()]
+}
+
+/** Runs one query at a time. The requests that arrive meanwhile share the next query. */
+class Queue<T extends Pick<Pending<never>, 'reject'>> {
+  readonly #query: (requests: readonly T[]) => Promise<readonly T[]>
+  #waiting: T[] = []
+  #isRunning = false
+
+  /** @param query answers at least a part of the first request, and returns the requests that need another query */
+  constructor(query: (requests: readonly T[]) => Promise<readonly T[]>) {
+    this.#query = query
+  }
+
+  add(request: T): void {
+    this.#waiting.push(request)
+    if (!this.#isRunning) void this.#run()
+  }
+
+  async #run(): Promise<void> {
+    this.#isRunning = true
+    // The other shards of the region flush in the same time slice.
+    await undefined
+    while (this.#waiting.length > 0) {
+      const requests = this.#waiting.splice(0)
+      try {
+        const unanswered = await this.#query(requests)
+        this.#waiting = [...unanswered, ...this.#waiting]
+      } catch (error) {
+        for (const request of requests) request.reject(error)
+      }
+    }
+    this.#isRunning = false
+  }
+}
