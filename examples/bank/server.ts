@@ -18,18 +18,17 @@ export interface ServerOptions {
 /** Runs one server. It sends its parent its addresses, and then `ready` when all replicas of the accounts have caught up. */
 export async function serve({ name, port, seeds, folder }: ServerOptions): Promise<void> {
   process.on('disconnect', () => process.exit())
+  const connectionString = process.env.BANK_DATABASE_URL
+  const engine = connectionString === undefined ? null : postgres(new pg.Pool({ connectionString }), { schema: 'bank' })
   const system = await createSystem({
     name,
     transport: webSocketTransport({ port }),
-    seeds,
-    membership: { minMembers: 2 },
+    ...(engine === null ? { seeds, membership: { minMembers: 2 } } : { membership: engine.membership }),
     expose: [entitiesOf(Account)],
     exitWhenDown: true,
     log: false,
   })
-  const connectionString = process.env.BANK_DATABASE_URL
-  if (connectionString === undefined) store(system, { disk: nodeDisk(folder) })
-  else store(system, { engine: postgres(new pg.Pool({ connectionString }), { schema: 'bank' }) })
+  store(system, engine === null ? { disk: nodeDisk(folder) } : { engine })
   const accounts = entities(system, account)
   // For `troupe backup` and `troupe restore`.
   const { url } = await serveConsole(system, { allowActions: true })

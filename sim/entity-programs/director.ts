@@ -25,8 +25,11 @@ export const storageOf = (): { hasEngine: boolean } => ({ hasEngine: false })
 
 /** Starts a node. At its first start the program is not drawn yet. */
 export async function startNode(node: SimulatedNode): Promise<void> {
-  await join(node, { foundAfterMs: 100 }, { expose: Object.values(PROTOCOLS).map(entitiesOf) })
-  if (node.outside(storageOf).hasEngine) store(node.system, { engine: node.outside(memoryEngine) })
+  const engine = node.outside(storageOf).hasEngine ? node.outside(memoryEngine) : null
+  // Clusters with an engine and an odd size take their members from it.
+  const table = engine !== null && node.others.length % 2 === 0 && { seeds: [], membership: engine.membership }
+  await join(node, { foundAfterMs: 100 }, { expose: Object.values(PROTOCOLS).map(entitiesOf), ...table })
+  if (engine !== null) store(node.system, { engine })
   joinEntities(node)
 }
 

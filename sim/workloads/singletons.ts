@@ -1,4 +1,12 @@
-import { type Actor, type ActorSystem, actor, oneForOne, protocol, type Ref } from '@troupe/core'
+import {
+  type Actor,
+  type ActorSystem,
+  actor,
+  type CreateSystemOptions,
+  oneForOne,
+  protocol,
+  type Ref,
+} from '@troupe/core'
 import { singleton } from '@troupe/core/cluster'
 import type { SimulatedCluster, SimulatedNode } from '@troupe/testkit'
 import { join } from '../checks/members.ts'
@@ -49,8 +57,12 @@ interface Participant {
 const participants = new WeakMap<SimulatedNode, Participant>()
 
 /** Starts a node that sends messages to the singleton, may host it, and leaves in order at times. */
-export async function enter(node: SimulatedNode, behavior: SingletonBehavior): Promise<void> {
-  const system = await join(node)
+export async function enter(
+  node: SimulatedNode,
+  behavior: SingletonBehavior,
+  options: Partial<CreateSystemOptions> = {},
+): Promise<void> {
+  const system = await join(node, {}, options)
   const desk = singleton(system, {
     name: 'desk',
     service: (fence) => service(node, system.uid, fence, behavior),

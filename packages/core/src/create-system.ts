@@ -1,6 +1,7 @@
 import { SeedSearch } from './cluster/discovery/seed-search.ts'
 import { type MembershipSettings, membershipRules } from './cluster/membership/options.ts'
 import { MEMBERSHIP_PATH, MembershipService } from './cluster/membership/service.ts'
+import { TableMembership } from './cluster/membership/table-membership.ts'
 import { InvalidOptionError } from './errors.ts'
 import { Guard } from './remoting/handshake/proofs.ts'
 import type { Peer, PeerEvent } from './remoting/peers/peer.ts'
@@ -34,6 +35,8 @@ export async function createSystemSpeaking(options: CreateSystemOptions, dialect
     if (membership !== null)
       throw new InvalidOptionError('createSystem', 'membership', 'used together with a transport', options.membership)
   }
+  if (membership?.table !== undefined && (seeds.length > 0 || discovery !== null))
+    throw new InvalidOptionError('createSystem', 'seeds', 'left out when a database lists the members', options.seeds)
   const system = new LocalSystem(settings)
   if (transport !== undefined) await connect(system, transport, settings, dialect)
   system.stopOnSignals(settings.stopOnSignals)
@@ -45,7 +48,7 @@ async function connect(system: LocalSystem, transport: Transport, settings: Sett
   const { secrets, clientSecrets, membership, discovery } = settings
   const { cbor, runtime } = system
   // Both need the node's address, and are made before the first connection.
-  let members: MembershipService | null = null
+  let members: MembershipService | TableMembership | null = null
   let search: SeedSearch | null = null
   const known = { nodes: secrets, clients: clientSecrets }
   const terms = {
@@ -80,13 +83,16 @@ async function connect(system: LocalSystem, transport: Transport, settings: Sett
     stats: () => remoting.stats(),
     refTo: remoting.refTo,
     connect: (to: string, timeoutMs: number) => remoting.connect(to, timeoutMs),
-    close() {
+    async close() {
       search?.stop()
-      members?.close()
-      return remoting.close()
+      await Promise.all([members?.close(), remoting.close()])
     },
   }
   system.attach(remote, address)
+  if (membership?.table !== undefined) {
+    members = new TableMembership(system, remoting, membership.table, membership)
+    return members.start()
+  }
   if (membership !== null) members = startMembership(system, remoting, membership, settings)
   if (discovery === null) return remoting.followSeeds(settings.seeds)
   search = new SeedSearch(discovery, settings, system, remoting, members)

@@ -27,6 +27,7 @@ import type { LeaderOptions } from './control/leader-placement.ts'
 import type { ShardMap } from './control/shard-map.ts'
 import type { ShardLoad } from './control/split-merge.ts'
 import type { KeyspaceStatus } from './control/status.ts'
+import { connections } from './engine/breakers.ts'
 import {
   type KeyspaceFolderError,
   type KeyspaceOptionsError,
@@ -182,6 +183,12 @@ export function joinKeyspace<V>(
   if (engine !== null) {
     const expected =
       'a system whose store has no engine, because an engine stores only entities; use an entity for each key'
+    throw new InvalidOptionError(kind, 'system', expected, system.name)
+  }
+  // The first shards of the embedded store are created by a majority of the members, which a member table does not ensure.
+  if (system.extension(connections).size > 0) {
+    const expected =
+      'a system with store(system, { engine }), because the embedded store does not work with engine.membership'
     throw new InvalidOptionError(kind, 'system', expected, system.name)
   }
   const owner = keyspaces.get(name)?.kind

@@ -1,10 +1,29 @@
-import { type ActorSystem, NewerFormatError } from '@troupe/core'
-import type { Database } from './engine.ts'
+import { type ActorSystem, type Extension, extension, type MembershipOptions, NewerFormatError } from '@troupe/core'
+import type { MemberTable } from '@troupe/core/internal'
+import type { Database, Engine } from './engine.ts'
 
 const MIN_BACKOFF_MS = 50
 const MAX_BACKOFF_MS = 1_000
 /** A failure counts as resolved if no caller has retried the operation for this long. */
 const FORGOTTEN_MS = 5_000
+
+/** The engines that a node uses, for its membership or its store. */
+export const connections: Extension<Map<Engine, Breakers>> = /* @__PURE__ */ extension('engines', () => new Map())
+
+/** Connects a node to an engine once, so that its membership and its store report an outage together. */
+export function breakersOf(system: ActorSystem, engine: Engine): Breakers {
+  const known = system.extension(connections)
+  if (!known.has(engine)) known.set(engine, new Breakers(system, engine.connect(system)))
+  return known.get(engine)!
+}
+
+export function membershipOf(engine: Engine): MembershipOptions {
+  const connect: MemberTable['connect'] = (system) => {
+    const breakers = breakersOf(system, engine)
+    return (renewal) => breakers.call('members', (database) => database.members(renewal))
+  }
+  return { table: { name: engine.name, leaseMs: engine.leaseMs, connect } }
+}
 
 interface Failure {
   readonly error: Error

@@ -12,7 +12,7 @@ import { statusParts } from '@troupe/core/internal'
 import { titleOf } from '../errors.ts'
 import { type ClusterClock, clusterClockOf } from '../host/health/cluster-clock.ts'
 import { sleep } from '../sleep.ts'
-import { Breakers } from './breakers.ts'
+import { type Breakers, breakersOf } from './breakers.ts'
 import type { Engine, NodeLease } from './engine.ts'
 import { EngineSpace } from './engine-space.ts'
 
@@ -54,6 +54,9 @@ export class EngineNode {
   #renewedMs: number | null = null
   /** Until this time expired nodes keep their shards, because the outage that this node saw may have affected them too. */
   #graceMs = 0
+  /** The last time at which this node reached another node with a lease or found none, and the time since then at the last heartbeat. */
+  #connectedMs: number
+  #isolatedMs = 0
   #timer: Cancellable | null = null
   /** The latest round, and the one that has yet to start. */
   #latest: Promise<void> = Promise.resolve()
@@ -64,12 +67,14 @@ export class EngineNode {
     this.system = system
     this.engine = engine
     this.clock = clusterClockOf(system)
-    this.breakers = new Breakers(system, engine.connect(system))
+    this.#connectedMs = system.clock.now()
+    this.breakers = breakersOf(system, engine)
     const receiver = actor(Wakeup, (ctx) => {
       ctx.register(Wakeup)
       return { $wake: () => void this.refresh() }
     })
     system.spawn(receiver, { name: 'keyspace:engine', supervise: alwaysResume })
+    system.events.subscribe(({ type }) => void (type === 'member-down' && this.refresh()))
     system.onStop('before-stop', 'hand-over of shards', () => this.#handOver())
     system.onStop('actors-stopped', 'lease of shards', () => this.#leave())
   }
@@ -94,6 +99,11 @@ export class EngineNode {
   /** Whether other nodes may have taken the shards of this node. */
   get hasLapsed(): boolean {
     return this.#renewedMs === null || this.clock.now() - this.#renewedMs >= this.engine.leaseMs
+  }
+
+  /** Whether this node has reached none of the other running nodes for a whole lease. They could not use its entities. */
+  get isIsolated(): boolean {
+    return this.#isolatedMs > this.engine.leaseMs
   }
 
   get isInGrace(): boolean {
@@ -154,6 +164,12 @@ export class EngineNode {
     if (wasInterrupted) this.#graceMs = clock.now() + leaseMs
     this.#renewedMs = sentMs
     this.nodes = nodes
+    const running = new Set(nodes.filter(({ remainingMs }) => remainingMs > 0).map(({ uid }) => uid))
+    const peers = system.members.filter(
+      (member) => member.uid !== uid && member.state !== 'down' && running.has(member.uid),
+    )
+    if (peers.length === 0 || peers.some(({ reachable }) => reachable)) this.#connectedMs = clock.now()
+    this.#isolatedMs = clock.now() - this.#connectedMs
     const moved = await Promise.all(types.map((type, i) => type.apply(spaces[i]!, claims[i]!)))
     if (moved.includes(true) || before?.offers.length !== offers.length) this.wakeAll()
   }

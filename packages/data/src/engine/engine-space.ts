@@ -50,7 +50,7 @@ export class EngineSpace {
 
   /** Whether this node accepts shards. */
   get isOffered(): boolean {
-    return this.#runsEntities && !this.node.isLeaving && this.node.clock.isCompared
+    return this.#runsEntities && !this.node.isLeaving && !this.node.isIsolated && this.node.clock.isCompared
   }
 
   /** Whether this node still runs shards that another node should run. */
@@ -193,11 +193,13 @@ export class EngineSpace {
     if (breakers.problem !== null) return breakers.problem
     if (this.#shards?.length === 0)
       return `${engine.name} no longer has entity type "${this.#name}"; restore the database, or restart the nodes to begin without data`
+    if (this.node.isIsolated)
+      return 'this node reaches no other node; check the network, and the addresses of the nodes'
     // A killed node is a stranger to its successor until its lease ends.
     const stranger = nodes.find(({ uid }) => clock.now() - (this.#strangers.get(uid) ?? Infinity) > 2 * engine.leaseMs)
     if (stranger === undefined) return null
     const what = `node "${stranger.name}" runs shards from ${engine.name}, but is not a member of this node's cluster`
-    return `${what}; connect the nodes with "seeds" and "membership", or give each cluster its own schema`
+    return `${what}; give all nodes the same "membership", or give each cluster its own schema`
   }
 
   /** The work that keeps this node from being ready; null for none. */

@@ -1,6 +1,8 @@
-import { createSystem, protocol } from '@troupe/core'
+import { actor, createSystem, protocol } from '@troupe/core'
+import { singleton } from '@troupe/core/cluster'
 import { statusParts } from '@troupe/core/internal'
 import { World } from '@troupe/testkit'
+import { memoryTransport } from '@troupe/transport-memory'
 import test from 'ava'
 import fc from 'fast-check'
 import { EngineShards } from '../entities/storage/engine-shards.ts'
@@ -32,23 +34,33 @@ async function threeNodes() {
 shardsContract(test, 'the engine in memory', threeNodes)
 
 /** Counters on three nodes. `queries` has the name of each operation that a node has sent to the database. */
-async function counters({ hasSeeds = true } = {}) {
+async function counters({ hasSeeds = true, hasTable = false } = {}) {
   const world = new World({ seed: 1 })
   const [nodes, log, queries] = [new Map(), [], []]
+  const hosts = new Set()
+  let mostHosts = 0
   const program = async (node) => {
+    const engine = node.outside(memoryEngine)
     const system = await node.createSystem({
-      seeds: hasSeeds ? node.others : [],
-      membership: { minMembers: hasSeeds ? 2 : 1, foundAfterMs: 100 },
+      seeds: hasSeeds && !hasTable ? node.others : [],
+      membership: hasTable ? engine.membership : { minMembers: hasSeeds ? 2 : 1, foundAfterMs: 100 },
       log: (level, _, line) => void (['warn', 'error'].includes(level) && log.push(`${node.name}: ${line}`)),
     })
-    const engine = node.outside(memoryEngine)
     const connect = () =>
       new Proxy(engine.connect(system), { get: (database, name) => queries.push(name) && database[name] })
-    const data = store(system, { engine: { name: engine.name, leaseMs: engine.leaseMs, connect } })
+    const data = store(system, { engine: hasTable ? engine : { name: engine.name, leaseMs: engine.leaseMs, connect } })
     const counter = entity(protocol('counter'), (ctx) => {
       const state = ctx.state({ n: 0 })
       return { add: () => ++state.n, get: () => state.n, where: () => node.name }
     })
+    const service = () =>
+      actor(protocol('desk'), (ctx) => {
+        hosts.add(node.name)
+        mostHosts = Math.max(mostHosts, hosts.size)
+        ctx.onStop(() => hosts.delete(node.name))
+        return {}
+      })
+    if (hasTable) singleton(system, { name: 'desk', service })
     nodes.set(node.name, { system, engine, data, all: entities(system, counter) })
   }
   for (const name of 'abc') world.add(name, program)
@@ -59,6 +71,14 @@ async function counters({ hasSeeds = true } = {}) {
   return {
     ...{ world, log, queries, ask, engine: nodes.get('a').engine },
     on: (name) => nodes.get(name),
+    /** The nodes that run the singleton, and the highest number of them at any time. */
+    singletons: () => [[...hosts], mostHosts],
+    states: (node) =>
+      nodes
+        .get(node)
+        .system.members.map(({ name, state }) => `${name} ${state}`)
+        .sort()
+        .join(),
     /** The distinct answers of all counters. */
     answers: async (node, message) => [...new Set(await world.during(ask(node, message), 120_000))].sort(),
     status: (node) => world.during(nodes.get(node).data.status()),
@@ -257,4 +277,102 @@ test('a store with an engine refuses replica options, keyspaces, backups and res
   t.throws(() => keyspace(system, 'rows'), { message: /an engine stores only entities/ })
   t.like(await t.throwsAsync(data.backup().next()), { code: 'BACKUP_FAILED', reason: 'engine' })
   t.like(await t.throwsAsync(data.restore(() => [])), { code: 'BACKUP_FAILED', reason: 'engine' })
+})
+
+// Members from the database
+
+test('one survivor of three serves all entities within the lease and one second', async (t) => {
+  const { world, answers, engine, states } = await counters({ hasTable: true })
+  t.deepEqual([await answers('a', 'add'), await answers('a', 'where')], [[1], ['a', 'b', 'c']])
+  const killedMs = world.nowMs
+  for (const name of 'ab') world.crash(name)
+  t.deepEqual(await answers('c', 'add'), [2])
+  t.true(world.nowMs - killedMs < engine.leaseMs + 1_000)
+  await world.advance(1_000)
+  t.is(states('c'), 'a down,b down,c up')
+  await world.advance(61_000)
+  t.is(states('c'), 'c up')
+})
+
+for (const end of ['stop', 'crash'])
+  test(`a cluster returns from zero nodes with one node, after a ${end} of all`, async (t) => {
+    const { world, answers, singletons, states } = await counters({ hasTable: true })
+    await answers('a', 'add')
+    await world.during(Promise.all([...'abc'].map((name) => world[end](name))))
+    await world.advance(3_600_000)
+    await world.during(world.boot('b'))
+    const startMs = world.nowMs
+    t.deepEqual(await answers('b', 'add'), [2])
+    t.true(world.nowMs - startMs < (end === 'stop' ? 500 : 2_500))
+    await world.advance(8_000)
+    t.true(singletons()[0].includes('b'))
+    t.is(states('b').match(/up/g).length, 1)
+  })
+
+for (const fault of ['outage', 'lost-answers', 'delay'])
+  test(`the database's fault "${fault}" stops no node, and the singleton resumes afterwards`, async (t) => {
+    const { world, answers, engine, states, singletons, log } = await counters({ hasTable: true })
+    await answers('a', 'add')
+    const [hosts] = singletons()
+    // The nodes come back one after the other.
+    const ends = [...'abc'].map((name) => engine.inject(fault, name))
+    await world.advance(120_000)
+    t.deepEqual(singletons(), [[], 1])
+    for (const end of ends.reverse()) await world.advance(end() ?? 1_500)
+    await world.advance(10_000)
+    t.deepEqual([states('a'), singletons(), await answers('b', 'add')], ['a up,b up,c up', [hosts, 1], [2]])
+    t.is(log.length, 3)
+  })
+
+test('a node that loses the database and its peers stops its singleton before another one starts it (law 16)', async (t) => {
+  const { world, engine, singletons, on, log } = await counters({ hasTable: true })
+  const [[host]] = singletons()
+  const end = engine.inject('outage', host)
+  world.network.partition([[host], [...'abc'].filter((name) => name !== host)])
+  await world.advance(10_000)
+  const [[next], most] = singletons()
+  t.true(next !== undefined && next !== host && most === 1)
+  end()
+  await world.advance(8_000)
+  t.true(on(host).system.stopped)
+  t.true(log.some((line) => line.startsWith(`${host}: this node is marked as down in its cluster: it did not renew`)))
+})
+
+test('a node that loses only its peers stays up, and gives its shards away until it is back', async (t) => {
+  const { world, answers, states, status, singletons } = await counters({ hasTable: true })
+  await answers('a', 'add')
+  world.network.partition([['c'], ['a', 'b']])
+  t.deepEqual([await answers('a', 'add'), await answers('a', 'where')], [[2], ['a', 'b']])
+  t.false((await status('c')).isReady)
+  await world.advance(60_000)
+  world.network.heal()
+  await world.advance(15_000)
+  t.deepEqual([await answers('c', 'add'), await answers('c', 'where')], [[3], ['a', 'b', 'c']])
+  t.deepEqual([states('a'), singletons()[1]], ['a up,b up,c up', 1])
+})
+
+test('a rewind of the database downs no member that has joined since, and revives none', async (t) => {
+  const { world, engine, states, answers } = await counters({ hasTable: true })
+  const rewind = engine.snapshot()
+  await world.during(world.stop('c'))
+  await world.during(world.boot('c'))
+  await world.advance(1_000)
+  rewind()
+  await world.advance(20_000)
+  t.deepEqual([states('a'), await answers('a', 'where')], ['a up,b up,c down,c up', ['a', 'b', 'c']])
+})
+
+test('members from an engine exclude seeds, gossip options and the embedded store', async (t) => {
+  const world = new World()
+  world.add('a', async (node) => {
+    const { membership } = node.outside(memoryEngine)
+    const create = (options) => createSystem({ name: 'a', transport: memoryTransport(), ...options })
+    const message = /left out when a database lists the members/
+    await t.throwsAsync(create({ membership, seeds: ['memory://b'] }), { message })
+    await t.throwsAsync(create({ membership: { ...membership, minMembers: 2 } }), { message })
+    const system = await node.createSystem({ membership: { ...membership, roles: ['web'] } })
+    t.deepEqual(system.members[0].roles, ['web'])
+    t.throws(() => keyspace(system, 'rows'), { message: /embedded store does not work with engine.membership/ })
+  })
+  await world.start()
 })

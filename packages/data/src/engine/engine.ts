@@ -1,4 +1,5 @@
-import type { ActorSystem } from '@troupe/core'
+import type { ActorSystem, MembershipOptions } from '@troupe/core'
+import type { MemberRow, Renewal } from '@troupe/core/internal'
 import type { Change, Listing, StoredRow } from '../rows/operations.ts'
 
 /** A database that stores the entities of a cluster, such as `postgres(pool)`. Pass it to `store`. */
@@ -7,6 +8,8 @@ export interface Engine {
   readonly name: string
   /** The time after its last heartbeat at which a node loses its shards. */
   readonly leaseMs: number
+  /** For the option `membership` of `createSystem`: the database lists the members, and the nodes need no seeds. */
+  readonly membership: MembershipOptions
   /** Called once by each node. Applications do not call it. */
   connect(system: ActorSystem): Database
 }
@@ -18,6 +21,8 @@ export interface Engine {
  * An operation rejects with `EngineError`, and may then have taken effect, or may still do so. `NewerFormatError` is permanent.
  */
 export interface Database {
+  /** Creates the tables unless they exist, and acts as the `MemberTable`. */
+  members(renewal: Renewal): Promise<readonly MemberRow[]>
   /** Creates the tables and the space, unless they exist. An existing space keeps its number of shards. */
   open(name: string, shards: number): Promise<Space>
   /** Renews the lease of a node, and reads all nodes and the shards of `spaces`. */

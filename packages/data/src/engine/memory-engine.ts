@@ -1,6 +1,8 @@
-import type { ActorSystem, Clock } from '@troupe/core'
+import type { ActorSystem, Clock, MembershipOptions } from '@troupe/core'
+import type { MemberRow, Renewal } from '@troupe/core/internal'
 import { EngineError } from '../errors.ts'
 import type { StoredRow } from '../rows/operations.ts'
+import { membershipOf } from './breakers.ts'
 import type { Commit, Committed, Database, Engine, Heartbeat, Space } from './engine.ts'
 
 /**
@@ -25,6 +27,7 @@ interface Shard {
 }
 
 interface Tables {
+  readonly members: Map<string, Renewal & { readonly untilMs: number }>
   readonly nodes: Map<string, Heartbeat & { readonly untilMs: number; drained: readonly number[] }>
   readonly spaces: Map<string, Space>
   /** By the id of their space. */
@@ -47,8 +50,9 @@ export function memoryEngine(clock: Clock): MemoryEngine {
 export class MemoryEngine implements Engine {
   readonly name = 'the engine in memory'
   readonly leaseMs = 5_000
+  readonly membership: MembershipOptions = membershipOf(this)
   readonly #clock: Clock
-  #tables: Tables = { nodes: new Map(), spaces: new Map(), shards: new Map() }
+  #tables: Tables = { members: new Map(), nodes: new Map(), spaces: new Map(), shards: new Map() }
   readonly #faults = new Set<{ readonly fault: EngineFault; readonly node: string | undefined }>()
   #lastId = 0
 
@@ -82,6 +86,7 @@ export class MemoryEngine implements Engine {
       (...values: A): Promise<R> =>
         this.#query(system, () => run(...values))
     return {
+      members: query((renewal) => this.#renew(renewal)),
       open: query((name, shards) => this.#open(name, shards)),
       heartbeat: query((node, spaces) => {
         const { nodes, shards } = this.#tables
@@ -165,6 +170,25 @@ export class MemoryEngine implements Engine {
     return this.#tables.shards.get(space)?.[number - 1]
   }
 
+  #renew(renewal: Renewal): readonly MemberRow[] {
+    const { members } = this.#tables
+    const { uid, leaseMs, downsExpired } = renewal
+    const nowMs = this.#clock.now()
+    const own = members.get(uid)
+    if (own?.state !== 'down') {
+      const upNumber =
+        own?.upNumber ?? (renewal.upNumber || 1 + Math.max(0, ...[...members.values()].map((row) => row.upNumber)))
+      members.set(uid, { ...renewal, upNumber, untilMs: nowMs + leaseMs })
+      if (downsExpired && own !== undefined && own.untilMs - nowMs > leaseMs / 2)
+        for (const row of members.values())
+          if (row.state !== 'down' && row.untilMs <= nowMs)
+            members.set(row.uid, { ...row, state: 'down', untilMs: nowMs })
+    }
+    return [...members.values()]
+      .filter((row) => row.state !== 'down' || row.uid === uid || row.untilMs > nowMs - 60_000)
+      .map((row) => ({ ...row, remainingMs: row.untilMs - nowMs }))
+  }
+
   #open(name: string, count: number): Space {
     const { spaces, shards } = this.#tables
     const known = spaces.get(name)
@@ -209,9 +233,10 @@ function isExpired({ expiresAtMs = Number.POSITIVE_INFINITY }: StoredRow, nowMs:
 }
 
 /** Rows are never mutated, so the copy shares them. */
-function copyOf({ nodes, spaces, shards }: Tables): Tables {
+function copyOf({ members, nodes, spaces, shards }: Tables): Tables {
   const copied = (shard: Shard): Shard => ({ ...shard, rows: new Map(shard.rows) })
   return {
+    members: new Map(members),
     nodes: new Map([...nodes].map(([uid, node]) => [uid, { ...node }])),
     spaces: new Map(spaces),
     shards: new Map([...shards].map(([id, all]) => [id, all.map(copied)])),

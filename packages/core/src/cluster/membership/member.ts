@@ -28,7 +28,10 @@ export interface Member extends MemberInfo {
   readonly state: MemberState
   /** The order in which members came up, from 1; 0 before. Two may share a number: then the lower uid is the older. */
   readonly upNumber: number
-  /** False once it was suspected for too long. It may become reachable again. */
+  /**
+   * False once it was suspected for too long. It may become reachable again. With a member table: false while this node has no
+   * connection to it, and for this node itself while its lease has run out.
+   */
   readonly reachable: boolean
   /** A probe of it has failed, and it has not answered since. */
   readonly suspected: boolean

@@ -1,5 +1,7 @@
+import { InvalidOptionError } from '../../errors.ts'
 import { checkOptions, defined, is } from '../../options.ts'
 import { keepMajority, type SplitBrainStrategy } from '../split-brain/split-brain.ts'
+import type { MemberTable } from './member-table.ts'
 
 /** The option `membership` of `createSystem`. */
 export interface MembershipOptions {
@@ -33,10 +35,16 @@ export interface MembershipOptions {
   readonly foundAfterMs?: number
   /** Decides which side of a partition continues. Default {@link keepMajority}. */
   readonly splitBrain?: SplitBrainStrategy
+  /**
+   * Lists the members in a database instead of finding them by seeds and gossip. `engine.membership` sets it. Of the other options only
+   * `roles`, `appVersion` and `removeAfterMs` apply.
+   */
+  readonly table?: MemberTable
 }
 
 /** The options with all defaults. */
-export interface MembershipSettings extends Required<Omit<MembershipOptions, 'foundAfterMs'>> {
+export interface MembershipSettings extends Required<Omit<MembershipOptions, 'foundAfterMs' | 'table'>> {
+  readonly table?: MemberTable
   /** Null: depends on the lookup of seeds. */
   readonly foundAfterMs: number | null
 }
@@ -61,7 +69,11 @@ export function checkMembershipOptions(options: MembershipOptions | true): Membe
     aloneAfterMs: is.number(0),
     foundAfterMs: is.number(0),
     splitBrain: is.objectWith('a split-brain strategy', 'decide'),
+    table: is.objectWith('the member table of an engine', 'connect'),
   })
+  const { table, roles, appVersion, removeAfterMs, ...gossip } = chosen
+  for (const [name, value] of table === undefined ? [] : Object.entries(defined(gossip)))
+    throw new InvalidOptionError('membership', name, 'left out when a database lists the members', value)
   const probePeriodMs = chosen.probePeriodMs ?? DEFAULT_PERIOD_MS
   return {
     roles: [],
@@ -86,6 +98,7 @@ export function checkMembershipOptions(options: MembershipOptions | true): Membe
  * partition might both continue.
  */
 export function membershipRules({ splitBrain, ...settings }: MembershipSettings): string {
+  if (settings.table !== undefined) return `table ${settings.table.name}, leaseMs ${settings.table.leaseMs}`
   const { stableAfterMs, removeAfterMs, probePeriodMs, probeTimeoutMs, suspicionPeriods, minMembers } = settings
   const times = { stableAfterMs, removeAfterMs, probePeriodMs, probeTimeoutMs, suspicionPeriods, minMembers }
   const told = Object.entries(times).map(([name, value]) => `${name} ${value}`)

@@ -156,7 +156,7 @@ export class Candidates {
 
   /** Whether this node is to host it. */
   get isChosen(): boolean {
-    return !this.#isOver && this.chosen?.uid === this.#node.uid
+    return !this.#isOver && !this.isSelfDown && this.chosen?.uid === this.#node.uid
   }
 
   /** Whether another member would host it if this node gave up. */
@@ -164,9 +164,10 @@ export class Candidates {
     return this.willing.some(({ uid }) => uid !== this.#node.uid)
   }
 
-  /** Whether this node is down. Then another one may host it already. */
+  /** Whether this node is down, or may be because its lease in a member table has run out. Then another one may host it already. */
   get isSelfDown(): boolean {
-    return !this.isThere(this.#node.uid)
+    const { uid, members } = this.#node
+    return !members.some((member) => member.uid === uid && member.state !== 'down' && member.reachable)
   }
 
   /** Whether `uid` is a member that is not down. */

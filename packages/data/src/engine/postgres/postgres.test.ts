@@ -270,21 +270,20 @@ quickTest('PostgreSQL and the engine in memory give the same answers to random o
   t.deepEqual(await run(await databaseOf(t, newSchema())), await run(memoryEngine(system.clock).connect(system)))
 })
 
-slowTest('three nodes share the entities, and a graceful stop fails no request', async (t) => {
+slowTest('three nodes without seeds share the entities, and a graceful stop fails no request', async (t) => {
   const [schema, nodes] = [newSchema(), []]
   for (const name of 'abc') {
-    const seeds = nodes.map(({ system }) => system.address)
+    const engine = postgres(poolOf(), { schema })
     const system = await createSystem({
       name,
       transport: webSocketTransport({ port: 0 }),
-      seeds,
-      membership: true,
+      membership: engine.membership,
       log: false,
     })
     t.teardown(() => system.stop())
     nodes.push({
       system,
-      data: store(system, { engine: postgres(poolOf(), { schema }) }),
+      data: store(system, { engine }),
       carts: entities(system, cart),
     })
   }
@@ -306,6 +305,30 @@ slowTest('three nodes share the entities, and a graceful stop fails no request',
   await Promise.all(adders)
   await until('a shard has no owner', async () => (await counts()) === '16')
 })
+
+quickTest(
+  'members get distinct numbers and see all older ones, and only a steady member downs an expired one',
+  async (t) => {
+    const schema = newSchema()
+    const databases = await Promise.all(Array.from({ length: 8 }, () => databaseOf(t, schema)))
+    const renew = (i, more) => {
+      const info = { uid: `${i}`, name: 'n\0', address: `ws://n${i}`, roles: ['r'], appVersion: '' }
+      return databases[i].members({ ...info, state: 'up', upNumber: 0, leaseMs: 600_000, downsExpired: false, ...more })
+    }
+    const views = await Promise.all(databases.map((_, i) => renew(i, { leaseMs: i < 2 ? 0 : 600_000 })))
+    t.deepEqual(views.map((rows) => rows.length).sort(), [1, 2, 3, 4, 5, 6, 7, 8])
+    for (const [i, rows] of views.entries())
+      t.like(
+        rows.find(({ uid }) => uid === `${i}`),
+        { upNumber: rows.length, name: 'n\0', roles: ['r'] },
+      )
+    const downs = (rows) => rows.filter(({ state }) => state === 'down').map(({ uid }) => uid)
+    t.deepEqual(downs(await renew(2)), [])
+    t.deepEqual(downs(await renew(1, { downsExpired: true })), [])
+    t.deepEqual(downs(await renew(2, { downsExpired: true })), ['0'])
+    t.deepEqual(downs(await renew(0)), ['0'])
+  },
+)
 
 // Bad input and faults
 

@@ -1,6 +1,8 @@
 import { checkOptions, InvalidOptionError, is, NewerFormatError } from '@troupe/core'
+import type { MemberRow, Renewal } from '@troupe/core/internal'
 import { EngineError } from '../../errors.ts'
 import type { Listing, StoredRow } from '../../rows/operations.ts'
+import { membershipOf } from '../breakers.ts'
 import type {
   Commit,
   Committed,
@@ -32,7 +34,9 @@ export interface PostgresOptions {
  * An engine that stores entities in PostgreSQL. The first node creates the tables.
  *
  * ```ts
- * store(system, { engine: postgres(new pg.Pool({ connectionString })) })
+ * const engine = postgres(new pg.Pool({ connectionString }))
+ * const system = await createSystem({ name, transport, membership: engine.membership })
+ * store(system, { engine })
  * const carts = entities(system, cart)
  * ```
  * @param pool a `Pool` of the `pg` package. End it after the system has stopped
@@ -56,6 +60,9 @@ export function postgres(pool: PostgresPool, options: PostgresOptions = {}): Eng
   return {
     name,
     leaseMs,
+    get membership() {
+      return membershipOf(this)
+    },
     connect: (system) => new PostgresDatabase(new Queries(system, pool, name, timeoutMs), schema, name),
   }
 }
@@ -83,9 +90,19 @@ class PostgresDatabase implements Database {
     this.#migrations = migrations(this.#quoted)
   }
 
+  async members(renewal: Renewal): Promise<readonly MemberRow[]> {
+    if (!this.#isMigrated) await this.#migrate()
+    const { uid, name, address, roles, appVersion, state, upNumber, leaseMs, downsExpired } = renewal
+    const info = JSON.stringify({ name, address, roles, appVersion })
+    type Row = Pick<MemberRow, 'uid' | 'state' | 'upNumber' | 'remainingMs'> & { readonly info: string }
+    const values = [uid, info, state, upNumber, leaseMs, downsExpired]
+    const { format, rows } = await this.#call<{ format: number; rows: Row[] }>('members', ...values)
+    this.#checkFormat(format)
+    return rows.map(({ info, ...row }) => ({ ...JSON.parse(info), ...row }))
+  }
+
   async open(name: string, shards: number): Promise<Space> {
     if (!this.#isMigrated) await this.#migrate()
-    this.#isMigrated = true
     return this.#call('open', name, shards)
   }
 
@@ -106,6 +123,7 @@ class PostgresDatabase implements Database {
       if (duplicate !== null && format === previous)
         throw new EngineError('schema', `${this.#title}: ${duplicate.message}; name another schema`, duplicate)
     }
+    this.#isMigrated = true
   }
 
   /** @returns 0 for a schema without the tables, and -1 without the schema */

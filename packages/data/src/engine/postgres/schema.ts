@@ -26,6 +26,8 @@ export function migrations(schema: string): readonly string[] {
 const tables = (schema: string): string => `
   CREATE TABLE ${schema}.troupe_format (version integer PRIMARY KEY);
   INSERT INTO ${schema}.troupe_format VALUES (1);
+  CREATE TABLE ${schema}.troupe_members (
+    uid text PRIMARY KEY, info text NOT NULL, state text NOT NULL, number bigint NOT NULL, until timestamptz NOT NULL);
   CREATE TABLE ${schema}.troupe_nodes (
     uid text PRIMARY KEY, name text NOT NULL, until timestamptz NOT NULL,
     offers bigint[] NOT NULL, drained bigint[] NOT NULL DEFAULT '{}', problem text);
@@ -55,6 +57,33 @@ const scan = (order: 'ASC' | 'DESC'): string => `(
 
 /** The bodies by signature. `Database` describes each operation. */
 const FUNCTIONS: Readonly<Record<string, string>> = {
+  // A stall within this function must not make leases look expired, so it reads the clock once.
+  'members(_uid text, _info text, _state text, _number bigint, _lease_ms double precision, _downs_expired boolean)': `
+    DECLARE _now timestamptz := clock_timestamp(); _lease interval := _lease_ms * interval '1 ms'; _own troupe_members;
+    BEGIN
+      ${DURABLE}
+      SELECT * INTO _own FROM troupe_members WHERE uid = _uid FOR UPDATE;
+      IF NOT FOUND THEN
+        -- New members take turns. An UPDATE does that at every isolation level.
+        UPDATE troupe_format SET version = version WHERE version = 1;
+        INSERT INTO troupe_members
+        SELECT _uid, _info, _state, coalesce(nullif(_number, 0), max(number) + 1, 1), _now + _lease FROM troupe_members
+        ON CONFLICT (uid) DO NOTHING;
+        DELETE FROM troupe_members WHERE uid IN (
+          SELECT uid FROM troupe_members WHERE state = 'down' AND until < _now - interval '1 day' FOR UPDATE SKIP LOCKED);
+      ELSIF _own.state <> 'down' THEN
+        UPDATE troupe_members SET state = _state, until = greatest(until, _now + _lease) WHERE uid = _uid;
+        UPDATE troupe_members SET state = 'down', until = _now WHERE _downs_expired AND _own.until > _now + _lease / 2 AND uid IN (
+          SELECT uid FROM troupe_members WHERE state <> 'down' AND until <= _now FOR UPDATE SKIP LOCKED);
+      END IF;
+      RETURN json_build_object(
+        'format', (SELECT max(version) FROM troupe_format),
+        'rows', (
+          SELECT json_agg(json_build_object(
+            'uid', uid, 'info', info, 'state', state, 'upNumber', number, 'remainingMs', extract(epoch FROM until - _now) * 1000))
+          FROM troupe_members WHERE state <> 'down' OR uid = _uid OR until > _now - interval '1 minute'));
+    END`,
+
   'open(_name text, _shards integer)': `
     BEGIN
       ${DURABLE}
