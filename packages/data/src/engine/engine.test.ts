@@ -196,6 +196,25 @@ for (const fault of ['outage', 'lost-answers', 'delay'])
     t.is(log.length, 3)
   })
 
+test('a read of events waits for the database', async (t) => {
+  const { world, on, engine } = await counters()
+  const log = entity(protocol('log'), (ctx) => {
+    const events = ctx.events({}, () => {})
+    return {
+      add: (event) => void events.add(event),
+      read() {
+        const read = events.read(0)
+        // The fault begins after the check of the fence, and before the listing.
+        world.at(world.nowMs + 1, () => world.at(world.nowMs + 300, engine.inject('outage')))
+        return read
+      },
+    }
+  })
+  const ref = entities(on('a').system, log).get('x')
+  await world.during(ref.ask('add', 'one'))
+  t.deepEqual(await world.during(ref.ask('read')), [{ number: 1, event: 'one' }])
+})
+
 test('a node that cannot reach the database loses its shards, and gets its share back', async (t) => {
   const { world, answers, engine } = await counters()
   await answers('a', 'add')

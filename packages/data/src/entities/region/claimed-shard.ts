@@ -1,6 +1,8 @@
 import type { Cancellable } from '@troupe/core'
-import type { Batch, Span, StoredRow } from '../../rows/operations.ts'
+import { EngineError } from '../../errors.ts'
+import type { Batch, Listing, Page, Span, StoredRow } from '../../rows/operations.ts'
 import { isIn } from '../../rows/ownership.ts'
+import { sleep } from '../../sleep.ts'
 import { MovedError } from '../messages.ts'
 import type { Deduplication } from '../storage/deduplication.ts'
 import { Outbox } from '../storage/outbox.ts'
@@ -186,10 +188,19 @@ export class ClaimedShard {
     this.#wake()
   }
 
-  /** The rows from `start` to `end`, exclusive. Ends early if the claim ends, and throws if the storage is unreachable. */
+  /** The rows from `start` to `end`, exclusive. Ends early if the claim ends. Waits for an engine; throws if replicas time out. */
   async *rows(start: string, end: string): AsyncGenerator<Row, void, undefined> {
     for (let next: string | null = start; next !== null; ) {
-      const page = await this.region.shards.list(this.number, { start: next, end, reverse: false, limit: PAGE_ROWS })
+      const listing: Listing = { start: next, end, reverse: false, limit: PAGE_ROWS }
+      const page: Page | null = await this.region.shards.list(this.number, listing).catch((error) => {
+        if (error instanceof EngineError) return null
+        throw error
+      })
+      if (page === null) {
+        await sleep(this.region.types.system, RETRY_MS)
+        if (this.isOver) return
+        continue
+      }
       for (const row of page.rows) {
         if (this.isOver) return
         yield row
