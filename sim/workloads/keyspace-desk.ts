@@ -12,11 +12,13 @@ import {
 import {
   byHash,
   byRange,
+  type Engine,
   type Keyspace,
   type KeyspaceOptions,
   keyspace,
   type Replication,
   RevisionConflictError,
+  store,
 } from '@troupe/data'
 import {
   type Checker,
@@ -102,6 +104,18 @@ export async function startDesk(
   const system = await join(node)
   const rows = keyspace<number>(system, 'rows', { ...common.options, ...(disk !== null && { disk }) })
   system.register(Desk, system.spawn(desk(rows, node), { name: 'desk' }))
+}
+
+/** Starts a node whose members and keyspace are in an engine. */
+export async function startEngineDesk(node: SimulatedNode, engine: Engine): Promise<void> {
+  const common = node.outside(terms)
+  common.options ??= {
+    partition: node.random.below(2) === 0 ? byHash() : byRange(),
+    shards: MIN_SHARDS + node.random.below(2),
+  }
+  const system = await join(node, {}, { seeds: [], membership: engine.membership })
+  store(system, { engine })
+  system.register(Desk, system.spawn(desk(keyspace<number>(system, 'rows', common.options), node), { name: 'desk' }))
 }
 
 function desk(rows: Keyspace<number>, node: SimulatedNode) {

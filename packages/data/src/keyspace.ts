@@ -10,6 +10,7 @@ import {
 } from '@troupe/core'
 import { promiseAnswer, statusParts, storeActions } from '@troupe/core/internal'
 import { backupNode } from './backup/agent.ts'
+import { WritePause } from './backup/write-pause.ts'
 import { keyspaceClient } from './client/client.ts'
 import type {
   ColumnValue,
@@ -26,11 +27,13 @@ import { type KeyChange, type Watch, Watches, type WatchRequest } from './client
 import type { LeaderOptions } from './control/leader-placement.ts'
 import type { ShardMap } from './control/shard-map.ts'
 import type { ShardLoad } from './control/split-merge.ts'
-import type { KeyspaceStatus } from './control/status.ts'
+import type { KeyspaceStatus, Operations } from './control/status.ts'
 import { connections } from './engine/breakers.ts'
+import { EngineKeyspace } from './engine/engine-keyspace.ts'
+import { checkNoReplicaOptions, type EngineNode } from './engine/engine-node.ts'
 import {
   type KeyspaceFolderError,
-  type KeyspaceOptionsError,
+  KeyspaceOptionsError,
   mapChanged,
   RevisionConflictError,
   reasonOf,
@@ -39,7 +42,7 @@ import {
 } from './errors.ts'
 import { clusterClockOf } from './host/health/cluster-clock.ts'
 import { diskMeterOf, RequestMeter } from './host/health/meters.ts'
-import { type Host, type HostListener, host } from './host/host.ts'
+import { type HostListener, host } from './host/host.ts'
 import type { Refusal } from './host/identity/identity.ts'
 import { nodeWitness } from './host/identity/witness.ts'
 import { Revisions } from './host/revisions.ts'
@@ -63,7 +66,7 @@ export interface KeyspaceOptions {
   readonly rows?: RowStore
   /** Whether this node holds replicas. Default true; false for a node that only uses the keyspace. */
   readonly holdsCopies?: boolean
-  /** The initial number of shards. Default 4. */
+  /** The initial number of shards. Default 4, and 16 with an engine, which never changes it. */
   readonly shards?: number
   /** A shard is split when its keys and values exceed this size. Default 64 MiB. */
   readonly maxShardBytes?: number
@@ -180,11 +183,7 @@ export function joinKeyspace<V>(
       system.name,
     )
   const { defaults, keyspaces, engine } = system.extension(localData)
-  if (engine !== null) {
-    const expected =
-      'a system whose store has no engine, because an engine stores only entities; use an entity for each key'
-    throw new InvalidOptionError(kind, 'system', expected, system.name)
-  }
+  if (engine !== null) return joinEngine(engine, name, options)
   // The first shards of the embedded store are created by a majority of the members, which a member table does not ensure.
   if (system.extension(connections).size > 0) {
     const expected =
@@ -264,23 +263,69 @@ export function joinKeyspace<V>(
       )
     }),
   )
+  const operations: Operations = {
+    status: (options) => ref.ask('status', undefined, options),
+    drain: (node, options) => mapChanged(ref.ask('drain', { node, isDraining: true }, options)),
+    undrain: (node, options) => mapChanged(ref.ask('drain', { node, isDraining: false }, options)),
+  }
+  const sharesUpdates = replicate.validatesWrites !== true
+  return assembled(name, partition, client, watches, { system, operations, isReady: () => isReady, sharesUpdates })
+}
+
+/** Joins a keyspace whose rows are in the database of an engine. */
+function joinEngine<V>(engine: EngineNode, name: string, options: KeyspaceOptions): Keyspace<V> {
+  const { partition = byHash(), shards = 16, holdsCopies, ...replicaOptions } = options
+  checkNoReplicaOptions('keyspace', replicaOptions)
+  const { system, clock } = engine
+  const space = engine.join({ kind: 'keyspace', name, partition, shards, runsEntities: true })
+  const rows = new EngineKeyspace(space)
+  let refusal: Error | null = null
+  const definition = keyspaceClient({
+    ...{ name, kind: 'keyspace', partition, clock, replicate: rows, pause: new WritePause(system) },
+    requests: { read: new RequestMeter(), write: new RequestMeter() },
+    refusal: () => refusal,
+    whyUnavailable: () => space.problem ?? `${engine.engine.name} did not answer in time; check its load`,
+  })
+  const client = system.spawn(definition, { name: `keyspace-${name}` })
+  const watches = new Watches(system, name, new Revisions(system.clock), (ctx) => rows.sourcesOf(ctx))
+  watches.open()
+  const follow = (map: ShardMap): void => {
+    client.tell('$map', map)
+    watches.apply(map)
+  }
+  rows.start(follow, (error) => {
+    refusal = error
+    if (error instanceof KeyspaceOptionsError) watches.refuse(error)
+  })
+  const isReady = (): boolean => space.space !== null
+  return assembled(name, partition, client, watches, {
+    system,
+    operations: space.operations,
+    isReady,
+    sharesUpdates: true,
+  })
+}
+
+/** Puts the front of the partition, if it has one, before the client. */
+function assembled<V>(
+  name: string,
+  partition: Partition,
+  client: Ref<KeyspaceMessages<unknown>>,
+  watches: Watches,
+  parts: Omit<Parts<V>, 'watch'>,
+): Keyspace<V> {
+  const { system } = parts
   const front =
     partition.front === undefined
       ? client
-      : system.spawn(partition.front(client, common.clock), { name: `keyspace-rows-${name}` })
+      : system.spawn(partition.front(client, clusterClockOf(system)), { name: `keyspace-rows-${name}` })
   const watch = (request: WatchRequest<V>): Watch => {
     if (partition.front !== undefined)
       throw new InvalidOptionError('watch', 'partition', 'byHash() or byRange()', partition.name)
     return watches.start(request)
   }
   const rows = front as unknown as Ref<KeyspaceMessages<V>>
-  return new Keyspace<V>(name, rows, {
-    system,
-    host: ref,
-    watch,
-    isReady: () => isReady,
-    sharesUpdates: partition.front === undefined && replicate.validatesWrites !== true,
-  })
+  return new Keyspace<V>(name, rows, { ...parts, watch, sharesUpdates: parts.sharesUpdates && front === client })
 }
 
 /** @param loads the loads of the shards that this node leads */
@@ -302,7 +347,7 @@ const FIRST_MS = 60_000
 /** The parts of a keyspace on this node. */
 interface Parts<V> {
   readonly system: ActorSystem
-  readonly host: Ref<Host>
+  readonly operations: Operations
   readonly watch: (request: WatchRequest<V>) => Watch
   /** Whether the first shards exist. */
   readonly isReady: () => boolean
@@ -408,7 +453,7 @@ export class Keyspace<V> {
 
   /** The nodes, and how many replicas are missing or rebalancing, as seen by this node. */
   status(options: AskOptions = {}): Promise<KeyspaceStatus> {
-    return this.#parts.host.ask('status', undefined, options)
+    return this.#parts.operations.status(options)
   }
 
   /**
@@ -418,12 +463,12 @@ export class Keyspace<V> {
    * @returns rejects with {@link InvalidOptionError} for an unknown id, and with {@link KeyspaceUnavailableError}
    */
   drain(node: string, options: AskOptions = {}): Promise<void> {
-    return mapChanged(this.#parts.host.ask('drain', { node, isDraining: true }, options))
+    return this.#parts.operations.drain(node, options)
   }
 
   /** Reverts `drain`: the node gets its share of the replicas again. */
   undrain(node: string, options: AskOptions = {}): Promise<void> {
-    return mapChanged(this.#parts.host.ask('drain', { node, isDraining: false }, options))
+    return this.#parts.operations.undrain(node, options)
   }
 
   /**

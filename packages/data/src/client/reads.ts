@@ -1,7 +1,6 @@
 import { type Context, DataCodec, type Deferred, InvalidOptionError, relayed } from '@troupe/core'
 import type { ShardMap } from '../control/shard-map.ts'
-import { isTimeout, noAnswer } from '../errors.ts'
-import type { Refusal } from '../host/identity/identity.ts'
+import { isTimeout } from '../errors.ts'
 import { isExpired } from '../rows/machine.ts'
 import type { Found, Listing, Page, RowQuery, StoredRow } from '../rows/operations.ts'
 import { checkKey } from './limits.ts'
@@ -55,7 +54,7 @@ export class Reads {
   }
 
   /** Rejects all queued requests. */
-  refuse(refusal: Refusal): void {
+  refuse(refusal: Error): void {
     this.#routing.reject(this.#reads.splice(0), refusal)
   }
 
@@ -152,11 +151,11 @@ export class Reads {
         meter.answered.add(this.#ctx.clock.now() - sinceMs)
         return reply.resolve({ rows, next: page.next })
       }
-      throw this.#routing.map?.shards.length ? noAnswer('a shard') : this.#routing.notInitialized
+      throw this.#routing.map?.shards.length ? this.#routing.noAnswer('a shard') : this.#routing.notInitialized
     }
     attempt().catch((error) => {
       meter.failures[outcomeOf(error)]++
-      reply.reject(relayed(isTimeout(error) ? noAnswer('a shard', error) : error))
+      reply.reject(relayed(isTimeout(error) ? this.#routing.noAnswer('a shard', error) : error))
     })
     return reply
   }

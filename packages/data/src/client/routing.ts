@@ -12,7 +12,6 @@ import {
 } from '../errors.ts'
 import type { ClusterClock } from '../host/health/cluster-clock.ts'
 import type { RequestMeter } from '../host/health/meters.ts'
-import type { Refusal } from '../host/identity/identity.ts'
 import type { GroupClient, Replication } from '../replication/replication.ts'
 import type { RowAnswer, RowOperation, RowQuery, RowResult } from '../rows/operations.ts'
 import type { Partition } from '../rows/partition.ts'
@@ -20,9 +19,11 @@ import { FRONT_SPARE } from './limits.ts'
 
 export interface ClientOptions extends Named {
   readonly partition: Partition
-  readonly replicate: Replication
+  readonly replicate: Pick<Replication, 'client' | 'handOver'>
+  /** Explains a request without an answer, for a storage without replicas. */
+  readonly whyUnavailable?: () => string
   /** The reason why this node cannot use the keyspace; null while it can. */
-  readonly refusal?: () => Refusal | null
+  readonly refusal?: () => Error | null
   readonly clock: ClusterClock
   readonly pause: WritePause
   readonly requests: Readonly<Record<'read' | 'write', RequestMeter>>
@@ -69,12 +70,18 @@ export class Routing {
     this.#options = options
   }
 
-  get refusal(): Refusal | null {
+  get refusal(): Error | null {
     return this.#options.refusal?.() ?? null
   }
 
   get notInitialized(): KeyspaceUnavailableError {
-    return notInitialized(this.#options)
+    const why = this.#options.whyUnavailable?.()
+    return why === undefined ? notInitialized(this.#options) : new KeyspaceUnavailableError('not-sent', why)
+  }
+
+  noAnswer(who: string, cause?: unknown): KeyspaceUnavailableError {
+    const why = this.#options.whyUnavailable?.()
+    return why === undefined ? noAnswer(who, cause) : new KeyspaceUnavailableError('unknown', why, cause)
   }
 
   /** Room that the front of the partition may add to keys and values. */
@@ -150,7 +157,7 @@ export class Routing {
   }
 
   fail(shard: number, requests: readonly Request[], error: unknown): void {
-    this.reject(requests, isTimeout(error) ? noAnswer(`shard ${shard}`, error) : error)
+    this.reject(requests, isTimeout(error) ? this.noAnswer(`shard ${shard}`, error) : error)
   }
 
   reject(requests: readonly Request[], error: unknown): void {

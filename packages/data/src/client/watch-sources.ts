@@ -1,7 +1,9 @@
 import type { Context, Ref } from '@troupe/core'
 import type { ShardMap } from '../control/shard-map.ts'
+import type { FeedRequest } from '../host/feeds.ts'
 import { type HostMessages, type KnownHost, type Met, Peers } from '../host/peers.ts'
 import type { Marks } from '../host/revisions.ts'
+import type { Changes, Listing, Page } from '../rows/operations.ts'
 
 const RETRY_MS = 10
 /** The retry delay doubles up to this while no host answers. */
@@ -9,6 +11,12 @@ const MAX_RETRY_MS = 500
 const BRIEF = { timeoutMs: 1_000 } as const
 /** The rates of two nodes' monotonic clocks differ by less than this factor. */
 const DRIFT = 1.002
+
+/** Longer than a host waits for a change. */
+const ANSWER_MS = 15_000
+
+/** The part of `Sources` that a watcher uses. An engine has its own. */
+export type WatchSources = Pick<Sources, keyof Sources>
 
 /** The hosts from which a watcher reads the changes of shards. */
 export class Sources {
@@ -53,12 +61,22 @@ export class Sources {
     return this.#hostsOf(shard).some((host) => this.#isOwn(host))
   }
 
+  /** @returns null, after a delay, if there is no answer now */
+  changes(request: FeedRequest): Promise<Changes | null> {
+    return this.#ask(request.shard, (host) => this.#ctx.ask(host, '$changes', request, { timeoutMs: ANSWER_MS }))
+  }
+
+  /** @returns null, after a delay, if there is no answer now */
+  rows(shard: number, listing: Listing): Promise<Page | null> {
+    return this.#ask(shard, (host) => this.#ctx.ask(host, '$rows', { shard, ...listing }))
+  }
+
   /**
    * Asks a host with a replica of a shard: the one that answered last, or initially the local one.
    *
    * @returns null, after a delay, if it has no answer. The next call asks another host
    */
-  async ask<A>(shard: number, ask: (host: Ref<HostMessages>) => Promise<A | null>): Promise<A | null> {
+  async #ask<A>(shard: number, ask: (host: Ref<HostMessages>) => Promise<A | null>): Promise<A | null> {
     const hosts = this.#hostsOf(shard)
     const { host: last, failures = 0 } = this.#chosen.get(shard) ?? {}
     const at = hosts.findIndex(({ ref }) => ref.id === last)

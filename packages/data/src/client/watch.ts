@@ -15,7 +15,7 @@ import type { HostMessages, Met } from '../host/peers.ts'
 import type { Revisions } from '../host/revisions.ts'
 import type { ChangeRecord, Listing, Page, StoredRow } from '../rows/operations.ts'
 import { type Cursor, decodePosition, encodePosition, type Position, type Watched } from './watch-position.ts'
-import { Sources } from './watch-sources.ts'
+import { Sources, type WatchSources } from './watch-sources.ts'
 
 /** A change of a key. */
 export interface KeyChange<V> {
@@ -59,26 +59,33 @@ interface WatcherMessages {
 
 const TICK_MS = 1_000
 const RETRY_MS = 50
-/** Longer than a host waits for a change. */
-const ANSWER_MS = 15_000
 const LIMIT = 1_000
 /** The last changes of a source count as lost if no host has had them for this long. */
 const SOURCE_MS = 5_000
 /** The first changes wait this long for the cursors of all other shards, without which a position cannot be resumed. */
 const PLACES_MS = 1_500
 
+type SourcesOf = (ctx: Context<WatcherMessages>) => WatchSources
+
 /** The watches of one keyspace on this node. */
 export class Watches {
   readonly #system: ActorSystem
   readonly #name: string
   readonly #revisions: Revisions
+  readonly #sourcesOf: SourcesOf
   /** Each watcher, with the function that ends it after a refusal. */
   readonly #watches = new Map<Ref<WatcherMessages>, () => void>()
   #map: ShardMap | null = null
   #isOpen = false
   #refusal: Refusal | null = null
 
-  constructor(system: ActorSystem, name: string, revisions: Revisions) {
+  constructor(
+    system: ActorSystem,
+    name: string,
+    revisions: Revisions,
+    sourcesOf: SourcesOf = (ctx) => new Sources(ctx),
+  ) {
+    this.#sourcesOf = sourcesOf
     this.#system = system
     this.#name = name
     this.#revisions = revisions
@@ -114,7 +121,7 @@ export class Watches {
     let watcher: Watcher | null = null
     const token: Protocol<WatcherMessages> = protocol<WatcherMessages>(`keyspace-watch/${name}`)
     const definition = actor(token, (ctx) => {
-      const sources = new Sources(ctx)
+      const sources = this.#sourcesOf(ctx)
       const own = new Watcher(ctx, request as WatchRequest<unknown>, sources, first)
       watcher = own
       ctx.subscribe<Host>(hostProtocol(name), '$hosts')
@@ -211,10 +218,10 @@ class Watcher {
   run: Run
   readonly #ctx: Context<WatcherMessages>
   readonly #request: WatchRequest<unknown>
-  readonly #sources: Sources
+  readonly #sources: WatchSources
   readonly #codec = new DataCodec()
 
-  constructor(ctx: Context<WatcherMessages>, request: WatchRequest<unknown>, sources: Sources, run: Run) {
+  constructor(ctx: Context<WatcherMessages>, request: WatchRequest<unknown>, sources: WatchSources, run: Run) {
     this.#ctx = ctx
     this.#request = request
     this.#sources = sources
@@ -277,9 +284,7 @@ class Watcher {
     const cursor = run.cursors.get(shard) ?? (await this.#findPlace(run, shard))
     for (let answeredMs = this.#ctx.clock.now(); cursor !== null && !run.isOver; ) {
       const request = { shard, after: cursor.after, start, end, limit: LIMIT, isResumed }
-      const answer = await this.#sources.ask(shard, (host) =>
-        this.#ctx.ask(host, '$changes', request, { timeoutMs: ANSWER_MS }),
-      )
+      const answer = await this.#sources.changes(request)
       const isGone = this.#sources.hasEnded(shard)
       if (answer !== null || !isGone) answeredMs = this.#ctx.clock.now()
       // If changes of a merged shard are lost, the target of its transfer detects that.
@@ -321,8 +326,8 @@ class Watcher {
     if (own !== undefined && this.#sources.isHere(shard)) return own
     const revision = await this.#sources.revisionAt(shard, atMs)
     if (revision !== 'now') return revision === null ? null : revision || (own ?? 0)
-    const listing = { shard, start: '', end: '', reverse: false, limit: 1 }
-    return (await this.#sources.ask(shard, (host) => this.#ctx.ask(host, '$rows', listing)))?.revision ?? null
+    const listing = { start: '', end: '', reverse: false, limit: 1 }
+    return (await this.#sources.rows(shard, listing))?.revision ?? null
   }
 
   /** Delivers the rows of a shard, from the next page on. @returns the revision to watch from; null if no host answers now */
@@ -332,9 +337,7 @@ class Watcher {
     const { end } = this.#request
     for (let start: string | null = pages.at(-1)?.next ?? this.#request.start; start !== null; ) {
       const listing: Listing = { start, end, reverse: false, limit: LIMIT }
-      const page: Page | null = await this.#sources.ask(shard, (host) =>
-        this.#ctx.ask(host, '$rows', { shard, ...listing }),
-      )
+      const page: Page | null = await this.#sources.rows(shard, listing)
       if (page === null) return null
       for (const [key, row] of page.rows) if (!run.isOver) this.#tell(key, row, row.revision)
       if (run.isOver) return null

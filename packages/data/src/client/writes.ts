@@ -8,7 +8,6 @@ import {
   RevisionConflictError,
   WriteRejectedError,
 } from '../errors.ts'
-import type { Refusal } from '../host/identity/identity.ts'
 import type { Batch, BatchResult, Change, RowOperation } from '../rows/operations.ts'
 import { checkKey, encodedValue } from './limits.ts'
 import type { DeleteRequest, PutRequest } from './protocol.ts'
@@ -92,7 +91,7 @@ export class Writes {
   }
 
   /** Rejects all queued requests. */
-  refuse(refusal: Refusal): void {
+  refuse(refusal: Error): void {
     this.#routing.reject(this.#writes.splice(0), refusal)
   }
 

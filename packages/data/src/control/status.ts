@@ -1,3 +1,4 @@
+import type { AskOptions } from '@troupe/core'
 import type { Replication } from '../replication/replication.ts'
 import { type HostFacts, successorsOf } from './hosts.ts'
 import type { SlowMove } from './moves.ts'
@@ -35,6 +36,13 @@ export interface KeyspaceStatus {
   /** The number of shards that would lose their quorum with one more node. */
   readonly atRisk: number
   readonly nodes: readonly NodeStatus[]
+}
+
+/** The operations on the storage of a keyspace or an entity type. */
+export interface Operations {
+  status(options: AskOptions): Promise<KeyspaceStatus>
+  drain(node: string, options: AskOptions): Promise<void>
+  undrain(node: string, options: AskOptions): Promise<void>
 }
 
 export interface NodeStatus {

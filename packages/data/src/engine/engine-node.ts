@@ -14,7 +14,7 @@ import { type ClusterClock, clusterClockOf } from '../host/health/cluster-clock.
 import { sleep } from '../sleep.ts'
 import { type Breakers, breakersOf } from './breakers.ts'
 import type { Engine, NodeLease } from './engine.ts'
-import { EngineSpace } from './engine-space.ts'
+import { EngineSpace, type SpaceOptions } from './engine-space.ts'
 
 /** Makes a node read the table before its next heartbeat is due. A lost message only delays a move. */
 interface Wakeup {
@@ -27,6 +27,8 @@ const HEARTBEATS_PER_LEASE = 5
 /** How long a stopping node waits for other nodes to claim its shards. */
 const HAND_OVER_MS = 2_000
 const POLL_MS = 20
+/** The rates of two clocks differ by less than this. */
+const DRIFT = 0.002
 
 /** @throws {InvalidOptionError} if one of the options is set */
 export function checkNoReplicaOptions(call: string, options: object): void {
@@ -45,7 +47,7 @@ export class EngineNode {
   readonly engine: Engine
   readonly clock: ClusterClock
   readonly breakers: Breakers
-  /** By the name of the entity type. */
+  /** The entity types and keyspaces, by name. */
   readonly types: Map<string, EngineSpace> = new Map()
   /** The nodes at the last heartbeat. */
   nodes: readonly NodeLease[] = []
@@ -57,6 +59,8 @@ export class EngineNode {
   /** The last time at which this node reached another node with a lease or found none, and the time since then at the last heartbeat. */
   #connectedMs: number
   #isolatedMs = 0
+  /** A time of the database, and a time of this node that is not earlier. */
+  #times: { readonly databaseUs: number; readonly ownMs: number } | null = null
   #timer: Cancellable | null = null
   /** The latest round, and the one that has yet to start. */
   #latest: Promise<void> = Promise.resolve()
@@ -80,14 +84,16 @@ export class EngineNode {
   }
 
   /** @throws {InvalidOptionError | NameTakenError} */
-  join(name: string, shards: number, runsEntities: boolean): EngineSpace {
+  join(options: SpaceOptions): EngineSpace {
+    const { name, kind } = options
     const { system } = this
     if (system.members.length === 0 && system.address !== '') {
       const expected = 'a system with the "membership" option if it listens for connections'
-      throw new InvalidOptionError('entities', 'system', expected, system.name)
+      throw new InvalidOptionError(kind, 'system', expected, system.name)
     }
-    if (this.types.has(name)) throw new NameTakenError(titleOf({ name, kind: 'entities' }))
-    const type = new EngineSpace(this, name, shards, runsEntities)
+    const taken = this.types.get(name)
+    if (taken !== undefined) throw new NameTakenError(titleOf(taken))
+    const type = new EngineSpace(this, options)
     this.types.set(name, type)
     system.extension(statusParts).add({ kind: 'keyspace', name, read: () => type.view() })
     void this.refresh()
@@ -104,6 +110,13 @@ export class EngineNode {
   /** Whether this node has reached none of the other running nodes for a whole lease. They could not use its entities. */
   get isIsolated(): boolean {
     return this.#isolatedMs > this.engine.leaseMs
+  }
+
+  /** A lower bound of the database's time at a moment of this node; null before the first heartbeat. */
+  databaseUs(atMs: number): number | null {
+    if (this.#times === null) return null
+    const sinceMs = atMs - this.#times.ownMs
+    return Math.floor(this.#times.databaseUs + 1_000 * (sinceMs - Math.abs(sinceMs) * DRIFT - 1))
   }
 
   get isInGrace(): boolean {
@@ -159,10 +172,11 @@ export class EngineNode {
     const claims = types.map((type) => type.claims())
     const ids = types.map(({ space }) => space!.id)
     const sentMs = clock.now()
-    const { nodes, spaces } = await breakers.call('heartbeat', (database) => database.heartbeat(heartbeat, ids))
+    const { nodes, spaces, nowUs } = await breakers.call('heartbeat', (database) => database.heartbeat(heartbeat, ids))
     const wasInterrupted = this.#renewedMs !== null && clock.now() - this.#renewedMs > leaseMs / 2
     if (wasInterrupted) this.#graceMs = clock.now() + leaseMs
     this.#renewedMs = sentMs
+    this.#times = { databaseUs: nowUs, ownMs: clock.now() }
     this.nodes = nodes
     const running = new Set(nodes.filter(({ remainingMs }) => remainingMs > 0).map(({ uid }) => uid))
     const peers = system.members.filter(

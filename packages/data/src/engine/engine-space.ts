@@ -1,10 +1,10 @@
 import { InvalidOptionError } from '@troupe/core'
 import { type KeyspaceView, warnLimited } from '@troupe/core/internal'
-import type { Range } from '../control/shard-map.ts'
-import type { KeyspaceStatus, NodeStatus } from '../control/status.ts'
+import type { Range, Terms } from '../control/shard-map.ts'
+import type { KeyspaceStatus, NodeStatus, Operations } from '../control/status.ts'
 import type { ShardListener } from '../entities/storage/shards.ts'
-import { EngineError } from '../errors.ts'
-import { evenStarts } from '../rows/partition.ts'
+import { EngineError, KeyspaceOptionsError, type Named, titleOf } from '../errors.ts'
+import type { Partition } from '../rows/partition.ts'
 import { movesOf } from './assignment.ts'
 import type { Move, NodeLease, OwnedShard, ShardState, Space } from './engine.ts'
 import type { EngineNode } from './engine-node.ts'
@@ -12,7 +12,23 @@ import type { EngineNode } from './engine-node.ts'
 /** The number of expired rows that one query deletes. */
 const EXPIRED_ROWS = 1_000
 
-/** Tracks the owners of one entity type's shards, and makes the moves that are up to this node. */
+export interface SpaceOptions extends Named {
+  readonly partition: Partition
+  /** The number of shards of a new space. */
+  readonly shards: number
+  /** Whether this node accepts shards. For a keyspace: whether it may be the node that deletes expired rows. */
+  readonly runsEntities: boolean
+}
+
+/** The listener of a keyspace, whose shards have no owners. */
+export interface SharedListener extends Pick<ShardListener, 'layout' | 'refused'> {
+  /** Reports the shards after each heartbeat. */
+  polled(shards: readonly ShardState[]): void
+  /** Deletes some expired rows. One node calls it after each heartbeat, and again while it returns true. */
+  sweep(): Promise<boolean>
+}
+
+/** One entity type or keyspace in an engine. For entities it tracks the owners of the shards, and makes the moves that are up to this node. */
 export class EngineSpace {
   readonly node: EngineNode
   /** Null until the space is open. */
@@ -21,10 +37,20 @@ export class EngineSpace {
   ranges: readonly Range[] = []
   /** The latest claim of this node on each shard, with the revision of its latest write, until the table shows another fence. */
   readonly claimed: Map<number, ShardState> = new Map()
-  readonly #name: string
+  readonly name: string
+  readonly kind: Named['kind']
+  readonly partition: Partition
+  readonly operations: Operations = {
+    status: async () => this.status(),
+    drain: (node) => this.drain(node, true),
+    undrain: (node) => this.drain(node, false),
+  }
   readonly #initialShards: number
   readonly #runsEntities: boolean
   #listener: ShardListener | null = null
+  #shared: SharedListener | null = null
+  /** The reason why this node must not use the space. */
+  #refusal: Error | null = null
   /** The shards at the last heartbeat; null before the first. */
   #shards: readonly OwnedShard[] | null = null
   #moves: readonly Move[] = []
@@ -33,19 +59,32 @@ export class EngineSpace {
   #strangers = new Map<string, number>()
   #isExpiring = false
 
-  constructor(node: EngineNode, name: string, shards: number, runsEntities: boolean) {
+  constructor(node: EngineNode, { name, kind, partition, shards, runsEntities }: SpaceOptions) {
     this.node = node
-    this.#name = name
+    this.name = name
+    this.kind = kind
+    this.partition = partition
     this.#initialShards = shards
     this.#runsEntities = runsEntities
   }
 
   start(listener: ShardListener): void {
     this.#listener = listener
-    const { refusal } = this.node.breakers
+    const refusal = this.#refusal
     if (refusal !== null) listener.refused(refusal)
     this.#announceLayout()
     for (const shard of this.#assigned) listener.assigned(shard, true)
+  }
+
+  /** Call it before the space is open. */
+  startShared(listener: SharedListener): void {
+    this.#shared = listener
+  }
+
+  /** @throws unless the space is open */
+  get id(): number {
+    if (this.space === null) throw this.unavailable()
+    return this.space.id
   }
 
   /** Whether this node accepts shards. */
@@ -60,19 +99,29 @@ export class EngineSpace {
 
   /** Opens the space, unless it is open. The next heartbeat retries after a failure. */
   async open(): Promise<void> {
-    if (this.space !== null) return
+    if (this.space !== null || this.#refusal !== null) return
+    const { name, partition, kind } = this
+    const shards = partition.starts(this.#initialShards).length
+    let space: Space
     try {
-      this.space = await this.node.breakers.call('open', (database) => database.open(this.#name, this.#initialShards))
+      space = await this.node.breakers.call('open', (database) => database.open(name, shards, partition.name))
     } catch (error) {
-      return this.node.system.log.debug(`entity type "${this.#name}" is not open yet; retrying`, error)
+      return this.node.system.log.debug(`${titleOf(this)} is not open yet; retrying`, error)
     }
-    this.ranges = evenStarts(this.space.shards).map((from, i) => ({ from, shard: i + 1 }))
+    if (space.partition !== partition.name) {
+      const termsOf = (partition: string): Terms => ({ partition, replicate: 'engine', copies: 0 })
+      const refusal = new KeyspaceOptionsError(name, termsOf(partition.name), termsOf(space.partition), kind)
+      this.node.system.log.error(refusal.message)
+      return this.refuse(refusal)
+    }
+    this.space = space
+    this.ranges = partition.starts(space.shards).map((from, i) => ({ from, shard: i + 1 }))
     this.#announceLayout()
   }
 
   #announceLayout(): void {
     const numbers = this.ranges.map(({ shard }) => shard)
-    if (this.space !== null) this.#listener?.layout(String(this.space.id), numbers, this.ranges)
+    if (this.space !== null) (this.#shared ?? this.#listener)?.layout(String(this.space.id), numbers, this.ranges)
   }
 
   /** A copy of `claimed`, to compare with a later read of the table. */
@@ -90,6 +139,12 @@ export class EngineSpace {
     const { system, breakers, nodes, isInGrace } = this.node
     const { id } = this.space!
     this.#shards = shards
+    const shared = this.#shared
+    if (shared !== null) {
+      shared.polled(shards)
+      if (this.#candidates().toSorted()[0] === system.uid) void this.#expire(() => shared.sweep())
+      return false
+    }
     this.#checkClaims(shards, claims)
     const live = new Set(this.#live().map(({ uid }) => uid))
     const isSpared = (owner: string | null): boolean =>
@@ -102,7 +157,10 @@ export class EngineSpace {
     for (const { shard } of this.ranges)
       this.#assign(shard, shards[shard - 1]?.owner === system.uid && !given.has(shard))
     this.#findStrangers(shards, live)
-    if (this.#assigned.has(1)) void this.#expire()
+    const expire = async (): Promise<boolean> =>
+      (await breakers.call('expire', (database) => database.expire(id, this.node.clock.wall(), EXPIRED_ROWS))) ===
+      EXPIRED_ROWS
+    if (this.#assigned.has(1)) void this.#expire(expire)
     if (moves.length > 0) await breakers.call('assign', (database) => database.assign(id, moves))
     return moves.length > 0
   }
@@ -122,7 +180,7 @@ export class EngineSpace {
 
   /** Reports that a shard has a lower revision than the database has acknowledged. */
   rewound(): void {
-    const what = `${this.node.engine.name} has lost acknowledged saves of entity type "${this.#name}"`
+    const what = `${this.node.engine.name} has lost acknowledged saves of ${titleOf(this)}`
     const why = 'probably in a restore, or in a failover to an asynchronous standby'
     warnLimited(this.node.system, `${what}, ${why}; the entities continue from the stored states`, undefined, what)
   }
@@ -143,7 +201,8 @@ export class EngineSpace {
 
   refuse(refusal: Error): void {
     this.release()
-    this.#listener?.refused(refusal)
+    this.#refusal = refusal
+    ;(this.#shared ?? this.#listener)?.refused(refusal)
   }
 
   /** The nodes with a lease. A member that is down never returns, so its lease does not count. */
@@ -170,15 +229,13 @@ export class EngineSpace {
     this.#strangers = new Map(strangers.map((uid) => [uid, this.#strangers.get(uid) ?? clock.now()]))
   }
 
-  /** The owner of the first shard deletes the expired rows of all shards. */
-  async #expire(): Promise<void> {
+  /** One node deletes the expired rows of all shards. @param step returns whether there may be more */
+  async #expire(step: () => Promise<boolean>): Promise<void> {
     if (this.#isExpiring) return
     this.#isExpiring = true
-    const { breakers, clock, system } = this.node
-    const expire = (): Promise<number> =>
-      breakers.call('expire', (database) => database.expire(this.space!.id, clock.wall(), EXPIRED_ROWS))
+    const { system } = this.node
     try {
-      while ((await expire()) === EXPIRED_ROWS && !this.node.isLeaving);
+      while ((await step()) && !this.node.isLeaving);
     } catch (error) {
       system.log.debug('expired rows were not deleted; retrying after the next heartbeat', error)
     }
@@ -190,9 +247,11 @@ export class EngineSpace {
   /** The reason why this node cannot serve all entities; null if it can. */
   get problem(): string | null {
     const { breakers, engine, clock, nodes } = this.node
-    if (breakers.problem !== null) return breakers.problem
+    const failure = this.#refusal ?? breakers.failure
+    if (failure !== null) return failure.message
     if (this.#shards?.length === 0)
-      return `${engine.name} no longer has entity type "${this.#name}"; restore the database, or restart the nodes to begin without data`
+      return `${engine.name} no longer has ${titleOf(this)}; restore the database, or restart the nodes to begin without data`
+    if (this.#shared !== null) return null
     if (this.node.isIsolated)
       return 'this node reaches no other node; check the network, and the addresses of the nodes'
     // A killed node is a stranger to its successor until its lease ends.
@@ -211,7 +270,11 @@ export class EngineSpace {
 
   /** The error for work that needs a lease, or an open space. */
   unavailable(): Error {
-    return this.node.breakers.failure ?? new EngineError('unreachable', `${this.node.engine.name} has not answered yet`)
+    return (
+      this.#refusal ??
+      this.node.breakers.failure ??
+      new EngineError('unreachable', `${this.node.engine.name} has not answered yet`)
+    )
   }
 
   /** The status as of the last heartbeat. */
@@ -236,7 +299,7 @@ export class EngineSpace {
         problem: uid === system.uid ? (problem ?? clock.problem) : isPresent ? node.problem : null,
       }
     }
-    const unowned = shards.filter(({ owner }) => owner === null || !live.has(owner)).length
+    const unowned = this.#shared === null ? shards.filter(({ owner }) => owner === null || !live.has(owner)).length : 0
     return {
       isReady: problem === null && this.#waiting === null,
       shards: this.ranges.length,

@@ -6,11 +6,12 @@ import { memoryTransport } from '@troupe/transport-memory'
 import test from 'ava'
 import fc from 'fast-check'
 import { EngineShards } from '../entities/storage/engine-shards.ts'
-import { stateRow } from '../entities/storage/row-keys.ts'
+import { byEntity, stateRow } from '../entities/storage/row-keys.ts'
 import { Notices, shardsContract } from '../entities/storage/shards.contract.ts'
 import { entities, entity, keyspace, memoryEngine, store } from '../index.ts'
 import { movesOf } from './assignment.ts'
 import { EngineNode } from './engine-node.ts'
+import { keyspaceContract } from './keyspace.contract.ts'
 
 const PATIENT = { timeoutMs: 120_000 }
 const KEYS = Array.from({ length: 40 }, (_, i) => `${i}`)
@@ -23,7 +24,18 @@ async function threeNodes() {
       const membership = { minMembers: 3, foundAfterMs: 100 }
       const system = await node.createSystem({ seeds: node.others, membership, log: false })
       const engine = node.outside(memoryEngine)
-      const [shards, notices] = [new EngineShards(new EngineNode(system, engine).join('rows', 2, true)), new Notices()]
+      const [shards, notices] = [
+        new EngineShards(
+          new EngineNode(system, engine).join({
+            kind: 'entities',
+            name: 'rows',
+            partition: byEntity,
+            shards: 2,
+            runsEntities: true,
+          }),
+        ),
+        new Notices(),
+      ]
       shards.start(notices)
       nodes.set(name, { shards, notices, engine })
     })
@@ -282,7 +294,7 @@ test('separate clusters on one database are not ready, and say why', async (t) =
   })
 })
 
-test('a store with an engine refuses replica options, keyspaces, backups and restores', async (t) => {
+test('a store with an engine refuses replica options, backups and restores', async (t) => {
   const system = await createSystem({ name: 'a', log: false })
   t.teardown(() => system.stop())
   const engine = memoryEngine(system.clock)
@@ -293,7 +305,8 @@ test('a store with an engine refuses replica options, keyspaces, backups and res
   t.throws(() => entities(system, counter, { reads: 'lease' }), { message: /"reads".*left out/ })
   entities(system, counter)
   t.throws(() => entities(system, counter), { code: 'NAME_TAKEN' })
-  t.throws(() => keyspace(system, 'rows'), { message: /an engine stores only entities/ })
+  t.throws(() => keyspace(system, 'counter'), { code: 'NAME_TAKEN' })
+  t.throws(() => keyspace(system, 'rows', { maxShardBytes: 1 }), { message: /"maxShardBytes".*left out/ })
   t.like(await t.throwsAsync(data.backup().next()), { code: 'BACKUP_FAILED', reason: 'engine' })
   t.like(await t.throwsAsync(data.restore(() => [])), { code: 'BACKUP_FAILED', reason: 'engine' })
 })
@@ -394,4 +407,69 @@ test('members from an engine exclude seeds, gossip options and the embedded stor
     t.throws(() => keyspace(system, 'rows'), { message: /embedded store does not work with engine.membership/ })
   })
   await world.start()
+})
+
+// Keyspaces
+
+keyspaceContract(test, 'the engine in memory', async () => {
+  const { world, on } = await counters({ hasTable: true })
+  return {
+    join: (node, options) => keyspace(on('ab'[node]).system, 'rows', options),
+    during: (work) => world.during(work),
+    until: (what, holds) => world.until(what, holds),
+  }
+})
+
+/** A keyspace on the nodes `a` and `b`, with a watch on `b`. */
+async function watchedRows() {
+  const cluster = await counters({ hasTable: true })
+  const [a, b] = [...'ab'].map((name) => keyspace(cluster.on(name).system, 'rows', { shards: 2 }))
+  const seen = []
+  const note = ({ key, value }) => seen.push(`${key}=${value}`)
+  const stop = b.watch({ onLost: () => seen.push('lost') }, note)
+  await cluster.world.during(a.put('x', 1))
+  return { ...cluster, a, seen, stop }
+}
+
+for (const fault of ['outage', 'lost-answers', 'delay'])
+  test(`a write to a keyspace is applied once through the fault "${fault}", or fails with the reason`, async (t) => {
+    const { world, engine, a, seen } = await watchedRows()
+    const end = engine.inject(fault, 'a')
+    const error = await t.throwsAsync(world.during(a.get('x', { timeoutMs: 1_200 })), { message: /injected fault/ })
+    t.is(error.code, 'KEYSPACE_UNAVAILABLE')
+    world.at(world.nowMs + 1_200, end)
+    await world.during(Promise.all([a.put('y', 1, { revision: 0 }), world.sleep(5).then(() => a.put('y', 2))]))
+    await world.advance(3_000)
+    t.deepEqual(seen, ['x=1', 'y=1', 'y=2'])
+  })
+
+test('a watch gets a change of another node before the next heartbeat', async (t) => {
+  const { world, a, seen } = await watchedRows()
+  await world.advance(2_000)
+  for (let n = 2; n < 6; n++) {
+    await world.during(a.put('x', n))
+    await world.until('the change is late', () => seen.includes(`x=${n}`), 100)
+  }
+  t.is(seen.length, 5)
+})
+
+test('a watch starts again after a rewind of the database, and from a position that is too old', async (t) => {
+  const { world, engine, a, seen, on, stop } = await watchedRows()
+  const rewind = engine.snapshot()
+  await world.during(a.put('x', 2))
+  await world.advance(100)
+  rewind()
+  await world.during(a.put('x', 3))
+  await world.advance(2_000)
+  t.deepEqual(seen.splice(0), ['x=1', 'x=2', 'lost', 'x=3'])
+  stop()
+  await world.during(a.put('x', 4))
+  for (const name of 'abc') world.crash(name)
+  await world.advance(3_600_000)
+  await world.during(world.boot('a'))
+  const rows = keyspace(on('a').system, 'rows', { shards: 2 })
+  await world.advance(5_000)
+  rows.watch({ after: stop.position(), onLost: () => seen.push('lost') }, ({ value }) => seen.push(value))
+  await world.advance(100)
+  t.deepEqual(seen, ['lost', 4])
 })

@@ -1,8 +1,8 @@
 import type { ActorSystem, MembershipOptions } from '@troupe/core'
 import type { MemberRow, Renewal } from '@troupe/core/internal'
-import type { Change, Listing, StoredRow } from '../rows/operations.ts'
+import type { Batch, BatchResult, Change, Changes, ChangesRequest, Listing, StoredRow } from '../rows/operations.ts'
 
-/** A database that stores the entities of a cluster, such as `postgres(pool)`. Pass it to `store`. */
+/** A database that stores the entities and keyspaces of a cluster, such as `postgres(pool)`. Pass it to `store`. */
 export interface Engine {
   /** Names the database in errors and statuses. */
   readonly name: string
@@ -23,8 +23,8 @@ export interface Engine {
 export interface Database {
   /** Creates the tables unless they exist, and acts as the `MemberTable`. */
   members(renewal: Renewal): Promise<readonly MemberRow[]>
-  /** Creates the tables and the space, unless they exist. An existing space keeps its number of shards. */
-  open(name: string, shards: number): Promise<Space>
+  /** Creates the tables and the space, unless they exist. An existing space keeps its number of shards and its partition. */
+  open(name: string, shards: number, partition: string): Promise<Space>
   /** Renews the lease of a node, and reads all nodes and the shards of `spaces`. */
   heartbeat(node: Heartbeat, spaces: readonly number[]): Promise<Leases>
   /** Deletes the row of a node, which frees its shards. */
@@ -44,14 +44,30 @@ export interface Database {
   list(space: number, shard: number, listing: Listing, maxBytes: number): Promise<Listed>
   /** Deletes at most `limit` rows that have expired by `nowMs`, and returns their number. */
   expire(space: number, nowMs: number, limit: number): Promise<number>
+
+  // Keyspaces
+
+  /**
+   * Applies batches in order, and records their changes. The revision of each is above the shard's, and not below the database's time
+   * in µs. A repeated write returns its first results, and one that a later write has overtaken changes nothing.
+   */
+  write(space: number, shard: number, write: Write): Promise<readonly BatchResult[]>
+  /** Reads whole revisions, until it has scanned `limit` changes or `maxBytes`. A revision without a record is too old. */
+  changes(space: number, shard: number, request: ChangesRequest, maxBytes: number): Promise<Changes>
+  /** The latest recorded revision below a time of the database; 1, which no shard ever has, if there is none. */
+  revisionAt(space: number, shard: number, timeUs: number): Promise<number>
+  /** Deletes up to `limit` changes of each shard that are older than `historyMs`, and finds up to `limit` expired rows. */
+  sweep(space: number, nowMs: number, historyMs: number, limit: number): Promise<Swept>
 }
 
-/** The rows of one entity type. */
+/** The rows of one entity type or keyspace. */
 export interface Space {
   /** Differs from the id of any earlier space, also one with the same name. */
   readonly id: number
   /** The shards are numbered from 1 to this. */
   readonly shards: number
+  /** The name of its partition. */
+  readonly partition: string
 }
 
 export interface Heartbeat {
@@ -71,6 +87,8 @@ export interface NodeLease extends Omit<Heartbeat, 'leaseMs'> {
 }
 
 export interface Leases {
+  /** The time of the database. */
+  readonly nowUs: number
   readonly nodes: readonly NodeLease[]
   /** For each requested space, its shards in order. Empty for a space that does not exist. */
   readonly spaces: readonly (readonly OwnedShard[])[]
@@ -126,4 +144,22 @@ export interface Listed {
   readonly following: string | null
   /** The revision of the shard. */
   readonly revision: number
+}
+
+/** The writes of one node to a shard of a keyspace. */
+export interface Write {
+  /** The uid of the node. */
+  readonly writer: string
+  /** Increases with each write of the node to the shard, and stays the same in a retry. */
+  readonly serial: number
+  /** Rows that have expired by this time count as absent. */
+  readonly nowMs: number
+  readonly batches: readonly Batch[]
+}
+
+export interface Swept {
+  /** The keys of expired rows. */
+  readonly expired: readonly string[]
+  /** False if a limit was reached. */
+  readonly isDone: boolean
 }

@@ -1,9 +1,9 @@
 import type { ActorSystem, Clock, MembershipOptions } from '@troupe/core'
 import type { MemberRow, Renewal } from '@troupe/core/internal'
 import { EngineError } from '../errors.ts'
-import type { StoredRow } from '../rows/operations.ts'
+import type { Batch, BatchResult, Change, Changes, ChangesRequest, StoredRow } from '../rows/operations.ts'
 import { membershipOf } from './breakers.ts'
-import type { Commit, Committed, Database, Engine, Heartbeat, Space } from './engine.ts'
+import type { Commit, Committed, Database, Engine, Heartbeat, Space, Write } from './engine.ts'
 
 /**
  * - `outage`: queries fail without an effect
@@ -24,6 +24,10 @@ interface Shard {
   revision: number
   serial: number
   readonly rows: Map<string, StoredRow>
+  /** The changes of a keyspace, in order. One without a key has deleted a missing row. */
+  log: { readonly revision: number; readonly key: string | null; readonly row: StoredRow | null }[]
+  /** The last write of each node to a keyspace. */
+  readonly writers: Map<string, { readonly serial: number; readonly results: readonly BatchResult[] }>
 }
 
 interface Tables {
@@ -87,12 +91,13 @@ export class MemoryEngine implements Engine {
         this.#query(system, () => run(...values))
     return {
       members: query((renewal) => this.#renew(renewal)),
-      open: query((name, shards) => this.#open(name, shards)),
+      open: query((name, shards, partition) => this.#open(name, shards, partition)),
       heartbeat: query((node, spaces) => {
         const { nodes, shards } = this.#tables
         const nowMs = this.#clock.now()
         nodes.set(node.uid, { ...node, untilMs: nowMs + node.leaseMs, drained: nodes.get(node.uid)?.drained ?? [] })
         return {
+          nowUs: this.#nowUs,
           nodes: [...nodes.values()].map((node) => ({ ...node, remainingMs: node.untilMs - nowMs })),
           spaces: spaces.map((id) => (shards.get(id) ?? []).map((shard) => ({ ...shard }))),
         }
@@ -109,9 +114,8 @@ export class MemoryEngine implements Engine {
         }
       }),
       claim: query((space, number) => {
-        const shard = this.#shard(space, number)
-        if (shard === undefined) throw new EngineError('schema', `${this.name} has no such shard; restart the nodes`)
-        const fence = Math.max(shard.revision + 1, Math.floor(1_000 * this.#clock.wall()))
+        const shard = this.#existing(space, number)
+        const fence = Math.max(shard.revision + 1, this.#nowUs)
         Object.assign(shard, { fence, revision: fence, serial: 0 })
         return fence
       }),
@@ -143,6 +147,18 @@ export class MemoryEngine implements Engine {
           for (const [key, row] of rows) if (count < limit && isExpired(row, nowMs) && rows.delete(key)) count++
         return count
       }),
+      write: query((space, shard, write) => this.#write(this.#existing(space, shard), write)),
+      changes: query((space, shard, request, maxBytes) => changesOf(this.#existing(space, shard), request, maxBytes)),
+      revisionAt: query((space, shard, timeUs) => revisionAt(this.#existing(space, shard), timeUs)),
+      sweep: query((space, nowMs, historyMs, limit) => {
+        const shards = this.#tables.shards.get(space) ?? []
+        for (const shard of shards) {
+          const kept = revisionAt(shard, this.#nowUs - 1_000 * historyMs)
+          if (kept > 1) shard.log = shard.log.filter(({ revision }) => revision >= kept)
+        }
+        const expired = shards.flatMap(({ rows }) => [...rows].filter(([, row]) => isExpired(row, nowMs)))
+        return { expired: expired.slice(0, limit).map(([key]) => key), isDone: expired.length < limit }
+      }),
     }
   }
 
@@ -170,6 +186,40 @@ export class MemoryEngine implements Engine {
     return this.#tables.shards.get(space)?.[number - 1]
   }
 
+  #existing(space: number, number: number): Shard {
+    const shard = this.#shard(space, number)
+    if (shard === undefined) throw new EngineError('schema', `${this.name} has no such shard; restart the nodes`)
+    return shard
+  }
+
+  get #nowUs(): number {
+    return Math.floor(1_000 * this.#clock.wall())
+  }
+
+  #write(shard: Shard, { writer, serial, nowMs, batches }: Write): readonly BatchResult[] {
+    const last = shard.writers.get(writer)
+    if (last !== undefined && last.serial >= serial) return last.results
+    const results = batches.map((batch) => {
+      const conflict = conflictOf(shard, batch, nowMs)
+      if (conflict !== null) return { conflict }
+      const revision = batch.reduce(
+        (least, { above = 0 }) => Math.max(least, above + 1),
+        Math.max(shard.revision + 1, this.#nowUs),
+      )
+      shard.revision = revision
+      let deleted = 0
+      for (const change of batch) {
+        const old = shard.rows.get(change.key)
+        const row = apply(shard, change)
+        if (row === null && old !== undefined && !isExpired(old, nowMs)) deleted++
+        shard.log.push({ revision, key: row === null && old === undefined ? null : change.key, row })
+      }
+      return { revision, deleted }
+    })
+    shard.writers.set(writer, { serial, results })
+    return results
+  }
+
   #renew(renewal: Renewal): readonly MemberRow[] {
     const { members } = this.#tables
     const { uid, leaseMs, downsExpired } = renewal
@@ -189,12 +239,20 @@ export class MemoryEngine implements Engine {
       .map((row) => ({ ...row, remainingMs: row.untilMs - nowMs }))
   }
 
-  #open(name: string, count: number): Space {
+  #open(name: string, count: number, partition: string): Space {
     const { spaces, shards } = this.#tables
     const known = spaces.get(name)
     if (known !== undefined) return known
-    const space = { id: ++this.#lastId, shards: count }
-    const empty = (): Shard => ({ owner: null, fence: 0, revision: 0, serial: 0, rows: new Map() })
+    const space = { id: ++this.#lastId, shards: count, partition }
+    const empty = (): Shard => ({
+      owner: null,
+      fence: 0,
+      revision: 0,
+      serial: 0,
+      rows: new Map(),
+      log: [{ revision: 0, key: null, row: null }],
+      writers: new Map(),
+    })
     spaces.set(name, space)
     shards.set(space.id, Array.from({ length: count }, empty))
     return space
@@ -212,20 +270,50 @@ export class MemoryEngine implements Engine {
     const conflicts = batches.flatMap(({ shard: number, changes }, batch) => {
       const shard = accepted.get(number)
       if (shard === undefined) return []
-      const { rows, revision } = shard
-      for (const change of changes) {
-        const row = rows.get(change.key)
-        const actual = row === undefined || isExpired(row, nowMs) ? 0 : row.revision
-        if ((change.revision ?? actual) !== actual) return { batch, key: change.key, revision: actual }
-      }
-      for (const { key, value, expiresAtMs } of changes)
-        if (value === null) rows.delete(key)
-        else
-          rows.set(key, { value: new Uint8Array(value), revision, ...(expiresAtMs !== undefined && { expiresAtMs }) })
+      const conflict = conflictOf(shard, changes, nowMs)
+      if (conflict !== null) return { batch, ...conflict }
+      for (const change of changes) apply(shard, change)
       return []
     })
     return { revisions, conflicts }
   }
+}
+
+function conflictOf({ rows }: Shard, batch: Batch, nowMs: number): { key: string; revision: number } | null {
+  for (const { key, revision } of batch) {
+    const row = rows.get(key)
+    const actual = row === undefined || isExpired(row, nowMs) ? 0 : row.revision
+    if ((revision ?? actual) !== actual) return { key, revision: actual }
+  }
+  return null
+}
+
+/** @returns the new row, which has the revision of the shard */
+function apply({ rows, revision }: Shard, { key, value, expiresAtMs }: Change): StoredRow | null {
+  const row = value && { value: new Uint8Array(value), revision, ...(expiresAtMs !== undefined && { expiresAtMs }) }
+  if (row === null) rows.delete(key)
+  else rows.set(key, row)
+  return row
+}
+
+function changesOf({ log, revision }: Shard, { after, start, end, limit }: ChangesRequest, maxBytes: number): Changes {
+  const first = log.findLastIndex((record) => record.revision === after) + 1
+  if (first === 0) return { tooOld: true }
+  let [next, bytes] = [after, 0]
+  for (const record of log.slice(first, first + limit)) {
+    if (bytes < maxBytes) next = record.revision
+    bytes += record.row?.value.length ?? 0
+  }
+  const changes = log
+    .slice(first)
+    .flatMap(({ key, ...record }) =>
+      record.revision <= next && key !== null && key >= start && (end === null || key < end) ? { ...record, key } : [],
+    )
+  return { changes, next, isLast: next === revision }
+}
+
+function revisionAt({ log }: Shard, timeUs: number): number {
+  return log.findLast(({ revision }) => revision < timeUs)?.revision ?? 1
 }
 
 function isExpired({ expiresAtMs = Number.POSITIVE_INFINITY }: StoredRow, nowMs: number): boolean {
@@ -234,7 +322,12 @@ function isExpired({ expiresAtMs = Number.POSITIVE_INFINITY }: StoredRow, nowMs:
 
 /** Rows are never mutated, so the copy shares them. */
 function copyOf({ members, nodes, spaces, shards }: Tables): Tables {
-  const copied = (shard: Shard): Shard => ({ ...shard, rows: new Map(shard.rows) })
+  const copied = (shard: Shard): Shard => ({
+    ...shard,
+    rows: new Map(shard.rows),
+    log: [...shard.log],
+    writers: new Map(shard.writers),
+  })
   return {
     members: new Map(members),
     nodes: new Map([...nodes].map(([uid, node]) => [uid, { ...node }])),

@@ -9,9 +9,9 @@ import {
 } from '@troupe/core'
 import { defined, statusParts } from '@troupe/core/internal'
 import { checkKey } from '../client/limits.ts'
-import type { KeyspaceStatus } from '../control/status.ts'
+import type { KeyspaceStatus, Operations } from '../control/status.ts'
 import { checkNoReplicaOptions, type EngineNode } from '../engine/engine-node.ts'
-import type { Keyspace, KeyspaceOptions } from '../keyspace.ts'
+import type { KeyspaceOptions } from '../keyspace.ts'
 import { localData } from '../store/local-data.ts'
 import { gateway } from './clients/gateway.ts'
 import type { Entity } from './entity.ts'
@@ -21,6 +21,7 @@ import { Router } from './routing/router.ts'
 import { EngineShards } from './storage/engine-shards.ts'
 import { savedState } from './storage/entity-row.ts'
 import { ReplicatedShards } from './storage/replicated-shards.ts'
+import { byEntity } from './storage/row-keys.ts'
 import { type EntityTypes, entityTypesOf } from './types.ts'
 
 /** `disk`, `copies`, `rows` and `replaceAfterMs` default to those of the node's `store`. */
@@ -142,13 +143,10 @@ export function entities<P>(system: ActorSystem, definition: Entity<P>, options:
 function joinEngine(engine: EngineNode, router: Router, options: EntitiesOptions): EngineShards {
   const { name, idleMs, maxActive, shards = 16, runsEntities = true, ...replicaOptions } = options
   checkNoReplicaOptions('entities', replicaOptions)
-  const type = engine.join(router.type, shards, runsEntities)
+  const type = engine.join({ kind: 'entities', name: router.type, partition: byEntity, shards, runsEntities })
   router.stallReason = () => type.problem ?? 'status() shows whether a node runs its shard'
   return new EngineShards(type)
 }
-
-/** The operations on the storage of an entity type. */
-type Operations = Pick<Keyspace<unknown>, 'status' | 'drain' | 'undrain'>
 
 /** The entities of a cluster. */
 export class Entities<P> {

@@ -15,7 +15,7 @@ export interface StoreOptions {
   readonly rows?: RowStore
   /** How long a node with a disk may be offline before its replicas are rebuilt on other nodes. Default 5 min. */
   readonly replaceAfterMs?: number
-  /** `postgres(pool)` of `troupe/postgres`: entities are in a database instead of replicas. Excludes the other options. */
+  /** `postgres(pool)` of `troupe/postgres`: the rows are in a database instead of replicas. Excludes the other options. */
   readonly engine?: Engine
 }
 

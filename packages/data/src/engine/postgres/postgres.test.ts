@@ -10,9 +10,11 @@ import { freePort } from '../../../../../scripts/testing/free-port.ts'
 import { noPgBouncer, noPostgres, PostgresServer } from '../../../../../scripts/testing/postgres-server.ts'
 import { isSlow } from '../../../../../scripts/testing/slow-suite.ts'
 import { EngineShards } from '../../entities/storage/engine-shards.ts'
+import { byEntity } from '../../entities/storage/row-keys.ts'
 import { Notices, shardsContract } from '../../entities/storage/shards.contract.ts'
-import { entities, entity, memoryEngine, store } from '../../index.ts'
+import { entities, entity, keyspace, memoryEngine, store } from '../../index.ts'
 import { EngineNode } from '../engine-node.ts'
+import { keyspaceContract } from '../keyspace.contract.ts'
 import { postgres } from './postgres.ts'
 
 const PATIENT = { timeoutMs: 60_000 }
@@ -115,7 +117,12 @@ shardsContract(unless(noPostgres ?? notSlow, test), 'PostgreSQL', async () => {
     const system = await createSystem({ name, log: false })
     cleanUps.push(() => system.stop())
     const engine = new EngineNode(system, postgres(pool, { schema, ...PATIENT }))
-    const [shards, notices] = [new EngineShards(engine.join('rows', 2, true)), new Notices()]
+    const [shards, notices] = [
+      new EngineShards(
+        engine.join({ kind: 'entities', name: 'rows', partition: byEntity, shards: 2, runsEntities: true }),
+      ),
+      new Notices(),
+    ]
     shards.start(notices)
     nodes.set(name, { system, shards, notices, crash: () => (isCrashed = true) })
     world.nodes.set(name, { system })
@@ -129,6 +136,59 @@ shardsContract(unless(noPostgres ?? notSlow, test), 'PostgreSQL', async () => {
   await world.start()
   return { world, on: (name) => nodes.get(name) }
 })
+
+keyspaceContract(slowTest, 'PostgreSQL', async (t) => {
+  const schema = newSchema()
+  const systems = await Promise.all([...'ab'].map((name) => createSystem({ name, askTimeoutMs: 60_000, log: false })))
+  for (const system of systems) store(system, { engine: postgres(poolOf(), { schema, leaseMs: 1_000, ...PATIENT }) })
+  t.teardown(() => Promise.all(systems.map((system) => system.stop())))
+  return { join: (node, options) => keyspace(systems[node], 'rows', options), during: (work) => work, until }
+})
+
+quickTest(
+  'PostgreSQL and the engine in memory record the same changes of a keyspace, and drop the same old ones',
+  async (t) => {
+    const system = await createSystem({ name: 'a', log: false })
+    t.teardown(() => system.stop())
+    const run = async (database) => {
+      const random = new SeededRandom(7)
+      const pick = (...values) => values[random.below(values.length)]
+      const { id } = await database.open('rows', 1, 'hash')
+      const [answers, revisions] = [[], [0]]
+      for (let step = 1; step <= 30; step++) {
+        const change = (key) => ({
+          key,
+          value: pick(null, Uint8Array.of(step, step)),
+          ...pick({}, {}, { revision: 0 }, { revision: revisions.at(-1) }),
+          ...pick({}, { expiresAtMs: step + 2 }),
+        })
+        const batches = [[change('b'), change('a')], [change('a')], [change('\0')]]
+        const write = { writer: 'w', serial: step, nowMs: step, batches }
+        const results = await database.write(id, 1, write)
+        t.deepEqual(await database.write(id, 1, write), results)
+        revisions.push(...results.flatMap(({ revision }) => revision ?? []))
+        const request = {
+          after: pick(5, ...revisions),
+          start: pick('', 'a'),
+          end: pick(null, 'b'),
+          limit: pick(1, 3, 100),
+        }
+        answers.push(results, await database.changes(id, 1, request, pick(3, 100)))
+        answers.push(await database.revisionAt(id, 1, pick(...revisions)))
+        if (step % 10 > 0) continue
+        await sleep(5)
+        answers.push((await database.sweep(id, step, step === 20 ? 0 : 3_600_000, 1_000)).expired.toSorted())
+      }
+      const above = revisions.at(-1) + 10 ** 9
+      const last = { writer: 'w', serial: 99, nowMs: 0, batches: [[{ key: 'a', value: null, above }]] }
+      t.like(await database.write(id, 1, last), [{ revision: above + 1 }])
+      return JSON.parse(
+        JSON.stringify(answers, (_, value) => (value > 10 ** 9 ? `#${revisions.indexOf(value)}` : value)),
+      )
+    }
+    t.deepEqual(await run(await databaseOf(t, newSchema())), await run(memoryEngine(system.clock).connect(system)))
+  },
+)
 
 async function keepsEverything(t, pool, schema) {
   const first = await nodeOf(t, pool, { schema })
@@ -160,7 +220,7 @@ unless(noPgBouncer ?? notSlow, test.serial)('entities work behind PgBouncer in t
 quickTest('twelve nodes that start together create the tables and the entity type once', async (t) => {
   const schema = newSchema()
   const databases = await Promise.all(Array.from({ length: 12 }, () => databaseOf(t, schema)))
-  const spaces = await Promise.all(databases.map((database, i) => database.open('cart', 1 + i)))
+  const spaces = await Promise.all(databases.map((database, i) => database.open('cart', 1 + i, 'entities')))
   t.is(new Set(spaces.map((space) => JSON.stringify(space))).size, 1)
   t.is((await admin.query(`SELECT FROM ${schema}.troupe_shards`)).rowCount, spaces[0].shards)
 })
@@ -171,7 +231,7 @@ for (const isolation of ['read\\ committed', 'serializable'])
     async (t) => {
       const [schema, options] = [newSchema(), { options: `-c default_transaction_isolation=${isolation}` }]
       const [old, next] = [await databaseOf(t, schema, poolOf(options)), await databaseOf(t, schema, poolOf(options))]
-      const { id } = await old.open('cart', 2)
+      const { id } = await old.open('cart', 2, 'entities')
       const outcomes = { saved: 0, refused: 0 }
       const other = await old.claim(id, 1)
       for (let round = 1; round <= 1_000; round++) {
@@ -216,7 +276,7 @@ quickTest('PostgreSQL and the engine in memory give the same answers to random o
     const random = new SeededRandom(7)
     const pick = (...values) => values[random.below(values.length)]
     const keys = ['', '\0', 'a', 'a\0', 'b', '\u00ff', '\u0100', '\ud83d\ude00', '\uff5e']
-    const { id } = await database.open('cart', 2)
+    const { id } = await database.open('cart', 2, 'entities')
     const fence = await database.claim(id, 1)
     const answers = []
     for (let step = 1; step <= 60; step++) {
@@ -361,7 +421,7 @@ quickTest(
 
 slowTest('a user who may only read and write rows runs on existing tables, once that is granted', async (t) => {
   const schema = newSchema()
-  await (await databaseOf(t, schema)).open('other', 1)
+  await (await databaseOf(t, schema)).open('other', 1, 'entities')
   const tables = `ALL TABLES IN SCHEMA ${schema}`
   await admin.query(`CREATE ROLE app LOGIN PASSWORD 'right'; GRANT USAGE ON SCHEMA ${schema} TO app;
     GRANT SELECT, INSERT, UPDATE, DELETE ON ${tables} TO app; REVOKE DELETE ON ${schema}.troupe_rows FROM app`)

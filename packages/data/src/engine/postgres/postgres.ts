@@ -1,7 +1,7 @@
 import { checkOptions, InvalidOptionError, is, NewerFormatError } from '@troupe/core'
 import type { MemberRow, Renewal } from '@troupe/core/internal'
 import { EngineError } from '../../errors.ts'
-import type { Listing, StoredRow } from '../../rows/operations.ts'
+import type { BatchResult, Changes, ChangesRequest, Listing, StoredRow } from '../../rows/operations.ts'
 import { membershipOf } from '../breakers.ts'
 import type {
   Commit,
@@ -15,6 +15,8 @@ import type {
   Read,
   ShardKey,
   Space,
+  Swept,
+  Write,
 } from '../engine.ts'
 import { codeOf, type PostgresPool, Queries } from './queries.ts'
 import { migrations } from './schema.ts'
@@ -31,7 +33,7 @@ export interface PostgresOptions {
 }
 
 /**
- * An engine that stores entities in PostgreSQL. The first node creates the tables.
+ * An engine that stores entities and keyspaces in PostgreSQL. The first node creates the tables.
  *
  * ```ts
  * const engine = postgres(new pg.Pool({ connectionString }))
@@ -101,9 +103,9 @@ class PostgresDatabase implements Database {
     return rows.map(({ info, ...row }) => ({ ...JSON.parse(info), ...row }))
   }
 
-  async open(name: string, shards: number): Promise<Space> {
+  async open(name: string, shards: number, partition: string): Promise<Space> {
     if (!this.#isMigrated) await this.#migrate()
-    return this.#call('open', name, shards)
+    return this.#call('open', name, shards, partition)
   }
 
   /** Runs no DDL on a current schema, so that later starts need no privilege to create anything. */
@@ -204,8 +206,46 @@ class PostgresDatabase implements Database {
     return this.#call('expire', space, nowMs, limit)
   }
 
+  async write(
+    space: number,
+    shard: number,
+    { writer, serial, nowMs, batches }: Write,
+  ): Promise<readonly BatchResult[]> {
+    const changes = batches.flat().map((change) => ({ ...change, bytes: bytesOf(change.key) }))
+    const results = await this.#call<{ revision: number; deleted: number; conflict?: number }[]>(
+      'write',
+      ...[space, shard, writer, serial, nowMs, batches.map(({ length }) => length)],
+      ...columnsOf(changes, 'bytes', 'value', 'revision', 'above', 'expiresAtMs'),
+    )
+    return results.map(({ revision, deleted, conflict }) =>
+      conflict === undefined ? { revision, deleted } : { conflict: { key: changes[conflict]!.key, revision } },
+    )
+  }
+
+  async changes(space: number, shard: number, request: ChangesRequest, maxBytes: number): Promise<Changes> {
+    const { after, start, end, limit } = request
+    const values = [space, shard, after, bytesOf(start), bytesOf(end ?? END), limit, maxBytes]
+    type Record = [key: string, value: string | null, revision: number, expiresAtMs: number | null]
+    const page = await this.#call<[Record[], number, boolean] | null>('changes', ...values)
+    if (page === null) return { tooOld: true }
+    const [records, next, isLast] = page
+    const changes = records.map(([key, value, revision, expiresAtMs]) => {
+      return { revision, key: keyOf(key), row: value === null ? null : rowOf([value, revision, expiresAtMs]) }
+    })
+    return { changes, next, isLast }
+  }
+
+  revisionAt(space: number, shard: number, timeUs: number): Promise<number> {
+    return this.#call('revision_at', space, shard, timeUs)
+  }
+
+  async sweep(space: number, nowMs: number, historyMs: number, limit: number): Promise<Swept> {
+    const [expired, isDone] = await this.#call<[string[], boolean]>('sweep', space, nowMs, historyMs, limit)
+    return { expired: expired.map(keyOf), isDone }
+  }
+
   /** The result comes as text, so that the application's type parsers have no effect on it. */
-  async #call<T>(operation: keyof Database, ...values: unknown[]): Promise<T> {
+  async #call<T>(operation: Exclude<keyof Database, 'revisionAt'> | 'revision_at', ...values: unknown[]): Promise<T> {
     const parameters = values.map((_, i) => `$${i + 1}`).join()
     const text = `SELECT ${this.#quoted}.troupe_${operation}(${parameters})::text AS result`
     return JSON.parse(String(await this.#queries.run(text, values)))

@@ -19,7 +19,9 @@ export function migrations(schema: string): readonly string[] {
     SET search_path = ${schema}, pg_temp SET lock_timeout = '5s'
     SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
     AS $$ ${body} $$;`
-  const functions = Object.entries(FUNCTIONS).map(([signature, body]) => define(signature, body))
+  const functions = Object.entries({ ...FUNCTIONS, ...KEYSPACE_FUNCTIONS }).map(([signature, body]) =>
+    define(signature, body),
+  )
   return [tables(schema) + functions.join('')]
 }
 
@@ -31,7 +33,8 @@ const tables = (schema: string): string => `
   CREATE TABLE ${schema}.troupe_nodes (
     uid text PRIMARY KEY, name text NOT NULL, until timestamptz NOT NULL,
     offers bigint[] NOT NULL, drained bigint[] NOT NULL DEFAULT '{}', problem text);
-  CREATE TABLE ${schema}.troupe_spaces (name text PRIMARY KEY, id bigint NOT NULL UNIQUE, shards integer NOT NULL);
+  CREATE TABLE ${schema}.troupe_spaces (
+    name text PRIMARY KEY, id bigint NOT NULL UNIQUE, shards integer NOT NULL, partition text NOT NULL);
   CREATE TABLE ${schema}.troupe_shards (
     space bigint, shard integer, owner text,
     fence bigint NOT NULL DEFAULT 0, revision bigint NOT NULL DEFAULT 0, serial bigint NOT NULL DEFAULT 0,
@@ -39,7 +42,14 @@ const tables = (schema: string): string => `
   CREATE TABLE ${schema}.troupe_rows (
     space bigint, shard integer, key bytea, value bytea NOT NULL, revision bigint NOT NULL, expires double precision,
     PRIMARY KEY (space, shard, key)) WITH (fillfactor = 80);
-  CREATE INDEX troupe_rows_expires ON ${schema}.troupe_rows (space, expires) WHERE expires IS NOT NULL;`
+  CREATE INDEX troupe_rows_expires ON ${schema}.troupe_rows (space, expires) WHERE expires IS NOT NULL;
+  -- A change without a key has deleted a missing row.
+  CREATE TABLE ${schema}.troupe_changes (
+    space bigint, shard integer, revision bigint, place integer, key bytea, value bytea, expires double precision,
+    PRIMARY KEY (space, shard, revision, place));
+  CREATE TABLE ${schema}.troupe_writers (
+    space bigint, shard integer, writer text, serial bigint NOT NULL, results json NOT NULL, at timestamptz NOT NULL,
+    PRIMARY KEY (space, shard, writer)) WITH (fillfactor = 50);`
 
 const NOW_US = '(extract(epoch FROM clock_timestamp()) * 1000000)::bigint'
 
@@ -84,16 +94,18 @@ const FUNCTIONS: Readonly<Record<string, string>> = {
           FROM troupe_members WHERE state <> 'down' OR uid = _uid OR until > _now - interval '1 minute'));
     END`,
 
-  'open(_name text, _shards integer)': `
+  'open(_name text, _shards integer, _partition text)': `
     BEGIN
       ${DURABLE}
       -- A node without the privileges to save must fail here, before it takes shards.
       INSERT INTO troupe_rows SELECT * FROM troupe_rows WHERE false ON CONFLICT (space, shard, key) DO UPDATE SET revision = 0;
       DELETE FROM troupe_rows WHERE false;
       WITH created AS (
-        INSERT INTO troupe_spaces VALUES (_name, ${NOW_US}, _shards) ON CONFLICT (name) DO NOTHING RETURNING id)
-      INSERT INTO troupe_shards (space, shard) SELECT id, generate_series(1, _shards) FROM created;
-      RETURN (SELECT json_build_object('id', id, 'shards', shards) FROM troupe_spaces WHERE name = _name);
+        INSERT INTO troupe_spaces VALUES (_name, ${NOW_US}, _shards, _partition) ON CONFLICT (name) DO NOTHING RETURNING id
+      ), shards AS (
+        INSERT INTO troupe_shards (space, shard) SELECT id, generate_series(1, _shards) FROM created RETURNING space, shard)
+      INSERT INTO troupe_changes SELECT space, shard, 0, 0 FROM shards;
+      RETURN (SELECT json_build_object('id', id, 'shards', shards, 'partition', partition) FROM troupe_spaces WHERE name = _name);
     END`,
 
   'heartbeat(_uid text, _name text, _lease_ms double precision, _offers bigint[], _problem text, _spaces bigint[])': `
@@ -106,6 +118,7 @@ const FUNCTIONS: Readonly<Record<string, string>> = {
         AND NOT EXISTS (SELECT FROM troupe_shards WHERE owner = n.uid) FOR UPDATE SKIP LOCKED);
       RETURN json_build_object(
         'format', (SELECT max(version) FROM troupe_format),
+        'nowUs', ${NOW_US},
         'nodes', (
           SELECT json_agg(json_build_object(
             'uid', uid, 'name', name, 'offers', offers, 'drained', drained, 'problem', problem,
@@ -221,5 +234,103 @@ const FUNCTIONS: Readonly<Record<string, string>> = {
         SELECT ctid FROM troupe_rows WHERE space = _space AND expires <= _now ORDER BY expires LIMIT _limit FOR UPDATE SKIP LOCKED));
       GET DIAGNOSTICS _count = ROW_COUNT;
       RETURN to_json(_count);
+    END`,
+}
+
+/**
+ * The functions of keyspaces, by signature. `Database` describes each operation.
+ *
+ * Every revision of a shard has rows in `troupe_changes`, and the oldest ones are deleted first. So a revision that is missing there is
+ * too old to continue from, or was lost in a rewind.
+ */
+const KEYSPACE_FUNCTIONS: Readonly<Record<string, string>> = {
+  [`write(_space bigint, _shard integer, _writer text, _serial bigint, _now double precision, _sizes integer[],
+    _keys bytea[], _values bytea[], _expected bigint[], _above bigint[], _expires double precision[])`]: `
+    DECLARE
+      _revision bigint; _floor bigint; _last troupe_writers; _results json[] := '{}'; _size integer; _first integer := 1;
+      _actual bigint; _deleted integer; _was_live boolean;
+    BEGIN
+      ${DURABLE}
+      -- The lock makes revisions follow the order of the commits.
+      SELECT revision INTO STRICT _revision FROM troupe_shards WHERE space = _space AND shard = _shard FOR UPDATE;
+      SELECT * INTO _last FROM troupe_writers WHERE space = _space AND shard = _shard AND writer = _writer;
+      IF _last.serial >= _serial THEN RETURN _last.results; END IF;
+      <<batches>>
+      FOREACH _size IN ARRAY _sizes LOOP
+        _first := _first + _size;
+        _floor := ${NOW_US};
+        FOR i IN _first - _size .. _first - 1 LOOP
+          _floor := greatest(_floor, _above[i] + 1);
+          CONTINUE WHEN _expected[i] IS NULL;
+          SELECT CASE WHEN expires <= _now THEN 0 ELSE revision END INTO _actual FROM troupe_rows
+          WHERE space = _space AND shard = _shard AND key = _keys[i];
+          CONTINUE WHEN coalesce(_actual, 0) = _expected[i];
+          _results := _results || json_build_object('conflict', i - 1, 'revision', coalesce(_actual, 0));
+          CONTINUE batches;
+        END LOOP;
+        _revision := greatest(_revision + 1, _floor);
+        _deleted := 0;
+        FOR i IN _first - _size .. _first - 1 LOOP
+          IF _values[i] IS NULL THEN
+            DELETE FROM troupe_rows WHERE space = _space AND shard = _shard AND key = _keys[i]
+            RETURNING coalesce(expires > _now, true) INTO _was_live;
+            IF _was_live THEN _deleted := _deleted + 1; END IF;
+          ELSE
+            INSERT INTO troupe_rows VALUES (_space, _shard, _keys[i], _values[i], _revision, _expires[i])
+            ON CONFLICT (space, shard, key) DO UPDATE SET value = excluded.value, revision = _revision, expires = excluded.expires;
+          END IF;
+          INSERT INTO troupe_changes VALUES (_space, _shard, _revision, i, CASE WHEN FOUND THEN _keys[i] END, _values[i], _expires[i]);
+        END LOOP;
+        _results := _results || json_build_object('revision', _revision, 'deleted', _deleted);
+      END LOOP;
+      UPDATE troupe_shards SET revision = _revision WHERE space = _space AND shard = _shard;
+      INSERT INTO troupe_writers VALUES (_space, _shard, _writer, _serial, to_json(_results), now())
+      ON CONFLICT (space, shard, writer) DO UPDATE SET serial = _serial, results = excluded.results, at = now();
+      RETURN to_json(_results);
+    END`,
+
+  'changes(_space bigint, _shard integer, _after bigint, _start bytea, _end bytea, _limit integer, _max_bytes integer)': `
+    BEGIN
+      RETURN (
+        WITH scanned AS (
+          SELECT revision, coalesce(sum(length(value)) OVER (w ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING), 0) AS before
+          FROM troupe_changes WHERE space = _space AND shard = _shard AND revision > _after
+          WINDOW w AS (ORDER BY revision, place) ORDER BY revision, place LIMIT _limit
+        ), page AS (SELECT coalesce(max(revision), _after) AS next FROM scanned WHERE before < _max_bytes)
+        SELECT CASE WHEN EXISTS (SELECT FROM troupe_changes WHERE space = _space AND shard = _shard AND revision = _after)
+        THEN json_build_array(
+          ARRAY(
+            SELECT json_build_array(encode(key, 'base64'), encode(value, 'base64'), revision, expires) FROM troupe_changes
+            WHERE space = _space AND shard = _shard AND revision > _after AND revision <= next AND key >= _start AND key < _end
+            ORDER BY revision, place),
+          next,
+          next = (SELECT revision FROM troupe_shards WHERE space = _space AND shard = _shard))
+        ELSE 'null' END FROM page);
+    END`,
+
+  'revision_at(_space bigint, _shard integer, _time bigint)': `
+    BEGIN
+      RETURN to_json(coalesce(
+        (SELECT revision FROM troupe_changes WHERE space = _space AND shard = _shard AND revision < _time ORDER BY revision DESC LIMIT 1),
+        1));
+    END`,
+
+  // The latest of the old revisions stays, because a watch may be there.
+  'sweep(_space bigint, _now double precision, _history_ms bigint, _limit integer)': `
+    DECLARE _old bigint := ${NOW_US} - 1000 * _history_ms; _kept bigint; _count integer; _is_done boolean := true; _expired text[];
+    BEGIN
+      FOR i IN 1 .. coalesce((SELECT shards FROM troupe_spaces WHERE id = _space), 0) LOOP
+        _kept := troupe_revision_at(_space, i, _old)::text;
+        DELETE FROM troupe_changes WHERE ctid = ANY (ARRAY(
+          SELECT ctid FROM troupe_changes WHERE space = _space AND shard = i AND revision < _kept AND _kept > 1
+          ORDER BY revision, place LIMIT _limit));
+        GET DIAGNOSTICS _count = ROW_COUNT;
+        _is_done := _is_done AND _count < _limit;
+      END LOOP;
+      DELETE FROM troupe_writers WHERE ctid = ANY (ARRAY(
+        SELECT ctid FROM troupe_writers WHERE space = _space AND at < now() - interval '1 day'
+        AND writer NOT IN (SELECT uid FROM troupe_nodes) FOR UPDATE SKIP LOCKED));
+      _expired := ARRAY(SELECT encode(key, 'base64') FROM troupe_rows WHERE space = _space AND expires <= _now ORDER BY expires LIMIT _limit);
+      RETURN json_build_array(_expired, _is_done AND cardinality(_expired) < _limit);
     END`,
 }

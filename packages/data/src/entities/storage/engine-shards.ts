@@ -1,7 +1,8 @@
 import { rangeAt } from '../../control/shard-map.ts'
+import type { Operations } from '../../control/status.ts'
 import type { Commit, Committed, Read, ShardKey, ShardState } from '../../engine/engine.ts'
 import type { EngineSpace } from '../../engine/engine-space.ts'
-import type { Keyspace } from '../../keyspace.ts'
+import { Queue } from '../../engine/queue.ts'
 import type { Batch, Change, Found, Listing, Page, StoredRow } from '../../rows/operations.ts'
 import { bytesOfChange, positionOf, stateRow } from './row-keys.ts'
 import { MAX_WRITE_BYTES, type ShardListener, type Shards, type WriteResult } from './shards.ts'
@@ -31,7 +32,7 @@ interface PendingRead extends Pending<{ readonly state: ShardState | null; reado
 /** Shards in the database of an engine. Concurrent writes to many shards share one query, and so do reads. */
 export class EngineShards implements Shards {
   /** The status and the operations of the entity type. */
-  readonly keyspace: Pick<Keyspace<unknown>, 'status' | 'drain' | 'undrain'>
+  readonly keyspace: Operations
   readonly #type: EngineSpace
   /** Odd and even shards take turns, so that this node runs handlers while the database commits. */
   readonly #writes = [0, 1].map(() => new Queue<PendingWrite>((writes) => this.#commit(writes)))
@@ -40,28 +41,18 @@ export class EngineShards implements Shards {
 
   constructor(type: EngineSpace) {
     this.#type = type
-    this.keyspace = {
-      status: async () => type.status(),
-      drain: (node) => type.drain(node, true),
-      undrain: (node) => type.drain(node, false),
-    }
+    this.keyspace = type.operations
   }
 
   start(listener: ShardListener): void {
     this.#type.start(listener)
   }
 
-  get #id(): number {
-    const { space } = this.#type
-    if (space === null) throw this.#type.unavailable()
-    return space.id
-  }
-
   async claim(shard: number): Promise<number> {
     const { node, claimed } = this.#type
     // A node that resumes after a pause must not take its former shards from their new owners.
     if (node.hasLapsed && this.#type.release()) throw this.#type.unavailable()
-    const id = this.#id
+    const id = this.#type.id
     const fence = await node.breakers.call('claim', (database) => database.claim(id, shard))
     claimed.set(shard, { fence, revision: fence })
     return fence
@@ -99,7 +90,7 @@ export class EngineShards implements Shards {
 
   async list(shard: number, listing: Listing): Promise<Page> {
     const { node, ranges } = this.#type
-    const id = this.#id
+    const id = this.#type.id
     const { rows, following, revision } = await node.breakers.call('list', (database) =>
       database.list(id, shard, listing, MAX_READ_BYTES),
     )
@@ -117,7 +108,7 @@ export class EngineShards implements Shards {
 
   /** @returns the reads that have no answer yet */
   async #read(reads: readonly PendingRead[]): Promise<readonly PendingRead[]> {
-    const id = this.#id
+    const id = this.#type.id
     const shards = [...new Set(reads.map(({ shard }) => shard))]
     const keys: ShardKey[] = []
     for (const read of reads) if (keys.length < MAX_READ_KEYS) for (const key of read.keys) keys.push([read.shard, key])
@@ -139,7 +130,7 @@ export class EngineShards implements Shards {
   /** @returns the writes with batches that did not fit in the commit */
   async #commit(writes: readonly PendingWrite[]): Promise<readonly PendingWrite[]> {
     const { node, claimed } = this.#type
-    const id = this.#id
+    const id = this.#type.id
     const { fences, batches } = packed(writes)
     const shards = [...fences]
       .sort(([a], [b]) => a - b)
@@ -204,37 +195,4 @@ function merged(batch: Batch): Batch {
     changes.set(change.key, revision === undefined ? change : { ...change, revision })
   }
   return [...changes.values()]
-}
-
-/** Runs one query at a time. The requests that arrive meanwhile share the next query. */
-class Queue<T extends Pick<Pending<never>, 'reject'>> {
-  readonly #query: (requests: readonly T[]) => Promise<readonly T[]>
-  #waiting: T[] = []
-  #isRunning = false
-
-  /** @param query answers at least a part of the first request, and returns the requests that need another query */
-  constructor(query: (requests: readonly T[]) => Promise<readonly T[]>) {
-    this.#query = query
-  }
-
-  add(request: T): void {
-    this.#waiting.push(request)
-    if (!this.#isRunning) void this.#run()
-  }
-
-  async #run(): Promise<void> {
-    this.#isRunning = true
-    // The other shards of the region flush in the same time slice.
-    await undefined
-    while (this.#waiting.length > 0) {
-      const requests = this.#waiting.splice(0)
-      try {
-        const unanswered = await this.#query(requests)
-        this.#waiting = [...unanswered, ...this.#waiting]
-      } catch (error) {
-        for (const request of requests) request.reject(error)
-      }
-    }
-    this.#isRunning = false
-  }
 }

@@ -1,0 +1,179 @@
+import { type Actor, actor, alwaysResume, type Context, type Protocol, protocol, relayed } from '@troupe/core'
+import type { WatchSources } from '../client/watch-sources.ts'
+import { groupName, rangeAt, type ShardMap } from '../control/shard-map.ts'
+import { EngineShards } from '../entities/storage/engine-shards.ts'
+import { assert } from '../errors.ts'
+import type { RowsClient } from '../replication/replication.ts'
+import type { Changes, ChangesRequest, RowAnswer, RowOperation, RowQuery } from '../rows/operations.ts'
+import type { ShardState } from './engine.ts'
+import type { EngineNode } from './engine-node.ts'
+import type { EngineSpace } from './engine-space.ts'
+import { retried, ShardWriter } from './keyspace-writes.ts'
+
+/** How long the changes of a keyspace are kept for watches. */
+const HISTORY_MS = 3_600_000
+/** The number of expired rows, and of old changes of each shard, that one query deletes. */
+const SWEPT_ROWS = 1_000
+const MAX_CHANGES_BYTES = 1024 * 1024
+const RETRY_MS = 50
+
+/** Tells the nodes with watches about a write before their next heartbeat does. A lost message only delays the watches. */
+interface Feed {
+  $changed: (change: readonly [shard: number, revision: number]) => void
+}
+
+/** The latest known revision of a shard, and a promise of the next news about it. */
+interface Head {
+  readonly revision: number | null
+  readonly next: Promise<void>
+  readonly wake: () => void
+}
+
+/** The shards of a keyspace in the database of an engine. Every node reads and writes all of them, so they have no owners. */
+export class EngineKeyspace {
+  readonly #space: EngineSpace
+  readonly #node: EngineNode
+  readonly #reads: EngineShards
+  readonly #feed: Protocol<Feed>
+  /** By shard. */
+  readonly #writers = new Map<number, ShardWriter>()
+  readonly #heads = new Map<number, Head>()
+  #map: ShardMap | null = null
+  #isWatched = false
+
+  constructor(space: EngineSpace) {
+    this.#space = space
+    this.#node = space.node
+    this.#reads = new EngineShards(space)
+    this.#feed = protocol<Feed>(`troupe/engine/${space.name}`)
+  }
+
+  /** @param follow called once, with a map that has shards without replicas @param refuse called if this node must not use the keyspace */
+  start(follow: (map: ShardMap) => void, refuse: (error: Error) => void): void {
+    const noGroup = { number: 0, founders: [], copies: [] }
+    this.#space.startShared({
+      layout: (id, numbers, ranges) => {
+        this.#map = {
+          ...{ id, ranges, epoch: 1, lastNumber: numbers.length, control: noGroup, transfers: [], draining: [] },
+          terms: { partition: this.#space.partition.name, replicate: 'engine', copies: 0 },
+          shards: numbers.map((number) => ({ ...noGroup, number, first: null })),
+        }
+        follow(this.#map)
+      },
+      refused: refuse,
+      polled: (shards: readonly ShardState[]) => {
+        for (const [i, { revision }] of shards.entries()) this.#changed(i + 1, revision)
+      },
+      sweep: () => this.#sweep(),
+    })
+  }
+
+  /** The actor that takes the place of a replica group's client. */
+  client(group: string): Actor<RowsClient> {
+    const map = this.#map!
+    const { number } = map.shards.find(({ number }) => groupName(this.#space.name, map, number) === group)!
+    return actor(protocol<RowsClient>(group), (ctx) => {
+      const later = <T>(work: (untilMs: number) => Promise<T>) => {
+        const reply = ctx.reply<T>()
+        const untilMs = ctx.clock.now() + (ctx.remainingMs ?? Number.POSITIVE_INFINITY)
+        work(untilMs).then(reply.resolve, (error) => reply.reject(relayed(error)))
+        return reply
+      }
+      const read = (query: RowQuery) =>
+        later((untilMs) => retried(this.#node, untilMs, () => this.#read(number, query)))
+      const write = (operation: RowOperation) =>
+        later(async (untilMs) => {
+          assert(operation.kind === 'write', 'a client sends only writes')
+          return this.#writerOf(number).write(operation.batches, operation.nowMs, untilMs)
+        })
+      return { write, read, staleRead: read }
+    })
+  }
+
+  #read(shard: number, query: RowQuery): Promise<RowAnswer> {
+    assert(query.kind === 'get' || query.kind === 'list', 'a client only gets and lists rows')
+    return query.kind === 'get' ? this.#reads.get(shard, query.keys, 0) : this.#reads.list(shard, query)
+  }
+
+  #writerOf(shard: number): ShardWriter {
+    const written = (revision: number): void => {
+      for (const feed of this.#node.system.findAll(this.#feed)) feed.tell('$changed', [shard, revision])
+    }
+    if (!this.#writers.has(shard)) this.#writers.set(shard, new ShardWriter(this.#node, this.#space.id, shard, written))
+    return this.#writers.get(shard)!
+  }
+
+  /** Deletes expired rows by ordinary writes, so that watches see them go. @returns whether there may be more to delete */
+  async #sweep(): Promise<boolean> {
+    const { breakers, clock, engine } = this.#node
+    const { id, partition } = this.#space
+    const nowMs = clock.wall()
+    const { expired, isDone } = await breakers.call('sweep', (database) =>
+      database.sweep(id, nowMs, HISTORY_MS, SWEPT_ROWS),
+    )
+    // Only an expired or missing row has the revision 0, so a row that was written meanwhile stays.
+    const remove = (key: string): Promise<unknown> =>
+      this.#writerOf(rangeAt(this.#space, partition.positionOf(key)) + 1).write(
+        [[{ key, value: null, revision: 0 }]],
+        nowMs,
+        clock.now() + engine.leaseMs,
+      )
+    await Promise.all(expired.map(remove))
+    return !isDone
+  }
+
+  // Watches
+
+  /** The sources of a watcher. */
+  sourcesOf(ctx: Pick<Context<object>, 'sleep'>): WatchSources {
+    const { system, breakers } = this.#node
+    if (!this.#isWatched) {
+      const feed = actor(this.#feed, (own) => {
+        own.register(this.#feed)
+        return { $changed: ([shard, revision]) => this.#changed(shard, revision) }
+      })
+      system.spawn(feed, { name: `keyspace-feed-${this.#space.name}`, supervise: alwaysResume })
+    }
+    this.#isWatched = true
+    /** The watcher asks again after null. The breakers have logged the error. */
+    const orNull = <T>(answer: Promise<T>): Promise<T | null> =>
+      answer.catch(() => ctx.sleep(RETRY_MS).then(() => null))
+    const revisionAt = async (shard: number, callMs: number): Promise<number> => {
+      const timeUs = this.#node.databaseUs(callMs)
+      if (timeUs === null) throw this.#space.unavailable()
+      return breakers.call('revisionAt', (database) => database.revisionAt(this.#space.id, shard, timeUs))
+    }
+    return {
+      map: null,
+      ...{ update() {}, meet() {}, setReachable() {}, hasEnded: () => false, isHere: () => false },
+      changes: ({ shard, ...request }) => orNull(this.#changes(shard, request)),
+      rows: (shard, listing) => orNull(this.#reads.list(shard, listing)),
+      revisionAt: (shard, callMs) => orNull(revisionAt(shard, callMs)),
+      sourceOf: async () => null,
+    }
+  }
+
+  /** Queries only a shard whose latest known revision differs from the cursor. Without changes it answers at the next heartbeat. */
+  async #changes(shard: number, request: ChangesRequest): Promise<Changes> {
+    const { revision, next } = this.#heads.get(shard) ?? this.#changed(shard, null)
+    if (revision !== request.after) {
+      const answer = await this.#node.breakers.call('changes', (database) =>
+        database.changes(this.#space.id, shard, request, MAX_CHANGES_BYTES),
+      )
+      if ('tooOld' in answer || answer.next !== request.after) return answer
+    }
+    await next
+    return { changes: [], next: request.after, isLast: true }
+  }
+
+  #changed(shard: number, revision: number | null): Head {
+    this.#heads.get(shard)?.wake()
+    let wake!: () => void
+    const next = new Promise<void>((resolve) => {
+      wake = resolve
+    })
+    const head = { revision, next, wake }
+    this.#heads.set(shard, head)
+    return head
+  }
+}

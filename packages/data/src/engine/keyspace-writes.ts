@@ -1,0 +1,93 @@
+import { bytesOfChange } from '../entities/storage/row-keys.ts'
+import { MAX_WRITE_BYTES } from '../entities/storage/shards.ts'
+import { EngineError } from '../errors.ts'
+import type { Batch, BatchResult } from '../rows/operations.ts'
+import { sleep } from '../sleep.ts'
+import type { EngineNode } from './engine-node.ts'
+import { Queue } from './queue.ts'
+
+const RETRY_MS = 50
+
+interface PendingWrite {
+  readonly batches: readonly Batch[]
+  readonly nowMs: number
+  /** Its deadline, in ms of the system's clock. */
+  readonly untilMs: number
+  resolve(results: readonly BatchResult[]): void
+  reject(error: unknown): void
+}
+
+/** Retries a query after each `EngineError`, until a time of the system's clock. */
+export async function retried<T>(node: EngineNode, untilMs: number, query: () => Promise<T>): Promise<T> {
+  for (;;) {
+    try {
+      return await query()
+    } catch (error) {
+      if (!(error instanceof EngineError)) throw error
+      await sleep(node.system, RETRY_MS)
+      if (node.clock.now() >= untilMs) throw error
+    }
+  }
+}
+
+/** Sends the writes of this node to one shard of a keyspace: in order, batched, and each applied at most once however often it is retried. */
+export class ShardWriter {
+  readonly #node: EngineNode
+  readonly #space: number
+  readonly #shard: number
+  readonly #written: (revision: number) => void
+  readonly #queue = new Queue<PendingWrite>((writes) => this.#send(writes))
+  #serial = 0
+
+  /** @param written called with the shard's revision after each change */
+  constructor(node: EngineNode, space: number, shard: number, written: (revision: number) => void) {
+    this.#node = node
+    this.#space = space
+    this.#shard = shard
+    this.#written = written
+  }
+
+  write(batches: readonly Batch[], nowMs: number, untilMs: number): Promise<readonly BatchResult[]> {
+    return new Promise((resolve, reject) => this.#queue.add({ batches, nowMs, untilMs, resolve, reject }))
+  }
+
+  /** @returns the writes that did not fit in the query */
+  async #send(all: readonly PendingWrite[]): Promise<readonly PendingWrite[]> {
+    const { breakers, clock, system, engine } = this.#node
+    const writes: PendingWrite[] = []
+    let [taken, bytes, nowMs, untilMs] = [0, 0, 0, 0]
+    for (; taken < all.length && bytes < MAX_WRITE_BYTES; taken++) {
+      const write = all[taken]!
+      if (write.untilMs <= clock.now()) {
+        write.reject(breakers.failure ?? new EngineError('timeout', `${engine.name} is busy with earlier writes`))
+        continue
+      }
+      writes.push(write)
+      for (const { key, value } of write.batches.flat()) bytes += bytesOfChange(key, value?.length ?? 0)
+      nowMs = Math.max(nowMs, write.nowMs)
+      untilMs = Math.max(untilMs, write.untilMs)
+    }
+    if (writes.length === 0) return []
+    const write = {
+      writer: system.uid,
+      serial: ++this.#serial,
+      nowMs,
+      batches: writes.flatMap(({ batches }) => batches),
+    }
+    try {
+      const results = await retried(this.#node, untilMs, () =>
+        breakers.call('write', (database) => database.write(this.#space, this.#shard, write)),
+      )
+      let next = 0
+      for (const { batches, resolve } of writes) {
+        resolve(results.slice(next, next + batches.length))
+        next += batches.length
+      }
+      const last = results.findLast((result) => 'revision' in result)
+      if (last !== undefined) this.#written(last.revision)
+    } catch (error) {
+      for (const { reject } of writes) reject(error)
+    }
+    return all.slice(taken)
+  }
+}

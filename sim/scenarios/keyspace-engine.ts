@@ -1,0 +1,15 @@
+import { scenario } from '@troupe/testkit'
+import { faultyEngine } from '../faults/engine.ts'
+import { ROWS_ON_DISKS, startEngineDesk } from '../workloads/keyspace-desk.ts'
+
+/**
+ * Keyspace on the engine in memory: crashes, partitions, outages, lost answers and delayed queries. Each key is linearizable, and each
+ * listing has each key once.
+ */
+export const keyspaceEngine = scenario({
+  ...ROWS_ON_DISKS,
+  name: 'keyspace-engine',
+  nodes: { min: 1, max: 4 },
+  faults: { kinds: ['crash', 'pause', 'partition', 'reset', 'slow', 'clock'] },
+  start: (node) => startEngineDesk(node, faultyEngine(node, 8_000, 2_000)),
+})
