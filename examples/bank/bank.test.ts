@@ -76,15 +76,23 @@ async function bank(t) {
   t.teardown(() => programs.remove())
   const troupe = async (...args) =>
     (await promisify(execFile)(process.execPath, [programs.path(command), ...args])).stdout
-  async function start(names) {
-    const servers = new Servers(programs.path(main))
+  async function start(names, env) {
+    const servers = new Servers(programs.path(main), env)
     await servers.start([...names])
     const seeds = [...servers.addresses.values()]
     const client = await createClient({ name: 'client', transport: webSocketTransport(), seeds, log: false })
     let stopped = null
-    const kill = () => (stopped ??= servers.kill([...names]).then(() => client.stop()))
+    const running = new Set(names)
+    const kill = () => (stopped ??= servers.kill([...running]).then(() => client.stop()))
+    const killSome = (some) => servers.kill([...some].filter((name) => running.delete(name)))
     t.teardown(() => kill().then(() => rmSync(servers.folder, { recursive: true, force: true })))
-    return { folder: servers.folder, url: servers.consoles.get('a'), accounts: clientEntities(client, Account), kill }
+    return {
+      folder: servers.folder,
+      url: servers.consoles.get('a'),
+      accounts: clientEntities(client, Account),
+      kill,
+      killSome,
+    }
   }
   return { troupe, start }
 }
@@ -148,3 +156,28 @@ slowTest('one folder of three recovers each account exactly on five nodes', asyn
   t.deepEqual(await settled(next.accounts), before)
   t.is(sum(before, 'cents'), KEYS.length * OPENING_CENTS)
 })
+
+const SURVIVOR = 'on PostgreSQL, one server of three is enough after two are killed at once'
+if (noPostgres !== null) test.skip(`${SURVIVOR} [${noPostgres}]`, () => {})
+else
+  slowTest(SURVIVOR, async (t) => {
+    const { start } = await bank(t)
+    const database = await PostgresServer.start()
+    t.teardown(() => database.stop())
+    const { accounts, killSome } = await start('abc', { ...process.env, BANK_DATABASE_URL: database.url })
+    // A request that was sent to a killed server has an unknown outcome, and its id makes it safe to repeat.
+    const transfer = (key, id) =>
+      accounts
+        .get(key)
+        .ask('transfer', { to: '0', cents: 1 }, { id, ...PATIENT })
+        .catch((error) => (error.reason === 'link-lost' ? transfer(key, id) : Promise.reject(error)))
+    const transferAll = (id) => Promise.all(KEYS.map((key) => transfer(key, id)))
+    await transferAll('before')
+    const killedMs = performance.now()
+    await Promise.all([transferAll('during'), killSome('ab')])
+    await transferAll('after')
+    const statements = await settled(accounts)
+    t.log(`all accounts answered after ${Math.round(performance.now() - killedMs)} ms`)
+    t.deepEqual([sum(statements, 'sent'), sum(statements, 'received')], [60, 60])
+    t.is(sum(statements, 'cents'), KEYS.length * OPENING_CENTS)
+  })

@@ -12,10 +12,12 @@ export class Servers {
   /** The addresses of their consoles. */
   readonly consoles: Map<string, string> = new Map()
   readonly #program: URL | string
+  readonly #env: NodeJS.ProcessEnv
   readonly #processes = new Map<string, ChildProcess>()
 
   /** @param program calls `serve` with the options in its first argument */
-  constructor(program: URL | string) {
+  constructor(program: URL | string, env: NodeJS.ProcessEnv = process.env) {
+    this.#env = env
     this.#program = program
   }
 
@@ -30,7 +32,7 @@ export class Servers {
         seeds: [...this.addresses.values()],
         folder: join(this.folder, name),
       }
-      const child = fork(this.#program, [JSON.stringify(options)])
+      const child = fork(this.#program, [JSON.stringify(options)], { env: this.#env })
       this.#processes.set(name, child)
       child.once('exit', () => {
         if (!child.killed) throw new Error(`server ${name} has ended by itself`)
