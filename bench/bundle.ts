@@ -38,7 +38,7 @@ export async function bundle(entry: string, before?: string): Promise<Bundle> {
     platform: 'node',
     target: 'node20',
     conditions: ['@troupe/source'],
-    external: ['nact', 'comedy', 'xstate', 'effect', 'ws', 'cbor-x', '@grpc/*', 'redis', 'lmdb', 'pg'],
+    external: ['nact', 'comedy', 'xstate', 'effect', 'ws', 'cbor-x', '@grpc/*', '@nats-io/*', 'redis', 'lmdb', 'pg'],
     logLevel: 'error',
   }
   try {

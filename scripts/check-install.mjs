@@ -17,8 +17,10 @@ process.on('exit', () => rmSync(folder, { recursive: true, force: true, maxRetri
 const programsOf = (page) => readFileSync(join(root, page), 'utf8').match(/(?<=^```ts\n).*?(?=^```$)/gms)
 const programs = ['README.md', 'docs/getting-started.md'].flatMap(programsOf)
 const BUN = 'bun@1.5.0'
-/** Entry points that users import, except for the engines of caches, which need a package of the engine. */
-const entries = Object.keys(manifest.exports).map((entry) => `${manifest.name}${entry.slice(1)}`)
+/** Entry points that load without any optional peer. The adapter for Socket.IO extends a class of its peer. */
+const entries = Object.keys(manifest.exports)
+  .filter((entry) => entry !== './socket.io')
+  .map((entry) => `${manifest.name}${entry.slice(1)}`)
 
 const tarball = timed('npm pack', () => packRoot(folder))
 console.log(`the tarball has ${megabytes(statSync(tarball).size)}`)
@@ -50,6 +52,7 @@ commitPackage(tarball, clone, 'built', 'HEAD')
 const pnpm = `npx -y -p ${manifest.packageManager} -- pnpm`
 timed('pnpm add GIT-URL#built', () => run('pnpm add', `${pnpm} add "${url}#built"`, fromBranch))
 checkProgram(fromBranch, programs[0])
+timed('the adapter for Socket.IO', () => checkSocketIo(fromTarball))
 
 /** An empty project, in a folder with spaces in its name. */
 function project(name) {
@@ -93,6 +96,12 @@ function checkProgram(home, program) {
   compile(home, 'program.ts', { module: 'nodenext', outDir: 'out' })
   const output = run('a program of the manual', 'node out/program.js', home)
   if (output !== promised) fail('a program of the manual', `${program}printed\n${output}`)
+}
+
+function checkSocketIo(home) {
+  run('npm install socket.io-adapter', 'npm install --no-audit --no-fund socket.io-adapter@2', home)
+  writeFileSync(join(home, 'adapter.js'), "import { createAdapter } from 'troupe/socket.io'\n")
+  run('import of troupe/socket.io', 'node adapter.js', home)
 }
 
 function checkTypes(home) {

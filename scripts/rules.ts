@@ -45,6 +45,14 @@ const DIRECTIONS: Record<string, { allowed: (specifier: string) => boolean; wayO
     allowed: (specifier) => /^(@troupe\/core(\/internal)?|ws|node:.*)$/.test(specifier),
     wayOut: 'this transport imports @troupe/core, ws and node: only',
   },
+  'transport-nats': {
+    allowed: (specifier) => /^(@troupe\/core(\/internal)?|@nats-io\/transport-node|node:.*)$/.test(specifier),
+    wayOut: 'this transport imports @troupe/core, @nats-io/transport-node and node: only',
+  },
+  'socket.io': {
+    allowed: (specifier) => /^(@troupe\/core(\/cluster|\/internal)?|socket\.io-adapter)$/.test(specifier),
+    wayOut: 'this adapter imports @troupe/core and socket.io-adapter only',
+  },
   strategies: {
     allowed: (specifier) => specifier === '@troupe/core' || specifier === '@troupe/core/internal',
     wayOut:

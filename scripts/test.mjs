@@ -47,6 +47,7 @@ const PACKAGES = new Map([
   ['cadaver', 'cadaver'],
   ['litmus', 'litmus'],
   ['memcached', 'memcached'],
+  ['nats-server', 'nats-server'],
   ['openssl', 'openssl'],
   ['promtool', 'prometheus'],
   ['rclone', 'rclone'],

@@ -34,6 +34,8 @@ export interface Ratios {
   readonly vsErlang: number | null
   /** Geometric mean of all workloads, over the same at another commit. */
   readonly vsBefore: number | null
+  /** 256 asks in flight: Troupe over NATS, divided by Troupe over WebSockets. */
+  readonly natsVsWs: number | null
 }
 
 export function figureOf(samples: readonly Measured[]): Figure {
@@ -62,6 +64,7 @@ function ratios(figures: Figures, what: 'perSecond' | 'perCpuSecond'): Ratios {
   }
   const overBefore = WORKLOADS.map((name) => over(name, 'before')).filter((ratio) => ratio !== null)
   const logs = overBefore.reduce((sum, ratio) => sum + Math.log(ratio), 0)
+  const overNats = over('asks256', 'nats')
   return {
     tellVsCeiling: over('tell64', 'ceiling'),
     tell1kVsCeiling: over('tell1k', 'ceiling'),
@@ -69,6 +72,7 @@ function ratios(figures: Figures, what: 'perSecond' | 'perCpuSecond'): Ratios {
     asksVsRaw: over('asks', 'raw'),
     vsErlang: over('tell64', 'erlang'),
     vsBefore: overBefore.length === 0 ? null : Math.exp(logs / overBefore.length),
+    natsVsWs: overNats === null ? null : 1 / overNats,
   }
 }
 

@@ -2,6 +2,7 @@ import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { NatsServer } from '../../scripts/testing/nats-server.ts'
 import { type Bundle, bundle } from '../bundle.ts'
 import type { Measured } from './sample.ts'
 
@@ -66,9 +67,10 @@ export class Pairs {
     const { dir } = column === 'before' ? this.#before! : this.#bundle
     if (column !== 'erlang') {
       const runtime = column === 'before' ? 'troupe' : column
-      return lines(
-        spawn(process.execPath, [join(dir, 'sample-main.js'), runtime, size, ...names], { timeout: LIMIT_MS }),
-      )
+      const broker = column === 'nats' ? await NatsServer.start() : null
+      const options = { timeout: LIMIT_MS, env: { ...process.env, NATS_URL: broker?.url } }
+      const sample = spawn(process.execPath, [join(dir, 'sample-main.js'), runtime, size, ...names], options)
+      return lines(sample).finally(() => broker?.kill())
     }
     const server = this.#erl('server', ['serve'])
     try {

@@ -56,6 +56,7 @@ export class Passes {
   #pass(name: WorkloadName, count: number, latenciesMs: number[]): Promise<number> {
     if (name === 'ask') return this.#asks(count, 1, latenciesMs)
     if (name === 'asks') return this.#asks(count, IN_FLIGHT, latenciesMs)
+    if (name === 'asks256') return this.#asks(count, 256, latenciesMs)
     return this.#tells(count, notes(TEXT_LENGTH[name]))
   }
 

@@ -1,3 +1,4 @@
+import { hasNatsServer } from '../../scripts/testing/nats-server.ts'
 import { type Bench, chosen, listOf, type Report, type RunOptions, rotated } from '../bench.ts'
 import { COMMIT } from '../bundle.ts'
 import { type Figures, figureOf, summarize } from './figures.ts'
@@ -6,14 +7,14 @@ import type { Measured } from './sample.ts'
 import { table } from './table.ts'
 import { WORKLOADS } from './workloads.ts'
 
-const COLUMNS = ['troupe', 'raw', 'ceiling', 'comedy', 'erlang'] as const
+const COLUMNS = ['troupe', 'nats', 'raw', 'ceiling', 'comedy', 'erlang'] as const
 const ROWS = [...WORKLOADS, 'idle'] as const
 
 /** Compares two processes on the loopback interface: Troupe, bare WebSockets and other runtimes. */
 export const remote: Bench = {
   name: 'remote',
   about:
-    'two processes, beside bare WebSockets, Erlang and comedy; [--only=WORKLOAD,...] [--runtimes=NAME,...] [--before=COMMIT]',
+    'two processes, beside NATS, bare WebSockets, Erlang and comedy; [--only=WORKLOAD,...] [--runtimes=NAME,...] [--before=COMMIT]',
   rounds: 3,
   extra: { only: listOf(ROWS), runtimes: listOf(COLUMNS), before: COMMIT },
   async run({ rounds, quick, extra }: RunOptions): Promise<Report> {
@@ -22,8 +23,12 @@ export const remote: Bench = {
     const wanted = extra.before === undefined ? runtimes : ['before', ...runtimes]
     const results = new Results()
     const pairs = await Pairs.build(wanted.includes('erlang'), extra.before)
-    const columns = wanted.filter((column) => column !== 'erlang' || pairs.hasErlang)
-    if (columns.length < wanted.length) results.note('erlang is skipped: there is no erl, erlc and epmd on the path')
+    const missing = new Map<string, string>()
+    if (!pairs.hasErlang) missing.set('erlang', 'erl, erlc and epmd')
+    if (!hasNatsServer) missing.set('nats', 'nats-server')
+    const columns = wanted.filter((column) => !missing.has(column))
+    for (const [column, programs] of missing)
+      if (wanted.includes(column)) results.note(`${column} is skipped: there is no ${programs} on the path`)
     try {
       // Starting processes costs more than a quick sample, so one pair runs all rows.
       const groups = quick ? [rows] : rows.map((row) => [row])

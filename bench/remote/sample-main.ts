@@ -11,6 +11,7 @@ import type { WorkloadName } from './workloads.ts'
 /** Dynamic imports, so that a process has the code of one runtime only. */
 const LOADERS: Record<string, () => Promise<{ readonly runtime: Runtime }>> = {
   troupe: () => import('./runtimes/troupe.ts'),
+  nats: () => import('./runtimes/nats.ts'),
   raw: () => import('./runtimes/raw.ts'),
   ceiling: () => import('./runtimes/ceiling.ts'),
   comedy: () => import('./runtimes/comedy.ts'),

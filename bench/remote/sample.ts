@@ -18,7 +18,13 @@ export interface Measured {
 }
 
 /** Operations of one pass. */
-const COUNT: Readonly<Record<WorkloadName, number>> = { ask: 500, asks: 20_000, tell64: 65_536, tell1k: 16_384 }
+const COUNT: Readonly<Record<WorkloadName, number>> = {
+  ask: 500,
+  asks: 20_000,
+  asks256: 20_000,
+  tell64: 65_536,
+  tell1k: 16_384,
+}
 /**
  * Least duration of the warm-up and of the measurement, by the wall clock. This process must also get half as much CPU
  * time, because a busy machine would not warm up otherwise.

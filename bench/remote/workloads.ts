@@ -1,5 +1,5 @@
 /** Workloads of each column. */
-export const WORKLOADS = ['ask', 'asks', 'tell64', 'tell1k'] as const
+export const WORKLOADS = ['ask', 'asks', 'asks256', 'tell64', 'tell1k'] as const
 export type WorkloadName = (typeof WORKLOADS)[number]
 
 /** Number of asks in flight in `asks`. */

@@ -70,6 +70,7 @@ passes(Board, Name, Part, Told, Start, Least, Operations, Latencies) ->
 
 pass(Board, "ask", Part, Told) -> asks(Board, 500 div Part, 1, Told);
 pass(Board, "asks", Part, Told) -> asks(Board, 20000 div Part, ?IN_FLIGHT, Told);
+pass(Board, "asks256", Part, Told) -> asks(Board, 20000 div Part, 256, Told);
 pass(Board, "tell64", Part, Told) -> tells(Board, 65536 div Part, 16, Told);
 pass(Board, "tell1k", Part, Told) -> tells(Board, 16384 div Part, 976, Told).
 

@@ -16,8 +16,8 @@ import {
 import { patient } from '@troupe/core/testing'
 import test, { type ExecutionContext } from 'ava'
 import { WebSocket } from 'ws'
+import { type Certificates, issue, makeCertificates } from '../../../scripts/testing/certificates.ts'
 import { type WebSocketTransport, type WebSocketTransportOptions, webSocketTransport } from './index.ts'
-import { type Certificates, issue, makeCertificates } from './testing/certificates.ts'
 import { counter, counterOf } from './testing/counter.ts'
 
 const SECRET = 'correct horse battery staple'

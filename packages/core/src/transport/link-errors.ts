@@ -41,8 +41,10 @@ export class AddressInUseError extends TroupeError {
   override readonly name = 'AddressInUseError'
   readonly code = 'ADDRESS_IN_USE'
 
-  constructor(address: string, options?: ErrorOptions) {
-    super(`${address} is in use by another process; choose another port, or 0 for any free one`, options)
+  /** @param options `wayOut` for an address without a port */
+  constructor(address: string, options?: ErrorOptions & { readonly wayOut?: string }) {
+    const wayOut = options?.wayOut ?? 'choose another port, or 0 for any free one'
+    super(`${address} is in use by another process; ${wayOut}`, options)
   }
 }
 

@@ -1,0 +1,247 @@
+import { isIP } from 'node:net'
+import { checkServerIdentity, type PeerCertificate } from 'node:tls'
+import type { Authenticator, ConnectionOptions, Msg, NatsConnection } from '@nats-io/transport-node'
+import type { Cancellable, Runtime } from '@troupe/core'
+import { toError } from '@troupe/core/internal'
+import { hostOf, type Server, type Settings } from './options.ts'
+
+/** The user of a {@link Broker}. */
+export interface BrokerEvents {
+  /** A new connection replaces a lost one. The new connection has no subscriptions. */
+  reconnected(): void
+  /** The connection is lost, with any message in flight. */
+  disconnected(reason: string): void
+  /** The server has refused a subject. */
+  denied(reason: string): void
+}
+
+const PING_MS = 1_000
+/** Number of silent ping intervals after which a server counts as lost: early enough that no member is marked as down. */
+const MAX_SILENT_PINGS = 3
+const MIN_RETRY_MS = 100
+const MAX_RETRY_MS = 1_000
+const FLUSH_TIMEOUT_MS = 2_000
+
+/**
+ * A node's connection to one of the NATS servers. It reconnects for as long as the node runs.
+ *
+ * The client's own reconnection is off. It would hide the reason of failed attempts, count a server as dead while a pong
+ * waits behind data, and wait for a dead server to accept the last write.
+ */
+export class Broker {
+  readonly #settings: Settings
+  readonly #runtime: Runtime
+  readonly #events: BrokerEvents
+  #connection: NatsConnection | null = null
+  /** The servers to try, in this order. */
+  #servers: readonly Server[]
+  #outage = 'this transport is not connected to NATS'
+  /** The next ping, or the next attempt to reconnect. */
+  #timer: Cancellable | null = null
+  #isClosed = false
+
+  constructor(settings: Settings, runtime: Runtime, events: BrokerEvents) {
+    this.#settings = settings
+    this.#runtime = runtime
+    this.#events = events
+    // Spreads the nodes over the servers.
+    const first = runtime.random.below(settings.servers.length)
+    this.#servers = [...settings.servers.slice(first), ...settings.servers.slice(0, first)]
+  }
+
+  /** The reason why there is no connection; null while there is one. */
+  get outage(): string | null {
+    return this.#connection === null ? this.#outage : null
+  }
+
+  /** The server's `max_payload`. */
+  get maxMessageBytes(): number {
+    return this.#connection?.info?.max_payload ?? Infinity
+  }
+
+  /** Tries each server once. @throws {Error} with the failure of each server, and the way out */
+  async connect(): Promise<void> {
+    const { connect } = await loadClient()
+    const failures = new Map<string, Error>()
+    for (const server of this.#servers) {
+      if (this.#isClosed) break
+      try {
+        const connection = await connect(clientOptions(server, this.#settings))
+        if (!this.#isClosed) return this.#use(connection, server)
+        await connection.close()
+      } catch (error) {
+        failures.set(server.address, toError(error))
+      }
+    }
+    if (this.#isClosed) throw new Error('this transport was closed')
+    throw new Error(explain(failures), { cause: failures.values().next().value })
+  }
+
+  /** Drops the message if there is no connection: `disconnected` reports that loss. */
+  publish(subject: string, reply: string, message: Uint8Array): void {
+    const connection = this.#connection
+    try {
+      connection?.publish(subject, message, { reply })
+    } catch (error) {
+      this.#runtime.scheduler.defer(() => this.#lose(connection, toError(error).message))
+    }
+  }
+
+  /** @returns ends the subscription, which also ends with the connection */
+  subscribe(subject: string, receive: (message: Msg) => void): () => void {
+    if (this.#connection === null || this.#connection.isClosed()) return () => {}
+    const subscription = this.#connection.subscribe(subject, {
+      // The status of the connection reports the same error.
+      callback: (error, message) => void (error === null && receive(message)),
+    })
+    return () => subscription.unsubscribe()
+  }
+
+  /** Resolves once the server has handled all earlier messages, or has failed to do so in time. */
+  flush(): Promise<void> {
+    return new Promise((resolve) => {
+      const done = (): void => {
+        timer.cancel()
+        resolve()
+      }
+      const timer = this.#runtime.scheduler.after(FLUSH_TIMEOUT_MS, done)
+      Promise.resolve(this.#connection?.flush()).then(done, done)
+    })
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true
+    this.#timer?.cancel()
+    await this.flush()
+    const connection = this.#connection
+    this.#connection = null
+    await connection?.close()
+  }
+
+  #use(connection: NatsConnection, server: Server): void {
+    this.#connection = connection
+    this.#learnServers(connection, server)
+    void connection.closed().then((error) => {
+      this.#lose(connection, `${server.address}: ${error?.message ?? 'the server closed the connection'}`)
+    })
+    void this.#reportDenials(connection)
+    this.#watch(connection, server)
+  }
+
+  async #reportDenials(connection: NatsConnection): Promise<void> {
+    for await (const status of connection.status()) {
+      if (status.type !== 'error' || status.error.name !== 'PermissionViolationError') continue
+      const wayOut = `allow this NATS user to publish and subscribe to "${this.#settings.prefix}.>", or change "prefix"`
+      this.#events.denied(`${status.error.message}; ${wayOut}`)
+    }
+  }
+
+  /** Any message counts as a sign of life. A stall of this process counts as one interval, however long it is. */
+  #watch(connection: NatsConnection, server: Server): void {
+    let [pongs, heard, silent] = [0, 0, 0]
+    const check = (): void => {
+      const count = pongs + connection.stats().inMsgs
+      silent = count === heard ? silent + 1 : 0
+      heard = count
+      if (silent > MAX_SILENT_PINGS)
+        return void this.#lose(connection, `${server.address}: the server does not respond`)
+      this.#learnServers(connection, server)
+      connection.flush().then(
+        () => pongs++,
+        // The connection has closed, which `closed` reports.
+        () => {},
+      )
+      this.#timer = this.#runtime.scheduler.after(PING_MS, check)
+    }
+    this.#timer = this.#runtime.scheduler.after(PING_MS, check)
+  }
+
+  /** Adds the servers that the current one announces, and puts the current one last. */
+  #learnServers(connection: NatsConnection, current: Server): void {
+    if (connection.info === undefined) return
+    const announced = (connection.info.connect_urls ?? []).map((address) => {
+      // Servers announce IP addresses, and their certificates have the name of the cluster.
+      const host = isIP(current.host) === 0 && isIP(hostOf(address)) !== 0 ? current.host : hostOf(address)
+      return { ...current, address, host }
+    })
+    const known = new Map([...announced, ...this.#settings.servers].map((server) => [server.address, server]))
+    known.delete(current.address)
+    this.#servers = [...known.values(), current]
+  }
+
+  #lose(connection: NatsConnection | null, why: string): void {
+    if (connection === null || connection !== this.#connection) return
+    this.#connection = null
+    this.#timer?.cancel()
+    this.#outage = `the connection to NATS is lost (${why})`
+    void connection.close()
+    this.#events.disconnected(this.#outage)
+    this.#reconnect(MIN_RETRY_MS)
+  }
+
+  #reconnect(waitMs: number): void {
+    if (this.#isClosed) return
+    const { scheduler, random } = this.#runtime
+    this.#timer = scheduler.after(waitMs / 2 + random.below(waitMs / 2), () => {
+      this.connect().then(
+        () => this.#events.reconnected(),
+        (error) => {
+          this.#outage = toError(error).message
+          this.#reconnect(Math.min(2 * waitMs, MAX_RETRY_MS))
+        },
+      )
+    })
+  }
+}
+
+/** The client is an optional peer dependency, so this package must load without it. */
+async function loadClient(): Promise<Pick<typeof import('@nats-io/transport-node'), 'connect'>> {
+  try {
+    return await import('@nats-io/transport-node')
+  } catch (cause) {
+    const wayOut = 'run "npm install @nats-io/transport-node", with "@3.4" on Node 20'
+    throw new Error(`the NATS client cannot be loaded; ${wayOut}`, { cause })
+  }
+}
+
+function clientOptions({ address, host, requiresTls, login }: Server, settings: Settings): ConnectionOptions {
+  const { authenticator, name, tls, connectTimeoutMs } = settings
+  const pems = Object.entries(tls).flatMap(([key, pem]) => (pem === undefined ? [] : [[key, Buffer.from(pem)]]))
+  // The client would check the certificate of an IP address against "localhost".
+  const identity = {
+    ...(isIP(host) === 0 && { servername: host }),
+    checkServerIdentity: (_: string, certificate: PeerCertificate) => checkServerIdentity(host, certificate),
+  }
+  return {
+    servers: address,
+    name: name === undefined ? 'troupe' : `troupe ${name}`,
+    ...login,
+    ...(authenticator !== undefined && { authenticator: authenticator as Authenticator }),
+    ...(requiresTls && { tls: { ...Object.fromEntries(pems), ...identity } }),
+    timeout: connectTimeoutMs,
+    reconnect: false,
+    ignoreClusterUpdates: true,
+    // The probe for a node's name must not reach that node itself.
+    noEcho: true,
+  }
+}
+
+/** The ways out, by the message of the client's error. The first match counts. */
+const WAYS_OUT: readonly (readonly [failure: RegExp, wayOut: string])[] = [
+  [/authorization|authentication/i, 'check "user" and "password", "token" or "authenticator"'],
+  [/does not support 'tls'/, 'enable TLS on the server, or use nats:// without the "tls" option'],
+  [/altnames/, 'set the "tls" option, and use a host name that the certificate has'],
+  [
+    /certificate|\b(ssl|tls)\b/i,
+    'set "tls.ca" to the issuer of the server, and "tls.cert" and "tls.key" if it verifies clients',
+  ],
+  [/maximum .*connections/i, 'raise the limit of connections on the server'],
+  [/./, 'check "servers", and that a NATS server is running there'],
+]
+
+function explain(failures: ReadonlyMap<string, Error>): string {
+  const reasons = [...failures].map(([address, { message }]) => `${address}: ${message.trim()}`)
+  const messages = [...failures.values()].map(({ message }) => message).join('\n')
+  const [, wayOut] = WAYS_OUT.find(([failure]) => failure.test(messages)) ?? WAYS_OUT.at(-1)!
+  return `no NATS server accepted the connection (${reasons.join(', ')}); ${wayOut}`
+}
