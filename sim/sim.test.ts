@@ -205,7 +205,7 @@ slowTest('sim finds, reduces, replays and draws the loss of an acknowledged writ
   writeFileSync(path, JSON.stringify({ ...repro, file: '../away.ts' }))
   t.regex(
     (await sim('replay', join(path, '..'))).err,
-    /file not found: \.\.\/away\.ts; its field "file" is the path of the scenario/,
+    /file not found: \.\.\/away\.ts; the field "file" must be the path of the scenario/,
   )
 
   writeFileSync(path, JSON.stringify({ ...repro, nemesis: [] }))
@@ -328,8 +328,11 @@ slowTest('sim reports a nondeterministic run as that, and does not claim to have
   const replayed = await sim('replay', join(dir, 'shared-0'))
 
   t.deepEqual([status, replayed.status], [5, 5])
-  t.regex(out, /not shrunk, because it differs from run to run: [\s\S]* VIOLATION nondeterminism trace: /)
-  t.is(lastLine(replayed.out), 'another run, by its hash, as on every replay: that is the violation')
+  t.regex(out, /not shrunk, because the run is not deterministic: [\s\S]* VIOLATION nondeterminism trace: /)
+  t.is(
+    lastLine(replayed.out),
+    'another run, by its hash: every replay differs, and this nondeterminism is the violation',
+  )
 })
 
 slowTest('sim reports no violation of later seeds after it has aborted a loop', async (t) => {

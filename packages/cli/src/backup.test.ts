@@ -128,7 +128,7 @@ test('recover refuses the folder of a running node, reports first, and restores 
   t.deepEqual(await exported(troupe, folder), lines)
   const declined = await troupe(['recover', folder], { input: Readable.from([]) })
   t.is(declined.status, 1)
-  t.regex(declined.out, /^KEYSPACE +SHARDS +LOST +MAY BE BEHIND\nseats +2 +- +-\nThese folders have all writes/)
+  t.regex(declined.out, /^KEYSPACE +SHARDS +LOST +MAY BE BEHIND\nseats +2 +- +-\nThese folders contain all writes/)
   t.is(await seats.get('k0'), undefined)
   t.is((await troupe(['recover', folder, '--to', 'saved'], { env: {} })).status, 0)
   t.regex(

@@ -222,7 +222,7 @@ test('explain says what an error code or a reason means', async (t) => {
 
   const unknown = await called(['explain', 'ASK_TIMEOUT'])
   t.is(unknown.status, 1)
-  t.regex(unknown.err, /Do you mean .*ASK_UNKNOWN/)
+  t.regex(unknown.err, /Did you mean .*ASK_UNKNOWN/)
 })
 
 test('--version prints the version of the package', async (t) => {
@@ -345,7 +345,7 @@ slowTest('status ends with status 0 at each step of an update that adds a keyspa
   }
   const nodes = await Promise.all([start('a', '2'), start('b', '2'), start('c', '1')])
   const lines = [
-    /^keyspace seats: not initialized, requests wait for more nodes; continue the rolling update with b, c$/m,
+    /^keyspace seats: not initialized, requests are waiting for more nodes; continue the rolling update with b, c$/m,
     /^keyspace seats: 4 shards, .* losing one more node would stop 4 shards; continue the rolling update with c$/m,
     /^keyspace seats: 4 shards, .* tolerates the loss of one more node$/m,
   ]

@@ -38,7 +38,10 @@ export function consoleAddress(options: NodeOptions, env: Terminal['env']): Cons
     const shown = given.split('?')[0]!.replace(/^(\w+:\/\/)?.*@/s, '$1')
     const problem = `The console address must look like http://127.0.0.1:9001, not ${shown}`
     if (!url?.protocol.startsWith('ws')) throw new CommandError(problem, CALLED_WRONGLY)
-    throw new CommandError(`${problem}, which is the address for other nodes.`, UNREACHABLE)
+    throw new CommandError(
+      `${problem}. A WebSocket address is the address for other nodes, not for this command.`,
+      UNREACHABLE,
+    )
   }
   const segments = url.pathname.split('/')
   while (segments.length > 0 && PAGE.test(segments.at(-1)!)) segments.pop()

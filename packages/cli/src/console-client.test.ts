@@ -197,7 +197,7 @@ test('ask lists the entity types for an unknown one, and keeps an error about a 
   t.regex((await ask('/entities/show/a\nb')).err, /^[^\n]*a\\u000ab: no$/)
   t.like(await ask('/entities/shwo/k'), {
     status: 1,
-    err: 'There is no entity type "shwo" on this node. Its entity types: show',
+    err: 'There is no entity type "shwo" on this node. Available entity types: show',
   })
 })
 

@@ -149,7 +149,10 @@ export class ConsoleClient {
     const error = Reflect.get(objectIn(await this.#text(response)) ?? {}, 'error')
     // Upgrade Required: the answer of a port for WebSockets.
     if (status === 426)
-      throw new CommandError(`${this.#url} is the port for other nodes. Use the port of \`serveConsole\`.`, UNREACHABLE)
+      throw new CommandError(
+        `${this.#url} is the port for other nodes, not a console. Use the port of \`serveConsole\`.`,
+        UNREACHABLE,
+      )
     // The commands send POST to actions only.
     if (status === 405)
       throw new CommandError(`The version of Troupe at ${this.#url} does not support ${path}. Update the node.`)

@@ -22,11 +22,11 @@ export function readTextFile(path: string): string {
 
 /** Decodes the content of a file as {@link readTextFile} does. */
 export function decodeText(bytes: Uint8Array, path: string): string {
-  if (bytes[0] === 0x1f && bytes[1] === 0x8b) throw new TextFileError(`${path} is compressed. Run gunzip on it.`)
+  if (bytes[0] === 0x1f && bytes[1] === 0x8b) throw new TextFileError(`${path} is compressed. Run gunzip on it first.`)
   const text = decoded(bytes, path).replace(/\r\n?/g, '\n')
   const zero = text.indexOf('\0')
   if (zero === -1) return text
-  const cause = 'has a NUL character: the file is binary, UTF-32, corrupt, or only partly UTF-16'
+  const cause = 'contains a NUL character: the file is binary, UTF-32, corrupt, or only partly UTF-16'
   throw new TextFileError(`${path}: line ${lineAt(text, zero)} ${cause}. Save it as UTF-8.`)
 }
 

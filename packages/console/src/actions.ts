@@ -127,7 +127,7 @@ export class Actions {
   ): Promise<ActionAnswer | null> {
     const { store } = this.#system.extension(storeActions)
     if (store === null)
-      return refused(404, 'This node has no keyspace and no entities. Use the console of a node that has them.')
+      return refused(404, 'This node has no keyspace and no entities. Use the console of a node that stores data.')
     this.#system.log.info(`console: received the store request ${path}`)
     try {
       const body = await work(store)
@@ -148,7 +148,7 @@ export class Actions {
     try {
       const found = (await agent.ask('actor', path, { timeoutMs: LOOKUP_MS })) as Anything | null
       if (found === null)
-        return refused(404, `There is no actor ${path} on this node. "/actors" and "npx troupe tree" list them.`)
+        return refused(404, `There is no actor ${path} on this node. "/actors" and "npx troupe tree" list the actors.`)
       this.#system.log.info(`console: ${isAsk ? 'asks' : 'tells'} ${found} ${JSON.stringify(message)}`)
       if (!isAsk) return { status: 202, body: { isQueued: found.tell(message, payload) } }
       const answer = await found.ask(message, payload, { timeoutMs, ...(id !== undefined && { id }) })
@@ -201,7 +201,7 @@ function parsed(body: Uint8Array): Action | string {
   // With the escapes gone, every quote starts or ends a string.
   for (const [token] of text.replace(/\\./g, '').matchAll(/"[^"]*"|\d[\d.eE+-]*/g))
     if (/^\d{16,}$/.test(token) && String(Number(token)) !== token)
-      return `The integer ${token.slice(0, 40)} would be rounded. Send it as a string.`
+      return `The integer ${token.slice(0, 40)} would be rounded as a JavaScript number. Send it as a string.`
   return value
 }
 

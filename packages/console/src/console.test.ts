@@ -291,7 +291,7 @@ test('/explain has the advice of the manual', async (t) => {
   )
   const unknown = await get('/explain?code=ASK_LOST')
   t.is(unknown.status, 404)
-  t.regex(((await unknown.json()) as { error: string }).error, /Do you mean .*ASK_UNKNOWN/)
+  t.regex(((await unknown.json()) as { error: string }).error, /Did you mean .*ASK_UNKNOWN/)
 })
 
 test('/cluster/events continues after the last event that a reader has seen', async (t) => {

@@ -60,7 +60,7 @@ export async function serveConsole(system: ActorSystem, options: ConsoleOptions 
   const { port = 0, host = '127.0.0.1', checks = {}, allowActions = false } = options
   // One that was read from a file ends with a line break, which no header can carry.
   const token = options.token?.trim()
-  if (token === '') throw new InvalidOptionError('serveConsole', 'token', 'a string that is not empty', token)
+  if (token === '') throw new InvalidOptionError('serveConsole', 'token', 'a non-empty string', token)
   if (token === undefined && !isLoopback(host))
     throw new InvalidOptionError('serveConsole', 'token', `set, because other machines can reach ${host}`, token)
   const agent = system.extension(nodeAgent)

@@ -150,7 +150,7 @@ function describe(event: SystemEvent): Line | null {
     case 'actor-restarted':
       return line(event.path, 'was restarted')
     case 'restart-limit':
-      return line(event.path, 'reached its restart limit and stops', '')
+      return line(event.path, 'reached its restart limit and is stopping', '')
     case 'actor-killed':
       return line(event.path, `was killed: ${event.why}`, '')
     case 'slow-turn':

@@ -29,7 +29,8 @@ export async function clusterView(system: ActorSystem, agent: NodeAgent): Promis
     agent.report(OWN_PARTS_MS),
     ...others.map((ref) => ref.ask('report', undefined, { timeoutMs: REPORT_MS })),
   ])
-  if (reports[0].status === 'rejected') system.log.warn('console: the report of this node failed', reports[0].reason)
+  if (reports[0].status === 'rejected')
+    system.log.warn('console: could not collect the status report of this node', reports[0].reason)
   const nodes = reports.flatMap((report) => (report.status === 'fulfilled' ? [report.value] : []))
   nodes.sort((a, b) => (a.name < b.name || (a.name === b.name && a.uid < b.uid) ? -1 : 1))
   const names = new Map([...system.peers, ...system.members].map(({ uid, name }) => [uid, name]))

@@ -32,5 +32,5 @@ function similar(manual: string, code: string): string {
   const codes = [...manual.matchAll(/^### `(\w+)`$/gm)].map(([, each]) => each!)
   const words = code.toUpperCase().split(/[_-]/)
   const near = codes.filter((each) => words.some((word) => word.length > 2 && each.includes(word)))
-  return near.length > 0 ? `Do you mean ${near.join(', ')}?` : `An example of a valid code is ${codes[0]}.`
+  return near.length > 0 ? `Did you mean ${near.join(', ')}?` : `An example of a valid code is ${codes[0]}.`
 }

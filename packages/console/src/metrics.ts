@@ -37,7 +37,7 @@ export function metricsOf(system: ActorSystem): Registry {
   gauge('troupe_actors', 'Running actors', () => system.stats().actors)
   counter('troupe_actors_started_total', 'Actors started', () => system.stats().actorsStarted)
   counter('troupe_messages_handled_total', 'Messages handled by all actors', () => system.stats().messagesHandled)
-  counter('troupe_actor_failures_total', 'Handlers and set-ups that failed', () => system.stats().failures)
+  counter('troupe_actor_failures_total', 'Handlers and setup functions that failed', () => system.stats().failures)
   counter('troupe_actor_restarts_total', 'Restarts of actors', () => system.stats().restarts)
   gauge('troupe_peers', 'Connected nodes and clients', () => system.peers.length)
   counter('troupe_remote_messages_sent_total', 'Messages sent to other nodes', () => system.stats().remote?.sent ?? 0)
@@ -48,7 +48,7 @@ export function metricsOf(system: ActorSystem): Registry {
   )
   gauge(
     'troupe_remote_queued_bytes',
-    'Bytes of messages that wait for a connection or a slow receiver',
+    'Bytes of messages waiting for a connection or a slow receiver',
     () => system.stats().remote?.queuedBytes ?? 0,
   )
   new Counter({

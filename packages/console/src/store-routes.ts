@@ -33,7 +33,7 @@ export async function sendBackup(
 export async function receiveBackup(store: StoreActions, request: IncomingMessage): Promise<unknown> {
   const path = join(tmpdir(), `troupe-restore-${randomUUID()}`)
   const failed = (cause: Error): never => {
-    const what = `nothing was restored: the node cannot receive the backup in ${tmpdir()} (${cause.message})`
+    const what = `nothing was restored: the node cannot write the uploaded backup to ${tmpdir()} (${cause.message})`
     throw new Error(`${what}; set TMPDIR to another folder`, { cause })
   }
   const file = await open(path, 'wx+', 0o600).catch(failed)

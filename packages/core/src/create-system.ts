@@ -36,7 +36,12 @@ export async function createSystemSpeaking(options: CreateSystemOptions, dialect
       throw new InvalidOptionError('createSystem', 'membership', 'used together with a transport', options.membership)
   }
   if (membership?.table !== undefined && (seeds.length > 0 || discovery !== null))
-    throw new InvalidOptionError('createSystem', 'seeds', 'left out when a database lists the members', options.seeds)
+    throw new InvalidOptionError(
+      'createSystem',
+      'seeds',
+      'omitted when membership is stored in a database',
+      options.seeds,
+    )
   const system = new LocalSystem(settings)
   if (transport !== undefined) await connect(system, transport, settings, dialect)
   system.stopOnSignals(settings.stopOnSignals)

@@ -67,8 +67,8 @@ export function overloaded(shard: number): KeyspaceUnavailableError {
 }
 
 export function clockNotChecked(): KeyspaceUnavailableError {
-  const what = 'conditional writes and TTLs need a clock check against another node, which this node has not done yet'
-  return new KeyspaceUnavailableError('not-sent', `${what}; try again after it has joined the cluster`)
+  const what = 'this node has not yet checked its clock against another node, which conditional writes and TTLs require'
+  return new KeyspaceUnavailableError('not-sent', `${what}; try again after this node has joined the cluster`)
 }
 
 /** @param who a replica group that may have lost its quorum */
@@ -118,8 +118,8 @@ export class KeyspaceFolderError extends TroupeError {
 
 const ADVICE = {
   incomplete:
-    'restore the files and restart this node. If they are lost, start the node under the same name with an empty ' +
-    'folder, or run "troupe remove" for it. If no other replicas exist, use "troupe restore" or "troupe recover"',
+    'restore the files and restart this node. If the files are lost, start the node under the same name with an empty ' +
+    'folder, or remove it with "troupe remove". If no other replicas exist, use "troupe restore" or "troupe recover"',
   foreign:
     'some nodes were started with the wrong data folders, or with empty ones. ' +
     'Inspect a folder with "troupe export", then restart the affected nodes with their own folders, or with ' +

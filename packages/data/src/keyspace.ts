@@ -187,7 +187,7 @@ export function joinKeyspace<V>(
   // The first shards of the embedded store are created by a majority of the members, which a member table does not ensure.
   if (system.extension(connections).size > 0) {
     const expected =
-      'a system with store(system, { engine }), because the embedded store does not work with engine.membership'
+      'configured with store(system, { engine }), because the embedded store does not work with engine.membership'
     throw new InvalidOptionError(kind, 'system', expected, system.name)
   }
   const owner = keyspaces.get(name)?.kind

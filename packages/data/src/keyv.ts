@@ -78,7 +78,8 @@ export class KeyvStore {
   #checkNamespace(): void {
     const namespaces = [...new Set([...this.#earlier, this.namespace])]
     if (namespaces.length > 1) {
-      const expected = 'the same in each Keyv that uses this store: give each one its own new KeyvStore(keyspace)'
+      const expected =
+        'the same in every Keyv instance that shares this store; give each instance its own new KeyvStore(keyspace)'
       throw new InvalidOptionError('KeyvStore.clear', 'namespace', expected, namespaces.join(', '))
     }
   }

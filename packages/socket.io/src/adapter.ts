@@ -55,7 +55,7 @@ export function createAdapter(system: ActorSystem, options: AdapterOptions = {})
     const namespace = given as Namespace
     const recovery = namespace.server._opts?.connectionStateRecovery
     if (recovery) {
-      const expected = "removed from the options of Socket.IO's server, because this adapter stores no packets"
+      const expected = 'omitted from the Socket.IO server options, because this adapter does not store packets'
       throw new InvalidOptionError('createAdapter', 'connectionStateRecovery', expected, recovery)
     }
     return new TroupeAdapter(namespace, system, options.name ?? '')

@@ -706,7 +706,7 @@ test('a fenced resource rejects a candidate that was paused past the end of its 
   t.deepEqual(refusals, ['STALE_EPOCH'])
   t.is(
     activePassiveGuarantee.acknowledged,
-    'The service of the active candidate has handled it, in the epoch of its lease.',
+    'The service of the active candidate has handled the request during the epoch of its lease.',
   )
 })
 

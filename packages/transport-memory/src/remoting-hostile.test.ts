@@ -453,7 +453,9 @@ test('a client with more watches than clientMemoryBytes allows is down, and othe
     links.map(({ ended }) => ended !== null),
     [false, true],
   )
-  t.like(eventsOf(a, 'peer-lost'), [{ why: 'clients use too much memory, and this client uses the most' }])
+  t.like(eventsOf(a, 'peer-lost'), [
+    { why: 'the memory limit for clients was exceeded, and this client uses the most memory' },
+  ])
   t.is(eventsOf(a, 'peer-down').length, 1)
   await world.stop()
 })
@@ -504,7 +506,9 @@ slowTest(
     }
 
     t.is(links.filter(({ ended }) => ended !== null).length, 1)
-    t.like(eventsOf(a, 'peer-lost'), [{ why: 'clients use too much memory, and this client uses the most' }])
+    t.like(eventsOf(a, 'peer-lost'), [
+      { why: 'the memory limit for clients was exceeded, and this client uses the most memory' },
+    ])
     t.is(eventsOf(a, 'peer-down').length, 1)
     await world.stop()
   },

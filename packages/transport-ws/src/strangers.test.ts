@@ -111,12 +111,12 @@ tlsTest('a node can listen with one certificate and dial with another', async (t
   const a = await node(t, { port: 0, tls })
 
   t.is(await connectAndAdd((await node(t, { port: 0, tls })).system, a), 1)
-  const message = /may not be used for clients.*clientAuth.*tls\.client/
+  const message = /not valid for client authentication.*clientAuth.*tls\.client/
   await t.throwsAsync(dialled(t, a, { tls: { ca, ...server } }), { instanceOf: DialError, message })
   const wrong = await node(t, { port: 0, tls: { ca, ...client } })
   await t.throwsAsync(dialled(t, wrong, { tls: { ca } }), {
     instanceOf: DialError,
-    message: /may not be used for servers/,
+    message: /not valid for server authentication/,
   })
 })
 

@@ -114,7 +114,7 @@ const CLIENT_USAGES: readonly string[] = ['1.3.6.1.5.5.7.3.2', '2.5.29.37.0']
 export function explained(code: string, tls: TlsOptions | null, address: string): string | null {
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID' && tls?.serverName === undefined && hasIp(address))
     return 'to connect by IP address to a node whose certificate has a host name, set tls.serverName to that name'
-  if (code === 'INVALID_PURPOSE') return "the remote node's certificate may not be used for servers"
+  if (code === 'INVALID_PURPOSE') return "the remote node's certificate is not valid for server authentication"
   const cert = tls === null ? undefined : toDial(tls).cert
   // A server that rejects a certificate ends the connection without a reason.
   if (code !== 'ECONNRESET' || cert === undefined) return null
@@ -123,7 +123,7 @@ export function explained(code: string, tls: TlsOptions | null, address: string)
   if (usages === undefined || usages.some((usage) => CLIENT_USAGES.includes(usage)))
     return "the remote node may have rejected this node's certificate, for example because it has expired"
   return (
-    'the certificate of this node may not be used for clients: ' +
+    'the certificate of this node is not valid for client authentication: ' +
     'add clientAuth to its extended key usage, or set another certificate as tls.client'
   )
 }

@@ -68,7 +68,8 @@ function checkEntityType({ nodes, self }: ClusterView, uid: string | undefined, 
   const parts = nodes.find((node) => node.uid === (uid ?? self))?.parts ?? []
   const types = parts.filter(({ kind }) => kind === 'entities').map(({ name }) => name)
   if (types.some((name) => name === type)) return
-  const known = types.length === 0 ? 'The node has no entity types.' : `Its entity types: ${plain(types.join(', '))}`
+  const known =
+    types.length === 0 ? 'This node has no entity types.' : `Available entity types: ${plain(types.join(', '))}`
   throw new CommandError(`There is no entity type ${JSON.stringify(type)} on this node. ${known}`)
 }
 

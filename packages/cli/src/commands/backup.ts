@@ -73,7 +73,7 @@ export function recover(
     if (to !== undefined) return report('Saved', await save(to, recovery.backup(), terminal), options, print)
     if (options.url === undefined && terminal.env.TROUPE_CONSOLE === undefined)
       throw new CommandError(
-        'Nothing was restored. Start a new cluster with empty folders and pass its console as --url, or save a backup with --to FILE.',
+        'Nothing was restored. Start a new cluster with empty folders and pass its console address as --url, or save a backup with --to FILE.',
         CALLED_WRONGLY,
       )
     const client = new ConsoleClient(options, terminal)
@@ -155,7 +155,10 @@ async function read(file: string, terminal: Terminal): Promise<Chunks> {
   const found = await statOf(path)
   if (found === null) throw new CommandError(`File not found: ${file}`, CALLED_WRONGLY)
   if (found.isDirectory())
-    throw new CommandError(`${file} is a folder. "troupe recover" reads the folders of nodes.`, CALLED_WRONGLY)
+    throw new CommandError(
+      `${file} is a folder. To read the data folder of a node, use "troupe recover".`,
+      CALLED_WRONGLY,
+    )
   return createReadStream(path)
 }
 
@@ -179,9 +182,10 @@ function lossesOf({ keyspaces, warnings }: Recovery): string {
     lines.push('The rows of the lost shards cannot be recovered from these folders. Pass more folders if you have any.')
   if (keyspaces.some(({ behind }) => behind.length > 0))
     lines.push(
-      'A shard that is behind lacks its latest acknowledged writes. A message between entities may then be lost, or arrive twice.',
+      'A shard that is behind is missing its latest acknowledged writes, so messages between entities may be lost or duplicated.',
     )
-  if (lines.length === 1) lines.push('These folders have all writes that were acknowledged until their nodes stopped.')
+  if (lines.length === 1)
+    lines.push('These folders contain all writes that were acknowledged before their nodes stopped.')
   return lines.join('\n')
 }
 

@@ -95,7 +95,7 @@ function checkoutOf(folder: string): string {
   if (existsSync(file) && readJsonFile<Manifest>(file).name === 'troupe') return folder
   if (dirname(folder) === folder)
     throw new CommandError(
-      'Cannot determine where troupe was installed from. Run this in a project that depends on it.',
+      'Cannot determine where troupe was installed from. Run this command in a project that depends on Troupe.',
     )
   return checkoutOf(dirname(folder))
 }

@@ -60,7 +60,7 @@ async function startOf(file: string, folder: string): Promise<Start> {
   const { start } = await importFile(path)
   if (typeof start === 'function') return start as Start
   throw new CommandError(
-    `${file} must export a function that starts its actors: export function start(system) { ... }. If it creates its own system, run it with node instead.`,
+    `${file} must export a function that starts its actors: export function start(system) { ... }. If the file creates its own system, run it directly with Node.js instead.`,
     CALLED_WRONGLY,
   )
 }

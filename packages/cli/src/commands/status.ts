@@ -120,7 +120,7 @@ function summaryOf(status: KeyspaceView): string {
   const summary = `${shardsOf(shards.length)}, ${moving} ${moving === 1 ? 'replica' : 'replicas'} rebalancing${riskOf(status)}`
   if (waitingFor.length === 0) return summary
   const next = `continue the rolling update with ${waitingFor.map(plain).join(', ')}`
-  return `${shards.length === 0 ? 'not initialized, requests wait for more nodes' : summary}; ${next}`
+  return `${shards.length === 0 ? 'not initialized, requests are waiting for more nodes' : summary}; ${next}`
 }
 
 /** Describes the effect of losing one more node. */
@@ -147,7 +147,8 @@ function faultsOf(view: ClusterView): readonly string[] {
     ...missing.map(([name, status]) => `keyspace ${plain(name)} ${status.isReady ? lackOf(status) : 'is not ready'}`),
     ...[...keyspaces(view)].flatMap(([name, { engine, isReady, withoutMajority = 0 }]) => {
       if (withoutMajority === 0) return []
-      if (engine !== undefined) return isReady ? `keyspace ${plain(name)} has shards that no node runs` : []
+      if (engine !== undefined)
+        return isReady ? `keyspace ${plain(name)} has shards that are not running on any node` : []
       return `keyspace ${plain(name)} has ${shardsOf(withoutMajority)} without a quorum: ${REGAIN_QUORUM}`
     }),
     ...unreadyOf(view),

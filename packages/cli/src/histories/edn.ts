@@ -161,7 +161,7 @@ function converted(value: Parsed): unknown {
     // Quoting doubles the name of a key for each map in which it is nested.
     if (typeof key === 'object' && name.length > MAX_ATOM_LENGTH)
       throw new SyntaxError(`a collection used as a map key is longer than ${MAX_ATOM_LENGTH} characters`)
-    if (entries.has(name)) throw new SyntaxError(`a map has the key ${name} twice`)
+    if (entries.has(name)) throw new SyntaxError(`a map contains the key ${name} twice`)
     entries.set(name, converted(member))
   }
   return Object.fromEntries(entries)

@@ -108,7 +108,7 @@ test('check names the cause if a file is not a text in one encoding', async (t) 
   const text = textOf('jsonl', done('write', '"é"'))
   for (const [content, cause] of [
     [gzipSync(text), /is compressed/],
-    [`${text}\0\0\0`, /line 3 has a NUL character/],
+    [`${text}\0\0\0`, /line 3 contains a NUL character/],
     [
       Buffer.concat([Buffer.from(text), Buffer.from(text, 'latin1')]),
       /line 3 is not valid UTF-8, so the file has mixed encodings/,
@@ -170,7 +170,7 @@ test('an error names the line of the file and the problem', (t) => {
     ['edn', `${edn}]`, /^line 3: invalid EDN: unexpected ]/],
     ['edn', `${edn}{:a\n1]`, /^line 4: invalid EDN: ] does not match the { of line 3/],
     ['edn', `${edn}{:a 1 :b}`, /^line 3: invalid EDN: a map has a key without a value/],
-    ['edn', `${edn}{:a 1 :a 2}`, /^line 3: invalid EDN: a map has the key a twice/],
+    ['edn', `${edn}{:a 1 :a 2}`, /^line 3: invalid EDN: a map contains the key a twice/],
     ['edn', `${edn}nil`, /^line 3: an operation must be a map, not null/],
     ['jepsen-log', log.replace(':ok', ':invoke'), /^line 2: process 0 invokes/],
     ['jepsen-log', log.slice(0, -2), /^line 2: the value is missing/],

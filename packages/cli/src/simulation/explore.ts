@@ -234,7 +234,7 @@ class Explorer {
       }
       const { nodes, clients, durationMs, nemesis, messageFaults } = details.repro
       const operations = countOf(details.repro)
-      const how = isNondeterminism(violation) ? 'not shrunk, because it differs from run to run' : 'shrunk to'
+      const how = isNondeterminism(violation) ? 'not shrunk, because the run is not deterministic' : 'shrunk to'
       out(
         `${how}: ${nodes} nodes, ${clients} clients, ${operations} operations, ${nemesis.length} faults, ` +
           `${messageFaults.length} message faults, ${durationMs} ms`,

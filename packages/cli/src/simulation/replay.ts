@@ -65,7 +65,7 @@ function scenarioOf(repro: Repro, path: string, project: Project): ScenarioFile 
   } catch (error) {
     if (!(error instanceof UsageError)) throw error
     throw new UsageError(
-      `${path}: ${error.message}; its field "file" is the path of the scenario, relative to its folder`,
+      `${path}: ${error.message}; the field "file" must be the path of the scenario, relative to the folder of the repro file`,
     )
   }
 }
@@ -127,7 +127,8 @@ function verdict(violation: Violation, violations: readonly Violation[], isSame:
   const { kind, name } = violation
   const shown = violations.some((other) => other.kind === kind && other.name === name)
   if (isSame) return 'the same run, by its hash'
-  if (shown && isNondeterminism(violation)) return 'another run, by its hash, as on every replay: that is the violation'
-  if (shown) return 'another run, by its hash, because the code has changed; it shows the same violation'
-  return `another run, by its hash, because the code has changed; it no longer shows ${kind} violation ${name}`
+  if (shown && isNondeterminism(violation))
+    return 'another run, by its hash: every replay differs, and this nondeterminism is the violation'
+  if (shown) return 'another run, by its hash: the code has changed, but the run shows the same violation'
+  return `another run, by its hash: the code has changed, and the run no longer shows ${kind} violation ${name}`
 }

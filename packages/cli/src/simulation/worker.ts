@@ -73,7 +73,7 @@ export function scenarioOf(exported: Readonly<Record<string, unknown>>, name: st
   const [, only] = found.find(([key]) => key === name) ?? (found.length === 1 ? found[0]! : [])
   if (only !== undefined) return only as Scenario
   if (found.length === 0) return `the file exports no scenario; add: export const ${name} = scenario({ ... })`
-  return `the file exports ${found.map(([key]) => key).join(' and ')}; name one of them ${name}, after the file`
+  return `the file exports ${found.map(([key]) => key).join(' and ')}; rename one of them to ${name} to match the file name`
 }
 
 function isScenario(value: unknown): boolean {

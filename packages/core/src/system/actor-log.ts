@@ -75,7 +75,7 @@ export class ActorLog {
     rows.set(place, row)
     const { count } = row
     if ((count & (count - 1)) !== 0) return
-    const who = place === path ? '' : ' with other actors'
+    const who = place === path ? '' : ' across several actors'
     this.#sink(level, path, count === 1 ? line : `${line}, ${count} times in a row${who}`, error)
   }
 }

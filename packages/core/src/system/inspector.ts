@@ -150,7 +150,7 @@ class Walk {
       throw new InvalidOptionError(
         'system.inspect',
         'after',
-        'the `next` value of an earlier answer with the same `below`',
+        'the `next` value of an earlier response for the same `below` path',
         position,
       )
     }

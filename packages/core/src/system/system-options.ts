@@ -308,7 +308,7 @@ interface OwnSecrets {
  */
 function secretsOf({ name, transport, secret, clientSecret }: SecretOptions): OwnSecrets {
   if (secret === undefined && clientSecret !== undefined) {
-    const where = 'used together with "secret", or else any client could connect as a node'
+    const where = 'used together with "secret", because otherwise any client could connect as a node'
     throw new InvalidOptionError('createSystem', 'clientSecret', where, '...')
   }
   if (secret === undefined && transport?.needsSecret === true) throw new OpenListenerError(name, transport.name)

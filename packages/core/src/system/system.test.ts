@@ -821,7 +821,7 @@ slowTest('thousands of failures make a short log, though each has a text of its 
     await runtime.advance(5_000)
     t.is(lines[0], `error failed, directive ${first}: no row 0`)
     t.true(lines.length < most, `${lines.length} lines of ${actors} actors, directive ${first}`)
-    t.regex(lines.at(-1)!, actors === 1 ? /, 4096 times in a row: / : /, 4096 times in a row with other actors: /)
+    t.regex(lines.at(-1)!, actors === 1 ? /, 4096 times in a row: / : /, 4096 times in a row across several actors: /)
   }
 })
 

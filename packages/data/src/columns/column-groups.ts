@@ -32,7 +32,7 @@ export function columnGroups(groups: Readonly<Record<string, readonly string[]>>
       throw new InvalidOptionError(
         'columnGroups',
         'groups',
-        'named by 1 to 32 characters of A-Z, a-z, 0-9, _ and -',
+        'named with 1 to 32 characters of A-Z, a-z, 0-9, _ and -',
         name,
       )
     if (!Array.isArray(columns)) throw new InvalidOptionError('columnGroups', name, 'an array of column names', columns)

@@ -123,7 +123,7 @@ export class Bootstrap {
       `${titleOf(this.#keyspace)} cannot be created yet, because ${name} ${why}: ${advice}`
     for (const { name, standing, keyspace, elsewhere } of hosts) {
       if (standing === 'loading')
-        return described(name, 'has not read its disk, which may contain existing data', 'see the log of that node')
+        return described(name, 'has not yet read its disk, which may contain existing data', 'see the log of that node')
       if (keyspace != null) return described(name, 'already has data under that name', 'see the log of that node')
       if (elsewhere != null)
         return described(

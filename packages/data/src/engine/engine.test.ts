@@ -274,7 +274,7 @@ test('drain, undrain and remove move the shards of an engine, and the last node 
   t.deepEqual(shardsByName(await status('c')), { a: 8, b: 0, c: 8 })
   await world.during(data.remove('c'))
   t.deepEqual(shardsByName(await status('a')), { a: 16, b: 0, c: 0 })
-  await t.throwsAsync(world.during(data.remove('a')), { message: /no other node could run its entities/ })
+  await t.throwsAsync(world.during(data.remove('a')), { message: /no other node can run its entities/ })
   await t.throwsAsync(world.during(all.drain('nobody')), { code: 'INVALID_OPTION' })
   await world.during(all.undrain(on('b').system.uid))
   await world.advance(100)
@@ -399,7 +399,7 @@ test('members from an engine exclude seeds, gossip options and the embedded stor
   world.add('a', async (node) => {
     const { membership } = node.outside(memoryEngine)
     const create = (options) => createSystem({ name: 'a', transport: memoryTransport(), ...options })
-    const message = /left out when a database lists the members/
+    const message = /omitted when membership is stored in a database/
     await t.throwsAsync(create({ membership, seeds: ['memory://b'] }), { message })
     await t.throwsAsync(create({ membership: { ...membership, minMembers: 2 } }), { message })
     const system = await node.createSystem({ membership: { ...membership, roles: ['web'] } })

@@ -344,7 +344,7 @@ export class HostNode {
     const { node } = this.identity
     this.problems.record(
       `the replicas of groups ${broken.join(', ')} have stopped (see the log). ` +
-        'They are rebuilt if the other nodes have a quorum; otherwise restore the files, or use "troupe restore"',
+        'They will be rebuilt if the other nodes have a quorum; otherwise restore the files, or use "troupe restore"',
     )
     const isBroken = ({ number, copies }: Group): boolean =>
       broken.includes(number) && copies.some((replica) => replica.node !== node && !replica.isLeaving)

@@ -43,9 +43,9 @@ export function multiWriter<V = unknown>(options: MultiWriterOptions<V> = {}): R
 class MultiWriter implements Replication {
   readonly name: string
   readonly guarantee: Guarantee = {
-    acknowledged: 'One replica has it in its storage, and sends it to the others.',
-    reads: 'From one replica: the writes that it has received. Connected replicas converge to the same values.',
-    losesWhen: 'That replica loses its storage before another one has the write.',
+    acknowledged: 'One replica has stored the write, and sends it to the others asynchronously.',
+    reads: 'A read returns the writes that one replica has received. Connected replicas converge to the same values.',
+    losesWhen: 'The acknowledging replica loses its storage before another replica has received the write.',
   }
   readonly copies: number
   readonly neededCopies = 1

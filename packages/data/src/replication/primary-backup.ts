@@ -32,7 +32,7 @@ export function primaryBackup(options: PrimaryBackupOptions = {}): Replication {
   if (acks >= copies) throw new InvalidOptionError('primaryBackup', 'acks', `less than "copies" (${copies})`, acks)
   const others = acks === 1 ? 'one other replica' : `${acks} other replicas`
   return new ArbitratedReplication('primary-backup', copies, acks, reads === 'any' ? 'staleRead' : 'read', {
-    acknowledged: `The primary and ${others} have it in their storage; all replicas, while there are fewer nodes than that.`,
+    acknowledged: `The primary and ${others} have stored the write. If there are fewer nodes than that, all replicas have stored it.`,
     reads: reads === 'any' ? ANY : CURRENT,
     losesWhen: `More than ${acks === 1 ? 'one replica loses its' : `${acks} replicas lose their`} storage at the same time.`,
   })
@@ -49,7 +49,7 @@ export function synchronous(options: { readonly copies?: number } = {}): Replica
   checkOptions('synchronous', options, { copies: is.integer(1, 9) })
   return new ArbitratedReplication('synchronous', options.copies ?? 2, 'all', 'followerRead', {
     acknowledged:
-      'Every replica has it in its storage, except those that were removed from the view because they did not answer.',
+      'Every replica has stored the write, except those that were removed from the view because they did not answer.',
     reads: CURRENT,
     losesWhen: 'All replicas in the view lose their storage.',
   })
@@ -64,18 +64,18 @@ export function synchronous(options: { readonly copies?: number } = {}): Replica
 export function asynchronous(options: { readonly copies?: number } = {}): Replication {
   checkOptions('asynchronous', options, { copies: is.integer(1, 9) })
   return new ArbitratedReplication('asynchronous', options.copies ?? 2, 0, 'staleRead', {
-    acknowledged: 'The primary has it in its storage, and sends it to the other replicas.',
+    acknowledged: 'The primary has stored the write, and sends it to the other replicas asynchronously.',
     reads: ANY,
-    losesWhen: 'The primary crashes or is cut off: the writes of the last seconds may be lost.',
+    losesWhen: 'The primary crashes or is partitioned: the writes of the last few seconds may be lost.',
   })
 }
 
-const CURRENT = 'Current: a state that has every write acknowledged before the read started.'
+const CURRENT = 'Current: a read reflects every write that was acknowledged before the read started.'
 /**
  * A replica serves reads for at most 0.6 s after it last heard from the primary. If both are partitioned together, it hears from
  * the primary for another 2 s, until the primary steps down.
  */
-const ANY = 'From any replica. An answer may lack writes of the last 5 s, even those of the same client.'
+const ANY = 'Any replica answers. A read may miss writes of the last 5 s, even those of the same client.'
 
 /** Replica groups whose leader and voters are chosen by the keyspace's control group. */
 class ArbitratedReplication implements Replication {

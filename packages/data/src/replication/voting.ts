@@ -59,7 +59,7 @@ class Voting implements Replication {
     this.#validate = validate
     this.#consensus = new Consensus(options.copies)
     const { acknowledged, reads, losesWhen } = this.#consensus.guarantee
-    const agreed = `${options.threshold} of ${options.copies} replicas have agreed to it, knowing the values that it replaces.`
+    const agreed = `${options.threshold} of ${options.copies} replicas have accepted the write after checking it against the values that it replaces.`
     this.guarantee = { acknowledged: `${agreed} ${acknowledged}`, reads, losesWhen }
   }
 

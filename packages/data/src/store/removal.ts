@@ -67,7 +67,7 @@ export async function removeEngineNode(
   const hasSuccessor = ({ nodes }: KeyspaceStatus): boolean =>
     nodes.some(({ id, holdsCopies, isDraining }) => id !== node && holdsCopies && !isDraining)
   if (!holding().every(hasSuccessor)) {
-    const expected = 'a node that is safe to remove: no other node could run its entities; add a node first'
+    const expected = 'a node that is safe to remove, but no other node can run its entities; add a node first'
     throw new InvalidOptionError('remove', 'node', expected, name)
   }
   const untilMs = engine.clock.now() + timeoutMs
@@ -75,7 +75,10 @@ export async function removeEngineNode(
   while (holding().length > 0) {
     signal?.throwIfAborted()
     if (engine.clock.now() >= untilMs)
-      throw new KeyspaceUnavailableError('unknown', `${name} still runs shards after ${timeoutMs} ms; see status()`)
+      throw new KeyspaceUnavailableError(
+        'unknown',
+        `${name} is still running shards after ${timeoutMs} ms; see status()`,
+      )
     await sleep(engine.system, POLL_MS)
   }
 }
@@ -101,7 +104,7 @@ function check(name: string, { keyspace, status, node }: Removal, force: boolean
   if (left >= (force ? 1 : map.terms.copies)) return
   const advice = left === 0 ? 'add a node first' : 'add a node first, lower "copies", or set "force"'
   const expected =
-    `a node that is safe to remove: "${keyspaceName}" needs ${map.terms.copies} replicas of each row, but ` +
+    `a node that is safe to remove, but "${keyspaceName}" needs ${map.terms.copies} replicas of each row and ` +
     `only ${left} of its nodes would be left; ${advice}`
   throw new InvalidOptionError('remove', 'node', expected, name)
 }
@@ -116,5 +119,5 @@ async function checkUnjoined(system: ActorSystem, name: string, [removal]: reado
     `its folder contains replicas of ${unjoined.map((one) => `"${one}"`).join(', ')}, which its program has ` +
     'not joined'
   const advice = 'deploy a program that joins them, or set "force" to discard them'
-  throw new InvalidOptionError('remove', 'node', `a node that is safe to remove: ${what}; ${advice}`, name)
+  throw new InvalidOptionError('remove', 'node', `a node that is safe to remove, but ${what}; ${advice}`, name)
 }

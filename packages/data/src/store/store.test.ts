@@ -101,7 +101,7 @@ test('a cluster grows from one node to three and shrinks to one, which remove al
   await cluster.settle()
   const data = cluster.store('c')
   await t.throwsAsync(cluster.during(data.remove('a')), {
-    message: /3 replicas of each row, but only 2 of its nodes would be left/,
+    message: /3 replicas of each row and only 2 of its nodes would be left/,
   })
   t.false((await cluster.during(data.status())).nodes.some(({ isDraining }) => isDraining))
   for (const node of 'ab') {

@@ -407,7 +407,7 @@ test('a client that finds no member logs it once', async (t) => {
   await t.throwsAsync(within(runtime, client.ask('write', 1)), { message: /no reply within 5000 ms/ })
 
   t.deepEqual(lines, [
-    'warn raft/list is not responding, retrying: this node knows no member of the group; start the members, and connect this node to theirs',
+    'warn raft/list is not responding, retrying: this node knows no member of the group; start the members, and connect this node to the nodes that run them',
   ])
 })
 
@@ -539,7 +539,7 @@ test('a member survives malformed messages [real time]', async (t) => {
     ref.tell('$step', value)
     ref.tell('$follow', value)
     for (const name of ['$piece', '$write', 'change'] as const)
-      await t.throwsAsync(ref.ask(name, value), { message: /does not match its type/ })
+      await t.throwsAsync(ref.ask(name, value), { message: /do not match its type/ })
   }
   await t.throwsAsync(
     ref.ask('write', () => {}),

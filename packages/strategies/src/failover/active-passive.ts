@@ -51,9 +51,11 @@ export class NotActiveError extends TroupeError {
 }
 
 export const activePassiveGuarantee: Guarantee = {
-  acknowledged: 'The service of the active candidate has handled it, in the epoch of its lease.',
-  reads: 'From the active candidate; one that was paused may answer once more before it knows that it is not active.',
-  losesWhen: 'The active candidate is lost with what it alone held: the standby starts with nothing but the resource.',
+  acknowledged: 'The service of the active candidate has handled the request during the epoch of its lease.',
+  reads:
+    'The active candidate answers. After a pause, a candidate may answer once more before it learns that it is no longer active.',
+  losesWhen:
+    'The active candidate fails: its local state is lost, and the standby starts with only the shared resource.',
 }
 
 interface Inner extends CandidateControl {

@@ -140,15 +140,15 @@ export class QuorumRegister<V = unknown> {
 
 const LINEARIZABLE: Guarantee = {
   acknowledged: 'A majority of the replicas has saved the write.',
-  reads: 'Linearizable for each key: a read answers the last write acknowledged before it, or one that overlaps it.',
-  losesWhen: 'A majority of the replicas loses what it saved.',
+  reads: 'Linearizable for each key: a read returns the last write acknowledged before it, or a concurrent write.',
+  losesWhen: 'A majority of the replicas loses its saved state.',
 }
 
 const REGULAR: Guarantee = {
   ...LINEARIZABLE,
   reads:
-    'Regular, not linearizable: a read answers the last write acknowledged before it, or one that overlaps it; ' +
-    'of two reads the later one may answer the older write.',
+    'Regular, not linearizable: a read returns the last write acknowledged before it, or a concurrent write. ' +
+    'A later read may return an older write than an earlier read did.',
 }
 
 /** The checks of these options. `size` is required when `replicas` is a function. */

@@ -146,7 +146,7 @@ test('primary-backup: an acknowledged write is lost when the appointed backup do
   group.lose(2)
   await group.appoint(2)
 
-  t.regex(new PrimaryBackup().guarantee.losesWhen, /a backup is appointed that does not have it/)
+  t.regex(new PrimaryBackup().guarantee.losesWhen, /a backup without the write is appointed primary/)
   t.deepEqual(await group.read(1), [])
 })
 

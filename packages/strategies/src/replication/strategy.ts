@@ -9,7 +9,8 @@ export interface ReplicationStrategy {
   acknowledgements(backups: number): number
 }
 
-const READS = 'From the primary: every acknowledged write, unless another primary has been appointed meanwhile.'
+const READS =
+  'A read from the primary reflects every acknowledged write, unless another primary has since been appointed.'
 
 /**
  * The primary waits for `acks` backups. The write fails if too few acknowledge it.
@@ -33,7 +34,8 @@ export class PrimaryBackup implements ReplicationStrategy {
     this.guarantee = {
       acknowledged: `The primary and ${some} have it in memory.`,
       reads: READS,
-      losesWhen: 'The primary and every backup that had it are lost, or a backup is appointed that does not have it.',
+      losesWhen:
+        'The primary and every backup that has the write are lost, or a backup without the write is appointed primary.',
     }
   }
 

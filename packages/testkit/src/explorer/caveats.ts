@@ -114,7 +114,7 @@ export function caveatsOf(
       name: 'uncrashed',
       isFatal: false,
       message:
-        'no node ever crashes, because fewer than three nodes cannot lose one and keep a majority: set faults: { ' +
+        'no node ever crashes, because a cluster of fewer than three nodes would lose its majority: set faults: { ' +
         'maxDown: 1 }, or add nodes',
     })
   }

@@ -174,7 +174,7 @@ function messagesOf(run: Run, lanes: Lanes): DiagramMessage[] {
     }
   }
   for (const { event, copies } of [...inFlight.values()]) {
-    for (let i = 0; i < copies; i++) end({ ...event, atMs: run.simulatedMs }, 'open', 'still on its way')
+    for (let i = 0; i < copies; i++) end({ ...event, atMs: run.simulatedMs }, 'open', 'still in flight')
   }
   return found.sort((a, b) => a[2] - b[2])
 }

@@ -741,7 +741,7 @@ test('spaceTime draws the messages, gaps, bands, operations and faults of a run'
       [0, 1, 10, 15, 'received', 'frame 1, 9 bytes', HOSTILE],
       [0, 1, 12, 16, 'received', 'frame 2, 9 bytes, duplicated', 'put'],
       [0, 1, 12, 17, 'dropped', 'frame 2, 9 bytes, duplicated, dropped loss at 17.0 ms', 'put'],
-      [1, 0, 18, 60, 'open', 'frame 1, 9 bytes, still on its way', 'late'],
+      [1, 0, 18, 60, 'open', 'frame 1, 9 bytes, still in flight', 'late'],
     ],
   )
   t.deepEqual(diagram.absences, [

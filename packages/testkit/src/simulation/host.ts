@@ -72,8 +72,7 @@ export class Host {
 
   /** Reports a callback of the host that has called into the run. */
   intruded(): void {
-    const wayOut =
-      'wait only for events of the simulation, or call the synchronous form, such as scryptSync or gzipSync'
+    const wayOut = 'await only simulated events, or call the synchronous variant, such as scryptSync or gzipSync'
     this.#onAmbientCall?.(new AmbientCallError('a callback of the host', entrySite(), wayOut))
   }
 

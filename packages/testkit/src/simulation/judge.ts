@@ -42,7 +42,7 @@ export class Judge {
       const message =
         `the invariant returned ${String(wrong)}; an invariant must return null if it holds, and otherwise a string or { ` +
         'message, conflict }'
-      this.#violate({ kind: 'crash', name: 'invariant: no text', message })
+      this.#violate({ kind: 'crash', name: 'invariant: no message', message })
     }
   }
 

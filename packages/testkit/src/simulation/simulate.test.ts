@@ -323,7 +323,7 @@ test('a checker that throws, and an invariant that returns no text, are crash vi
   t.regex(messageOf(thrown), /^RangeError: oops\n {4}at .*simulate\.test\.ts/)
 
   const odd = await violationOf({ invariant: () => true as never })
-  t.like(odd, { kind: 'crash', name: 'invariant: no text' })
+  t.like(odd, { kind: 'crash', name: 'invariant: no message' })
   t.regex(messageOf(odd), /returned true; an invariant must return null/)
 })
 

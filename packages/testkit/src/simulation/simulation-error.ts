@@ -74,7 +74,7 @@ export class SimulationRunningError extends TroupeError {
 
   constructor() {
     super(
-      'the simulation is already running; await the current step before the next, and do not advance time from a turn of a node',
+      'the simulation is already running; await the current step before the next, and do not advance time from code that runs on a simulated node',
     )
   }
 }

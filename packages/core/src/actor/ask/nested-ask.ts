@@ -90,7 +90,7 @@ export class NestedAsk extends PendingAsk {
     if (leftMs === 0) {
       this.giveUp(
         'timeout',
-        'the deadline inherited from the current message has passed; for a separate timeout, call ref.ask after an await',
+        'the deadline inherited from the current message has passed; to use a separate timeout, call ref.ask after an await',
       )
       return
     }

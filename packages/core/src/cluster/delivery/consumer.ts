@@ -172,7 +172,7 @@ class Consuming {
     if (error !== null && ++producer.attempts < this.#settings.maxAttempts) {
       if (producer.attempts === 1) {
         const what = `message ${number} of producer "${id}"`
-        const again = `and is retried every ${this.#settings.retryMs} ms: ${error.message}`
+        const again = `and will be retried every ${this.#settings.retryMs} ms: ${error.message}`
         warnLimited(this.#context, `${what} was not handled, ${again}`, undefined, 'unhandled')
       }
       return void this.#rest(producer)

@@ -8,8 +8,9 @@ export const deliveryGuarantee: {
 } = {
   acknowledged: "The consumer's target has handled it, after all that the producer was given before it.",
   repeatsWhen:
-    'The target failed or took too long, or the consumer itself restarted or was replaced: what was not confirmed by then is handled again.',
-  losesWhen: 'The log of the producer is lost with what was not confirmed; or the target failed maxAttempts times.',
+    'The target failed or timed out, or the consumer restarted or was replaced: unconfirmed messages are then handled again.',
+  losesWhen:
+    "The producer's log is lost while it contains unconfirmed messages, or the target failed maxAttempts times.",
 }
 
 /** Messages of a producer to its consumer. */

@@ -73,7 +73,7 @@ export function checkMembershipOptions(options: MembershipOptions | true): Membe
   })
   const { table, roles, appVersion, removeAfterMs, ...gossip } = chosen
   for (const [name, value] of table === undefined ? [] : Object.entries(defined(gossip)))
-    throw new InvalidOptionError('membership', name, 'left out when a database lists the members', value)
+    throw new InvalidOptionError('membership', name, 'omitted when membership is stored in a database', value)
   const probePeriodMs = chosen.probePeriodMs ?? DEFAULT_PERIOD_MS
   return {
     roles: [],

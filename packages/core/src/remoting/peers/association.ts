@@ -248,7 +248,7 @@ export class Association {
 
   /** Closes this client: all clients together use too much memory, and it uses most. Only its end frees that. */
   overLimit(): void {
-    const why = 'clients use too much memory, and this client uses the most'
+    const why = 'the memory limit for clients was exceeded, and this client uses the most memory'
     if (this.#link !== null) {
       this.#detach(why)
       this.#remoting.emit({ type: 'peer-lost', peer: this.peer, why })

@@ -149,7 +149,7 @@ function guarded<T>(observer: LiveObserver<T>, log: Logger): Required<LiveObserv
     try {
       listener()
     } catch (thrown) {
-      log.error('a follow callback of an entity threw an error', thrown)
+      log.error('the callback passed to follow() threw an error', thrown)
     }
   }
   // Call them as methods, because an observer may be a class instance.

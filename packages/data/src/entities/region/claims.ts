@@ -211,7 +211,9 @@ export class Claims implements ShardListener {
       if (region === undefined || this.#region.isStopping) return
       const runs = await region
         .ask('$runs', number, { timeoutMs: CHECK_MS * 2 })
-        .catch((error) => this.#region.retries(`reach the node that hosts shard ${number} for its leader`, error))
+        .catch((error) =>
+          this.#region.retries(`reach the node that hosts shard ${number} on behalf of the shard leader`, error),
+        )
       if (runs || this.#lent.get(number) !== region) return this.#pollBorrower(number)
       this.#lent.delete(number)
       this.claimed.get(number)?.confirm()

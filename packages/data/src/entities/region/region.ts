@@ -340,7 +340,10 @@ export class RegionNode {
     if (held.length <= maxActive) return
     const why = 'they cannot be evicted while they use tasks, followers, timers, children, watches or ctx.become'
     const way = 'release these resources, use ctx.alarm and ctx.state instead, or raise maxActive'
-    this.warn(`${held.length} idle entities such as ${held[0]!.path} exceed maxActive: ${why}; ${way}`, 'maxActive')
+    this.warn(
+      `${held.length} idle entities such as ${held[0]!.path} keep this node above maxActive: ${why}; ${way}`,
+      'maxActive',
+    )
   }
 
   counts(): EntityCounts {

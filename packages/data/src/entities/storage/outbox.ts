@@ -216,7 +216,7 @@ export class Outbox {
       if (!isLent)
         region.warn(
           `messages to ${channel.receiver} are delayed: no node that runs "${region.type}" has joined "${type}"; ` +
-            'call entities(...) for both types',
+            'call entities(...) for both types on the same nodes',
           type,
         )
       this.#shard.after(UNJOINED_MS, () => this.#resume(channel))

@@ -52,7 +52,7 @@ export function dueTime(time: AlarmTime, clock: ClusterClock): Due {
 
 function checked([pattern, timezone]: Repetition): { readonly valid: boolean; readonly message?: string } {
   // Croner would treat it as a date, which fires only once.
-  if (pattern.includes(':')) return { valid: false, message: 'for a date use `at`' }
+  if (pattern.includes(':')) return { valid: false, message: 'for a single date, use `at`' }
   return Cron.validate(pattern, { timezone })
 }
 

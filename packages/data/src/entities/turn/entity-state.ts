@@ -89,7 +89,7 @@ export class EntityState {
     if (!isInSetUp) return
     const line =
       `${activation.path} calls ctx.state or ctx.events twice; ` +
-      'both calls return the same object with all fields, so call it once'
+      'both calls return the same object with all fields, so remove one of the calls'
     activation.shard.region.warn(line, 'second state')
   }
 
@@ -134,7 +134,7 @@ export class EntityState {
   #warnOfLosses(activation: Activation): void {
     if (hasSharedObject(this.value)) {
       const why =
-        'after an eviction or a restart the references point to two separate objects, so store the object once and refer to it by key'
+        'after an eviction or a restart, the references will point to two separate objects, so store the object once and refer to it by key'
       activation.shard.region.warn(
         `the state of ${activation.path} references the same object in two places: ${why}`,
         'shared object',
@@ -195,6 +195,6 @@ function newerState({ path }: Activation, saved: number, known: number): NewerFo
   const error = new NewerFormatError(`the state of ${path}`, saved, known)
   error.message =
     `the state of ${path} has version ${saved}, but this program supports versions up to ${known}; ` +
-    'redeploy the newer program; until then, messages to this entity wait'
+    'messages to this entity are queued until you redeploy the newer program'
   return error
 }

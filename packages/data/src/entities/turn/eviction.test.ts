@@ -253,7 +253,7 @@ test('a timer of the set-up does not keep an entity in memory, and one of a hand
   await cluster.ask('second', 'hold')
   await cluster.world.advance(2_000)
   t.deepEqual(stopped, ['idle'])
-  t.regex(cluster.log.join(), /2 idle entities such as \/entities\/cell\/first exceed maxActive/)
+  t.regex(cluster.log.join(), /2 idle entities such as \/entities\/cell\/first keep this node above maxActive/)
 })
 
 withAnyIdleMs('an alarm of the set-up comes although its time is computed from the clock (E7)', async (t, start) => {

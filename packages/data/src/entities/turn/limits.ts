@@ -119,6 +119,6 @@ function check(
   const limit = `at most ${Math.round(maxMiB)} MiB is allowed, so spread the data over several turns or keys`
   throw new KeyspaceLimitError(
     reason,
-    `the size of ${what} of ${activation.path} is too large (${bytes} bytes); ${limit}`,
+    `the size of ${what} of ${activation.path} (${bytes} bytes) exceeds the limit; ${limit}`,
   )
 }

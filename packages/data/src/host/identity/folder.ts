@@ -91,7 +91,7 @@ export class Folder {
           `contains ${data}, but the matching file keyspace-${this.#keyspace}.node is missing${advice}`,
         )
       const last = stored?.logs?.last ?? 0
-      if (this.#found.last < last) throw this.#incomplete(`lacks the file ${this.#logPrefix}${last}`)
+      if (this.#found.last < last) throw this.#incomplete(`is missing the file ${this.#logPrefix}${last}`)
       await this.#checkSize(stored?.logs ?? NO_LOGS, files)
       const record = stored ?? { node, map: null, logs: NO_LOGS }
       // Save the id before other nodes learn it. If the node came back under another id, replicas placed on it would be lost.
@@ -150,7 +150,7 @@ export class Folder {
   checkAbsent(groups: readonly number[], hasUnknownLogs: boolean): void {
     const { logs, map } = this.#record!
     if (groups.length === 0 || map?.shards.length === 0) return
-    const what = `lacks the log of ${groups.map((group) => (group === 0 ? 'the shard map' : `shard ${group}`)).join(', ')}`
+    const what = `is missing the log of ${groups.map((group) => (group === 0 ? 'the shard map' : `shard ${group}`)).join(', ')}`
     if (hasUnknownLogs)
       throw this.#incomplete(`${what}, and contains logs that keyspace-${this.#keyspace}.node does not list`)
     const isCut = logs === undefined ? this.#found.last === 0 : this.#found.first > Math.max(1, logs.first)

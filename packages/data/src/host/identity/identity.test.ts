@@ -74,7 +74,7 @@ for (const [what, change, message] of [
     without(/^keyspace-rows\./),
     /but the matching file keyspace-rows\.node.* delete store-has\.rows too/,
   ],
-  ['its log files', without(/\.groups\./), /lacks the file keyspace-rows\.groups\.1/],
+  ['its log files', without(/\.groups\./), /is missing the file keyspace-rows\.groups\.1/],
   [
     'the end of its log',
     (files: Files) =>

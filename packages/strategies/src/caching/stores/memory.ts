@@ -363,7 +363,7 @@ class Sizes<V> {
   measure(value: V, key: string): number {
     const bytes = this.#sizeOf(value, key)
     if (bytes >= 0) return bytes
-    throw new InvalidOptionError('MemoryStore', 'sizeOf', 'a function that returns 0 or more', bytes)
+    throw new InvalidOptionError('MemoryStore', 'sizeOf', 'a function that returns a non-negative number', bytes)
   }
 
   /** Whether an empty store has room for that much. An infinite size would make the sum infinite forever. */

@@ -133,11 +133,12 @@ export class PaxosRegister<V = unknown> {
 }
 
 const GUARANTEE: Guarantee = {
-  acknowledged: 'A majority of the acceptors has saved the change, which was made once.',
+  acknowledged: 'A majority of the acceptors has saved the change, and it was applied exactly once.',
   reads:
-    'Linearizable for each key: a read answers the value that the last change acknowledged before it has left, or one ' +
-    'that overlaps it.',
-  losesWhen: 'An acceptor that has lost what it saved answers again, or a majority never does.',
+    'Linearizable for each key: a read returns the result of the last change acknowledged before the read, ' +
+    'or of a concurrent change.',
+  losesWhen:
+    'An acceptor rejoins after losing its saved state, or a majority of the acceptors is permanently unavailable.',
 }
 
 /** The checks of these options. `size` is required when `acceptors` is a function. */

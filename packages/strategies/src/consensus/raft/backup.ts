@@ -248,7 +248,7 @@ async function* rowsIn(backup: StateChunks): Rows {
   /** Where that record begins in the backup. */
   let place = 0
   const damaged = (): InvalidOptionError =>
-    new InvalidOptionError('restoreRaft', 'backup', `complete, but it is corrupt or truncated at byte ${place}`, backup)
+    new InvalidOptionError('restoreRaft', 'backup', `intact, but it is corrupt or truncated at byte ${place}`, backup)
   for await (const piece of backup) {
     // A copy, because the source may use its buffer again.
     parts.push(new Uint8Array(piece))

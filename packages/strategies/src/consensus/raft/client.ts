@@ -211,7 +211,9 @@ class Client {
     const { kind, payload } = request
     const member = this.#memberFor(request)
     if (member === undefined) {
-      this.#noAnswer('this node knows no member of the group; start the members, and connect this node to theirs')
+      this.#noAnswer(
+        'this node knows no member of the group; start the members, and connect this node to the nodes that run them',
+      )
       return void this.#later(number)
     }
     const attemptMs = kind === 'write' ? ATTEMPT_MS : Math.max(1, request.timeouts) * ATTEMPT_MS

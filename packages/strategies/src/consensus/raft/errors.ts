@@ -48,7 +48,7 @@ const WORDS: Readonly<Record<RaftRefusedError['reason'], string>> = {
     'start new members first, and remove lost ones',
   refused: 'the change would remove all voters, or the group has no joint configuration to leave',
   'too-large': 'the encoded operation exceeds 4 MiB; split it',
-  malformed: 'the message does not match its type',
+  malformed: 'the fields of the message do not match its type',
   outdated: 'this member has not heard from a leader recently; ask another member',
   arbiter: 'an arbiter controls the membership of this group; use "settle"',
   'no-arbiter': 'the group has no arbiter; use "change"',
@@ -72,7 +72,7 @@ export class HistoryLostError extends TroupeError {
     super(
       `"${id}" is missing entries that it had acknowledged. ` +
         'Either its storage was wiped or replaced by an older copy, its initial "members" differ from those of ' +
-        'the other members, or (with acks 0) a new leader lacks its last entries. ' +
+        'the other members, or (with acks 0) a new leader is missing the latest entries. ' +
         'Remove it from the group, and add it under a new id with empty storage; ' +
         'a keyspace does this automatically',
       options,

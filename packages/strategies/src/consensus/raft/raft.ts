@@ -254,6 +254,7 @@ function isRange(value: unknown): string | null {
 /** The guarantees of a Raft group. */
 export const raftGuarantee: Guarantee = {
   acknowledged: 'A majority of the voters has it in its storage, at one place of one order, and it is applied there.',
-  reads: 'From a state that has every operation acknowledged before the question was asked.',
-  losesWhen: 'A majority of the voters loses its storage, or a voter that has lost it returns under its old id.',
+  reads: 'A query reflects every operation that was acknowledged before the query started.',
+  losesWhen:
+    'A majority of the voters loses its storage, or a voter rejoins under its old id after losing its storage.',
 }

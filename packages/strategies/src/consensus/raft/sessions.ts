@@ -65,7 +65,7 @@ export class SessionMachine {
       throw new InvalidOptionError(
         'raft',
         'machine',
-        'a state machine with restoreRows, because it has rows',
+        'a state machine that implements restoreRows, because it implements rows',
         this.#machine,
       )
   }
@@ -171,7 +171,7 @@ export class SessionMachine {
       throw new InvalidOptionError(
         'raft',
         'machine',
-        'a state machine with restoreRows, because the snapshot consists of rows',
+        'a state machine that implements restoreRows, because the snapshot consists of rows',
         next.#machine,
       )
     await next.#machine.restoreRows(rows)

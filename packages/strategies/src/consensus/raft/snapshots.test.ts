@@ -126,7 +126,7 @@ test('a machine without rows and an older version refuse a snapshot with the rea
   const state = [Uint8Array.of(0, 0, 0, newer.length, ...newer)]
   await t.throwsAsync(readState(machineOf(table), codec, state, pause), { message: /newer version of Troupe/ })
   t.throws(() => machineOf(() => ({ ...plain(), rows: () => [] })), {
-    message: /with restoreRows, because it has rows/,
+    message: /implements restoreRows, because it implements rows/,
   })
 })
 

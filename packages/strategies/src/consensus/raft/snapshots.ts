@@ -150,7 +150,9 @@ export class Snapshots {
       return true
     } catch (error) {
       if (error instanceof DiskFullError)
-        this.#ctx.log.warn(`cannot store a snapshot, so the log grows until there is disk space: ${error.message}`)
+        this.#ctx.log.warn(
+          `cannot store a snapshot, so the log keeps growing until disk space is available: ${error.message}`,
+        )
       else if (error !== this.#encodingError) throw error
       else if (!this.#ctx.signal.aborted) this.#cannotEncode(error)
       return false
@@ -174,7 +176,7 @@ export class Snapshots {
    */
   async read({ index }: SnapshotId): Promise<() => void> {
     const stored = await this.#storage.readSnapshot()
-    if (stored?.snapshot.index !== index) throw new Error(`the snapshot at entry ${index} is not in the storage`)
+    if (stored?.snapshot.index !== index) throw new Error(`the snapshot at entry ${index} is missing from storage`)
     let stateBytes = 0
     const add = (bytes: number): void => {
       stateBytes += bytes
