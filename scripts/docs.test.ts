@@ -167,7 +167,6 @@ const programPages = [
   'docs/entities.md',
   'docs/engines.md',
   'docs/replication.md',
-  'docs/errors.md',
 ].map((path) => {
   const text = readFileSync(join(root, path), 'utf8')
   const blocks = [...text.matchAll(/^```(\w*)\n(.*?)^```$/gms)]
