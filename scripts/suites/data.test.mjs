@@ -1,4 +1,5 @@
 import '../../packages/data/src/backup/backup.test.ts'
+import '../../packages/data/src/backup/engine-backup.test.ts'
 import '../../packages/data/src/client/updates.test.ts'
 import '../../packages/data/src/client/watch.test.ts'
 import '../../packages/data/src/columns/columns.test.ts'

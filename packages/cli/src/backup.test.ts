@@ -2,7 +2,7 @@
 import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { join } from 'node:path'
-import { Readable, Writable } from 'node:stream'
+import { PassThrough, Readable, Writable } from 'node:stream'
 import { serveConsole } from '@troupe/console'
 import { createSystem, protocol } from '@troupe/core'
 import { nodeDisk } from '@troupe/core/node-disk'
@@ -174,26 +174,26 @@ test('remove refuses to leave too few nodes, and with --force ends when the node
   t.is((await seats.status()).nodes.find(({ name }) => name === 'b').copies, 0)
 })
 
-test('a store with an engine refuses a backup, and status and /readyz show an outage of its database', async (t) => {
+test('a store with an engine is backed up and exported, and status and /readyz show an outage of its database', async (t) => {
   t.timeout(120_000)
   const folder = emptyFolder(t)
   const system = await createSystem({ name: 'a', askTimeoutMs: 60_000, log: false })
   t.teardown(() => system.stop())
   const engine = memoryEngine(system.clock)
   const data = store(system, { engine })
-  const cart = entity(protocol('cart'), () => ({ get: () => 1 }))
-  await entities(system, cart).get('x').ask('get')
+  const cart = entity(protocol('cart'), (ctx, state = ctx.state({ n: 0 })) => ({ add: () => ++state.n }))
+  await entities(system, cart).get('x').ask('add')
   const { url } = await serveConsole(system, { token: 'secret', allowActions: true })
   const troupe = (...args) => called(args, { env: { TROUPE_CONSOLE: url, TROUPE_TOKEN: 'secret' }, folder })
 
   const healthy = await troupe('status')
   t.regex(healthy.out, /keyspace cart: 16 shards in the engine in memory, 0 rebalancing, 0 unavailable/)
   t.deepEqual([healthy.status, (await fetch(`${url}/readyz`)).status], [0, 200])
-  t.regex(
-    (await troupe('backup', 'shop.backup')).err,
-    /cannot back up the engine in memory; use the database's own tools/,
-  )
-  t.deepEqual(readdirSync(folder), [])
+  t.regex((await troupe('backup', 'shop.backup')).out, /^Backed up cart \(1 row\)/)
+  t.regex((await troupe('restore', 'shop.backup')).err, /"cart" already has data; restore into a new schema/)
+  const output = new PassThrough()
+  await called(['export', '--url', url, '--token', 'secret'], { output })
+  t.like(JSON.parse(output.read()), { entity: 'cart', key: 'x', state: { n: 1 } })
 
   engine.inject('outage')
   await t.throwsAsync(data.drain('a'), { code: 'ENGINE_FAILED' })

@@ -85,6 +85,12 @@ export function isTimeout(error: unknown): boolean {
   return error instanceof AskError && error.reason === 'timeout'
 }
 
+/** The store of a node, in words. */
+interface Place {
+  readonly store: string
+  readonly node?: string
+}
+
 /** The options of this node differ from those that the keyspace was created with. The node runs no replicas of it. */
 export class KeyspaceOptionsError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.KeyspaceOptionsError')
@@ -92,14 +98,17 @@ export class KeyspaceOptionsError extends TroupeError {
   readonly code = 'KEYSPACE_OPTIONS'
 
   /** @param own the options of this node @param first the options of the keyspace */
-  constructor(keyspace: string, own: Terms, first: Terms, kind: Named['kind'] = 'keyspace') {
+  constructor(keyspace: string, own: Terms | Place, first: Terms | Place, kind: Named['kind'] = 'keyspace') {
     const title = titleOf({ name: keyspace, kind })
-    const said = ({ partition, replicate, copies }: Terms): string =>
-      `partition "${partition}", replicate "${replicate}" and ${copies} replicas`
-    super(
-      `this node is configured with ${said(own)}, but ${title} uses ${said(first)}; ` +
-        'start all nodes with the same options',
-    )
+    const said = (terms: Terms | Place): string =>
+      'store' in terms
+        ? `${terms.store}${terms.node === undefined ? '' : ` on node "${terms.node}"`}`
+        : `partition "${terms.partition}", replicate "${terms.replicate}" and ${terms.copies} replicas`
+    const advice =
+      'store' in own
+        ? 'restart this node with the same store. To change the store, restore a backup into a new cluster'
+        : 'start all nodes with the same options'
+    super(`this node is configured with ${said(own)}, but ${title} uses ${said(first)}; ${advice}`)
   }
 }
 
@@ -173,7 +182,7 @@ export class BackupError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.BackupError')
   override readonly name = 'BackupError'
   readonly code = 'BACKUP_FAILED'
-  readonly reason: 'corrupt' | 'unavailable' | 'unjoined' | 'old-nodes' | 'has-data' | 'mismatch' | 'engine'
+  readonly reason: 'corrupt' | 'unavailable' | 'unjoined' | 'old-nodes' | 'has-data' | 'mismatch'
 
   constructor(reason: BackupError['reason'], what: string, cause?: unknown) {
     super(what, { cause })
@@ -196,6 +205,7 @@ export class EngineError extends TroupeError {
     | 'timeout'
     | 'schema'
     | 'query'
+    | 'restoring'
 
   constructor(reason: EngineError['reason'], what: string, cause?: unknown) {
     super(what, { cause })

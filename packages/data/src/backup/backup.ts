@@ -7,7 +7,9 @@ import { type ActorSystem, AskError, checkOptions, is } from '@troupe/core'
 import { BackupError, reasonOf } from '../errors.ts'
 import type { Span } from '../rows/operations.ts'
 import { sleep } from '../sleep.ts'
+import { localData } from '../store/local-data.ts'
 import { BackupAgent, backupNode, type KnownKeyspace } from './agent.ts'
+import { backUpEngine } from './engine-backup.ts'
 import { type BackupHead, type SavedKeyspace, writeBackup } from './format.ts'
 import { AGENT, type Agent, answersOf, areEmpty, nameAt, survey } from './survey.ts'
 import type { ShardView } from './views.ts'
@@ -43,6 +45,8 @@ export async function* backup(
 ): AsyncGenerator<Uint8Array, void, undefined> {
   checkOptions('backup', options, { timeoutMs: is.number(1), omit: areNames })
   const { timeoutMs = 30_000, omit = [] } = options
+  const { engine } = system.extension(localData)
+  if (engine !== null) return yield* backUpEngine(engine, timeoutMs, omit)
   const [head, cut] = await consistentCut(system, timeoutMs, omit)
   async function* pages(): AsyncGenerator<Uint8Array, void, undefined> {
     const unread = cut.views.map((view) => ({ view, page: 0 }))

@@ -36,6 +36,8 @@ export interface SavedKeyspace {
   readonly partition: string
   /** An upper bound of the revisions and fencing tokens of its shards. */
   readonly revision: number
+  /** Set if they follow the wall clock in µs, as those of an engine do. */
+  readonly isTimed?: true
 }
 
 export type SavedRow = readonly [key: string, value: Uint8Array, revision: number, expiresAtMs?: number]

@@ -11,10 +11,7 @@
 
 import { type ActorSystem, checkOptions, InvalidOptionError, is, type Ref } from '@troupe/core'
 import { groupName, rangeAt, type ShardMap } from '../control/shard-map.ts'
-import { withStorageIds } from '../entities/storage/entity-row.ts'
-import { byEntity, keyOf, SIDE_ROWS, stateRow } from '../entities/storage/row-keys.ts'
-import { entityTypesOf } from '../entities/types.ts'
-import { BackupError, reasonOf } from '../errors.ts'
+import { BackupError } from '../errors.ts'
 import type { Replication, RowsClient } from '../replication/replication.ts'
 import type { ExportedRow, Holdings, RowResult, Span, TransferOperation } from '../rows/operations.ts'
 import type { Partition } from '../rows/partition.ts'
@@ -23,20 +20,13 @@ import { sleep } from '../sleep.ts'
 import { type JoinedKeyspace, localData } from '../store/local-data.ts'
 import { BackupAgent } from './agent.ts'
 import type { BackupOptions } from './backup.ts'
-import {
-  type BackupChunks,
-  BackupReader,
-  type BackupSummary,
-  type CheckedBackup,
-  checked,
-  type SavedKeyspace,
-} from './format.ts'
+import { restoreEngine } from './engine-backup.ts'
+import { type BackupChunks, type BackupSummary, type CheckedBackup, checked, type SavedKeyspace } from './format.ts'
+import { checkJoined, failureOf, importedRows, STEP_BYTES } from './importing.ts'
 import { refuseOldNodes } from './survey.ts'
 
 /** Revisions and fencing tokens continue this far above the backup's, because the old cluster has issued more since. */
 const REVISION_GAP = 1_000_000_000
-/** The size of the rows that all shards import in one step. */
-const STEP_BYTES = 1024 * 1024
 const POLL_MS = 100
 const RECLAIM_MS = 2_000
 
@@ -55,11 +45,12 @@ export async function restore(
     )
   checkOptions('restore', options, { timeoutMs: is.number(1) })
   const backup = await checked(read())
-  const restoration = new Restoration(system, backup, options.timeoutMs ?? 30_000)
-  try {
-    await restoration.run(read)
-  } finally {
-    await restoration.close()
+  const { timeoutMs = 30_000 } = options
+  const { engine } = system.extension(localData)
+  if (engine !== null) await restoreEngine(engine, backup, read, timeoutMs)
+  else {
+    const restoration = new Restoration(system, backup, timeoutMs)
+    await restoration.run(read).finally(() => restoration.close())
   }
   return backup.summary
 }
@@ -93,14 +84,7 @@ class Restoration {
     try {
       await this.#restore(read)
     } catch (error) {
-      if (error instanceof BackupError && !this.#hasLocked) throw error
-      const cause = reasonOf(error)
-      const why = cause instanceof Error ? cause.message : String(cause)
-      const state = this.#hasLocked
-        ? 'is incomplete, and the cluster does not serve partial data'
-        : 'has changed nothing'
-      const reason = cause instanceof BackupError ? cause.reason : 'unavailable'
-      throw new BackupError(reason, `the restore ${state}; run it again (${why})`, cause)
+      throw failureOf(error, this.#hasLocked)
     }
   }
 
@@ -111,22 +95,7 @@ class Restoration {
   async #connect(): Promise<void> {
     const system = this.#system
     const { keyspaces } = system.extension(localData)
-    const { head } = this.#backup
-    for (const { name, partition } of head.keyspaces) {
-      const own = keyspaces.get(name)?.options.partition.name
-      const call = partition === byEntity.name ? 'entities()' : 'keyspace()'
-      if (own === undefined)
-        throw new BackupError(
-          'mismatch',
-          `the backup contains "${name}", which this node has not joined: call ${call} for it`,
-        )
-      if (own !== partition && ![own, partition].every((one) => one === 'hash' || one === 'range'))
-        throw new BackupError(
-          'mismatch',
-          `"${name}" uses the partition "${partition}" in the backup, but "${own}" in this cluster; ` +
-            `start the new cluster with "${partition}"`,
-        )
-    }
+    checkJoined(this.#backup.head, (name) => keyspaces.get(name)?.options.partition)
     const untilMs = system.clock.now() + this.#timeoutMs
     for (const joined of keyspaces.values()) {
       while (!this.#isSettled(joined)) {
@@ -160,7 +129,8 @@ class Restoration {
       const group = groupName(name, map, shard)
       const span = { from, to: map.ranges[i + 1]?.from ?? null }
       const refs = replicate.writers?.(this.#system, group) ?? [this.#spawn(replicate, group)]
-      const revision = (saved?.revision ?? 0) + REVISION_GAP
+      const nowUs = saved?.isTimed ? Math.ceil(1_000 * this.#system.clock.wall()) : 0
+      const revision = Math.max(saved?.revision ?? 0, nowUs) + REVISION_GAP
       const options = { keyspace: name, span, revision, backup: this.#backup.id, timeoutMs: this.#timeoutMs }
       targets.set(
         shard,
@@ -219,38 +189,20 @@ class Restoration {
   }
 
   async #import(read: () => BackupChunks, targets: readonly Target[]): Promise<void> {
-    const reader = new BackupReader(read())
-    await reader.head()
     let bytes = 0
-    for await (const [name, rows] of reader.pages()) {
-      const destination = this.#destinations.get(name)
-      if (destination?.saved === undefined) break
-      const { map, partition, targets: byShard } = destination
-      for (const [key, stored, revision, expiresAtMs] of rows) {
-        const isSide = key.startsWith(SIDE_ROWS)
-        const hasMarks = partition === byEntity && (isSide || key === stateRow(keyOf(key)))
-        const value = hasMarks ? withStorageIds(stored, isSide, entityTypesOf(this.#system), this.#storageIdOf) : stored
-        const size = 3 * key.length + value.length + 48
+    const storageOf = (name: string): string => this.#destinations.get(name)!.map.id
+    for await (const [name, rows] of importedRows(this.#system, this.#backup, read, storageOf)) {
+      const { map, partition, targets: byShard } = this.#destinations.get(name)!
+      for (const [key, row, size] of rows) {
         if (bytes + size > STEP_BYTES) {
           await each(targets, (target) => target.flush())
           bytes = 0
         }
         bytes += size
-        const row: ExportedRow = [
-          key,
-          expiresAtMs === undefined ? { value, revision } : { value, revision, expiresAtMs },
-        ]
         const { shard } = map.ranges[rangeAt(map, partition.positionOf(key))]!
-        for (const target of byShard.get(shard)!) target.rows.push(row)
+        for (const target of byShard.get(shard)!) target.rows.push([key, row])
       }
     }
-    if (reader.id !== this.#backup.id) throw new BackupError('corrupt', 'the backup has changed since it was checked')
-  }
-
-  /** The marks of an inbox name the sender's storage. With the old name, handled messages would count as new. */
-  readonly #storageIdOf = (type: string, id: string): string => {
-    const destination = this.#destinations.get(type)
-    return destination?.saved?.id === id ? destination.map.id : id
   }
 }
 

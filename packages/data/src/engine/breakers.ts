@@ -20,6 +20,7 @@ export function breakersOf(system: ActorSystem, engine: Engine): Breakers {
 export function membershipOf(engine: Engine): MembershipOptions {
   const connect: MemberTable['connect'] = (system) => {
     const breakers = breakersOf(system, engine)
+    breakers.listsMembers = true
     return (renewal) => breakers.call('members', (database) => database.members(renewal))
   }
   return { table: { name: engine.name, leaseMs: engine.leaseMs, connect } }
@@ -37,6 +38,8 @@ interface Failure {
  * backoff. The other calls reject immediately with the same error, so that callers may retry as often as they like.
  */
 export class Breakers {
+  /** Whether the members of the cluster come from this database. */
+  listsMembers = false
   readonly #system: ActorSystem
   readonly #database: Database
   readonly #failures = new Map<keyof Database, Failure>()
@@ -52,6 +55,12 @@ export class Breakers {
   /** The reason why this node must never use the database again. */
   get refusal(): Error | null {
     return this.#refusal
+  }
+
+  /** The database, for work whose failure must not make the node unready. @throws the refusal */
+  get unguarded(): Database {
+    if (this.#refusal !== null) throw this.#refusal
+    return this.#database
   }
 
   /** The failure that is being retried; null when everything works. */

@@ -99,7 +99,7 @@ export class EngineKeyspace {
     const written = (revision: number): void => {
       for (const feed of this.#node.system.findAll(this.#feed)) feed.tell('$changed', [shard, revision])
     }
-    if (!this.#writers.has(shard)) this.#writers.set(shard, new ShardWriter(this.#node, this.#space.id, shard, written))
+    if (!this.#writers.has(shard)) this.#writers.set(shard, new ShardWriter(this.#space, shard, written))
     return this.#writers.get(shard)!
   }
 

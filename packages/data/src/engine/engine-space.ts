@@ -6,8 +6,9 @@ import type { ShardListener } from '../entities/storage/shards.ts'
 import { EngineError, KeyspaceOptionsError, type Named, titleOf } from '../errors.ts'
 import type { Partition } from '../rows/partition.ts'
 import { movesOf } from './assignment.ts'
-import type { Move, NodeLease, OwnedShard, ShardState, Space } from './engine.ts'
+import { CLOSED, type Move, type NodeLease, type OwnedShard, type ShardState, type Space } from './engine.ts'
 import type { EngineNode } from './engine-node.ts'
+import { compareWithRivals } from './rivals.ts'
 
 /** The number of expired rows that one query deletes. */
 const EXPIRED_ROWS = 1_000
@@ -47,6 +48,9 @@ export class EngineSpace {
   }
   readonly #initialShards: number
   readonly #runsEntities: boolean
+  readonly #joinedMs: number
+  /** Whether the other nodes were asked for their stores. Until then this node uses no shard. */
+  #isCompared = false
   #listener: ShardListener | null = null
   #shared: SharedListener | null = null
   /** The reason why this node must not use the space. */
@@ -66,6 +70,7 @@ export class EngineSpace {
     this.partition = partition
     this.#initialShards = shards
     this.#runsEntities = runsEntities
+    this.#joinedMs = node.system.clock.wall()
   }
 
   start(listener: ShardListener): void {
@@ -87,9 +92,25 @@ export class EngineSpace {
     return this.space.id
   }
 
+  get refusal(): Error | null {
+    return this.#refusal
+  }
+
+  /** Whether a restore had closed the shards at the last heartbeat. */
+  get isClosed(): boolean {
+    return this.#shards?.[0]?.fence === CLOSED
+  }
+
+  /** The error for work on a closed shard. */
+  closed(): EngineError {
+    const what = `${titleOf(this)} is being restored into ${this.node.engine.name}`
+    return new EngineError('restoring', `${what}; if the restore was interrupted, run it again`)
+  }
+
   /** Whether this node accepts shards. */
   get isOffered(): boolean {
-    return this.#runsEntities && !this.node.isLeaving && !this.node.isIsolated && this.node.clock.isCompared
+    const { isLeaving, isIsolated, clock } = this.node
+    return this.#runsEntities && this.#refusal === null && !isLeaving && !isIsolated && clock.isCompared
   }
 
   /** Whether this node still runs shards that another node should run. */
@@ -108,6 +129,8 @@ export class EngineSpace {
     } catch (error) {
       return this.node.system.log.debug(`${titleOf(this)} is not open yet; retrying`, error)
     }
+    // A backup may have opened it meanwhile.
+    if (this.space !== null || this.node.isLeaving) return
     if (space.partition !== partition.name) {
       const termsOf = (partition: string): Terms => ({ partition, replicate: 'engine', copies: 0 })
       const refusal = new KeyspaceOptionsError(name, termsOf(partition.name), termsOf(space.partition), kind)
@@ -116,12 +139,16 @@ export class EngineSpace {
     }
     this.space = space
     this.ranges = partition.starts(space.shards).map((from, i) => ({ from, shard: i + 1 }))
-    this.#announceLayout()
+    void compareWithRivals(this, this.#joinedMs).then(() => {
+      this.#isCompared = true
+      this.#announceLayout()
+    })
   }
 
   #announceLayout(): void {
     const numbers = this.ranges.map(({ shard }) => shard)
-    if (this.space !== null) (this.#shared ?? this.#listener)?.layout(String(this.space.id), numbers, this.ranges)
+    if (this.#isCompared && this.#refusal === null)
+      (this.#shared ?? this.#listener)?.layout(String(this.id), numbers, this.ranges)
   }
 
   /** A copy of `claimed`, to compare with a later read of the table. */
@@ -251,6 +278,7 @@ export class EngineSpace {
     if (failure !== null) return failure.message
     if (this.#shards?.length === 0)
       return `${engine.name} no longer has ${titleOf(this)}; restore the database, or restart the nodes to begin without data`
+    if (this.isClosed) return this.closed().message
     if (this.#shared !== null) return null
     if (this.node.isIsolated)
       return 'this node reaches no other node; check the network, and the addresses of the nodes'
@@ -264,7 +292,7 @@ export class EngineSpace {
   /** The work that keeps this node from being ready; null for none. */
   get #waiting(): string | null {
     if (this.node.hasLapsed || this.#shards === null) return `this node is waiting for ${this.node.engine.name}`
-    if (!this.node.clock.isCompared) return 'this node is joining its cluster'
+    if (!this.node.clock.isCompared || !this.#isCompared) return 'this node is joining its cluster'
     return null
   }
 

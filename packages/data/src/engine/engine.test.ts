@@ -294,22 +294,82 @@ test('separate clusters on one database are not ready, and say why', async (t) =
   })
 })
 
-test('a store with an engine refuses replica options, backups and restores', async (t) => {
+test('a store with an engine refuses replica options', async (t) => {
   const system = await createSystem({ name: 'a', log: false })
   t.teardown(() => system.stop())
   const engine = memoryEngine(system.clock)
   const counter = entity(protocol('counter'), () => ({}))
   t.throws(() => store(system, { engine, copies: 3 }), { message: /"copies".*left out when the store has an engine/ })
   t.throws(() => store(system, { engine: { connect() {} } }), { message: /an engine, such as postgres\(pool\)/ })
-  const data = store(system, { engine })
+  store(system, { engine })
   t.throws(() => entities(system, counter, { reads: 'lease' }), { message: /"reads".*left out/ })
   entities(system, counter)
   t.throws(() => entities(system, counter), { code: 'NAME_TAKEN' })
   t.throws(() => keyspace(system, 'counter'), { code: 'NAME_TAKEN' })
   t.throws(() => keyspace(system, 'rows', { maxShardBytes: 1 }), { message: /"maxShardBytes".*left out/ })
-  t.like(await t.throwsAsync(data.backup().next()), { code: 'BACKUP_FAILED', reason: 'engine' })
-  t.like(await t.throwsAsync(data.restore(() => [])), { code: 'BACKUP_FAILED', reason: 'engine' })
 })
+
+// Different stores
+
+/** Three nodes with seeds. `storeOf` returns the engine of a node, or null. */
+async function mixed(storeOf) {
+  const world = new World({ seed: 1 })
+  const [nodes, started] = [{}, []]
+  for (const name of 'abc')
+    world.add(name, async (node) => {
+      const engine = storeOf(node)
+      const membership = { minMembers: 2, foundAfterMs: 100 }
+      const system = await node.createSystem({ seeds: node.others, membership, log: false })
+      const data = store(system, engine === null ? { disk: node.disk } : { engine })
+      const counter = entity(protocol('counter'), (ctx) => {
+        const state = ctx.state({ n: 0 })
+        started.push(name)
+        return { add: () => ++state.n }
+      })
+      nodes[name] = { system, data, all: entities(system, counter), rows: keyspace(system, 'rows') }
+    })
+  await world.start()
+  const add = (name) => Promise.all(KEYS.map((key) => nodes[name].all.get(key).ask('add', undefined, PATIENT)))
+  return { world, nodes, started, add: async (name) => [...new Set(await world.during(add(name), 120_000))] }
+}
+
+const otherEngine = (clock) => {
+  const engine = memoryEngine(clock)
+  // Spaces in memory count from 1, where those of PostgreSQL take the time.
+  const connect = (system) => {
+    const database = engine.connect(system)
+    return { ...database, open: (...values) => database.open('', 1, '').then(() => database.open(...values)) }
+  }
+  return { name: engine.name, leaseMs: engine.leaseMs, connect }
+}
+const [embedded, inMemory] = [() => null, (node) => node.outside(memoryEngine)]
+const MIXES = [
+  ['an engine', embedded, inMemory, /with the engine in memory, but .* uses the embedded store on node "[ab]"/],
+  ['the embedded store', inMemory, embedded, /with the embedded store, but .* uses the engine in memory on node/],
+  ['another database', inMemory, (node) => node.outside(otherEngine), /uses the engine in memory of another database/],
+]
+
+for (const [what, usual, wrong, message] of MIXES)
+  test(`a node that restarts with ${what} runs no entity and is not ready, while the others continue`, async (t) => {
+    const { world, nodes, started, add } = await mixed((node) => (node.incarnation > 1 ? wrong : usual)(node))
+    t.deepEqual(await add('a'), [1])
+    await world.during(world.stop('c'))
+    await world.during(world.boot('c'))
+    started.length = 0
+    const { all, rows, system } = nodes.c
+    const errors = await world.during(
+      Promise.all([all.get('0').ask('add'), rows.put('k', 1)].map((answer) => t.throwsAsync(answer))),
+    )
+    t.regex(errors[0].cause.cause.message, message)
+    t.is(errors[1].code, 'KEYSPACE_OPTIONS')
+    await world.advance(10_000)
+    t.deepEqual(await add('b'), [2])
+    t.false(started.includes('c'))
+    const { isReady, problem } = await world.during(Promise.resolve([...system.extension(statusParts)][0].read()))
+    t.false(isReady)
+    t.regex(problem, message)
+    t.true((await world.during(nodes.a.data.status())).isReady)
+  })
 
 // Members from the database
 
@@ -405,6 +465,7 @@ test('members from an engine exclude seeds, gossip options and the embedded stor
     const system = await node.createSystem({ membership: { ...membership, roles: ['web'] } })
     t.deepEqual(system.members[0].roles, ['web'])
     t.throws(() => keyspace(system, 'rows'), { message: /embedded store does not work with engine.membership/ })
+    t.throws(() => store(system, { engine: memoryEngine(system.clock) }), { message: /same object whose "membership"/ })
   })
   await world.start()
 })

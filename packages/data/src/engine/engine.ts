@@ -34,7 +34,7 @@ export interface Database {
   assign(space: number, moves: readonly Move[]): Promise<void>
   /**
    * Sets the fence and the revision of a shard to a number above its revision, and not below the database's time in µs. So fences
-   * also grow after the database has lost its latest writes.
+   * also grow after the database has lost its latest writes. Returns {@link CLOSED} for a closed shard, and leaves it so.
    */
   claim(space: number, shard: number): Promise<number>
   commit(space: number, commit: Commit): Promise<Committed>
@@ -50,15 +50,30 @@ export interface Database {
   /**
    * Applies batches in order, and records their changes. The revision of each is above the shard's, and not below the database's time
    * in µs. A repeated write returns its first results, and one that a later write has overtaken changes nothing.
+   *
+   * @returns null if the shard is closed
    */
-  write(space: number, shard: number, write: Write): Promise<readonly BatchResult[]>
+  write(space: number, shard: number, write: Write): Promise<readonly BatchResult[] | null>
   /** Reads whole revisions, until it has scanned `limit` changes or `maxBytes`. A revision without a record is too old. */
   changes(space: number, shard: number, request: ChangesRequest, maxBytes: number): Promise<Changes>
   /** The latest recorded revision below a time of the database; 1, which no shard ever has, if there is none. */
   revisionAt(space: number, shard: number, timeUs: number): Promise<number>
   /** Deletes up to `limit` changes of each shard that are older than `historyMs`, and finds up to `limit` expired rows. */
   sweep(space: number, nowMs: number, historyMs: number, limit: number): Promise<Swept>
+
+  // Backups
+
+  /** Takes a snapshot of all spaces. It holds up no write. */
+  freeze(): Promise<Snapshot>
+  /**
+   * Applies a step of a restore. The step `close` has the serial 1, and replaces any other restore. Each later step has the next
+   * serial, and a retry the same one.
+   */
+  restore(id: string, serial: number, step: RestoreStep): Promise<Restored>
 }
+
+/** The fence of a shard from the start of a restore until its end. Its rows may be incomplete, so nothing may use them. */
+export const CLOSED = -1
 
 /** The rows of one entity type or keyspace. */
 export interface Space {
@@ -138,12 +153,10 @@ export interface Read {
   readonly rows: readonly (StoredRow | null)[]
 }
 
-export interface Listed {
+export interface Listed extends ShardState {
   readonly rows: readonly (readonly [key: string, row: StoredRow])[]
   /** The key that follows the page; null for none. */
   readonly following: string | null
-  /** The revision of the shard. */
-  readonly revision: number
 }
 
 /** The writes of one node to a shard of a keyspace. */
@@ -163,3 +176,30 @@ export interface Swept {
   /** False if a limit was reached. */
   readonly isDone: boolean
 }
+
+/** All spaces at one moment. */
+export interface Snapshot extends Pick<Database, 'list'> {
+  readonly spaces: readonly (Space & { readonly name: string; readonly revision: number; readonly isClosed: boolean })[]
+  release(): void
+}
+
+export type RestoreStep =
+  /** Closes the shards of these spaces, unless any open space has rows. */
+  | { readonly kind: 'close'; readonly spaces: readonly number[] }
+  /** Deletes up to `limit` rows, and as many changes, of each closed space. */
+  | { readonly kind: 'clear'; readonly limit: number }
+  | { readonly kind: 'load'; readonly space: number; readonly rows: readonly RestoredRow[] }
+  /** Opens all closed shards at once. Their revisions exceed `revision`, and are not below the database's time in µs. */
+  | { readonly kind: 'open'; readonly revision: number }
+
+export interface RestoredRow extends StoredRow {
+  readonly shard: number
+  readonly key: string
+}
+
+/**
+ * - `more`: `clear` may have left something
+ * - `replaced`: another restore has started, or the database has lost a step. Nothing has changed
+ * - `used`: the name of a space with rows. Nothing has changed
+ */
+export type Restored = 'done' | 'more' | 'replaced' | { readonly used: string }

@@ -4,6 +4,7 @@ import { EngineError } from '../errors.ts'
 import type { Batch, BatchResult } from '../rows/operations.ts'
 import { sleep } from '../sleep.ts'
 import type { EngineNode } from './engine-node.ts'
+import type { EngineSpace } from './engine-space.ts'
 import { Queue } from './queue.ts'
 
 const RETRY_MS = 50
@@ -33,15 +34,15 @@ export async function retried<T>(node: EngineNode, untilMs: number, query: () =>
 /** Sends the writes of this node to one shard of a keyspace: in order, batched, and each applied at most once however often it is retried. */
 export class ShardWriter {
   readonly #node: EngineNode
-  readonly #space: number
+  readonly #space: EngineSpace
   readonly #shard: number
   readonly #written: (revision: number) => void
   readonly #queue = new Queue<PendingWrite>((writes) => this.#send(writes))
   #serial = 0
 
   /** @param written called with the shard's revision after each change */
-  constructor(node: EngineNode, space: number, shard: number, written: (revision: number) => void) {
-    this.#node = node
+  constructor(space: EngineSpace, shard: number, written: (revision: number) => void) {
+    this.#node = space.node
     this.#space = space
     this.#shard = shard
     this.#written = written
@@ -75,9 +76,11 @@ export class ShardWriter {
       batches: writes.flatMap(({ batches }) => batches),
     }
     try {
-      const results = await retried(this.#node, untilMs, () =>
-        breakers.call('write', (database) => database.write(this.#space, this.#shard, write)),
-      )
+      const results = await retried(this.#node, untilMs, async () => {
+        const results = await breakers.call('write', (database) => database.write(this.#space.id, this.#shard, write))
+        if (results === null) throw this.#space.closed()
+        return results
+      })
       let next = 0
       for (const { batches, resolve } of writes) {
         resolve(results.slice(next, next + batches.length))

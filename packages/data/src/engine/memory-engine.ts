@@ -1,9 +1,21 @@
 import type { ActorSystem, Clock, MembershipOptions } from '@troupe/core'
 import type { MemberRow, Renewal } from '@troupe/core/internal'
 import { EngineError } from '../errors.ts'
-import type { Batch, BatchResult, Change, Changes, ChangesRequest, StoredRow } from '../rows/operations.ts'
+import type { Batch, BatchResult, Change, Changes, ChangesRequest, Listing, StoredRow } from '../rows/operations.ts'
 import { membershipOf } from './breakers.ts'
-import type { Commit, Committed, Database, Engine, Heartbeat, Space, Write } from './engine.ts'
+import {
+  CLOSED,
+  type Commit,
+  type Committed,
+  type Database,
+  type Engine,
+  type Heartbeat,
+  type Listed,
+  type Restored,
+  type RestoreStep,
+  type Space,
+  type Write,
+} from './engine.ts'
 
 /**
  * - `outage`: queries fail without an effect
@@ -36,6 +48,8 @@ interface Tables {
   readonly spaces: Map<string, Space>
   /** By the id of their space. */
   readonly shards: Map<number, readonly Shard[]>
+  /** The latest restore, and its latest step. */
+  restore?: { readonly id: string; readonly serial: number }
 }
 
 /**
@@ -115,6 +129,7 @@ export class MemoryEngine implements Engine {
       }),
       claim: query((space, number) => {
         const shard = this.#existing(space, number)
+        if (shard.fence === CLOSED) return CLOSED
         const fence = Math.max(shard.revision + 1, this.#nowUs)
         Object.assign(shard, { fence, revision: fence, serial: 0 })
         return fence
@@ -131,16 +146,7 @@ export class MemoryEngine implements Engine {
           }),
         }
       }),
-      list: query((space, number, { start, end, reverse, limit }, maxBytes) => {
-        const shard = this.#shard(space, number)
-        const all = [...(shard?.rows ?? [])]
-          .filter(([key]) => key >= start && (end === null || key < end))
-          .sort(([a], [b]) => (a < b === reverse ? 1 : -1))
-        let count = 0
-        for (let bytes = 0; count < Math.min(limit, all.length) && bytes < maxBytes; count++)
-          bytes += all[count]![1].value.length
-        return { rows: all.slice(0, count), following: all[count]?.[0] ?? null, revision: shard?.revision ?? 0 }
-      }),
+      list: query((space, shard, listing, maxBytes) => pageOf(this.#shard(space, shard), listing, maxBytes)),
       expire: query((space, nowMs, limit) => {
         let count = 0
         for (const { rows } of this.#tables.shards.get(space) ?? [])
@@ -158,6 +164,26 @@ export class MemoryEngine implements Engine {
         }
         const expired = shards.flatMap(({ rows }) => [...rows].filter(([, row]) => isExpired(row, nowMs)))
         return { expired: expired.slice(0, limit).map(([key]) => key), isDone: expired.length < limit }
+      }),
+      freeze: query(() => {
+        const { spaces, shards } = copyOf(this.#tables)
+        return {
+          spaces: [...spaces].map(([name, space]) => {
+            const all = shards.get(space.id)!
+            const revision = Math.max(...all.map(({ revision }) => revision))
+            return { ...space, name, revision, isClosed: all[0]!.fence === CLOSED }
+          }),
+          list: query((space, shard, listing, maxBytes) => pageOf(shards.get(space)?.[shard - 1], listing, maxBytes)),
+          release() {},
+        }
+      }),
+      restore: query((id, serial, step) => {
+        const last = this.#tables.restore
+        if (last?.id === id ? serial !== last.serial && serial !== last.serial + 1 : step.kind !== 'close')
+          return 'replaced'
+        const result = this.#restore(step)
+        if (result === 'done') this.#tables.restore = { id, serial }
+        return result
       }),
     }
   }
@@ -196,9 +222,10 @@ export class MemoryEngine implements Engine {
     return Math.floor(1_000 * this.#clock.wall())
   }
 
-  #write(shard: Shard, { writer, serial, nowMs, batches }: Write): readonly BatchResult[] {
+  #write(shard: Shard, { writer, serial, nowMs, batches }: Write): readonly BatchResult[] | null {
     const last = shard.writers.get(writer)
     if (last !== undefined && last.serial >= serial) return last.results
+    if (shard.fence === CLOSED) return null
     const results = batches.map((batch) => {
       const conflict = conflictOf(shard, batch, nowMs)
       if (conflict !== null) return { conflict }
@@ -218,6 +245,24 @@ export class MemoryEngine implements Engine {
     })
     shard.writers.set(writer, { serial, results })
     return results
+  }
+
+  #restore(step: RestoreStep): Restored {
+    const { spaces, shards } = this.#tables
+    const closed = [...shards.values()].flat().filter(({ fence }) => fence === CLOSED)
+    if (step.kind === 'close') {
+      for (const [name, { id }] of spaces)
+        if (shards.get(id)!.some(({ fence, rows }) => fence !== CLOSED && rows.size > 0)) return { used: name }
+      for (const shard of step.spaces.flatMap((id) => shards.get(id) ?? [])) shard.fence = CLOSED
+    } else if (step.kind === 'clear') for (const shard of closed) Object.assign(shard, { rows: new Map(), log: [] })
+    else if (step.kind === 'load')
+      for (const { shard, key, ...row } of step.rows) this.#existing(step.space, shard).rows.set(key, row)
+    else
+      for (const shard of closed) {
+        const revision = Math.max(shard.revision + 1, step.revision + 1, this.#nowUs)
+        Object.assign(shard, { fence: 0, revision, log: [{ revision, key: null, row: null }] })
+      }
+    return 'done'
   }
 
   #renew(renewal: Renewal): readonly MemberRow[] {
@@ -279,6 +324,17 @@ export class MemoryEngine implements Engine {
   }
 }
 
+function pageOf(shard: Shard | undefined, { start, end, reverse, limit }: Listing, maxBytes: number): Listed {
+  const { rows = [], fence = 0, revision = 0 } = shard ?? {}
+  const all = [...rows]
+    .filter(([key]) => key >= start && (end === null || key < end))
+    .sort(([a], [b]) => (a < b === reverse ? 1 : -1))
+  let count = 0
+  for (let bytes = 0; count < Math.min(limit, all.length) && bytes < maxBytes; count++)
+    bytes += all[count]![1].value.length
+  return { rows: all.slice(0, count), following: all[count]?.[0] ?? null, fence, revision }
+}
+
 function conflictOf({ rows }: Shard, batch: Batch, nowMs: number): { key: string; revision: number } | null {
   for (const { key, revision } of batch) {
     const row = rows.get(key)
@@ -321,7 +377,7 @@ function isExpired({ expiresAtMs = Number.POSITIVE_INFINITY }: StoredRow, nowMs:
 }
 
 /** Rows are never mutated, so the copy shares them. */
-function copyOf({ members, nodes, spaces, shards }: Tables): Tables {
+function copyOf({ members, nodes, spaces, shards, ...rest }: Tables): Tables {
   const copied = (shard: Shard): Shard => ({
     ...shard,
     rows: new Map(shard.rows),
@@ -329,6 +385,7 @@ function copyOf({ members, nodes, spaces, shards }: Tables): Tables {
     writers: new Map(shard.writers),
   })
   return {
+    ...rest,
     members: new Map(members),
     nodes: new Map([...nodes].map(([uid, node]) => [uid, { ...node }])),
     spaces: new Map(spaces),

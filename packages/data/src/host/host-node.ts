@@ -22,6 +22,7 @@ import {
   withLeaving,
 } from '../control/shard-map.ts'
 import { KeyspaceFolderError, KeyspaceOptionsError, notInitialized } from '../errors.ts'
+import { refusalOf, type Storage } from '../store/storage.ts'
 import { Feeds } from './feeds.ts'
 import { Problems } from './health/problems.ts'
 import { HostReport } from './health/report.ts'
@@ -54,6 +55,7 @@ export class HostNode {
   readonly controller: Controller
   readonly problems: Problems
   readonly #startedMs: number
+  readonly #storage: Storage
   #refusal: Refusal | null = null
   /** The map that the folder had at the start, until this node is admitted. */
   stored: ShardMap | null = null
@@ -74,6 +76,7 @@ export class HostNode {
     this.#options = options
     this.#listener = listener
     this.#startedMs = ctx.clock.now()
+    this.#storage = { node: system.name, uid: system.uid, sinceMs: ctx.clock.wall(), engine: null }
     this.identity = new Identity(system, options)
     this.peers = new Peers(ctx)
     this.#editor = new MapEditor(ctx)
@@ -143,6 +146,13 @@ export class HostNode {
       this.replicas.restarted()
     }
     this.#save()
+  }
+
+  /** Answers a node that keeps this keyspace in an engine. @returns null if this node does not use the keyspace */
+  compareStorage(other: Storage): Storage | null {
+    const refusal = refusalOf(this.#options, this.#storage, other)
+    if (refusal !== null) this.#refuse(refusal)
+    return this.#refusal === null ? this.#storage : null
   }
 
   #refuse(refusal: Refusal): void {

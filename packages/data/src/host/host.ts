@@ -12,6 +12,7 @@ import type { ControllerOptions } from '../control/controller.ts'
 import type { ShardMap } from '../control/shard-map.ts'
 import type { KeyspaceStatus } from '../control/status.ts'
 import type { Digest } from '../rows/digest.ts'
+import type { Rival } from '../store/storage.ts'
 import type { HostHealth } from './health/report.ts'
 import { HostNode } from './host-node.ts'
 import type { Refusal } from './identity/identity.ts'
@@ -37,7 +38,7 @@ export interface DrainRequest {
   readonly isDraining: boolean
 }
 
-export interface Inner extends Host {
+export interface Inner extends Host, Rival {
   $load: () => void
   $loaded: (map: ShardMap | null) => void
   $notLoaded: (error: Error) => void
@@ -110,6 +111,7 @@ export function host(system: ActorSystem, options: HostOptions, listener: HostLi
         health: () => node.report.health,
         leaders: () => node.replicas.leaders,
         $introduce: (known) => node.introduce(known),
+        $storage: (other) => node.compareStorage(other),
         $map: waking((map: ShardMap) => node.adopt(map)),
         $hosts: waking((refs: readonly Ref<Host>[]) => node.update(refs)),
         $connected: waking((refs: readonly Ref<Host>[]) => node.peers.setConnected(refs)),

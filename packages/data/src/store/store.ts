@@ -5,9 +5,10 @@ import { type BackupOptions, backup } from '../backup/backup.ts'
 import type { BackupChunks, BackupSummary } from '../backup/format.ts'
 import { restore } from '../backup/restore.ts'
 import type { KeyspaceStatus, NodeStatus } from '../control/status.ts'
+import { connections } from '../engine/breakers.ts'
 import type { Engine } from '../engine/engine.ts'
 import { checkNoReplicaOptions, EngineNode } from '../engine/engine-node.ts'
-import { BackupError, mapChanged } from '../errors.ts'
+import { mapChanged } from '../errors.ts'
 import { nodeWitness } from '../host/identity/witness.ts'
 import { localData, type StoreOptions } from './local-data.ts'
 import { type RemoveOptions, removeEngineNode, removeNode } from './removal.ts'
@@ -49,6 +50,9 @@ export function store(system: ActorSystem, options?: StoreOptions): Store {
     const before = joined === undefined ? '' : `, before keyspace() and entities() ("${joined}" is already joined)`
     throw new InvalidOptionError('store', 'options', `set only once${before}`, options)
   }
+  const listing = system.extension(connections)
+  if (engine !== undefined && listing.size > 0 && !listing.has(engine))
+    throw new InvalidOptionError('store', 'engine', 'the same object whose "membership" the system uses', engine.name)
   data.defaults = { ...options }
   if (engine !== undefined) {
     data.engine = new EngineNode(system, engine)
@@ -125,8 +129,8 @@ export class Store {
   }
 
   /**
-   * Yields the bytes of a backup: a consistent snapshot of all keyspaces and entity types of the cluster. Writes pause for up to
-   * 0.3 s at the start. Rows are read as the caller consumes the chunks.
+   * Yields the bytes of a backup: a consistent snapshot of all keyspaces and entity types of the cluster. Without an engine, writes
+   * pause for up to 0.3 s at the start. Rows are read as the caller consumes the chunks.
    *
    * ```ts
    * await pipeline(data.backup(), createWriteStream('shop.backup'))
@@ -135,7 +139,6 @@ export class Store {
    * end marker
    */
   async *backup(options: BackupOptions = {}): AsyncGenerator<Uint8Array, void, undefined> {
-    this.#checkNoEngine('back up')
     yield* backup(this.#system, options)
   }
 
@@ -150,14 +153,7 @@ export class Store {
    * @returns rejects with {@link BackupError} or {@link NewerFormatError}
    */
   async restore(read: () => BackupChunks, options: Pick<BackupOptions, 'timeoutMs'> = {}): Promise<BackupSummary> {
-    this.#checkNoEngine('restore into')
     return restore(this.#system, read, options)
-  }
-
-  #checkNoEngine(action: string): void {
-    const name = this.#system.extension(localData).engine?.engine.name
-    if (name === undefined) return
-    throw new BackupError('engine', `Troupe cannot ${action} ${name}; use the database's own tools, such as pg_dump`)
   }
 
   async #setDraining(call: 'drain' | 'undrain', name: string, options: AskOptions): Promise<void> {

@@ -12,7 +12,7 @@ import { isSlow } from '../../../../../scripts/testing/slow-suite.ts'
 import { EngineShards } from '../../entities/storage/engine-shards.ts'
 import { byEntity } from '../../entities/storage/row-keys.ts'
 import { Notices, shardsContract } from '../../entities/storage/shards.contract.ts'
-import { entities, entity, keyspace, memoryEngine, store } from '../../index.ts'
+import { checkBackup, entities, entity, keyspace, memoryEngine, store } from '../../index.ts'
 import { EngineNode } from '../engine-node.ts'
 import { keyspaceContract } from '../keyspace.contract.ts'
 import { postgres } from './postgres.ts'
@@ -389,6 +389,80 @@ quickTest(
     t.deepEqual(downs(await renew(0)), ['0'])
   },
 )
+
+// Backups
+
+async function all(items) {
+  const list = []
+  for await (const item of items) list.push(item)
+  return list
+}
+
+unless(noPgBouncer ?? notSlow, test.serial)(
+  'a backup behind PgBouncer has one moment, and moves to the embedded store and back',
+  async (t) => {
+    const bouncer = { connectionString: await server.pgBouncer() }
+    const old = await nodeOf(t, poolOf(bouncer), { schema: newSchema() })
+    const rows = keyspace(old.system, 'rows', { shards: 1 })
+    const keys = ['', 'a\0b', '\ud800', ...Array.from({ length: 4_500 }, (_, i) => `${i}`)]
+    await Promise.all(keys.map((key) => rows.put(key, 'x'.repeat(500), { ttlMs: 600_000, ...PATIENT })))
+    await old.ask('x', 'add', undefined, { id: 'once' })
+    await old.ask('sleeper', 'later', 500)
+    const before = await all(rows.list())
+    const backup = old.data.backup()
+    const chunks = [(await backup.next()).value]
+    await Promise.all([rows.delete('999'), rows.put('late', 1), old.ask('x', 'add')])
+    chunks.push(...(await all(backup)))
+
+    const embedded = await createSystem({ name: 'a', askTimeoutMs: 60_000, log: false })
+    t.teardown(() => embedded.stop())
+    entities(embedded, cart)
+    keyspace(embedded, 'rows')
+    await store(embedded).restore(() => chunks)
+    const again = await all(store(embedded).backup())
+    const next = await nodeOf(t, poolOf(bouncer), { schema: newSchema() })
+    const restored = keyspace(next.system, 'rows')
+    t.deepEqual(await next.data.restore(() => again), await checkBackup(again))
+    t.deepEqual(await all(restored.list()), before)
+    t.deepEqual([await next.ask('x', 'add', undefined, { id: 'once' }), await next.ask('x', 'add')], [1, 2])
+    await until('the alarm has not rung', async () => (await next.ask('sleeper', 'get')) === 1)
+    t.like(await t.throwsAsync(next.data.restore(() => again)), { reason: 'has-data' })
+    t.deepEqual([...old.log, ...next.log], [])
+  },
+)
+
+slowTest('an interrupted restore is never served, and a backup ends with its connection or its node', async (t) => {
+  const pool = poolOf()
+  const old = await nodeOf(t, pool, { schema: newSchema() })
+  const rows = keyspace(old.system, 'rows')
+  await Promise.all(Array.from({ length: 30 }, (_, i) => rows.put(`${i}`, new Uint8Array(100_000), PATIENT)))
+  const chunks = await all(old.data.backup())
+
+  const cut = old.data.backup()
+  await cut.next()
+  await admin.query("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE state = 'idle in transaction'")
+  await t.throwsAsync(all(cut), { code: 'BACKUP_FAILED', message: /the backup is incomplete/ })
+  await Promise.all([old.data.backup().next(), old.data.backup().next()])
+  await t.throwsAsync(old.data.backup({ timeoutMs: 100 }).next(), { message: /would leave none of the pool's 3/ })
+  await old.system.stop()
+  t.is(pool.idleCount, pool.totalCount)
+
+  const schema = newSchema()
+  const first = await nodeOf(t, poolOf(), { schema })
+  keyspace(first.system, 'rows')
+  let readings = 0
+  const dying = () => (++readings === 1 ? chunks : chunks.slice(0, -2))
+  await t.throwsAsync(first.data.restore(dying), { message: /the restore is incomplete/ })
+  await first.system.stop()
+  t.true((await admin.query(`SELECT FROM ${schema}.troupe_rows`)).rowCount > 0)
+  const second = await nodeOf(t, poolOf(), { schema })
+  const [restored, message, soon] = [keyspace(second.system, 'rows'), /is being restored/, { timeoutMs: 500 }]
+  await second.fails(message)
+  const requests = [restored.get('0', soon), restored.delete('none', soon), second.ask('x', 'get', undefined, soon)]
+  await Promise.all(requests.map((request) => t.throwsAsync(request, { message })))
+  await second.data.restore(() => chunks)
+  t.deepEqual([(await all(restored.list())).length, await second.ask('x', 'add')], [30, 1])
+})
 
 // Bad input and faults
 

@@ -13,12 +13,15 @@ import type {
   Listed,
   Move,
   Read,
+  Restored,
+  RestoreStep,
   ShardKey,
+  Snapshot,
   Space,
   Swept,
   Write,
 } from '../engine.ts'
-import { codeOf, type PostgresPool, Queries } from './queries.ts'
+import { codeOf, type PostgresPool, Queries, type Runner } from './queries.ts'
 import { migrations } from './schema.ts'
 
 export type { PostgresPool }
@@ -74,6 +77,7 @@ const DUPLICATE: readonly string[] = ['23505', '42P06', '42P07', '42710', '42723
 /** Sorts after every key, which has at most 1,024 characters. */
 const END = '\uffff'.repeat(1_025)
 
+type Operation = Exclude<keyof Database, 'revisionAt'> | 'revision_at'
 type Row = readonly [value: string, revision: number, expiresAtMs: number | null]
 
 class PostgresDatabase implements Database {
@@ -192,12 +196,19 @@ class PostgresDatabase implements Database {
     return { shards: states, rows: rows.map((row) => row && rowOf(row)) }
   }
 
-  async list(space: number, shard: number, { start, end, reverse, limit }: Listing, maxBytes: number): Promise<Listed> {
+  list(space: number, shard: number, listing: Listing, maxBytes: number): Promise<Listed> {
+    return this.#list(this.#queries, space, shard, listing, maxBytes)
+  }
+
+  async #list(runner: Runner, space: number, shard: number, listing: Listing, maxBytes: number): Promise<Listed> {
+    const { start, end, reverse, limit } = listing
     const values = [space, shard, bytesOf(start), bytesOf(end ?? END), reverse, limit, maxBytes]
-    const [rows, following, revision] = await this.#call<[[string, ...Row][], string | null, number]>('list', ...values)
+    type Page = [rows: [string, ...Row][], following: string | null, fence: number, revision: number]
+    const [rows, following, fence, revision] = await this.#callOn<Page>(runner, 'list', values)
     return {
       rows: rows.map(([key, ...row]) => [keyOf(key), rowOf(row)]),
       following: following === null ? null : keyOf(following),
+      fence,
       revision,
     }
   }
@@ -210,13 +221,14 @@ class PostgresDatabase implements Database {
     space: number,
     shard: number,
     { writer, serial, nowMs, batches }: Write,
-  ): Promise<readonly BatchResult[]> {
+  ): Promise<readonly BatchResult[] | null> {
     const changes = batches.flat().map((change) => ({ ...change, bytes: bytesOf(change.key) }))
-    const results = await this.#call<{ revision: number; deleted: number; conflict?: number }[]>(
+    const results = await this.#call<{ revision: number; deleted: number; conflict?: number }[] | null>(
       'write',
       ...[space, shard, writer, serial, nowMs, batches.map(({ length }) => length)],
       ...columnsOf(changes, 'bytes', 'value', 'revision', 'above', 'expiresAtMs'),
     )
+    if (results === null) return null
     return results.map(({ revision, deleted, conflict }) =>
       conflict === undefined ? { revision, deleted } : { conflict: { key: changes[conflict]!.key, revision } },
     )
@@ -244,11 +256,38 @@ class PostgresDatabase implements Database {
     return { expired: expired.map(keyOf), isDone }
   }
 
+  async freeze(): Promise<Snapshot> {
+    if (!this.#isMigrated) await this.#migrate()
+    const transaction = await this.#queries.snapshot()
+    try {
+      const [format, spaces] = await this.#callOn<[number, Snapshot['spaces']]>(transaction, 'freeze', [])
+      this.#checkFormat(format)
+      return { spaces, list: (...values) => this.#list(transaction, ...values), release: transaction.end }
+    } catch (error) {
+      transaction.end()
+      throw error
+    }
+  }
+
+  restore(id: string, serial: number, step: RestoreStep): Promise<Restored> {
+    const rows = step.kind === 'load' ? step.rows.map((row) => ({ ...row, bytes: bytesOf(row.key) })) : []
+    const { spaces, limit, space, revision }: Partial<Record<string, unknown>> = step
+    return this.#call(
+      'restore',
+      ...[id, serial, step.kind, spaces, limit ?? space ?? revision],
+      ...columnsOf(rows, 'shard', 'bytes', 'value', 'revision', 'expiresAtMs'),
+    )
+  }
+
+  #call<T>(operation: Operation, ...values: unknown[]): Promise<T> {
+    return this.#callOn(this.#queries, operation, values)
+  }
+
   /** The result comes as text, so that the application's type parsers have no effect on it. */
-  async #call<T>(operation: Exclude<keyof Database, 'revisionAt'> | 'revision_at', ...values: unknown[]): Promise<T> {
+  async #callOn<T>(runner: Runner, operation: Operation, values: unknown[]): Promise<T> {
     const parameters = values.map((_, i) => `$${i + 1}`).join()
     const text = `SELECT ${this.#quoted}.troupe_${operation}(${parameters})::text AS result`
-    return JSON.parse(String(await this.#queries.run(text, values)))
+    return JSON.parse(String(await runner.run(text, values)))
   }
 }
 

@@ -7,7 +7,10 @@ export interface PostgresPool {
   on(event: 'error', listener: (error: Error) => void): unknown
   readonly totalCount: number
   readonly waitingCount: number
+  readonly options?: { readonly max?: number | undefined }
 }
+
+export type Runner = Pick<Queries, 'run'>
 
 interface PostgresClient {
   query(query: {
@@ -19,12 +22,18 @@ interface PostgresClient {
   off(event: 'error', listener: (error: Error) => void): unknown
 }
 
+type Reason = Exclude<EngineError['reason'], 'restoring'>
+
 /** A pool cannot cancel a request for a connection. Above this number of abandoned requests, queries fail without making another. */
 const MAX_ABANDONED = 16
 /** The attempts of a query that fails because of a concurrent transaction, which happens above the isolation level READ COMMITTED. */
 const MAX_ATTEMPTS = 10
 /** SQLSTATE codes, from "PostgreSQL Error Codes". */
 const CONCURRENT: readonly string[] = ['40001', '40P01']
+
+/** An open snapshot keeps the server from vacuuming, so the server ends one that nobody reads. */
+const BEGIN_SNAPSHOT =
+  "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET LOCAL idle_in_transaction_session_timeout = '10min'"
 
 const guarded = new WeakSet<PostgresPool>()
 
@@ -35,6 +44,8 @@ export class Queries {
   readonly #title: string
   readonly #timeoutMs: number
   #abandoned = 0
+  /** Ends each open snapshot. */
+  readonly #snapshots = new Set<() => void>()
 
   /** @param title names the database in errors */
   constructor(system: ActorSystem, pool: PostgresPool, title: string, timeoutMs: number) {
@@ -45,6 +56,10 @@ export class Queries {
     // Without a listener, an idle connection that the server closes would end the process. The next query reports a lasting failure.
     if (!guarded.has(pool)) pool.on('error', (error) => system.log.debug('an idle database connection was lost', error))
     guarded.add(pool)
+    // `pool.end()` would wait for their connections.
+    system.onStop('actors-stopped', 'snapshots of the database', () => {
+      for (const end of this.#snapshots) end()
+    })
   }
 
   /** @returns the column `result` of the first row, if the query has one statement. Rejects with {@link EngineError} */
@@ -59,7 +74,42 @@ export class Queries {
     }
   }
 
-  async #attempt(text: string, values: unknown[]): Promise<unknown> {
+  /** Starts a read-only transaction, whose queries see one moment. It holds a connection until `end`, or until a query fails. */
+  async snapshot(): Promise<Runner & { readonly end: () => void }> {
+    const max = this.#pool.options?.max ?? Number.POSITIVE_INFINITY
+    if (this.#snapshots.size + 1 >= max)
+      throw this.#error('pool', `each backup holds a connection, and would leave none of the pool's ${max}`)
+    let client: PostgresClient | undefined
+    let failure: EngineError | null = null
+    const fail = (error: Error): EngineError => {
+      // Closing the connection ends the transaction, and rejects its query.
+      if (this.#snapshots.delete(end)) client?.release(true)
+      failure ??= error instanceof EngineError ? error : this.#explained(error)
+      return failure
+    }
+    const end = (): void => void fail(new EngineError('unreachable', `${this.#title}: this node is stopping`))
+    this.#snapshots.add(end)
+    await this.#attempt(BEGIN_SNAPSHOT, [], (kept) => {
+      if (failure !== null) return kept.release(true)
+      client = kept
+      kept.on('error', fail)
+    }).catch(fail)
+    const run = async (text: string, values: unknown[] = []): Promise<unknown> => {
+      if (failure !== null) throw failure
+      const timer = this.#system.after(this.#timeoutMs, () => fail(this.#noAnswer()))
+      try {
+        return (await client!.query({ text, values })).rows[0]?.result
+      } catch (error) {
+        throw fail(error as Error)
+      } finally {
+        timer.cancel()
+      }
+    }
+    return { run, end }
+  }
+
+  /** @param keep receives the connection after a success, instead of the pool */
+  async #attempt(text: string, values: unknown[], keep?: (client: PostgresClient) => void): Promise<unknown> {
     if (this.#abandoned >= MAX_ABANDONED) throw this.#noConnection()
     const connecting = this.#pool.connect()
     let client: PostgresClient | null = null
@@ -68,7 +118,7 @@ export class Queries {
       fail = reject
     })
     const timer = this.#system.after(this.#timeoutMs, () => {
-      if (client !== null) return fail(this.#error('timeout', `no answer within ${this.#timeoutMs} ms`))
+      if (client !== null) return fail(this.#noAnswer())
       this.#abandon(connecting)
       fail(this.#noConnection())
     })
@@ -85,7 +135,8 @@ export class Queries {
     } finally {
       timer.cancel()
       // A connection that has failed may lead to a former primary, or still run the query.
-      client?.release(!isUsable)
+      if (isUsable && keep !== undefined) keep(client!)
+      else client?.release(!isUsable)
       client?.off('error', fail!)
     }
   }
@@ -96,6 +147,10 @@ export class Queries {
       .then((client) => client.release())
       .catch((error) => this.#system.log.debug('a database connection failed after its deadline', error))
       .finally(() => this.#abandoned--)
+  }
+
+  #noAnswer(): EngineError {
+    return this.#error('timeout', `no answer within ${this.#timeoutMs} ms`)
   }
 
   #noConnection(cause?: Error): EngineError {
@@ -118,7 +173,7 @@ export class Queries {
     return this.#error(REASONS[code] ?? REASONS[code.slice(0, 2)] ?? 'query', what, error)
   }
 
-  #error(reason: EngineError['reason'], what: string, cause?: Error): EngineError {
+  #error(reason: Reason, what: string, cause?: Error): EngineError {
     return new EngineError(reason, `${this.#title}: ${what}; ${WAYS_OUT[reason]}`, cause)
   }
 }
@@ -129,7 +184,7 @@ export function codeOf(error: unknown): string {
 }
 
 /** By SQLSTATE code, or by its class. */
-const REASONS: Readonly<Record<string, EngineError['reason']>> = {
+const REASONS: Readonly<Record<string, Reason>> = {
   '08': 'unreachable',
   '57': 'unreachable',
   '3D000': 'unreachable',
@@ -147,7 +202,7 @@ const REASONS: Readonly<Record<string, EngineError['reason']>> = {
   P0002: 'schema',
 }
 
-const WAYS_OUT: Readonly<Record<EngineError['reason'], string>> = {
+const WAYS_OUT: Readonly<Record<Reason, string>> = {
   unreachable: 'check that the server runs, and the host, port and database of the pool',
   credentials: 'check the user and password of the pool, and pg_hba.conf',
   privilege:

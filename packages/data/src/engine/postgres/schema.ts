@@ -4,6 +4,7 @@
  *
  * Keys are big-endian UTF-16 in `bytea`: `text` rejects NUL, and no collation sorts as JavaScript does. Functions return JSON.
  */
+import { CLOSED } from '../engine.ts'
 
 /**
  * The statements that lead to each format, from format 1 on. A step runs in one transaction, and fails with a duplicate if another
@@ -19,8 +20,8 @@ export function migrations(schema: string): readonly string[] {
     SET search_path = ${schema}, pg_temp SET lock_timeout = '5s'
     SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
     AS $$ ${body} $$;`
-  const functions = Object.entries({ ...FUNCTIONS, ...KEYSPACE_FUNCTIONS }).map(([signature, body]) =>
-    define(signature, body),
+  const functions = Object.entries({ ...FUNCTIONS, ...KEYSPACE_FUNCTIONS, ...BACKUP_FUNCTIONS }).map(
+    ([signature, body]) => define(signature, body),
   )
   return [tables(schema) + functions.join('')]
 }
@@ -49,13 +50,20 @@ const tables = (schema: string): string => `
     PRIMARY KEY (space, shard, revision, place));
   CREATE TABLE ${schema}.troupe_writers (
     space bigint, shard integer, writer text, serial bigint NOT NULL, results json NOT NULL, at timestamptz NOT NULL,
-    PRIMARY KEY (space, shard, writer)) WITH (fillfactor = 50);`
+    PRIMARY KEY (space, shard, writer)) WITH (fillfactor = 50);
+  -- The latest restore, and its latest step.
+  CREATE TABLE ${schema}.troupe_restores (one boolean PRIMARY KEY, id text NOT NULL, serial bigint NOT NULL);
+  INSERT INTO ${schema}.troupe_restores VALUES (true, '', 0);`
 
 const NOW_US = '(extract(epoch FROM clock_timestamp()) * 1000000)::bigint'
 
 /** An acknowledged write must survive a crash of the server, whatever its default. The setting lasts until the commit. */
 const DURABLE = `
   IF current_setting('synchronous_commit') = 'off' THEN PERFORM set_config('synchronous_commit', 'on', true); END IF;`
+
+/** A standby may show a fence that has ended, and lack acknowledged writes. */
+const PRIMARY = `
+  IF pg_is_in_recovery() THEN RAISE read_only_sql_transaction USING MESSAGE = 'the server is a standby'; END IF;`
 
 const ROW = `encode(r.value, 'base64'), r.revision, r.expires`
 
@@ -158,7 +166,8 @@ const FUNCTIONS: Readonly<Record<string, string>> = {
     DECLARE _now bigint := ${NOW_US}; _fence bigint;
     BEGIN
       ${DURABLE}
-      UPDATE troupe_shards SET fence = greatest(revision + 1, _now), revision = greatest(revision + 1, _now), serial = 0
+      UPDATE troupe_shards SET fence = CASE fence WHEN ${CLOSED} THEN fence ELSE greatest(revision + 1, _now) END,
+        revision = greatest(revision + 1, _now), serial = 0
       WHERE space = _space AND shard = _shard RETURNING fence INTO STRICT _fence;
       RETURN to_json(_fence);
     END`,
@@ -199,8 +208,7 @@ const FUNCTIONS: Readonly<Record<string, string>> = {
 
   'read(_space bigint, _shards integer[], _key_shards integer[], _keys bytea[], _max_bytes integer)': `
     BEGIN
-      -- A standby may show a fence that has ended.
-      IF pg_is_in_recovery() THEN RAISE read_only_sql_transaction USING MESSAGE = 'the server is a standby'; END IF;
+      ${PRIMARY}
       RETURN json_build_array(
         ARRAY(
           SELECT (SELECT json_build_object('fence', fence, 'revision', revision) FROM troupe_shards WHERE space = _space AND shard = s.shard)
@@ -218,12 +226,14 @@ const FUNCTIONS: Readonly<Record<string, string>> = {
 
   'list(_space bigint, _shard integer, _start bytea, _end bytea, _reverse boolean, _limit integer, _max_bytes integer)': `
     BEGIN
+      ${PRIMARY}
       RETURN (
         WITH r AS (SELECT *, n <= _limit AND before < _max_bytes AS fits FROM (${scan('ASC')} UNION ALL ${scan('DESC')}) scanned)
         SELECT json_build_array(
           ARRAY(SELECT json_build_array(encode(key, 'base64'), ${ROW}) FROM r WHERE fits ORDER BY n),
           (SELECT encode(key, 'base64') FROM r WHERE NOT fits ORDER BY n LIMIT 1),
-          (SELECT coalesce(max(revision), 0) FROM troupe_shards WHERE space = _space AND shard = _shard)));
+          coalesce(max(fence), 0), coalesce(max(revision), 0))
+        FROM troupe_shards WHERE space = _space AND shard = _shard);
     END`,
 
   // Locked rows are skipped, so that this never waits for a commit.
@@ -248,13 +258,14 @@ const KEYSPACE_FUNCTIONS: Readonly<Record<string, string>> = {
     _keys bytea[], _values bytea[], _expected bigint[], _above bigint[], _expires double precision[])`]: `
     DECLARE
       _revision bigint; _floor bigint; _last troupe_writers; _results json[] := '{}'; _size integer; _first integer := 1;
-      _actual bigint; _deleted integer; _was_live boolean;
+      _fence bigint; _actual bigint; _deleted integer; _was_live boolean;
     BEGIN
       ${DURABLE}
       -- The lock makes revisions follow the order of the commits.
-      SELECT revision INTO STRICT _revision FROM troupe_shards WHERE space = _space AND shard = _shard FOR UPDATE;
+      SELECT fence, revision INTO STRICT _fence, _revision FROM troupe_shards WHERE space = _space AND shard = _shard FOR UPDATE;
       SELECT * INTO _last FROM troupe_writers WHERE space = _space AND shard = _shard AND writer = _writer;
       IF _last.serial >= _serial THEN RETURN _last.results; END IF;
+      IF _fence = ${CLOSED} THEN RETURN 'null'; END IF;
       <<batches>>
       FOREACH _size IN ARRAY _sizes LOOP
         _first := _first + _size;
@@ -332,5 +343,59 @@ const KEYSPACE_FUNCTIONS: Readonly<Record<string, string>> = {
         AND writer NOT IN (SELECT uid FROM troupe_nodes) FOR UPDATE SKIP LOCKED));
       _expired := ARRAY(SELECT encode(key, 'base64') FROM troupe_rows WHERE space = _space AND expires <= _now ORDER BY expires LIMIT _limit);
       RETURN json_build_array(_expired, _is_done AND cardinality(_expired) < _limit);
+    END`,
+}
+
+const CLOSED_SPACES = `ARRAY(SELECT space FROM troupe_shards WHERE shard = 1 AND fence = ${CLOSED})`
+
+/** The functions of backups, by signature. `Database` describes each operation. */
+const BACKUP_FUNCTIONS: Readonly<Record<string, string>> = {
+  'freeze()': `
+    BEGIN
+      ${PRIMARY}
+      RETURN json_build_array(
+        (SELECT max(version) FROM troupe_format),
+        ARRAY(
+          SELECT json_build_object(
+            'name', name, 'id', id, 'shards', shards, 'partition', partition, 'revision', max(revision), 'isClosed', min(fence) = ${CLOSED})
+          FROM troupe_spaces JOIN troupe_shards ON space = id GROUP BY name ORDER BY name));
+    END`,
+
+  // `_number` is the limit of `clear`, the space of `load`, and the revision of `open`.
+  [`restore(_id text, _serial bigint, _kind text, _spaces bigint[], _number bigint,
+    _shards integer[], _keys bytea[], _values bytea[], _revisions bigint[], _expires double precision[])`]: `
+    DECLARE _last troupe_restores; _used text; _space bigint; _result json := '"done"'; _now bigint := ${NOW_US};
+    BEGIN
+      ${DURABLE}
+      SELECT * INTO STRICT _last FROM troupe_restores FOR UPDATE;
+      IF NOT (_last.id = _id AND _serial - _last.serial IN (0, 1) OR _last.id <> _id AND _kind = 'close') THEN
+        RETURN '"replaced"';
+      END IF;
+      CASE _kind
+      WHEN 'close' THEN
+        -- The locks wait for commits in flight, so that the next statement sees their rows.
+        PERFORM FROM troupe_shards WHERE space = ANY (_spaces) ORDER BY space, shard FOR UPDATE;
+        SELECT name INTO _used FROM troupe_spaces
+        WHERE id <> ALL (${CLOSED_SPACES}) AND (SELECT true FROM troupe_rows WHERE space = id LIMIT 1) ORDER BY name LIMIT 1;
+        IF FOUND THEN RETURN json_build_object('used', _used); END IF;
+        UPDATE troupe_shards SET fence = ${CLOSED} WHERE space = ANY (_spaces);
+      WHEN 'clear' THEN
+        FOREACH _space IN ARRAY ${CLOSED_SPACES} LOOP
+          DELETE FROM troupe_rows WHERE ctid = ANY (ARRAY(SELECT ctid FROM troupe_rows WHERE space = _space LIMIT _number));
+          IF FOUND THEN _result := '"more"'; END IF;
+          DELETE FROM troupe_changes WHERE ctid = ANY (ARRAY(SELECT ctid FROM troupe_changes WHERE space = _space LIMIT _number));
+          IF FOUND THEN _result := '"more"'; END IF;
+        END LOOP;
+      WHEN 'load' THEN
+        INSERT INTO troupe_rows SELECT _number, * FROM unnest(_shards, _keys, _values, _revisions, _expires) ON CONFLICT DO NOTHING;
+      WHEN 'open' THEN
+        PERFORM FROM troupe_shards WHERE fence = ${CLOSED} ORDER BY space, shard FOR UPDATE;
+        WITH opened AS (
+          UPDATE troupe_shards SET fence = 0, revision = greatest(revision + 1, _number + 1, _now) WHERE fence = ${CLOSED}
+          RETURNING space, shard, revision)
+        INSERT INTO troupe_changes SELECT *, 0 FROM opened;
+      END CASE;
+      UPDATE troupe_restores SET id = _id, serial = _serial WHERE one;
+      RETURN _result;
     END`,
 }

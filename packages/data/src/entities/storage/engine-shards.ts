@@ -1,6 +1,6 @@
 import { rangeAt } from '../../control/shard-map.ts'
 import type { Operations } from '../../control/status.ts'
-import type { Commit, Committed, Read, ShardKey, ShardState } from '../../engine/engine.ts'
+import { CLOSED, type Commit, type Committed, type Read, type ShardKey, type ShardState } from '../../engine/engine.ts'
 import type { EngineSpace } from '../../engine/engine-space.ts'
 import { Queue } from '../../engine/queue.ts'
 import type { Batch, Change, Found, Listing, Page, StoredRow } from '../../rows/operations.ts'
@@ -53,7 +53,10 @@ export class EngineShards implements Shards {
     // A node that resumes after a pause must not take its former shards from their new owners.
     if (node.hasLapsed && this.#type.release()) throw this.#type.unavailable()
     const id = this.#type.id
-    const fence = await node.breakers.call('claim', (database) => database.claim(id, shard))
+    const fence = this.#type.isClosed
+      ? CLOSED
+      : await node.breakers.call('claim', (database) => database.claim(id, shard))
+    this.#checkOpen(fence)
     claimed.set(shard, { fence, revision: fence })
     return fence
   }
@@ -77,6 +80,7 @@ export class EngineShards implements Shards {
 
   async get(shard: number, keys: readonly string[], revision: number): Promise<Found> {
     const { state, rows } = await this.#get(shard, keys)
+    this.#checkOpen(state?.fence)
     if (state !== null && state.revision >= revision) return { rows }
     if (state !== null) this.#type.rewound()
     return { elsewhere: true }
@@ -85,18 +89,25 @@ export class EngineShards implements Shards {
   /** Reads the latest row of an entity, from any node; null if there is none. */
   async read(key: string): Promise<Uint8Array | null> {
     const shard = rangeAt(this.#type, positionOf(key)) + 1
-    return (await this.#get(shard, [stateRow(key)])).rows[0]?.value ?? null
+    const { state, rows } = await this.#get(shard, [stateRow(key)])
+    this.#checkOpen(state?.fence)
+    return rows[0]?.value ?? null
   }
 
   async list(shard: number, listing: Listing): Promise<Page> {
     const { node, ranges } = this.#type
     const id = this.#type.id
-    const { rows, following, revision } = await node.breakers.call('list', (database) =>
+    const { rows, following, fence, revision } = await node.breakers.call('list', (database) =>
       database.list(id, shard, listing, MAX_READ_BYTES),
     )
+    this.#checkOpen(fence)
     const spans = [{ from: ranges[shard - 1]!.from, to: ranges[shard]?.from ?? null }]
     // The smallest string after a key is the key followed by a zero character.
     return { rows, next: following !== null && listing.reverse ? `${following}\0` : following, spans, revision }
+  }
+
+  #checkOpen(fence: number | undefined): void {
+    if (fence === CLOSED) throw this.#type.closed()
   }
 
   #get(

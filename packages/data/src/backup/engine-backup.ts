@@ -1,0 +1,136 @@
+/*
+ * Backups of a store with an engine. A backup reads one snapshot of the database. A restore closes the shards, loads the rows in many
+ * short transactions, and opens all shards in one. The database records that they are closed, so they stay closed whichever node dies.
+ */
+import { extension } from '@troupe/core'
+import { rangeAt } from '../control/shard-map.ts'
+import type { Restored, RestoredRow, RestoreStep, Snapshot } from '../engine/engine.ts'
+import type { EngineNode } from '../engine/engine-node.ts'
+import { retried } from '../engine/keyspace-writes.ts'
+import { BackupError, EngineError } from '../errors.ts'
+import { type BackupChunks, type CheckedBackup, pagesOf, writeBackup } from './format.ts'
+import { checkJoined, failureOf, importedRows, STEP_BYTES } from './importing.ts'
+
+/** The limits of one query. */
+const PAGE_ROWS = 2_000
+const PAGE_BYTES = 1024 * 1024
+
+const restores = /* @__PURE__ */ extension('restores', () => ({ count: 0 }))
+
+/** Yields a backup of all spaces in the database, whether or not a running node has joined them. */
+export async function* backUpEngine(
+  node: EngineNode,
+  timeoutMs: number,
+  omit: readonly string[],
+): AsyncGenerator<Uint8Array, void, undefined> {
+  const failed = (what: string) => (error: unknown) => {
+    throw error instanceof EngineError ? new BackupError('unavailable', `${what}: ${error.message}`, error) : error
+  }
+  const snapshot = await retried(node, node.clock.now() + timeoutMs, async () => {
+    await opened(node)
+    return node.breakers.unguarded.freeze()
+  }).catch(failed('no backup was made'))
+  try {
+    const spaces = snapshot.spaces.filter(({ name }) => !omit.includes(name))
+    const closed = spaces.find(({ isClosed }) => isClosed)
+    if (closed !== undefined)
+      throw new BackupError(
+        'unavailable',
+        `no backup was made: "${closed.name}" is being restored; complete the restore`,
+      )
+    if (spaces.length === 0)
+      throw new BackupError('unavailable', `no backup was made: ${node.engine.name} has nothing to back up`)
+    const keyspaces = spaces.map(({ name, id, partition, revision }) => {
+      return { name, id: String(id), partition, revision, isTimed: true } as const
+    })
+    const list: Snapshot['list'] = (...values) => snapshot.list(...values).catch(failed('the backup is incomplete'))
+    yield* writeBackup({ atMs: Math.floor(node.clock.wall()), keyspaces }, pagesIn({ spaces, list }))
+  } finally {
+    snapshot.release()
+  }
+}
+
+async function* pagesIn({ spaces, list }: Omit<Snapshot, 'release'>): AsyncGenerator<Uint8Array, void, undefined> {
+  for (const { name, id, shards } of spaces)
+    for (let shard = 1; shard <= shards; shard++)
+      for (let start: string | null = ''; start !== null; ) {
+        const page = await list(id, shard, { start, end: null, reverse: false, limit: PAGE_ROWS }, PAGE_BYTES)
+        yield* pagesOf(name, page.rows)
+        start = page.following
+      }
+}
+
+/** @throws unless this node can use all spaces that it has joined */
+async function opened(node: EngineNode): Promise<void> {
+  for (const type of node.types.values()) {
+    await type.open()
+    if (type.space === null || type.refusal !== null) throw type.unavailable()
+  }
+}
+
+/** @param timeoutMs how long each step is retried */
+export async function restoreEngine(
+  node: EngineNode,
+  backup: CheckedBackup,
+  read: () => BackupChunks,
+  timeoutMs: number,
+): Promise<void> {
+  const { system, types, breakers, clock } = node
+  const { keyspaces } = backup.head
+  checkJoined(backup.head, (name) => types.get(name)?.partition)
+  const id = `${system.uid}/${++system.extension(restores).count}`
+  let serial = 0
+  const apply = async (step: RestoreStep): Promise<Restored> => {
+    serial++
+    const result = await retried(node, clock.now() + timeoutMs, () => breakers.unguarded.restore(id, serial, step))
+    if (result !== 'replaced') return result
+    throw new BackupError('unavailable', 'another restore has started, or the database has lost writes')
+  }
+  const announce = async (): Promise<void> => {
+    void node.wakeAll()
+    await node.refresh()
+  }
+  let hasClosed = false
+  try {
+    await retried(node, clock.now() + timeoutMs, () => opened(node))
+    hasClosed = true
+    const result = await apply({ kind: 'close', spaces: keyspaces.map(({ name }) => types.get(name)!.id) })
+    if (typeof result === 'object') {
+      hasClosed = false
+      const advice = 'restore into a new schema, before the application writes to it'
+      throw new BackupError('has-data', `nothing was restored: "${result.used}" already has data; ${advice}`)
+    }
+    await announce()
+    while ((await apply({ kind: 'clear', limit: PAGE_ROWS })) === 'more');
+    for await (const step of loadsOf(node, backup, read)) await apply(step)
+    await apply({ kind: 'open', revision: keyspaces.reduce((max, { revision }) => Math.max(max, revision), 0) })
+  } catch (error) {
+    throw failureOf(error, hasClosed)
+  }
+  await announce()
+}
+
+/** The pages of an embedded store alternate between keyspaces, so a step collects rows by space. */
+async function* loadsOf(
+  { system, types }: EngineNode,
+  backup: CheckedBackup,
+  read: () => BackupChunks,
+): AsyncGenerator<RestoreStep, void, undefined> {
+  const collected = new Map<number, RestoredRow[]>()
+  let bytes = 0
+  function* flush(): Generator<RestoreStep> {
+    for (const [space, rows] of collected) yield { kind: 'load', space, rows }
+    collected.clear()
+    bytes = 0
+  }
+  for await (const [name, rows] of importedRows(system, backup, read, (name) => String(types.get(name)!.id))) {
+    const type = types.get(name)!
+    if (!collected.has(type.id)) collected.set(type.id, [])
+    for (const [key, row, size] of rows) {
+      collected.get(type.id)!.push({ ...row, key, shard: rangeAt(type, type.partition.positionOf(key)) + 1 })
+      bytes += size
+    }
+    if (bytes >= STEP_BYTES) yield* flush()
+  }
+  yield* flush()
+}

@@ -1,0 +1,75 @@
+/* The parts of a restore that are the same for the embedded store and for an engine. */
+import type { ActorSystem } from '@troupe/core'
+import { withStorageIds } from '../entities/storage/entity-row.ts'
+import { byEntity, keyOf, SIDE_ROWS, stateRow } from '../entities/storage/row-keys.ts'
+import { entityTypesOf } from '../entities/types.ts'
+import { BackupError, reasonOf } from '../errors.ts'
+import type { StoredRow } from '../rows/operations.ts'
+import type { Partition } from '../rows/partition.ts'
+import { type BackupChunks, type BackupHead, BackupReader, type CheckedBackup, type SavedRow } from './format.ts'
+
+/** The size of the rows that all shards import in one step. */
+export const STEP_BYTES: number = 1024 * 1024
+
+type ImportedRow = readonly [key: string, row: StoredRow, bytes: number]
+
+/** @throws {BackupError} unless this node has joined each keyspace of the backup, with a partition that has the same keys */
+export function checkJoined(head: BackupHead, partitionOf: (name: string) => Partition | undefined): void {
+  for (const { name, partition } of head.keyspaces) {
+    const own = partitionOf(name)?.name
+    const call = partition === byEntity.name ? 'entities()' : 'keyspace()'
+    if (own === undefined)
+      throw new BackupError(
+        'mismatch',
+        `the backup contains "${name}", which this node has not joined: call ${call} for it`,
+      )
+    if (own !== partition && ![own, partition].every((one) => one === 'hash' || one === 'range'))
+      throw new BackupError(
+        'mismatch',
+        `"${name}" uses the partition "${partition}" in the backup, but "${own}" in this cluster; ` +
+          `start the new cluster with "${partition}"`,
+      )
+  }
+}
+
+/**
+ * Reads a backup again, and yields its pages as the new cluster must store them.
+ *
+ * @param storageOf the id of a keyspace of the backup in the new cluster
+ * @throws {BackupError} after the last page, if the backup differs from the checked one
+ */
+export async function* importedRows(
+  system: ActorSystem,
+  backup: CheckedBackup,
+  read: () => BackupChunks,
+  storageOf: (name: string) => string,
+): AsyncGenerator<readonly [keyspace: string, rows: readonly ImportedRow[]], void, undefined> {
+  const saved = new Map(backup.head.keyspaces.map((keyspace) => [keyspace.name, keyspace]))
+  // The marks of an inbox name the sender's storage. With the old name, handled messages would count as new.
+  const renamed = (type: string, id: string): string => (saved.get(type)?.id === id ? storageOf(type) : id)
+  const reader = new BackupReader(read())
+  await reader.head()
+  for await (const [name, rows] of reader.pages()) {
+    const partition = saved.get(name)?.partition
+    if (partition === undefined) break
+    const imported = ([key, stored, revision, expiresAtMs]: SavedRow): ImportedRow => {
+      const isSide = key.startsWith(SIDE_ROWS)
+      const hasMarks = partition === byEntity.name && (isSide || key === stateRow(keyOf(key)))
+      const value = hasMarks ? withStorageIds(stored, isSide, entityTypesOf(system), renamed) : stored
+      const row = expiresAtMs === undefined ? { value, revision } : { value, revision, expiresAtMs }
+      return [key, row, 3 * key.length + value.length + 48]
+    }
+    yield [name, rows.map(imported)]
+  }
+  if (reader.id !== backup.id) throw new BackupError('corrupt', 'the backup has changed since it was checked')
+}
+
+/** Explains a failed restore. @param hasLocked whether it may have taken shards out of service */
+export function failureOf(error: unknown, hasLocked: boolean): BackupError {
+  if (error instanceof BackupError && !hasLocked) return error
+  const cause = reasonOf(error)
+  const why = cause instanceof Error ? cause.message : String(cause)
+  const state = hasLocked ? 'is incomplete, and the cluster does not serve partial data' : 'has changed nothing'
+  const reason = cause instanceof BackupError ? cause.reason : 'unavailable'
+  return new BackupError(reason, `the restore ${state}; run it again (${why})`, cause)
+}

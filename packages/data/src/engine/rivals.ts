@@ -1,0 +1,66 @@
+import { AskError, actor, alwaysResume, type Protocol, protocol, type Ref } from '@troupe/core'
+import { hostProtocol } from '../host/host.ts'
+import { type Rival, refusalOf, type Storage } from '../store/storage.ts'
+import type { EngineSpace } from './engine-space.ts'
+
+interface Inner extends Rival {
+  $rivals: (refs: readonly Ref<Rival>[]) => void
+}
+
+const ASK = { timeoutMs: 1_000 } as const
+const RETRY_MS = 1_000
+
+/**
+ * Compares an open space with the storage of each node that has its name, now and later.
+ *
+ * @param sinceMs the wall time at which this node joined the space
+ * @returns resolves when the nodes that this one finds at its start were asked
+ */
+export async function compareWithRivals(space: EngineSpace, sinceMs: number): Promise<void> {
+  const { system, engine, breakers, clock } = space.node
+  // The members of one table have one engine, which `store` checks, and they refuse connections of other nodes.
+  if (breakers.listsMembers) return
+  const own: Storage = { node: system.name, uid: system.uid, sinceMs, engine: { name: engine.name, space: space.id } }
+  const token: Protocol<Inner> = protocol<Inner>(`troupe/storage/${space.name}`)
+  const kinds = [hostProtocol(space.name), token].map(({ id }) => protocol<Rival>(id))
+  const listed = (): readonly Ref<Rival>[] => kinds.flatMap((kind) => system.findAll(kind))
+  let asked = new Map<string, Promise<void>>()
+
+  const judge = (other: Storage | null): void => {
+    const refusal = other === null || space.refusal !== null ? null : refusalOf(space, own, other)
+    if (refusal === null) return
+    system.log.error(refusal.message)
+    space.refuse(refusal)
+  }
+  const ask = async (rival: Ref<Rival>): Promise<void> => {
+    if (space.refusal !== null) return
+    try {
+      judge(await rival.ask('$storage', own, ASK))
+    } catch (error) {
+      if (error instanceof AskError && error.reason === 'unhandled')
+        return judge({ node: rival.address, uid: '', sinceMs: Number.NEGATIVE_INFINITY, engine: null })
+      system.log.debug('a node did not say which store it uses; retrying', error)
+      system.after(RETRY_MS, () => void (asked.has(rival.id) && ask(rival)))
+    }
+  }
+  const askNew = (): Promise<unknown> => {
+    const others = listed().filter(({ id }) => !id.startsWith(`${system.uid}/`))
+    asked = new Map(others.map((rival) => [rival.id, asked.get(rival.id) ?? ask(rival)]))
+    return Promise.all(asked.values())
+  }
+
+  const comparer = actor(token, (ctx) => {
+    ctx.register(token)
+    for (const kind of kinds) ctx.subscribe<Rival>(kind, '$rivals')
+    return {
+      $rivals: () => void askNew(),
+      $storage: (other) => {
+        judge(other)
+        return space.refusal === null ? own : null
+      },
+    }
+  })
+  system.spawn(comparer, { name: `keyspace-storage-${space.name}`, supervise: alwaysResume })
+  await clock.compared()
+  await askNew()
+}
