@@ -20,7 +20,7 @@ export interface ReplicasOptions extends Named {
   readonly clock: ClusterClock
   /** Null to keep all replicas in memory. */
   readonly disk: Disk | null
-  /** Null without a disk. */
+  /** Times every call to `disk`; null without a disk. */
   readonly diskMeter: DiskMeter | null
   readonly revisions: Revisions
   /** Null to keep rows in memory. */
@@ -97,8 +97,8 @@ export class Replicas {
     this.#ctx = ctx
     this.#options = options
     this.#viewsOf = viewsOf
-    const { disk, diskMeter, name } = options
-    this.#log = disk === null ? null : sharedRaftLog(diskMeter?.timed(disk) ?? disk, { name: `keyspace-${name}` })
+    const { disk, name } = options
+    this.#log = disk === null ? null : sharedRaftLog(disk, { name: `keyspace-${name}` })
   }
 
   get size(): number {

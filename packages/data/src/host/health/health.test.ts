@@ -3,6 +3,7 @@ import { actorAt, type KeyspaceView, statusParts } from '@troupe/core/internal'
 import type { RaftGroup } from '@troupe/strategies/consensus'
 import type { World } from '@troupe/testkit'
 import test from 'ava'
+import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { backupNode } from '../../backup/agent.ts'
 import { consensus, primaryBackup } from '../../index.ts'
 import { EntityCluster, FRONT } from '../../testing/entity-cluster.ts'
@@ -229,6 +230,22 @@ test('a node whose disk hangs gives up all its groups, shows in every status, an
   const { missing, nodes } = await during(on(other).status())
   t.deepEqual([missing, ...nodes.map(({ problem }) => problem)], [0, null, null, null])
   t.is(log.filter((line) => line.includes('disk')).length, 1)
+})
+
+slowTest('a disk that hangs at any moment of the first start shows in the status of another node', async (t) => {
+  const unnoticed: number[] = []
+  for (let atMs = 0, isWhole = false; !isWhole; atMs += 25) {
+    const { world, on, during } = await simulated<number>(ABC, () => ({}))
+    world.setDisk('c', syncsOf(20))
+    await world.advance(atMs)
+    isWhole = (await viewOf({ world }, 'c')).isReady
+    world.setDisk('c', syncsOf(1_000_000))
+    // The keyspace is not created while a member has not read its folder.
+    await during(Promise.allSettled([on('a').put('k', 0), world.sleep(12_000)]))
+    const { nodes } = await during(on('a').status())
+    if (!nodes.find(({ name }) => name === 'c')?.problem) unnoticed.push(atMs)
+  }
+  t.deepEqual(unnoticed, [])
 })
 
 for (const syncMs of [1_200, 6_000])

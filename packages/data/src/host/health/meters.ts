@@ -74,7 +74,7 @@ export class DiskMeter {
   timed(real: Disk): Disk {
     return {
       open: async (name, options) => this.#timedFile(await this.#timed(real.open(name, options))),
-      list: () => real.list(),
+      list: () => this.#timed(real.list()),
       rename: (from, to) => this.#timed(real.rename(from, to)),
       remove: (name) => this.#timed(real.remove(name)),
       sync: () => this.#timed(real.sync(), this.#syncs),

@@ -32,7 +32,8 @@ export class Identity {
     this.#system = system
     this.#options = options
     this.node = system.uid
-    this.folder = options.disk === null ? null : new Folder(options.disk, options.name, options.kind)
+    const { disk, diskMeter, name, kind } = options
+    this.folder = disk === null ? null : new Folder(diskMeter?.timed(disk) ?? disk, name, kind)
   }
 
   get facts(): Pick<HostFacts, 'node' | 'standing' | 'keyspace' | 'elsewhere'> {
