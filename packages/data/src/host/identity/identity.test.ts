@@ -1,4 +1,6 @@
-import { AskError, type Disk, protocol } from '@troupe/core'
+import { AskError, type Disk, protocol, type Ref } from '@troupe/core'
+import { actorAt } from '@troupe/core/internal'
+import type { RaftGroup } from '@troupe/strategies/consensus'
 import test from 'ava'
 import { byRange, entities, entity, KeyspaceFolderError, KeyspaceOptionsError } from '../../index.ts'
 import { type Program, StoreCluster } from '../../testing/store-cluster.ts'
@@ -345,4 +347,49 @@ test('a new keyspace that was rolled back is kept by remove, and deployed again 
     t.true((await cluster.health(node)).isReady, node)
   }
   t.is(await cluster.count('b'), 30)
+})
+
+/** `a` and `b` acknowledge three rows that `c` misses, and crash. Then `a` gets a copy of its folder from before it led. */
+async function withOldFolder(miss: (cluster: StoreCluster) => void): Promise<StoreCluster> {
+  const cluster = await StoreCluster.start('abc')
+  const { world } = cluster
+  const replica = (node: string) => {
+    const { actors } = cluster.system(node).inspect({ below: '/user/keyspace-host-rows', depth: 1 })
+    const { path } = actors.find(({ path }) => /copy-[1-9]/.test(path))!
+    return actorAt(cluster.system(node), path) as Ref<RaftGroup<0, 0, 0, 0>>
+  }
+  const old = world.files('a')
+  for (const next of 'ba') {
+    const statuses = await cluster.during(Promise.all([...'abc'].map((node) => replica(node).ask('status'))))
+    const leader = 'abc'[statuses.findIndex(({ role }) => role === 'leader')]!
+    if (leader !== next) await cluster.during(replica(leader).ask('transfer', statuses['abc'.indexOf(next)]!.id))
+    await world.advance(200)
+  }
+  miss(cluster)
+  await cluster.fill('a', 3)
+  await world.advance(200)
+  for (const node of 'ab') world.crash(node)
+  world.network.heal()
+  world.setFiles('a', old)
+  return cluster
+}
+
+test('an old folder forms no quorum with a lagging node that remembers a later term of it', async (t) => {
+  const cluster = await withOldFolder(({ world }) => world.network.partition([['a', 'b'], ['c']]))
+  await cluster.start('a')
+  await cluster.world.advance(3_000)
+  await cluster.start('b')
+  t.is(await cluster.count('c'), 3)
+})
+
+test('a replica with writes that a quorum around an old folder has lost reports that, and is rebuilt', async (t) => {
+  const cluster = await withOldFolder(({ world }) => world.crash('c'))
+  await cluster.start('ac')
+  for (let i = 0; i < 6; i++) await cluster.during(cluster.on('a').put('later', i))
+  await cluster.start('b')
+  const errors: string[] = []
+  cluster.system('b').events.subscribe((event) => event.type === 'actor-failed' && errors.push(event.error.message))
+  await cluster.settle(60_000)
+  t.is((await cluster.during(cluster.store('a').status())).missing, 0)
+  t.regex(errors.join(), /has committed entries that its leader lacks/)
 })

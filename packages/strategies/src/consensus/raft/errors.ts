@@ -1,4 +1,5 @@
 import { TroupeError } from '@troupe/core'
+import { DivergedError } from './core/raft-log.ts'
 
 /** The leader lost its role before the request was committed. The operation was not applied, and will not be. */
 export class LeaderLostError extends TroupeError {
@@ -69,11 +70,15 @@ export class HistoryLostError extends TroupeError {
   readonly code = 'RAFT_HISTORY_LOST'
 
   constructor(id: string, options: ErrorOptions) {
+    const what =
+      options.cause instanceof DivergedError
+        ? `"${id}" has committed entries that its leader lacks, so the group has lost acknowledged writes. ` +
+          'Another member started with an older copy of its storage, the members have different initial "members", ' +
+          'or (with acks 0) the leader changed before the writes were replicated. '
+        : `"${id}" is missing entries that it had acknowledged: its storage was wiped or replaced by an older copy, ` +
+          'or its initial "members" differ from those of the other members. '
     super(
-      `"${id}" is missing entries that it had acknowledged. ` +
-        'Either its storage was wiped or replaced by an older copy, its initial "members" differ from those of ' +
-        'the other members, or (with acks 0) a new leader is missing the latest entries. ' +
-        'Remove it from the group, and add it under a new id with empty storage; ' +
+      `${what}Remove this member from the group, and add it under a new id with empty storage; ` +
         'a keyspace does this automatically',
       options,
     )

@@ -83,6 +83,8 @@ export interface Introduction {
   readonly isNew: boolean
   /** The name of its storage. Missing if an earlier version has written that. */
   readonly storage?: string
+  /** Its current term. Missing with an arbiter, whose terms need not be stored, and in earlier versions. */
+  readonly term?: number
 }
 
 export interface SessionWrite<O> {

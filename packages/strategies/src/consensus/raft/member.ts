@@ -108,10 +108,11 @@ export function memberHandlers(
     $follow: (client) => whenLoaded((member) => member.follow(client)),
     $left: (client) => member?.left(client),
     $id: () =>
-      whenLoaded(({ founders }) => ({
+      whenLoaded(({ founders, electedTerm }) => ({
         id,
         founders,
         isNew,
+        ...(electedTerm !== null && { term: electedTerm }),
         ...(storageName !== undefined && { storage: storageName }),
       })),
     // Messages that arrive before the log is loaded are dropped: their senders repeat them.
@@ -379,6 +380,7 @@ export class Member {
     const { id } = this.#core
     if (!isMessageTo(id, message))
       return void this.#ctx.log.warn('ignored a message that is malformed or addressed to another member')
+    this.#peers.heard(message)
     const nowMs = this.#clock.now()
     // The answer would come late, and could depose a leader that was elected meanwhile. The candidate asks again.
     if (message.kind === 'vote' && message.isPre && this.#writes.isSlow(nowMs)) return
@@ -399,6 +401,11 @@ export class Member {
 
   piece(piece: SnapshotPiece): void | Promise<void> | Forwarded {
     return isPiece(piece) ? this.#snapshots.take(piece) : this.refuse('malformed')
+  }
+
+  /** The current term; null if an arbiter assigns the terms. */
+  get electedTerm(): number | null {
+    return this.#views === null ? this.#core.term : null
   }
 
   get founders(): readonly string[] {

@@ -1,5 +1,6 @@
 import type { Context, Logger } from '@troupe/core'
 import { whenSilent } from '@troupe/core/internal'
+import type { RaftMessage } from './core/message.ts'
 import { FoundersDifferError } from './errors.ts'
 import type { Inner, Introduction, MemberRef } from './group.ts'
 import type { SessionMachine } from './sessions.ts'
@@ -17,6 +18,8 @@ export class Peers {
   readonly #known = new Map<string, Set<string>>()
   /** Storages that were empty when their member was known already, by name; by the id of the member if they have none. */
   readonly #replacements = new Set<string>()
+  /** By member: the highest term that its messages have proven to be in its storage. */
+  readonly #terms = new Map<string, number>()
 
   /** @param met called when another member can be reached */
   constructor(ctx: Context<Inner>, ownId: string, met: (other: Introduction) => void) {
@@ -27,6 +30,13 @@ export class Peers {
 
   get(id: string): MemberRef | undefined {
     return this.#refs.get(id)
+  }
+
+  /** A member stores a term before it leads in that term, and before it acknowledges entries of it. */
+  heard(message: RaftMessage): void {
+    const { kind, from, term } = message
+    const isProof = kind === 'append' || (kind === 'append-reply' && message.hint === null && message.index > 0)
+    if (isProof && term > (this.#terms.get(from) ?? 0)) this.#terms.set(from, term)
   }
 
   /** @param refs all that are registered now */
@@ -49,6 +59,8 @@ export class Peers {
   /** Asks a registered member for its introduction. */
   meet(ref: MemberRef): void {
     if (!this.#registered.has(ref.id)) return
+    // Messages that arrive after the question may be newer than the answer.
+    const terms = new Map(this.#terms)
     this.#ctx.ask(ref, '$id', undefined, { timeoutMs: ASK_MS }).then(
       (other) => {
         if (!this.#registered.has(ref.id) || !isIntroduction(other)) return
@@ -57,7 +69,7 @@ export class Peers {
           return this.#ctx.log.error(
             `${ref} has the same member id as this member ("${id}"): stop one of them, or the group may lose data`,
           )
-        if (this.#hasForgotten(ref, other)) return
+        if (this.#hasForgotten(ref, other) || this.#isRewound(ref, other, terms.get(id) ?? 0)) return
         this.#refs.set(id, ref)
         this.#met(other)
       },
@@ -82,6 +94,17 @@ export class Peers {
       this.#refs.has(id)
         ? `${ref} is a duplicate of member "${id}" with empty storage: stop the duplicate`
         : `"${id}" lost its storage and rejoined under its old id: remove it, and add it under a new id`,
+    )
+    ref.tell('$forgotten', storage)
+    return true
+  }
+
+  /** Whether a member has an older copy of its storage, which is as dangerous as an empty one. @param known see `#terms` */
+  #isRewound(ref: MemberRef, { id, term = Infinity, storage }: Introduction, known: number): boolean {
+    if (term >= known) return false
+    this.#ctx.log.error(
+      `"${id}" has restarted with an older copy of its storage (term ${term}, expected at least ${known}): ` +
+        'remove it, and add it under a new id',
     )
     ref.tell('$forgotten', storage)
     return true

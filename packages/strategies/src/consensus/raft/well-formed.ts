@@ -94,4 +94,5 @@ export const isIntroduction: (value: unknown) => value is Introduction = shaped(
   founders: names,
   isNew: isFlag,
   storage: (value) => value === undefined || isText(value),
+  term: (value) => value === undefined || Number.isSafeInteger(value),
 }) as (value: unknown) => value is Introduction

@@ -2,7 +2,7 @@ import { type Configuration, type ConfigurationChange, changedBy } from './confi
 import { Voter } from './election.ts'
 import { Leadership, type Proposal } from './leadership.ts'
 import type { AppendRequest, InstallRequest, RaftMessage, SnapshotId } from './message.ts'
-import { type Entry, type EntryId, RaftLog } from './raft-log.ts'
+import { DivergedError, type Entry, type EntryId, RaftLog } from './raft-log.ts'
 import type { HardState, Persist, PersistToken, Ready, ReadyRead, Role, Stored } from './ready.ts'
 
 /** Settings of one member. Times are in ms. */
@@ -316,6 +316,8 @@ export class RaftCore {
 
   #append({ from, previous, entries, commit }: AppendRequest): void {
     const { log } = this
+    if (previous.index <= log.committed && (log.termAt(previous.index) ?? previous.term) !== previous.term)
+      throw new DivergedError(`entry ${previous.index} is committed, but the leader has a conflicting entry`)
     const isKnown = previous.index < log.committed && this.#isAgreed(previous)
     const last = isKnown ? log.committed : log.take(previous, entries, commit)
     if (last !== null && last >= log.committed) this.#agreedTerm = this.term
@@ -323,11 +325,11 @@ export class RaftCore {
     this.#answerAppend(from, previous.index, log.conflictBefore(Math.min(previous.index, log.lastIndex), previous.term))
   }
 
-  /** Whether the leader has every entry that is committed here. @throws {RangeError} when it cannot have them */
+  /** Whether the leader has every entry that is committed here. @throws {DivergedError} when it cannot have them */
   #isAgreed({ index }: EntryId): boolean {
     if (this.#options.arbiter !== 'lossy' || this.#agreedTerm === this.term) return true
     if (index < this.log.firstIndex - 1)
-      throw new RangeError(`the leader's log ends at entry ${index}, but later entries are committed`)
+      throw new DivergedError(`the leader's log ends at entry ${index}, but later entries are committed`)
     return false
   }
 
@@ -338,7 +340,7 @@ export class RaftCore {
   #install({ from, snapshot }: InstallRequest): void {
     const { log } = this
     if (snapshot.index <= log.committed && !this.#isAgreed(snapshot))
-      throw new RangeError(`the leader's snapshot ends at entry ${snapshot.index}, but later entries are committed`)
+      throw new DivergedError(`the leader's snapshot ends at entry ${snapshot.index}, but later entries are committed`)
     this.#agreedTerm = this.term
     // The snapshot need not list this member: the change that adds it may follow as an entry.
     if (snapshot.index > log.committed && log.has(snapshot)) log.commitTo(snapshot.index)

@@ -1,6 +1,9 @@
 import type { ConfigurationChange } from './configuration.ts'
 import type { SnapshotId } from './message.ts'
 
+/** The leader lacks an entry that is committed here. Raft rules that out unless a member has lost its promises. */
+export class DivergedError extends RangeError {}
+
 /**
  * The entries of one member that are not compacted, and how far they are written, committed and applied.
  *
@@ -140,7 +143,7 @@ export class RaftLog {
   #replaceFrom(entries: readonly Entry[]): void {
     const { index } = entries[0]!
     if (index <= this.#committed)
-      throw new RangeError(`entry ${index} is committed, but the leader sent a conflicting entry`)
+      throw new DivergedError(`entry ${index} is committed, but the leader sent a conflicting entry`)
     this.#entries.length = index - this.firstIndex
     for (const entry of entries) this.#entries.push(entry)
     this.#persisted = Math.min(this.#persisted, index - 1)
