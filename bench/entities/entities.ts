@@ -64,7 +64,8 @@ const MEASUREMENTS: Readonly<Record<string, Measurement>> = {
     async run(variant, quick) {
       const cpuOf = (idleMs: number): Promise<readonly [few: number, many: number]> =>
         variant.alone(async () => {
-          const work = { idleMs, forMs: quick ? 100 : 10_000 }
+          // A quiescent shard polls once in 30 s.
+          const work = { idleMs, forMs: quick ? 100 : 30_000 }
           const few = await variant.ask('alone', 'idle', { types: 3, ...work })
           return [few, await variant.ask('alone', 'idle', { types: 30, ...work })]
         })

@@ -66,7 +66,6 @@ const board = entity(protocol<Board>('board'), (ctx) => {
 })
 const boards = port === null ? entities(system, board) : null
 
-/** All types but `boards`. */
 /** `all` and `leased`. */
 const USED_TYPES = 2
 const idleTypes: Entities<Count>[] = []
@@ -128,7 +127,7 @@ const works: Works = {
       idleTypes.push(entities(system, count, { name: `idle-${idleTypes.length}`, idleMs }))
     await Promise.all(idleTypes.map((type) => type.get('0').ask('add', 1, PATIENT)))
     // The shards quiesce. Without a collection now, V8 would collect the garbage of their start during the measurement.
-    await sleep(forMs)
+    await sleep(forMs / 3)
     liveBytes()
     await sleep(forMs)
     const startMs = cpuMs()
