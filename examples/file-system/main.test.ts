@@ -20,7 +20,6 @@ import { BlockFilter } from './blocks/block-filter.ts'
 import { PackedSet, unpackIds } from './blocks/packed-ids.ts'
 import { main } from './main.ts'
 import { openDataFolder } from './nodes/data-folder.ts'
-import { startMemoryCluster } from './nodes/memory-cluster.ts'
 import { Captured, scratch, until } from './nodes/test-cluster.ts'
 
 const here = (file: string): string => fileURLToPath(new URL(file, import.meta.url))
@@ -263,6 +262,23 @@ test('a data folder in use is rejected with the process id until that process re
   await t.throwsAsync(openDataFolder(folder, 5), { message: new RegExp(`in use by process ${process.pid} .*--data`) })
   await release()
   await (await openDataFolder(folder, 5)).release()
+})
+
+test('a PUT that replaces a file is answered with 200, but with 201 on a folder of an earlier release', async (t) => {
+  const [fresh, earlier] = [await scratch(t), await scratch(t)]
+  await writeFile(join(earlier, 'cluster.json'), '{"format":3,"size":3}')
+  for (const [folder, status] of [
+    [fresh, 200],
+    [earlier, 201],
+  ] as const) {
+    await (await openDataFolder(folder, 3)).release()
+    const { isPutAlways201, release } = await openDataFolder(folder, 3)
+    const { url, stop } = await startMemoryCluster({ folder, size: 3, port: 0, isPutAlways201, log: false })
+    const put = async () => (await fetch(`${url}/a`, { method: 'PUT', body: 'a' })).status
+    t.deepEqual([await put(), await put()], [201, status])
+    await stop()
+    await release()
+  }
 })
 
 test('a data folder of another cluster or version, or with a damaged file, is rejected with the way out', async (t) => {

@@ -51,19 +51,25 @@ export async function answerPut(exchange: Exchange): Promise<void> {
   const { files, name, query, request, response } = exchange
   checkContent(request)
   const isMet = await conditionsOn(exchange)
+  let isNew = true
+  // The last call sees the version that the write replaces.
+  const only = (now: Manifest | undefined): boolean => {
+    isNew = now === undefined || exchange.isPutAlways201
+    return isMet?.(now) ?? true
+  }
   const checkLocks = (): Promise<void> =>
     checkIfAndLocks(exchange, async () => [{ name, isMember: (await findOrNone(exchange)) === undefined }])
   await checkLocks()
   const content = followedBy(bodyOf(request, response), checkLocks)
   const makeFolders = query.has('parents') || 'implied'
-  const manifest = await files.put(name, content, mediaTypeOf(name), { only: isMet, makeFolders })
+  const manifest = await files.put(name, content, mediaTypeOf(name), { only, makeFolders })
   const body = visible(JSON.stringify({ name, sizeBytes: manifest.sizeBytes, sha256: manifest.sha256 }))
-  // RFC 9110, section 9.3.4, asks for 200 if a file is replaced, but existing clients expect 201.
-  response.writeHead(201, {
+  // RFC 9110, section 9.3.4.
+  response.writeHead(isNew ? 201 : 200, {
     'Content-Type': 'application/json',
     'Content-Length': Buffer.byteLength(body) + 1,
     ETag: validatorsOf(manifest).etag,
-    Location: pathOfName(name),
+    ...(isNew && { Location: pathOfName(name) }),
   })
   response.end(`${body}\n`)
 }

@@ -69,7 +69,7 @@ test('conditions are judged on every method (RFC 9110, section 13.2.2)', async (
     ['PUT', '/if/a', { 'If-Unmodified-Since': ANCIENT }, 412],
     ['DELETE', '/if/a', { 'If-Match': OTHER }, 412],
     ['DELETE', '/if/a', { 'If-Unmodified-Since': ANCIENT }, 412],
-    ['PUT', '/if/a', { 'If-Match': etag, 'If-Unmodified-Since': ANCIENT }, 201],
+    ['PUT', '/if/a', { 'If-Match': etag, 'If-Unmodified-Since': ANCIENT }, 200],
     ['PUT', '/if/b', { 'If-None-Match': '*' }, 201],
     ['DELETE', '/if/a', { 'If-Match': '*', 'If-None-Match': OTHER }, 204],
   ]
@@ -91,7 +91,16 @@ test('exactly one of several clients with the same condition stores its file', a
 
   t.deepEqual(await race({ 'If-None-Match': '*' }), [201, 412, 412, 412])
   const { etag } = (await ask('HEAD', '/race/a')).headers
-  t.deepEqual(await race({ 'If-Match': etag }), [201, 412, 412, 412])
+  t.deepEqual(await race({ 'If-Match': etag }), [200, 412, 412, 412])
+})
+
+test('exactly one of several PUTs creates a file, and the others replace it (RFC 9110, section 9.3.4)', async (t) => {
+  const answers = await Promise.all(['a', 'b', 'c'].map((body) => ask('PUT', '/replaced/a', {}, body)))
+  t.deepEqual(answers.map(({ status, headers }) => `${status} ${headers.location}`).sort(), [
+    '200 undefined',
+    '200 undefined',
+    '201 /replaced/a',
+  ])
 })
 
 test('a stored file that could run scripts is served in a sandbox', async (t) => {
@@ -148,7 +157,7 @@ test('a body that is not the whole file is refused, and changes nothing', async 
 
   t.is((await ask('PUT', '/part/a', { 'Content-Range': 'bytes 6-9/10' }, 'ghij')).status, 400)
   t.is((await ask('PUT', '/part/a', { 'Content-Encoding': 'gzip' }, 'ghij')).status, 415)
-  t.is((await ask('PUT', '/part/a', { 'Content-Encoding': 'identity' }, 'abcdefghij')).status, 201)
+  t.is((await ask('PUT', '/part/a', { 'Content-Encoding': 'identity' }, 'abcdefghij')).status, 200)
   t.is((await ask('GET', '/part/a')).body, 'abcdefghij')
 })
 
@@ -438,12 +447,12 @@ slowTest('a lock holds on every gateway, and ends by itself', async (t) => {
   const token = String(headers['lock-token'])
 
   t.is(await put(), 423)
-  t.is(await put({ If: `(${token})` }), 201)
+  t.is(await put({ If: `(${token})` }), 200)
   t.is(await put({ If: '(<lock:another>)' }), 412)
   t.is(await put({ If: 'nonsense' }), 400)
   t.is((await ask('DELETE', '/locked/')).status, 423)
   t.is((await ask('LOCK', '/locked/a', { If: `(${token})`, Timeout: 'Second-1' })).status, 200)
-  await until('the lock has ended', async () => (await put()) === 201)
+  await until('the lock has ended', async () => (await put()) === 200)
   t.is((await ask('UNLOCK', '/locked/a', { 'Lock-Token': token })).status, 409)
 })
 

@@ -100,7 +100,7 @@ async function storeAll() {
 async function store(/** @type {Upload} */ upload, /** @type {boolean} */ isReplacing) {
   show(0)
   const { status, text } = await send(upload, isReplacing)
-  if (status === 201) stored++
+  if (status === 200 || status === 201) stored++
   else if (status === 412) complain(upload, 'already exists.', 'Replace', true)
   else complain(upload, `was not stored: ${reasonIn(text)}`, 'Try again', isReplacing)
   show(0)
