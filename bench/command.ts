@@ -13,6 +13,7 @@ import { fairness } from './fairness/fairness.ts'
 import { fileSystem } from './file-system/file-system.ts'
 import { hello } from './hello.ts'
 import { membership } from './membership/membership.ts'
+import { nodes } from './nodes/nodes.ts'
 import { outages } from './outages/outages.ts'
 import { raft } from './raft/raft.ts'
 import { remote } from './remote/remote.ts'
@@ -41,6 +42,7 @@ const benches: readonly Bench[] = [
   soak,
   outages,
   membership,
+  nodes,
   connections,
   checker,
   balance,

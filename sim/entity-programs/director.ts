@@ -4,6 +4,7 @@ import { type EngineFault, type Entities, entities, entitiesOf, memoryEngine, st
 import { entities as clientEntities, type FollowedRef } from '@troupe/data/client'
 import type { SimulatedCluster, SimulatedNode, World } from '@troupe/testkit'
 import { join } from '../checks/members.ts'
+import { withIdleLinks } from '../faults/engine.ts'
 import { type Interpreted, interpreter, type Payload, PROTOCOLS, withPayload } from './interpreter.ts'
 import { type Answer, type Follower, type Journal, journalOf, type Turn } from './journal.ts'
 import { judge } from './judge.ts'
@@ -27,7 +28,8 @@ export const storageOf = (): { hasEngine: boolean } => ({ hasEngine: false })
 export async function startNode(node: SimulatedNode): Promise<void> {
   const engine = node.outside(storageOf).hasEngine ? node.outside(memoryEngine) : null
   // Clusters with an engine and an odd size take their members from it.
-  const table = engine !== null && node.others.length % 2 === 0 && { seeds: [], membership: engine.membership }
+  const table = engine !== null &&
+    node.others.length % 2 === 0 && { seeds: [], membership: withIdleLinks(engine.membership) }
   await join(node, { foundAfterMs: 100 }, { expose: Object.values(PROTOCOLS).map(entitiesOf), ...table })
   if (engine !== null) store(node.system, { engine })
   joinEntities(node)

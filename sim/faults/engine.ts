@@ -1,7 +1,13 @@
+import type { MembershipOptions } from '@troupe/core'
 import { type EngineFault, type MemoryEngine, memoryEngine } from '@troupe/data'
 import type { SimulatedNode } from '@troupe/testkit'
 
 const FAULTS: readonly EngineFault[] = ['outage', 'lost-answers', 'delay']
+
+/** Links close after a short pause, so that closing and dialling meet the other faults. */
+export function withIdleLinks(membership: MembershipOptions): MembershipOptions {
+  return { ...membership, idleLinkMs: 100 }
+}
 
 /** Ends the fault that a node has started, by its name. */
 const endsOf = (): Map<string, () => void> => new Map()

@@ -1,6 +1,6 @@
 import { scenario } from '@troupe/testkit'
 import { goneForGood } from '../checks/members.ts'
-import { faultyEngine } from '../faults/engine.ts'
+import { faultyEngine, withIdleLinks } from '../faults/engine.ts'
 import { enter } from '../workloads/singletons.ts'
 import { singleton } from './singleton.ts'
 
@@ -12,7 +12,11 @@ export const singletonEngine = scenario({
   durationMs: 25_000,
   start(node) {
     const { membership } = faultyEngine(node, 12_000, 9_000)
-    return enter(node, { failsOneIn: 40, maxRestarts: 1_000, workMs: 0 }, { seeds: [], membership })
+    return enter(
+      node,
+      { failsOneIn: 40, maxRestarts: 1_000, workMs: 0 },
+      { seeds: [], membership: withIdleLinks(membership) },
+    )
   },
   checkers: [...singleton.checkers!, goneForGood],
 })

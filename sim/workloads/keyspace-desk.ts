@@ -31,6 +31,7 @@ import {
   type SimulatedNode,
 } from '@troupe/testkit'
 import { agree, join } from '../checks/members.ts'
+import { withIdleLinks } from '../faults/engine.ts'
 import { SITE } from '../faults/network.ts'
 import { lastRead } from './last-read.ts'
 
@@ -113,7 +114,7 @@ export async function startEngineDesk(node: SimulatedNode, engine: Engine): Prom
     partition: node.random.below(2) === 0 ? byHash() : byRange(),
     shards: MIN_SHARDS + node.random.below(2),
   }
-  const system = await join(node, {}, { seeds: [], membership: engine.membership })
+  const system = await join(node, {}, { seeds: [], membership: withIdleLinks(engine.membership) })
   store(system, { engine })
   system.register(Desk, system.spawn(desk(keyspace<number>(system, 'rows', common.options), node), { name: 'desk' }))
 }

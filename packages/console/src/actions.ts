@@ -73,7 +73,10 @@ export class Actions {
   constructor(system: ActorSystem, areAllowed: boolean) {
     this.#system = system
     this.#areAllowed = areAllowed
-    if (areAllowed) system.extension(actionAgent)
+    if (!areAllowed) return
+    system.extension(actionAgent)
+    // A large cluster sends registrations only to nodes that have looked them up.
+    system.findAll(ActionAgent)
   }
 
   /** Whether a path stands for an action. */

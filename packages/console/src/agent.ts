@@ -16,6 +16,7 @@ import {
 import {
   type ActorLoad,
   actorAt,
+  hasMemberTable,
   type KeyedActor,
   type LoadMeter,
   measureLoad,
@@ -103,6 +104,9 @@ export class NodeAgent {
     this.#measurement ??= new Measurement(system, () => this.#endMeasurement())
     const { loads, tookMs, messages, process } = this.#measurement.take(stats.messagesHandled)
     const nodes = system.peers.filter(({ role }) => role !== 'client')
+    const onDemand = hasMemberTable(system)
+      ? system.members.filter(({ uid, state, reachable }) => uid !== system.uid && state !== 'down' && reachable)
+      : []
     return {
       uid: system.uid,
       name: system.name,
@@ -116,7 +120,7 @@ export class NodeAgent {
       messagesPerSecond: (1_000 * messages) / tookMs,
       stats,
       members: system.members.map(({ uid, name, state, reachable }) => ({ uid, name, state, isReachable: reachable })),
-      peers: nodes.map(({ uid }) => uid),
+      peers: [...new Set([...nodes, ...onDemand].map(({ uid }) => uid))],
       clients: system.peers.length - nodes.length,
       actors: this.#rows(loads, tookMs),
       events: this.history.latest(EVENTS),

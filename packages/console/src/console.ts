@@ -140,6 +140,8 @@ class Routes {
     this.#guard = guard
     this.#actions = actions
     this.#live = new Live(system, agent)
+    // A large cluster sends registrations only to nodes that have looked them up.
+    system.findAll(ConsoleAgent)
   }
 
   async answer(request: IncomingMessage, response: ServerResponse): Promise<void> {

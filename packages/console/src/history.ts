@@ -189,6 +189,7 @@ function describe(event: SystemEvent): Line | null {
       return line(event.task, textsOf(event.error).message, codeOf(event.error))
     case 'interceptor-failed':
       return line(event.interceptor, `threw in ${event.step}: ${textsOf(event.error).message}`, codeOf(event.error))
+    case 'peer-idle':
     case 'system-stopped':
     case 'late-reply':
       return null

@@ -19,7 +19,7 @@ export interface NodeReport {
   readonly stats: SystemStats
   /** The members of the cluster as it sees them. */
   readonly members: readonly MemberView[]
-  /** The nodes that it is connected with, by uid. */
+  /** The nodes that it is connected with or can dial on demand, by uid. */
   readonly peers: readonly string[]
   /** Number of connected browser tabs and other clients. */
   readonly clients: number

@@ -61,6 +61,7 @@ async function connect(system: LocalSystem, transport: Transport, settings: Sett
     dialect,
     guard: secrets.length > 0 ? new Guard(known, runtime.ids, dialect.versions, cbor) : null,
     rules: membership === null ? null : membershipRules(membership),
+    idleLinkMs: membership?.table === undefined ? null : membership.idleLinkMs,
     // Other nodes can send to these paths without a ref.
     exposed: new Set([RECEPTIONIST_PATH, MEMBERSHIP_PATH]),
     judge: {
@@ -84,12 +85,15 @@ async function connect(system: LocalSystem, transport: Transport, settings: Sett
     get members() {
       return members?.members ?? []
     },
-    isReachable: (uid: string) => remoting.connectedPeer(uid) !== null && members?.misses(uid) !== true,
+    isReachable: (uid: string) =>
+      (remoting.connectedPeer(uid) !== null || (members instanceof TableMembership && members.canDial(uid))) &&
+      members?.misses(uid) !== true,
     stats: () => remoting.stats(),
     refTo: remoting.refTo,
     connect: (to: string, timeoutMs: number) => remoting.connect(to, timeoutMs),
     async close() {
       search?.stop()
+      if (members instanceof TableMembership) await members.flush()
       await Promise.all([members?.close(), remoting.close()])
     },
   }
@@ -127,6 +131,8 @@ async function listen(remoting: Remoting, transport: Transport): Promise<string>
 function peerChange(event: PeerEvent, remoting: Remoting): PeerChange | null {
   if (event.type !== 'peer-up' && event.type !== 'peer-lost' && event.type !== 'peer-down') return null
   const { peer, type } = event
+  // The table has the registrations of its members.
+  if (remoting.isTableMember(peer)) return null
   const sync = type === 'peer-up' ? remoting.serviceOf<ReceptionistSync>(peer, RECEPTIONIST_PATH) : null
   return new PeerChange(peer.uid, sync, type === 'peer-down', peer.role === 'client')
 }

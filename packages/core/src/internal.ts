@@ -15,7 +15,7 @@ export { Forwarded } from './actor/protocol.ts'
 export { isRestarting } from './actor/queued-for.ts'
 export { ActorRef } from './actor/ref.ts'
 export type { Watcher } from './actor/watcher.ts'
-export type { MemberRow, MemberTable, Renewal } from './cluster/membership/member-table.ts'
+export type { MemberChanges, MemberRow, MemberTable, Registration, Renewal } from './cluster/membership/member-table.ts'
 export { pledges } from './cluster/membership/pledges.ts'
 export { isRetryable, textsOf, toError } from './errors.ts'
 export { defined } from './options.ts'
@@ -28,6 +28,7 @@ export {
   type ActorLoad,
   actorAt,
   askTimeoutOf,
+  hasMemberTable,
   type LoadMeter,
   measureLoad,
   stopAsSignalled,

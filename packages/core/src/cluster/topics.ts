@@ -5,9 +5,11 @@ import { ActorRef, type AnyRef, type Ref } from '../actor/ref.ts'
 import type { Terminated } from '../actor/watcher.ts'
 import { SharedPayload } from '../codec/encoded.ts'
 import { InvalidOptionError } from '../errors.ts'
+import { encodePayload } from '../remoting/wire/envelopes.ts'
 import { alwaysRestart } from '../supervision/strategies.ts'
 import type { ActorSystem, Extension } from '../system/actor-system.ts'
 import { extension } from '../system/extensions.ts'
+import { localOf } from '../system/observation.ts'
 import { reachableServices } from './reachable-services.ts'
 
 /** A subject that publishers and subscribers share, with the type of its values. */
@@ -36,7 +38,8 @@ export interface Topics {
    *
    * The value is encoded once, and each node gets one copy. O(nodes with subscribers).
    *
-   * @returns the number of nodes that it was sent to, including this one
+   * @returns the number of nodes that it was sent to, including this one. Above 50 members of an engine, the first values of a node
+   *   wait until it has read the subscribers, and count no other node
    * @throws {NotSerializableError | FrameTooLargeError} then no other node gets it
    */
   publish<T>(topic: Topic<T>, value: T): number
@@ -68,10 +71,15 @@ export function topics(system: ActorSystem): Topics {
 
 const TOPICS: Extension<Topics> = extension('topics', (system): Topics => new NodeTopics(system))
 
+/** The maximum of values for one topic that wait for the list of its subscribers. */
+const MAX_WAITING = 4_096
+
 class NodeTopics implements Topics {
   readonly #system: ActorSystem
   readonly #subscriptions = new Subscriptions()
   readonly #broker: Ref<TopicBroker>
+  /** Copies of the values that wait for the member table, by topic. */
+  readonly #waiting = new Map<string, unknown[]>()
 
   constructor(system: ActorSystem) {
     this.#system = system
@@ -84,7 +92,7 @@ class NodeTopics implements Topics {
 
   publish<T>(topic: Topic<T>, value: T): number {
     const id = idOf('topics.publish', topic, 'topic')
-    const hubs = reachableServices(this.#system, hubProtocol(id)).filter((hub) => !this.#isHere(hub))
+    const hubs = this.#defer(id, value) ? [] : this.#hubsOf(id)
     const here = [...this.#subscriptions.of(id).values()]
     new SharedPayload(value).during(() => {
       // Other nodes first: a value that cannot be encoded then reaches no subscriber at all.
@@ -109,6 +117,30 @@ class NodeTopics implements Topics {
       this.#subscriptions.delete(subscription)
       this.#broker.tell('changed', subscription)
     }
+  }
+
+  #hubsOf(topic: string): readonly Ref<TopicHub>[] {
+    return reachableServices(this.#system, hubProtocol(topic)).filter((hub) => !this.#isHere(hub))
+  }
+
+  /** Keeps a value for the other nodes while their subscribers are unknown. @returns false if they are known */
+  #defer(topic: string, value: unknown): boolean {
+    const system = localOf(this.#system)
+    const { table } = system.registry
+    if (table === null) return false
+    const values = this.#waiting.get(topic) ?? []
+    const send = (): void => {
+      this.#waiting.delete(topic)
+      for (const hub of this.#hubsOf(topic)) for (const value of values) hub.tell('deliver', value)
+    }
+    if (!this.#waiting.has(topic) && !table.whenRead(hubProtocol(topic).id, send)) return false
+    this.#waiting.set(topic, values)
+    const { cbor } = system
+    const { bytes, start, end } = encodePayload(cbor, value, 'deliver')
+    const copy = new Uint8Array(bytes.subarray(start, end))
+    if (values.length < MAX_WAITING) values.push(cbor.decode(copy, (parts) => system.refTo(parts)))
+    else system.undelivered('outbound-full', `topic ${topic}`, 'deliver', value, null)
+    return true
   }
 
   #isHere(ref: AnyRef): boolean {

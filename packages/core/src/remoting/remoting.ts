@@ -55,6 +55,7 @@ export class Remoting {
   readonly #seeds: Seeds
   /** Pending calls of `connect`. */
   readonly #connecting = new Set<Connecting>()
+  readonly #tableMembers = new WeakSet<Peer>()
 
   constructor(node: RemotingHost, transport: Transport, settings: RemotingSettings, emit: (event: PeerEvent) => void) {
     this.node = node
@@ -146,9 +147,16 @@ export class Remoting {
     return new RemoteRef<P>(this, { address, nodeUid: uid, path, uid: 0 })
   }
 
-  /** Connects to a node, unless it counts as down. @returns whether it does not */
+  /** Connects to a node or stays connected, unless it counts as down. @returns whether it does not */
   wantPeer(uid: string, address: string): boolean {
-    return this.runs.associationFor(uid, address) !== null
+    const association = this.runs.associationFor(uid, address)
+    association?.want()
+    return association !== null
+  }
+
+  /** Whether a peer has introduced itself as a member of the same table as this node. */
+  isTableMember(peer: Peer): boolean {
+    return this.#tableMembers.has(peer)
   }
 
   declareDown(uid: string): void {
@@ -173,8 +181,10 @@ export class Remoting {
    *
    * @param theirs the rules of its membership; empty if it has none
    */
-  checkMembership({ uid, name, address }: Peer, theirs: string): void {
-    const { role, rules } = this.settings
+  checkMembership(peer: Peer, theirs: string): void {
+    const { uid, name, address } = peer
+    const { role, rules, idleLinkMs } = this.settings
+    if (idleLinkMs !== null && theirs === rules) this.#tableMembers.add(peer)
     const isMember = theirs !== ''
     if (role === 'client' || isMember === (rules !== null) || (this.runs.book.byUid(uid)?.links.epoch ?? 0) > 0) return
     const other = address === '' ? name : `${name} at ${address}`
@@ -213,6 +223,8 @@ export interface RemotingSettings {
   /** The same for clients. */
   readonly clientGraceMs: number
   readonly reconnectMinMs: number
+  /** A link to a member of the same table closes after this time without a message. Null without a member table. */
+  readonly idleLinkMs: number | null
   /** The membership, which decides when a lost peer counts as down. Null: the grace periods alone decide. */
   readonly judge: {
     /** Whether it decides about this peer. */

@@ -50,7 +50,7 @@ function isOf<T extends SystemEvent['type']>(event: SystemEvent, types: readonly
 export function peers(system: ClientSystem): Observable<readonly Peer[]> {
   return new SystemObservable<readonly Peer[]>(system.log, (subscriber) => {
     let last = system.peers
-    const changes = events(system, 'peer-up', 'peer-lost', 'peer-down').subscribe(() => {
+    const changes = events(system, 'peer-up', 'peer-lost', 'peer-idle', 'peer-down').subscribe(() => {
       const present = system.peers
       if (sameNodes(last, present)) return
       last = present

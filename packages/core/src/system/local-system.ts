@@ -45,7 +45,7 @@ import type { Settings } from './system-options.ts'
 interface Remote {
   readonly peers: readonly Peer[]
   readonly members: readonly Member[]
-  /** Whether the node `uid` is connected, and its members do not miss it. */
+  /** Whether the node `uid` is connected or is dialled on demand, and its members do not miss it. */
   isReachable(uid: string): boolean
   stats(): RemoteStats
   refTo(parts: RefParts): AnyRef
@@ -201,7 +201,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
 
   get isolation(): string | null {
     if (this.#remote === null) return 'register one on this system, or set `transport`'
-    if (this.#remote.peers.some(({ role }) => role !== 'client')) return null
+    if (this.registry.table !== null || this.#remote.peers.some(({ role }) => role !== 'client')) return null
     return `this system is not connected to any other node: ${this.#hasSeeds ? SEEDS_SILENT : NO_SEEDS}`
   }
 

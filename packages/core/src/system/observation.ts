@@ -82,3 +82,8 @@ export function localOf(system: ActorSystem): LocalSystem {
   if (system instanceof LocalSystem) return system
   throw new InvalidOptionError('console', 'system', 'a system returned by createSystem', system)
 }
+
+/** Whether a database lists the members. Then links open on demand, and a message to every node is expensive. */
+export function hasMemberTable(system: ActorSystem): boolean {
+  return localOf(system).registry.table !== null
+}

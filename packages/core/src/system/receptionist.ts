@@ -21,10 +21,20 @@ export interface Listing {
   readonly refs: readonly unknown[]
 }
 
+/** Exchanges registrations with the members of a table. */
+export interface RegistryTable {
+  /** This node needs the registrations of a protocol from now on. */
+  lookedUp(protocol: string): void
+  /** Calls `listener` once the other nodes' registrations of a protocol are known. @returns false, without a call, if they are known */
+  whenRead(protocol: string, listener: () => void): boolean
+  /** The local registrations of a protocol have changed. */
+  changed(protocol: string): void
+}
+
 /** In place of the uid of this node. */
 const HERE = ''
 
-/** The actors registered under each protocol, on this node and on connected ones. Those of this node come first. */
+/** The actors registered under each protocol, on this node and on others. Those of this node come first. */
 export class Receptionist implements Registry {
   readonly #timers: TimerQueue
   readonly #surroundings: Surroundings
@@ -38,6 +48,10 @@ export class Receptionist implements Registry {
   readonly #finding = new Set<(error: Error) => void>()
   /** Called after each change to the registrations of this node, to tell other nodes. `removed` has ids. */
   onLocalChange: ((protocol: string, added: Refs, removed: Iterable<unknown>) => void) | null = null
+  /** Null without a member table. */
+  table: RegistryTable | null = null
+  /** The protocols that have changed in the running batch; null outside of one. */
+  #batched: Set<string> | null = null
 
   constructor(timers: TimerQueue, surroundings: Surroundings) {
     this.#timers = timers
@@ -60,6 +74,7 @@ export class Receptionist implements Registry {
 
   /** All registered under `protocol`, those on this node first. */
   all<Q>({ id }: Protocol<Q>): readonly Ref<Q>[] {
+    this.table?.lookedUp(id)
     return this.#refs(id) as readonly Ref<never>[] as readonly Ref<Q>[]
   }
 
@@ -113,6 +128,31 @@ export class Receptionist implements Registry {
     return Array.from(this.#nodes.get(HERE)!, ([protocol, refs]) => ({ protocol, refs: [...refs.values()] }))
   }
 
+  /** The actors of this node under one protocol. */
+  local(protocol: string): Refs {
+    return [...(this.#nodes.get(HERE)!.get(protocol)?.values() ?? [])]
+  }
+
+  /** Makes many changes, and then calls each listener once. */
+  batch(change: () => void): void {
+    const protocols = new Set<string>()
+    this.#batched = protocols
+    change()
+    this.#batched = null
+    for (const protocol of protocols) this.#tell(protocol)
+  }
+
+  /** Forgets the registrations of other nodes under all other protocols, which have no listeners. */
+  retain(kept: ReadonlySet<string>): void {
+    for (const [uid, protocols] of this.#nodes)
+      for (const protocol of protocols.keys()) if (uid !== HERE && !kept.has(protocol)) protocols.delete(protocol)
+  }
+
+  /** Replaces the registrations of node `uid` under one protocol. */
+  set(uid: string, { protocol, refs }: Listing): void {
+    this.update(uid, protocol, refs, this.#nodes.get(uid)?.get(protocol)?.keys() ?? [])
+  }
+
   /** Replaces all that node `uid` has registered. Without listings nothing is kept of it. */
   replace(uid: string, listings: readonly Listing[]): void {
     const before = new Map(this.#nodes.get(uid))
@@ -140,7 +180,9 @@ export class Receptionist implements Registry {
     else protocols.set(protocol, refs)
     this.#nodes.set(uid, protocols)
     this.#tell(protocol)
-    if (uid === HERE) this.onLocalChange?.(protocol, added, removed)
+    if (uid !== HERE) return
+    this.onLocalChange?.(protocol, added, removed)
+    this.table?.changed(protocol)
   }
 
   /** @param reachable without those on nodes that cannot be reached, unless there are no others: nodes may come back */
@@ -154,6 +196,7 @@ export class Receptionist implements Registry {
   #tell(protocol: string, isReach = false): void {
     const listeners = this.#listeners.get(protocol)
     if (listeners === undefined) return
+    if (this.#batched !== null) return void this.#batched.add(protocol)
     const all = this.#refs(protocol)
     let near: Refs | null = null
     for (const [listener, reachable] of [...listeners]) {
@@ -166,6 +209,7 @@ export class Receptionist implements Registry {
 
   /** @returns ends the calls of `listener` */
   #listen(protocol: string, listener: Listener, reachable: boolean): () => void {
+    this.table?.lookedUp(protocol)
     const listeners = this.#listeners.get(protocol) ?? new Map<Listener, boolean>()
     this.#listeners.set(protocol, listeners.set(listener, reachable))
     return () => {

@@ -15,9 +15,9 @@ export function movesOf(
   const counts = new Map(candidates.map((uid) => [uid, 0]))
   for (const owner of owners.values())
     if (owner !== null && counts.has(owner)) counts.set(owner, counts.get(owner)! + 1)
-  const rank = (uid: string): number => hash32(`${space}/${uid}`)
+  const ranks = new Map(candidates.map((uid) => [uid, hash32(`${space}/${uid}`)]))
   const fullestFirst = candidates.toSorted(
-    (a, b) => counts.get(b)! - counts.get(a)! || rank(a) - rank(b) || (a < b ? -1 : 1),
+    (a, b) => counts.get(b)! - counts.get(a)! || ranks.get(a)! - ranks.get(b)! || (a < b ? -1 : 1),
   )
   const [share, rest] = [Math.floor(owners.size / candidates.length), owners.size % candidates.length]
   const room = new Map(fullestFirst.map((uid, i) => [uid, share + (i < rest ? 1 : 0)]))

@@ -4,16 +4,17 @@ import {
   alwaysResume,
   type Cancellable,
   InvalidOptionError,
+  type Member,
   NameTakenError,
   type Protocol,
   protocol,
 } from '@troupe/core'
-import { statusParts } from '@troupe/core/internal'
+import { type ActorRef, hasMemberTable, statusParts } from '@troupe/core/internal'
 import { titleOf } from '../errors.ts'
 import { type ClusterClock, clusterClockOf } from '../host/health/cluster-clock.ts'
 import { sleep } from '../sleep.ts'
 import { type Breakers, breakersOf } from './breakers.ts'
-import type { Engine, NodeLease } from './engine.ts'
+import type { Engine, Leases, NodeLease } from './engine.ts'
 import { EngineSpace, type SpaceOptions } from './engine-space.ts'
 
 /** Makes a node read the table before its next heartbeat is due. A lost message only delays a move. */
@@ -27,8 +28,23 @@ const HEARTBEATS_PER_LEASE = 5
 /** How long a stopping node waits for other nodes to claim its shards. */
 const HAND_OVER_MS = 2_000
 const POLL_MS = 20
+/** The minimum time between the heartbeats of a node whose requests wait for an owner. */
+const LOOKUP_MS = 200
+/** With links on demand, a node counts as isolated if it has no link and misses this many members. */
+const MISSED_MEMBERS = 4
 /** The rates of two clocks differ by less than this. */
 const DRIFT = 0.002
+
+/** The nodes of the engine, compared with the members of the cluster. */
+export interface Census {
+  readonly nodes: readonly NodeLease[]
+  readonly members: readonly Member[]
+  /** The nodes with a lease, by uid. */
+  readonly live: ReadonlyMap<string, NodeLease>
+  /** The number of unreachable members, and whether they include all other members with a lease. */
+  readonly missed: number
+  readonly missesAll: boolean
+}
 
 /** @throws {InvalidOptionError} if one of the options is set */
 export function checkNoReplicaOptions(call: string, options: object): void {
@@ -52,6 +68,13 @@ export class EngineNode {
   /** The nodes at the last heartbeat. */
   nodes: readonly NodeLease[] = []
   isLeaving = false
+  /** Whether a database lists the members. Then links open on demand, and nodes learn of each other from the tables. */
+  readonly hasTable: boolean
+  /** The version of the table that `nodes` reflects, and the time until the next lease ends. */
+  #version = 0
+  #nextExpiryMs: number | null = null
+  #census: Census | null = null
+  #lookup: Cancellable | null = null
   /** The time at which the last successful heartbeat was sent; null before the first. */
   #renewedMs: number | null = null
   /** Until this time expired nodes keep their shards, because the outage that this node saw may have affected them too. */
@@ -70,6 +93,7 @@ export class EngineNode {
   constructor(system: ActorSystem, engine: Engine) {
     this.system = system
     this.engine = engine
+    this.hasTable = hasMemberTable(system)
     this.clock = clusterClockOf(system)
     this.#connectedMs = system.clock.now()
     this.breakers = breakersOf(system, engine)
@@ -100,6 +124,28 @@ export class EngineNode {
     // The owner of a shard decides when alarms are due, so it needs the time of the cluster.
     if (!this.clock.isCompared) void this.clock.compared().then(() => this.refresh())
     return type
+  }
+
+  /** The nodes and members. It stays the same object until one of them changes, so that an idle node need not scan them. */
+  get census(): Census {
+    const { nodes } = this
+    const { members, uid } = this.system
+    if (this.#census?.nodes === nodes && this.#census.members === members) return this.#census
+    // A member that is down never returns, so its lease does not count.
+    const down = new Set(members.filter(({ state }) => state === 'down').map(({ uid }) => uid))
+    const live = new Map(
+      nodes.filter(({ uid, state }) => state === 'live' && !down.has(uid)).map((node) => [node.uid, node]),
+    )
+    const peers = members.filter((member) => member.uid !== uid && live.has(member.uid))
+    const missed = members.filter(({ state, reachable }) => state !== 'down' && !reachable).length
+    this.#census = {
+      nodes,
+      members,
+      live,
+      missed,
+      missesAll: peers.length > 0 && !peers.some(({ reachable }) => reachable),
+    }
+    return this.#census
   }
 
   /** Whether other nodes may have taken the shards of this node. */
@@ -133,9 +179,22 @@ export class EngineNode {
     return this.#queued
   }
 
-  /** Makes all nodes read the table, after a change that they should act on. */
+  /** Reads the owners again soon, because a request has found none. */
+  lookUp(): void {
+    if (this.#lookup !== null) return
+    this.#lookup = this.system.after(LOOKUP_MS, () => {
+      this.#lookup = null
+    })
+    void this.refresh()
+  }
+
+  /** Makes other nodes read the table, after a change that they should act on. With links on demand, only those whose shards move. */
   wakeAll(): void {
-    for (const node of this.system.findAll(Wakeup)) node.tell('$wake')
+    const moves = [...this.types.values()].flatMap(({ moves }) => moves)
+    const concerned = new Set([this.system.uid, ...moves.flatMap(({ from, to }) => [from, to])])
+    if (this.hasTable && moves.length === 0) return void this.refresh()
+    for (const node of this.system.findAll(Wakeup))
+      if (!this.hasTable || concerned.has((node as ActorRef<Wakeup>).nodeUid)) node.tell('$wake')
   }
 
   async #round(): Promise<void> {
@@ -146,7 +205,7 @@ export class EngineNode {
     try {
       await this.#heartbeat()
       // The next heartbeat comes right after the earliest expiry.
-      for (const { remainingMs } of this.nodes) if (remainingMs > 0) waitMs = Math.min(waitMs, remainingMs + 1)
+      if (this.#nextExpiryMs !== null) waitMs = Math.min(waitMs, Math.max(POLL_MS, this.#nextExpiryMs + 1))
     } catch (error) {
       this.system.log.debug('a heartbeat failed; retrying', error)
       waitMs = Math.min(waitMs, Math.max(POLL_MS, breakers.waitMs('heartbeat'), breakers.waitMs('open')))
@@ -168,24 +227,33 @@ export class EngineNode {
     const offers = types.filter(({ isOffered }) => isOffered).map(({ space }) => space!.id)
     const { uid, name } = system
     const heartbeat = { uid, name, leaseMs, offers, problem: breakers.problem }
-    const before = this.nodes.find((node) => node.uid === uid)
+    const before = this.census.live.get(uid)
     const claims = types.map((type) => type.claims())
     const ids = types.map(({ space }) => space!.id)
     const sentMs = clock.now()
-    const { nodes, spaces, nowUs } = await breakers.call('heartbeat', (database) => database.heartbeat(heartbeat, ids))
+    const leases = await breakers.call('heartbeat', (database) => database.heartbeat(heartbeat, ids, this.#version))
+    const { spaces, nowUs } = leases
     const wasInterrupted = this.#renewedMs !== null && clock.now() - this.#renewedMs > leaseMs / 2
     if (wasInterrupted) this.#graceMs = clock.now() + leaseMs
     this.#renewedMs = sentMs
     this.#times = { databaseUs: nowUs, ownMs: clock.now() }
-    this.nodes = nodes
-    const running = new Set(nodes.filter(({ remainingMs }) => remainingMs > 0).map(({ uid }) => uid))
-    const peers = system.members.filter(
-      (member) => member.uid !== uid && member.state !== 'down' && running.has(member.uid),
-    )
-    if (peers.length === 0 || peers.some(({ reachable }) => reachable)) this.#connectedMs = clock.now()
+    if (this.hasTable) clock.follow(nowUs / 1_000, sentMs)
+    this.#applyNodes(leases)
+    const { missesAll, missed } = this.census
+    const isCutOff = this.hasTable && missed >= MISSED_MEMBERS && system.peers.every(({ role }) => role === 'client')
+    if (!missesAll && !isCutOff) this.#connectedMs = clock.now()
     this.#isolatedMs = clock.now() - this.#connectedMs
     const moved = await Promise.all(types.map((type, i) => type.apply(spaces[i]!, claims[i]!)))
     if (moved.includes(true) || before?.offers.length !== offers.length) this.wakeAll()
+  }
+
+  #applyNodes({ nodes, version, isComplete, nextExpiryMs }: Leases): void {
+    this.#version = version
+    this.#nextExpiryMs = nextExpiryMs
+    if (!isComplete && nodes.length === 0) return
+    const changed = new Set(nodes.map(({ uid }) => uid))
+    const kept = isComplete ? [] : this.nodes.filter(({ uid }) => !changed.has(uid))
+    this.nodes = kept.concat(nodes.filter(({ state }) => state !== 'left'))
   }
 
   /** The entities keep running here until their next owner has claimed them. */

@@ -7,7 +7,7 @@ import { EngineError, KeyspaceOptionsError, type Named, titleOf } from '../error
 import type { Partition } from '../rows/partition.ts'
 import { movesOf } from './assignment.ts'
 import { CLOSED, type Move, type NodeLease, type OwnedShard, type ShardState, type Space } from './engine.ts'
-import type { EngineNode } from './engine-node.ts'
+import type { Census, EngineNode } from './engine-node.ts'
 import { compareWithRivals } from './rivals.ts'
 
 /** The number of expired rows that one query deletes. */
@@ -20,6 +20,9 @@ export interface SpaceOptions extends Named {
   /** Whether this node accepts shards. For a keyspace: whether it may be the node that deletes expired rows. */
   readonly runsEntities: boolean
 }
+
+/** The `holder` of a claim, as JSON: the uid of the node, and its description of the claim. */
+export type Holder = readonly [uid: string, claim: string]
 
 /** The listener of a keyspace, whose shards have no owners. */
 export interface SharedListener extends Pick<ShardListener, 'layout' | 'refused'> {
@@ -38,6 +41,8 @@ export class EngineSpace {
   ranges: readonly Range[] = []
   /** The latest claim of this node on each shard, with the revision of its latest write, until the table shows another fence. */
   readonly claimed: Map<number, ShardState> = new Map()
+  /** The moves that would balance the shards, as of the last heartbeat. */
+  moves: readonly Move[] = []
   readonly name: string
   readonly kind: Named['kind']
   readonly partition: Partition
@@ -57,7 +62,11 @@ export class EngineSpace {
   #refusal: Error | null = null
   /** The shards at the last heartbeat; null before the first. */
   #shards: readonly OwnedShard[] | null = null
-  #moves: readonly Move[] = []
+  /** The inputs from which `moves` and the candidates were computed. */
+  #planned: { readonly census: Census; readonly owners: string } | null = null
+  #offering: { readonly census: Census; readonly uids: readonly string[] } | null = null
+  /** The fence of the last claim that was reported to the listener, by shard. */
+  readonly #reported = new Map<number, number>()
   readonly #assigned = new Set<number>()
   /** The owners that this node has no connection to, and since when. */
   #strangers = new Map<string, number>()
@@ -163,33 +172,55 @@ export class EngineSpace {
    * @returns whether this node has moved shards
    */
   async apply(shards: readonly OwnedShard[], claims: ReadonlyMap<number, ShardState>): Promise<boolean> {
-    const { system, breakers, nodes, isInGrace } = this.node
+    const { system, breakers, census } = this.node
+    const { live } = census
     const { id } = this.space!
     this.#shards = shards
     const shared = this.#shared
     if (shared !== null) {
       shared.polled(shards)
-      if (this.#candidates().toSorted()[0] === system.uid) void this.#expire(() => shared.sweep())
+      if (this.#candidates()[0] === system.uid) void this.#expire(() => shared.sweep())
       return false
     }
     this.#checkClaims(shards, claims)
-    const live = new Set(this.#live().map(({ uid }) => uid))
-    const isSpared = (owner: string | null): boolean =>
-      isInGrace && nodes.some(({ uid, remainingMs }) => uid === owner && remainingMs <= 0)
-    const owners = shards.map(({ owner }, i) => [i + 1, owner] as const).filter(([, owner]) => !isSpared(owner))
-    this.#moves = movesOf(new Map(owners), this.#candidates(), id)
+    this.#reportClaims(shards)
+    this.#plan(shards)
     // Only its owner gives a shard away, so that two live nodes never both consider it theirs.
-    const moves = this.#moves.filter(({ from }) => from === system.uid || from === null || !live.has(from))
+    const moves = this.moves.filter(({ from }) => from === system.uid || from === null || !live.has(from))
     const given = new Set(moves.map(({ shard }) => shard))
     for (const { shard } of this.ranges)
       this.#assign(shard, shards[shard - 1]?.owner === system.uid && !given.has(shard))
-    this.#findStrangers(shards, live)
     const expire = async (): Promise<boolean> =>
       (await breakers.call('expire', (database) => database.expire(id, this.node.clock.wall(), EXPIRED_ROWS))) ===
       EXPIRED_ROWS
     if (this.#assigned.has(1)) void this.#expire(expire)
     if (moves.length > 0) await breakers.call('assign', (database) => database.assign(id, moves))
     return moves.length > 0
+  }
+
+  #plan(shards: readonly OwnedShard[]): void {
+    const { census, isInGrace } = this.node
+    const planned = { census, owners: `${isInGrace} ${shards.map(({ owner }) => owner)}` }
+    if (this.#planned?.census === census && this.#planned.owners === planned.owners) return
+    this.#planned = planned
+    const spared = new Set<string | null>(
+      isInGrace ? census.nodes.filter(({ state }) => state === 'expired').map(({ uid }) => uid) : [],
+    )
+    const owners = shards.map(({ owner }, i) => [i + 1, owner] as const).filter(([, owner]) => !spared.has(owner))
+    this.moves = movesOf(new Map(owners), this.#candidates(), this.id)
+    this.#findStrangers(shards)
+  }
+
+  /** With links on demand, the nodes read the claims of others from the table, instead of announcing their own to all. */
+  #reportClaims(shards: readonly OwnedShard[]): void {
+    const { hasTable, system, census } = this.node
+    for (const [i, { fence, holder }] of hasTable ? shards.entries() : []) {
+      if (holder === null || this.#reported.get(i + 1) === fence) continue
+      const [uid, claim] = JSON.parse(holder) as Holder
+      if (uid === system.uid || !census.live.has(uid) || this.#listener === null) continue
+      this.#reported.set(i + 1, fence)
+      this.#listener.claimedElsewhere?.(i + 1, fence, claim)
+    }
   }
 
   /** An idle shard makes no queries, so only the heartbeat shows that its claim has ended. */
@@ -232,23 +263,21 @@ export class EngineSpace {
     ;(this.#shared ?? this.#listener)?.refused(refusal)
   }
 
-  /** The nodes with a lease. A member that is down never returns, so its lease does not count. */
-  #live(): readonly NodeLease[] {
-    const { nodes, system } = this.node
-    const down = new Set(system.members.filter(({ state }) => state === 'down').map(({ uid }) => uid))
-    return nodes.filter(({ uid, remainingMs }) => remainingMs > 0 && !down.has(uid))
-  }
-
-  /** The nodes that should run shards. Drained nodes do so only while there is no other. */
+  /** The nodes that should run shards, in order. Drained nodes do so only while there is no other. */
   #candidates(): readonly string[] {
-    const id = this.space?.id ?? 0
-    const offering = this.#live().filter(({ offers }) => offers.includes(id))
+    const { census } = this.node
+    if (this.space === null) return []
+    if (this.#offering?.census === census) return this.#offering.uids
+    const { id } = this.space
+    const offering = [...census.live.values()].filter(({ offers }) => offers.includes(id))
     const undrained = offering.filter(({ drained }) => !drained.includes(id))
-    return (undrained.length > 0 ? undrained : offering).map(({ uid }) => uid)
+    this.#offering = { census, uids: (undrained.length > 0 ? undrained : offering).map(({ uid }) => uid).sort() }
+    return this.#offering.uids
   }
 
-  #findStrangers(shards: readonly OwnedShard[], live: ReadonlySet<string>): void {
-    const { system, clock } = this.node
+  #findStrangers(shards: readonly OwnedShard[]): void {
+    const { system, clock, census } = this.node
+    const { live } = census
     const known = new Set([system.uid, ...system.members.map(({ uid }) => uid)])
     const strangers = shards.flatMap(({ owner }) =>
       owner !== null && live.has(owner) && !known.has(owner) ? owner : [],
@@ -311,8 +340,8 @@ export class EngineSpace {
     const { problem } = this
     const shards = this.#shards ?? []
     const id = this.space?.id ?? 0
-    const live = new Set(this.#live().map(({ uid }) => uid))
-    const own = { uid: system.uid, name: system.name, offers: [], drained: [], problem, remainingMs: 0 }
+    const { live } = this.node.census
+    const own = { uid: system.uid, name: system.name, offers: [], drained: [], problem, state: 'expired' as const }
     const nodes = this.node.nodes.some(({ uid }) => uid === system.uid) ? this.node.nodes : [...this.node.nodes, own]
     const statusOf = ({ uid, name, offers, drained, ...node }: NodeLease): NodeStatus => {
       const isPresent = live.has(uid) || uid === system.uid
@@ -333,7 +362,7 @@ export class EngineSpace {
       shards: this.ranges.length,
       missing: 0,
       waitingFor: [],
-      moving: this.#moves.length,
+      moving: this.moves.length,
       moves: [],
       withoutMajority: hasLapsed || breakers.problem !== null ? this.ranges.length : unowned,
       atRisk: 0,

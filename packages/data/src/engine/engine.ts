@@ -1,5 +1,5 @@
 import type { ActorSystem, MembershipOptions } from '@troupe/core'
-import type { MemberRow, Renewal } from '@troupe/core/internal'
+import type { MemberChanges, Renewal } from '@troupe/core/internal'
 import type { Batch, BatchResult, Change, Changes, ChangesRequest, Listing, StoredRow } from '../rows/operations.ts'
 
 /** A database that stores the entities and keyspaces of a cluster, such as `postgres(pool)`. Pass it to `store`. */
@@ -22,12 +22,16 @@ export interface Engine {
  */
 export interface Database {
   /** Creates the tables unless they exist, and acts as the `MemberTable`. */
-  members(renewal: Renewal): Promise<readonly MemberRow[]>
+  members(renewal: Renewal): Promise<MemberChanges>
   /** Creates the tables and the space, unless they exist. An existing space keeps its number of shards and its partition. */
   open(name: string, shards: number, partition: string): Promise<Space>
-  /** Renews the lease of a node, and reads all nodes and the shards of `spaces`. */
-  heartbeat(node: Heartbeat, spaces: readonly number[]): Promise<Leases>
-  /** Deletes the row of a node, which frees its shards. */
+  /**
+   * Renews the lease of a node, marks expired leases, and reads the changed nodes and the shards of `spaces`.
+   *
+   * @param since the `version` of the last answer. Default 0, which reads all nodes
+   */
+  heartbeat(node: Heartbeat, spaces: readonly number[], since?: number): Promise<Leases>
+  /** Ends the lease of a node, which frees its shards. */
   leave(uid: string): Promise<void>
   drain(uid: string, space: number, isDraining: boolean): Promise<void>
   /** Applies each move whose shard still belongs to `from`. */
@@ -35,8 +39,10 @@ export interface Database {
   /**
    * Sets the fence and the revision of a shard to a number above its revision, and not below the database's time in µs. So fences
    * also grow after the database has lost its latest writes. Returns {@link CLOSED} for a closed shard, and leaves it so.
+   *
+   * @param holder tells other nodes how to reach the claimant
    */
-  claim(space: number, shard: number): Promise<number>
+  claim(space: number, shard: number, holder?: string): Promise<number>
   commit(space: number, commit: Commit): Promise<Committed>
   /** Reads the states of `shards`, and as many of the first keys as fit in `maxBytes`, but at least one. */
   read(space: number, shards: readonly number[], keys: readonly ShardKey[], maxBytes: number): Promise<Read>
@@ -95,15 +101,16 @@ export interface Heartbeat {
 }
 
 export interface NodeLease extends Omit<Heartbeat, 'leaseMs'> {
-  /** The rest of the lease by the database's clock; not positive once it has expired. */
-  readonly remainingMs: number
+  /** An expired lease can be renewed. One that has been expired for an hour, and has no shards, counts as left. */
+  readonly state: 'live' | 'expired' | 'left'
   /** The spaces from which the node is drained. */
   readonly drained: readonly number[]
 }
 
-export interface Leases {
+export interface Leases extends Pick<MemberChanges, 'version' | 'isComplete' | 'nextExpiryMs'> {
   /** The time of the database. */
   readonly nowUs: number
+  /** The nodes that have changed after `since`. A renewed lease is not a change. */
   readonly nodes: readonly NodeLease[]
   /** For each requested space, its shards in order. Empty for a space that does not exist. */
   readonly spaces: readonly (readonly OwnedShard[])[]
@@ -118,6 +125,8 @@ export interface ShardState {
 export interface OwnedShard extends ShardState {
   /** The uid of a node, which may have left. */
   readonly owner: string | null
+  /** The `holder` of the latest claim. */
+  readonly holder: string | null
 }
 
 export interface Move {

@@ -1,5 +1,4 @@
 import type { ActorSystem, Clock, MembershipOptions } from '@troupe/core'
-import type { MemberRow, Renewal } from '@troupe/core/internal'
 import { EngineError } from '../errors.ts'
 import type { Batch, BatchResult, Change, Changes, ChangesRequest, Listing, StoredRow } from '../rows/operations.ts'
 import { membershipOf } from './breakers.ts'
@@ -9,13 +8,13 @@ import {
   type Committed,
   type Database,
   type Engine,
-  type Heartbeat,
   type Listed,
   type Restored,
   type RestoreStep,
   type Space,
   type Write,
 } from './engine.ts'
+import { MemoryMembers, type Moment } from './memory-members.ts'
 
 /**
  * - `outage`: queries fail without an effect
@@ -32,6 +31,7 @@ const DELAY_MS = 1_500
 
 interface Shard {
   owner: string | null
+  holder: string | null
   fence: number
   revision: number
   serial: number
@@ -43,8 +43,7 @@ interface Shard {
 }
 
 interface Tables {
-  readonly members: Map<string, Renewal & { readonly untilMs: number }>
-  readonly nodes: Map<string, Heartbeat & { readonly untilMs: number; drained: readonly number[] }>
+  readonly members: MemoryMembers
   readonly spaces: Map<string, Space>
   /** By the id of their space. */
   readonly shards: Map<number, readonly Shard[]>
@@ -70,7 +69,7 @@ export class MemoryEngine implements Engine {
   readonly leaseMs = 5_000
   readonly membership: MembershipOptions = membershipOf(this)
   readonly #clock: Clock
-  #tables: Tables = { members: new Map(), nodes: new Map(), spaces: new Map(), shards: new Map() }
+  #tables: Tables = { members: new MemoryMembers(), spaces: new Map(), shards: new Map() }
   readonly #faults = new Set<{ readonly fault: EngineFault; readonly node: string | undefined }>()
   #lastId = 0
 
@@ -104,34 +103,38 @@ export class MemoryEngine implements Engine {
       (...values: A): Promise<R> =>
         this.#query(system, () => run(...values))
     return {
-      members: query((renewal) => this.#renew(renewal)),
+      members: query((renewal) => this.#tables.members.renew(renewal, this.#moment)),
       open: query((name, shards, partition) => this.#open(name, shards, partition)),
-      heartbeat: query((node, spaces) => {
-        const { nodes, shards } = this.#tables
-        const nowMs = this.#clock.now()
-        nodes.set(node.uid, { ...node, untilMs: nowMs + node.leaseMs, drained: nodes.get(node.uid)?.drained ?? [] })
-        return {
-          nowUs: this.#nowUs,
-          nodes: [...nodes.values()].map((node) => ({ ...node, remainingMs: node.untilMs - nowMs })),
-          spaces: spaces.map((id) => (shards.get(id) ?? []).map((shard) => ({ ...shard }))),
-        }
-      }),
-      leave: query((uid) => void this.#tables.nodes.delete(uid)),
-      drain: query((uid, space, isDraining) => {
-        const node = this.#tables.nodes.get(uid)
-        if (node !== undefined) node.drained = node.drained.filter((id) => id !== space).concat(isDraining ? space : [])
-      }),
+      heartbeat: query((node, spaces, since = 0) => ({
+        ...this.#tables.members.heartbeat(node, since, this.#moment),
+        spaces: spaces.map((id) =>
+          (this.#tables.shards.get(id) ?? []).map(({ owner, holder, fence, revision }) => ({
+            owner,
+            holder,
+            fence,
+            revision,
+          })),
+        ),
+      })),
+      leave: query((uid) => this.#tables.members.changeNode(uid, () => ({ state: 'left' }), this.#moment)),
+      drain: query((uid, space, isDraining) =>
+        this.#tables.members.changeNode(
+          uid,
+          ({ drained }) => ({ drained: drained.filter((id) => id !== space).concat(isDraining ? space : []) }),
+          this.#moment,
+        ),
+      ),
       assign: query((space, moves) => {
         for (const { shard: number, from, to } of moves) {
           const shard = this.#shard(space, number)
           if (shard?.owner === from) shard.owner = to
         }
       }),
-      claim: query((space, number) => {
+      claim: query((space, number, holder) => {
         const shard = this.#existing(space, number)
         if (shard.fence === CLOSED) return CLOSED
         const fence = Math.max(shard.revision + 1, this.#nowUs)
-        Object.assign(shard, { fence, revision: fence, serial: 0 })
+        Object.assign(shard, { fence, revision: fence, serial: 0, holder: holder ?? null })
         return fence
       }),
       commit: query((space, commit) => this.#commit(space, commit)),
@@ -222,6 +225,10 @@ export class MemoryEngine implements Engine {
     return Math.floor(1_000 * this.#clock.wall())
   }
 
+  get #moment(): Moment {
+    return { nowMs: this.#clock.now(), nowUs: this.#nowUs }
+  }
+
   #write(shard: Shard, { writer, serial, nowMs, batches }: Write): readonly BatchResult[] | null {
     const last = shard.writers.get(writer)
     if (last !== undefined && last.serial >= serial) return last.results
@@ -265,25 +272,6 @@ export class MemoryEngine implements Engine {
     return 'done'
   }
 
-  #renew(renewal: Renewal): readonly MemberRow[] {
-    const { members } = this.#tables
-    const { uid, leaseMs, downsExpired } = renewal
-    const nowMs = this.#clock.now()
-    const own = members.get(uid)
-    if (own?.state !== 'down') {
-      const upNumber =
-        own?.upNumber ?? (renewal.upNumber || 1 + Math.max(0, ...[...members.values()].map((row) => row.upNumber)))
-      members.set(uid, { ...renewal, upNumber, untilMs: nowMs + leaseMs })
-      if (downsExpired && own !== undefined && own.untilMs - nowMs > leaseMs / 2)
-        for (const row of members.values())
-          if (row.state !== 'down' && row.untilMs <= nowMs)
-            members.set(row.uid, { ...row, state: 'down', untilMs: nowMs })
-    }
-    return [...members.values()]
-      .filter((row) => row.state !== 'down' || row.uid === uid || row.untilMs > nowMs - 60_000)
-      .map((row) => ({ ...row, remainingMs: row.untilMs - nowMs }))
-  }
-
   #open(name: string, count: number, partition: string): Space {
     const { spaces, shards } = this.#tables
     const known = spaces.get(name)
@@ -291,6 +279,7 @@ export class MemoryEngine implements Engine {
     const space = { id: ++this.#lastId, shards: count, partition }
     const empty = (): Shard => ({
       owner: null,
+      holder: null,
       fence: 0,
       revision: 0,
       serial: 0,
@@ -377,7 +366,7 @@ function isExpired({ expiresAtMs = Number.POSITIVE_INFINITY }: StoredRow, nowMs:
 }
 
 /** Rows are never mutated, so the copy shares them. */
-function copyOf({ members, nodes, spaces, shards, ...rest }: Tables): Tables {
+function copyOf({ members, spaces, shards, ...rest }: Tables): Tables {
   const copied = (shard: Shard): Shard => ({
     ...shard,
     rows: new Map(shard.rows),
@@ -386,8 +375,7 @@ function copyOf({ members, nodes, spaces, shards, ...rest }: Tables): Tables {
   })
   return {
     ...rest,
-    members: new Map(members),
-    nodes: new Map([...nodes].map(([uid, node]) => [uid, { ...node }])),
+    members: members.copy(),
     spaces: new Map(spaces),
     shards: new Map([...shards].map(([id, all]) => [id, all.map(copied)])),
   }

@@ -62,9 +62,14 @@ export class Quiescence {
 const watched: Extension<Set<Quiescence>> = /* @__PURE__ */ extension('quiescence', (system) => {
   const all = new Set<Quiescence>()
   let known = ''
+  let listed: unknown = null
   const check = (): void => {
     system.after(CHECK_MS, check)
-    const members = system.members.map(({ uid, state, reachable }) => `${uid} ${state} ${reachable}`).join()
+    const list = system.members
+    // A member table keeps its list until a member changes.
+    const members =
+      list === listed ? known : list.map(({ uid, state, reachable }) => `${uid} ${state} ${reachable}`).join()
+    listed = list
     const nowMs = system.clock.now()
     for (const one of all)
       if (members === known) one.check(nowMs)

@@ -317,7 +317,7 @@ export class World {
   #outsideObject<T extends object>(make: (clock: Clock) => T): T {
     const existing = this.#outsideObjects.get(make)
     if (existing !== undefined) return existing as T
-    const made = make({ now: () => this.nowMs, wall: () => this.nowMs })
+    const made = make({ now: () => this.nowMs, wall: () => this.#outsideProcess.clock.wall() })
     this.#outsideObjects.set(make, made)
     return made
   }

@@ -37,9 +37,11 @@ export interface MembershipOptions {
   readonly splitBrain?: SplitBrainStrategy
   /**
    * Lists the members in a database instead of finding them by seeds and gossip. `engine.membership` sets it. Of the other options only
-   * `roles`, `appVersion` and `removeAfterMs` apply.
+   * `roles`, `appVersion`, `removeAfterMs` and `idleLinkMs` apply.
    */
   readonly table?: MemberTable
+  /** With a `table`: a connection between members closes after this time without a message, in ms. Default 30,000. */
+  readonly idleLinkMs?: number
 }
 
 /** The options with all defaults. */
@@ -70,8 +72,11 @@ export function checkMembershipOptions(options: MembershipOptions | true): Membe
     foundAfterMs: is.number(0),
     splitBrain: is.objectWith('a split-brain strategy', 'decide'),
     table: is.objectWith('the member table of an engine', 'connect'),
+    idleLinkMs: is.number(1, Number.POSITIVE_INFINITY),
   })
-  const { table, roles, appVersion, removeAfterMs, ...gossip } = chosen
+  const { table, roles, appVersion, removeAfterMs, idleLinkMs, ...gossip } = chosen
+  if (table === undefined && idleLinkMs !== undefined)
+    throw new InvalidOptionError('membership', 'idleLinkMs', 'left out unless a database lists the members', idleLinkMs)
   for (const [name, value] of table === undefined ? [] : Object.entries(defined(gossip)))
     throw new InvalidOptionError('membership', name, 'omitted when membership is stored in a database', value)
   const probePeriodMs = chosen.probePeriodMs ?? DEFAULT_PERIOD_MS
@@ -83,6 +88,7 @@ export function checkMembershipOptions(options: MembershipOptions | true): Membe
     suspicionPeriods: 1,
     stableAfterMs: 5_000,
     removeAfterMs: 60_000,
+    idleLinkMs: 30_000,
     syncPeriodMs: 10_000,
     minMembers: 1,
     aloneAfterMs: 5_000,

@@ -1,26 +1,40 @@
+import { actor } from '../../actor/actor.ts'
 import type { Logger } from '../../actor/logger.ts'
+import { protocol } from '../../actor/protocol.ts'
 import type { Peer, PeerEvent } from '../../remoting/peers/peer.ts'
 import { Quarantine } from '../../remoting/peers/runs.ts'
 import type { Remoting } from '../../remoting/remoting.ts'
 import type { Deadline } from '../../runtime/timer-queue.ts'
 import type { LocalSystem } from '../../system/local-system.ts'
-import { isOlder, type Member, type MemberEventType, type MemberInfo } from './member.ts'
-import type { MemberRow, MemberTable, Renewal } from './member-table.ts'
+import { isOlder, type Member, type MemberEvent, type MemberEventType, type MemberInfo } from './member.ts'
+import type { MemberChanges, MemberRow, MemberTable, Renewal } from './member-table.ts'
 import type { MembershipSettings } from './options.ts'
 import { MEMBERSHIP_PATH } from './service.ts'
+import { TableRegistry } from './table-registry.ts'
 
 const RENEWALS_PER_LEASE = 5
 /** The maximum delay after a failed renewal. The table adds its own backoff. */
 const RETRY_MS = 100
 /** How long a stopping node tries to mark its row as down. */
 const LAST_RENEWAL_MS = 2_000
+/** Changes of registrations wait this long, so that many share a renewal. */
+const GATHER_MS = 10
+/** A node stays connected to this many older and younger members, in a ring. Without any link it could not notice its isolation. */
+const NEIGHBOURS = 2
+/** How long a stopping node waits for the links that its last messages need. */
+const FLUSH_MS = 1_000
+
+/** Makes a neighbour read new registrations before its next renewal is due. A lost message only delays them. */
+interface Neighbour {
+  registered: () => void
+}
 
 interface Entry {
   member: Member
-  /** The last time at which the member was in the table, or the time at which it was marked as down. */
-  listedMs: number
-  /** The last time at which the member was connected. */
-  connectedMs: number
+  /** The time since which a needed connection is missing; null while there is one, or none is needed. */
+  missingMs: number | null
+  /** Whether a connection has ended unexpectedly, and no other has opened since. */
+  isLost: boolean
   isReported: boolean
 }
 
@@ -29,18 +43,29 @@ interface Entry {
  * can outlive all others, and neither a partition nor an outage of the table stops a node.
  *
  * A node whose lease has run out cannot know whether it is down. It lists itself as unreachable, which suspends its singletons.
+ *
+ * Links open on demand, and a renewal reads only changes. So the work of an idle node does not depend on the number of members.
  */
 export class TableMembership {
-  members: readonly Member[] = []
   readonly #system: LocalSystem
   readonly #remoting: Remoting
   readonly #leaseMs: number
   readonly #removeAfterMs: number
-  readonly #renew: (renewal: Renewal) => Promise<readonly MemberRow[]>
+  readonly #renew: (renewal: Renewal) => Promise<MemberChanges>
+  readonly #registry: TableRegistry
   readonly #log: Logger
   readonly #self: Entry
   /** By uid, including this node. */
   readonly #entries = new Map<string, Entry>()
+  /** The members in order, and the neighbours among them; null after a change. */
+  #members: readonly Member[] | null = null
+  #neighbours: readonly Member[] | null = null
+  /** The entries that renewals check: those without a needed connection, and by time those that the table has lost or that are down. */
+  readonly #missing = new Set<Entry>()
+  readonly #unlisted = new Map<Entry, number>()
+  readonly #downed = new Map<Entry, number>()
+  /** The events of the answer that is being applied; null otherwise. Listeners often read all members, which are then sorted once. */
+  #events: MemberEvent[] | null = null
   /** Members that are down. A table that was restored may list them again. */
   readonly #gone = new Quarantine()
   /** The state that this node writes. */
@@ -48,7 +73,11 @@ export class TableMembership {
   /** The time at which the last successful renewal was sent, and the time since which renewals have had no gap. */
   #renewedMs = Number.NEGATIVE_INFINITY
   #steadyMs = Number.POSITIVE_INFINITY
+  /** The version of the table that this node has read; 0 to read everything. */
+  #version = 0
+  #serial = 0
   #next: Deadline | null = null
+  #gathering: Deadline | null = null
   #lapse: Deadline | null = null
   /** The latest renewal, and the one that has yet to start. */
   #latest: Promise<void> = Promise.resolve()
@@ -62,11 +91,23 @@ export class TableMembership {
     this.#leaseMs = table.leaseMs
     this.#removeAfterMs = removeAfterMs
     this.#renew = table.connect(system)
+    this.#registry = new TableRegistry(system.registry, remoting, () => this.#renewSoon())
     this.#log = system.logger(MEMBERSHIP_PATH)
     this.#self = this.#add({ uid, name, address, roles, appVersion })
   }
 
+  get members(): readonly Member[] {
+    const isAfter = (a: Member, b: Member): boolean => a.upNumber === 0 || (b.upNumber !== 0 && isOlder(b, a))
+    this.#members ??= Array.from(this.#entries.values(), ({ member }) => member).sort((a, b) =>
+      isAfter(a, b) ? 1 : -1,
+    )
+    return this.#members
+  }
+
   start(): void {
+    this.#system.registry.table = this.#registry
+    const neighbour = actor(protocol<Neighbour>('troupe.member-table'), () => ({ registered: () => this.#renewSoon() }))
+    this.#system.spawnInternal(neighbour, MEMBERSHIP_PATH.slice('/system/'.length))
     this.#system.onStop('before-stop', 'membership', () => {
       if (this.#state !== 'up' || this.#self.member.state !== 'up') return
       this.#state = 'leaving'
@@ -77,10 +118,22 @@ export class TableMembership {
     void this.#refresh()
   }
 
+  /** Waits for the links that queued messages need, because the other members refuse this node once its row is down. */
+  async flush(): Promise<void> {
+    const untilMs = this.#nowMs + FLUSH_MS
+    const isWaiting = (): boolean =>
+      this.#remoting.runs.book.all.some(
+        ({ peer, link, sender }) => sender.hasUnsent && link?.isHeld !== false && this.canDial(peer.uid),
+      )
+    while (this.#isLive(this.#system.uid) && this.#nowMs < untilMs && isWaiting())
+      await new Promise<void>((resolve) => this.#system.timers.after(GATHER_MS, resolve))
+  }
+
   /** Marks the row of this node as down. Its actors have stopped by now. */
   close(): Promise<void> {
     this.#state = 'down'
     this.#lapse?.cancel()
+    this.#gathering?.cancel()
     return new Promise((resolve) => {
       const limit = this.#system.timers.after(LAST_RENEWAL_MS, resolve)
       void this.#refresh().then(() => {
@@ -95,6 +148,12 @@ export class TableMembership {
     return this.#entries.get(uid)?.member.reachable === false
   }
 
+  /** Whether `uid` is a member to which a link is expected to open on demand. */
+  canDial(uid: string): boolean {
+    const entry = this.#entries.get(uid)
+    return this.#isLive(uid) && !entry!.isLost && entry!.member.reachable
+  }
+
   /** Whether the membership decides when that node is down. */
   judges({ uid }: Peer): boolean {
     return this.#state !== 'down' && this.#isLive(uid)
@@ -105,13 +164,23 @@ export class TableMembership {
   }
 
   peerChanged(event: PeerEvent): void {
-    if ((event.type !== 'peer-up' && event.type !== 'peer-down') || event.peer.role === 'client') return
-    if (this.#state === 'down') return
-    const entry = this.#entries.get(event.peer.uid)
-    // A new member connects right after its first renewal.
-    if (entry === undefined) void this.#refresh()
-    else if (event.type === 'peer-up') this.#checkConnection(entry)
-    else if (event.reason === 'left') this.#down(entry)
+    if (event.type !== 'peer-up' && event.type !== 'peer-lost' && event.type !== 'peer-down') return
+    if (event.peer.role === 'client' || this.#state === 'down') return
+    const { uid } = event.peer
+    const entry = this.#entries.get(uid)
+    // The peer may be a new member, and its messages may refer to new registrations.
+    if (event.type === 'peer-up') void this.#refresh()
+    if (entry === undefined || !this.#isLive(uid)) return
+    if (event.type === 'peer-down' && event.reason === 'left') return void this.#down(entry)
+    entry.isLost = event.type !== 'peer-up'
+    if (entry.isLost) this.#miss(entry)
+    else {
+      this.#missing.delete(entry)
+      entry.missingMs = null
+      entry.isReported = false
+      if (!entry.member.reachable) this.#change(entry, 'member-reachable', { reachable: true })
+    }
+    this.#system.registry.reachChanged(uid)
   }
 
   #isLive(uid: string): boolean {
@@ -133,57 +202,86 @@ export class TableMembership {
     return this.#queued
   }
 
+  #renewSoon(): void {
+    if (this.#state === 'down') return
+    this.#gathering ??= this.#system.timers.after(GATHER_MS, () => void this.#refresh())
+  }
+
   async #round(): Promise<void> {
     this.#next?.cancel()
+    this.#gathering?.cancel()
+    this.#gathering = null
     const [leaseMs, sentMs] = [this.#leaseMs, this.#nowMs]
-    const downsExpired = sentMs - this.#steadyMs >= leaseMs
+    const renewal: Renewal = {
+      ...{ ...this.#self.member, state: this.#state, ...this.#registry.request() },
+      ...{ serial: ++this.#serial, leaseMs, downsExpired: sentMs - this.#steadyMs >= leaseMs, since: this.#version },
+    }
     let waitMs = leaseMs / RENEWALS_PER_LEASE
     try {
-      const rows = await this.#renew({ ...this.#self.member, state: this.#state, leaseMs, downsExpired })
+      const changes = await this.#renew(renewal)
       // After a gap, the other members get a whole lease to reach the table too.
       if (this.#nowMs - this.#renewedMs > leaseMs / 2) this.#steadyMs = this.#nowMs
       this.#renewedMs = sentMs
-      if (this.#state !== 'down') this.#apply(rows)
-      for (const { remainingMs } of rows) if (remainingMs > 0) waitMs = Math.min(waitMs, remainingMs + 1)
+      if (this.#state !== 'down') this.#apply(renewal, changes)
+      if (changes.nextExpiryMs !== null) waitMs = Math.min(waitMs, Math.max(GATHER_MS, changes.nextExpiryMs + 1))
     } catch (error) {
       this.#log.debug('the membership of this node was not renewed; retrying', error)
       waitMs = Math.min(waitMs, RETRY_MS)
     }
     if (this.#state === 'down') return
-    for (const entry of this.#entries.values()) this.#checkConnection(entry)
+    this.#checkConnections()
     this.#next = this.#system.timers.after(waitMs, () => void this.#refresh())
   }
 
-  #apply(rows: readonly MemberRow[]): void {
-    const own = rows.find(({ uid }) => uid === this.#system.uid)!
+  #apply(renewal: Renewal, changes: MemberChanges): void {
+    const own = changes.members.find(({ uid }) => uid === this.#system.uid)!
     if (!this.#isLive(own.uid)) return
     if (own.state === 'down') return void this.#stopSelf('it did not renew its lease in time')
-    // This node comes last, so that it is never up without knowing the older members.
-    for (const row of rows) if (row !== own) this.#applyRow(row)
-    const listed = new Set(rows.map(({ uid }) => uid))
-    for (const [uid, entry] of this.#entries) {
-      if (listed.has(uid) && this.#isLive(uid)) entry.listedMs = this.#nowMs
-      // The table has lost the row of a missing member. A running member writes its row again.
-      else if (this.#isLive(uid)) {
-        if (this.#nowMs - Math.max(entry.listedMs, this.#steadyMs) >= this.#leaseMs) this.#down(entry)
-      } else if (this.#nowMs - entry.listedMs >= this.#removeAfterMs) {
-        this.#entries.delete(uid)
-        this.#change(entry, 'member-removed', { state: 'removed' })
-      }
+    const isJoining = this.#self.member.state === 'joining'
+    // A node is not up before it has read all the registrations that it follows.
+    if (isJoining && this.#registry.resize(changes.members.filter(({ state }) => state !== 'down').length))
+      return void this.#readAll()
+    const events: MemberEvent[] = []
+    this.#events = events
+    this.#applyMembers(changes)
+    this.#applyLease(own)
+    this.#events = null
+    this.#version = changes.version
+    this.#registry.apply(renewal, changes, (uid) => (this.#isLive(uid) ? this.#entries.get(uid)!.member : undefined))
+    for (const event of events) this.#emit(event)
+    if (changes.isComplete && !isJoining) this.#registry.rewrite()
+    if (this.#registry.resize(this.#entries.size - this.#downed.size)) this.#readAll()
+    if (renewal.registered.length === 0) return
+    for (const { uid } of this.#ring()) {
+      const peer = this.#remoting.connectedPeer(uid)
+      if (peer !== null) this.#remoting.serviceOf<Neighbour>(peer, MEMBERSHIP_PATH).tell('registered')
     }
-    const remainingMs = this.#renewedMs + this.#leaseMs - this.#nowMs
-    if (remainingMs <= 0) return
-    const { state, reachable } = this.#self.member
-    if (state === 'joining') this.#change(this.#self, 'member-up', { state: 'up', upNumber: own.upNumber })
-    if (!reachable) this.#change(this.#self, 'member-reachable', { reachable: true })
-    this.#lapse?.cancel()
-    this.#lapse = this.#system.timers.after(remainingMs, () =>
-      this.#change(this.#self, 'member-unreachable', { reachable: false }),
-    )
+  }
+
+  #readAll(): void {
+    this.#version = 0
+    void this.#refresh()
+  }
+
+  #applyMembers({ isComplete, members }: MemberChanges): void {
+    if (isComplete)
+      for (const [uid, entry] of this.#entries)
+        if (this.#isLive(uid) && !this.#unlisted.has(entry)) this.#unlisted.set(entry, this.#nowMs)
+    this.#unlisted.delete(this.#self)
+    for (const row of members) if (row.uid !== this.#system.uid) this.#applyRow(row)
+    // The table has lost the rows of these members. A running member writes its row again.
+    for (const [entry, sinceMs] of this.#unlisted)
+      if (this.#nowMs - Math.max(sinceMs, this.#steadyMs) >= this.#leaseMs) this.#down(entry)
+    for (const [entry, downMs] of this.#downed) {
+      if (this.#nowMs - downMs < this.#removeAfterMs) break
+      this.#downed.delete(entry)
+      this.#entries.delete(entry.member.uid)
+      this.#change(entry, 'member-removed', { state: 'removed' })
+    }
   }
 
   #applyRow(row: MemberRow): void {
-    const { uid, address, state, upNumber, remainingMs } = row
+    const { uid, state, upNumber } = row
     let entry = this.#entries.get(uid)
     if (state === 'down') return void (entry !== undefined && this.#down(entry))
     if (this.#gone.has(uid)) return
@@ -191,47 +289,86 @@ export class TableMembership {
       entry = this.#add(row)
       this.#change(entry, 'member-joined', { upNumber })
       this.#change(entry, 'member-up', { state: 'up' })
-      // A member with the address of this node is an earlier run.
-      if (address !== this.#system.address) this.#remoting.wantPeer(uid, address)
     }
+    this.#unlisted.delete(entry)
     if (state === 'leaving' && entry.member.state === 'up') this.#change(entry, 'member-leaving', { state })
-    if (entry.isReported || remainingMs <= 0 || this.#nowMs - entry.connectedMs < 2 * this.#leaseMs) return
-    entry.isReported = true
-    this.#log.warn(
-      `member "${row.name}" is running, but cannot be reached at ${address}; check that address and the network`,
+  }
+
+  #applyLease({ upNumber }: MemberRow): void {
+    const remainingMs = this.#renewedMs + this.#leaseMs - this.#nowMs
+    if (remainingMs <= 0) return
+    const { state, reachable } = this.#self.member
+    if (state === 'joining') this.#change(this.#self, 'member-up', { state: 'up', upNumber })
+    if (!reachable) this.#change(this.#self, 'member-reachable', { reachable: true })
+    this.#lapse?.cancel()
+    this.#lapse = this.#system.timers.after(remainingMs, () =>
+      this.#change(this.#self, 'member-unreachable', { reachable: false }),
     )
+  }
+
+  // Connections
+
+  /** The members that this node stays connected to. A node without an address cannot be dialled, so it needs them all. */
+  #ring(): readonly Member[] {
+    if (this.#neighbours !== null) return this.#neighbours
+    const { address } = this.#system
+    const live = this.members.filter(({ state }) => state !== 'down')
+    const place = live.indexOf(this.#self.member)
+    const ring = [...live.slice(place + 1), ...live.slice(0, Math.max(0, place))]
+    // A member with the address of this node is an earlier run.
+    this.#neighbours = ring
+      .filter((member) => member.address !== address)
+      .filter((_, i, { length }) => address === '' || i < NEIGHBOURS || i >= length - NEIGHBOURS)
+    return this.#neighbours
+  }
+
+  /** A member is unreachable once a needed connection has been missing for the period of renewals. */
+  #checkConnections(): void {
+    for (const { uid, address } of this.#ring()) if (!this.#remoting.wantPeer(uid, address)) this.#missNode(uid)
+    for (const { uid } of this.#remoting.runs.missing) this.#missNode(uid)
+    for (const entry of this.#missing) {
+      const { name, address, reachable } = entry.member
+      if (reachable && this.#nowMs - entry.missingMs! >= this.#leaseMs / RENEWALS_PER_LEASE)
+        this.#change(entry, 'member-unreachable', { reachable: false })
+      // A member that is not running would be down by now.
+      if (entry.isReported || this.#renewedMs - Math.max(entry.missingMs!, this.#steadyMs) < 2 * this.#leaseMs) continue
+      entry.isReported = true
+      this.#log.warn(
+        `member "${name}" is running, but cannot be reached at ${address}; check that address and the network`,
+      )
+    }
+  }
+
+  #missNode(uid: string): void {
+    if (this.#isLive(uid)) this.#miss(this.#entries.get(uid)!)
+  }
+
+  #miss(entry: Entry): void {
+    entry.missingMs ??= this.#nowMs
+    this.#missing.add(entry)
   }
 
   // Members
 
   #add({ uid, name, address, roles, appVersion }: MemberInfo): Entry {
-    const info = { uid, name, address, roles, appVersion }
-    const member: Member = { ...info, state: 'joining', upNumber: 0, reachable: true, suspected: false }
-    const entry = { member, listedMs: this.#nowMs, connectedMs: this.#nowMs, isReported: false }
+    // biome-ignore format: one line
+    const member: Member = { uid, name, address, roles, appVersion, state: 'joining', upNumber: 0, reachable: true, suspected: false }
+    const entry = { member, missingMs: null, isLost: false, isReported: false }
     this.#entries.set(uid, entry)
     return entry
-  }
-
-  /** A member is unreachable once it has had no connection for the period of renewals. */
-  #checkConnection(entry: Entry): void {
-    const { uid, reachable } = entry.member
-    if (entry === this.#self || !this.#isLive(uid)) return
-    if (this.#remoting.connectedPeer(uid) !== null) {
-      entry.connectedMs = this.#nowMs
-      entry.isReported = false
-      if (!reachable) this.#change(entry, 'member-reachable', { reachable: true })
-    } else if (reachable && this.#nowMs - entry.connectedMs >= this.#leaseMs / RENEWALS_PER_LEASE)
-      this.#change(entry, 'member-unreachable', { reachable: false })
   }
 
   #down(entry: Entry): void {
     const { uid } = entry.member
     if (!this.#isLive(uid)) return
     this.#gone.add(uid)
-    entry.listedMs = this.#nowMs
+    this.#missing.delete(entry)
+    this.#unlisted.delete(entry)
+    this.#downed.set(entry, this.#nowMs)
     // The state comes first, because the end of the connection is reported to this object.
     entry.member = { ...entry.member, state: 'down' }
     this.#remoting.declareDown(uid)
+    this.#system.registry.replace(uid, [])
     this.#change(entry, 'member-down', {})
   }
 
@@ -246,9 +383,15 @@ export class TableMembership {
   #change(entry: Entry, type: MemberEventType, change: Partial<Member>): void {
     const member = { ...entry.member, ...change }
     entry.member = member
-    const isAfter = (a: Member, b: Member): boolean => a.upNumber === 0 || (b.upNumber !== 0 && isOlder(b, a))
-    this.members = [...this.#entries.values()].map(({ member }) => member).sort((a, b) => (isAfter(a, b) ? 1 : -1))
-    this.#system.events.emit({ type, member })
-    this.#system.registry.reachChanged(member.uid)
+    this.#members = this.#neighbours = null
+    if (this.#events === null) this.#emit({ type, member })
+    else this.#events.push({ type, member })
+  }
+
+  #emit(event: MemberEvent): void {
+    this.#system.events.emit(event)
+    // The registrations of a new member were reported when they were read.
+    if (event.type === 'member-reachable' || event.type === 'member-unreachable')
+      this.#system.registry.reachChanged(event.member.uid)
   }
 }

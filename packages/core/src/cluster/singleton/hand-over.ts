@@ -12,6 +12,8 @@ export class Tenure {
   ref: Ref<never> | null = null
   /** Uids of nodes that know the ref, and may send to it. */
   readonly told: Set<string> = new Set()
+  /** Uids of nodes that have answered with `hosted`. */
+  readonly confirmed: Set<string> = new Set()
   /** Uids of nodes that have stopped sending. */
   readonly held: Set<string> = new Set()
   /** The time limit of the hand-over; null while the singleton stays. */

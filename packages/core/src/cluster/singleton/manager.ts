@@ -1,12 +1,13 @@
 import { actor, hosted } from '../../actor/actor.ts'
 import type { Actor, Context } from '../../actor/context.ts'
-import { type Deferred, protocol } from '../../actor/protocol.ts'
+import { type Deferred, type Protocol, protocol } from '../../actor/protocol.ts'
 import { ActorRef, type Ref } from '../../actor/ref.ts'
 import { checkActor } from '../../actor/spawn-options.ts'
 import type { Terminated } from '../../actor/watcher.ts'
 import { alwaysRestart } from '../../supervision/strategies.ts'
 import { STOP, type Supervision, type Supervisor } from '../../supervision/supervision.ts'
 import type { ActorSystem } from '../../system/actor-system.ts'
+import { hasMemberTable } from '../../system/observation.ts'
 import { Campaign, Candidates, isRefusal, isTenure } from './election.ts'
 import { Departure, HandOver, Tenure } from './hand-over.ts'
 import {
@@ -48,7 +49,7 @@ export interface SingletonPost {
  * starts when the membership has decided that it is down, and not before.
  */
 export function singletonManager<P>(settings: SingletonSettings<P>, post: SingletonPost): Actor<SingletonManager> {
-  const token = protocol<SingletonManager>(`troupe.singleton.${settings.name}`)
+  const token = managerProtocol(settings.name)
   return actor(token, (context) => {
     const manager = new Managing(context, settings as SingletonSettings<never>, post)
     const unsubscribe = post.system.events.subscribe((event) => {
@@ -60,10 +61,15 @@ export function singletonManager<P>(settings: SingletonSettings<P>, post: Single
       post.route.target = null
     })
     context.register(token)
-    context.subscribe(token, 'peers')
+    // With a member table, only a node that is to host the singleton needs the other managers.
+    if (!hasMemberTable(post.system)) context.subscribe(token, 'peers')
     context.every(RETRY_MS, 'tick')
     return manager
   })
+}
+
+function managerProtocol(name: string): Protocol<SingletonManager> {
+  return protocol<SingletonManager>(`troupe.singleton.${name}`)
 }
 
 class Managing {
@@ -79,6 +85,7 @@ class Managing {
   /** Null while the singleton does not run here. */
   #tenure: Tenure | null = null
   #ticks = 0
+  #followsPeers: boolean
   /** When this node may take over at the earliest. */
   #takeoverMs = 0
 
@@ -87,6 +94,7 @@ class Managing {
     this.#context = context
     this.#settings = settings
     this.#post = post
+    this.#followsPeers = !hasMemberTable(system)
     this.#candidates = new Candidates(system, settings.role)
     this.#peers = new Peers(context.self, this.#candidates)
     this.#campaign = new Campaign(context, settings.name, system.uid, this.#peers)
@@ -128,7 +136,14 @@ class Managing {
       this.#tracker.found(service, tenure, from as ActorRef<SingletonManager>)
       this.#proceedDeparture()
     }
+    if (hasMemberTable(this.#post.system) && !this.#tracker.isNew(tenure))
+      from.tell('hosted', { ...this.#peers.status, tenure })
     this.#review()
+  }
+
+  hosted(held: Held): void {
+    const uid = this.#peers.learn(held)
+    if (uid !== null && this.#tenure?.number === held.tenure) this.#tenure.confirmed.add(uid)
   }
 
   hold(held: Held): void {
@@ -235,6 +250,8 @@ class Managing {
       return
     }
     if (!isChosen) return void this.#campaign.end()
+    if (!this.#followsPeers) this.#context.subscribe(managerProtocol(this.#settings.name), 'peers')
+    this.#followsPeers = true
     const agreed = this.#campaign.collect(again)
     if (agreed !== null && this.#nowMs >= this.#takeoverMs) this.#start(agreed)
   }

@@ -12,6 +12,8 @@ export interface SingletonManager {
   vote: (vote: Vote) => void
   /** The sender hosts the singleton. */
   hosting: (hosting: Hosting) => void
+  /** The sender knows the host. Only members of a table send it, because repeating `hosting` would keep all their links open. */
+  hosted: (held: Held) => void
   /** The singleton is about to move: send no more messages to it, and answer with `held`. */
   hold: (held: Held) => void
   held: (held: Held) => void
@@ -92,11 +94,11 @@ export class Peers {
     return uid
   }
 
-  /** Says where the singleton runs. @param again also to nodes that know it */
+  /** Says where the singleton runs. @param again also to nodes that were told, unless they have confirmed it */
   tellHosting(tenure: Tenure, again: boolean): void {
     if (tenure.ref === null || tenure.moveUntilMs !== null) return
     for (const [uid, manager] of this.managers) {
-      if (!again && tenure.told.has(uid)) continue
+      if ((again ? tenure.confirmed : tenure.told).has(uid)) continue
       tenure.told.add(uid)
       manager.tell('hosting', { ...this.status, tenure: tenure.number, service: tenure.ref })
     }

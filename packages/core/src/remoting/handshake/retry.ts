@@ -117,8 +117,10 @@ export class Reconnect {
 
   start(): void {
     this.#countDown()
-    // The node with the lower uid dials first, so that the two do not dial each other at the same time.
-    if (this.#restMs === 0 && this.#remoting.node.uid < this.#association.peer.uid) this.#attempt()
+    // The node with the lower uid dials first, so that the two do not dial each other at the same time. With links on demand, the
+    // other node usually has no reason to dial.
+    const { node, settings } = this.#remoting
+    if (this.#restMs === 0 && (node.uid < this.#association.peer.uid || settings.idleLinkMs !== null)) this.#attempt()
     else this.#later()
   }
 

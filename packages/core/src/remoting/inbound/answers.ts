@@ -187,6 +187,10 @@ export class OpenAsks {
   readonly #givenUp = new Map<number, PendingAsk>()
   #last = 0
 
+  get isEmpty(): boolean {
+    return this.#pending.size === 0
+  }
+
   /** @returns its number, which was never used before */
   add(pending: PendingAsk): number {
     const correlation = ++this.#last

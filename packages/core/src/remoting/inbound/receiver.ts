@@ -105,6 +105,8 @@ export class Receiver {
         return
       case Kind.bye:
         return void this.#association.goodbye()
+      case Kind.idle:
+        return void this.#association.idleSaid(envelope[1])
       case Kind.credit:
         return void sender.credit(envelope[1], envelope[2], envelope[3])
       default:

@@ -340,6 +340,10 @@ export class Offers {
     return !this.#line.empty
   }
 
+  get isEmpty(): boolean {
+    return this.#line.empty && (this.#lanes === null || this.#lanes.size === 0)
+  }
+
   add(message: OutgoingMessage, offer: PendingOffer): void {
     const lane = this.#queue.lanes.of(message.to)
     if (lane.holdsOffers || lane.hasOffers) {

@@ -72,6 +72,18 @@ export class Sender {
     return { messages, bytes: messageBytes }
   }
 
+  /** Whether messages or offers wait to be sent. */
+  get hasUnsent(): boolean {
+    const queue = this.#queue
+    const waiting = queue.backlog.messages + queue.systemMessages
+    return waiting > 0 || !queue.isIdle || !this.#nextFrame.isEmpty || !this.#offers.isEmpty
+  }
+
+  /** Whether nothing waits to be sent, acknowledged or answered. */
+  get isIdle(): boolean {
+    return !this.hasUnsent && this.log.kept === 0 && !this.log.isDue && this.#asks?.isEmpty !== false
+  }
+
   // Messages of users
 
   /**
@@ -288,7 +300,8 @@ export class Sender {
 
   /** Sends all messages of one turn of the event loop in one frame. */
   #scheduleFlush(): void {
-    if (this.#isFlushing || this.#link === null || this.#link.isFull) return
+    if (this.#link === null) return void this.#association.want()
+    if (this.#isFlushing || this.#link.isFull) return
     this.#isFlushing = true
     this.#remoting.node.runtime.scheduler.defer(this.#flushAtEnd)
   }

@@ -1,4 +1,5 @@
 import type { DeadLetterReason } from '../../actor/dead-letter.ts'
+import { MalformedFrameError } from '../../errors.ts'
 import type { Connection } from '../handshake/connection.ts'
 import type { LinkTerms } from '../handshake/greeting.ts'
 import type { Answer, Question } from '../inbound/answers.ts'
@@ -8,6 +9,7 @@ import type { OutgoingMessage } from '../outbound/messages.ts'
 import { Sender } from '../outbound/sender.ts'
 import type { Remoting } from '../remoting.ts'
 import { DIALECT, LARGE_PORTIONS, SMALL_PORTIONS } from '../wire/dialect.ts'
+import { IdleClosing } from './idle.ts'
 import { LinkHistory, OpenLink } from './link.ts'
 import type { Peer } from './peer.ts'
 import { PeerScope } from './scope.ts'
@@ -15,6 +17,8 @@ import { RemoteWatches } from './watches.ts'
 
 /** Another link has replaced this one, so its end is no loss. */
 const SUPERSEDED = 'superseded'
+/** Both sides have agreed to close the link. */
+const IDLE = 'idle'
 
 /** Approximate memory of a client whose link is lost, in bytes. It counts, because many clients never return. */
 const LOST_CLIENT_BYTES = 10 * 1024
@@ -34,6 +38,10 @@ export class Association {
   readonly #scope: PeerScope
   readonly #credit: CreditLedger
   #link: OpenLink | null = null
+  /** Null if the link stays open while it is idle. */
+  #idleClosing: IdleClosing | null = null
+  /** Whether the last link was closed as idle, and no other is needed yet. */
+  #isIdle = false
   #down = false
   /** Ends the wait of {@link leave}. */
   #parted: (() => void) | null = null
@@ -92,6 +100,11 @@ export class Association {
     const { messageBytes } = peer.role === 'client' ? clientLimits : DIALECT
     const link = new OpenLink(this.#remoting, this, connection, terms.features, messageBytes)
     this.#link = link
+    const { node, settings } = this.#remoting
+    // Either side must be able to dial again.
+    const mayClose = this.#remoting.isTableMember(peer) && peer.address !== '' && node.address !== ''
+    this.#idleClosing = mayClose ? new IdleClosing(this, link, node.runtime.clock, settings.idleLinkMs!) : null
+    this.#isIdle = false
     this.#remoting.emit({ type: 'peer-up', peer })
     // A listener may have ended the association.
     if (this.#link !== link) return
@@ -114,6 +127,29 @@ export class Association {
   beat(): void {
     this.sender.beat()
     this.weigh()
+    if (this.#link !== null) this.#idleClosing?.beat()
+  }
+
+  /** Keeps the link open, or opens one again after the last was closed as idle. */
+  want(): void {
+    this.#idleClosing?.keep()
+    if (!this.#isIdle || this.#down) return
+    this.#isIdle = false
+    this.#remoting.runs.wantConnection(this)
+  }
+
+  /** @throws {MalformedFrameError} on a link that never closes as idle */
+  idleSaid(frames: number): void {
+    if (this.#idleClosing === null) throw new MalformedFrameError('unknown envelope kind')
+    this.#idleClosing.received(frames)
+  }
+
+  /** Both sides have agreed that the link is idle. Watches and the order of messages outlive it. */
+  closeIdle(): void {
+    this.#detach(IDLE)
+    this.#isIdle = true
+    this.#remoting.emit({ type: 'peer-idle', peer: this.peer })
+    if (!this.sender.isIdle) this.want()
   }
 
   drained(): void {
@@ -153,7 +189,7 @@ export class Association {
     if (link === null) return
     this.#link = null
     this.#parted?.()
-    if (why !== SUPERSEDED) this.#remoting.runs.linkEnded(this, link.ageMs)
+    if (why !== SUPERSEDED && why !== IDLE) this.#remoting.runs.linkEnded(this, link.ageMs)
     link.end(why)
     const { messages, questions } = this.sender.linkLost()
     for (const question of questions) this.#lateReply(question, link.endedMs)

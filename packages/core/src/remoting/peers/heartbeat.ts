@@ -136,6 +136,10 @@ export class SilenceWatch extends Deadline {
     this.#line = line
   }
 
+  get hasListeners(): boolean {
+    return this.#listeners.size > 0
+  }
+
   /** @param listener called once @returns ends the wait */
   add(limitMs: number, listener: () => void): () => void {
     const listeners = this.#listeners.get(limitMs) ?? new Set()

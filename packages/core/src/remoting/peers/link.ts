@@ -22,6 +22,11 @@ export class OpenLink implements Pulse {
   isOpen = true
   /** When the link was lost, for reports. */
   endedMs = 0
+  /** Whether messages wait, because this side has proposed to close the link. */
+  isHeld = false
+  /** The number of received frames, and the number of the latest sent frame that was more than a heartbeat. Frames count from 1. */
+  receivedFrames = 0
+  lastMessageFrame = 0
   readonly names: LinkNames
   /** Whether frames have no checksum. */
   readonly isSure: boolean
@@ -34,6 +39,7 @@ export class OpenLink implements Pulse {
   readonly #heartbeat: Heartbeat
   readonly #remoting: Remoting
   #isFull = false
+  #sentFrames = 0
   #sentBytes = 0
   /** Bytes sent before the last heartbeat, and those of them that were still buffered at the next one. */
   #beatBytes = 0
@@ -94,9 +100,9 @@ export class OpenLink implements Pulse {
     return this.#heartbeat.ageMs
   }
 
-  /** The link has too many buffered bytes. Messages wait until it has drained. */
+  /** The link has too many buffered bytes, or is held. Messages wait until it has drained. */
   get isFull(): boolean {
-    return this.#isFull
+    return this.#isFull || this.isHeld
   }
 
   /** Memory of incomplete large messages, and of frames that the peer has not accepted for a heartbeat, in bytes. */
@@ -106,6 +112,12 @@ export class OpenLink implements Pulse {
 
   send(frame: Uint8Array): void {
     this.#send(frame)
+    this.lastMessageFrame = this.#sentFrames
+  }
+
+  /** @see IdleClosing */
+  sendIdle(frames: number): void {
+    this.#send(encodeBatch([[Kind.idle, frames]], new SentNames()))
   }
 
   /** A ping has arrived. All pings of a frame get one answer, at its end. */
@@ -126,11 +138,16 @@ export class OpenLink implements Pulse {
   }
 
   heard(): void {
+    this.receivedFrames++
     this.#heartbeat.heard()
   }
 
   get lastHeardMs(): number {
     return this.#heartbeat.lastHeardMs
+  }
+
+  get isSilenceWatched(): boolean {
+    return this.#silence?.hasListeners === true
   }
 
   /** @see SilenceWatch.add */
@@ -164,6 +181,7 @@ export class OpenLink implements Pulse {
 
   /** Lets the last message be sent on a full link. */
   unblock(): void {
+    this.isHeld = false
     this.#isFull = false
   }
 
@@ -177,6 +195,7 @@ export class OpenLink implements Pulse {
   }
 
   #send(frame: Uint8Array): void {
+    this.#sentFrames++
     this.#sentBytes += frame.length
     if (this.connection.send(frame)) return
     this.#isFull = true

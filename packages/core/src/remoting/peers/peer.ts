@@ -15,6 +15,8 @@ export type PeerEvent =
   | { readonly type: 'peer-up'; readonly peer: Peer }
   /** The connection is lost. It may come back within `disconnectGraceMs`. */
   | { readonly type: 'peer-lost'; readonly peer: Peer; readonly why: string }
+  /** Two members of an engine's table have closed their idle connection, without a loss. The next message opens it again. */
+  | { readonly type: 'peer-idle'; readonly peer: Peer }
   /** This run of the peer is permanently down, and its watchers were told. */
   | {
       readonly type: 'peer-down'

@@ -31,6 +31,11 @@ export class PeerRuns {
     return this.#closed
   }
 
+  /** The runs to which a connection is needed, but not open. */
+  get missing(): readonly Peer[] {
+    return Array.from(this.#reconnects.keys(), ({ peer }) => peer)
+  }
+
   /** The number of a new connection. Numbers tell which of two runs is the later one. */
   nextConnection(): number {
     return ++this.#connections

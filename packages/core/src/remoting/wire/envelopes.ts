@@ -28,6 +28,8 @@ export const Kind = {
   join: 12,
   /** The receiver has handled so many messages, and the sender may send as many again. */
   credit: 13,
+  /** Proposes to close an idle link, or answers that. Only members of a table send it, and only to each other. */
+  idle: 14,
 } as const
 
 /** The receiver of a message: the uid of an actor, or a path. */
@@ -66,6 +68,7 @@ export type Envelope =
   | readonly [kind: typeof Kind.ping]
   | readonly [kind: typeof Kind.pong]
   | readonly [kind: typeof Kind.bye]
+  | readonly [kind: typeof Kind.idle, frames: number]
   | readonly [kind: typeof Kind.offer, to: To, name: string, payload: Encoded]
   | readonly [kind: typeof Kind.chunk, stream: number, totalBytes: number, offset: number, piece: Encoded]
   | readonly [kind: typeof Kind.join, stream: number]

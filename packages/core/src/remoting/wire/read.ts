@@ -77,7 +77,7 @@ function withContexts(envelope: Envelope): Envelope {
 }
 
 /** Number of fields behind the kind, by kind. */
-const FIELDS: readonly number[] = [3, 5, 2, 5, 3, 1, 2, 0, 0, 0, 3, 4, 1, 3]
+const FIELDS: readonly number[] = [3, 5, 2, 5, 3, 1, 2, 0, 0, 0, 3, 4, 1, 3, 1]
 /** Kinds with an optional number at the end. */
 const NUMBERED: ReadonlySet<number> = new Set([Kind.failure, Kind.watch, Kind.unwatch, Kind.terminated])
 
@@ -112,7 +112,8 @@ function readFields(kind: number, isNumbered: boolean): Envelope {
     case Kind.chunk:
       return [Kind.chunk, readNumber(), readNumber(), readNumber(), readBytes()]
     case Kind.join:
-      return [Kind.join, readNumber()]
+    case Kind.idle:
+      return [kind, readNumber()]
     default:
       return [Kind.credit, readNumber(), readNumber(), readNumber()]
   }

@@ -18,6 +18,19 @@ import { keyspaceContract } from '../keyspace.contract.ts'
 import { postgres } from './postgres.ts'
 
 const PATIENT = { timeoutMs: 60_000 }
+const RENEWAL = {
+  ...{
+    name: 'n',
+    address: '',
+    roles: [],
+    appVersion: '',
+    state: 'up',
+    upNumber: 0,
+    leaseMs: 600_000,
+    downsExpired: false,
+  },
+  ...{ serial: 0, since: 0, registered: [], replacesAll: false, followed: null, added: [] },
+}
 
 /** Declares tests, or skips them for a reason. */
 const unless = (reason, declare) => (title, run) =>
@@ -371,10 +384,12 @@ quickTest(
   async (t) => {
     const schema = newSchema()
     const databases = await Promise.all(Array.from({ length: 8 }, () => databaseOf(t, schema)))
-    const renew = (i, more) => {
+    let serial = 0
+    const renew = async (i, more) => {
       const info = { uid: `${i}`, name: 'n\0', address: `ws://n${i}`, roles: ['r'], appVersion: '' }
-      return databases[i].members({ ...info, state: 'up', upNumber: 0, leaseMs: 600_000, downsExpired: false, ...more })
+      return (await databases[i].members({ ...RENEWAL, ...info, serial: ++serial, since, ...more })).members
     }
+    let since = 0
     const views = await Promise.all(databases.map((_, i) => renew(i, { leaseMs: i < 2 ? 0 : 600_000 })))
     t.deepEqual(views.map((rows) => rows.length).sort(), [1, 2, 3, 4, 5, 6, 7, 8])
     for (const [i, rows] of views.entries())
@@ -382,6 +397,7 @@ quickTest(
         rows.find(({ uid }) => uid === `${i}`),
         { upNumber: rows.length, name: 'n\0', roles: ['r'] },
       )
+    since = (await databases[7].members({ ...RENEWAL, uid: '7' })).version
     const downs = (rows) => rows.filter(({ state }) => state === 'down').map(({ uid }) => uid)
     t.deepEqual(downs(await renew(2)), [])
     t.deepEqual(downs(await renew(1, { downsExpired: true })), [])
@@ -389,6 +405,50 @@ quickTest(
     t.deepEqual(downs(await renew(0)), ['0'])
   },
 )
+
+for (const kind of ['PostgreSQL', 'the engine in memory'])
+  slowTest(`a renewal and a heartbeat read only changes, and only followed registrations: ${kind}`, async (t) => {
+    const system = await createSystem({ name: 'a', log: false })
+    t.teardown(() => system.stop())
+    const database =
+      kind === 'PostgreSQL' ? await databaseOf(t, newSchema()) : memoryEngine(system.clock).connect(system)
+    let serial = 0
+    const renew = (uid, more) => database.members({ ...RENEWAL, uid, serial: ++serial, ...more })
+    const [odd, actors] = [`\0${'long'.repeat(2_000)}`, [[7, '/user/\0']]]
+    await renew('a', { registered: [odd, 'q'].map((protocol) => ({ protocol, actors })) })
+    let since = 0
+    const read = async (more) => {
+      const { version, isComplete, members, registrations } = await renew('b', { since, followed: [odd], ...more })
+      since = version
+      return [isComplete, members.map(({ uid }) => uid).sort(), registrations.map((row) => [row.protocol, row.actors])]
+    }
+    t.deepEqual(await read(), [true, ['a', 'b'], [[odd, actors]]])
+    await renew('a')
+    await renew('a', { serial: 1, state: 'leaving', replacesAll: true })
+    t.deepEqual(await read(), [false, ['b'], []])
+    t.deepEqual(await read({ followed: [odd, 'q'], added: ['q'] }), [false, ['b'], [['q', actors]]])
+    await renew('a', { replacesAll: true })
+    t.deepEqual(await read(), [false, ['b'], [[odd, []]]])
+    await renew('a', { state: 'down' })
+    t.deepEqual(await read(), [false, ['a', 'b'], []])
+    t.deepEqual(await read({ since: 1 }), [true, ['b'], []])
+
+    const beat = (uid, more, since) =>
+      database.heartbeat({ uid, name: uid, leaseMs: 600_000, offers: [], problem: null, ...more }, [], since)
+    const changes = async () => {
+      const { nodes, version } = await beat('b', {}, since)
+      since = version
+      return nodes.map(({ uid, state }) => `${uid} ${state}`).sort()
+    }
+    await beat('a')
+    t.deepEqual(await changes(), ['a live', 'b live'])
+    await beat('a')
+    t.deepEqual(await changes(), [])
+    await beat('a', { offers: [1] })
+    t.deepEqual(await changes(), ['a live'])
+    await database.leave('a')
+    t.deepEqual(await changes(), ['a left'])
+  })
 
 // Backups
 

@@ -1,5 +1,5 @@
 import { checkOptions, InvalidOptionError, is, NewerFormatError } from '@troupe/core'
-import type { MemberRow, Renewal } from '@troupe/core/internal'
+import type { MemberChanges, MemberRow, Renewal } from '@troupe/core/internal'
 import { EngineError } from '../../errors.ts'
 import type { BatchResult, Changes, ChangesRequest, Listing, StoredRow } from '../../rows/operations.ts'
 import { membershipOf } from '../breakers.ts'
@@ -96,15 +96,30 @@ class PostgresDatabase implements Database {
     this.#migrations = migrations(this.#quoted)
   }
 
-  async members(renewal: Renewal): Promise<readonly MemberRow[]> {
+  /** Protocols and paths travel as JSON, because `text` rejects NUL. */
+  async members(renewal: Renewal): Promise<MemberChanges> {
     if (!this.#isMigrated) await this.#migrate()
-    const { uid, name, address, roles, appVersion, state, upNumber, leaseMs, downsExpired } = renewal
-    const info = JSON.stringify({ name, address, roles, appVersion })
-    type Row = Pick<MemberRow, 'uid' | 'state' | 'upNumber' | 'remainingMs'> & { readonly info: string }
-    const values = [uid, info, state, upNumber, leaseMs, downsExpired]
-    const { format, rows } = await this.#call<{ format: number; rows: Row[] }>('members', ...values)
+    const { uid, name, address, roles, appVersion, state, upNumber, leaseMs, downsExpired, registered } = renewal
+    const json = (value: unknown): string => JSON.stringify(value)
+    type Answer = Omit<MemberChanges, 'members' | 'registrations'> & {
+      readonly format: number
+      readonly members: readonly (Pick<MemberRow, 'uid' | 'state' | 'upNumber'> & { readonly info: string })[]
+      readonly registrations: readonly (readonly [uid: string, protocol: string, actors: string])[]
+    }
+    const { format, members, registrations, ...changes } = await this.#call<Answer>(
+      'members',
+      ...[uid, json({ name, address, roles, appVersion }), state, upNumber, renewal.serial, leaseMs, downsExpired],
+      ...[registered.map(({ protocol }) => json(protocol)), registered.map(({ actors }) => json(actors))],
+      ...[renewal.replacesAll, renewal.since, renewal.followed?.map(json), renewal.added.map(json)],
+    )
     this.#checkFormat(format)
-    return rows.map(({ info, ...row }) => ({ ...JSON.parse(info), ...row }))
+    return {
+      ...changes,
+      members: members.map(({ info, ...row }) => ({ ...JSON.parse(info), ...row })),
+      registrations: registrations.map(([uid, protocol, actors]) => {
+        return { uid, protocol: JSON.parse(protocol), actors: JSON.parse(actors) }
+      }),
+    }
   }
 
   async open(name: string, shards: number, partition: string): Promise<Space> {
@@ -148,8 +163,12 @@ class PostgresDatabase implements Database {
     if (format > known) throw new NewerFormatError(`${this.#schema}.troupe_format`, format, known)
   }
 
-  async heartbeat({ uid, name, leaseMs, offers, problem }: Heartbeat, spaces: readonly number[]): Promise<Leases> {
-    const values = [uid, name, leaseMs, offers, problem, spaces]
+  async heartbeat(
+    { uid, name, leaseMs, offers, problem }: Heartbeat,
+    spaces: readonly number[],
+    since = 0,
+  ): Promise<Leases> {
+    const values = [uid, name, leaseMs, offers, problem, spaces, since]
     const leases = await this.#call<Leases & { readonly format: number }>('heartbeat', ...values)
     this.#checkFormat(leases.format)
     return leases
@@ -167,8 +186,8 @@ class PostgresDatabase implements Database {
     return this.#call('assign', space, ...columnsOf(moves, 'shard', 'from', 'to'))
   }
 
-  claim(space: number, shard: number): Promise<number> {
-    return this.#call('claim', space, shard)
+  claim(space: number, shard: number, holder?: string): Promise<number> {
+    return this.#call('claim', space, shard, holder)
   }
 
   async commit(space: number, { serial, nowMs, shards, batches }: Commit): Promise<Committed> {

@@ -5,6 +5,7 @@
  * Keys are big-endian UTF-16 in `bytea`: `text` rejects NUL, and no collation sorts as JavaScript does. Functions return JSON.
  */
 import { CLOSED } from '../engine.ts'
+import { DURABLE, NODE_FUNCTIONS, NOW_US, nodeTables } from './node-tables.ts'
 
 /**
  * The statements that lead to each format, from format 1 on. A step runs in one transaction, and fails with a duplicate if another
@@ -20,24 +21,19 @@ export function migrations(schema: string): readonly string[] {
     SET search_path = ${schema}, pg_temp SET lock_timeout = '5s'
     SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
     AS $$ ${body} $$;`
-  const functions = Object.entries({ ...FUNCTIONS, ...KEYSPACE_FUNCTIONS, ...BACKUP_FUNCTIONS }).map(
+  const functions = Object.entries({ ...NODE_FUNCTIONS, ...FUNCTIONS, ...KEYSPACE_FUNCTIONS, ...BACKUP_FUNCTIONS }).map(
     ([signature, body]) => define(signature, body),
   )
-  return [tables(schema) + functions.join('')]
+  return [tables(schema) + nodeTables(schema) + functions.join('')]
 }
 
 const tables = (schema: string): string => `
   CREATE TABLE ${schema}.troupe_format (version integer PRIMARY KEY);
   INSERT INTO ${schema}.troupe_format VALUES (1);
-  CREATE TABLE ${schema}.troupe_members (
-    uid text PRIMARY KEY, info text NOT NULL, state text NOT NULL, number bigint NOT NULL, until timestamptz NOT NULL);
-  CREATE TABLE ${schema}.troupe_nodes (
-    uid text PRIMARY KEY, name text NOT NULL, until timestamptz NOT NULL,
-    offers bigint[] NOT NULL, drained bigint[] NOT NULL DEFAULT '{}', problem text);
   CREATE TABLE ${schema}.troupe_spaces (
     name text PRIMARY KEY, id bigint NOT NULL UNIQUE, shards integer NOT NULL, partition text NOT NULL);
   CREATE TABLE ${schema}.troupe_shards (
-    space bigint, shard integer, owner text,
+    space bigint, shard integer, owner text, holder text,
     fence bigint NOT NULL DEFAULT 0, revision bigint NOT NULL DEFAULT 0, serial bigint NOT NULL DEFAULT 0,
     PRIMARY KEY (space, shard)) WITH (fillfactor = 20);
   CREATE TABLE ${schema}.troupe_rows (
@@ -55,12 +51,6 @@ const tables = (schema: string): string => `
   CREATE TABLE ${schema}.troupe_restores (one boolean PRIMARY KEY, id text NOT NULL, serial bigint NOT NULL);
   INSERT INTO ${schema}.troupe_restores VALUES (true, '', 0);`
 
-const NOW_US = '(extract(epoch FROM clock_timestamp()) * 1000000)::bigint'
-
-/** An acknowledged write must survive a crash of the server, whatever its default. The setting lasts until the commit. */
-const DURABLE = `
-  IF current_setting('synchronous_commit') = 'off' THEN PERFORM set_config('synchronous_commit', 'on', true); END IF;`
-
 /** A standby may show a fence that has ended, and lack acknowledged writes. */
 const PRIMARY = `
   IF pg_is_in_recovery() THEN RAISE read_only_sql_transaction USING MESSAGE = 'the server is a standby'; END IF;`
@@ -75,33 +65,6 @@ const scan = (order: 'ASC' | 'DESC'): string => `(
 
 /** The bodies by signature. `Database` describes each operation. */
 const FUNCTIONS: Readonly<Record<string, string>> = {
-  // A stall within this function must not make leases look expired, so it reads the clock once.
-  'members(_uid text, _info text, _state text, _number bigint, _lease_ms double precision, _downs_expired boolean)': `
-    DECLARE _now timestamptz := clock_timestamp(); _lease interval := _lease_ms * interval '1 ms'; _own troupe_members;
-    BEGIN
-      ${DURABLE}
-      SELECT * INTO _own FROM troupe_members WHERE uid = _uid FOR UPDATE;
-      IF NOT FOUND THEN
-        -- New members take turns. An UPDATE does that at every isolation level.
-        UPDATE troupe_format SET version = version WHERE version = 1;
-        INSERT INTO troupe_members
-        SELECT _uid, _info, _state, coalesce(nullif(_number, 0), max(number) + 1, 1), _now + _lease FROM troupe_members
-        ON CONFLICT (uid) DO NOTHING;
-        DELETE FROM troupe_members WHERE uid IN (
-          SELECT uid FROM troupe_members WHERE state = 'down' AND until < _now - interval '1 day' FOR UPDATE SKIP LOCKED);
-      ELSIF _own.state <> 'down' THEN
-        UPDATE troupe_members SET state = _state, until = greatest(until, _now + _lease) WHERE uid = _uid;
-        UPDATE troupe_members SET state = 'down', until = _now WHERE _downs_expired AND _own.until > _now + _lease / 2 AND uid IN (
-          SELECT uid FROM troupe_members WHERE state <> 'down' AND until <= _now FOR UPDATE SKIP LOCKED);
-      END IF;
-      RETURN json_build_object(
-        'format', (SELECT max(version) FROM troupe_format),
-        'rows', (
-          SELECT json_agg(json_build_object(
-            'uid', uid, 'info', info, 'state', state, 'upNumber', number, 'remainingMs', extract(epoch FROM until - _now) * 1000))
-          FROM troupe_members WHERE state <> 'down' OR uid = _uid OR until > _now - interval '1 minute'));
-    END`,
-
   'open(_name text, _shards integer, _partition text)': `
     BEGIN
       ${DURABLE}
@@ -116,41 +79,6 @@ const FUNCTIONS: Readonly<Record<string, string>> = {
       RETURN (SELECT json_build_object('id', id, 'shards', shards, 'partition', partition) FROM troupe_spaces WHERE name = _name);
     END`,
 
-  'heartbeat(_uid text, _name text, _lease_ms double precision, _offers bigint[], _problem text, _spaces bigint[])': `
-    BEGIN
-      INSERT INTO troupe_nodes (uid, name, until, offers, problem)
-      VALUES (_uid, _name, clock_timestamp() + _lease_ms * interval '1 ms', _offers, _problem)
-      ON CONFLICT (uid) DO UPDATE SET until = excluded.until, offers = _offers, problem = _problem;
-      DELETE FROM troupe_nodes WHERE uid IN (
-        SELECT uid FROM troupe_nodes n WHERE until < now() - interval '1 hour'
-        AND NOT EXISTS (SELECT FROM troupe_shards WHERE owner = n.uid) FOR UPDATE SKIP LOCKED);
-      RETURN json_build_object(
-        'format', (SELECT max(version) FROM troupe_format),
-        'nowUs', ${NOW_US},
-        'nodes', (
-          SELECT json_agg(json_build_object(
-            'uid', uid, 'name', name, 'offers', offers, 'drained', drained, 'problem', problem,
-            'remainingMs', extract(epoch FROM until - clock_timestamp()) * 1000))
-          FROM troupe_nodes),
-        'spaces', ARRAY(
-          SELECT (
-            SELECT coalesce(json_agg(json_build_object('owner', owner, 'fence', fence, 'revision', revision) ORDER BY shard), '[]')
-            FROM troupe_shards WHERE space = s.id)
-          FROM unnest(_spaces) WITH ORDINALITY s(id, n) ORDER BY n));
-    END`,
-
-  'leave(_uid text)': `
-    BEGIN
-      DELETE FROM troupe_nodes WHERE uid = _uid;
-      RETURN 'null';
-    END`,
-
-  'drain(_uid text, _space bigint, _is_draining boolean)': `
-    BEGIN
-      UPDATE troupe_nodes SET drained = array_remove(drained, _space) || ARRAY(SELECT _space WHERE _is_draining) WHERE uid = _uid;
-      RETURN 'null';
-    END`,
-
   // All functions lock shards in ascending order, so that they cannot deadlock.
   'assign(_space bigint, _shards integer[], _from text[], _to text[])': `
     DECLARE m record;
@@ -162,12 +90,12 @@ const FUNCTIONS: Readonly<Record<string, string>> = {
       RETURN 'null';
     END`,
 
-  'claim(_space bigint, _shard integer)': `
+  'claim(_space bigint, _shard integer, _holder text)': `
     DECLARE _now bigint := ${NOW_US}; _fence bigint;
     BEGIN
       ${DURABLE}
       UPDATE troupe_shards SET fence = CASE fence WHEN ${CLOSED} THEN fence ELSE greatest(revision + 1, _now) END,
-        revision = greatest(revision + 1, _now), serial = 0
+        revision = greatest(revision + 1, _now), serial = 0, holder = _holder
       WHERE space = _space AND shard = _shard RETURNING fence INTO STRICT _fence;
       RETURN to_json(_fence);
     END`,

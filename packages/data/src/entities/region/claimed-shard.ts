@@ -76,7 +76,7 @@ export class ClaimedShard {
 
   /** Claims a shard, and reads its side rows and its outbox. Rejects if the storage is unreachable. */
   static async claim(region: RegionNode, number: number): Promise<ClaimedShard> {
-    const fence = await region.shards.claim(number)
+    const fence = await region.shards.claim(number, region.claims.describe(number))
     const rows: Row[] = []
     for (let start = SIDE_ROWS; ; ) {
       const listing = { start, end: IDS, reverse: false, limit: PAGE_ROWS }

@@ -85,6 +85,7 @@ export class Claims implements ShardListener {
       return
     }
     this.#assigned.add(number)
+    this.#region.followRegions()
     // Another node may have claimed the shard meanwhile.
     this.claimed.get(number)?.confirm()
     this.#claimSoon(number, 0)
@@ -113,8 +114,28 @@ export class Claims implements ShardListener {
     shard.start()
     this.#checkSpans(shard)
     const claim = this.#claimOf(shard)
+    // Other nodes read a published claim from the storage, but the previous holder should end its own immediately.
+    const previous = region.router.claimOf(number)?.region ?? claim.region
+    const told = this.#arePublished ? [previous].filter(({ id }) => id !== claim.region.id) : region.router.regions
     region.router.applyClaim(claim)
-    for (const other of region.router.regions) other.tell('$claimed', claim)
+    for (const other of told) other.tell('$claimed', claim)
+  }
+
+  get #arePublished(): boolean {
+    return this.#region.shards.lookUpClaims !== undefined
+  }
+
+  /** The description of this node's next claim, for a storage that publishes claims. */
+  describe(number: number): string | undefined {
+    if (!this.#arePublished) return undefined
+    const { types, router } = this.#region
+    return btoa(String.fromCharCode(...types.encode([router.self, this.#borrowed.has(number)], '$claimed')))
+  }
+
+  claimedElsewhere(shard: number, fence: number, description: string): void {
+    const bytes = Uint8Array.from(atob(description), (character) => character.charCodeAt(0))
+    const [region, isBorrowed] = this.#region.types.decode(bytes) as readonly [Ref<Region>, boolean]
+    this.applyClaim({ shard, fence, region, version: 2, isBorrowed })
   }
 
   #claimOf({ number, fence }: ClaimedShard): Claim {
@@ -152,6 +173,8 @@ export class Claims implements ShardListener {
     const { router, types, type, clock } = this.#region
     const known = new Set(router.regions.map(({ id }) => id))
     router.regions = regions
+    // The storage has no nodes of the first release, and shows each claim.
+    if (this.#arePublished) return
     const { system } = types
     if (system.findAll(regionProtocol(type)).length > system.findAll(updatedProtocol(type)).length)
       this.#oldMemberMs = Number.POSITIVE_INFINITY
@@ -193,6 +216,7 @@ export class Claims implements ShardListener {
 
   borrow(number: number): void {
     if (this.runs(number)) return
+    this.#region.followRegions()
     if (this.#assigned.has(number)) this.#lent.delete(number)
     else this.#borrowed.add(number)
     void this.#claim(number)

@@ -97,6 +97,7 @@ export class RegionNode {
   #ctx: Context<Inner> | null = null
   /** Aborted when the region starts to stop. */
   #signal: AbortSignal | null = null
+  #followsRegions = false
   #tidiedMs = 0
   #fields: readonly string[] = []
 
@@ -124,7 +125,8 @@ export class RegionNode {
         // Register this first, so that no other node mistakes this one for an old release in between.
         ctx.register({ id: updatedProtocol(this.type).id })
         ctx.register(token)
-        ctx.subscribe<Region>(token, '$regions')
+        router.lookUpClaims = this.shards.lookUpClaims
+        if (router.lookUpClaims === undefined) this.followRegions()
         const quiescence = new Quiescence(this.types.system, {
           start: () => (ctx.signal.aborted ? [] : [ctx.every(Math.min(this.#options.idleMs / 4, TIDY_MS), '$sweep')]),
           isBusy: () => [...claims.claimed.values()].some(({ hasWork }) => hasWork),
@@ -276,6 +278,13 @@ export class RegionNode {
   }
 
   // Other nodes
+
+  /** Keeps `router.regions` current from now on. If the storage publishes claims, only a node that runs entities needs the list. */
+  followRegions(): void {
+    if (this.#followsRegions || this.isStopping) return
+    this.#followsRegions = true
+    this.#ctx!.subscribe<Region>(regionProtocol(this.type), '$regions')
+  }
 
   /** Lends a shard to a node whose program has what this one lacks. @returns false if there is no such node */
   async lend(shard: ClaimedShard, key: string, need: Need): Promise<boolean> {

@@ -47,6 +47,8 @@ export class Router {
   /** The region of this node. */
   self: Ref<Region> | null = null
   isStopped = false
+  /** Set if the storage publishes the claims. */
+  lookUpClaims: (() => void) | undefined
   /** The likely reason why requests find no node. */
   stallReason = (): string => 'its shard may have no quorum'
   readonly #routes = new Map<number, Route>()
@@ -168,6 +170,11 @@ export class Router {
     return this.#routeOf(position).claim
   }
 
+  /** The latest known claim of a shard. */
+  claimOf(shard: number): Claim | null {
+    return this.#routes.get(shard)?.claim ?? null
+  }
+
   #routeOf(position: string): Route {
     const shard = this.#layout.ranges[rangeAt(this.#layout, position)]?.shard
     return shard === undefined ? this.#unrouted : this.#route(shard)
@@ -282,6 +289,7 @@ export class Router {
   }
 
   askForClaims(): void {
+    if (this.lookUpClaims !== undefined) return void this.lookUpClaims()
     for (const region of this.regions) if (this.self !== null) region.tell('$claims', this.self)
   }
 

@@ -1,7 +1,7 @@
 import { rangeAt } from '../../control/shard-map.ts'
 import type { Operations } from '../../control/status.ts'
 import { CLOSED, type Commit, type Committed, type Read, type ShardKey, type ShardState } from '../../engine/engine.ts'
-import type { EngineSpace } from '../../engine/engine-space.ts'
+import type { EngineSpace, Holder } from '../../engine/engine-space.ts'
 import { Queue } from '../../engine/queue.ts'
 import type { Batch, Change, Found, Listing, Page, StoredRow } from '../../rows/operations.ts'
 import { bytesOfChange, positionOf, stateRow } from './row-keys.ts'
@@ -33,6 +33,7 @@ interface PendingRead extends Pending<{ readonly state: ShardState | null; reado
 export class EngineShards implements Shards {
   /** The status and the operations of the entity type. */
   readonly keyspace: Operations
+  readonly lookUpClaims: (() => void) | undefined
   readonly #type: EngineSpace
   /** Odd and even shards take turns, so that this node runs handlers while the database commits. */
   readonly #writes = [0, 1].map(() => new Queue<PendingWrite>((writes) => this.#commit(writes)))
@@ -42,20 +43,22 @@ export class EngineShards implements Shards {
   constructor(type: EngineSpace) {
     this.#type = type
     this.keyspace = type.operations
+    this.lookUpClaims = type.node.hasTable ? () => type.node.lookUp() : undefined
   }
 
   start(listener: ShardListener): void {
     this.#type.start(listener)
   }
 
-  async claim(shard: number): Promise<number> {
+  async claim(shard: number, description?: string): Promise<number> {
     const { node, claimed } = this.#type
     // A node that resumes after a pause must not take its former shards from their new owners.
     if (node.hasLapsed && this.#type.release()) throw this.#type.unavailable()
     const id = this.#type.id
+    const holder = description && JSON.stringify([node.system.uid, description] satisfies Holder)
     const fence = this.#type.isClosed
       ? CLOSED
-      : await node.breakers.call('claim', (database) => database.claim(id, shard))
+      : await node.breakers.call('claim', (database) => database.claim(id, shard, holder))
     this.#checkOpen(fence)
     claimed.set(shard, { fence, revision: fence })
     return fence

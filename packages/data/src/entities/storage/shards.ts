@@ -13,14 +13,17 @@ export type WriteResult = { readonly revision: number } | Exclude<BatchResult, {
  * A method rejects when the storage is unreachable. A claim or a write may then have taken effect, or may still do so.
  */
 export interface Shards {
+  /** Reads the claims of other nodes again soon. Only a storage that publishes claims has it; otherwise nodes announce their own. */
+  readonly lookUpClaims?: (() => void) | undefined
   /** Starts sending this node's notifications to `listener`. Call it once. */
   start(listener: ShardListener): void
   /**
    * Makes the caller the only writer of a shard, until the next claim, or until the shard gains or loses positions.
    *
+   * @param description for `claimedElsewhere` on other nodes, if the storage publishes claims
    * @returns the fencing token. It exceeds every earlier token and revision of the shard's rows, including those from other shards
    */
-  claim(shard: number): Promise<number>
+  claim(shard: number, description?: string): Promise<number>
   /** Returns a fencing token that was valid at some moment after the call. */
   fence(shard: number): Promise<number>
   /**
@@ -50,6 +53,8 @@ export interface ShardListener {
   assigned(shard: number, isAssigned: boolean): void
   /** A claim of this node may have ended. A storage calls this where an idle node would not notice otherwise. */
   fenced(shard: number): void
+  /** Reports a claim that the storage has published. */
+  claimedElsewhere?(shard: number, fence: number, description: string): void
   /** This node cannot use the storage until it is restarted. */
   refused(error: Error): void
 }

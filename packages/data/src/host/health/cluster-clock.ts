@@ -10,6 +10,7 @@ import {
   protocol,
   type Ref,
 } from '@troupe/core'
+import { hasMemberTable } from '@troupe/core/internal'
 import { sleep } from '../../sleep.ts'
 
 /** Wall clocks that differ by less count as equal. */
@@ -44,10 +45,15 @@ export function clusterClockOf(system: ActorSystem): ClusterClock {
  *
  * If no majority agrees, as between two nodes, the clock that continues the last agreed time wins. Without such a clock, `wall` is
  * the earlier of the middle clocks and `latestWall` the later one, so that data expires late, never early.
+ *
+ * If a database lists the members, its clock takes the place of the other nodes, and needs no majority.
  */
 export class ClusterClock implements Clock {
   readonly #system: ActorSystem
   readonly #clock: Clock
+  readonly #hasTable: boolean
+  /** The offset of the database; null without a member table, and before its first answer. */
+  #database: Offset | null = null
   #refs: readonly Ref<WallClock>[] = []
   #next = 0
   /** The offsets of the other nodes, by ref id. */
@@ -69,12 +75,15 @@ export class ClusterClock implements Clock {
   constructor(system: ActorSystem) {
     this.#system = system
     this.#clock = system.clock
+    this.#hasTable = hasMemberTable(system)
     this.#own = this.#clock.wall() - this.#clock.now()
     this.#ownBefore = this.#own
     const token: Protocol<Inner> = protocol<Inner>('troupe.cluster-clock')
     const comparer = actor(token, (ctx) => {
-      ctx.register(token)
-      ctx.subscribe<WallClock>(token, '$clocks')
+      if (!this.#hasTable) {
+        ctx.register(token)
+        ctx.subscribe<WallClock>(token, '$clocks')
+      }
       ctx.every(COMPARE_MS, '$compare')
       return {
         $wall: () => this.#clock.wall(),
@@ -109,7 +118,7 @@ export class ClusterClock implements Clock {
    * time.
    */
   get isCompared(): boolean {
-    if (this.#isCompared) return true
+    if (this.#isCompared || this.#hasTable) return this.#isCompared
     const { members, uid } = this.#system
     if (members.some((member) => member.uid === uid && member.state === 'joining')) return false
     this.#joinedMs ??= this.now()
@@ -123,6 +132,13 @@ export class ClusterClock implements Clock {
     while (!this.isCompared) await sleep(this.#system, STEP_MS / 5)
   }
 
+  /** Compares this node's clock with a time that the database has reported, in answer to a query sent at `sentMs`. */
+  follow(wallMs: number, sentMs: number): void {
+    this.#database = [wallMs - this.now(), wallMs - sentMs]
+    this.#correct(this.#clock.wall() - this.now())
+    this.#isCompared = true
+  }
+
   #ownWall(): number {
     const wallMs = this.#clock.wall()
     const own = wallMs - this.#clock.now()
@@ -133,7 +149,8 @@ export class ClusterClock implements Clock {
   #correct(own: number): void {
     this.#own = own
     const nearest = ([least, most]: Offset): number => Math.min(most, Math.max(least, own))
-    const all = [own, ...[...this.#others.values()].map(nearest)].sort((a, b) => a - b)
+    const others = [...this.#others.values()].map(nearest)
+    const all = this.#database === null ? [own, ...others].sort((a, b) => a - b) : [nearest(this.#database)]
     let middle = [all[(all.length - 1) >> 1]!, all[all.length >> 1]!] as const
     const continued = all.find((offset) => this.#agreed !== null && isNear(offset, this.#agreed))
     const hasMajority = 2 * all.filter((offset) => isNear(offset, middle[0])).length > all.length
@@ -161,7 +178,7 @@ export class ClusterClock implements Clock {
     this.#ownWall()
     const stepMs = this.#own - this.#ownBefore
     this.#ownBefore = this.#own
-    if (this.#others.size === 0 && Math.abs(stepMs) > TOLERANCE_MS)
+    if (this.#others.size === 0 && !this.#hasTable && Math.abs(stepMs) > TOLERANCE_MS)
       ctx.log.warn(`the wall clock jumped by ${seconds(stepMs)}; on a single node this shifts TTLs and alarms`)
     const isWrong = this.#early !== 0 || this.#late !== 0
     if (!isWrong) this.#dropEnded()
@@ -178,9 +195,11 @@ export class ClusterClock implements Clock {
   #described(): string {
     const behindMs = this.#early === 0 ? this.#late : this.#early
     const way = `${seconds(Math.abs(behindMs))} ${behindMs > 0 ? 'behind' : 'ahead of'}`
-    const effect =
-      this.#early === this.#late ? "TTLs and alarms use the other nodes' time" : 'TTLs and alarms may fire late'
-    return `the wall clock of this node is ${way} the other nodes; synchronize the clocks with NTP. ${effect}`
+    const [reference, time] = this.#hasTable
+      ? ['the database', 'its time']
+      : ['the other nodes', "the other nodes' time"]
+    const effect = this.#early === this.#late ? `TTLs and alarms use ${time}` : 'TTLs and alarms may fire late'
+    return `the wall clock of this node is ${way} ${reference}; synchronize the clocks with NTP. ${effect}`
   }
 
   #ask(ctx: Context<Inner>, ref: Ref<WallClock>): void {

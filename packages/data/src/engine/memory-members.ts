@@ -1,0 +1,153 @@
+import type { MemberChanges, MemberRow, Registration, Renewal } from '@troupe/core/internal'
+import type { Heartbeat, Leases, NodeLease } from './engine.ts'
+
+/** A lease that has ended this recently is still reported as the next expiry. */
+const RECENT_MS = 100
+
+/** Rows in the order of their versions, so that a read of the changes takes time only for those. */
+class VersionedRows<T> {
+  readonly byKey: Map<string, T>
+  readonly #log: (readonly [version: number, key: string, row: T])[]
+
+  constructor(original?: VersionedRows<T>) {
+    this.byKey = new Map(original?.byKey)
+    this.#log = original === undefined ? [] : [...original.#log]
+  }
+
+  set(key: string, row: T, version: number): void {
+    this.byKey.set(key, row)
+    this.#log.push([version, key, row])
+  }
+
+  after(since: number): T[] {
+    const changed = this.#log.slice(this.#log.findLastIndex(([version]) => version <= since) + 1)
+    return changed.filter(([, key, row]) => this.byKey.get(key) === row).map(([, , row]) => row)
+  }
+}
+
+/** The ends of the running leases, by uid. All leases have the same length, so the order of renewal is the order of expiry. */
+class Expiries extends Map<string, number> {
+  renew(uid: string, untilMs: number): void {
+    this.delete(uid)
+    this.set(uid, untilMs)
+  }
+
+  takeExpired(nowMs: number): readonly string[] {
+    const expired: string[] = []
+    for (const [uid, untilMs] of this) {
+      if (untilMs > nowMs) break
+      this.delete(uid)
+      expired.push(uid)
+    }
+    return expired
+  }
+
+  nextMs(nowMs: number): number | null {
+    for (const untilMs of this.values()) if (untilMs > nowMs - RECENT_MS) return untilMs - nowMs
+    return null
+  }
+}
+
+/** The time of the database: monotonic for leases, and the wall clock for versions. */
+export interface Moment {
+  readonly nowMs: number
+  readonly nowUs: number
+}
+
+/** The tables of the engine in memory that list members, their registrations, and the leases of nodes. */
+export class MemoryMembers {
+  #members = new VersionedRows<MemberRow>()
+  #registrations = new VersionedRows<Registration & { readonly uid: string }>()
+  #nodes = new VersionedRows<NodeLease>()
+  #memberLeases = new Expiries()
+  #nodeLeases = new Expiries()
+  /** The serial of each member's latest renewal. */
+  #serials = new Map<string, number>()
+  #versions = new Set<number>()
+  #version = 0
+
+  copy(): MemoryMembers {
+    const copy = new MemoryMembers()
+    copy.#members = new VersionedRows(this.#members)
+    copy.#registrations = new VersionedRows(this.#registrations)
+    copy.#nodes = new VersionedRows(this.#nodes)
+    copy.#memberLeases = new Expiries(this.#memberLeases)
+    copy.#nodeLeases = new Expiries(this.#nodeLeases)
+    copy.#serials = new Map(this.#serials)
+    copy.#versions = new Set(this.#versions)
+    copy.#version = this.#version
+    return copy
+  }
+
+  renew(renewal: Renewal, moment: Moment): MemberChanges {
+    const { uid, serial, followed, added } = renewal
+    const members = this.#members
+    if (members.byKey.get(uid)?.state !== 'down' && serial > (this.#serials.get(uid) ?? 0)) this.#write(renewal, moment)
+    const isComplete = !this.#versions.has(renewal.since)
+    const since = isComplete ? 0 : renewal.since
+    const changed = members.after(since).filter((row) => row.uid !== uid && !(isComplete && row.state === 'down'))
+    const registrations = new Set([
+      ...this.#registrations.after(since).filter(({ protocol }) => followed?.includes(protocol) ?? true),
+      ...(added.length === 0 ? [] : this.#registrations.after(0).filter(({ protocol }) => added.includes(protocol))),
+    ])
+    return {
+      ...{ version: this.#version, isComplete, nextExpiryMs: this.#memberLeases.nextMs(moment.nowMs) },
+      members: [...changed, members.byKey.get(uid)!],
+      registrations: [...registrations].filter(
+        (row) => row.uid !== uid && members.byKey.get(row.uid)!.state !== 'down',
+      ),
+    }
+  }
+
+  #write(renewal: Renewal, moment: Moment): void {
+    const { uid, name, address, roles, appVersion, state, leaseMs } = renewal
+    const [members, leases] = [this.#members, this.#memberLeases]
+    const own = members.byKey.get(uid)
+    const downsExpired = renewal.downsExpired && (leases.get(uid) ?? 0) - moment.nowMs > leaseMs / 2
+    this.#serials.set(uid, renewal.serial)
+    if (state === 'down') leases.delete(uid)
+    else leases.renew(uid, moment.nowMs + leaseMs)
+    if (own?.state !== state) {
+      const highest = (): number => Math.max(0, ...Array.from(members.byKey.values(), (row) => row.upNumber))
+      const upNumber = own?.upNumber ?? (renewal.upNumber || 1 + highest())
+      members.set(uid, { uid, name, address, roles, appVersion, state, upNumber }, this.#next(moment))
+    }
+    for (const other of downsExpired ? leases.takeExpired(moment.nowMs) : [])
+      members.set(other, { ...members.byKey.get(other)!, state: 'down' }, this.#next(moment))
+    const replaced = renewal.replacesAll ? this.#registrations.after(0).filter((row) => row.uid === uid) : []
+    for (const row of [...replaced.map((row) => ({ ...row, actors: [] })), ...renewal.registered])
+      this.#registrations.set(`${uid} ${row.protocol}`, { ...row, uid }, this.#next(moment))
+  }
+
+  heartbeat({ leaseMs, ...node }: Heartbeat, since: number, moment: Moment): Omit<Leases, 'spaces'> {
+    const { uid, offers, problem } = node
+    const nodes = this.#nodes
+    const own = nodes.byKey.get(uid)
+    this.#nodeLeases.renew(uid, moment.nowMs + leaseMs)
+    if (own?.state !== 'live' || own.problem !== problem || own.offers.join() !== offers.join())
+      nodes.set(uid, { ...node, state: 'live', drained: own?.drained ?? [] }, this.#next(moment))
+    for (const other of this.#nodeLeases.takeExpired(moment.nowMs))
+      this.changeNode(other, () => ({ state: 'expired' }), moment)
+    const isComplete = !this.#versions.has(since)
+    return {
+      ...{ version: this.#version, isComplete, nextExpiryMs: this.#nodeLeases.nextMs(moment.nowMs) },
+      nowUs: moment.nowUs,
+      nodes: nodes.after(isComplete ? 0 : since).filter(({ state }) => !isComplete || state !== 'left'),
+    }
+  }
+
+  changeNode(uid: string, change: (node: NodeLease) => Partial<NodeLease>, moment: Moment): void {
+    const node = this.#nodes.byKey.get(uid)
+    if (node === undefined) return
+    const changed = { ...node, ...change(node) }
+    if (changed.state !== 'live') this.#nodeLeases.delete(uid)
+    this.#nodes.set(uid, changed, this.#next(moment))
+  }
+
+  /** Versions follow the clock, so that none is used again after a rewind. */
+  #next({ nowUs }: Moment): number {
+    this.#version = Math.max(this.#version + 1, nowUs)
+    this.#versions.add(this.#version)
+    return this.#version
+  }
+}

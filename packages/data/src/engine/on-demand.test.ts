@@ -1,0 +1,218 @@
+import { actor, protocol } from '@troupe/core'
+import { reachableServices, topic, topics } from '@troupe/core/cluster'
+import { World } from '@troupe/testkit'
+import test from 'ava'
+import { entities, entity, memoryEngine, store } from '../index.ts'
+
+const Sink = protocol('sink')
+const PATIENT = { timeoutMs: 120_000 }
+
+/** Members `n0`, `n1` and so on. In a ring of eight, `near` and `far` are not neighbours. */
+async function cluster(size, { idleLinkMs = 2_000, seed = 1, ...options } = {}) {
+  const world = new World({ seed, ...options })
+  const [events, log] = [[], []]
+  for (let i = 0; i < size; i++)
+    world.add(`n${i}`, async (node) => {
+      const system = await node.createSystem({
+        membership: { ...node.outside(memoryEngine).membership, idleLinkMs },
+        log: (level, _, line) => void (['warn', 'error'].includes(level) && log.push(line)),
+        expose: [Sink],
+        ...(idleLinkMs < 1_000 && { heartbeatMs: 50 }),
+      })
+      system.events.subscribe(({ type }) => void events.push(type))
+    })
+  await world.start()
+  await world.advance(2_000)
+  const systems = world.nodes.get('n0').system.members.map(({ name }) => world.nodes.get(name).system)
+  const [near, far] = [systems[0], systems[size >> 1]]
+  const isLinked = () => near.peers.some(({ uid }) => uid === far.uid)
+  return { world, events, log, systems, near, far, isLinked, engine: world.nodes.get('n0').outside(memoryEngine) }
+}
+
+function sinkOn(system, taken = []) {
+  const handlers = (ctx) => ({
+    take: (n) => void taken.push(n),
+    echo: (n) => n,
+    slow: () => ctx.sleep(10_000).then(() => 'late'),
+    watch: (ref) => ctx.watch(ref, 'ended'),
+    ended: ({ reason }) => void taken.push(reason),
+  })
+  const ref = system.spawn(actor(Sink, handlers))
+  system.register(Sink, ref)
+  return ref
+}
+
+const sinkOf = (system, other) => system.findAll(Sink).find(({ nodeUid }) => nodeUid === other.uid)
+
+test('a link opens at the first message, and closes when it is idle without looking like a loss', async (t) => {
+  const { world, near, far, isLinked, events, log } = await cluster(8)
+  sinkOn(far)
+  await world.advance(1_100)
+  t.false(isLinked())
+  t.is(await world.during(sinkOf(near, far).ask('slow', undefined, PATIENT)), 'late')
+  t.true(isLinked())
+  await world.advance(5_000)
+  t.deepEqual([isLinked(), near.peers.length, reachableServices(near, Sink).length], [false, 4, 1])
+  const startMs = world.nowMs
+  t.is(await world.during(sinkOf(near, far).ask('echo', 1)), 1)
+  t.true(world.nowMs - startMs < 50)
+  t.false(events.some((type) => /lost|down|unreachable/.test(type)))
+  t.deepEqual([events.filter((type) => type === 'peer-idle').length, log], [2, []])
+})
+
+for (const seed of [1, 2, 3])
+  test(`messages of both sides arrive once and in order while their link closes and opens (seed ${seed})`, async (t) => {
+    const { world, near, far, events } = await cluster(6, { idleLinkMs: 1, seed })
+    const taken = [[], []]
+    const nodes = [near, far]
+    for (const [i, system] of nodes.entries()) sinkOn(system, taken[i])
+    await world.advance(1_100)
+    const count = 60
+    await world.during(
+      Promise.all(
+        nodes.map(async (system, i) => {
+          const [ref, random] = [sinkOf(system, nodes[1 - i]), world.random.stream(`${i}`)]
+          for (let n = 0; n < count; n++) {
+            // Messages meet the heartbeats, at which links are proposed to close.
+            await world.sleep(100 + random.below(60))
+            ref.tell('take', n)
+            if (n % 3 === 0) t.is(await ref.ask('echo', n), n)
+          }
+        }),
+      ),
+    )
+    await world.advance(100)
+    const all = Array.from({ length: count }, (_, n) => n)
+    t.deepEqual(taken, [all, all])
+    t.true(events.filter((type) => type === 'peer-idle').length > count)
+    t.false(events.includes('peer-lost') || events.includes('dead-letter'))
+  })
+
+for (const [how, end, reason] of [
+  ['the actor stops', ({ far }, ref) => far.stop(ref), 'stopped'],
+  ['its node stops', ({ world, far }) => world.stop(far.name), 'stopped'],
+  ['its node crashes', ({ world, far }) => world.crash(far.name), 'node-down'],
+])
+  test(`a watch outlives its idle link, and ends once when ${how}`, async (t) => {
+    const nodes = await cluster(8)
+    const { world, near, far, isLinked } = nodes
+    const [taken, watched] = [[], sinkOn(far)]
+    await world.advance(1_100)
+    sinkOn(near, taken).tell('watch', sinkOf(near, far))
+    await world.advance(6_000)
+    t.deepEqual([isLinked(), taken], [false, []])
+    void end(nodes, watched)
+    await world.advance(7_000)
+    t.deepEqual([taken, sinkOf(near, far)], [[reason], undefined])
+  })
+
+test('a node that stops first opens the links that its last messages need', async (t) => {
+  const { world, near, far } = await cluster(8)
+  const taken = []
+  sinkOn(far, taken)
+  await world.advance(1_100)
+  sinkOf(near, far).tell('take', 'last')
+  await world.during(world.stop(near.name))
+  t.deepEqual(taken, ['last'])
+})
+
+test('the link of a client stays open while it is idle', async (t) => {
+  const { world, far, events } = await cluster(2, { idleLinkMs: 1_500 })
+  sinkOn(far)
+  world.add('page', () => {}, true)
+  const page = await world.during(world.boot('page'))
+  const client = await world.during(page.createClient({ seeds: [far.address] }))
+  const ref = await world.during(client.find(Sink))
+  await world.advance(20_000)
+  t.deepEqual([await world.during(ref.ask('echo', 1)), events.includes('peer-idle')], [1, false])
+})
+
+test('above 50 members, registrations go only to nodes that look them up, and a first publish is not lost', async (t) => {
+  const { world, near, far, systems } = await cluster(51, { mode: 'fifo' })
+  const [taken, Prices] = [[], topic('prices')]
+  topics(far).subscribe(Prices, sinkOn(far, taken), 'take')
+  await world.advance(1_100)
+  t.deepEqual(systems[1].findAll(Sink), [])
+  t.is((await world.during(near.find(Sink), 50)).nodeUid, far.uid)
+  const price = { tea: 1 }
+  for (; price.tea < 3; price.tea++) topics(near).publish(Prices, price)
+  await world.advance(100)
+  t.deepEqual([taken, systems[1].findAll(Sink).length], [[{ tea: 1 }, { tea: 2 }], 1])
+  await world.during(world.stop(systems[9].name))
+  await world.advance(1_100)
+  t.is(systems[2].findAll(Sink).length, 1)
+})
+
+test('registrations are written again after a rewind of the database, and those that have ended do not return', async (t) => {
+  const { world, near, far, engine } = await cluster(3)
+  const old = sinkOn(near)
+  await world.advance(100)
+  const rewind = engine.snapshot()
+  void near.stop(old)
+  sinkOn(far)
+  await world.advance(100)
+  rewind()
+  await world.advance(3_000)
+  world.add('late', (node) => node.createSystem({ membership: engine.membership }))
+  await world.during(world.boot('late'))
+  await world.advance(100)
+  for (const { system } of world.nodes.values())
+    t.deepEqual(
+      system.findAll(Sink).map(({ nodeUid }) => nodeUid),
+      [far.uid],
+    )
+})
+
+/** Counters on all nodes. `add` asks 80 of them from one node, and returns the distinct answers and hosts. */
+function countersOn({ world, systems, engine }) {
+  const all = systems.map((system) => {
+    store(system, { engine })
+    const counter = entity(protocol('counter'), (ctx) => {
+      const state = ctx.state({ n: 0 })
+      return { add: () => [++state.n, system.name] }
+    })
+    return entities(system, counter, { shards: 16 })
+  })
+  return async (node) => {
+    const asks = Array.from({ length: 80 }, (_, i) => all[node].get(`${i}`).ask('add', undefined, PATIENT))
+    const answers = await world.during(Promise.all(asks))
+    return [0, 1].map((column) => [...new Set(answers.map((answer) => answer[column]))])
+  }
+}
+
+test('an outage of all links for ten minutes, as of a broker, stops no node, and work resumes by itself', async (t) => {
+  const nodes = await cluster(6, { mode: 'fifo' })
+  const { world, systems } = nodes
+  const add = countersOn(nodes)
+  await world.advance(2_000)
+  await add(0)
+  world.network.partition(systems.map(({ name }) => [name]))
+  await world.advance(600_000)
+  world.network.heal()
+  const healedMs = world.nowMs
+  t.deepEqual((await add(3))[0], [2])
+  t.true(world.nowMs - healedMs < 15_000)
+  await world.advance(15_000)
+  t.is((await add(5))[1].length, 6)
+  for (const { members } of systems) t.true(members.every(({ state, reachable }) => state === 'up' && reachable))
+})
+
+test('a node that reaches none of its neighbours gives its shards away', async (t) => {
+  const nodes = await cluster(8)
+  const { world, systems, far } = nodes
+  const add = countersOn(nodes)
+  await world.advance(2_000)
+  t.true((await add(0))[1].includes(far.name))
+  world.network.partition([[far.name], systems.filter((one) => one !== far).map(({ name }) => name)])
+  const [counts, hosts] = await add(0)
+  t.deepEqual([counts, hosts.includes(far.name), far.stopped], [[2], false, false])
+})
+
+test('a node with a wrong wall clock uses the time of the database, and says so', async (t) => {
+  const nodes = await cluster(2)
+  countersOn(nodes)
+  nodes.world.setClock('n0', { stepMs: 3_600_000 })
+  await nodes.world.advance(7_000)
+  t.deepEqual(nodes.log.length, 1)
+  t.regex(nodes.log[0], /3600 s ahead of the database; .* TTLs and alarms use its time/)
+})
