@@ -197,7 +197,9 @@ export class Broker {
 /** The client is an optional peer dependency, so this package must load without it. */
 async function loadClient(): Promise<Pick<typeof import('@nats-io/transport-node'), 'connect'>> {
   try {
-    return await import('@nats-io/transport-node')
+    const client = await import('@nats-io/transport-node')
+    // The client is CommonJS, so a bundler may give it only a default export.
+    return Reflect.get(client, 'default') ?? client
   } catch (cause) {
     const wayOut = 'run "npm install @nats-io/transport-node", with "@3.4" on Node 20'
     throw new Error(`the NATS client cannot be loaded; ${wayOut}`, { cause })
