@@ -193,6 +193,9 @@ importers:
       '@troupe/transport-memory':
         specifier: workspace:^
         version: link:../packages/transport-memory
+      '@troupe/transport-nats':
+        specifier: workspace:^
+        version: link:../packages/transport-nats
       '@troupe/transport-ws':
         specifier: workspace:^
         version: link:../packages/transport-ws
@@ -267,12 +270,18 @@ importers:
         specifier: ^4.3.3
         version: 4.3.3
     devDependencies:
+      '@types/pg':
+        specifier: 8.15.6
+        version: 8.15.6
       esbuild:
         specifier: 0.28.2
         version: 0.28.2
       kubernetes-models:
         specifier: 5.1.0
         version: 5.1.0
+      pg:
+        specifier: 8.23.1
+        version: 8.23.1
       troupe:
         specifier: workspace:^
         version: link:../..

@@ -195,6 +195,11 @@ test('a store with an engine is backed up and exported, and status and /readyz s
   await called(['export', '--url', url, '--token', 'secret'], { output })
   t.like(JSON.parse(output.read()), { entity: 'cart', key: 'x', state: { n: 1 } })
 
+  t.regex((await troupe('drain', '--replicas')).out, /^a is drained, but keeps its shards until/)
+  t.regex((await troupe('undrain')).out, /^a accepts shards again/)
+  t.regex((await troupe('remove', 'a')).err, /no other node could run its entities/)
+  t.regex((await troupe('remove', 'a', '--force')).err, /"force".*left out when the store has an engine/)
+
   engine.inject('outage')
   await t.throwsAsync(data.drain('a'), { code: 'ENGINE_FAILED' })
   const failing = await troupe('status')

@@ -5,7 +5,7 @@ import { type TopOptions, type TreeOptions, top, tree } from './commands/actors.
 import type { BackupCommandOptions } from './commands/backup.ts'
 import { completion } from './commands/completion.ts'
 import { type CreateOptions, create } from './commands/create.ts'
-import { doctor } from './commands/doctor.ts'
+import { type DoctorOptions, doctor } from './commands/doctor.ts'
 import { explain } from './commands/explain.ts'
 import type { NodeCommandOptions } from './commands/node.ts'
 import type { GivenOptions } from './commands/simulation.ts'
@@ -225,10 +225,12 @@ export async function run(
     })
   program
     .command('doctor')
-    .description('check this machine and project for common problems')
+    .description('check this machine, this project and its database for common problems')
+    .option('--database <url>', 'a PostgreSQL database; default DATABASE_URL if the project imports troupe/postgres')
+    .option('--schema <name>', 'its schema, default troupe')
     .option('--json', 'print JSON')
-    .action((options: { readonly json?: boolean }) => {
-      result = doctor(options, styled(options))
+    .action(async (options: DoctorOptions) => {
+      result = await doctor(options, styled(options))
     })
   program
     .command('completion')
@@ -240,7 +242,8 @@ export async function run(
   program
     .command('create <folder>')
     .description('create a project with an actor, tests and a Dockerfile')
-    .option('--template <name>', 'actors, cluster, entities or browser', 'actors')
+    .option('--template <name>', 'actors (default), cluster, entities or browser')
+    .option('--engine <name>', 'postgres: the template entities on PostgreSQL, with a Compose file')
     .option('--no-install', 'skip npm install')
     .option('--yes', 'accepted for scripts; create never prompts')
     .option('--json', 'print JSON')

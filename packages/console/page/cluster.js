@@ -105,7 +105,14 @@ function figures(view, spots) {
   const health = keyspaces.length === 0 ? undefined : healthOf(together(keyspaces), silent)
   return [
     figure('Nodes', `${up} of ${spots.length}`, 'up', up < spots.length),
-    health === undefined ? null : figure('Replicas', health.copies, health.risk, health.severity > 0),
+    health === undefined
+      ? null
+      : figure(
+          keyspaces[0]?.engine === undefined ? 'Replicas' : 'Data',
+          health.copies,
+          health.risk,
+          health.severity > 0,
+        ),
     trend('Messages/s', '', count, 10),
     trend('CPU', `on ${shortName(busiest(nodes).name, 14)}`, percent, 0.1),
     trend('Event loop delay', `on ${shortName(slowest(nodes).name, 14)}`, duration, 10),

@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { createServer, request } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { type ActorSystem, actor, alwaysRestart, createSystem, protocol } from '@troupe/core'
-import { entities, entity, keyspace } from '@troupe/data'
+import { entities, entity, keyspace, memoryEngine, store } from '@troupe/data'
 import { memoryNetwork, memoryTransport } from '@troupe/transport-memory'
 import test, { type ExecutionContext } from 'ava'
 import { chromium, type Page } from 'playwright-core'
@@ -86,6 +86,25 @@ test.serial('three clicks lead from a slow node to the actor that keeps it busy'
   await first.getByRole('link').click(PATIENCE)
   await page.locator('.detail dd', { hasText: 'reports' }).waitFor(PATIENCE)
   t.pass()
+})
+
+test.serial('the data page names an engine and its outage, and shows no replicas', async (t) => {
+  const system = await createSystem({ name: 'a', log: false })
+  t.teardown(() => system.stop())
+  const engine = memoryEngine(system.clock)
+  store(system, { engine })
+  entities(
+    system,
+    entity(protocol<object>('cart'), () => ({})),
+  )
+  const page = await open(t, `${(await serveConsole(system)).url}/#data`, 1_280)
+
+  await page.getByText('stored in the engine in memory').waitFor(PATIENCE)
+  await page.getByRole('row', { name: 'a 16' }).waitFor(PATIENCE)
+  t.notRegex((await page.locator('main').textContent()) ?? '', /replica|leader/i)
+  engine.inject('outage')
+  await page.getByText('no node can use the engine in memory').waitFor(PATIENCE)
+  await page.getByText('a: the engine in memory has the injected fault').waitFor(PATIENCE)
 })
 
 test.serial('the map keeps the nodes of a large cluster apart', async (t) => {

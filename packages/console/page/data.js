@@ -34,8 +34,7 @@ export function dataPage(view) {
     return html`<section><p class="notice">No node has a keyspace. See "Data" in the manual of Troupe.</p></section>`
   return [...keyspaces].map(
     ([name, status]) => html`<section>
-      ${keyspace(name, status, loads.get(name) ?? new Map(), silent)}
-      ${storageSignals(name, nodes)}
+      ${status.engine === undefined ? [keyspace(name, status, loads.get(name) ?? new Map(), silent), storageSignals(name, nodes)] : inEngine(name, status, entities.has(name), silent)}
       ${entities.has(name) ? html`<p><a href="#entities?${new URLSearchParams({ name })}">Entities of ${name}</a></p>` : null}
     </section>`,
   )
@@ -91,6 +90,31 @@ function keyspace(name, status, loads, silent) {
       </table>
     </div>
     <p class="dim">A dot marks the leader of each shard. Loads are averages over about ten seconds.</p>
+  `
+}
+
+/**
+ * An engine has no replicas. Nodes run the shards of an entity type, and all of them use a keyspace directly.
+ *
+ * @param {string} name @param {KeyspaceView} status @param {boolean} hasOwners @param {ReadonlySet<string>} silent
+ */
+function inEngine(name, status, hasOwners, silent) {
+  const { severity, risk } = healthOf(status, silent)
+  const { moving, nodes = [], shards } = status
+  const rows = nodes
+    .toSorted((a, b) => (a.lastName ?? a.id).localeCompare(b.lastName ?? b.id))
+    .map(
+      ({ id, name, lastName, isDraining, copies }) =>
+        html`<tr><th>${shortName(lastName ?? id, 24)}${name === null ? ' (offline)' : isDraining ? ' (draining)' : ''}</th><td>${copies}</td></tr>`,
+    )
+  return html`
+    <h2>${name}</h2>
+    <p>
+      <span class="state ${severity === 0 ? 'up' : 'unreachable'}">${risk}</span><br>
+      <span class="dim">${shards.length} ${shards.length === 1 ? 'shard' : 'shards'}${hasOwners ? `, ${moving} rebalancing` : ''}</span>
+    </p>
+    ${nodes.map(({ name, problem }) => (problem ? html`<p class="error">${name}: ${problem}</p>` : null))}
+    ${hasOwners ? html`<div class="scroll"><table class="signals"><thead><tr><th>Node</th><th>Shards</th></tr></thead><tbody>${rows}</tbody></table></div>` : null}
   `
 }
 

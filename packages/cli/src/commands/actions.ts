@@ -153,19 +153,22 @@ export async function moveReplicas(
 ): Promise<number> {
   const client = new ConsoleClient(options, terminal)
   const isDraining = path === '/drain'
-  const before = isDraining ? [...keyspaces(await client.cluster())] : []
+  const all = [...keyspaces(await client.cluster())]
+  const before = isDraining ? all : []
+  // With an engine a node runs shards, and has no replicas.
+  const held = all.some(([, { engine }]) => engine !== undefined) ? 'shards' : 'replicas'
   const { node } = (await client.post(path, { node: name })) as { readonly node: string }
   const rooms = before.map(([keyspace, status]) => ({ keyspace, ...roomWithout(node, status) }))
   for (const { keyspace, left, needed } of rooms)
-    if (left < needed)
+    if (left < needed && held === 'replicas')
       terminal.err(
         `Warning: keyspace ${plain(keyspace)} has ${needed} ${needed === 1 ? 'replica' : 'replicas'} of each row, but ` +
           `${left} other ${left === 1 ? 'node' : 'nodes'} can hold replicas. Add a node, or run "troupe undrain".`,
       )
   const isAlone = rooms.length > 0 && rooms.every(({ left }) => left === 0)
-  const what = isDraining ? 'is moving its replicas to other nodes' : 'accepts replicas again'
+  const what = isDraining ? `is moving its ${held} to other nodes` : `accepts ${held} again`
   const text = isAlone
-    ? 'is drained, but keeps its replicas until another node can take them.'
+    ? `is drained, but keeps its ${held} until another node can take them.`
     : `${what}. "troupe status" shows the progress.`
   terminal.out(options.json ? JSON.stringify({ node, isDraining }) : `${plain(node)} ${text}`)
   return DONE

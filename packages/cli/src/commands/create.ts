@@ -3,11 +3,12 @@ import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, s
 import { basename, dirname, join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { quoted } from '../simulation/printer.ts'
-import { CALLED_WRONGLY, CommandError, DONE, type Terminal } from '../terminal.ts'
+import { CALLED_WRONGLY, CommandError, DONE, plain, type Terminal } from '../terminal.ts'
 import { readJsonFile } from '../text-file.ts'
 
 export interface CreateOptions {
-  readonly template: string
+  readonly template?: string
+  readonly engine?: string
   /** Whether to run `npm install`. */
   readonly install: boolean
   readonly json?: boolean
@@ -24,12 +25,23 @@ interface Lockfile {
 
 /** Files that all new projects get. A template replaces one by a file of the same name. */
 const COMMON = 'common'
+/** The folder of each engine has the files that replace or extend those of the template `entities`. */
+const ENGINES = 'engines'
 /** Beside `src` and `dist` of this package; in the package `troupe` beside `dist/cli`. */
 const TEMPLATES = fileURLToPath(new URL('../../templates/', import.meta.url))
 
 /** `troupe create FOLDER`: a project with an actor, its tests and a Dockerfile. */
-export function create(folder: string, { template, install, json }: CreateOptions, terminal: Terminal): number {
-  const templates = readdirSync(TEMPLATES).filter((name) => name !== COMMON)
+export function create(folder: string, options: CreateOptions, terminal: Terminal): number {
+  const { engine, template = engine === undefined ? 'actors' : 'entities', install, json } = options
+  const templates = readdirSync(TEMPLATES).filter((name) => name !== COMMON && name !== ENGINES)
+  const engines = readdirSync(join(TEMPLATES, ENGINES))
+  if (engine !== undefined && !engines.includes(engine))
+    throw new CommandError(
+      `Unknown engine "${plain(engine)}". Available engines: ${engines.join(', ')}`,
+      CALLED_WRONGLY,
+    )
+  if (engine !== undefined && template !== 'entities')
+    throw new CommandError('--engine works with the template entities only. Leave out --template.', CALLED_WRONGLY)
   if (!templates.includes(template))
     throw new CommandError(
       `Unknown template "${template}". Available templates: ${templates.join(', ')}`,
@@ -40,12 +52,13 @@ export function create(folder: string, { template, install, json }: CreateOption
     throw new CommandError(`${folder} already exists and is not an empty folder. Choose another name.`, CALLED_WRONGLY)
   const source = packageSource(terminal.folder)
   mkdirSync(home, { recursive: true })
-  for (const part of [COMMON, template]) cpSync(join(TEMPLATES, part), home, { recursive: true })
+  for (const part of [COMMON, template, ...(engine === undefined ? [] : [join(ENGINES, engine)])])
+    cpSync(join(TEMPLATES, part), home, { recursive: true })
   // npm leaves files of these names out of packages.
   for (const name of ['gitignore', 'dockerignore']) renameSync(join(home, name), join(home, `.${name}`))
   const manifest = JSON.parse(readFileSync(join(home, 'package.json'), 'utf8'))
   manifest.name = nameOf(home)
-  manifest.dependencies = { troupe: dependency(home, source) }
+  manifest.dependencies = { ...manifest.dependencies, troupe: dependency(home, source) }
   writeFileSync(join(home, 'package.json'), `${JSON.stringify(manifest, null, 2)}\n`)
   if (install) {
     terminal.err('Installing …')
@@ -55,12 +68,13 @@ export function create(folder: string, { template, install, json }: CreateOption
     if (status !== 0) throw new CommandError(`npm install failed in ${folder}. Run it again there.`)
   }
   if (json) {
-    terminal.out(JSON.stringify({ folder: home, template, isInstalled: install }))
+    terminal.out(JSON.stringify({ folder: home, template, engine, isInstalled: install }))
     return DONE
   }
   const first = install ? '' : '  npm install\n'
+  const database = engine === undefined ? '' : '  docker compose up --wait database\n'
   terminal.out(
-    `Created ${folder}.\n\n  cd ${quoted(folder)}\n${first}  npm test\n  npm start\n\nREADME.md has the next steps.`,
+    `Created ${folder}.\n\n  cd ${quoted(folder)}\n${first}  npm test\n${database}  npm start\n\nREADME.md has the next steps.`,
   )
   return DONE
 }

@@ -5,8 +5,15 @@ import { join } from 'node:path'
 import { coloured, DONE, FAILED, plain, type Terminal } from '../terminal.ts'
 import { readJsonFile } from '../text-file.ts'
 
+export interface DoctorOptions {
+  readonly json?: boolean
+  /** The URL of a PostgreSQL database. */
+  readonly database?: string
+  readonly schema?: string
+}
+
 /** The result of one check. `advice` is empty if there is nothing to do. */
-interface Finding {
+export interface Finding {
   readonly name: string
   readonly isGood: boolean
   readonly found: string
@@ -14,15 +21,22 @@ interface Finding {
 }
 
 /** `troupe doctor`: checks the machine and the project for common problems. */
-export function doctor({ json }: { readonly json?: boolean }, terminal: Terminal): number {
-  const findings = [node(), moduleType(terminal.folder), decoder(), locks()]
-  if (json) terminal.out(JSON.stringify(findings))
+export async function doctor(options: DoctorOptions, terminal: Terminal): Promise<number> {
+  const { engineFindings } = await import('./doctor-engines.ts')
+  const findings = [
+    node(),
+    moduleType(terminal.folder),
+    decoder(),
+    locks(),
+    ...(await engineFindings(options, terminal)),
+  ]
+  if (options.json) terminal.out(JSON.stringify(findings))
   else
     for (const { name, isGood, found, advice } of findings) {
       terminal.out(
-        `${coloured(terminal, isGood ? 'good' : 'warn', isGood ? 'ok  ' : 'warn')} ${name}: ${plain(String(found))}`,
+        `${coloured(terminal, isGood ? 'good' : 'warn', isGood ? 'ok  ' : 'warn')} ${plain(name)}: ${plain(String(found))}`,
       )
-      if (!isGood) terminal.out(`     ${advice}`)
+      if (!isGood) terminal.out(`     ${plain(advice)}`)
     }
   return findings.every(({ isGood }) => isGood) ? DONE : FAILED
 }

@@ -76,6 +76,18 @@ export interface Database {
    * serial, and a retry the same one.
    */
   restore(id: string, serial: number, step: RestoreStep): Promise<Restored>
+
+  /** Checks the server, its settings and the privileges of the user, for `troupe doctor`. It changes nothing. */
+  diagnose(): Promise<readonly Finding[]>
+}
+
+/** The result of one check. */
+export interface Finding {
+  readonly name: string
+  readonly isGood: boolean
+  readonly found: string
+  /** The way out, unless the result is good. */
+  readonly advice: string
 }
 
 /** The fence of a shard from the start of a restore until its end. Its rows may be incomplete, so nothing may use them. */

@@ -168,6 +168,7 @@ export class MemoryEngine implements Engine {
         const expired = shards.flatMap(({ rows }) => [...rows].filter(([, row]) => isExpired(row, nowMs)))
         return { expired: expired.slice(0, limit).map(([key]) => key), isDone: expired.length < limit }
       }),
+      diagnose: query(() => []),
       freeze: query(() => {
         const { spaces, shards } = copyOf(this.#tables)
         return {

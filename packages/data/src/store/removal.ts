@@ -59,8 +59,15 @@ export async function removeEngineNode(
   engine: EngineNode,
   name: string,
   node: string,
-  { timeoutMs = 600_000, signal }: RemoveOptions,
+  { timeoutMs = 600_000, signal, force }: RemoveOptions,
 ): Promise<void> {
+  if (force === true)
+    throw new InvalidOptionError(
+      'remove',
+      'force',
+      'left out when the store has an engine, which keeps no replicas',
+      force,
+    )
   const types = [...engine.types.values()]
   const holding = (): readonly KeyspaceStatus[] =>
     types.map((type) => type.status()).filter(({ nodes }) => nodes.some(({ id, copies }) => id === node && copies > 0))

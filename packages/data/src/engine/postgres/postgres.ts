@@ -8,6 +8,7 @@ import type {
   Committed,
   Database,
   Engine,
+  Finding,
   Heartbeat,
   Leases,
   Listed,
@@ -21,6 +22,7 @@ import type {
   Swept,
   Write,
 } from '../engine.ts'
+import { diagnose } from './diagnosis.ts'
 import { codeOf, type PostgresPool, Queries, type Runner } from './queries.ts'
 import { migrations } from './schema.ts'
 
@@ -296,6 +298,10 @@ class PostgresDatabase implements Database {
       ...[id, serial, step.kind, spaces, limit ?? space ?? revision],
       ...columnsOf(rows, 'shard', 'bytes', 'value', 'revision', 'expiresAtMs'),
     )
+  }
+
+  diagnose(): Promise<readonly Finding[]> {
+    return diagnose(this.#queries, this.#schema, this.#migrations.length, () => this.#format())
   }
 
   #call<T>(operation: Operation, ...values: unknown[]): Promise<T> {

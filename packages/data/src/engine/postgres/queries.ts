@@ -167,6 +167,12 @@ export class Queries {
     // A host with several addresses fails with an `AggregateError`, which has no message.
     const what = error.message || code
     const isFromServer = 'severity' in error
+    if (!isFromServer && /SSL|TLS|certificate/.test(what))
+      return new EngineError(
+        'unreachable',
+        `${this.#title}: ${what}; check the option "ssl" of the pool, or sslmode`,
+        error,
+      )
     if (!isFromServer) return this.#error(/password|SASL/.test(what) ? 'credentials' : 'unreachable', what, error)
     // PgBouncer reports all of its own errors with the code 08P01.
     if (code === '08P01' && /authentication failed/.test(what)) return this.#error('credentials', what, error)
@@ -202,7 +208,7 @@ const REASONS: Readonly<Record<string, Reason>> = {
   P0002: 'schema',
 }
 
-const WAYS_OUT: Readonly<Record<Reason, string>> = {
+export const WAYS_OUT: Readonly<Record<Reason, string>> = {
   unreachable: 'check that the server runs, and the host, port and database of the pool',
   credentials: 'check the user and password of the pool, and pg_hba.conf',
   privilege:

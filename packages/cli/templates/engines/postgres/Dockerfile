@@ -1,0 +1,14 @@
+FROM node:22 AS dependencies
+WORKDIR /app
+COPY . .
+RUN npm ci --omit=dev
+
+FROM node:22-slim
+WORKDIR /app
+COPY --from=dependencies /app .
+USER node
+# README.md has the settings for a published port.
+ENV CONSOLE_PORT=8080
+EXPOSE 7001 8080
+# Not `npm start`, which would not forward SIGTERM.
+CMD ["node", "src/main.ts"]

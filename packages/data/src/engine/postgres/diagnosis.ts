@@ -1,0 +1,94 @@
+import type { Finding } from '../engine.ts'
+import { type Queries, WAYS_OUT } from './queries.ts'
+
+/** The oldest major version on which the tests have run. */
+const TESTED_VERSION = 15
+
+interface Facts {
+  readonly version: number
+  readonly isReadOnly: boolean
+  readonly syncs: boolean
+  /** The number of standbys, and whether a commit waits for one. */
+  readonly standbys: number
+  readonly isSynchronous: boolean
+  readonly hasTables: boolean
+  /** The privileges that the next start would lack. */
+  readonly lacking: readonly string[]
+}
+
+const FACTS = `
+  WITH space AS (SELECT oid FROM pg_catalog.pg_namespace WHERE nspname = $1),
+  tables AS (
+    SELECT c.oid, relname FROM pg_catalog.pg_class c JOIN space ON relnamespace = space.oid
+    WHERE relkind = 'r' AND relname LIKE 'troupe\\_%')
+  SELECT json_build_object(
+    'version', current_setting('server_version_num')::integer / 10000,
+    'isReadOnly', current_setting('transaction_read_only')::boolean,
+    'syncs', current_setting('fsync')::boolean,
+    'standbys', (SELECT count(*) FROM pg_catalog.pg_stat_replication),
+    'isSynchronous', current_setting('synchronous_standby_names') <> '' AND current_setting('synchronous_commit') <> 'local',
+    'hasTables', EXISTS (SELECT FROM tables),
+    'lacking', ARRAY(
+      SELECT 'CREATE on the database' WHERE NOT EXISTS (SELECT FROM space) AND NOT has_database_privilege(current_database(), 'CREATE')
+      UNION ALL SELECT 'USAGE on the schema' FROM space WHERE NOT has_schema_privilege(oid, 'USAGE')
+      UNION ALL SELECT 'CREATE on the schema' FROM space WHERE NOT EXISTS (SELECT FROM tables) AND NOT has_schema_privilege(oid, 'CREATE')
+      UNION ALL SELECT privilege || ' on ' || string_agg(relname, ', ' ORDER BY relname)
+      FROM tables, unnest('{SELECT,INSERT,UPDATE,DELETE}'::text[]) privilege WHERE NOT has_table_privilege(oid, privilege) GROUP BY privilege)
+  )::text AS result`
+
+/**
+ * Implements `Database.diagnose`.
+ *
+ * @param known the newest format that this version knows @param formatOf reads the format of the tables
+ */
+export async function diagnose(
+  queries: Queries,
+  schema: string,
+  known: number,
+  formatOf: () => Promise<number>,
+): Promise<readonly Finding[]> {
+  const facts: Facts = JSON.parse(String(await queries.run(FACTS, [schema])))
+  const { version, isReadOnly, syncs, standbys, isSynchronous, hasTables, lacking } = facts
+  const findings: Finding[] = [
+    {
+      name: 'PostgreSQL',
+      isGood: version >= TESTED_VERSION,
+      found: `version ${version}`,
+      advice: `Troupe is not tested on versions before ${TESTED_VERSION}.`,
+    },
+    {
+      name: 'writes',
+      isGood: !isReadOnly,
+      found: isReadOnly ? 'read-only' : 'allowed',
+      advice: sentence(WAYS_OUT['read-only']),
+    },
+    {
+      name: 'durability',
+      isGood: syncs,
+      found: `fsync is ${syncs ? 'on' : 'off'}`,
+      advice: 'A power failure can lose acknowledged saves. Set fsync = on.',
+    },
+    {
+      name: 'standbys',
+      isGood: standbys === 0 || isSynchronous,
+      found: standbys === 0 ? 'none' : `${standbys}, ${isSynchronous ? 'synchronous' : 'asynchronous'}`,
+      advice: 'A failover can lose acknowledged saves. Set synchronous_standby_names, and synchronous_commit = on.',
+    },
+    {
+      name: 'privileges',
+      isGood: lacking.length === 0,
+      found: lacking.length === 0 ? 'sufficient' : `the user lacks ${lacking.join('; ')}`,
+      advice: sentence(WAYS_OUT.privilege),
+    },
+  ]
+  if (lacking.length > 0) return findings
+  const format = await formatOf()
+  const found =
+    format > 0 ? `format ${format}` : hasTables ? 'troupe_format is missing' : 'the first node creates the tables'
+  const advice = format > known ? `This version knows format ${known}. Update Troupe.` : sentence(WAYS_OUT.schema)
+  return [...findings, { name: `schema ${schema}`, isGood: format > 0 ? format <= known : !hasTables, found, advice }]
+}
+
+function sentence(text: string): string {
+  return `${text[0]!.toUpperCase()}${text.slice(1)}.`
+}
