@@ -349,6 +349,19 @@ slowTest('the bench of entities measures the chosen figures, also with spread: f
   t.deepEqual([laterWriteHops, readsPerSecond], [4, undefined])
 })
 
+const FAILOVERS =
+  "on PostgreSQL a graceful stop fails no request, and a killed node's entities answer within the lease and 1 s [real time]"
+if (noPostgres !== null) test.skip(`${FAILOVERS} [${noPostgres}]`, () => {})
+else
+  slowTest(FAILOVERS, async (t) => {
+    const { status, out, err } = await called('entities', '--quick', '--rounds=1', '--only=engine', '--json')
+
+    t.is(status, 0, err)
+    const { engineStopFailed, engineKillFailed, engineKillWaitMs, engineLeaseMs } = JSON.parse(out)
+    t.deepEqual([engineStopFailed, engineKillFailed], [0, 0])
+    t.true(engineKillWaitMs < engineLeaseMs + 1_000, `${engineKillWaitMs} ms`)
+  })
+
 slowTest('the bench of the file system measures transfers, listings and a restart', async (t) => {
   const { status, out, err } = await called('file-system', '--quick', '--rounds=1', '--json')
 

@@ -1,10 +1,15 @@
 /**
  * Prints the rates of saved increments of entities on PostgreSQL, and of one prepared `UPDATE` for each increment: `engine-main.js
- * [quick]`. Both run in this process, on one server with its default settings, and take turns.
+ * [quick]`. Both run in this process, on one server with its default settings, and take turns. It also prints the effects of a graceful
+ * stop and of a kill on a cluster of three.
  */
-import { createSystem, protocol } from '@troupe/core'
-import { entities, entity, store } from '@troupe/data'
+import { fork } from 'node:child_process'
+import { once } from 'node:events'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { type ActorSystem, createSystem, protocol } from '@troupe/core'
+import { type Entities, entities, entity, store } from '@troupe/data'
 import { postgres } from '@troupe/data/postgres'
+import { webSocketTransport } from '@troupe/transport-ws'
 import pg from 'pg'
 import { PostgresServer } from '../../scripts/testing/postgres-server.ts'
 import { rotated } from '../bench.ts'
@@ -12,13 +17,24 @@ import { rotated } from '../bench.ts'
 const KEYS = 1_000
 const IN_FLIGHT = [1, 64, 256]
 const ROUNDS = 5
+const FAILOVER_ROUNDS = 3
+/** The default of `postgres`. */
+const LEASE_MS = 5_000
 
-const counter = entity(protocol<{ add: () => number }>('counter'), (ctx) => {
+interface Counter {
+  add: () => number
+}
+
+const counter = entity(protocol<Counter>('counter'), (ctx) => {
   const state = ctx.state({ n: 0 })
   return { add: () => ++state.n }
 })
 
-console.log(JSON.stringify(await measure(process.argv[2] === 'quick')))
+const [mode, url, lease] = process.argv.slice(2)
+if (mode === 'node') {
+  process.on('disconnect', () => process.exit())
+  await member(url!, Number(lease))
+} else console.log(JSON.stringify(await measure(mode === 'quick')))
 
 async function measure(quick: boolean): Promise<Readonly<Record<string, readonly number[]>>> {
   const server = await PostgresServer.start()
@@ -50,6 +66,9 @@ async function measure(quick: boolean): Promise<Readonly<Record<string, readonly
         if (round >= 0)
           for (const [name, value] of Object.entries(figures)) samples[name] = [...(samples[name] ?? []), value]
       }
+    for (let round = 0; round < (quick ? 1 : FAILOVER_ROUNDS); round++)
+      for (const [name, value] of Object.entries(await failovers(server.url, quick ? 1_000 : LEASE_MS)))
+        samples[name] = [...(samples[name] ?? []), value]
     return samples
   } finally {
     await system.stop()
@@ -71,4 +90,68 @@ async function perSecond(add: (key: string) => Promise<unknown>, inFlight: numbe
   }
   await Promise.all(Array.from({ length: inFlight }, (_, i) => caller(i)))
   return (1_000 * done) / (performance.now() - startMs)
+}
+
+async function member(connectionString: string, leaseMs: number): Promise<readonly [ActorSystem, Entities<Counter>]> {
+  const pool = new pg.Pool({ connectionString })
+  const engine = postgres(pool, { schema: 'failover', leaseMs })
+  const system = await createSystem({
+    name: `${process.pid}`,
+    transport: webSocketTransport({ port: 0 }),
+    membership: engine.membership,
+    stopOnSignals: mode === 'node',
+    askTimeoutMs: 60_000,
+    log: false,
+  })
+  system.onStop('connections-closed', 'pool', () => pool.end())
+  store(system, { engine })
+  return [system, entities(system, counter)]
+}
+
+/** This process and two others run the entities. One of those stops gracefully and one is killed, each with 64 requests in flight. */
+async function failovers(connectionString: string, leaseMs: number): Promise<Readonly<Record<string, number>>> {
+  const [system, counters] = await member(connectionString, leaseMs)
+  const others = [0, 1].map(() => fork(process.argv[1]!, ['node', connectionString, `${leaseMs}`]))
+  const through = async (signal: NodeJS.Signals, nodes: number): Promise<{ failed: number; longestMs: number }> => {
+    for (const endMs = performance.now() + 60_000; ; await sleep(20)) {
+      const status = await counters.status()
+      if (status.moving === 0 && status.nodes.filter(({ copies }) => copies > 0).length === nodes) break
+      if (performance.now() > endMs) throw new Error(`the shards were not spread over ${nodes} nodes`)
+    }
+    const result = { failed: 0, longestMs: 0 }
+    let isOver = false
+    const caller = async (key: string): Promise<void> => {
+      for (let isLast = false; !isLast; ) {
+        isLast = isOver
+        const startMs = performance.now()
+        await counters
+          .get(key)
+          .ask('add')
+          .catch(() => result.failed++)
+        result.longestMs = Math.max(result.longestMs, performance.now() - startMs)
+      }
+    }
+    const callers = Array.from({ length: 64 }, (_, i) => caller(`${i}`))
+    await sleep(leaseMs / 5)
+    result.longestMs = 0
+    const child = others[nodes - 2]!
+    child.kill(signal)
+    await once(child, 'exit')
+    isOver = true
+    await Promise.all(callers)
+    return result
+  }
+  try {
+    const [stopped, killed] = [await through('SIGTERM', 3), await through('SIGKILL', 2)]
+    return {
+      engineStopFailed: stopped.failed,
+      engineStopWaitMs: stopped.longestMs,
+      engineKillFailed: killed.failed,
+      engineKillWaitMs: killed.longestMs,
+      engineLeaseMs: leaseMs,
+    }
+  } finally {
+    for (const child of others) child.kill('SIGKILL')
+    await system.stop()
+  }
 }

@@ -6,12 +6,11 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { createSystem } from '@troupe/core'
-import { createSystem as createClient } from '@troupe/core/client'
 import { entities } from '@troupe/data'
 import { entities as clientEntities } from '@troupe/data/client'
-import { webSocketTransport } from '@troupe/transport-ws'
 import test from 'ava'
 import { bundlePrograms } from '../../scripts/testing/bundle-programs.ts'
+import { hasNatsServer, NatsServer } from '../../scripts/testing/nats-server.ts'
 import { noPostgres, PostgresServer } from '../../scripts/testing/postgres-server.ts'
 import { slowTest } from '../../scripts/testing/slow-suite.ts'
 import { Account, account, OPENING_CENTS } from './account.ts'
@@ -79,12 +78,16 @@ async function bank(t) {
   async function start(names, env) {
     const servers = new Servers(programs.path(main), env)
     await servers.start([...names])
-    const seeds = [...servers.addresses.values()]
-    const client = await createClient({ name: 'client', transport: webSocketTransport(), seeds, log: false })
+    const client = await servers.client()
     let stopped = null
     const running = new Set(names)
     const kill = () => (stopped ??= servers.kill([...running]).then(() => client.stop()))
-    const killSome = (some) => servers.kill([...some].filter((name) => running.delete(name)))
+    const killSome = (some, signal) =>
+      servers.kill(
+        [...some].filter((name) => running.delete(name)),
+        signal,
+      )
+    const startSome = (some) => servers.start([...some].filter((name) => running.add(name)))
     t.teardown(() => kill().then(() => rmSync(servers.folder, { recursive: true, force: true })))
     return {
       folder: servers.folder,
@@ -92,6 +95,7 @@ async function bank(t) {
       accounts: clientEntities(client, Account),
       kill,
       killSome,
+      startSome,
     }
   }
   return { troupe, start }
@@ -157,27 +161,46 @@ slowTest('one folder of three recovers each account exactly on five nodes', asyn
   t.is(sum(before, 'cents'), KEYS.length * OPENING_CENTS)
 })
 
-const SURVIVOR = 'on PostgreSQL, one server of three is enough after two are killed at once'
-if (noPostgres !== null) test.skip(`${SURVIVOR} [${noPostgres}]`, () => {})
+const ON_ENGINES =
+  'on PostgreSQL and NATS the sum is exact after two kills, restarts of both engines, and a stop and a start of all servers'
+const noEngines = noPostgres ?? (hasNatsServer ? null : 'needs NATS: apt-get install nats-server')
+if (noEngines !== null) test.skip(`${ON_ENGINES} [${noEngines}]`, () => {})
 else
-  slowTest(SURVIVOR, async (t) => {
+  slowTest(ON_ENGINES, async (t) => {
     const { start } = await bank(t)
-    const database = await PostgresServer.start()
-    t.teardown(() => database.stop())
-    const { accounts, killSome } = await start('abc', { ...process.env, BANK_DATABASE_URL: database.url })
+    const [database, broker] = await Promise.all([PostgresServer.start(), NatsServer.start()])
+    t.teardown(() => Promise.all([database.stop(), broker.kill()]))
+    const env = { ...process.env, BANK_DATABASE_URL: database.url, BANK_NATS_URL: broker.url }
+    const { accounts, killSome, startSome } = await start('abc', env)
     // A request that was sent to a killed server has an unknown outcome, and its id makes it safe to repeat.
-    const transfer = (key, id) =>
+    const transfer = (i, id) =>
       accounts
-        .get(key)
-        .ask('transfer', { to: '0', cents: 1 }, { id, ...PATIENT })
-        .catch((error) => (error.reason === 'link-lost' ? transfer(key, id) : Promise.reject(error)))
-    const transferAll = (id) => Promise.all(KEYS.map((key) => transfer(key, id)))
-    await transferAll('before')
-    const killedMs = performance.now()
-    await Promise.all([transferAll('during'), killSome('ab')])
-    await transferAll('after')
-    const statements = await settled(accounts)
-    t.log(`all accounts answered after ${Math.round(performance.now() - killedMs)} ms`)
-    t.deepEqual([sum(statements, 'sent'), sum(statements, 'received')], [60, 60])
-    t.is(sum(statements, 'cents'), KEYS.length * OPENING_CENTS)
+        .get(KEYS[i])
+        .ask('transfer', { to: KEYS[(7 * i) % 10], cents: 1 + (i % 3) }, { id, ...PATIENT })
+        .catch((error) => (error.outcome === 'failed' ? Promise.reject(error) : sleep(50).then(() => transfer(i, id))))
+    let rounds = 0
+    /** Makes transfers from all accounts until a fault has ended, and once more. */
+    async function through(fault) {
+      let isOver = false
+      const ended = fault().finally(() => (isOver = true))
+      for (let isLast = false; !isLast; rounds++) {
+        isLast = isOver
+        await Promise.all(KEYS.map((_, i) => transfer(i, `${rounds}`)).concat(sleep(200)))
+      }
+      await ended
+    }
+    await through(() => sleep(0))
+    await through(() => killSome('ab'))
+    await through(() => database.crash().then(() => database.resume()))
+    await through(() => broker.restart())
+    await through(() => killSome('c', 'SIGTERM').then(() => startSome('abc')))
+    await through(() => killSome('abc', 'SIGTERM').then(() => startSome('b')))
+
+    const received = (key) => KEYS.flatMap((_, i) => (KEYS[(7 * i) % 10] === key ? 1 + (i % 3) : []))
+    const books = KEYS.map((key, i) => ({
+      cents: OPENING_CENTS + rounds * received(key).reduce((total, cents) => total + cents, -1 - (i % 3)),
+      sent: rounds,
+      received: rounds * received(key).length,
+    }))
+    t.deepEqual(await settled(accounts), books)
   })

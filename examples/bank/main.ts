@@ -3,9 +3,7 @@ import { rmSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
 import { AskError } from '@troupe/core'
-import { createSystem } from '@troupe/core/client'
 import { entities } from '@troupe/data/client'
-import { webSocketTransport } from '@troupe/transport-ws'
 import { Account, OPENING_CENTS, type Statement } from './account.ts'
 import { serve } from './server.ts'
 import { Servers } from './servers.ts'
@@ -26,8 +24,7 @@ async function main(): Promise<void> {
   const servers = new Servers(new URL(import.meta.url))
   process.on('exit', () => rmSync(servers.folder, { recursive: true, force: true, maxRetries: 5 }))
   await servers.start(SERVERS)
-  const seeds = [...servers.addresses.values()]
-  const client = await createSystem({ name: 'client', transport: webSocketTransport(), seeds, log: false })
+  const client = await servers.client()
   const accounts = entities(client, Account)
   /** The statements that the acknowledged transfers must lead to. */
   const books = Array.from({ length: ACCOUNTS }, () => ({ cents: OPENING_CENTS, sent: 0, received: 0 }))

@@ -3,6 +3,7 @@ import { createSystem } from '@troupe/core'
 import { nodeDisk } from '@troupe/core/node-disk'
 import { entities, entitiesOf, store } from '@troupe/data'
 import { postgres } from '@troupe/data/postgres'
+import { natsTransport } from '@troupe/transport-nats'
 import { webSocketTransport } from '@troupe/transport-ws'
 import pg from 'pg'
 import { Account, account } from './account.ts'
@@ -18,13 +19,14 @@ export interface ServerOptions {
 /** Runs one server. It sends its parent its addresses, and then `ready` when all replicas of the accounts have caught up. */
 export async function serve({ name, port, seeds, folder }: ServerOptions): Promise<void> {
   process.on('disconnect', () => process.exit())
-  const connectionString = process.env.BANK_DATABASE_URL
+  const { BANK_DATABASE_URL: connectionString, BANK_NATS_URL: servers } = process.env
   const engine = connectionString === undefined ? null : postgres(new pg.Pool({ connectionString }), { schema: 'bank' })
   const system = await createSystem({
     name,
-    transport: webSocketTransport({ port }),
+    transport: servers === undefined ? webSocketTransport({ port }) : natsTransport({ servers, name }),
     ...(engine === null ? { seeds, membership: { minMembers: 2 } } : { membership: engine.membership }),
     expose: [entitiesOf(Account)],
+    stopOnSignals: true,
     exitWhenDown: true,
     log: false,
   })

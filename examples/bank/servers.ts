@@ -3,6 +3,9 @@ import { on, once } from 'node:events'
 import { mkdtempSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { type ActorSystem, createSystem } from '@troupe/core'
+import { natsTransport } from '@troupe/transport-nats'
+import { webSocketTransport } from '@troupe/transport-ws'
 import type { ServerOptions } from './server.ts'
 
 /** The processes of a cluster. A restart keeps the port and the folder. */
@@ -25,7 +28,7 @@ export class Servers {
   async start(names: readonly string[]): Promise<void> {
     const ready: Promise<unknown>[] = []
     for (const name of names) {
-      const port = Number(this.addresses.get(name)?.split(':').at(-1) ?? 0)
+      const port = Number(/:(\d+)$/.exec(this.addresses.get(name) ?? '')?.[1] ?? 0)
       const options: ServerOptions = {
         name,
         port,
@@ -46,9 +49,17 @@ export class Servers {
     await Promise.all(ready)
   }
 
-  async kill(names: readonly string[]): Promise<void> {
+  /** Starts a client of the servers in this process. */
+  client(): Promise<ActorSystem> {
+    const servers = this.#env.BANK_NATS_URL
+    const transport = servers === undefined ? webSocketTransport() : natsTransport({ servers })
+    return createSystem({ name: 'client', role: 'client', transport, seeds: [...this.addresses.values()], log: false })
+  }
+
+  /** @param signal `SIGTERM` for a graceful stop */
+  async kill(names: readonly string[], signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
     const children = names.map((name) => this.#processes.get(name)!)
-    for (const child of children) child.kill('SIGKILL')
+    for (const child of children) child.kill(signal)
     await Promise.all(children.map((child) => once(child, 'exit')))
   }
 }

@@ -238,49 +238,65 @@ quickTest('twelve nodes that start together create the tables and the entity typ
   t.is((await admin.query(`SELECT FROM ${schema}.troupe_shards`)).rowCount, spaces[0].shards)
 })
 
+async function raceTakeovers(t, schema, options) {
+  const [old, next] = [await databaseOf(t, schema, poolOf(options)), await databaseOf(t, schema, poolOf(options))]
+  const { id } = await old.open('cart', 2, 'entities')
+  const outcomes = { saved: 0, refused: 0 }
+  const other = await old.claim(id, 1)
+  for (let round = 1; round <= 1_000; round++) {
+    const fence = await old.claim(id, 2)
+    const changes = [{ key: 'x', value: Uint8Array.of(round >> 8, round & 255) }]
+    const shards = [
+      { shard: 1, fence: other, revision: 0 },
+      { shard: 2, fence, revision: 0 },
+    ]
+    const save = (serial) =>
+      old.commit(id, {
+        serial,
+        nowMs: 0,
+        shards,
+        batches: [
+          { shard: 1, changes },
+          { shard: 2, changes },
+        ],
+      })
+    const takeOver = async () => {
+      await next.claim(id, 2)
+      return (await next.read(id, [2], [[2, 'x']], 100)).rows[0]
+    }
+    // Each side starts first in half of the rounds.
+    const early = round % 2 === 0 ? takeOver() : null
+    const [{ revisions }, row] = await Promise.all([save(2 * round), early ?? takeOver()])
+    const isSeen = row !== null && row.value[0] * 256 + row.value[1] === round
+    if (isSeen !== revisions[1] > 0 || revisions[0] === 0)
+      throw new Error(`a takeover has missed a save in round ${round}: revisions ${revisions}, seen: ${isSeen}`)
+    if (round % 10 === 0) t.is((await save(2 * round + 1)).revisions[1], 0)
+    outcomes[isSeen ? 'saved' : 'refused']++
+  }
+  return outcomes
+}
+
 for (const isolation of ['read\\ committed', 'serializable'])
   slowTest(
     `1,000 takeovers that race with saves miss no acknowledged save, and accept no stale one (${isolation.replace('\\', '')})`,
     async (t) => {
-      const [schema, options] = [newSchema(), { options: `-c default_transaction_isolation=${isolation}` }]
-      const [old, next] = [await databaseOf(t, schema, poolOf(options)), await databaseOf(t, schema, poolOf(options))]
-      const { id } = await old.open('cart', 2, 'entities')
-      const outcomes = { saved: 0, refused: 0 }
-      const other = await old.claim(id, 1)
-      for (let round = 1; round <= 1_000; round++) {
-        const fence = await old.claim(id, 2)
-        const changes = [{ key: 'x', value: Uint8Array.of(round >> 8, round & 255) }]
-        const shards = [
-          { shard: 1, fence: other, revision: 0 },
-          { shard: 2, fence, revision: 0 },
-        ]
-        const save = (serial) =>
-          old.commit(id, {
-            serial,
-            nowMs: 0,
-            shards,
-            batches: [
-              { shard: 1, changes },
-              { shard: 2, changes },
-            ],
-          })
-        const takeOver = async () => {
-          await next.claim(id, 2)
-          return (await next.read(id, [2], [[2, 'x']], 100)).rows[0]
-        }
-        // Each side starts first in half of the rounds.
-        const early = round % 2 === 0 ? takeOver() : null
-        const [{ revisions }, row] = await Promise.all([save(2 * round), early ?? takeOver()])
-        const isSeen = row !== null && row.value[0] * 256 + row.value[1] === round
-        if (isSeen !== revisions[1] > 0 || revisions[0] === 0)
-          t.fail(`round ${round}: revisions ${revisions}, seen: ${isSeen}`)
-        if (round % 10 === 0) t.is((await save(2 * round + 1)).revisions[1], 0)
-        outcomes[isSeen ? 'saved' : 'refused']++
-      }
+      const outcomes = await raceTakeovers(t, newSchema(), { options: `-c default_transaction_isolation=${isolation}` })
       t.log(outcomes)
       t.true(outcomes.saved > 0 && outcomes.refused > 0)
     },
   )
+
+slowTest('the racing takeovers find a fence that a save only reads', async (t) => {
+  const schema = newSchema()
+  await (await databaseOf(t, schema)).open('cart', 2, 'entities')
+  const { rows } = await admin.query(`SELECT pg_get_functiondef('${schema}.troupe_commit'::regproc) AS sound`)
+  const planted = rows[0].sound.replace(
+    /UPDATE troupe_shards SET .*?(WHERE .*?) AND revision >= .*?INTO _revision/s,
+    'SELECT revision + 1 INTO _revision FROM troupe_shards $1',
+  )
+  await admin.query(planted)
+  await t.throwsAsync(raceTakeovers(t, schema), { message: /has missed a save.*seen: false/ })
+})
 
 quickTest('PostgreSQL and the engine in memory give the same answers to random operations', async (t) => {
   const system = await createSystem({ name: 'a', log: false })
@@ -536,9 +552,15 @@ test('postgres rejects a value that is no pool without showing it, and an invali
 quickTest(
   'a wrong address, database, password or privilege is logged once with its way out, and explains timeouts',
   async (t) => {
-    await admin.query("CREATE ROLE guest LOGIN PASSWORD 'right'")
+    await admin.query(
+      "CREATE ROLE guest LOGIN PASSWORD 'right'; CREATE ROLE late LOGIN PASSWORD 'right' CONNECTION LIMIT 0",
+    )
     const cases = [
       [{ port: await freePort() }, /ECONNREFUSED.*check that the server runs/],
+      [{ user: 'guest' }, /password.*check the user and password/],
+      [{ user: 'late', password: 'right' }, /too many connections.*max_connections/],
+      [{ options: '-c default_transaction_read_only=on' }, /read-only transaction; connect the pool to the primary/],
+      [{ ssl: true }, /does not support SSL connections; check the option "ssl"/],
       [{ database: 'none' }, /database "none" does not exist; check .* database of the pool/],
       [{ user: 'guest', password: 'wrong' }, /password authentication failed.*check the user and password/],
       [{ user: 'guest', password: 'right' }, /permission denied.*grant the user CREATE/],
