@@ -9,6 +9,7 @@ import { createSystem, type Random } from '@troupe/core'
 import { type BalancingStrategy, LeastConnections, LeastLoaded } from '@troupe/strategies/balancing'
 import test from 'ava'
 import { anyOf } from '../scripts/testing/any-of.ts'
+import { noPostgres } from '../scripts/testing/postgres-server.ts'
 import { isSlow, slowTest, times } from '../scripts/testing/slow-suite.ts'
 import { passes } from './actors/sample.ts'
 import { type Figure, summarize } from './actors/summary.ts'
@@ -350,7 +351,7 @@ slowTest('the bench of entities measures the chosen figures, also with spread: f
 })
 
 const FAILOVERS =
-  "on PostgreSQL a graceful stop fails no request, and a killed node's entities answer within the lease and 1 s [real time]"
+  "on PostgreSQL a graceful stop fails no request, and a killed node's entities answer within the lease and 1 s"
 if (noPostgres !== null) test.skip(`${FAILOVERS} [${noPostgres}]`, () => {})
 else
   slowTest(FAILOVERS, async (t) => {

@@ -161,6 +161,31 @@ slowTest('one folder of three recovers each account exactly on five nodes', asyn
   t.is(sum(before, 'cents'), KEYS.length * OPENING_CENTS)
 })
 
+const MOVED = 'backups under load move the exact sum from disks into PostgreSQL, and back'
+if (noPostgres !== null) test.skip(`${MOVED} [${noPostgres}]`, () => {})
+else
+  slowTest(MOVED, async (t) => {
+    const { troupe, start } = await bank(t)
+    const database = await PostgresServer.start()
+    t.teardown(() => database.stop())
+    let old = await start('ab')
+    for (const env of [{ ...process.env, BANK_DATABASE_URL: database.url }, process.env]) {
+      const sentOf = async ({ accounts }) => (await accounts.get('0').ask('statement', undefined, PATIENT)).sent
+      const [least, stop] = [(await sentOf(old)) + 10, transferring(old.accounts)]
+      while ((await sentOf(old)) < least) await sleep(20)
+      const file = join(old.folder, 'bank.backup')
+      await troupe('backup', file, '--url', old.url)
+      await stop()
+      await old.kill()
+      old = await start('ab', env)
+      await troupe('restore', file, '--url', old.url)
+      const statements = await settled(old.accounts)
+      t.true(statements[0].sent >= least)
+      t.is(sum(statements, 'received'), sum(statements, 'sent'))
+      t.is(sum(statements, 'cents'), KEYS.length * OPENING_CENTS)
+    }
+  })
+
 const ON_ENGINES =
   'on PostgreSQL and NATS the sum is exact after two kills, restarts of both engines, and a stop and a start of all servers'
 const noEngines = noPostgres ?? (hasNatsServer ? null : 'needs NATS: apt-get install nats-server')

@@ -77,14 +77,15 @@ export const rewindEngine = scenario({
     scheduleRewind(node)
   },
   async settle(cluster) {
-    const { world, nodes } = cluster
-    const first = nodes.values().next().value!
-    const ledger = first.outside(ledgerOf)
+    const { world } = cluster
+    const anyNode = (): SimulatedNode => cluster.nodes.values().next().value!
+    const ledger = anyNode().outside(ledgerOf)
     const complain = (name: string, message: string): void =>
       void world.violations.push({ kind: 'safety', name, message, atMs: world.nowMs })
     ledger.isOver = true
     // Requests time out, and a node that is down restarts.
     await cluster.sleep(20_000)
+    const first = anyNode()
     const { lists, rows } = ledger.nodes.get(first.name)!
     const stored = new Map<string, unknown>()
     for await (const line of exportBackup(store(first.system).backup())) {

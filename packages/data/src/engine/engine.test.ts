@@ -371,6 +371,15 @@ for (const [what, usual, wrong, message] of MIXES)
     t.true((await world.during(nodes.a.data.status())).isReady)
   })
 
+test('a node with an engine refuses a name that a host of the first release has', async (t) => {
+  const { world, nodes } = await mixed(inMemory)
+  const Host = protocol('keyspace-host/old')
+  nodes.a.system.register(Host, nodes.a.system.spawn(actor(Host, () => ({}))))
+  await world.advance(2_000)
+  const rows = keyspace(nodes.b.system, 'old')
+  await t.throwsAsync(world.during(rows.put('k', 1)), { code: 'KEYSPACE_OPTIONS', message: /uses the embedded store/ })
+})
+
 // Members from the database
 
 test('one survivor of three serves all entities within the lease and one second', async (t) => {
