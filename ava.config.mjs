@@ -37,8 +37,8 @@ export default {
   concurrency: availableParallelism() + 1,
   // Packages resolve to their sources, so tests need no build.
   nodeArguments: ['--conditions=@troupe/source', ...(stripsTypes ? ['--disable-warning=ExperimentalWarning'] : [])],
-  // The set-up first: what it loads is plain JavaScript, which costs more once tsx is there.
-  require: ['test-setup.mjs', ...(stripsTypes ? [] : ['register-tsx.mjs'])].map((file) =>
+  // The set-up first: what it loads is plain JavaScript, which costs more once module hooks are registered.
+  require: ['test-setup.mjs', ...(stripsTypes ? [] : ['register-strip-types.mjs'])].map((file) =>
     fileURLToPath(new URL(`scripts/${file}`, import.meta.url)),
   ),
   // AVA_PROCESSES=1: for a test that needs process.chdir or signals, which worker threads lack.

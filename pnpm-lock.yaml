@@ -509,6 +509,9 @@ importers:
       publint:
         specifier: 0.3.25
         version: 0.3.25
+      ts-blank-space:
+        specifier: 0.10.1
+        version: 0.10.1
       tsx:
         specifier: 4.23.15
         version: 4.23.15
@@ -2797,6 +2800,10 @@ packages:
 
   tr46@0.0.3:
     resolution: {integrity: sha512-N3WMsuqV66lT30CrXNbEjx4GEwlow3v6rr4mCcv6prnfwhS01rkgyFdjPNBYd9br7LpXV1+Emh01fHnq2Gdgrw==}
+
+  ts-blank-space@0.10.1:
+    resolution: {integrity: sha512-BPsZyFd1/HFAKgJOV4ZMSQtEe6DxlEDkM4bWDscEFfX1nLOpbKrflhXa85e8kl8i3CZz5iCT2GSTSwBMeYpzkA==}
+    engines: {node: '>=18.0.0'}
 
   tslib@2.9.1:
     resolution: {integrity: sha512-a4Ux9VKuIMHsOS7ENbEq6hK2ZGYIT27Rtl0E4eD9KqwxhKiQeMZE/9xb3IdYwWaSOyIBQLExhQgXDTYoiCxnWA==}
@@ -5162,6 +5169,10 @@ snapshots:
   tosource@1.0.0: {}
 
   tr46@0.0.3: {}
+
+  ts-blank-space@0.10.1:
+    dependencies:
+      typescript: 6.0.3
 
   tslib@2.9.1: {}
 
