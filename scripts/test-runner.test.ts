@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'ava'
 import { anyOf } from './testing/any-of.ts'
+import { slowTest } from './testing/slow-suite.ts'
 
 /** A test that fails in its first run only. */
 const flaky = (title) => `
@@ -17,7 +18,7 @@ const flaky = (title) => `
   })`
 const failing = (title) => `import test from 'ava'\ntest('${title}', (t) => t.fail())`
 
-test('--retry repeats tests that are marked in their title or their file, and counts them', async (t) => {
+slowTest('--retry repeats tests that are marked in their title or their file, and counts them', async (t) => {
   const { status, lines } = await run(t, { a: flaky('one [real time]'), b: `// [real time]\n${flaky('two')}` })
 
   t.is(status, 0)
@@ -28,7 +29,7 @@ test('--retry repeats tests that are marked in their title or their file, and co
   t.deepEqual(lines.slice(-2), ['real-time tests repeated: 2, of which 2 passed', '2 passed, 0 failed'])
 })
 
-test('--retry fails the run for an unmarked test that would pass at a repeat', async (t) => {
+slowTest('--retry fails the run for an unmarked test that would pass at a repeat', async (t) => {
   const { status, lines } = await run(t, { a: flaky('one [real time]'), b: flaky('two') })
 
   t.is(status, 1)
@@ -36,7 +37,7 @@ test('--retry fails the run for an unmarked test that would pass at a repeat', a
   t.deepEqual(lines.slice(-2), ['real-time tests repeated: 1, of which 1 passed', '1 passed, 1 failed'])
 })
 
-test('--retry fails the run for a marked test that fails again', async (t) => {
+slowTest('--retry fails the run for a marked test that fails again', async (t) => {
   const { status, lines } = await run(t, { a: flaky('one [real time]'), b: failing('two [real time]') })
 
   t.is(status, 1)
@@ -45,7 +46,8 @@ test('--retry fails the run for a marked test that fails again', async (t) => {
 
 test('skipped tests are summed up by reason, with the command that installs the missing programs', async (t) => {
   const reasons = ['needs promtool', 'needs redis-server 7', 'needs redis-server', 'needs IPv6', 'TRACES is not set']
-  const skips = [...reasons, 'has no clock', 'npm run test:slow'].map(
+  const databases = ['needs PostgreSQL: apt-get install postgresql', 'needs PgBouncer: apt-get install pgbouncer']
+  const skips = [...reasons, ...databases, 'has no clock', 'npm run test:slow'].map(
     (reason) => `test.skip('a [${reason}]', () => {})`,
   )
   const file = ["import test from 'ava'", "test('one', (t) => t.pass())", ...skips].join('\n')
@@ -53,14 +55,14 @@ test('skipped tests are summed up by reason, with the command that installs the 
 
   t.is(status, 0)
   t.deepEqual(lines.filter(Boolean), [
-    '3 skipped, programs not installed: promtool, redis-server',
-    '  on Debian or Ubuntu: sudo apt-get install --no-install-recommends prometheus redis-server',
+    '5 skipped, programs not installed: PgBouncer, PostgreSQL, promtool, redis-server',
+    '  on Debian or Ubuntu: sudo apt-get install --no-install-recommends pgbouncer postgresql prometheus redis-server',
     '1 skipped, not available here: IPv6',
     '1 skipped, variables not set: TRACES',
     '1 skipped for other reasons, which --verbose lists',
     '1 more tests, and more runs of others: npm run test:slow',
     'real-time tests repeated: 0, of which 0 passed',
-    '1 passed, 0 failed, 6 skipped',
+    '1 passed, 0 failed, 8 skipped',
   ])
 })
 

@@ -40,7 +40,7 @@ const SLOW = /\[npm run test:slow\]$/
 /** Marks a test that depends on real time: in its title, or as a comment in the first line of its file. */
 const REAL_TIME = '[real time]'
 /** The reason in the title of a skipped test that lacks something, such as `[needs redis-server 7]` or `[needs IPv6]`. */
-const NEEDS = /\[needs (([^ \]]+)[^\]]*)\]/
+const NEEDS = /\[needs (([^ :\]]+)[^\]]*)\]/
 const UNSET = /\[(\w+) is not set\]/
 /** The Debian package of each program that tests use. */
 const PACKAGES = new Map([
@@ -49,6 +49,8 @@ const PACKAGES = new Map([
   ['memcached', 'memcached'],
   ['nats-server', 'nats-server'],
   ['openssl', 'openssl'],
+  ['PgBouncer', 'pgbouncer'],
+  ['PostgreSQL', 'postgresql'],
   ['promtool', 'prometheus'],
   ['rclone', 'rclone'],
   ['redis-cli', 'redis-tools'],

@@ -20,8 +20,9 @@ function pathOf(program: string): string | undefined {
 
 /** The reasons to skip a test; null if the program is installed. */
 export const noPostgres: string | null = pathOf('initdb') ? null : 'needs PostgreSQL: apt-get install postgresql'
-export const noPgBouncer: string | null =
-  noPostgres ?? (pathOf('pgbouncer') ? null : 'needs PgBouncer: apt-get install pgbouncer')
+export const noPgBouncer: string | null = pathOf('pgbouncer')
+  ? noPostgres
+  : 'needs PgBouncer: apt-get install pgbouncer'
 
 /** A PostgreSQL server on loopback, in a temporary folder. The superuser `troupe` needs no password; all other users do. */
 export class PostgresServer {
