@@ -7,18 +7,25 @@ import { selectsFiles } from './scripts/test-arguments.mjs'
 // Node 22.18 and later strip types by themselves, and warn about it.
 const stripsTypes = Boolean(process.features.typescript)
 
-/** The longest files. They begin first, so that none of them keeps one core waiting at the end. */
-const LONG = /\/(scripts\/(docs|suites)|examples|bench|sim|data|transport-ws\/src)\b/
+/** The longest files, in descending order. They begin first, so that none of them keeps one core waiting at the end. */
+const LONG = [
+  /\/suites\/(data|examples)\./,
+  /\/(bench\/bench|sim\/scenarios)\./,
+  /\/(suites\/strategies|cli\/src\/cli)\./,
+  /\/(sim\/(laws|sim)|scripts\/docs|postgres\/postgres)\./,
+  /\/(suites|examples|data|cli|transport-\w+)\//,
+]
+const rankOf = (file) => [...LONG, /./].findIndex((pattern) => pattern.test(file))
 
 // Each file runs in a new thread, whose functions V8 optimizes anew, and most end soon after. V8 waits ten times longer here,
 // which saves 20 % of the CPU time of `time npx ava packages/core/src/client`. Threads accept no V8 options of their own.
-setFlagsFromString('--interrupt-budget=700000')
+// The slow suite runs long enough to gain from earlier optimization: 10 % for simulated keyspaces.
+setFlagsFromString(`--interrupt-budget=${process.env.TROUPE_TEST_SLOW === '1' ? 130_000 : 700_000}`)
 
-/** A run of all tests: files of a suite run with it, and not by themselves. */
-const inSuites = ['scripts/suites/*.test.mjs', ...suites.flatMap(filesOf).map((file) => `!${file}`)]
 const argv = process.argv.slice(2)
-/** `--retry` names the suite of a failed test. */
-const usesSuites = !selectsFiles(argv) || argv.some((argument) => argument.startsWith('scripts/suites/'))
+const pathOf = (suite) => `scripts/suites/${suite}.test.mjs`
+/** Their files run with them, and not alone. A run of all tests uses all suites; `.ci/run` and `--retry` name some. */
+const usedSuites = suites.filter((suite) => !selectsFiles(argv) || argv.includes(pathOf(suite)))
 
 export default {
   files: [
@@ -29,10 +36,11 @@ export default {
     'scripts/*.test.ts',
     // Tests of types, which `npm run typecheck` runs.
     '!**/*.types.test.ts',
-    ...(usesSuites ? inSuites : []),
+    ...usedSuites.map(pathOf),
+    ...usedSuites.flatMap(filesOf).map((file) => `!${file}`),
   ],
   extensions: { ts: 'module', mjs: true },
-  sortTestFiles: (a, b) => Number(LONG.test(b)) - Number(LONG.test(a)) || a.localeCompare(b),
+  sortTestFiles: (a, b) => rankOf(a) - rankOf(b) || a.localeCompare(b),
   // One more than cores: files that start processes mostly wait for them.
   concurrency: availableParallelism() + 1,
   // Packages resolve to their sources, so tests need no build.
