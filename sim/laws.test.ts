@@ -228,7 +228,9 @@ const claims: readonly (readonly [title: string, scenario: Scenario, found: stri
 const MOST_SEEDS = 400
 
 for (const [title, scenario, found, from] of claims) {
-  test(title, async (t) => {
+  // A run of a keyspace takes seconds.
+  const declare = scenario.name === keyspaceAsynchronous.name ? slowTest : test
+  declare(title, async (t) => {
     for (let seed = from; seed < from + MOST_SEEDS; seed++) {
       const [violation] = (await simulate({ scenario, seed })).violations
       if (violation === undefined) continue

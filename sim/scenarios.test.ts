@@ -81,7 +81,8 @@ const laws: readonly (readonly [promise: string, scenario: string])[] = [
 const slowOnly = new Set([
   ...['slow-receiver', 'overload', 'large-messages', 'singleton', 'cache-failover', 'changed-sides', 'discovery'],
   ...['entities', 'keyspace', 'keyspace-asynchronous', 'keyspace-memory', 'keyspace-multi-writer'],
-  'operator-mistakes',
+  ...['operator-mistakes', 'entity-programs', 'fairness', 'delivery', 'balancers', 'hostile-frames', 'mixed-versions'],
+  ...['split-by-hearsay', 'rolling-restarts', 'singleton-handover', 'saturated-link'],
 ])
 
 for (const [i, [promise, name]] of laws.entries()) {

@@ -93,7 +93,7 @@ test('sim rejects unknown names and options with status 2, a suggestion and its 
   await refused(`${broken}: not a valid repro.json: seed must be a string, got nothing`, 'replay', broken)
 })
 
-test('sim rejects a file that cannot be built, or exports no scenario, with the reason', async (t) => {
+slowTest('sim rejects a file that cannot be built, or exports no scenario, with the reason', async (t) => {
   const file = join(folder(t), 'empty.ts')
 
   writeFileSync(file, 'export const other = 1')

@@ -5,6 +5,7 @@ import { type Entities, entities, entitiesOf, type FollowedRef, type Live } from
 import { entities as clientEntities } from '@troupe/data/client'
 import { memoryNetwork } from '@troupe/transport-memory'
 import test from 'ava'
+import { slowTest } from '../../scripts/testing/slow-suite.ts'
 import { Board, board, MAX_NOTES, MAX_TEXT, type Note } from './board.ts'
 import { Lobby, lobby } from './lobby.ts'
 import { type Change, Outbox, withChanges } from './page/outbox.ts'
@@ -69,7 +70,7 @@ test('pages of three servers share notes and guests, and go on when a server sto
   t.is(names(await until(ada.follow('guests'), ({ length }) => length === 1)), 'Ada')
 })
 
-test('a board refuses what is too long or too much, and keeps what it has', async (t) => {
+slowTest('a board refuses what is too long or too much, and keeps what it has', async (t) => {
   const system = await createSystem({ name: 'alone', log: false })
   t.teardown(() => system.stop())
   const main = entities(system, board).get('main')

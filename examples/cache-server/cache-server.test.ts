@@ -399,7 +399,7 @@ test('the server closes connections that speak HTTP, so a web page cannot send c
   client.socket.destroy()
 })
 
-test('the server buffers some MiB for a client that does not read, and sends the rest when it reads', async (t) => {
+slowTest('the server buffers some MiB for a client that does not read, and sends the rest when it reads', async (t) => {
   const shards = new Shards(1)
   const system = await createSystem({ name: 'slow-reader', askTimeoutMs: 60_000 })
   shards.set(0, system.spawn(shard(LEAST_BYTES)))
@@ -680,7 +680,7 @@ test('a glob pattern of many stars is matched quickly', (t) => {
   t.true(isMatch(`${'a'.repeat(5_000)}b`))
 })
 
-test('a glob pattern that takes too long on a long key is an error', (t) => {
+slowTest('a glob pattern that takes too long on a long key is an error', (t) => {
   const isMatch = glob(`*${'a'.repeat(50_000)}b`)
   t.throws(() => isMatch('a'.repeat(100_000)), { instanceOf: RangeError, message: /takes too long/ })
 })
@@ -714,7 +714,7 @@ slowTest('a value uses the memory that is counted for it, also after many short 
 
 const MANY_KEYS = Array.from({ length: 60 }, (_, i) => `key ${i}`)
 
-test('the port opens when all nodes are up, so the first client can write', async (t) => {
+slowTest('the port opens when all nodes are up, so the first client can write', async (t) => {
   const port = await freePort()
   await startMain(t, '--port', String(port), '--nodes', '2')
 
@@ -811,7 +811,7 @@ test('invalid options print the usage, with status 2', async (t) => {
 
 const REFUSED = '-TRYAGAIN [^\\r]*\\r\\n'
 
-test('each request of a pipeline gets one reply, in order, while shards stop and start', async (t) => {
+slowTest('each request of a pipeline gets one reply, in order, while shards stop and start', async (t) => {
   const system = await createSystem({ name: 'come-and-go', askTimeoutMs: 60_000, messages: 'encoded' })
   const shards = new Shards(2)
   const dead = system.spawn(shard(LEAST_BYTES))

@@ -76,21 +76,24 @@ test('GET of a range over two blocks, or of a suffix, returns 206 and those byte
   t.like(error, { status: 416, code: 'RANGE_NOT_SATISFIABLE' })
 })
 
-test('HEAD returns size, type and hash; GET returns 304 for a known ETag, and the whole file for a range of an old one', async (t) => {
-  const { cluster, client } = shared
-  const { sha256 } = await client.put('page.html', [Buffer.from('<p>hello')], null)
+slowTest(
+  'HEAD returns size, type and hash; GET returns 304 for a known ETag, and the whole file for a range of an old one',
+  async (t) => {
+    const { cluster, client } = shared
+    const { sha256 } = await client.put('page.html', [Buffer.from('<p>hello')], null)
 
-  const head = await client.head('page.html')
-  const known = await fetch(`${cluster.url}/page.html`, { headers: { 'If-None-Match': `"${sha256}"` } })
-  const outdated = await fetch(`${cluster.url}/page.html`, { headers: { Range: 'bytes=0-1', 'If-Range': '"old"' } })
+    const head = await client.head('page.html')
+    const known = await fetch(`${cluster.url}/page.html`, { headers: { 'If-None-Match': `"${sha256}"` } })
+    const outdated = await fetch(`${cluster.url}/page.html`, { headers: { Range: 'bytes=0-1', 'If-Range': '"old"' } })
 
-  t.like(head, { 'content-length': '8', 'content-type': 'text/html; charset=utf-8', etag: `"${sha256}"` })
-  t.is(known.status, 304)
-  t.is(outdated.status, 200)
-  t.is(await outdated.text(), '<p>hello')
-})
+    t.like(head, { 'content-length': '8', 'content-type': 'text/html; charset=utf-8', etag: `"${sha256}"` })
+    t.is(known.status, 304)
+    t.is(outdated.status, 200)
+    t.is(await outdated.text(), '<p>hello')
+  },
+)
 
-test('GET of a folder returns JSON, or for browsers a page with escaped names', async (t) => {
+slowTest('GET of a folder returns JSON, or for browsers a page with escaped names', async (t) => {
   const { cluster, client } = shared
   const nasty = '<script>alert(1)<.txt'
   for (const name of ['a.txt', 'sub/b.txt', 'sub/deeper/c.txt', '__proto__', `sub/${nasty}`])
@@ -115,7 +118,7 @@ test('GET of a folder returns JSON, or for browsers a page with escaped names', 
   t.is((await read(client, 'listed/__proto__')).toString(), '__proto__')
 })
 
-test('a deleted or unknown file is 404 with a code and advice', async (t) => {
+slowTest('a deleted or unknown file is 404 with a code and advice', async (t) => {
   const { client } = shared
   const name = 'deleted/short-lived'
   for (const path of ['deleted/kept', name]) await client.put(path, [Buffer.from('x')], null)
@@ -232,29 +235,26 @@ slowTest('no file is lost when two nodes die one after the other', async (t) => 
   t.true((await read(client, 'later')).equals(CONTENT.subarray(1)))
 })
 
-test.serial(
-  'a block damaged on disk is detected by its hash, not served, and repaired from another node',
-  async (t) => {
-    const { cluster, client, view, folder } = await testCluster(t)
-    await client.put('file', [CONTENT], null)
-    const [victim] = await view.blocksOf('file')
-    const stores = LivingStores.of(cluster.observer)
-    const owners = stores.order(victim!).slice(0, COPIES)
-    const pathOn = (node: string): string => join(folder, node, 'blocks', victim!.slice(0, 2), victim!)
-    const sound = await readFile(pathOn(owners[2]!))
+slowTest('a block damaged on disk is detected by its hash, not served, and repaired from another node', async (t) => {
+  const { cluster, client, view, folder } = await testCluster(t)
+  await client.put('file', [CONTENT], null)
+  const [victim] = await view.blocksOf('file')
+  const stores = LivingStores.of(cluster.observer)
+  const owners = stores.order(victim!).slice(0, COPIES)
+  const pathOn = (node: string): string => join(folder, node, 'blocks', victim!.slice(0, 2), victim!)
+  const sound = await readFile(pathOn(owners[2]!))
 
-    await writeFile(pathOn(owners[0]!), randomBytes(BLOCK_BYTES))
-    await truncate(pathOn(owners[1]!), 17)
+  await writeFile(pathOn(owners[0]!), randomBytes(BLOCK_BYTES))
+  await truncate(pathOn(owners[1]!), 17)
 
-    t.true((await read(client, 'file')).equals(CONTENT))
-    for (const node of owners.slice(0, 2)) {
-      const served = await stores.ref(node).ask('get', victim!)
-      t.true(served === undefined || sound.equals(served))
-      await until(`healed on ${node}`, async () => sound.equals(await readFile(pathOn(node)).catch(() => Buffer.of())))
-    }
-    await until('both are counted', async () => (await view.healed()) === 2)
-  },
-)
+  t.true((await read(client, 'file')).equals(CONTENT))
+  for (const node of owners.slice(0, 2)) {
+    const served = await stores.ref(node).ask('get', victim!)
+    t.true(served === undefined || sound.equals(served))
+    await until(`healed on ${node}`, async () => sound.equals(await readFile(pathOn(node)).catch(() => Buffer.of())))
+  }
+  await until('both are counted', async () => (await view.healed()) === 2)
+})
 
 slowTest('a cluster keeps its files over a restart, and deletes half-written ones', async (t) => {
   const folder = await scratch(t)

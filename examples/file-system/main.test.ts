@@ -337,7 +337,7 @@ test('a damaged block is deleted when it is read, and a new write replaces it', 
   t.deepEqual(await disk.read(ID), new Uint8Array(BYTES))
 })
 
-test('the list of blocks matches the disk however reads, writes and removals overlap', async (t) => {
+slowTest('the list of blocks matches the disk however reads, writes and removals overlap', async (t) => {
   const folder = await scratch(t)
   const disk = await BlockDisk.open(folder)
   for (let round = 0; round < 20; round++) {

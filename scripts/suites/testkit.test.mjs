@@ -1,3 +1,4 @@
+import '../../packages/cli/src/histories/histories.test.ts'
 import '../../packages/testkit/src/checkers/checkers.test.ts'
 import '../../packages/testkit/src/explorer/explorer.test.ts'
 import '../../packages/testkit/src/nemesis/operator.test.ts'

@@ -7,7 +7,7 @@ import { type AddressInfo, connect, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { text } from 'node:stream/consumers'
-import test, { type ExecutionContext, type Implementation } from 'ava'
+import test, { type ExecutionContext } from 'ava'
 import { isSlow, slowTest } from '../../../scripts/testing/slow-suite.ts'
 import { scratch, startTestCluster, type TestCluster, until } from '../nodes/test-cluster.ts'
 import type { EntryJson, FolderJson } from './folder-json.ts'
@@ -81,7 +81,7 @@ test('conditions are judged on every method (RFC 9110, section 13.2.2)', async (
   }
 })
 
-test('exactly one of several clients with the same condition stores its file', async (t) => {
+slowTest('exactly one of several clients with the same condition stores its file', async (t) => {
   const race = async (headers: OutgoingHttpHeaders): Promise<number[]> => {
     const answers = await Promise.all(
       [1, 2, 3, 4].map((n) => ask('PUT', '/race/a', headers, `${n} ${Object.keys(headers)}`)),
@@ -103,7 +103,7 @@ test('exactly one of several PUTs creates a file, and the others replace it (RFC
   ])
 })
 
-test('a stored file that could run scripts is served in a sandbox', async (t) => {
+slowTest('a stored file that could run scripts is served in a sandbox', async (t) => {
   const policyOf = async (name: string) => {
     await ask('PUT', `/sandbox/${name}`, {}, '<script>1</script>')
     return (await ask('GET', `/sandbox/${name}`)).headers['content-security-policy']
@@ -112,29 +112,32 @@ test('a stored file that could run scripts is served in a sandbox', async (t) =>
   t.is(await policyOf('a.pdf'), undefined)
 })
 
-test('listings and errors escape line separators, control characters and direction marks, and keep the names', async (t) => {
-  const names = ['a\u2028b', 'b\u2029c', 'c\u009b2J', 'd\u202etxt.exe', 'e\u0085\u2066']
-  for (const name of names) await ask('PUT', `/odd/${encodeURIComponent(name)}`, {}, 'x')
-  const json = await ask('GET', '/odd/?json')
-  const page = await ask('GET', '/odd/', { Accept: 'text/html' })
-  const error = await ask('GET', `/odd/${encodeURIComponent(names.join(''))}`)
+slowTest(
+  'listings and errors escape line separators, control characters and direction marks, and keep the names',
+  async (t) => {
+    const names = ['a\u2028b', 'b\u2029c', 'c\u009b2J', 'd\u202etxt.exe', 'e\u0085\u2066']
+    for (const name of names) await ask('PUT', `/odd/${encodeURIComponent(name)}`, {}, 'x')
+    const json = await ask('GET', '/odd/?json')
+    const page = await ask('GET', '/odd/', { Accept: 'text/html' })
+    const error = await ask('GET', `/odd/${encodeURIComponent(names.join(''))}`)
 
-  t.deepEqual(
-    JSON.parse(json.body).entries.map(({ name }: EntryJson) => name),
-    names,
-  )
-  for (const { body } of [json, page, error]) t.notRegex(body, /[\u0080-\u009f\u2028-\u202e\u2066]/)
-  t.true(page.body.includes('href="/odd/d%E2%80%AEtxt.exe">d\\u202etxt.exe</a>'))
-})
+    t.deepEqual(
+      JSON.parse(json.body).entries.map(({ name }: EntryJson) => name),
+      names,
+    )
+    for (const { body } of [json, page, error]) t.notRegex(body, /[\u0080-\u009f\u2028-\u202e\u2066]/)
+    t.true(page.body.includes('href="/odd/d%E2%80%AEtxt.exe">d\\u202etxt.exe</a>'))
+  },
+)
 
-test('a destination in UTF-8 without percent-encoding is read as UTF-8', async (t) => {
+slowTest('a destination in UTF-8 without percent-encoding is read as UTF-8', async (t) => {
   await ask('PUT', '/raw/a', {}, 'a')
   t.is((await ask('COPY', '/raw/a', { Destination: Buffer.from('/raw/ü').toString('latin1') })).status, 201)
   t.is((await ask('GET', '/raw/%C3%BC')).body, 'a')
   t.is((await ask('COPY', '/raw/a', { Destination: '/raw/\xfc' })).status, 400)
 })
 
-test('ranges are for GET, for the version that the client has, and for files with bytes', async (t) => {
+slowTest('ranges are for GET, for the version that the client has, and for files with bytes', async (t) => {
   const { etag = '' } = (await ask('PUT', '/range/a', {}, 'abcdefghij')).headers
   await ask('PUT', '/range/empty', {}, '')
   const modified = (await ask('HEAD', '/range/a')).headers['last-modified']!
@@ -263,7 +266,7 @@ test('a client that waits for leave gets the refusal instead (RFC 9110, section 
   t.is(await answerTo('/waits/'), 'HTTP/1.1 400 Bad Request')
 })
 
-test('a folder is listed as a whole, or in pages of the size that the client wants', async (t) => {
+slowTest('a folder is listed as a whole, or in pages of the size that the client wants', async (t) => {
   const names = Array.from({ length: 7 }, (_, i) => `${i} & more`)
   await Promise.all(names.map((name) => ask('PUT', `/pages/${encodeURIComponent(name)}`, {}, name)))
   await ask('PUT', '/pages/sub/a', {}, 'a')
@@ -285,7 +288,7 @@ test('a folder is listed as a whole, or in pages of the size that the client wan
   for (const limit of ['0', '1001', 'x', '1.5']) t.is((await ask('GET', `/pages/?json&limit=${limit}`)).status, 400)
 })
 
-test('the page of a folder sorts by size, and folders come first', async (t) => {
+slowTest('the page of a folder sorts by size, and folders come first', async (t) => {
   for (const [name, size] of [
     ['a', 5],
     ['b', 50],
@@ -308,9 +311,9 @@ test('the page of a folder sorts by size, and folders come first', async (t) => 
 
 /** One after the other: litmus always uses the same folder. */
 const withProgram =
-  (name: string) =>
-  (title: string, body: Implementation<[]>): void =>
-    spawnSync('which', [name]).status === 0 ? test.serial(title, body) : test.skip(`${title} [needs ${name}]`, body)
+  (name: string, declare: typeof slowTest = test.serial) =>
+  (title: string, body: Parameters<typeof slowTest>[1]): void =>
+    spawnSync('which', [name]).status === 0 ? declare(title, body) : test.skip(`${title} [needs ${name}]`, body)
 
 /** Runs a program in a folder that is deleted after the test. Returns its output. */
 async function printed(t: ExecutionContext, command: string, args: readonly string[], input = ''): Promise<string> {
@@ -341,7 +344,7 @@ async function tree(t: ExecutionContext): Promise<string> {
   return folder
 }
 
-withProgram('rclone')('rclone stores, lists and fetches a folder over WebDAV', async (t) => {
+withProgram('rclone', slowTest)('rclone stores, lists and fetches a folder over WebDAV', async (t) => {
   const [source, copy] = [await tree(t), await scratch(t)]
   const rclone = (...args: string[]): Promise<string> =>
     printed(t, 'rclone', ['--quiet', '--config', join(copy, 'none'), '--webdav-url', shared.cluster.url, ...args])
@@ -355,7 +358,7 @@ withProgram('rclone')('rclone stores, lists and fetches a folder over WebDAV', a
     t.is(await readFile(join(copy, 'tree', name), 'utf8'), content, name)
 })
 
-withProgram('cadaver')('cadaver stores, lists, renames and fetches files', async (t) => {
+withProgram('cadaver', slowTest)('cadaver stores, lists, renames and fetches files', async (t) => {
   const [source, copy] = [await tree(t), await scratch(t)]
   const commands = [
     'mkcol cadaver',
@@ -388,7 +391,7 @@ test('XML that is too large, too deep, or has a DOCTYPE is refused', async (t) =
   t.is((await ask('PROPFIND', '/', chunked, PROPFIND + ' '.repeat(300_000))).status, 413)
 })
 
-test('PROPFIND lists one folder, of any size, and no whole tree', async (t) => {
+slowTest('PROPFIND lists one folder, of any size, and no whole tree', async (t) => {
   const names = ['a', '<&">', 'ü', 'b c']
   for (const name of names) await ask('PUT', `/listed/${encodeURIComponent(name)}`, {}, name)
   await ask('PUT', '/listed/sub/deeper', {}, 'x')
@@ -418,7 +421,7 @@ test('PROPPATCH makes all changes of properties or none', async (t) => {
   t.regex((await ask('PROPFIND', '/props/a', { Depth: 0 })).body, /<mine [^>]*xml:lang="de"[^>]*>é &lt;<p:b\/><\/mine>/)
 })
 
-test('a destination on another server, in itself or without its folder is refused', async (t) => {
+slowTest('a destination on another server, in itself or without its folder is refused', async (t) => {
   await ask('MKCOL', '/moved')
   await ask('PUT', '/moved/sub/a?parents', {}, 'a')
   const move = async (from: string, to: string): Promise<number> =>

@@ -2,7 +2,7 @@
 import test from 'ava'
 import fc from 'fast-check'
 import { anyOf } from '../../../scripts/testing/any-of.ts'
-import { times } from '../../../scripts/testing/slow-suite.ts'
+import { slowTest, times } from '../../../scripts/testing/slow-suite.ts'
 import { FileSystemError } from '../file-system-error.ts'
 import { pathOfName } from '../names/file-name.ts'
 import { checkLocks, covers, locksIn } from '../names/locks.ts'
@@ -59,7 +59,7 @@ for (const [name, { tokens, parse }] of Object.entries(HEADERS)) {
     await t.notThrowsAsync(fc.assert(property, RUNS))
   })
 
-  test.serial(`the header ${name} with repeated tokens is parsed in linear time`, async (t) => {
+  slowTest(`the header ${name} with repeated tokens is parsed in linear time`, async (t) => {
     // Four times Node's limit for headers: quadratic work takes seconds.
     for (const first of tokens)
       for (const token of tokens) {
@@ -92,7 +92,7 @@ test('an accepted name is the same after a round trip through its URL', async (t
   await t.notThrowsAsync(fc.assert(property, RUNS))
 })
 
-test('any accepted PROPPATCH leaves the answers of PROPFIND well-formed', async (t) => {
+slowTest('any accepted PROPPATCH leaves the answers of PROPFIND well-formed', async (t) => {
   const texts = ['a', '\r\n', '&lt;', '&#1;', '\u2028', '😀', '<!--</a>-->', '<![CDATA[</a>]]>', '<?a b?>', '<', '&']
   const attributes = [
     '',
@@ -138,7 +138,7 @@ test('XML is read in the encoding of its byte-order mark or declaration', async 
   await t.throwsAsync(parseXml(Buffer.from('<ü/>', 'latin1')), { message: /not valid.*utf-8/ })
 })
 
-test('XML whose answer would be quadratic in its size is refused', async (t) => {
+slowTest('XML whose answer would be quadratic in its size is refused', async (t) => {
   const many = '<p:a/>'.repeat(20_000)
   const namespaces = (count: number) => repeated(count, (i) => ` xmlns:n${i}="u"`)
   const refused = (work: () => Promise<unknown>, message: RegExp) => t.throwsAsync(work, { message })
@@ -156,7 +156,7 @@ test('a property that is named many times is answered once', async (t) => {
   t.is(describe(FOLDER, wanted, []).split('<D:supportedlock>').length, 2)
 })
 
-test.serial('XML at all its limits is parsed in linear time', async (t) => {
+slowTest('XML at all its limits is parsed in linear time', async (t) => {
   const scope = repeated(63, (i) => ` xmlns:n${i}="${'u'.repeat(500)}${i}"`)
   const documents = [
     `<a${scope}>${'<b/>'.repeat(50_000)}</a>`,

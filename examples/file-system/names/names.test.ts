@@ -145,7 +145,7 @@ test('two folders that move into each other at the same time do not vanish', asy
   t.true(all.some((name) => name.endsWith('/1')) && all.some((name) => name.endsWith('/2')), all.join())
 })
 
-test('copy copies a folder with more rows than a batch, which then changes by itself', async (t) => {
+slowTest('copy copies a folder with more rows than a batch, which then changes by itself', async (t) => {
   const { names, put, tree } = await setUp(t)
   await put(...Array.from({ length: 450 }, (_, i) => `a/${i}`), 'a/b/c/d')
   await names.setProperties('a/b/', { colour: 'red' })

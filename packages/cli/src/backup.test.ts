@@ -10,6 +10,7 @@ import { entities, entity, keyspace, memoryEngine, store } from '@troupe/data'
 import { lmdbRows } from '@troupe/data/lmdb'
 import test from 'ava'
 import { memoryNetwork, memoryTransport } from 'troupe/transport-memory'
+import { slowTest } from '../../../scripts/testing/slow-suite.ts'
 import { called, emptyFolder } from './testing/called.ts'
 
 const ROWS = 2_000
@@ -42,7 +43,7 @@ async function exported(troupe, ...sources) {
   return status === 0 ? bytes().toString().split('\n').slice(0, -1).sort() : status
 }
 
-test('a backup of rows in LMDB is restored from a file, and exports the same lines as both clusters', async (t) => {
+slowTest('a backup of rows in LMDB is restored from a file, and exports the same lines as both clusters', async (t) => {
   const old = await served(t, { rows: ROWS, hasLmdb: true })
   const file = join(old.folder, 'shop.backup')
   t.regex((await old.troupe(['backup', 'shop.backup'])).out, /^Backed up seats \(2000 rows\), as of 20/)
@@ -117,7 +118,7 @@ test('wrong files and a terminal as the pipe are wrong calls', async (t) => {
   t.regex((await troupe(['backup', 'none/shop.backup'])).err, /^Folder not found: none\./)
 })
 
-test('recover refuses the folder of a running node, reports first, and restores only after a yes', async (t) => {
+slowTest('recover refuses the folder of a running node, reports first, and restores only after a yes', async (t) => {
   const old = await served(t, { rows: ROWS })
   const folder = join(old.folder, 'data')
   const lines = await exported(old.troupe)
@@ -153,7 +154,7 @@ test('drain --replicas and undrain act on all keyspaces', async (t) => {
   t.regex((await troupe(['undrain', 'z'])).err, /\(a\)/)
 })
 
-test('remove refuses to leave too few nodes, and with --force ends when the node has no replica', async (t) => {
+slowTest('remove refuses to leave too few nodes, and with --force ends when the node has no replica', async (t) => {
   t.timeout(120_000)
   const network = memoryNetwork()
   const systems = []

@@ -60,7 +60,7 @@ test('status names a node that cannot use its folder, and why', async (t) => {
   t.regex(shown.out, /^keyspace seats on ada \[31m: .*: E\w+/m)
 })
 
-test('status ends with 0 for a single node with entities, and with 1 while a key cannot start', async (t) => {
+slowTest('status ends with 0 for a single node with entities, and with 1 while a key cannot start', async (t) => {
   const { system, env } = await served(t)
   const cart = entity(protocol<{ count: () => number }>('carts'), (ctx) => {
     if (ctx.key === 'broken') throw new Error('no migration')
@@ -404,16 +404,19 @@ test('a node is named after its host, and adds its port or process id if its see
   t.is(defaultName({ host: '0.0.0.0', port: 7001 }, seeds, { HOSTNAME: 'pod-1' }), 'pod-1')
 })
 
-test('doctor, sim and node name the cause if a file of the project is saved in a form that they cannot use', async (t) => {
-  const folder = emptyFolder(t)
-  writeFileSync(join(folder, 'package.json'), '\uFEFF{ "type": "module" }\r\n')
-  t.regex((await called(['doctor'], { folder })).out, /^ok +modules: module$/m)
-  writeFileSync(join(folder, 'package.json'), '{ "type": "module", }')
-  t.regex((await called(['doctor'], { folder })).err, /^\S+package\.json is not valid JSON: [^\n]+$/)
-  writeFileSync(join(folder, 'shop.ts'), '\uFEFFexport {}', 'utf16le')
-  for (const command of ['sim', 'node'])
-    t.regex((await called([command, 'shop.ts'], { folder })).err, /shop\.ts is UTF-16/)
-})
+slowTest(
+  'doctor, sim and node name the cause if a file of the project is saved in a form that they cannot use',
+  async (t) => {
+    const folder = emptyFolder(t)
+    writeFileSync(join(folder, 'package.json'), '\uFEFF{ "type": "module" }\r\n')
+    t.regex((await called(['doctor'], { folder })).out, /^ok +modules: module$/m)
+    writeFileSync(join(folder, 'package.json'), '{ "type": "module", }')
+    t.regex((await called(['doctor'], { folder })).err, /^\S+package\.json is not valid JSON: [^\n]+$/)
+    writeFileSync(join(folder, 'shop.ts'), '\uFEFFexport {}', 'utf16le')
+    for (const command of ['sim', 'node'])
+      t.regex((await called([command, 'shop.ts'], { folder })).err, /shop\.ts is UTF-16/)
+  },
+)
 
 test('completion knows the commands and their options', async (t) => {
   const { out } = await called(['completion', 'bash'])

@@ -13,6 +13,7 @@ import fc from 'fast-check'
 import { entities, entity } from 'troupe/data'
 import { memoryNetwork } from 'troupe/transport-memory'
 import { bundlePrograms } from '../../../scripts/testing/bundle-programs.ts'
+import { slowTest } from '../../../scripts/testing/slow-suite.ts'
 import { eventData } from './commands/watch.ts'
 import { consoleAddress } from './console-address.ts'
 import { ConsoleClient, SilenceError } from './console-client.ts'
@@ -234,7 +235,7 @@ test('a node that does not respond fails status, and keeps its name from meaning
   t.regex((await called(['drain', HOSTILE], { env })).err, /^2 nodes are named/)
 })
 
-test('all output reaches a slow pipe, and watch ends quietly when its pipe is closed', async (t) => {
+slowTest('all output reaches a slow pipe, and watch ends quietly when its pipe is closed', async (t) => {
   const { url, ref } = await served(t)
   const programs = await bundlePrograms([fileURLToPath(new URL('./testing/command.ts', import.meta.url))])
   t.teardown(() => programs.remove())

@@ -18,6 +18,7 @@ import { type Entities, entities, entity, keyspace } from '@troupe/data'
 import { memoryNetwork, memoryTransport } from '@troupe/transport-memory'
 import test, { type ExecutionContext } from 'ava'
 import { embedConsole } from '../../../scripts/embed-console.mjs'
+import { slowTest } from '../../../scripts/testing/slow-suite.ts'
 import { healthOf, silentNodes, together } from '../page/keyspaces.js'
 import { nodeAgent } from './agent.ts'
 import type { EntityRow, EntityView } from './entities.ts'
@@ -99,7 +100,7 @@ test('/readyz waits for the keyspaces of a node', async (t) => {
   t.is((await get('/readyz')).status, 503)
 })
 
-test('a node that cannot read its folder says so in /readyz and /metrics, and is ready when it can', async (t) => {
+slowTest('a node that cannot read its folder says so in /readyz and /metrics, and is ready when it can', async (t) => {
   const { system, get } = await served(t)
   const parent = mkdtempSync(join(tmpdir(), 'troupe-console-'))
   t.teardown(() => rmSync(parent, { recursive: true }))
@@ -130,7 +131,7 @@ test('a node that cannot read its folder says so in /readyz and /metrics, and is
   t.deepEqual([await gauge('ready'), await gauge('shards'), await gauge('shards_without_majority')], ['1', '4', '0'])
 })
 
-test('/statusz names a busy entity by its key', async (t) => {
+slowTest('/statusz names a busy entity by its key', async (t) => {
   const { system, get } = await served(t)
   const Cart = protocol<{ wait: () => Promise<void> }>('carts')
   const carts = entities(
@@ -173,7 +174,7 @@ test('/metrics has the counts of the system', async (t) => {
   t.deepEqual(listed.sort(), [...metrics.matchAll(/^# TYPE (troupe_\w+)/gm)].map(([, name]) => name!).sort())
 })
 
-test('/metrics has the requests, the syncs and the room of a keyspace, and the counts of entities', async (t) => {
+slowTest('/metrics has the requests, the syncs and the room of a keyspace, and the counts of entities', async (t) => {
   const { system, get } = await served(t)
   const folder = mkdtempSync(join(tmpdir(), 'troupe-console-'))
   t.teardown(() => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }))
@@ -362,7 +363,7 @@ test('a quiet event stream gets comments, and an event is one line whatever its 
   await reader.cancel()
 })
 
-test('a reader that falls behind the history is told how many events it has missed', async (t) => {
+slowTest('a reader that falls behind the history is told how many events it has missed', async (t) => {
   const { systems, url } = await simulated(t, 'a')
   const { body } = await fetch(`${url}/cluster/events`)
   const { history } = systems[0]!.extension(nodeAgent)
@@ -780,7 +781,7 @@ test('/entities finds entities of all nodes by key, and /entity shows the state 
   t.deepEqual(await get('/entities?name=none&prefix='), [])
 })
 
-test('/entity shows the saved state of an entity that is in no memory, and does not start it', async (t) => {
+slowTest('/entity shows the saved state of an entity that is in no memory, and does not start it', async (t) => {
   const { a, get } = await cluster(t, 10)
   await a.carts.get('ada').ask('add', 'x'.repeat(1_000), ASK)
   while ((await get<readonly EntityRow[]>('/entities?name=cart&prefix=ada')).length > 0) await sleep(20)

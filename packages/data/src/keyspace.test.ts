@@ -131,7 +131,7 @@ test('updates of one key on one node call their functions once each, in order, a
   t.is((await counts.get('total'))?.value, 99)
 })
 
-test('an update keeps its time limit and its signal behind one that gets no answer', async (t) => {
+slowTest('an update keeps its time limit and its signal behind one that gets no answer', async (t) => {
   const { world, on, during } = await simulated<number>(['a', 'b', 'c'], () => ({}))
   await during(on('a').put('total', 0, ASK))
   await world.advance(5_000)
@@ -200,7 +200,7 @@ for (const place of ['memory', 'files']) {
   })
 }
 
-test('keyspaces whose rows are in the same folder keep them apart [real time]', async (t) => {
+slowTest('keyspaces whose rows are in the same folder keep them apart [real time]', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'troupe-keyspace-'))
   const system = await createSystem({ name: 'alone', askTimeoutMs: 60_000 })
   t.teardown(() => rmSync(folder, { recursive: true }))
@@ -245,38 +245,41 @@ test('a failed request that nobody awaits is an event, and the process goes on',
   await within(runtime, system.stop())
 })
 
-test('a node whose folder is in use takes the place of no other one, and uses the keyspace [real time]', async (t) => {
-  const [seeds, network] = [memorySeeds(), memoryNetwork()]
-  const folder = mkdtempSync(join(tmpdir(), 'troupe-keyspace-'))
-  t.teardown(() => rmSync(folder, { recursive: true }))
-  const start = async (name: string): Promise<{ rows: Keyspace<number>; errors: string[] }> => {
-    const errors: string[] = []
-    const system = await createSystem({
-      name,
-      transport: network.transport(),
-      seeds,
-      membership: { foundAfterMs: 100 },
-      log: (level, _path, message, data) => {
-        if (level === 'error') errors.push(`${message}: ${(data as { readonly code?: string }).code}`)
-      },
-    })
-    t.teardown(() => system.stop())
-    seeds.add(system.address)
-    return { rows: keyspace<number>(system, 'rows', { disk: nodeDisk(folder), shards: 2 }), errors }
-  }
-  const first = await start('first')
-  await first.rows.put('k', 1)
-  const second = await start('second')
-  t.is((await second.rows.get('k'))?.value, 1)
-  await second.rows.put('k', 2)
-  const { nodes } = await second.rows.status()
-  t.deepEqual(nodes.map(({ name, copies, problem }) => [name, copies, /use .* for/.test(problem ?? '')]).sort(), [
-    ['first', 2, false],
-    ['second', 0, true],
-  ])
-  t.is(second.errors.length, 1)
-  t.regex(second.errors[0] ?? '', /cannot load its replicas.*FILE_IN_USE/)
-})
+slowTest(
+  'a node whose folder is in use takes the place of no other one, and uses the keyspace [real time]',
+  async (t) => {
+    const [seeds, network] = [memorySeeds(), memoryNetwork()]
+    const folder = mkdtempSync(join(tmpdir(), 'troupe-keyspace-'))
+    t.teardown(() => rmSync(folder, { recursive: true }))
+    const start = async (name: string): Promise<{ rows: Keyspace<number>; errors: string[] }> => {
+      const errors: string[] = []
+      const system = await createSystem({
+        name,
+        transport: network.transport(),
+        seeds,
+        membership: { foundAfterMs: 100 },
+        log: (level, _path, message, data) => {
+          if (level === 'error') errors.push(`${message}: ${(data as { readonly code?: string }).code}`)
+        },
+      })
+      t.teardown(() => system.stop())
+      seeds.add(system.address)
+      return { rows: keyspace<number>(system, 'rows', { disk: nodeDisk(folder), shards: 2 }), errors }
+    }
+    const first = await start('first')
+    await first.rows.put('k', 1)
+    const second = await start('second')
+    t.is((await second.rows.get('k'))?.value, 1)
+    await second.rows.put('k', 2)
+    const { nodes } = await second.rows.status()
+    t.deepEqual(nodes.map(({ name, copies, problem }) => [name, copies, /use .* for/.test(problem ?? '')]).sort(), [
+      ['first', 2, false],
+      ['second', 0, true],
+    ])
+    t.is(second.errors.length, 1)
+    t.regex(second.errors[0] ?? '', /cannot load its replicas.*FILE_IN_USE/)
+  },
+)
 
 /** Collects the changes of a range. Resolves with them when a key called `last` has a value. */
 function watched(rows: Keyspace<number>, initial: boolean): Promise<KeyChange<number>[]> {

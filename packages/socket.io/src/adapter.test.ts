@@ -131,7 +131,7 @@ test('clients of other nodes receive the same values as local clients', async (t
   }
 })
 
-test('a burst above the send queue of a node arrives whole and in order', async (t) => {
+slowTest('a burst above the send queue of a node arrives whole and in order', async (t) => {
   const { a, b, received } = await trio(t)
 
   for (let i = 0; i < 8_000; i++) a.io.to(b.socket.id!).emit('n', i)

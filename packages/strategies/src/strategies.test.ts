@@ -132,7 +132,7 @@ for (const [name, host] of Object.entries(hosts)) {
     }
   })
 
-  test.serial(`${name}: answers again after an outage, in its handlers or in its set-up`, async (t) => {
+  slowTest(`${name}: answers again after an outage, in its handlers or in its set-up`, async (t) => {
     t.teardown(() => {
       database.isAway = false
     })

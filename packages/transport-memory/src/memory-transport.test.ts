@@ -282,7 +282,7 @@ slowTest('5,000 offered messages arrive once and in order, in both directions', 
   await world.stop()
 })
 
-test('a slow actor of a server delays only its own messages beyond 4,096', async (t) => {
+slowTest('a slow actor of a server delays only its own messages beyond 4,096', async (t) => {
   const world = new World()
   const server = await world.node('server', { expose: [Recorder] })
   const page = await world.page('page')
@@ -305,54 +305,57 @@ test('a slow actor of a server delays only its own messages beyond 4,096', async
   await world.stop()
 })
 
-test('a page over 20 lost links repeats no message, keeps the order, and gets one notice for each watch (laws 1, 10)', async (t) => {
-  const world = new World()
-  const server = await world.node('server', { expose: [Recorder] })
-  const page = await world.page('page')
-  const { ref, noted } = recorder(server)
-  server.system.register(Recorder, ref)
-  await world.connect(page, server)
-  const atPage = await world.during(page.system.find(Recorder))
-  const own = recorder(page)
-  const ends: string[] = []
-  const watching = actor(
-    protocol<{ gone: (notice: Terminated) => void; look: (at: Ref<Recorder>) => void }>('w'),
-    (ctx) => ({
-      look: (at) => ctx.watch(at, 'gone'),
-      gone: ({ reason }) => void ends.push(reason),
-    }),
-  )
-  const other = recorder(server)
-  server.system.register(Recorder, other.ref)
-  await world.until('both', () => page.system.findAll(Recorder).length === 2)
-  page.system.spawn(watching).tell('look', page.system.findAll(Recorder)[1]!)
-  let next = 0
-  for (let round = 0; round < 20; round++) {
-    for (let i = 0; i < 10; i++) {
-      atPage.tell('note', ++next)
-      atPage.tell('tellTo', { to: own.ref, number: next })
-    }
-    if (round === 10) void server.system.stop(other.ref)
-    await world.time.advance(round % 3)
-    world.network.cut('memory://server', 'memory://page')
-    await world.time.advance(50)
-    world.network.restore('memory://server', 'memory://page')
-    await world.until('a link', () => page.system.peers.length === 1)
-  }
-  await world.time.advance(100)
-
-  for (const list of [noted, own.noted]) {
-    t.true(list.length > 50, String(list.length))
-    t.true(
-      list.every((n, i) => i === 0 || n > list[i - 1]!),
-      String(list),
+slowTest(
+  'a page over 20 lost links repeats no message, keeps the order, and gets one notice for each watch (laws 1, 10)',
+  async (t) => {
+    const world = new World()
+    const server = await world.node('server', { expose: [Recorder] })
+    const page = await world.page('page')
+    const { ref, noted } = recorder(server)
+    server.system.register(Recorder, ref)
+    await world.connect(page, server)
+    const atPage = await world.during(page.system.find(Recorder))
+    const own = recorder(page)
+    const ends: string[] = []
+    const watching = actor(
+      protocol<{ gone: (notice: Terminated) => void; look: (at: Ref<Recorder>) => void }>('w'),
+      (ctx) => ({
+        look: (at) => ctx.watch(at, 'gone'),
+        gone: ({ reason }) => void ends.push(reason),
+      }),
     )
-  }
-  t.deepEqual(ends, ['stopped'])
-  t.is(eventsOf(server, 'peer-down').length, 0)
-  t.is(eventsOf(server, 'link-broken').length, 0)
-  await world.stop()
-})
+    const other = recorder(server)
+    server.system.register(Recorder, other.ref)
+    await world.until('both', () => page.system.findAll(Recorder).length === 2)
+    page.system.spawn(watching).tell('look', page.system.findAll(Recorder)[1]!)
+    let next = 0
+    for (let round = 0; round < 20; round++) {
+      for (let i = 0; i < 10; i++) {
+        atPage.tell('note', ++next)
+        atPage.tell('tellTo', { to: own.ref, number: next })
+      }
+      if (round === 10) void server.system.stop(other.ref)
+      await world.time.advance(round % 3)
+      world.network.cut('memory://server', 'memory://page')
+      await world.time.advance(50)
+      world.network.restore('memory://server', 'memory://page')
+      await world.until('a link', () => page.system.peers.length === 1)
+    }
+    await world.time.advance(100)
+
+    for (const list of [noted, own.noted]) {
+      t.true(list.length > 50, String(list.length))
+      t.true(
+        list.every((n, i) => i === 0 || n > list[i - 1]!),
+        String(list),
+      )
+    }
+    t.deepEqual(ends, ['stopped'])
+    t.is(eventsOf(server, 'peer-down').length, 0)
+    t.is(eventsOf(server, 'link-broken').length, 0)
+    await world.stop()
+  },
+)
 
 test('a page proves the secret of clients, and is rejected with another one, with none, and by a server without one', async (t) => {
   const [secret, clientSecret] = ['correct horse battery staple', 'what may stand in a page']
@@ -456,19 +459,22 @@ async function mirrors(t: ExecutionContext): Promise<{ world: World; all: Ref<Mi
   return { world, all }
 }
 
-test('any text arrives equal between nodes and pages, as message name, payload, key, item and answer', async (t) => {
-  const { world, all } = await mirrors(t)
-  // Names that every object inherits do not count as messages from other nodes.
-  const name = anyText.filter((text) => text !== '' && !(text in {}) && !text.startsWith('$'))
-  const value = anyValue(fc.oneof(anyText, fc.date({ noInvalidDate: true }), fc.integer()))
-  await fc.assert(
-    fc.asyncProperty(fc.constantFrom(...all), name, value, async (there, name, payload) => {
-      const told = await world.during(there.ask(name, payload))
-      t.true(isDeepStrictEqual(told, { name, payload }))
-    }),
-    { numRuns: times(60, 2_000) },
-  )
-})
+slowTest(
+  'any text arrives equal between nodes and pages, as message name, payload, key, item and answer',
+  async (t) => {
+    const { world, all } = await mirrors(t)
+    // Names that every object inherits do not count as messages from other nodes.
+    const name = anyText.filter((text) => text !== '' && !(text in {}) && !text.startsWith('$'))
+    const value = anyValue(fc.oneof(anyText, fc.date({ noInvalidDate: true }), fc.integer()))
+    await fc.assert(
+      fc.asyncProperty(fc.constantFrom(...all), name, value, async (there, name, payload) => {
+        const told = await world.during(there.ask(name, payload))
+        t.true(isDeepStrictEqual(told, { name, payload }))
+      }),
+      { numRuns: times(60, 2_000) },
+    )
+  },
+)
 
 test('a protocol id with half of a surrogate pair finds its actor, and no other', async (t) => {
   const world = new World()

@@ -333,7 +333,7 @@ slowTest('a node that is down stays down however many clients connect', async (t
   await world.stop()
 })
 
-test('a client sends at most 1 MiB in a message, or clientMessageBytes, and may receive more', async (t) => {
+slowTest('a client sends at most 1 MiB in a message, or clientMessageBytes, and may receive more', async (t) => {
   for (const [clientMessageBytes, mostBytes] of [
     [undefined, MIB],
     [2 * MIB, 2 * MIB],
@@ -701,7 +701,7 @@ test('a refusal without a proof does not end the peer that was there before its 
   await world.stop()
 })
 
-test('at most 256 links without an introduction are kept; then the oldest is closed', async (t) => {
+slowTest('at most 256 links without an introduction are kept; then the oldest is closed', async (t) => {
   const world = new World()
   const a = await world.node('a', { secret: SECRET })
   const raw = await world.raw('raw')
@@ -899,26 +899,29 @@ const refusals = (client: Node<ClientSystem>): string[] => eventsOf(client, 'lin
 
 for (const kind of KINDS)
   for (const way of WAYS) {
-    test(`${kind}, ${way}: a client that returns works again or is told that it is quarantined, within 2 s`, async (t) => {
-      const minute = 60_000
-      for (const clientGraceMs of [minute, 10 * minute])
-        for (const awayMs of [5_000, 2 * minute, times(12, 60) * minute]) {
-          const world = new World()
-          const server = await world.node('server', { clientGraceMs, expose: [Recorder] })
-          server.system.register(Recorder, recorder(server).ref)
-          const client = await joined(world, kind, way, server.system.address)
+    slowTest(
+      `${kind}, ${way}: a client that returns works again or is told that it is quarantined, within 2 s`,
+      async (t) => {
+        const minute = 60_000
+        for (const clientGraceMs of [minute, 10 * minute])
+          for (const awayMs of [5_000, 2 * minute, times(12, 60) * minute]) {
+            const world = new World()
+            const server = await world.node('server', { clientGraceMs, expose: [Recorder] })
+            server.system.register(Recorder, recorder(server).ref)
+            const client = await joined(world, kind, way, server.system.address)
 
-          world.network.cut('memory://server', 'memory://client')
-          await world.time.advance(awayMs)
-          t.deepEqual(refusals(client), [])
-          world.network.restore('memory://server', 'memory://client')
-          await world.time.advance(2_000)
+            world.network.cut('memory://server', 'memory://client')
+            await world.time.advance(awayMs)
+            t.deepEqual(refusals(client), [])
+            world.network.restore('memory://server', 'memory://client')
+            await world.time.advance(2_000)
 
-          if (awayMs > 5_000) t.is(refusals(client)[0], 'quarantined')
-          else t.is(await world.during((await world.during(client.system.find(Recorder))).ask('echo', 1)), 1)
-          await world.stop()
-        }
-    })
+            if (awayMs > 5_000) t.is(refusals(client)[0], 'quarantined')
+            else t.is(await world.during((await world.during(client.system.find(Recorder))).ask('echo', 1)), 1)
+            await world.stop()
+          }
+      },
+    )
 
     test(`${kind}, ${way}: a client behind a proxy redials the address that worked, not that of the server`, async (t) => {
       const world = new World()

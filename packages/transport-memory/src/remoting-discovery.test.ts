@@ -22,6 +22,7 @@ import { type Consumer, consumer, producer } from '@troupe/core/cluster'
 import { dnsSeeds } from '@troupe/core/node-cluster'
 import { manualRuntime } from '@troupe/core/testing'
 import test from 'ava'
+import { slowTest } from '../../../scripts/testing/slow-suite.ts'
 import { memoryNetwork } from './index.ts'
 import { eventsOf, type Node, World } from './testing/world.ts'
 
@@ -104,26 +105,29 @@ for (const [title, membership] of [
   ['by default', true],
   ['with a majority as minMembers', { minMembers: 2 }],
 ] as const) {
-  test(`nodes that find one another only once a name server forgets its answer begin one cluster ${title}`, async (t) => {
-    const world = new World()
-    const nodes = await startCached(world, membership)
-    await world.until(
-      'one cluster',
-      () => nodes.every(({ system }) => system.members.filter(({ state }) => state === 'up').length === 3),
-      40_000,
-    )
+  slowTest(
+    `nodes that find one another only once a name server forgets its answer begin one cluster ${title}`,
+    async (t) => {
+      const world = new World()
+      const nodes = await startCached(world, membership)
+      await world.until(
+        'one cluster',
+        () => nodes.every(({ system }) => system.members.filter(({ state }) => state === 'up').length === 3),
+        40_000,
+      )
 
-    const founders = nodes.filter(({ system, events }) =>
-      events.some(
-        (event) => event.type === 'member-up' && event.member.uid === system.uid && event.member.upNumber === 1,
-      ),
-    )
-    t.deepEqual(
-      founders.map(({ system }) => system.name),
-      ['10.0.0.1:7000'],
-    )
-    await world.stop()
-  })
+      const founders = nodes.filter(({ system, events }) =>
+        events.some(
+          (event) => event.type === 'member-up' && event.member.uid === system.uid && event.member.upNumber === 1,
+        ),
+      )
+      t.deepEqual(
+        founders.map(({ system }) => system.name),
+        ['10.0.0.1:7000'],
+      )
+      await world.stop()
+    },
+  )
 }
 
 test('a look-up that fails, throws or never ends keeps the earlier result, and is repeated', async (t) => {
@@ -414,7 +418,7 @@ for (const kind of ['node', 'page'] as const) {
 }
 
 for (const kind of ['node', 'page'] as const) {
-  test(`a ${kind} dials less and less often if the server keeps restarting`, async (t) => {
+  slowTest(`a ${kind} dials less and less often if the server keeps restarting`, async (t) => {
     const world = new World()
     const dialler = await dialling(world, kind)
     for (let runs = 0; world.time.clock.now() < 60_000; runs = eventsOf(dialler, 'peer-up').length) {

@@ -96,23 +96,26 @@ slowTest('at most 4,096 offered messages wait in front of an actor of another no
   await world.stop()
 })
 
-test('offers wait once 4 MiB of payloads and one message wait in front of an actor, and are sent as it handles them', async (t) => {
-  const { world, done, queued, remote } = await pair(10)
-  let offered = 0
-  const offers = Array.from({ length: 200 }, () =>
-    remote.offer('store', new Uint8Array(100 * KIB), { timeoutMs: 60_000 }).then(() => {
-      offered++
-    }),
-  )
-  await world.time.advance(5)
-  // With a marker for each eighth.
-  t.true(queued() >= 40 && queued() <= 49, `${queued()} queued`)
+slowTest(
+  'offers wait once 4 MiB of payloads and one message wait in front of an actor, and are sent as it handles them',
+  async (t) => {
+    const { world, done, queued, remote } = await pair(10)
+    let offered = 0
+    const offers = Array.from({ length: 200 }, () =>
+      remote.offer('store', new Uint8Array(100 * KIB), { timeoutMs: 60_000 }).then(() => {
+        offered++
+      }),
+    )
+    await world.time.advance(5)
+    // With a marker for each eighth.
+    t.true(queued() >= 40 && queued() <= 49, `${queued()} queued`)
 
-  await world.during(Promise.all(offers))
-  t.true(offered - done.length <= 42, `${offered} offered, ${done.length} done`)
-  await world.until('all of them', () => done.length === 200)
-  await world.stop()
-})
+    await world.during(Promise.all(offers))
+    t.true(offered - done.length <= 42, `${offered} offered, ${done.length} done`)
+    await world.until('all of them', () => done.length === 200)
+    await world.stop()
+  },
+)
 
 test('an offer to a full mailbox of another node waits there for room, and is never a dead letter', async (t) => {
   for (const overflow of ['reject', 'drop-newest', 'drop-oldest', 'fail'] as const) {
@@ -164,26 +167,29 @@ test('a slow actor does not delay tells, asks and system messages to others', as
   await world.stop()
 })
 
-test('behind the 4,096 messages of a slow actor 2,048 wait at the sender, and further ones are dead letters', async (t) => {
-  const { world, a, b, done, remote } = await pair(1)
-  for (let n = 0; n < 10_000; n++) {
-    remote.tell('work', n)
-    if (n % 500 === 499) await world.time.advance(0)
-  }
-  const letters = eventsOf(b, 'dead-letter')
-  t.true(letters.every(({ reason }) => reason === 'outbound-full'))
-  t.true(letters.length >= 10_000 - WINDOW - HALF - 500)
-  t.like(b.system.stats().remote, { sent: WINDOW, queued: 10_000 - WINDOW - letters.length })
-  t.like(a.system.stats().remote, { received: WINDOW })
+slowTest(
+  'behind the 4,096 messages of a slow actor 2,048 wait at the sender, and further ones are dead letters',
+  async (t) => {
+    const { world, a, b, done, remote } = await pair(1)
+    for (let n = 0; n < 10_000; n++) {
+      remote.tell('work', n)
+      if (n % 500 === 499) await world.time.advance(0)
+    }
+    const letters = eventsOf(b, 'dead-letter')
+    t.true(letters.every(({ reason }) => reason === 'outbound-full'))
+    t.true(letters.length >= 10_000 - WINDOW - HALF - 500)
+    t.like(b.system.stats().remote, { sent: WINDOW, queued: 10_000 - WINDOW - letters.length })
+    t.like(a.system.stats().remote, { received: WINDOW })
 
-  await world.until('all the others', () => done.length === 10_000 - letters.length)
-  t.is(b.system.stats().deadLetters['outbound-full'], letters.length)
-  t.true(done.every((n, i) => i === 0 || n > done[i - 1]!))
-  t.like(b.system.stats().remote, { sent: done.length, queued: 0, queuedBytes: 0 })
-  await world.stop()
-})
+    await world.until('all the others', () => done.length === 10_000 - letters.length)
+    t.is(b.system.stats().deadLetters['outbound-full'], letters.length)
+    t.true(done.every((n, i) => i === 0 || n > done[i - 1]!))
+    t.like(b.system.stats().remote, { sent: done.length, queued: 0, queuedBytes: 0 })
+    await world.stop()
+  },
+)
 
-test('answers and notices need no credit, so two nodes whose actors flood each other keep answering', async (t) => {
+slowTest('answers and notices need no credit, so two nodes whose actors flood each other keep answering', async (t) => {
   const world = new World()
   const [a, b] = await world.pair()
   const here = slow(a, world, 50)
@@ -484,7 +490,7 @@ test('4,096 messages wait while there is no link, and further ones are dead lett
   await world.stop()
 })
 
-test('8 MiB wait while there is no link, and a larger message waits alone', async (t) => {
+slowTest('8 MiB wait while there is no link, and a larger message waits alone', async (t) => {
   const { world, b, store, sizes } = await connectedStore()
   world.network.cut(A, B)
   await world.time.advance(5)
@@ -503,7 +509,7 @@ test('8 MiB wait while there is no link, and a larger message waits alone', asyn
   await world.stop()
 })
 
-test('sent is handled plus dead letters if a sender is faster than its link (law 19)', async (t) => {
+slowTest('sent is handled plus dead letters if a sender is faster than its link (law 19)', async (t) => {
   const world = new World(1, memoryNetwork({ highWaterBytes: 4_096 }))
   const [a, b] = await world.pair()
   const { ref, noted } = recorder(a)
@@ -551,7 +557,7 @@ slowTest('an answer of more than 16 MiB rejects its ask, and the link stays open
 })
 
 // Serial, because it observes all links of the thread.
-test.serial('ten answers of 1 MiB are sent in many frames of at most 256 KiB', async (t) => {
+slowTest('ten answers of 1 MiB are sent in many frames of at most 256 KiB', async (t) => {
   const network = memoryNetwork()
   const { world, b, store } = await connectedStore(network)
   let largest = 0
@@ -598,31 +604,34 @@ test('a tell and an ask that cannot be encoded throw with the path, and send not
   await world.stop()
 })
 
-test('a peer that asks and accepts no answer for 4 heartbeats loses its link, and the answers are counted as late', async (t) => {
-  const world = new World()
-  const valve = blockableTransport(world, A, 'memory://raw')
-  const a = await world.node('a', { transport: valve.transport })
-  const c = await world.node('c')
-  await world.connect(c, a)
-  const definition = actor(Depot, () => ({ put: () => 0, make: (size) => new Uint8Array(size), fail: () => {} }))
-  const ref = a.system.spawn(definition)
-  await world.lend(ref, a, c)
-  const uid = Number(ref.id.split('/')[1])
-  const raw = await world.raw('raw')
-  const link = await raw.join(a.system.address)
-  valve.shut = true
-  for (let i = 0; i < 50; i++) {
-    link.batch([Kind.ask, uid, 'make', cbor(MIB), i, 60_000])
-    await world.time.advance(100)
-  }
+slowTest(
+  'a peer that asks and accepts no answer for 4 heartbeats loses its link, and the answers are counted as late',
+  async (t) => {
+    const world = new World()
+    const valve = blockableTransport(world, A, 'memory://raw')
+    const a = await world.node('a', { transport: valve.transport })
+    const c = await world.node('c')
+    await world.connect(c, a)
+    const definition = actor(Depot, () => ({ put: () => 0, make: (size) => new Uint8Array(size), fail: () => {} }))
+    const ref = a.system.spawn(definition)
+    await world.lend(ref, a, c)
+    const uid = Number(ref.id.split('/')[1])
+    const raw = await world.raw('raw')
+    const link = await raw.join(a.system.address)
+    valve.shut = true
+    for (let i = 0; i < 50; i++) {
+      link.batch([Kind.ask, uid, 'make', cbor(MIB), i, 60_000])
+      await world.time.advance(100)
+    }
 
-  t.regex(eventsOf(a, 'peer-lost')[0]!.why, /accepted no data for 4\d\d\d ms/)
-  t.truthy(link.ended)
-  t.true(eventsOf(a, 'late-reply').length > 30)
-  t.true(valve.heldBytes < 3 * MIB, `${valve.heldBytes} bytes`)
-  t.is(a.system.peers.length, 1)
-  await world.stop()
-})
+    t.regex(eventsOf(a, 'peer-lost')[0]!.why, /accepted no data for 4\d\d\d ms/)
+    t.truthy(link.ended)
+    t.true(eventsOf(a, 'late-reply').length > 30)
+    t.true(valve.heldBytes < 3 * MIB, `${valve.heldBytes} bytes`)
+    t.is(a.system.peers.length, 1)
+    await world.stop()
+  },
+)
 
 test('pings of a peer that accepts no answer use no memory', async (t) => {
   const world = new World()

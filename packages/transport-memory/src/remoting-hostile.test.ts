@@ -460,7 +460,7 @@ test('a client with more watches than clientMemoryBytes allows is down, and othe
   await world.stop()
 })
 
-test('the number of lost clients that a server waits for is limited', async (t) => {
+slowTest('the number of lost clients that a server waits for is limited', async (t) => {
   const { world, a } = await nodeWithStuckActors(0, { clientMemoryBytes: 200_000 })
   const raw = await world.raw('client')
   for (let i = 0; i < 100; i++) {

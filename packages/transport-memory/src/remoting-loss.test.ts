@@ -487,7 +487,7 @@ test('messages to a node without an address are dead letters after the grace per
   await world.stop()
 })
 
-test('links that are lost again and again leave no timers and no watches', async (t) => {
+slowTest('links that are lost again and again leave no timers and no watches', async (t) => {
   const world = new World(3, memoryNetwork())
   const [, b] = await world.pair()
   const timers = (): number => (b.system as unknown as { timers: { size: number } }).timers.size

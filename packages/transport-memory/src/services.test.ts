@@ -153,7 +153,7 @@ test('each restart of a singleton has a later fence, also in its set-up', async 
   await cluster.world.stop()
 })
 
-test('a singleton that has used up its restarts moves to the next oldest member, and never returns', async (t) => {
+slowTest('a singleton that has used up its restarts moves to the next oldest member, and never returns', async (t) => {
   const cluster = new Cluster()
   const [a, b, c] = await cluster.three()
   for (const expected of ['n2', 'n3']) {
@@ -364,7 +364,7 @@ test('singletons named desk and desk-proxy are separate', async (t) => {
   await cluster.world.stop()
 })
 
-test('a node that waits for the vote of another logs its name', async (t) => {
+slowTest('a node that waits for the vote of another logs its name', async (t) => {
   const cluster = new Cluster()
   const { world } = cluster
   const first = await cluster.add()

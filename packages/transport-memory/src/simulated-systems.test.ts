@@ -151,7 +151,7 @@ test('a node that crashes and restarts ends watches of its old run with node-res
   await world.stop()
 })
 
-test('a late hello of an earlier run does not replace the present one (law 11)', async (t) => {
+slowTest('a late hello of an earlier run does not replace the present one (law 11)', async (t) => {
   for (let atMs = 0; atMs <= 60; atMs += 4) {
     const world = new World(atMs)
     const network = simulatedNetwork({ random: new SeededRandom(atMs), model: { ...MODEL, clogMs: 1_000 } })
@@ -272,7 +272,7 @@ async function corrupt(link: string, frame: number): Promise<Corruption> {
   return outcome
 }
 
-test('a corrupted frame ends its link and is reported, and other links stay open', async (t) => {
+slowTest('a corrupted frame ends its link and is reported, and other links stay open', async (t) => {
   const outcomes = await corruptEach()
 
   t.true(outcomes.filter(({ broken }) => broken > 0).length > 5)
@@ -308,7 +308,7 @@ async function pair() {
   }
 }
 
-test('a message of 16 MiB arrives equal, and later ones to the same actor come behind it (law 1)', async (t) => {
+slowTest('a message of 16 MiB arrives equal, and later ones to the same actor come behind it (law 1)', async (t) => {
   const { world, one } = await pair()
   const sizes = [1, 128 * 1024, 128 * 1024 + 1, 256 * 1024, MIB, 16 * MIB - 20]
   for (const [i, size] of sizes.entries()) {
@@ -356,7 +356,7 @@ test('two large messages to two actors are sent in turns, so the smaller one arr
   await world.stop()
 })
 
-test('ten large messages and ten large answers arrive equal when sent at once', async (t) => {
+slowTest('ten large messages and ten large answers arrive equal when sent at once', async (t) => {
   const { world, one, other } = await pair()
   const sizes = Array.from({ length: 10 }, (_, i) => MIB / 2 - i)
   const answers = world.during(Promise.all(sizes.map((size) => other.remote.ask('get', size))))

@@ -131,7 +131,7 @@ async function proxyTo(t: ExecutionContext, server: NatsServer) {
   return { url: `nats://127.0.0.1:${(proxy.address() as AddressInfo).port}`, upstreams }
 }
 
-test('a message of 15 MiB passes a server with a max_payload of 8 KiB', async (t) => {
+slowTest('a message of 15 MiB passes a server with a max_payload of 8 KiB', async (t) => {
   const { url } = await serverFor(t, 'max_payload: 8192')
   const [a] = await Promise.all([node(t, 'a', { servers: url }, { seeds: ['nats:b'] }), node(t, 'b', { servers: url })])
   await until(() => a.findAll(Echo).length === 2)
@@ -171,7 +171,7 @@ test('a second node with the same name is told to change it', async (t) => {
   await t.throwsAsync(node(t, 'a', options), { code: 'ADDRESS_IN_USE', message: /nats:a is in use.*own "name"/ })
 })
 
-test('a stalled node is not dropped as a slow consumer, however many links send to it', async (t) => {
+slowTest('a stalled node is not dropped as a slow consumer, however many links send to it', async (t) => {
   const server = await serverFor(t, 'max_pending: 1MB\nmax_payload: 64KB')
   const { url, upstreams } = await proxyTo(t, server)
   const slow = await endpoint(t, { servers: url, windowBytes: MIB / 2 })

@@ -132,13 +132,13 @@ slowTest('an answer that waits in the socket while the asker is busy counts, als
   await child.stop()
 })
 
-test.serial('nodes and pages connect under fake timers, and where bytes have classes of another realm', async (t) => {
+slowTest('nodes and pages connect under fake timers, and where bytes have classes of another realm', async (t) => {
   const { stdout } = await promisify(execFile)('node', [programs.path('test-environment.ts')], { timeout: 60_000 })
 
   t.is(stdout, 'node 1,2,3\npage 1,2,3\nbrowser 1,2,3\n')
 })
 
-test.serial('watchers get node-down once after the grace period of a process that gets SIGKILL', async (t) => {
+slowTest('watchers get node-down once after the grace period of a process that gets SIGKILL', async (t) => {
   const child = await ChildNode.start({ name: 'a', port: 0, ...times })
   const node = await here()
   await node.system.connect(child.address)
@@ -226,7 +226,7 @@ test.serial('watchers get the notice at once when a process stops in order', asy
   await node.system.stop()
 })
 
-test.serial('a port in use gives AddressInUseError with the address, within a process and between two', async (t) => {
+slowTest('a port in use gives AddressInUseError with the address, within a process and between two', async (t) => {
   const { system } = await here(0)
   const port = Number(new URL(system.address).port)
 
@@ -259,7 +259,7 @@ slowTest('sockets that send random bytes are closed, and the process keeps servi
   t.is(await child.stop(), 0)
 })
 
-test.serial('two systems that dial each other over sockets at the same time keep one link', async (t) => {
+slowTest('two systems that dial each other over sockets at the same time keep one link', async (t) => {
   for (let round = 0; round < 10; round++) {
     const [a, b] = [await here(0), await here(0)]
     const peers = await Promise.all([a.system.connect(b.system.address), b.system.connect(a.system.address)])
@@ -278,7 +278,7 @@ test.serial('two systems that dial each other over sockets at the same time keep
   }
 })
 
-test.serial('megabytes in both directions arrive equal and in order', async (t) => {
+slowTest('megabytes in both directions arrive equal and in order', async (t) => {
   interface Sink {
     take: (bytes: Uint8Array) => number
   }

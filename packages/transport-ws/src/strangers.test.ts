@@ -17,6 +17,7 @@ import { patient } from '@troupe/core/testing'
 import test, { type ExecutionContext } from 'ava'
 import { WebSocket } from 'ws'
 import { type Certificates, issue, makeCertificates } from '../../../scripts/testing/certificates.ts'
+import { slowTest } from '../../../scripts/testing/slow-suite.ts'
 import { type WebSocketTransport, type WebSocketTransportOptions, webSocketTransport } from './index.ts'
 import { counter, counterOf } from './testing/counter.ts'
 
@@ -350,7 +351,7 @@ test('a client uses memory for twice its largest message at most, also with an e
   t.like(a.transport.counters, { accepted: 1, framesTooLarge: 1 })
 })
 
-test(`${SILENT_SOCKETS} silent WebSockets keep no honest peer out, and are closed`, async (t) => {
+slowTest(`${SILENT_SOCKETS} silent WebSockets keep no honest peer out, and are closed`, async (t) => {
   const a = await node(t, { port: 0, maxConnections: 2 * SILENT_SOCKETS }, { secret: SECRET })
   const early = await node(t, {}, { secret: SECRET })
   t.is(await connectAndAdd(early.system, a), 1)

@@ -4,6 +4,7 @@ import { gzipSync } from 'node:zlib'
 import { HistoryError } from '@troupe/testkit'
 import test, { type ExecutionContext } from 'ava'
 import fc from 'fast-check'
+import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { type Called, called, emptyFolder } from '../testing/called.ts'
 import { decodeText, TextFileError } from '../text-file.ts'
 import { readEdn } from './edn.ts'
@@ -248,7 +249,7 @@ test('fuzz: the EDN reader returns what was written, and rejects each truncation
   fc.assert(property, SEEDED)
 })
 
-test('fuzz: a corrupt history is read, or rejected with its line', (t) => {
+slowTest('fuzz: a corrupt history is read, or rejected with its line', (t) => {
   const property = fc.property(fc.constantFrom(...FORMATS), fc.nat(), fc.nat(9), noise, (format, place, cut, noise) => {
     const text = textOf(format, writes('1', '"a"', '[1,2]'))
     const at = place % text.length
@@ -276,7 +277,7 @@ test('fuzz: any bytes are decoded, or rejected with a cause', (t) => {
 })
 
 // With quadratic time one of these would take minutes, and the runner would report a test that hangs.
-test('the readers end on long repetitions of any fragment', (t) => {
+slowTest('the readers end on long repetitions of any fragment', (t) => {
   const keys = Array.from({ length: 50_000 }, (_, i) => `:k${i} 1`).join(' ')
   t.is(Object.keys(valuesOf(`{${keys}}`)[0]!).length, 50_000)
   t.throws(() => valuesOf(`${'{'.repeat(99)}"a" 1${'} 1'.repeat(98)}}`), { message: /as a map key is longer than/ })

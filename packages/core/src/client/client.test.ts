@@ -106,18 +106,21 @@ test('a message ends the wait of an actor of a page that a request has failed, u
   t.true(restarts.get(stubborn.path)! < 30)
 })
 
-test('100,000 messages told at once are handled in order, and an actor that floods itself delays no timer (laws 1 and 3)', async (t) => {
-  const system = await createSystem({ name: 'page', runtime: pageRuntime(), log: false })
-  const [busy, restless] = [system.spawn(counter), system.spawn(counter)] as [Ref<Counter>, Ref<Counter>]
-  restless.tell('spin')
-  for (let n = 1; n <= 100_000; n++) busy.tell('add', n)
+slowTest(
+  '100,000 messages told at once are handled in order, and an actor that floods itself delays no timer (laws 1 and 3)',
+  async (t) => {
+    const system = await createSystem({ name: 'page', runtime: pageRuntime(), log: false })
+    const [busy, restless] = [system.spawn(counter), system.spawn(counter)] as [Ref<Counter>, Ref<Counter>]
+    restless.tell('spin')
+    for (let n = 1; n <= 100_000; n++) busy.tell('add', n)
 
-  t.is(await busy.ask('add', 0, { timeoutMs: 60_000 }), 5_000_050_000)
-  await new Promise<void>((resolve) => void system.after(1, resolve))
-  await system.stop()
-  t.true(system.stopped)
-  t.throws(() => system.spawn(counter), { instanceOf: SystemStoppedError })
-})
+    t.is(await busy.ask('add', 0, { timeoutMs: 60_000 }), 5_000_050_000)
+    await new Promise<void>((resolve) => void system.after(1, resolve))
+    await system.stop()
+    t.true(system.stopped)
+    t.throws(() => system.spawn(counter), { instanceOf: SystemStoppedError })
+  },
+)
 
 for (const [step, handler] of [
   ['a restart', () => JSON.parse('{')],

@@ -102,7 +102,7 @@ test('encoding a value gives the same bytes whatever was encoded, decoded or rej
   t.pass()
 })
 
-test('byte strings of all lengths are encoded as by the library, and keep no larger frame in memory', (t) => {
+slowTest('byte strings of all lengths are encoded as by the library, and keep no larger frame in memory', (t) => {
   for (const length of [0, 1, 23, 24, 255, 256, 32_768, 32_769, 65_536]) {
     const sent = { before: 'a', bytes: [new Uint8Array(length).fill(7), Buffer.alloc(length, 8)], after: 'b' }
     const encoded = Uint8Array.from(cbor.encode(sent, 'm'))
@@ -451,37 +451,40 @@ test('decode rejects a big integer of more than 1,024 bytes, as 256 KiB of one t
   t.throws(() => cbor.decode(bytes, noRef), { instanceOf: MalformedFrameError, message: /1024 bytes/ })
 })
 
-test('decode rejects more than 4,096 numbers in sets and as keys of maps of a client, as 1 MiB of chosen ones take minutes (law 18)', (t) => {
-  const numbers = (count: number, of: (i: number) => unknown = (i) => i + 2 ** 24) =>
-    Array.from({ length: count }, (_, i) => of(i))
-  const [some, many] = [numbers(4_096), numbers(4_097)]
-  const strange = (value: unknown) => cbor.decode(cbor.encode(value, 'm'), noRef, true)
+slowTest(
+  'decode rejects more than 4,096 numbers in sets and as keys of maps of a client, as 1 MiB of chosen ones take minutes (law 18)',
+  (t) => {
+    const numbers = (count: number, of: (i: number) => unknown = (i) => i + 2 ** 24) =>
+      Array.from({ length: count }, (_, i) => of(i))
+    const [some, many] = [numbers(4_096), numbers(4_097)]
+    const strange = (value: unknown) => cbor.decode(cbor.encode(value, 'm'), noRef, true)
 
-  t.is((strange([new Set(some), many, new Map([['a', many]])]) as unknown[]).length, 3)
-  t.is((strange(new Set(numbers(5_000, (i) => i - 2_500))) as Set<number>).size, 5_000)
-  t.is((strange(new Set(many.map(String))) as Set<string>).size, 4_097)
-  const hashed = [
-    new Set(many),
-    new Set(numbers(4_097, (i) => i + 0.5)),
-    new Set(numbers(4_097, (i) => 2n ** 64n * BigInt(i + 1))),
-    new Map(many.map((i) => [i, 1])),
-    [new Set(some), new Set([0.5])],
-  ]
-  for (const value of hashed) {
-    t.throws(() => strange(value), { instanceOf: MalformedFrameError, message: /more than 4,096 numbers/ })
-    t.notThrows(() => cbor.decode(cbor.encode(value, 'm'), noRef))
-  }
-  // A decoder may make a set of anything iterable, also of numbers in four bytes each.
-  t.throws(() => cbor.decode(hex('d90102 d846 44 01000000'), noRef), { message: /invalid content/ })
-  // With an array behind its tag, the first map in it would get keys of any kind.
-  t.throws(() => cbor.decode(hex('d90103 81 a1 1b0000000100000000 01'), noRef), { message: /invalid content/ })
-  // 2^64 and more, with a tag of two bytes or five.
-  for (const tag of ['d802', 'da00000002']) {
-    const items = many.map((i) => `${tag} 4c ${Number(i).toString(16).padStart(8, '0')} 0000000000000000`)
-    t.throws(() => cbor.decode(hex(`d90102 99 1001 ${items.join('')}`), noRef, true), { message: /more than 4,096/ })
-  }
-  t.throws(() => strange([new Set(many.slice(1)), new Set([0.5])]), { message: /more than 4,096/ })
-})
+    t.is((strange([new Set(some), many, new Map([['a', many]])]) as unknown[]).length, 3)
+    t.is((strange(new Set(numbers(5_000, (i) => i - 2_500))) as Set<number>).size, 5_000)
+    t.is((strange(new Set(many.map(String))) as Set<string>).size, 4_097)
+    const hashed = [
+      new Set(many),
+      new Set(numbers(4_097, (i) => i + 0.5)),
+      new Set(numbers(4_097, (i) => 2n ** 64n * BigInt(i + 1))),
+      new Map(many.map((i) => [i, 1])),
+      [new Set(some), new Set([0.5])],
+    ]
+    for (const value of hashed) {
+      t.throws(() => strange(value), { instanceOf: MalformedFrameError, message: /more than 4,096 numbers/ })
+      t.notThrows(() => cbor.decode(cbor.encode(value, 'm'), noRef))
+    }
+    // A decoder may make a set of anything iterable, also of numbers in four bytes each.
+    t.throws(() => cbor.decode(hex('d90102 d846 44 01000000'), noRef), { message: /invalid content/ })
+    // With an array behind its tag, the first map in it would get keys of any kind.
+    t.throws(() => cbor.decode(hex('d90103 81 a1 1b0000000100000000 01'), noRef), { message: /invalid content/ })
+    // 2^64 and more, with a tag of two bytes or five.
+    for (const tag of ['d802', 'da00000002']) {
+      const items = many.map((i) => `${tag} 4c ${Number(i).toString(16).padStart(8, '0')} 0000000000000000`)
+      t.throws(() => cbor.decode(hex(`d90102 99 1001 ${items.join('')}`), noRef, true), { message: /more than 4,096/ })
+    }
+    t.throws(() => strange([new Set(many.slice(1)), new Set([0.5])]), { message: /more than 4,096/ })
+  },
+)
 
 test('random bytes are decoded or rejected as malformed', (t) => {
   fc.assert(fc.property(fc.uint8Array({ maxLength: 64 }), survives), { numRuns: times(300, 3_000) })
@@ -949,7 +952,7 @@ test('nested arrays that claim millions of items take no memory', (t) => {
   t.true(process.memoryUsage().heapUsed - before < 50_000_000)
 })
 
-test('objects with any number and kind of keys arrive equal from the fast encoder', (t) => {
+slowTest('objects with any number and kind of keys arrive equal from the fast encoder', (t) => {
   for (const count of [0, 1, 23, 24, 255, 256, 5_000]) {
     for (const key of ['k', 'a key of more than 23 letters ', 'ü', '漢字']) {
       const sent = [Object.fromEntries(Array.from({ length: count }, (_, i) => [`${key}${i}`, i])), { after: key }]

@@ -1,7 +1,7 @@
 import test from 'ava'
 import fc from 'fast-check'
 import { anyText } from '../../../../scripts/testing/any-character.ts'
-import { times } from '../../../../scripts/testing/slow-suite.ts'
+import { slowTest, times } from '../../../../scripts/testing/slow-suite.ts'
 import type { AnyRef } from '../actor/ref.ts'
 import { Cbor, type RefParts } from '../codec/cbor.ts'
 import { MalformedFrameError } from '../errors.ts'
@@ -270,7 +270,7 @@ test('a frame with up to four damaged adjacent bytes is rejected', (t) => {
   t.true(tried > 31 * frame.length)
 })
 
-test('any bytes with a matching checksum are decoded or rejected, without another error', (t) => {
+slowTest('any bytes with a matching checksum are decoded or rejected, without another error', (t) => {
   const random = new SeededRandom(2)
   const frame = encodeBatch(envelopes, new SentNames())
   let taken = 0
@@ -525,7 +525,7 @@ test('both sides keep the same one of two simultaneous links, whichever they see
 const route = { pushSystem: () => {}, pushNotice: () => {} }
 const actor = { addWatcher: () => {}, removeWatcher: () => {} }
 
-test('a peer may have 262,144 watches, and loses its link with one more', (t) => {
+slowTest('a peer may have 262,144 watches, and loses its link with one more', (t) => {
   const watches = new RemoteWatches(route, () => actor as never)
   for (let id = 1; id <= 262_144; id++) watches.watchedBy(1, id, 0)
 

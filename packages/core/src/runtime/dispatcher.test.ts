@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from 'node:util'
 import test from 'ava'
 import fc from 'fast-check'
 import { anyOf } from '../../../../scripts/testing/any-of.ts'
+import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { actor } from '../actor/actor.ts'
 import { type Protocol, protocol } from '../actor/protocol.ts'
 import type { Ref } from '../actor/ref.ts'
@@ -111,7 +112,7 @@ test('timers and sockets have a turn after 5 ms, even if every drain is a microt
   }
 })
 
-test('timers and sockets have a turn every 5 ms while an actor always has 100 fast messages', (t) => {
+slowTest('timers and sockets have a turn every 5 ms while an actor always has 100 fast messages', (t) => {
   for (const inFlight of [1, 63, 64, 65, 100, 128, 1_000]) {
     const { host, work } = hosted()
     const flood = work('flood', 0.002)

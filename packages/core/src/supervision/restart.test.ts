@@ -1,5 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
+import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { actor } from '../actor/actor.ts'
 import type { Context } from '../actor/context.ts'
 import { type Protocol, protocol } from '../actor/protocol.ts'
@@ -1045,7 +1046,7 @@ test('a warning explains how to supervise an actor that its first failure has en
   t.is(hints(), 1)
 })
 
-test('alwaysRestart: bad requests among others delay none of them', async (t) => {
+slowTest('alwaysRestart: bad requests among others delay none of them', async (t) => {
   const { runtime, system, events } = await world({ supervise: alwaysRestart })
   const service = actor(protocol<{ work: (isGood: boolean) => Promise<void> }>('service'), (context) => ({
     work: async (isGood) => {
@@ -1089,21 +1090,24 @@ test('alwaysRestart: a message that is stashed before its handler fails is tried
   t.true(events.filter(({ type }) => type === 'actor-restarted').length < 30)
 })
 
-test('alwaysRestart: an actor that sends itself a failing message again restarts 1,000 times a second, and others go on', async (t) => {
-  const { runtime, system, events } = await world({ supervise: alwaysRestart })
-  const Loop = protocol<{ next: () => void }>('loop')
-  const loop = actor(Loop, (context) => ({
-    next: () => {
-      context.self.tell('next')
-      throwBoom()
-    },
-  }))
-  system.spawn(loop).tell('next')
-  await runtime.advance(3_000)
+slowTest(
+  'alwaysRestart: an actor that sends itself a failing message again restarts 1,000 times a second, and others go on',
+  async (t) => {
+    const { runtime, system, events } = await world({ supervise: alwaysRestart })
+    const Loop = protocol<{ next: () => void }>('loop')
+    const loop = actor(Loop, (context) => ({
+      next: () => {
+        context.self.tell('next')
+        throwBoom()
+      },
+    }))
+    system.spawn(loop).tell('next')
+    await runtime.advance(3_000)
 
-  const restarts = events.filter(({ type }) => type === 'actor-restarted').length
-  t.true(restarts > 3_000 && restarts <= 4_001, `${restarts}`)
-})
+    const restarts = events.filter(({ type }) => type === 'actor-restarted').length
+    t.true(restarts > 3_000 && restarts <= 4_001, `${restarts}`)
+  },
+)
 
 test('alwaysRestart restarts at once while other messages wait, and otherwise after a delay', async (t) => {
   const runtime = manualRuntime()

@@ -1,6 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
-import { times } from '../../../../scripts/testing/slow-suite.ts'
+import { slowTest, times } from '../../../../scripts/testing/slow-suite.ts'
 import { actor } from '../actor/actor.ts'
 import type { AskError } from '../actor/ask/ask.ts'
 import type { OfferError } from '../actor/ask/offer.ts'
@@ -569,24 +569,27 @@ function sender(id: number, to: Ref<Inbox>, random: Random, { returned, refused 
   }))
 }
 
-test('each message has one end and pairs keep their order when the receiver stashes, fails, restarts, overflows and stops', async (t) => {
-  for (let seed = 0; seed < times(40, 400); seed++) {
-    const { handled, dead, returned, refused, overlaps, stopped } = await run(seed)
+slowTest(
+  'each message has one end and pairs keep their order when the receiver stashes, fails, restarts, overflows and stops',
+  async (t) => {
+    for (let seed = 0; seed < times(40, 400); seed++) {
+      const { handled, dead, returned, refused, overlaps, stopped } = await run(seed)
 
-    t.true(stopped, `seed ${seed}: the receiver has stopped`)
-    t.is(overlaps, 0, `seed ${seed}`)
-    const ends = [...handled, ...new Set([...dead, ...refused]), ...returned]
-    t.is(ends.length, SENDERS * EACH, `seed ${seed}: each has an end`)
-    t.is(new Set(ends).size, SENDERS * EACH, `seed ${seed}: and no second one`)
-    for (let id = 0; id < SENDERS; id++) {
-      const numbers = handled
-        .filter((message) => message.startsWith(`${id}.`))
-        .map((message) => Number(message.slice(2)))
-      t.deepEqual(
-        numbers,
-        [...numbers].sort((a, b) => a - b),
-        `seed ${seed}, sender ${id}`,
-      )
+      t.true(stopped, `seed ${seed}: the receiver has stopped`)
+      t.is(overlaps, 0, `seed ${seed}`)
+      const ends = [...handled, ...new Set([...dead, ...refused]), ...returned]
+      t.is(ends.length, SENDERS * EACH, `seed ${seed}: each has an end`)
+      t.is(new Set(ends).size, SENDERS * EACH, `seed ${seed}: and no second one`)
+      for (let id = 0; id < SENDERS; id++) {
+        const numbers = handled
+          .filter((message) => message.startsWith(`${id}.`))
+          .map((message) => Number(message.slice(2)))
+        t.deepEqual(
+          numbers,
+          [...numbers].sort((a, b) => a - b),
+          `seed ${seed}, sender ${id}`,
+        )
+      }
     }
-  }
-})
+  },
+)

@@ -2,6 +2,7 @@ import { type ChildProcess, fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import test from 'ava'
 import { bundlePrograms } from '../../../../scripts/testing/bundle-programs.ts'
+import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { actor } from '../actor/actor.ts'
 import { createSystem } from '../create-system.ts'
 import { InvalidOptionError, SystemStoppedError } from '../errors.ts'
@@ -325,11 +326,14 @@ test('SIGTERM lets the running handler end and clean-ups run, and the process en
   t.deepEqual(heard, ['handler began', 'handler ended', 'clean-up ran', 'stopped'])
 })
 
-test('SIGTERM kills a handler that hangs at its limit, and the process ends with status 1 [real time]', async (t) => {
-  const { child, heard, exited } = await startProcess('forever', 300)
+slowTest(
+  'SIGTERM kills a handler that hangs at its limit, and the process ends with status 1 [real time]',
+  async (t) => {
+    const { child, heard, exited } = await startProcess('forever', 300)
 
-  child.kill('SIGTERM')
+    child.kill('SIGTERM')
 
-  t.is(await exited, 1)
-  t.deepEqual(heard, ['handler began', 'actor-killed', 'stopped'])
-})
+    t.is(await exited, 1)
+    t.deepEqual(heard, ['handler began', 'actor-killed', 'stopped'])
+  },
+)

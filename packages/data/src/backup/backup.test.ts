@@ -153,7 +153,7 @@ for (const [name, options] of Object.entries(STRATEGIES))
     t.is(await during(nodes.b.rows.get('brief')), undefined)
   })
 
-test('restored counters of multiWriter are on each replica, and count once', async (t) => {
+slowTest('restored counters of multiWriter are on each replica, and count once', async (t) => {
   const options = { replicate: multiWriter({ merge: counters() }) }
   const old = await cluster(2, withRows(options))
   await old.during(old.nodes.b.rows.put('n', 5))
@@ -165,37 +165,40 @@ test('restored counters of multiWriter are on each replica, and count once', asy
   for (const { rows } of Object.values(nodes)) t.is((await during(rows.get('n'))).value, 7)
 })
 
-test('a backup under load has each write that was acknowledged before one that it has, also while shards split', async (t) => {
-  const program = (system) => ({
-    first: keyspace(system, 'first', { shards: 2, maxShardBytes: 4_000 }),
-    second: keyspace(system, 'second', { shards: 2 }),
-  })
-  const { world, nodes, during, backup } = await cluster(3, program)
-  let longestMs = 0
-  const stop = load(3, async (loop, i) => {
-    const node = nodes['abc'[loop]]
-    const sinceMs = node.system.clock.now()
-    await node[i % 2 ? 'second' : 'first'].put(`${loop}/${i}`, 'x'.repeat(100))
-    longestMs = Math.max(longestMs, node.system.clock.now() - sinceMs)
-    await sleep(node.system, 15)
-  })
-  for (let i = 0; i < 14; i++) {
-    await world.advance(330)
-    const lines = await exported(await backup('abc'[i % 3]))
-    for (const loop of '012') {
-      const numbers = lines.filter(({ key }) => key[0] === loop).map(({ key }) => Number(key.slice(2)))
-      t.deepEqual(
-        numbers.sort((a, b) => a - b),
-        numbers.map((_, i) => i),
-      )
+slowTest(
+  'a backup under load has each write that was acknowledged before one that it has, also while shards split',
+  async (t) => {
+    const program = (system) => ({
+      first: keyspace(system, 'first', { shards: 2, maxShardBytes: 4_000 }),
+      second: keyspace(system, 'second', { shards: 2 }),
+    })
+    const { world, nodes, during, backup } = await cluster(3, program)
+    let longestMs = 0
+    const stop = load(3, async (loop, i) => {
+      const node = nodes['abc'[loop]]
+      const sinceMs = node.system.clock.now()
+      await node[i % 2 ? 'second' : 'first'].put(`${loop}/${i}`, 'x'.repeat(100))
+      longestMs = Math.max(longestMs, node.system.clock.now() - sinceMs)
+      await sleep(node.system, 15)
+    })
+    for (let i = 0; i < 14; i++) {
+      await world.advance(330)
+      const lines = await exported(await backup('abc'[i % 3]))
+      for (const loop of '012') {
+        const numbers = lines.filter(({ key }) => key[0] === loop).map(({ key }) => Number(key.slice(2)))
+        t.deepEqual(
+          numbers.sort((a, b) => a - b),
+          numbers.map((_, i) => i),
+        )
+      }
     }
-  }
-  await during(stop())
-  t.true(nodes.a.system.extension(localData).keyspaces.get('first').map().shards.length > 2)
-  t.true(longestMs < 500, `${longestMs} ms`)
-})
+    await during(stop())
+    t.true(nodes.a.system.extension(localData).keyspaces.get('first').map().shards.length > 2)
+    t.true(longestMs < 500, `${longestMs} ms`)
+  },
+)
 
-test('money under way is neither lost nor doubled by a restore into other shards', async (t) => {
+slowTest('money under way is neither lost nor doubled by a restore into other shards', async (t) => {
   const old = await cluster(3, bank(3))
   const stop = load(8, (loop, i) => old.nodes.b.accounts.get(`${loop}`).ask('transfer', `${(loop + i + 1) % 8}`))
   const backups = []
@@ -213,7 +216,7 @@ test('money under way is neither lost nor doubled by a restore into other shards
   }
 })
 
-test('a restore doubles no message while the records of delivery are in side rows', async (t) => {
+slowTest('a restore doubles no message while the records of delivery are in side rows', async (t) => {
   const old = await cluster(3, bank(3))
   const { system } = old.nodes.a
   // A region of bd99a459 registers only this protocol.
@@ -231,7 +234,7 @@ test('a restore doubles no message while the records of delivery are in side row
   t.is(await centsIn(next), 800)
 })
 
-test('a restore keeps events, alarms and request ids, and fences grow', async (t) => {
+slowTest('a restore keeps events, alarms and request ids, and fences grow', async (t) => {
   const old = await cluster(1, bank(1))
   const ask = ({ nodes, during }, key, ...request) => during(nodes.a.accounts.get(key).ask(...request))
   await ask(old, 'ada', 'wake', 10_000)
@@ -255,7 +258,7 @@ test('a restore keeps events, alarms and request ids, and fences grow', async (t
   t.true((await ask(next, 'ada', 'get')).fence > fence)
 })
 
-test('each cut and each changed byte of a backup is noticed', async (t) => {
+slowTest('each cut and each changed byte of a backup is noticed', async (t) => {
   const { nodes, during, backup } = await cluster(1, withRows())
   await during(putAll(nodes.a.rows, 4))
   const chunks = await backup()
@@ -271,7 +274,7 @@ test('each cut and each changed byte of a backup is noticed', async (t) => {
   await t.throwsAsync(checkBackup([bytes.with(19, 2)]), { code: 'NEWER_FORMAT' })
 })
 
-test('a restore changes nothing if the backup is cut, does not fit, or the cluster has data', async (t) => {
+slowTest('a restore changes nothing if the backup is cut, does not fit, or the cluster has data', async (t) => {
   const chunks = await sample()
   const { nodes, during, restore } = await cluster(1, withRows())
   await t.throwsAsync(restore(chunks.slice(0, -1)), { message: /incomplete/ })
@@ -285,7 +288,7 @@ test('a restore changes nothing if the backup is cut, does not fit, or the clust
   await t.throwsAsync(other.restore(chunks), { message: /partition "hash" in the backup/ })
 })
 
-test('a write that races with a restore is kept, and the other shards serve again', async (t) => {
+slowTest('a write that races with a restore is kept, and the other shards serve again', async (t) => {
   const { nodes, during, restore } = await cluster(3, withRows({ shards: 4 }))
   const chunks = await sample()
   const restoring = restore(chunks).catch((error) => error)
@@ -321,25 +324,28 @@ slowTest(
   },
 )
 
-test('a backup that changes between its check and its import leaves the shards locked, and the status says so', async (t) => {
-  const chunks = await sample()
-  const { world, nodes, during, restore } = await cluster(1, withRows())
-  const reads = [chunks, chunks.slice(0, -2)]
-  const problem = async () => {
-    await world.advance(2_000)
-    const [part] = nodes.a.system.extension(statusParts)
-    return (await during(part.read())).problem
-  }
-  await t.throwsAsync(during(nodes.a.data.restore(() => reads.shift())), { message: /is incomplete.*run it again/ })
-  await t.throwsAsync(during(nodes.a.rows.get('k0')))
-  await t.throwsAsync(during(nodes.a.rows.put('k0', 1)))
-  t.regex(await problem(), /run `troupe restore` again/)
-  await restore(chunks)
-  t.is(await problem(), null)
-  t.is((await during(all(nodes.a.rows.list()))).length, 3_000)
-})
+slowTest(
+  'a backup that changes between its check and its import leaves the shards locked, and the status says so',
+  async (t) => {
+    const chunks = await sample()
+    const { world, nodes, during, restore } = await cluster(1, withRows())
+    const reads = [chunks, chunks.slice(0, -2)]
+    const problem = async () => {
+      await world.advance(2_000)
+      const [part] = nodes.a.system.extension(statusParts)
+      return (await during(part.read())).problem
+    }
+    await t.throwsAsync(during(nodes.a.data.restore(() => reads.shift())), { message: /is incomplete.*run it again/ })
+    await t.throwsAsync(during(nodes.a.rows.get('k0')))
+    await t.throwsAsync(during(nodes.a.rows.put('k0', 1)))
+    t.regex(await problem(), /run `troupe restore` again/)
+    await restore(chunks)
+    t.is(await problem(), null)
+    t.is((await during(all(nodes.a.rows.list()))).length, 3_000)
+  },
+)
 
-test('a watcher gets the restored rows, and the jump of the revisions splits no shard', async (t) => {
+slowTest('a watcher gets the restored rows, and the jump of the revisions splits no shard', async (t) => {
   const { world, nodes, restore } = await cluster(1, withRows())
   const keys = new Set()
   nodes.a.rows.watch('', ({ key }) => keys.add(key))
@@ -350,7 +356,7 @@ test('a watcher gets the restored rows, and the jump of the revisions splits no 
   t.is(nodes.a.system.extension(localData).keyspaces.get('rows').map().shards.length, 2)
 })
 
-test('a backup succeeds after the loss of a node, and fails clearly without a majority', async (t) => {
+slowTest('a backup succeeds after the loss of a node, and fails clearly without a majority', async (t) => {
   const { world, nodes, during, backup } = await cluster(3, withRows())
   await during(putAll(nodes.a.rows, 10))
   world.crash('a')
@@ -359,7 +365,7 @@ test('a backup succeeds after the loss of a node, and fails clearly without a ma
   await t.throwsAsync(backup('b', { timeoutMs: 3_000 }), { message: /^no backup was made: .*troupe status/ })
 })
 
-test('a backup that loses the node of a shard ends without its end mark', async (t) => {
+slowTest('a backup that loses the node of a shard ends without its end mark', async (t) => {
   const { world, nodes, during } = await cluster(3, (system) => withRows({ holdsCopies: system.name !== 'c' })(system))
   await during(putAll(nodes.a.rows, 10))
   const chunks = nodes.c.data.backup({ timeoutMs: 3_000 })
@@ -385,7 +391,7 @@ test('writes continue when the node that has paused them dies, and an urgent wri
   t.true((await tookMs(() => rows.put('k', 1, { timeoutMs: 100 }))) < 100)
 })
 
-test('backup and restore refuse while a node of the first release has a keyspace', async (t) => {
+slowTest('backup and restore refuse while a node of the first release has a keyspace', async (t) => {
   const { world, nodes, during, backup, restore } = await cluster(3, withRows())
   await during(nodes.c.system.stop(nodes.c.system.extension(backupNode).agent))
   await world.advance(1_000)
@@ -402,34 +408,40 @@ async function namesInBackup(cluster, node, options = {}) {
 }
 
 for (const hasMarker of [true, false])
-  test(`a backup fails if only a folder ${hasMarker ? 'with' : 'without'} a marker has a keyspace, unless that is omitted`, async (t) => {
-    const cluster = await StoreCluster.start('a', BOTH)
+  slowTest(
+    `a backup fails if only a folder ${hasMarker ? 'with' : 'without'} a marker has a keyspace, unless that is omitted`,
+    async (t) => {
+      const cluster = await StoreCluster.start('a', BOTH)
+      await cluster.fill('a', 3)
+      await cluster.restart('a', { minMembers: 1, ...OLD })
+      await cluster.start('bc', OLD)
+      await cluster.settle()
+      await cluster.restart('a', { keyspaces: {} })
+      if (!hasMarker) await cluster.during(cluster.disk('a').remove('store-has.rows'))
+      await cluster.world.advance(3_000)
+      const error = await t.throwsAsync(namesInBackup(cluster, 'b'), { message: /"rows" \(files on a\).*--omit rows/ })
+      t.like(error, { code: 'BACKUP_FAILED', reason: 'unjoined' })
+      t.deepEqual(await namesInBackup(cluster, 'b', { omit: ['rows'] }), ['old'])
+      await t.throwsAsync(namesInBackup(cluster, 'b', { omit: 'rows' }), { code: 'INVALID_OPTION' })
+    },
+  )
+
+slowTest(
+  'a backup fails while the only node of a new keyspace is away, whether or not the others have joined it',
+  async (t) => {
+    const cluster = await StoreCluster.start('abc', OLD)
+    await cluster.restart('a', BOTH)
     await cluster.fill('a', 3)
-    await cluster.restart('a', { minMembers: 1, ...OLD })
-    await cluster.start('bc', OLD)
-    await cluster.settle()
-    await cluster.restart('a', { keyspaces: {} })
-    if (!hasMarker) await cluster.during(cluster.disk('a').remove('store-has.rows'))
-    await cluster.world.advance(3_000)
-    const error = await t.throwsAsync(namesInBackup(cluster, 'b'), { message: /"rows" \(files on a\).*--omit rows/ })
-    t.like(error, { code: 'BACKUP_FAILED', reason: 'unjoined' })
-    t.deepEqual(await namesInBackup(cluster, 'b', { omit: ['rows'] }), ['old'])
-    await t.throwsAsync(namesInBackup(cluster, 'b', { omit: 'rows' }), { code: 'INVALID_OPTION' })
-  })
+    t.deepEqual(await namesInBackup(cluster, 'b'), ['old', 'rows'])
+    await cluster.stop('a')
+    await t.throwsAsync(namesInBackup(cluster, 'b'), { message: /would lack "rows"/ })
+    await cluster.restart('b', BOTH)
+    await cluster.world.advance(5_000)
+    await t.throwsAsync(namesInBackup(cluster, 'b'), { message: /"rows" may have data/ })
+  },
+)
 
-test('a backup fails while the only node of a new keyspace is away, whether or not the others have joined it', async (t) => {
-  const cluster = await StoreCluster.start('abc', OLD)
-  await cluster.restart('a', BOTH)
-  await cluster.fill('a', 3)
-  t.deepEqual(await namesInBackup(cluster, 'b'), ['old', 'rows'])
-  await cluster.stop('a')
-  await t.throwsAsync(namesInBackup(cluster, 'b'), { message: /would lack "rows"/ })
-  await cluster.restart('b', BOTH)
-  await cluster.world.advance(5_000)
-  await t.throwsAsync(namesInBackup(cluster, 'b'), { message: /"rows" may have data/ })
-})
-
-test('a backup skips a keyspace that was never initialized, but not one whose folder is refused', async (t) => {
+slowTest('a backup skips a keyspace that was never initialized, but not one whose folder is refused', async (t) => {
   const cluster = await StoreCluster.start('a', BOTH)
   await cluster.fill('a', 3)
   keyspace(cluster.system('a'), 'new', { holdsCopies: false })
@@ -440,7 +452,7 @@ test('a backup skips a keyspace that was never initialized, but not one whose fo
   t.deepEqual(await namesInBackup(cluster, 'a', { omit: ['rows'] }), ['old'])
 })
 
-test('a backup succeeds on a node whose disk hangs', async (t) => {
+slowTest('a backup succeeds on a node whose disk hangs', async (t) => {
   const cluster = await StoreCluster.start('abc')
   cluster.world.setDisk('c', { isStalled: true })
   await cluster.fill('a', 3)
@@ -486,7 +498,7 @@ test('an export has the version of each state', async (t) => {
   ])
 })
 
-test('an export has each row of byColumn once while rows change their place', async (t) => {
+slowTest('an export has each row of byColumn once while rows change their place', async (t) => {
   const { world, nodes, during, backup } = await cluster(3, withRows({ partition: byColumn('city') }))
   await during(putAll(nodes.a.rows, 6, () => ({ city: 'start' })))
   const stop = load(6, (loop, i) => nodes.b.rows.put(`k${loop}`, { city: `c${i}` }))
@@ -542,24 +554,27 @@ test('one folder of three restores the exact sum, and reports that it may be beh
   t.is((await next.during(next.nodes.b.accounts.get('0').ask('get'))).cents, 107)
 })
 
-test('a recovery takes the most advanced replica, names the lost shards, and refuses folders of two clusters', async (t) => {
-  const old = await cluster(5, withRows({ shards: 5 }))
-  old.world.crash('a')
-  await old.during(putAll(old.nodes.b.rows, 50))
-  const folders = await stopped(old, 'abcd')
-  const recovery = await old.during(readFolders(folders))
-  t.is((await old.during(exported(recovery.backup()))).length, 50)
-  t.like((await old.during(readFolders({ b: folders.b }))).keyspaces[0], { shards: 5, lost: { length: 2 } })
+slowTest(
+  'a recovery takes the most advanced replica, names the lost shards, and refuses folders of two clusters',
+  async (t) => {
+    const old = await cluster(5, withRows({ shards: 5 }))
+    old.world.crash('a')
+    await old.during(putAll(old.nodes.b.rows, 50))
+    const folders = await stopped(old, 'abcd')
+    const recovery = await old.during(readFolders(folders))
+    t.is((await old.during(exported(recovery.backup()))).length, 50)
+    t.like((await old.during(readFolders({ b: folders.b }))).keyspaces[0], { shards: 5, lost: { length: 2 } })
 
-  const foreign = await cluster(1, withRows(), 2)
-  const files = await foreign.during(filesOf((await stopped(foreign, 'a')).a))
-  for (const name of await old.during(folders.a.list())) await old.during(folders.a.remove(name))
-  for (const [name, bytes] of Object.entries(files)) {
-    const file = await old.during(folders.a.open(name))
-    await old.during(file.append(bytes).then(() => file.close()))
-  }
-  await t.throwsAsync(old.during(readFolders(folders)), { message: /different clusters/ })
-})
+    const foreign = await cluster(1, withRows(), 2)
+    const files = await foreign.during(filesOf((await stopped(foreign, 'a')).a))
+    for (const name of await old.during(folders.a.list())) await old.during(folders.a.remove(name))
+    for (const [name, bytes] of Object.entries(files)) {
+      const file = await old.during(folders.a.open(name))
+      await old.during(file.append(bytes).then(() => file.close()))
+    }
+    await t.throwsAsync(old.during(readFolders(folders)), { message: /different clusters/ })
+  },
+)
 
 slowTest('folders that were stopped during a split have each acknowledged row once', async (t) => {
   for (const afterMs of [0, 900, 920, 940, 960, 980, 1_000]) {
@@ -574,7 +589,7 @@ slowTest('folders that were stopped during a split have each acknowledged row on
   }
 })
 
-test('the only folder gives the writes before a corrupt part of its log, and says so', async (t) => {
+slowTest('the only folder gives the writes before a corrupt part of its log, and says so', async (t) => {
   const old = await cluster(1, withRows())
   for (let i = 0; i < 40; i++) await old.during(old.nodes.a.rows.put(`k${i}`, 'x'.repeat(500)))
   const folders = await stopped(old, 'a')

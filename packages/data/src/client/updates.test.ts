@@ -1,6 +1,7 @@
 import { createSystem } from '@troupe/core'
 import { manualRuntime } from '@troupe/testkit'
 import test from 'ava'
+import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { KeyspaceLimitError, keyspace, voting } from '../index.ts'
 import { StoreCluster } from '../testing/store-cluster.ts'
 
@@ -82,7 +83,7 @@ test('an abort during a shared write ends its own update as unknown, and no othe
   t.is(other, 2)
 })
 
-test('voting validates the value of each queued update', async (t) => {
+slowTest('voting validates the value of each queued update', async (t) => {
   const replicate = voting({ validate: ({ value }) => value >= 0 })
   const cluster = await StoreCluster.start('abc', { keyspaces: { rows: { replicate } } })
   const rows = cluster.on('a')

@@ -1,4 +1,5 @@
 import test from 'ava'
+import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { byRange, type Keyspace, type KeyspaceOptions, keyspace, multiWriter, type WatchOptions } from '../index.ts'
 import { ASK, type SimulatedKeyspace, simulated } from '../testing/simulated.ts'
 
@@ -25,19 +26,22 @@ async function untilShards({ on, during, world }: SimulatedKeyspace<string>, sha
 }
 
 for (const replicate of [undefined, multiWriter()])
-  test(`a watch of ${replicate?.name ?? 'consensus'} gets the put that follows its call, on any node, and no older one`, async (t) => {
-    const { world, on, during } = await withApp({ shards: 2, ...(replicate && { replicate }) })
-    for (const name of [...ABC, 'app']) {
-      await during(on('a').put(`${name}/`, 'old', ASK))
-      await world.advance(1_000)
-      const { seen } = record(on(name), { prefix: `${name}/` })
-      await during(on('b').put(`${name}/`, 'new'))
-      await world.advance(1_000)
-      t.deepEqual(seen, [`${name}/=new`])
-    }
-  })
+  slowTest(
+    `a watch of ${replicate?.name ?? 'consensus'} gets the put that follows its call, on any node, and no older one`,
+    async (t) => {
+      const { world, on, during } = await withApp({ shards: 2, ...(replicate && { replicate }) })
+      for (const name of [...ABC, 'app']) {
+        await during(on('a').put(`${name}/`, 'old', ASK))
+        await world.advance(1_000)
+        const { seen } = record(on(name), { prefix: `${name}/` })
+        await during(on('b').put(`${name}/`, 'new'))
+        await world.advance(1_000)
+        t.deepEqual(seen, [`${name}/=new`])
+      }
+    },
+  )
 
-test('a watch that is called in a partition gets the changes since its call', async (t) => {
+slowTest('a watch that is called in a partition gets the changes since its call', async (t) => {
   const { world, on, during } = await withApp()
   await during(on('app').put('k', 'old', ASK))
   await world.advance(3_000)
@@ -55,18 +59,21 @@ test('a watch that is called in a partition gets the changes since its call', as
 })
 
 for (const names of [['a'], ABC])
-  test(`a watch that is called while ${names.length} nodes read their disks gets the next put, and not the whole log`, async (t) => {
-    const { world, on, during } = await simulated<string>(names, () => ({}))
-    for (const value of ['old', 'end']) await during(on('a').put('k', value, ASK))
-    await world.advance(1_000)
-    for (const name of names) world.crash(name)
-    await world.start()
-    const { seen } = record(on('a'))
-    await during(on('a').put('k', 'new', ASK))
-    await world.advance(2_000)
-    // A crash may lose the record that the last entry was committed.
-    t.regex(seen.join(), /^(k=end,)?k=new$/)
-  })
+  slowTest(
+    `a watch that is called while ${names.length} nodes read their disks gets the next put, and not the whole log`,
+    async (t) => {
+      const { world, on, during } = await simulated<string>(names, () => ({}))
+      for (const value of ['old', 'end']) await during(on('a').put('k', value, ASK))
+      await world.advance(1_000)
+      for (const name of names) world.crash(name)
+      await world.start()
+      const { seen } = record(on('a'))
+      await during(on('a').put('k', 'new', ASK))
+      await world.advance(2_000)
+      // A crash may lose the record that the last entry was committed.
+      t.regex(seen.join(), /^(k=end,)?k=new$/)
+    },
+  )
 
 test('a watch resumes after each of its changes, within a batch too, after all nodes have restarted', async (t) => {
   const { world, on, during } = await simulated<string>(ABC, () => ({}))
@@ -87,7 +94,7 @@ test('a watch resumes after each of its changes, within a batch too, after all n
   )
 })
 
-test('a watch resumes through splits and merges, with the changes of each key once and in order', async (t) => {
+slowTest('a watch resumes through splits and merges, with the changes of each key once and in order', async (t) => {
   const cluster = await withApp({ partition: byRange(), maxShardBytes: 1_000 })
   const { world, on, during } = cluster
   const write = (value: string) => during(Promise.all(['p', 'q', 'r'].map((key) => on('a').put(key, value, ASK))))
@@ -164,7 +171,7 @@ test('a watch continues after its listener has thrown', async (t) => {
   t.is(log.length, 1)
 })
 
-test('watchers get changes within seconds while the disk of any one node hangs, on that node too', async (t) => {
+slowTest('watchers get changes within seconds while the disk of any one node hangs, on that node too', async (t) => {
   const { world, on, during } = await withApp()
   const watchers = [...ABC, 'app'].map((name) => record(on(name)))
   await during(on('app').put('k', 'old', ASK))

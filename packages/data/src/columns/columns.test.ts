@@ -87,7 +87,7 @@ test('values of different types are different places, and a missing column is nu
   t.deepEqual(await keys(rows, { column: null }), ['none', 'null'])
 })
 
-test('large rows are listed in pages that fit into a message [real time]', async (t) => {
+slowTest('large rows are listed in pages that fit into a message [real time]', async (t) => {
   const rows = await guests(t)
   const name = 'n'.repeat(1_000_000)
   for (let i = 0; i < 20; i++) await rows.put(`${i + 10}`, { city: 'Rome', name })
@@ -402,7 +402,7 @@ async function run(seed: number): Promise<HistoryEvent[]> {
   return history
 }
 
-test('a row that changes its column is there exactly once for every reader, also when clients crash', async (t) => {
+slowTest('a row that changes its column is there exactly once for every reader, also when clients crash', async (t) => {
   for (let seed = 0; seed < times(100, 2_000); seed++) {
     const history = await run(seed)
     const { verdict, ...rest } = checkLinearizable(history, model)

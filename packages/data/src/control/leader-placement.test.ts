@@ -2,7 +2,7 @@ import { protocol } from '@troupe/core'
 import { World } from '@troupe/testkit'
 import test from 'ava'
 import fc from 'fast-check'
-import { times } from '../../../../scripts/testing/slow-suite.ts'
+import { slowTest, times } from '../../../../scripts/testing/slow-suite.ts'
 import { type EntitiesOptions, entity } from '../index.ts'
 import { joinKeyspace } from '../keyspace.ts'
 import { simulatedEntities } from '../testing/simulated-entities.ts'
@@ -48,7 +48,7 @@ async function cluster(keyspaces: readonly string[], optionsOf: (node: string) =
   return { world, counts, changes }
 }
 
-test('leaders are spread from the start and again after a restart, and then stay', async (t) => {
+slowTest('leaders are spread from the start and again after a restart, and then stay', async (t) => {
   const { world, counts, changes } = await cluster(['rows'], () => ({ leaders: 'spread', priority: 1 }))
   await world.advance(5_000)
   t.deepEqual(counts(), [2, 1, 1])
@@ -72,7 +72,7 @@ test('keyspaces give their odd shards to different nodes', async (t) => {
   t.is(changes.length, 12)
 })
 
-test('a node that keeps crashing gets no leaders', async (t) => {
+slowTest('a node that keeps crashing gets no leaders', async (t) => {
   const { world, changes } = await cluster(['rows'], () => ({ leaders: 'spread', priority: 1 }))
   await world.advance(5_000)
   world.crash('a')
@@ -88,27 +88,30 @@ test('a node that keeps crashing gets no leaders', async (t) => {
 })
 
 for (const leaders of ['spread', 'together'] as const)
-  test(`nodes with a higher priority lead all shards during a rolling update, with leaders ${leaders}`, async (t) => {
-    const updated = new Set<string>()
-    const { world, counts, changes } = await cluster(['rows'], (node) => ({
-      leaders,
-      priority: updated.has(node) ? 1 : 0,
-    }))
-    await world.advance(5_000)
-    for (const name of NODES) {
-      world.crash(name)
-      await world.advance(3_000)
-      updated.add(name)
-      changes.length = 0
-      await world.during(world.boot(name))
-      await world.advance(15_000)
-      const ledByOld = counts().filter((_, i) => !updated.has(NODES[i]!))
-      t.true(ledByOld.every((count) => count === 0))
-      t.true(changes.every((leader) => updated.has(leader)) && changes.length <= 4, changes.join())
-    }
-  })
+  slowTest(
+    `nodes with a higher priority lead all shards during a rolling update, with leaders ${leaders}`,
+    async (t) => {
+      const updated = new Set<string>()
+      const { world, counts, changes } = await cluster(['rows'], (node) => ({
+        leaders,
+        priority: updated.has(node) ? 1 : 0,
+      }))
+      await world.advance(5_000)
+      for (const name of NODES) {
+        world.crash(name)
+        await world.advance(3_000)
+        updated.add(name)
+        changes.length = 0
+        await world.during(world.boot(name))
+        await world.advance(15_000)
+        const ledByOld = counts().filter((_, i) => !updated.has(NODES[i]!))
+        t.true(ledByOld.every((count) => count === 0))
+        t.true(changes.every((leader) => updated.has(leader)) && changes.length <= 4, changes.join())
+      }
+    },
+  )
 
-test('entities run on all nodes, or on one with spread: false', async (t) => {
+slowTest('entities run on all nodes, or on one with spread: false', async (t) => {
   const Where = protocol<{ where: () => string }>('where')
   const nodesWith = async (options: EntitiesOptions): Promise<number> => {
     const definitionOf = (name: string) => entity(Where, () => ({ where: () => name }))

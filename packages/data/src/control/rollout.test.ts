@@ -114,7 +114,7 @@ for (const [what, names, before, hasDisk] of [
   })
 }
 
-test('an updated node stays ready while the next one restarts and the keyspace is bootstrapped', async (t) => {
+slowTest('an updated node stays ready while the next one restarts and the keyspace is bootstrapped', async (t) => {
   const cluster = await started(THREE, { keyspaces: [] })
   await cluster.start('a', { keyspaces: ['new'] })
   await cluster.settle(10_000)
@@ -149,25 +149,28 @@ test('a majority of updated nodes that hold no replicas is ready', async (t) => 
   }
 })
 
-test('an added node with a new keyspace is ready soon with another appVersion, and after a minute without one', async (t) => {
-  const cluster = await started(THREE, { keyspaces: [] })
-  await cluster.start('d', { keyspaces: ['new'] })
-  await cluster.world.advance(50_000)
-  t.false(await cluster.isReady('d'))
-  await cluster.settle(20_000)
+slowTest(
+  'an added node with a new keyspace is ready soon with another appVersion, and after a minute without one',
+  async (t) => {
+    const cluster = await started(THREE, { keyspaces: [] })
+    await cluster.start('d', { keyspaces: ['new'] })
+    await cluster.world.advance(50_000)
+    t.false(await cluster.isReady('d'))
+    await cluster.settle(20_000)
 
-  await cluster.start('e', { keyspaces: ['new'], appVersion: '2' })
-  await t.notThrowsAsync(cluster.settle(5_000))
-})
+    await cluster.start('e', { keyspaces: ['new'], appVersion: '2' })
+    await t.notThrowsAsync(cluster.settle(5_000))
+  },
+)
 
-test('a node of a new cluster is not ready while the others are late with a keyspace', async (t) => {
+slowTest('a node of a new cluster is not ready while the others are late with a keyspace', async (t) => {
   const cluster = new Cluster()
   for (const name of THREE) await cluster.start(name, { keyspaces: name === 'b' ? ['old', 'late'] : ['old'] })
   for (let i = 0; i < 40; i++, await cluster.world.advance(1_000)) t.false(await cluster.isReady('b'))
   t.like(await cluster.world.during(cluster.on('b', 'late').status()), { isReady: false, waitingFor: [] })
 })
 
-test('a replica that was lost counts as missing, although a member lacks the keyspace', async (t) => {
+slowTest('a replica that was lost counts as missing, although a member lacks the keyspace', async (t) => {
   const cluster = await started(THREE, { keyspaces: ['rows'] })
   await cluster.start('a', { keyspaces: ['rows'] })
   await cluster.settle(10_000)

@@ -5,6 +5,7 @@ import { World } from '@troupe/testkit'
 import { memoryTransport } from '@troupe/transport-memory'
 import test from 'ava'
 import fc from 'fast-check'
+import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { EngineShards } from '../entities/storage/engine-shards.ts'
 import { byEntity, stateRow } from '../entities/storage/row-keys.ts'
 import { Notices, shardsContract } from '../entities/storage/shards.contract.ts'
@@ -186,7 +187,7 @@ test('a graceful stop hands the shards over immediately, and a start from zero n
 })
 
 for (const fault of ['outage', 'lost-answers', 'delay'])
-  test(`requests wait through the engine's fault "${fault}", with backoff, and no shard moves`, async (t) => {
+  slowTest(`requests wait through the engine's fault "${fault}", with backoff, and no shard moves`, async (t) => {
     const { world, answers, ask, engine, queries, status, on, log } = await counters()
     const owners = await world.during(ask('a', 'where'))
     await answers('a', 'add')
@@ -242,7 +243,7 @@ for (const [message, expected] of [
   ['get', 1],
   [null, 1],
 ])
-  test(`after a rewind of the database all entities continue from its states (${message ?? 'idle'})`, async (t) => {
+  slowTest(`after a rewind of the database all entities continue from its states (${message ?? 'idle'})`, async (t) => {
     const { world, answers, engine, log } = await counters()
     await answers('a', 'add')
     const rewind = engine.snapshot()
@@ -255,7 +256,7 @@ for (const [message, expected] of [
     t.regex(log[0], /has lost acknowledged saves of entity type "counter"/)
   })
 
-test('routers follow new claims after a rewind to before a takeover', async (t) => {
+slowTest('routers follow new claims after a rewind to before a takeover', async (t) => {
   const { world, answers, engine } = await counters()
   await answers('a', 'add')
   const rewind = engine.snapshot()
@@ -411,7 +412,7 @@ for (const end of ['stop', 'crash'])
   })
 
 for (const fault of ['outage', 'lost-answers', 'delay'])
-  test(`the database's fault "${fault}" stops no node, and the singleton resumes afterwards`, async (t) => {
+  slowTest(`the database's fault "${fault}" stops no node, and the singleton resumes afterwards`, async (t) => {
     const { world, answers, engine, states, singletons, log } = await counters({ hasTable: true })
     await answers('a', 'add')
     const [hosts] = singletons()
@@ -439,7 +440,7 @@ test('a node that loses the database and its peers stops its singleton before an
   t.true(log.some((line) => line.startsWith(`${host}: this node is marked as down in its cluster: it did not renew`)))
 })
 
-test('a node that loses only its peers stays up, and gives its shards away until it is back', async (t) => {
+slowTest('a node that loses only its peers stays up, and gives its shards away until it is back', async (t) => {
   const { world, answers, states, status, singletons } = await counters({ hasTable: true })
   await answers('a', 'add')
   world.network.partition([['c'], ['a', 'b']])
@@ -452,7 +453,7 @@ test('a node that loses only its peers stays up, and gives its shards away until
   t.deepEqual([states('a'), singletons()[1]], ['a up,b up,c up', 1])
 })
 
-test('a rewind of the database downs no member that has joined since, and revives none', async (t) => {
+slowTest('a rewind of the database downs no member that has joined since, and revives none', async (t) => {
   const { world, engine, states, answers } = await counters({ hasTable: true })
   const rewind = engine.snapshot()
   await world.during(world.stop('c'))

@@ -462,35 +462,38 @@ interface Place {
 }
 const Place: Protocol<Place> = protocol<Place>('place')
 
-test('a read waits until it is known that no other node has the entity, also while a change is being saved', async (t) => {
-  const { world, on, during } = await simulatedEntities(['a', 'b', 'c'], (where) =>
-    entity(Place, (ctx) => {
-      const state = ctx.state({ sum: 0 })
-      return {
-        add: (n) => {
-          state.sum += n
-          return { where, sum: state.sum }
-        },
-      }
-    }),
-  )
-  const add = (from: string, n: number): Promise<ReturnType<Place['add']>> => on(from).get('x').ask('add', n, ASK)
-  const { where } = await during(add('a', 1))
-  const others = ['a', 'b', 'c'].filter((name) => name !== where)
-  // The others save the change, elect a leader and go on with the entity, while its old node hears nothing from them.
-  for (const other of others) world.network.hold(other, where)
-  const saved = add(where, 1)
-  t.is((await during(add(others[0]!, 1))).sum, 3)
-  const read = add(where, 0)
-  await world.advance(1)
-  for (const other of others) {
-    // Their messages about the entity are lost with the connection.
-    world.network.reset(other, where)
-    world.network.release(other, where)
-  }
-  t.is((await during(saved)).sum, 2)
-  t.is((await during(read)).sum, 3)
-})
+slowTest(
+  'a read waits until it is known that no other node has the entity, also while a change is being saved',
+  async (t) => {
+    const { world, on, during } = await simulatedEntities(['a', 'b', 'c'], (where) =>
+      entity(Place, (ctx) => {
+        const state = ctx.state({ sum: 0 })
+        return {
+          add: (n) => {
+            state.sum += n
+            return { where, sum: state.sum }
+          },
+        }
+      }),
+    )
+    const add = (from: string, n: number): Promise<ReturnType<Place['add']>> => on(from).get('x').ask('add', n, ASK)
+    const { where } = await during(add('a', 1))
+    const others = ['a', 'b', 'c'].filter((name) => name !== where)
+    // The others save the change, elect a leader and go on with the entity, while its old node hears nothing from them.
+    for (const other of others) world.network.hold(other, where)
+    const saved = add(where, 1)
+    t.is((await during(add(others[0]!, 1))).sum, 3)
+    const read = add(where, 0)
+    await world.advance(1)
+    for (const other of others) {
+      // Their messages about the entity are lost with the connection.
+      world.network.reset(other, where)
+      world.network.release(other, where)
+    }
+    t.is((await during(saved)).sum, 2)
+    t.is((await during(read)).sum, 3)
+  },
+)
 
 slowTest('an entity answers elsewhere within a second, mostly, once its node has crashed', async (t) => {
   const place = (where: string) =>
@@ -698,7 +701,7 @@ test('a client copies the payload of a message before it looks for a server (E1)
   t.deepEqual(await ada.ask('notes', undefined, ASK), [['one'], ['one']])
 })
 
-test('clients that have seen the same cost an entity one answer for each change [real time]', async (t) => {
+slowTest('clients that have seen the same cost an entity one answer for each change [real time]', async (t) => {
   const system = await createSystem({ name: 'alone', log: false })
   t.teardown(() => system.stop())
   let answers = 0
@@ -729,58 +732,61 @@ interface Desk {
 }
 const Desk: Protocol<Desk> = protocol<Desk>('desk')
 
-test('over WebSockets: refs travel to nodes and clients, and a client follows over the loss of its server [real time]', async (t) => {
-  const seeds: string[] = []
-  const start = async (name: string): Promise<readonly [ActorSystem, Entities<Board>]> => {
-    const system = await createSystem({
-      name,
-      log: false,
-      transport: webSocketTransport({ port: 0 }),
-      seeds: [...seeds],
-      membership: { minMembers: 2, foundAfterMs: 200 },
-      expose: [Desk, entitiesOf(Board)],
+slowTest(
+  'over WebSockets: refs travel to nodes and clients, and a client follows over the loss of its server [real time]',
+  async (t) => {
+    const seeds: string[] = []
+    const start = async (name: string): Promise<readonly [ActorSystem, Entities<Board>]> => {
+      const system = await createSystem({
+        name,
+        log: false,
+        transport: webSocketTransport({ port: 0 }),
+        seeds: [...seeds],
+        membership: { minMembers: 2, foundAfterMs: 200 },
+        expose: [Desk, entitiesOf(Board)],
+      })
+      t.teardown(() => system.stop())
+      seeds.push(system.address)
+      const boards = entities(system, board, { shards: 1 })
+      const desk = actor(Desk, (ctx) => ({
+        board: (key) => boards.get(key),
+        notesOf: (ref) => ctx.ask(ref, 'notes'),
+      }))
+      system.register(Desk, system.spawn(desk))
+      return [system, boards]
+    }
+    const nodes = [await start('a'), await start('b'), await start('c')]
+    const [a, boards] = nodes[0]!
+    await boards.get('ada').ask('write', 'one', ASK)
+
+    const desks = a.findAll(Desk)
+    t.is(desks.length, 3)
+    for (const desk of desks) {
+      const ref = (await desk.ask('board', 'ada')) as EntityRef<Board>
+      t.is(ref.path, '/entities/board/ada')
+      t.deepEqual(await ref.follow('notes')[Symbol.asyncIterator]().next(), { done: false, value: ['one'] })
+      t.deepEqual(await desk.ask('notesOf', boards.get('ada')), ['one'])
+    }
+
+    const page = await createClient({ name: 'page', log: false, transport: webSocketTransport(), seeds })
+    t.teardown(() => page.stop())
+    const received = await (await page.find(Desk)).ask('board', 'ada')
+    t.deepEqual(await received.ask('notes'), ['one'])
+    t.is(await received.ask('write', 'two'), 2)
+
+    const ada = clientEntities(page, Board).get('ada')
+    const diary = new Diary(ada.follow('notes'))
+    await diary.until((notes) => notes.length === 2)
+    const server = page.peers[0]!.uid
+    await nodes.find(([{ uid }]) => uid === server)![0].stop()
+    t.is(await ada.ask('write', 'three', ASK), 3)
+    t.deepEqual(await diary.until((notes) => notes.length === 3), ['one', 'two', 'three'])
+    t.like(await t.throwsAsync(ada.ask('$request' as 'notes')), { outcome: 'failed', reason: 'refused' })
+    t.like(await t.throwsAsync(ada.ask('lacking')), {
+      reason: 'unhandled',
+      target: '/entities/board/ada',
+      messageName: 'lacking',
     })
-    t.teardown(() => system.stop())
-    seeds.push(system.address)
-    const boards = entities(system, board, { shards: 1 })
-    const desk = actor(Desk, (ctx) => ({
-      board: (key) => boards.get(key),
-      notesOf: (ref) => ctx.ask(ref, 'notes'),
-    }))
-    system.register(Desk, system.spawn(desk))
-    return [system, boards]
-  }
-  const nodes = [await start('a'), await start('b'), await start('c')]
-  const [a, boards] = nodes[0]!
-  await boards.get('ada').ask('write', 'one', ASK)
-
-  const desks = a.findAll(Desk)
-  t.is(desks.length, 3)
-  for (const desk of desks) {
-    const ref = (await desk.ask('board', 'ada')) as EntityRef<Board>
-    t.is(ref.path, '/entities/board/ada')
-    t.deepEqual(await ref.follow('notes')[Symbol.asyncIterator]().next(), { done: false, value: ['one'] })
-    t.deepEqual(await desk.ask('notesOf', boards.get('ada')), ['one'])
-  }
-
-  const page = await createClient({ name: 'page', log: false, transport: webSocketTransport(), seeds })
-  t.teardown(() => page.stop())
-  const received = await (await page.find(Desk)).ask('board', 'ada')
-  t.deepEqual(await received.ask('notes'), ['one'])
-  t.is(await received.ask('write', 'two'), 2)
-
-  const ada = clientEntities(page, Board).get('ada')
-  const diary = new Diary(ada.follow('notes'))
-  await diary.until((notes) => notes.length === 2)
-  const server = page.peers[0]!.uid
-  await nodes.find(([{ uid }]) => uid === server)![0].stop()
-  t.is(await ada.ask('write', 'three', ASK), 3)
-  t.deepEqual(await diary.until((notes) => notes.length === 3), ['one', 'two', 'three'])
-  t.like(await t.throwsAsync(ada.ask('$request' as 'notes')), { outcome: 'failed', reason: 'refused' })
-  t.like(await t.throwsAsync(ada.ask('lacking')), {
-    reason: 'unhandled',
-    target: '/entities/board/ada',
-    messageName: 'lacking',
-  })
-  for (const _ of [1, 2]) t.is(await ada.ask('write', 'four', { id: 'four' }), 4)
-})
+    for (const _ of [1, 2]) t.is(await ada.ask('write', 'four', { id: 'four' }), 4)
+  },
+)

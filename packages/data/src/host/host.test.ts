@@ -143,7 +143,7 @@ slowTest('the copies of a node that has restarted count as missing until it has 
   t.is(await missing(), 0)
 })
 
-test('the copies of a node count as missing as soon as its connection is lost', async (t) => {
+slowTest('the copies of a node count as missing as soon as its connection is lost', async (t) => {
   const { world, on, during } = await simulated<number>(['a', 'b', 'c'], () => ({}))
   await during(on('a').put('key', 1, ASK))
   while ((await during(on('a').status())).missing > 0) await world.advance(100)
@@ -155,7 +155,7 @@ test('the copies of a node count as missing as soon as its connection is lost', 
 })
 
 for (const replicate of [synchronous(), consensus()])
-  test(`a restarted copy with ${replicate.name} counts as missing until another one can be spared`, async (t) => {
+  slowTest(`a restarted copy with ${replicate.name} counts as missing until another one can be spared`, async (t) => {
     const { world, on, during } = await simulated<string>(['a', 'b', 'c'], () => ({ replicate }))
     await during(on('a').put('key', 'first', ASK))
     const status = (name: string) => during(on(name).status())
@@ -254,7 +254,7 @@ test('watch gives all changes of a key in order while shards split', async (t) =
   }
 })
 
-test('a watcher that was out of reach during a merge gets the last changes of the merged shard', async (t) => {
+slowTest('a watcher that was out of reach during a merge gets the last changes of the merged shard', async (t) => {
   const options = { partition: byRange(), maxShardBytes: 1_000 }
   const names = ['n1', 'n2', 'n3', 'far']
   const optionsOf = (name: string): KeyspaceOptions => ({ ...options, holdsCopies: name !== 'far' })
@@ -350,7 +350,7 @@ test('requests are rejected with the reason before a keyspace has begun, and aft
   await unavailable(own.list({ timeoutMs: 1_000 }).next())
 })
 
-test('a node whose keyspace no other one has joined says so in its log', async (t) => {
+slowTest('a node whose keyspace no other one has joined says so in its log', async (t) => {
   const world = new World({ seed: 1 })
   const errors: string[] = []
   for (const name of ['n1', 'n2', 'n3'])
@@ -365,35 +365,38 @@ test('a node whose keyspace no other one has joined says so in its log', async (
 })
 
 for (const write of [1, 2]) {
-  test(`a keyspace begins although a node crashes during write ${write} of its record, before there are shards`, async (t) => {
-    const world = new World({ seed: 1 })
-    const spaces = new Map<string, Keyspace<number>>()
-    let writes = 0
-    /** Stops the first run of `b` in the middle of that write. */
-    const interrupted = (disk: Disk): Disk => ({
-      open: (name, options) => disk.open(name, options),
-      remove: (name) => disk.remove(name),
-      list: () => disk.list(),
-      sync: () => disk.sync(),
-      rename: (from, to) => {
-        if (!to.endsWith('.node') || ++writes !== write) return disk.rename(from, to)
-        return new Promise(() => {})
-      },
-    })
-    const names = ['a', 'b']
-    for (const name of names)
-      world.add(name, async (node) => {
-        const system = await node.createSystem({ seeds: node.others, membership: { minMembers: 2 }, log: false })
-        const disk = name === 'b' ? interrupted(node.disk) : node.disk
-        spaces.set(name, keyspace<number>(system, 'rows', { shards: 1, disk }))
+  slowTest(
+    `a keyspace begins although a node crashes during write ${write} of its record, before there are shards`,
+    async (t) => {
+      const world = new World({ seed: 1 })
+      const spaces = new Map<string, Keyspace<number>>()
+      let writes = 0
+      /** Stops the first run of `b` in the middle of that write. */
+      const interrupted = (disk: Disk): Disk => ({
+        open: (name, options) => disk.open(name, options),
+        remove: (name) => disk.remove(name),
+        list: () => disk.list(),
+        sync: () => disk.sync(),
+        rename: (from, to) => {
+          if (!to.endsWith('.node') || ++writes !== write) return disk.rename(from, to)
+          return new Promise(() => {})
+        },
       })
-    await world.start()
-    while (writes < write) await world.advance(1)
-    world.crash('b')
-    await world.during(world.boot('b'), 60_000)
-    for (const name of names) await world.during(spaces.get(name)!.put(name, 1, ASK), 60_000)
-    t.is((await world.during(spaces.get('a')!.get('b', ASK), 60_000))?.value, 1)
-  })
+      const names = ['a', 'b']
+      for (const name of names)
+        world.add(name, async (node) => {
+          const system = await node.createSystem({ seeds: node.others, membership: { minMembers: 2 }, log: false })
+          const disk = name === 'b' ? interrupted(node.disk) : node.disk
+          spaces.set(name, keyspace<number>(system, 'rows', { shards: 1, disk }))
+        })
+      await world.start()
+      while (writes < write) await world.advance(1)
+      world.crash('b')
+      await world.during(world.boot('b'), 60_000)
+      for (const name of names) await world.during(spaces.get(name)!.put(name, 1, ASK), 60_000)
+      t.is((await world.during(spaces.get('a')!.get('b', ASK), 60_000))?.value, 1)
+    },
+  )
 }
 
 test('status names a full disk; nothing acknowledged is lost, and writes go on when there is room', async (t) => {
@@ -618,7 +621,7 @@ async function twoLost(replicate: Replication): Promise<string | undefined> {
   return row?.value
 }
 
-test('synchronous copies keep a write when all but one are lost at once', async (t) => {
+slowTest('synchronous copies keep a write when all but one are lost at once', async (t) => {
   t.is(await twoLost(synchronous({ copies: 3 })), 'written')
 })
 
@@ -653,7 +656,7 @@ async function isKept(replicate: Replication): Promise<boolean | null> {
   return null
 }
 
-test('a node with primary-backup acknowledges no write while it is cut off', async (t) => {
+slowTest('a node with primary-backup acknowledges no write while it is cut off', async (t) => {
   t.is(await isKept(primaryBackup()), null)
 })
 
@@ -739,29 +742,32 @@ test('both sides of a partition take writes, and converge to the later one', asy
   t.like(conflicts[0], { key: 'k', earlier: 'left', later: 'right', merged: 'right' })
 })
 
-test('a copy that was replaced while its node was away gives its writes to the others when the node returns', async (t) => {
-  const names = [...NAMES, 'n4']
-  const cluster = await simulated<string>(names, () => ({ replicate: multiWriter(), replaceAfterMs: 1_000 }))
-  const { world, on, during } = cluster
-  await during(on('n1').put('k', 'first', ASK))
-  await world.advance(2_000)
-  const holders = async (asked: string): Promise<readonly (string | null)[]> =>
-    (await during(on(asked).status())).nodes.filter(({ copies }) => copies > 0).map(({ lastName }) => lastName)
-  const away = (await holders('n1'))[0]!
-  const other = names.find((name) => name !== away)!
+slowTest(
+  'a copy that was replaced while its node was away gives its writes to the others when the node returns',
+  async (t) => {
+    const names = [...NAMES, 'n4']
+    const cluster = await simulated<string>(names, () => ({ replicate: multiWriter(), replaceAfterMs: 1_000 }))
+    const { world, on, during } = cluster
+    await during(on('n1').put('k', 'first', ASK))
+    await world.advance(2_000)
+    const holders = async (asked: string): Promise<readonly (string | null)[]> =>
+      (await during(on(asked).status())).nodes.filter(({ copies }) => copies > 0).map(({ lastName }) => lastName)
+    const away = (await holders('n1'))[0]!
+    const other = names.find((name) => name !== away)!
 
-  cutOff(cluster, names, away)
-  await during(on(away).put('k', 'alone', ASK))
-  world.crash(away)
-  world.network.heal()
-  while ((await holders(other)).includes(away)) await world.advance(1_000)
-  t.is((await during(on(other).get('k', ASK)))?.value, 'first')
-  await during(world.boot(away))
-  await world.advance(5_000)
+    cutOff(cluster, names, away)
+    await during(on(away).put('k', 'alone', ASK))
+    world.crash(away)
+    world.network.heal()
+    while ((await holders(other)).includes(away)) await world.advance(1_000)
+    t.is((await during(on(other).get('k', ASK)))?.value, 'first')
+    await during(world.boot(away))
+    await world.advance(5_000)
 
-  t.is((await during(on(away).status())).moving, 0)
-  t.is((await during(on(other).get('k', ASK)))?.value, 'alone')
-})
+    t.is((await during(on(away).status())).moving, 0)
+    t.is((await during(on(other).get('k', ASK)))?.value, 'alone')
+  },
+)
 
 test('counters add up what both sides have counted', async (t) => {
   t.deepEqual((await parted(counters(), 10, 13, 8)).values, [11, 11, 11])

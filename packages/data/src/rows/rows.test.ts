@@ -488,40 +488,43 @@ function changesOf(machine: RowsMachine): ChangeRecord[] {
   }
 }
 
-test('spans move while their keys are written, requests are lost and repeated, and several nodes carry it out', async (t) => {
-  for (let seed = 0; seed < times(30, 600); seed++) {
-    const world = new World(seed)
-    const { network, shards } = world
-    const ends = ['', '3', '8', 'c', 'k', 'u']
-    const control = async (): Promise<void> => {
-      for (let transfer = 1; transfer <= 4; transfer++) {
-        const from = network.below(2)
-        const [source, target] = [shards[from]!, shards[1 - from]!]
-        const at = network.below(ends.length)
-        const span = { from: ends[at]!, to: ends[at + 1 + network.below(ends.length)] ?? null }
-        const move = (): Promise<boolean> =>
-          transferSpan({ transfer, span }, source, target, { pageRows: 1 + network.below(4) })
-        const isInside = (key: string): boolean =>
-          world.positionOf(key) >= span.from && (span.to === null || world.positionOf(key) < span.to)
-        const before = world.owners()
-        const isCancelled =
-          network.below(4) === 0 ? world.again(() => cancelTransfer({ transfer, span }, source, target)) : false
-        // One of the nodes may be done long before the other.
-        const late = network.below(2) === 0 ? world.again(move) : null
-        const isMoved = await world.again(move)
-        if (await isCancelled) t.false(isMoved, `seed ${seed}`)
-        const after = world.owners()
-        for (const [i, key] of keys.entries())
-          t.deepEqual(after[i], isMoved && isInside(key) ? [1 - from] : before[i], `seed ${seed}, ${key}`)
-        if (network.below(2) === 0) await late
+slowTest(
+  'spans move while their keys are written, requests are lost and repeated, and several nodes carry it out',
+  async (t) => {
+    for (let seed = 0; seed < times(30, 600); seed++) {
+      const world = new World(seed)
+      const { network, shards } = world
+      const ends = ['', '3', '8', 'c', 'k', 'u']
+      const control = async (): Promise<void> => {
+        for (let transfer = 1; transfer <= 4; transfer++) {
+          const from = network.below(2)
+          const [source, target] = [shards[from]!, shards[1 - from]!]
+          const at = network.below(ends.length)
+          const span = { from: ends[at]!, to: ends[at + 1 + network.below(ends.length)] ?? null }
+          const move = (): Promise<boolean> =>
+            transferSpan({ transfer, span }, source, target, { pageRows: 1 + network.below(4) })
+          const isInside = (key: string): boolean =>
+            world.positionOf(key) >= span.from && (span.to === null || world.positionOf(key) < span.to)
+          const before = world.owners()
+          const isCancelled =
+            network.below(4) === 0 ? world.again(() => cancelTransfer({ transfer, span }, source, target)) : false
+          // One of the nodes may be done long before the other.
+          const late = network.below(2) === 0 ? world.again(move) : null
+          const isMoved = await world.again(move)
+          if (await isCancelled) t.false(isMoved, `seed ${seed}`)
+          const after = world.owners()
+          for (const [i, key] of keys.entries())
+            t.deepEqual(after[i], isMoved && isInside(key) ? [1 - from] : before[i], `seed ${seed}, ${key}`)
+          if (network.below(2) === 0) await late
+        }
       }
+      const done = [control(), world.client(60), world.client(60), world.clock()]
+      await network.run()
+      await Promise.all(done)
+      t.deepEqual(world.problems(), [], `seed ${seed}`)
     }
-    const done = [control(), world.client(60), world.client(60), world.clock()]
-    await network.run()
-    await Promise.all(done)
-    t.deepEqual(world.problems(), [], `seed ${seed}`)
-  }
-})
+  },
+)
 
 slowTest('a shard frees overwritten values that its history no longer has', async (t) => {
   setFlagsFromString('--expose-gc')

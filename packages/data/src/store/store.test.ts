@@ -1,6 +1,7 @@
 import { createSystem, InvalidOptionError, NameTakenError, protocol } from '@troupe/core'
 import { World } from '@troupe/testkit'
 import test from 'ava'
+import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { entities, entity, KeyspaceUnavailableError, keyspace, store } from '../index.ts'
 import { memoryTables } from '../rows/table.ts'
 import { StoreCluster } from '../testing/store-cluster.ts'
@@ -37,7 +38,7 @@ test('store rejects options after the first keyspace, and a name clash names its
   t.throws(() => keyspace(system, 'counter'), { instanceOf: NameTakenError, message: /^entity type "counter"/ })
 })
 
-test('one drain empties a node in all keyspaces, also in one that it has joined in a later run', async (t) => {
+slowTest('one drain empties a node in all keyspaces, also in one that it has joined in a later run', async (t) => {
   const cluster = await StoreCluster.start('abcd', { keyspaces: { first: { shards: 4 } } })
   for (const node of 'abcd') {
     await cluster.restart(node, { keyspaces: { first: { shards: 4 }, second: { shards: 4 } } })
@@ -70,7 +71,7 @@ test('a drain counts as moving until the replica of the shard map has moved too'
   await cluster.settle()
 })
 
-test('the other nodes serve all rows after two of five have stopped at the same moment', async (t) => {
+slowTest('the other nodes serve all rows after two of five have stopped at the same moment', async (t) => {
   const cluster = await StoreCluster.start('abcde', { minMembers: 3, keyspaces: { rows: { shards: 10 } } })
   await cluster.fill('a', 100)
   // Replicas are placed in the order of the ids, so the first two nodes have shards in common.
@@ -80,7 +81,7 @@ test('the other nodes serve all rows after two of five have stopped at the same 
 })
 
 for (const stopping of [2, 3])
-  test(`each shard keeps three replicas when ${stopping} of four nodes stop at the same moment`, async (t) => {
+  slowTest(`each shard keeps three replicas when ${stopping} of four nodes stop at the same moment`, async (t) => {
     const cluster = await StoreCluster.start('abcd', { keyspaces: { rows: { shards: 4 } } })
     await cluster.fill('a', 40)
     await cluster.stop('abc'.slice(0, stopping))
@@ -115,7 +116,7 @@ test('a cluster grows from one node to three and shrinks to one, which remove al
   t.like(await cluster.during(cluster.store('c').status()), { missing: 0, moving: 0 })
 })
 
-test('remove replaces a lost node by its name after all others have restarted, and forgets it', async (t) => {
+slowTest('remove replaces a lost node by its name after all others have restarted, and forgets it', async (t) => {
   const cluster = await StoreCluster.start('abc')
   await cluster.fill('a', 50)
   await cluster.stop('abc')
@@ -127,7 +128,7 @@ test('remove replaces a lost node by its name after all others have restarted, a
   t.deepEqual([nodes.map(({ name, copies }) => `${name} ${copies}`).sort(), missing], [['a 1', 'b 1', 'd 1'], 0])
 })
 
-test('a move that cannot end shows its phase and its cause, and remove refuses without a majority', async (t) => {
+slowTest('a move that cannot end shows its phase and its cause, and remove refuses without a majority', async (t) => {
   const cluster = await StoreCluster.start('abc', { copies: 1, keyspaces: { rows: { shards: 3 } } })
   cluster.world.crash('c')
   await cluster.world.advance(5_000)
@@ -150,44 +151,52 @@ test('a move that cannot end shows its phase and its cause, and remove refuses w
 })
 
 for (const copies of [3, 2])
-  test(`a replica that differs from ${copies - 1} others is ${copies === 3 ? 'rebuilt' : 'reported'}`, async (t) => {
-    const tables = []
-    const rows = { tables: () => tables[tables.push(memoryTables()) - 1], drop: () => {} }
-    const cluster = new StoreCluster()
-    await cluster.start('a', { copies, keyspaces: { rows: { rows } } })
-    await cluster.start('bc'.slice(0, copies - 1), { copies })
-    await cluster.settle()
-    // The last row is on the second page.
-    await cluster.fill('a', 4_500)
-    await cluster.world.advance(1_000)
-    const row = tables.at(-1).rows.get('k999')
-    tables
-      .at(-1)
-      .rows.set('k999', { ...row, value: row.value.map((byte, i, all) => byte ^ Number(i === all.length - 1)) })
-    await cluster.world.advance(110_000)
-    const { nodes, missing } = await cluster.during(cluster.store('b').status())
-    if (copies === 2) t.regex(nodes.map(({ problem }) => problem).join(), /differ, and no majority agrees/)
-    else {
-      t.is(cluster.log.filter((line) => line.includes('on a differs from the others and is being rebuilt')).length, 1)
-      t.deepEqual([tables.at(-1).rows.get('k999')?.value, missing], [row.value, 0])
-    }
-  })
+  slowTest(
+    `a replica that differs from ${copies - 1} others is ${copies === 3 ? 'rebuilt' : 'reported'}`,
+    async (t) => {
+      const tables = []
+      const rows = { tables: () => tables[tables.push(memoryTables()) - 1], drop: () => {} }
+      const cluster = new StoreCluster()
+      await cluster.start('a', { copies, keyspaces: { rows: { rows } } })
+      await cluster.start('bc'.slice(0, copies - 1), { copies })
+      await cluster.settle()
+      // The last row is on the second page.
+      await cluster.fill('a', 4_500)
+      await cluster.world.advance(1_000)
+      const row = tables.at(-1).rows.get('k999')
+      tables
+        .at(-1)
+        .rows.set('k999', { ...row, value: row.value.map((byte, i, all) => byte ^ Number(i === all.length - 1)) })
+      await cluster.world.advance(110_000)
+      const { nodes, missing } = await cluster.during(cluster.store('b').status())
+      if (copies === 2) t.regex(nodes.map(({ problem }) => problem).join(), /differ, and no majority agrees/)
+      else {
+        t.is(cluster.log.filter((line) => line.includes('on a differs from the others and is being rebuilt')).length, 1)
+        t.deepEqual([tables.at(-1).rows.get('k999')?.value, missing], [row.value, 0])
+      }
+    },
+  )
 
-test('20 idle keyspaces cause at most twice the events of 2, and a node that is lost is still replaced', async (t) => {
-  const events = async (count) => {
-    const keyspaces = Object.fromEntries(Array.from({ length: count }, (_, i) => [`k${i}`, { replaceAfterMs: 5_000 }]))
-    const cluster = await StoreCluster.start('abcd', { keyspaces })
-    await cluster.fill('a', 1, 'k0')
-    await cluster.world.advance(12_000)
-    const before = cluster.world.trace.count
-    await cluster.world.advance(30_000)
-    return { cluster, events: cluster.world.trace.count - before }
-  }
-  const [few, many] = [await events(2), await events(20)]
-  t.log(few.events, many.events)
-  t.true(many.events < 2 * few.events)
-  const { cluster } = few
-  cluster.world.crash('d')
-  await cluster.world.advance(20_000)
-  t.is((await cluster.during(cluster.store('a').status())).missing, 0)
-})
+slowTest(
+  '20 idle keyspaces cause at most twice the events of 2, and a node that is lost is still replaced',
+  async (t) => {
+    const events = async (count) => {
+      const keyspaces = Object.fromEntries(
+        Array.from({ length: count }, (_, i) => [`k${i}`, { replaceAfterMs: 5_000 }]),
+      )
+      const cluster = await StoreCluster.start('abcd', { keyspaces })
+      await cluster.fill('a', 1, 'k0')
+      await cluster.world.advance(12_000)
+      const before = cluster.world.trace.count
+      await cluster.world.advance(30_000)
+      return { cluster, events: cluster.world.trace.count - before }
+    }
+    const [few, many] = [await events(2), await events(20)]
+    t.log(few.events, many.events)
+    t.true(many.events < 2 * few.events)
+    const { cluster } = few
+    cluster.world.crash('d')
+    await cluster.world.advance(20_000)
+    t.is((await cluster.during(cluster.store('a').status())).missing, 0)
+  },
+)

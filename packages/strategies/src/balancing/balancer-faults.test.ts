@@ -580,51 +580,54 @@ test('a strategy that learns from reports gets the load of a node with each answ
   )
 })
 
-test('a balancer over WebSockets sends no job twice when a node is lost and another one joins [real time]', async (t) => {
-  const done: string[] = []
-  const worker = async (name: string, seeds: readonly string[]) => {
-    const transport = webSocketTransport({ port: 0 })
-    const system = await createSystem({ ...patient, name, transport, seeds, reconnectMinMs: 20 })
-    const work = async (job: string): Promise<string> => {
-      done.push(job)
-      await new Promise((resolve) => setTimeout(resolve, 1))
-      return name
+slowTest(
+  'a balancer over WebSockets sends no job twice when a node is lost and another one joins [real time]',
+  async (t) => {
+    const done: string[] = []
+    const worker = async (name: string, seeds: readonly string[]) => {
+      const transport = webSocketTransport({ port: 0 })
+      const system = await createSystem({ ...patient, name, transport, seeds, reconnectMinMs: 20 })
+      const work = async (job: string): Promise<string> => {
+        done.push(job)
+        await new Promise((resolve) => setTimeout(resolve, 1))
+        return name
+      }
+      system.register(Desk, system.spawn(node(actor(Desk, () => ({ work })))))
+      return { system, transport }
     }
-    system.register(Desk, system.spawn(node(actor(Desk, () => ({ work })))))
-    return { system, transport }
-  }
-  const a = await worker('a', [])
-  const b = await worker('b', [a.system.address])
-  const seeds = [a.system.address, b.system.address]
-  const here = await createSystem({ ...patient, name: 'here', transport: webSocketTransport({ port: 0 }), seeds })
-  t.teardown(() => Promise.all([a.system, here].map((system) => system.stop())))
-  const ref = here.spawn(balancer<Desk>({ strategy: new RoundRobin(), follow: Desk }))
-  const ask = (prefix: string, jobs: number): Promise<string>[] =>
-    Array.from({ length: jobs }, (_, i) =>
-      ref.ask('work', `${prefix} ${i}`).catch((error) => `${prefix} ${i}: ${error.cause?.causeCode}`),
+    const a = await worker('a', [])
+    const b = await worker('b', [a.system.address])
+    const seeds = [a.system.address, b.system.address]
+    const here = await createSystem({ ...patient, name: 'here', transport: webSocketTransport({ port: 0 }), seeds })
+    t.teardown(() => Promise.all([a.system, here].map((system) => system.stop())))
+    const ref = here.spawn(balancer<Desk>({ strategy: new RoundRobin(), follow: Desk }))
+    const ask = (prefix: string, jobs: number): Promise<string>[] =>
+      Array.from({ length: jobs }, (_, i) =>
+        ref.ask('work', `${prefix} ${i}`).catch((error) => `${prefix} ${i}: ${error.cause?.causeCode}`),
+      )
+    while (new Set(await Promise.all(ask('first', 2))).size < 2);
+    done.length = 0
+
+    const jobs = ask('job', 100)
+    const one = await Promise.race(jobs)
+    await b.transport.close()
+    const answers = await Promise.all(jobs)
+    await worker('c', [here.address]).then((c) => t.teardown(() => c.system.stop()))
+    while (!(await Promise.all(ask('last', 4))).includes('c'));
+
+    const begun = done.filter((job) => job.startsWith('job'))
+    const kinds = new Set(answers.map((answer) => answer.replace(/^job \d+: /, '')))
+    t.regex(one, /^[ab]$/)
+    t.is(new Set(begun).size, begun.length, 'none is done twice')
+    t.true(answers.every((answer, i) => answer.includes(':') || begun.includes(`job ${i}`)))
+    t.true(kinds.has('a') && kinds.has('ASK_UNKNOWN'))
+    t.true(
+      [...kinds].every((kind) => ['a', 'b', 'ASK_UNKNOWN'].includes(kind)),
+      [...kinds].join(),
     )
-  while (new Set(await Promise.all(ask('first', 2))).size < 2);
-  done.length = 0
-
-  const jobs = ask('job', 100)
-  const one = await Promise.race(jobs)
-  await b.transport.close()
-  const answers = await Promise.all(jobs)
-  await worker('c', [here.address]).then((c) => t.teardown(() => c.system.stop()))
-  while (!(await Promise.all(ask('last', 4))).includes('c'));
-
-  const begun = done.filter((job) => job.startsWith('job'))
-  const kinds = new Set(answers.map((answer) => answer.replace(/^job \d+: /, '')))
-  t.regex(one, /^[ab]$/)
-  t.is(new Set(begun).size, begun.length, 'none is done twice')
-  t.true(answers.every((answer, i) => answer.includes(':') || begun.includes(`job ${i}`)))
-  t.true(kinds.has('a') && kinds.has('ASK_UNKNOWN'))
-  t.true(
-    [...kinds].every((kind) => ['a', 'b', 'ASK_UNKNOWN'].includes(kind)),
-    [...kinds].join(),
-  )
-  await b.system.stop()
-})
+    await b.system.stop()
+  },
+)
 
 async function keysOf(ref: Ref<Desk>, name: string): Promise<string[]> {
   const keys = Array.from({ length: 30 }, (_, i) => `key ${i}`)

@@ -12,7 +12,7 @@ import {
 } from '@troupe/core'
 import { type ManualRuntime, manualRuntime } from '@troupe/core/testing'
 import test from 'ava'
-import { isSlow } from '../../../../scripts/testing/slow-suite.ts'
+import { isSlow, slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { within } from '../testing/within.ts'
 import type { Reporting } from './chooser.ts'
 import {
@@ -430,7 +430,7 @@ for (const [name, strategy] of Object.entries(strategies)) {
   })
 }
 
-test('errors that all targets answer alike neither eject one nor divert requests', async (t) => {
+slowTest('errors that all targets answer alike neither eject one nor divert requests', async (t) => {
   const { system, targets, states, load } = await errorStage(true)
   const front = system.spawn(balancer<Work>({ strategy: new LeastConnections(), targets }))
 

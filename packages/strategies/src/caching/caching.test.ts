@@ -57,7 +57,7 @@ for (const by of ['delete', 'set', 'clear'] as const) {
   })
 }
 
-test('a store, a listener or a source that always fails makes a short log', async (t) => {
+slowTest('a store, a listener or a source that always fails makes a short log', async (t) => {
   const broken = (): never => {
     throw new Error('no disk')
   }

@@ -728,16 +728,19 @@ test('raft rejects options that would make a group unsafe or useless', (t) => {
     t.throws(() => raft(Things, things, { id: 'a', ...options }), { instanceOf: InvalidOptionError })
 })
 
-test('a client whose session has expired gets one error, and continues with a new session [real time]', async (t) => {
-  const [system] = await nodes(t, ['a'])
-  const ref = start(system!, { members: ['a'] })
-  const client = system!.spawn(raftClient(Things))
-  await client.ask('write', 'first')
-  await Promise.all(Array.from({ length: 4_096 }, () => ref.ask('$open')))
+slowTest(
+  'a client whose session has expired gets one error, and continues with a new session [real time]',
+  async (t) => {
+    const [system] = await nodes(t, ['a'])
+    const ref = start(system!, { members: ['a'] })
+    const client = system!.spawn(raftClient(Things))
+    await client.ask('write', 'first')
+    await Promise.all(Array.from({ length: 4_096 }, () => ref.ask('$open')))
 
-  await t.throwsAsync(client.ask('write', 'second'), { message: /session .* has expired/ })
-  t.is(await client.ask('write', 'third'), 2)
-})
+    await t.throwsAsync(client.ask('write', 'second'), { message: /session .* has expired/ })
+    t.is(await client.ask('write', 'third'), 2)
+  },
+)
 
 test('a member without room for a snapshot goes on, and one without room for its log returns when there is some', async (t) => {
   const runtime = manualRuntime()

@@ -295,7 +295,7 @@ test('a replica rejects an appointment for its present epoch or an earlier one',
   await t.throwsAsync(group.appoint(1), { code: 'NOT_APPOINTED' })
 })
 
-test('synchronous: no acknowledged write is lost or applied twice after any cuts and appointments', async (t) => {
+slowTest('synchronous: no acknowledged write is lost or applied twice after any cuts and appointments', async (t) => {
   const step = fc.oneof(
     { weight: 6, arbitrary: fc.constant('write' as const) },
     fc.constantFrom('cut' as const, 'heal' as const, 'appoint' as const),
@@ -441,7 +441,7 @@ async function group(
   }
 }
 
-test('diskEntries: after any crash and failed sync each key has its last saved value or a later one', async (t) => {
+slowTest('diskEntries: after any crash and failed sync each key has its last saved value or a later one', async (t) => {
   for (let seed = 1; seed <= times(20, 1_000); seed++) {
     const { runtime, disk, start, settle } = stage(seed, { failedSyncPerMillion: seed % 2 === 0 ? 0 : 100_000 })
     const { random } = runtime

@@ -1,6 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
-import { times } from '../../../../scripts/testing/slow-suite.ts'
+import { slowTest, times } from '../../../../scripts/testing/slow-suite.ts'
 import { canonical } from './canonical.ts'
 import { convergence } from './convergence.ts'
 import { counterInterval } from './counters.ts'
@@ -652,7 +652,7 @@ test('history lines: at equal times a process completes an operation before it i
 })
 
 // With quadratic time this would take minutes.
-test('history lines: 100,000 events of one process at the same time keep their order', (t) => {
+slowTest('history lines: 100,000 events of one process at the same time keep their order', (t) => {
   const types = Array.from({ length: 100_000 }, (_, i) => (i % 2 === 0 ? 'invoke' : 'ok'))
 
   const history = readHistory(types.map((type, i) => [i + 1, { t: 1, process: 1, type, f: 'read', value: i }] as const))
@@ -816,7 +816,7 @@ test('keys are checked separately and in turns, so a hard key does not hide the 
   t.like(checkLinearizable([...hardHistory(), ...easy], registerModel(), { maxSteps: 4_000 }), { key: 'easy' })
 })
 
-test('a search over its limit of time or memory returns unknown with the keys', (t) => {
+slowTest('a search over its limit of time or memory returns unknown with the keys', (t) => {
   const history = hardHistory().map((event) => ({ ...event, key: 'crowd' }))
 
   t.deepEqual(checkLinearizable(history, registerModel(), { maxSteps: 2_000 }), {
@@ -1113,7 +1113,7 @@ for (const [name, reference] of Object.entries(references)) {
 
 // Without the queue: it remembers the order of its items, so it has unlimited states.
 for (const [name, reference] of Object.entries({ register, keyValue, lock, counter, set })) {
-  test(`the verdict on longer histories equals that of a simple search with memory: ${name}`, (t) => {
+  slowTest(`the verdict on longer histories equals that of a simple search with memory: ${name}`, (t) => {
     const seen = { ok: 0, illegal: 0 }
     fc.assert(
       fc.property(fc.array(fc.nat(1 << 20), { minLength: 350, maxLength: 400, size: 'max' }), (draws) => {

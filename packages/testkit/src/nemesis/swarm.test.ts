@@ -1,6 +1,7 @@
 import { SeededRandom } from '@troupe/core'
 import test from 'ava'
 import fc from 'fast-check'
+import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { World } from '../simulation/world.ts'
 import { applyNemesis, namedLeader } from './apply.ts'
 import { FAULT_KINDS, type FaultKind, type FaultOptions } from './fault-options.ts'
@@ -66,7 +67,7 @@ test('each lasting fault ends, unless the run ends first', (t) => {
   t.pass()
 })
 
-test('each run has at least one kind of faults, and every kind occurs in some run', (t) => {
+slowTest('each run has at least one kind of faults, and every kind occurs in some run', (t) => {
   const seen = new Map<string, number>()
   for (let seed = 0; seed < 200; seed++) {
     for (const op of new Set(draw(seed, { meanGapMs: 300 }).map(({ op }) => op))) seen.set(op, (seen.get(op) ?? 0) + 1)
@@ -219,7 +220,7 @@ const FAULTS: Record<string, readonly [begin: NemesisAction, end: NemesisAction 
   reset: [{ op: 'reset', from: 'a', to: 'b' }, null],
 }
 
-test('each network fault disconnects two nodes, and its end reconnects them', async (t) => {
+slowTest('each network fault disconnects two nodes, and its end reconnects them', async (t) => {
   for (const [name, [begin, end]] of Object.entries(FAULTS)) {
     const world = await two()
     await world.until('no connection', () => connected(world))

@@ -1,6 +1,7 @@
 import { actor, protocol } from '@troupe/core'
 import { proofs } from '@troupe/core/client'
 import test from 'ava'
+import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { assertNoViolations, explore } from '../explorer/explore.ts'
 import { scenario } from './scenario.ts'
 import { simulate } from './simulate.ts'
@@ -51,7 +52,7 @@ test('real clients reach what a node exposes, and nothing else', async (t) => {
   })
 })
 
-test('real clients take the options of a page', async (t) => {
+slowTest('real clients take the options of a page', async (t) => {
   const clientSecret = 'a secret of all the clients'
   const ofNode = { expose: [Door], secret: 'a secret of all the nodes', clientSecret }
 
@@ -62,7 +63,7 @@ test('real clients take the options of a page', async (t) => {
   t.throws(() => knocking({ realClients: 'yes' }), { message: /realClients.*true, false, or client options/ })
 })
 
-test('real clients run the same for a seed under all faults, and find a restarted node', async (t) => {
+slowTest('real clients run the same for a seed under all faults, and find a restarted node', async (t) => {
   const faulty = knocking({ realClients: true, durationMs: 10_000, faults: { maxDown: 1 } }, { expose: [Door] })
   const nemesis = [
     { atMs: 500, op: 'crash', node: 'n1' },
@@ -84,7 +85,7 @@ test('a seed in which no client got an answer is reported, and replaced by a fur
   t.notThrows(() => assertNoViolations(exploration))
 })
 
-test('an exploration fails if further seeds are unanswered too, even if settle got answers', async (t) => {
+slowTest('an exploration fails if further seeds are unanswered too, even if settle got answers', async (t) => {
   const settle = (cluster) => cluster.operation('read', {}, async () => 1)
 
   const exploration = await withNodeDown((seed) => seed > 2, { settle })

@@ -199,7 +199,7 @@ test('the seed can choose the number of nodes, and a scenario their names', asyn
   t.deepEqual([named.nodes, named.seed], [['oslo', 'rome'], 'deadbeef'])
 })
 
-test('a text of digits is the same seed as the number, and any other text is a seed too', async (t) => {
+slowTest('a text of digits is the same seed as the number, and any other text is a seed too', async (t) => {
   const [number, digits, text] = [
     await counted(7),
     await counted(7, { seed: '7' }),
@@ -466,37 +466,40 @@ slowTest(
   },
 )
 
-test('an endless loop, or an endless chain of promises, is aborted, with the same run each time [real time]', async (t) => {
-  const Loop = protocol<{ sync: () => void; async: () => Promise<void> }>('loop')
-  for (const how of ['sync', 'async'] as const) {
-    const hanging = alone({
-      durationMs: 1_000,
-      async start(node) {
-        const system = await node.createSystem()
-        const loop = actor(Loop, () => ({
-          sync: () => {
-            for (;;);
-          },
-          async: async () => {
-            for (;;) await null
-          },
-        }))
-        const ref = system.spawn(loop, { name: 'one' })
-        node.runtime.scheduler.after(500, () => ref.tell(how))
-      },
-    })
+slowTest(
+  'an endless loop, or an endless chain of promises, is aborted, with the same run each time [real time]',
+  async (t) => {
+    const Loop = protocol<{ sync: () => void; async: () => Promise<void> }>('loop')
+    for (const how of ['sync', 'async'] as const) {
+      const hanging = alone({
+        durationMs: 1_000,
+        async start(node) {
+          const system = await node.createSystem()
+          const loop = actor(Loop, () => ({
+            sync: () => {
+              for (;;);
+            },
+            async: async () => {
+              for (;;) await null
+            },
+          }))
+          const ref = system.spawn(loop, { name: 'one' })
+          node.runtime.scheduler.after(500, () => ref.tell(how))
+        },
+      })
 
-    const run = await simulate({ scenario: hanging, seed: 1, turnLimitMs: 300 })
-    const again = await simulate({ scenario: hanging, seed: 1, turnLimitMs: 250 })
+      const run = await simulate({ scenario: hanging, seed: 1, turnLimitMs: 300 })
+      const again = await simulate({ scenario: hanging, seed: 1, turnLimitMs: 250 })
 
-    t.like(run.violations[0], { kind: 'crash', name: 'livelock', node: 'n1' })
-    t.regex(
-      run.violations[0]!.message,
-      /a turn did not finish within 300 ms of real time \(last active: \/user\/one with "a?sync"/,
-    )
-    t.deepEqual([again.hash, again.events, again.simulatedMs], [run.hash, run.events, run.simulatedMs])
-  }
-})
+      t.like(run.violations[0], { kind: 'crash', name: 'livelock', node: 'n1' })
+      t.regex(
+        run.violations[0]!.message,
+        /a turn did not finish within 300 ms of real time \(last active: \/user\/one with "a?sync"/,
+      )
+      t.deepEqual([again.hash, again.events, again.simulatedMs], [run.hash, run.events, run.simulatedMs])
+    }
+  },
+)
 
 slowTest(
   'actors that send each other messages for ever at one instant are a violation that names the messages [real time]',
@@ -772,7 +775,7 @@ test('code outside the run can use the world between turns of the host', async (
   t.deepEqual(world.violations, [])
 })
 
-test.serial('ambient APIs are restored after a run, after a failed one too, and between its turns', async (t) => {
+slowTest('ambient APIs are restored after a run, after a failed one too, and between its turns', async (t) => {
   const before = { Date, now: Date.now, setTimeout, random: Math.random, existsSync, randomUUID }
   const listeners = process.rawListeners('unhandledRejection')
   const world = new World()

@@ -281,30 +281,33 @@ test('process.exit ends the simulated process alone', async (t) => {
   t.deepEqual(steps, ['start 1', 'start 2', 'start 3', 'goes on'])
 })
 
-test('a node with exitWhenDown ends its process when its side of a partition stops, and is started again', async (t) => {
-  const world = new World({ restartMs: 1_000 })
-  for (const name of ['a', 'b', 'c'])
-    world.add(name, (node) =>
-      node.createSystem({ seeds: node.others, membership: { minMembers: 2 }, exitWhenDown: true, log: false }),
+slowTest(
+  'a node with exitWhenDown ends its process when its side of a partition stops, and is started again',
+  async (t) => {
+    const world = new World({ restartMs: 1_000 })
+    for (const name of ['a', 'b', 'c'])
+      world.add(name, (node) =>
+        node.createSystem({ seeds: node.others, membership: { minMembers: 2 }, exitWhenDown: true, log: false }),
+      )
+    await world.start()
+    await world.advance(10_000)
+
+    world.network.partition([['a'], ['b', 'c']])
+    await world.advance(20_000)
+    world.network.heal()
+    await world.advance(20_000)
+
+    t.true(world.nodes.get('a')!.incarnation > 1)
+    t.is(world.nodes.get('b')!.incarnation, 1)
+    t.deepEqual(
+      systemOf(world, 'a')
+        .members.filter(({ state }) => state === 'up')
+        .map(({ name }) => name)
+        .sort(),
+      ['a', 'b', 'c'],
     )
-  await world.start()
-  await world.advance(10_000)
-
-  world.network.partition([['a'], ['b', 'c']])
-  await world.advance(20_000)
-  world.network.heal()
-  await world.advance(20_000)
-
-  t.true(world.nodes.get('a')!.incarnation > 1)
-  t.is(world.nodes.get('b')!.incarnation, 1)
-  t.deepEqual(
-    systemOf(world, 'a')
-      .members.filter(({ state }) => state === 'up')
-      .map(({ name }) => name)
-      .sort(),
-    ['a', 'b', 'c'],
-  )
-})
+  },
+)
 
 test('clocks of processes differ, except in fifo mode', async (t) => {
   const show = async (mode: 'fifo' | 'explore'): Promise<number[]> => {

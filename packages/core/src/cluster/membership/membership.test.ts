@@ -67,7 +67,7 @@ test('all members see a crashed one as unreachable, down and removed, in this or
   t.true(allSee(loop, ['n0', 'n1', 'n2', 'n4']))
 })
 
-test('no healthy member is down while 20 % of the messages are lost', (t) => {
+slowTest('no healthy member is down while 20 % of the messages are lost', (t) => {
   for (let seed = 1; seed <= times(1, 10); seed++) {
     const loop = settled(6, { seed, membership: QUICK })
     loop.lossPerMille = 200
@@ -149,7 +149,7 @@ test('only the side with the majority continues, and the other one stops (law 14
   t.pass()
 })
 
-test('at most one of three members is down after one was cut off, whenever it is heard again', (t) => {
+slowTest('at most one of three members is down after one was cut off, whenever it is heard again', (t) => {
   const lost: string[] = []
   // It takes a rare order of probes to lose two: the first seeds have it.
   const seeds = [15, 39, 45, 55, 67, 76, ...Array.from({ length: times(0, 150) }, (_, i) => 100 + i)]
@@ -181,7 +181,7 @@ slowTest('a majority continues also if one of it has just joined', (t) => {
   t.deepEqual(stopped, [])
 })
 
-test('all members of a side stop as soon as the first of them has decided so', (t) => {
+slowTest('all members of a side stop as soon as the first of them has decided so', (t) => {
   for (let seed = 1; seed <= 10; seed++) {
     const loop = settled(7, { seed })
     const side = (uid: string): boolean => uid < 'n3'
@@ -213,7 +213,7 @@ test('at most one side continues if a partition begins while a node joins (law 1
   t.deepEqual(both, [])
 })
 
-test('at most one side continues if a partition begins while a member leaves slowly (law 14)', (t) => {
+slowTest('at most one side continues if a partition begins while a member leaves slowly (law 14)', (t) => {
   const both: string[] = []
   for (const strategy of [keepMajority, keepOldest]) {
     for (let seed = 1; seed <= times(6, 30); seed++) {

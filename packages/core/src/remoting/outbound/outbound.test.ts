@@ -298,7 +298,7 @@ function hex(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString('hex')
 }
 
-test('a lost link reports each of 200,000 waiting answers', (t) => {
+slowTest('a lost link reports each of 200,000 waiting answers', (t) => {
   const queue = new SendQueue(new Traffic())
   const question = { target: '/user/x', message: 'get' }
   for (let i = 0; i < 200_000; i++) queue.pushAnswer([Kind.failure, i, 'handler', '', '', null], 0, question)
@@ -319,7 +319,7 @@ slowTest('waiting answers count by their size in memory: 700,000 empty ones are 
 const MAX_WAITING = 65_536
 const payload = { bytes: Uint8Array.of(0xf6), start: 0, end: 1 }
 
-test('messages go to 65,536 actors of a peer without credit; one more is rejected until it gives some', (t) => {
+slowTest('messages go to 65,536 actors of a peer without credit; one more is rejected until it gives some', (t) => {
   const queue = new SendQueue(new Traffic())
   queue.connected(LARGE_PORTIONS)
   const push = (to: number): boolean => {

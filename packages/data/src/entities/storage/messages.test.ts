@@ -31,51 +31,54 @@ const range = (length) => Array.from({ length }, (_, i) => i)
 for (const isKilled of [false, true]) {
   const fault = isKilled ? 'a kill' : 'a lost connection'
 
-  test(`a repeated request gets its first outcome after ${fault}, in the order of its sender (E3, E4)`, async (t) => {
-    const cluster = await EntityCluster.start(
-      {
-        list: list((ctx, state) => ({
-          refuse: () => {
-            state.items.push('refused')
-            return ctx.replyError(Object.assign(new RangeError('too low'), { code: 'LOW' }))
-          },
-          failIfEmpty: () => {
-            if (state.items.length === 0) throw new Error('empty')
-            state.items.push('late')
-          },
-          friend: () => ({ length: state.items.push('friend'), ref: ctx.entity(List, 'y') }),
-          large: () => 'x'.repeat(20_000 + state.items.push('large')),
-        })),
-      },
-      { ...THREE, idleMs: 1 },
-    )
-    const names = ['clear', 'failIfEmpty', 'read', 'refuse', 'friend', 'large']
-    const send = async () => {
-      const outcomes = []
-      for (const name of names) {
-        outcomes.push(cluster.send('x', name))
-        // The entity leaves memory in between.
-        await cluster.world.sleep(30)
+  slowTest(
+    `a repeated request gets its first outcome after ${fault}, in the order of its sender (E3, E4)`,
+    async (t) => {
+      const cluster = await EntityCluster.start(
+        {
+          list: list((ctx, state) => ({
+            refuse: () => {
+              state.items.push('refused')
+              return ctx.replyError(Object.assign(new RangeError('too low'), { code: 'LOW' }))
+            },
+            failIfEmpty: () => {
+              if (state.items.length === 0) throw new Error('empty')
+              state.items.push('late')
+            },
+            friend: () => ({ length: state.items.push('friend'), ref: ctx.entity(List, 'y') }),
+            large: () => 'x'.repeat(20_000 + state.items.push('large')),
+          })),
+        },
+        { ...THREE, idleMs: 1 },
+      )
+      const names = ['clear', 'failIfEmpty', 'read', 'refuse', 'friend', 'large']
+      const send = async () => {
+        const outcomes = []
+        for (const name of names) {
+          outcomes.push(cluster.send('x', name))
+          // The entity leaves memory in between.
+          await cluster.world.sleep(30)
+        }
+        return Promise.all(outcomes)
       }
-      return Promise.all(outcomes)
-    }
-    const outcomes = await cluster.loseAnswers(await cluster.ask('x', 'where'), send, isKilled)
-    t.like(outcomes, [
-      undefined,
-      { outcome: 'failed', cause: { message: 'empty' } },
-      { length: 0 },
-      {
-        outcome: 'failed',
-        reason: 'refused',
-        cause: { message: 'too low', causeName: 'RangeError', causeCode: 'LOW' },
-      },
-      { length: 2, ref: { key: 'y' } },
-      { outcome: 'unknown' },
-    ])
-    t.deepEqual(await cluster.ask('x', 'read'), ['refused', 'friend', 'large'])
-  })
+      const outcomes = await cluster.loseAnswers(await cluster.ask('x', 'where'), send, isKilled)
+      t.like(outcomes, [
+        undefined,
+        { outcome: 'failed', cause: { message: 'empty' } },
+        { length: 0 },
+        {
+          outcome: 'failed',
+          reason: 'refused',
+          cause: { message: 'too low', causeName: 'RangeError', causeCode: 'LOW' },
+        },
+        { length: 2, ref: { key: 'y' } },
+        { outcome: 'unknown' },
+      ])
+      t.deepEqual(await cluster.ask('x', 'read'), ['refused', 'friend', 'large'])
+    },
+  )
 
-  test(`a sender waits while its records are full, and each request counts once after ${fault} (E3)`, async (t) => {
+  slowTest(`a sender waits while its records are full, and each request counts once after ${fault} (E3)`, async (t) => {
     const pad = 'x'.repeat(12_000)
     const cluster = await EntityCluster.start(
       { list: list((_, state) => ({ edit: (i) => [state.items.push(i), pad] })) },
@@ -112,7 +115,7 @@ test('after a move a deferred reply is unknown if its turn was saved, and runs a
   t.deepEqual(await cluster.ask('x', 'read'), ['saved'])
 })
 
-test('a request whose task has saved a change does not run again after a move (E3)', async (t) => {
+slowTest('a request whose task has saved a change does not run again after a move (E3)', async (t) => {
   const later = (ctx, state) => ({
     later: () => {
       const reply = ctx.reply()
@@ -134,26 +137,29 @@ test('a request whose task has saved a change does not run again after a move (E
   t.deepEqual(await cluster.ask('x', 'read'), ['once'])
 })
 
-test('thousands of deferred replies neither hold up later requests of their sender, nor make writes large (E3)', async (t) => {
-  const waiting = (ctx, state) => {
-    const replies = []
-    return {
-      wait: () => {
-        state.count = replies.push(ctx.reply())
-        return replies.at(-1)
-      },
-      wake: () => replies.map((reply) => reply.resolve(1)).length,
+slowTest(
+  'thousands of deferred replies neither hold up later requests of their sender, nor make writes large (E3)',
+  async (t) => {
+    const waiting = (ctx, state) => {
+      const replies = []
+      return {
+        wait: () => {
+          state.count = replies.push(ctx.reply())
+          return replies.at(-1)
+        },
+        wake: () => replies.map((reply) => reply.resolve(1)).length,
+      }
     }
-  }
-  const cluster = await EntityCluster.start({ list: list(waiting) })
-  const waits = range(4_000).map(() => cluster.send('x', 'wait'))
-  await cluster.ask('x', 'push', 1)
-  t.true((await cluster.bytes()) < 500)
-  t.is(await cluster.ask('x', 'wake'), 4_000)
-  t.true((await cluster.during(Promise.all(waits))).every((answer) => answer === 1))
-})
+    const cluster = await EntityCluster.start({ list: list(waiting) })
+    const waits = range(4_000).map(() => cluster.send('x', 'wait'))
+    await cluster.ask('x', 'push', 1)
+    t.true((await cluster.bytes()) < 500)
+    t.is(await cluster.ask('x', 'wake'), 4_000)
+    t.true((await cluster.during(Promise.all(waits))).every((answer) => answer === 1))
+  },
+)
 
-test('the row of an entity does not grow while an older request of the same sender waits (E3)', async (t) => {
+slowTest('the row of an entity does not grow while an older request of the same sender waits (E3)', async (t) => {
   const cluster = await EntityCluster.start({
     list: list((ctx, state) => ({ wait: () => ctx.reply(), set: (n) => Object.assign(state, { n }).n })),
   })
@@ -254,7 +260,7 @@ test('a message of ctx.tell is handled once, though its acknowledgement is lost 
   t.is(await cluster.rows('from'), 0)
 })
 
-test('the records of delivery do not grow with the senders, and go with a forgotten receiver (E5)', async (t) => {
+slowTest('the records of delivery do not grow with the senders, and go with a forgotten receiver (E5)', async (t) => {
   const count = (_, state) => ({
     push: () => Object.assign(state, { count: (state.count ?? 0) + 1 }).count,
     count: () => state.count,
@@ -296,7 +302,7 @@ test('a refused message and one that keeps failing are dead letters, and later o
   )
 })
 
-test('a durable message without a handler is a dead letter, unless its program was rolled back (E5)', async (t) => {
+slowTest('a durable message without a handler is a dead letter, unless its program was rolled back (E5)', async (t) => {
   let isNew = true
   const more = (ctx, state) => ({
     relay: (name) => ctx.tell(ctx.entity(List, 'y'), name, name),
@@ -389,7 +395,7 @@ test('tells, forwards and asks of one entity to another keep their order (E4, E5
   t.deepEqual(await cluster.ask('y', 'read'), range(names.length))
 })
 
-test('entities without a disk reach one with a disk after each restart (E5)', async (t) => {
+slowTest('entities without a disk reach one with a disk after each restart (E5)', async (t) => {
   const cluster = await EntityCluster.start(
     { list: list(), memory: (ctx) => ({ send: (item) => ctx.tell(ctx.entity(List, 'y'), 'push', item) }) },
     { inMemory: ['memory'] },
@@ -425,20 +431,23 @@ test('a durable message whose turn is beyond a limit is a dead letter after one 
   t.deepEqual([await cluster.ask('y', 'read'), cluster.deadLetters], [['x'], ['rejected push /entities/list/y']])
 })
 
-test('an alarm that fails comes again each second, however often other alarms of its shard come (E7)', async (t) => {
-  let runs = 0
-  const alarms = (ctx) => ({
-    tick: () => ctx.alarm('tick', { afterMs: 50 }),
-    plan: () => ctx.alarm('fail', { afterMs: 0 }),
-    fail: () => {
-      throw new Error(`run ${++runs}`)
-    },
-  })
-  const cluster = await EntityCluster.start({ list: list(alarms) })
-  await cluster.during(Promise.all([cluster.send('x', 'tick'), cluster.send('y', 'plan')]))
-  await cluster.world.advance(2_500)
-  t.is(runs, 3)
-})
+slowTest(
+  'an alarm that fails comes again each second, however often other alarms of its shard come (E7)',
+  async (t) => {
+    let runs = 0
+    const alarms = (ctx) => ({
+      tick: () => ctx.alarm('tick', { afterMs: 50 }),
+      plan: () => ctx.alarm('fail', { afterMs: 0 }),
+      fail: () => {
+        throw new Error(`run ${++runs}`)
+      },
+    })
+    const cluster = await EntityCluster.start({ list: list(alarms) })
+    await cluster.during(Promise.all([cluster.send('x', 'tick'), cluster.send('y', 'plan')]))
+    await cluster.world.advance(2_500)
+    t.is(runs, 3)
+  },
+)
 
 test('an update changes the time and the payload of alarms in the set-up (E7)', async (t) => {
   let version = 1
@@ -471,7 +480,7 @@ test('tells outlive their sender and its deadline, and wait in a queue for hours
   t.deepEqual(await cluster.ask('x', 'read'), range(times(2, 20)))
 })
 
-test('a graceful stop delivers the tells of a node, also those of clean-ups (E6)', async (t) => {
+slowTest('a graceful stop delivers the tells of a node, also those of clean-ups (E6)', async (t) => {
   const cluster = await EntityCluster.start({ list: list() })
   const ref = cluster.ref('x')
   cluster.system.spawn(actor('last', (ctx) => ctx.onStop(() => void ref.tell('push', 'last')) ?? {}))
@@ -481,7 +490,7 @@ test('a graceful stop delivers the tells of a node, also those of clean-ups (E6)
   t.deepEqual(await cluster.ask('x', 'read'), [...range(5_000), 'last'])
 })
 
-test('tells beyond 64 MiB, and those without a handler, are dead letters (E6)', async (t) => {
+slowTest('tells beyond 64 MiB, and those without a handler, are dead letters (E6)', async (t) => {
   const cluster = await EntityCluster.start({
     list: list((_, state) => ({ size: ({ length }) => state.items.push(length) })),
   })
@@ -518,7 +527,7 @@ test('alarms of the set-up come, and are not set again at each start (E7)', asyn
   t.deepEqual(await counts(), [1, 4, 4])
 })
 
-test('alarms come after a split and after a merge, while nobody sends anything (E7)', async (t) => {
+slowTest('alarms come after a split and after a merge, while nobody sends anything (E7)', async (t) => {
   const rung = []
   const setUp = (ctx) => {
     const state = ctx.state({ ballast: null })
@@ -543,7 +552,7 @@ test('alarms come after a split and after a merge, while nobody sends anything (
   t.is(rung.length, 32)
 })
 
-test('an alarm without a handler waits for a program that has one (E7)', async (t) => {
+slowTest('an alarm without a handler waits for a program that has one (E7)', async (t) => {
   let isNew = true
   const program = () => ({
     list: list((ctx, state) => ({
@@ -569,65 +578,71 @@ for (const [what, use, expected] of [
   ['alarm', (cluster) => cluster.ask('x', 'plan'), ['alarm']],
   ['durable message', (cluster) => cluster.ask('y', 'relay'), ['durable message']],
 ])
-  test(`a node that lacks the handler of a new ${what} lends its shard to an updated node, and takes it back`, async (t) => {
-    const updated = new Set()
+  slowTest(
+    `a node that lacks the handler of a new ${what} lends its shard to an updated node, and takes it back`,
+    async (t) => {
+      const updated = new Set()
+      const program = (node) => {
+        const isNew = updated.has(node)
+        return {
+          list: list((ctx, state) => ({
+            plan: () => ctx.alarm('added', { afterMs: 100 }, 'alarm'),
+            relay: () => ctx.tell(ctx.entity(List, 'x'), 'added', 'durable message'),
+            ...(isNew && { added: (item) => state.items.push(item) }),
+          })),
+        }
+      }
+      const cluster = await EntityCluster.start(program, { ...THREE, spread: false })
+      const first = await cluster.ask('x', 'where')
+      t.like(await cluster.ask('x', 'added'), { outcome: 'not-sent', reason: 'unhandled' })
+      const other = THREE.nodes.find((node) => node !== first)
+      updated.add(other)
+      await cluster.restart([other], 1_000)
+      await cluster.world.advance(3_000)
+      await use(cluster)
+      await cluster.world.advance(3_000)
+      t.deepEqual([await cluster.ask('x', 'read'), await cluster.ask('x', 'where')], [expected, other])
+      cluster.world.crash(other)
+      t.deepEqual(await cluster.ask('x', 'read', undefined, { timeoutMs: 3_000 }), expected)
+    },
+  )
+
+slowTest(
+  'a newer state, a ref to a new type and a message to it pass through nodes with the older program',
+  async (t) => {
+    const updated = new Set(['a', 'b', 'c', 'front'])
     const program = (node) => {
       const isNew = updated.has(node)
-      return {
-        list: list((ctx, state) => ({
-          plan: () => ctx.alarm('added', { afterMs: 100 }, 'alarm'),
-          relay: () => ctx.tell(ctx.entity(List, 'x'), 'added', 'durable message'),
-          ...(isNew && { added: (item) => state.items.push(item) }),
-        })),
+      const setUp = (ctx) => {
+        const state = ctx.state({ n: 0 }, { version: isNew && ctx.key === 'newer' ? 2 : 1 })
+        return {
+          where: () => node,
+          add: () => ++state.n,
+          befriend: () => Object.assign(state, { friend: ctx.entity(List, 'x') }).n,
+          greet: () => ctx.tell(state.friend, 'push', 'hello'),
+        }
       }
+      return isNew ? { cell: setUp, list: list() } : { cell: setUp }
     }
-    const cluster = await EntityCluster.start(program, { ...THREE, spread: false })
-    const first = await cluster.ask('x', 'where')
-    t.like(await cluster.ask('x', 'added'), { outcome: 'not-sent', reason: 'unhandled' })
-    const other = THREE.nodes.find((node) => node !== first)
-    updated.add(other)
-    await cluster.restart([other], 1_000)
-    await cluster.world.advance(3_000)
-    await use(cluster)
-    await cluster.world.advance(3_000)
-    t.deepEqual([await cluster.ask('x', 'read'), await cluster.ask('x', 'where')], [expected, other])
-    cluster.world.crash(other)
-    t.deepEqual(await cluster.ask('x', 'read', undefined, { timeoutMs: 3_000 }), expected)
-  })
-
-test('a newer state, a ref to a new type and a message to it pass through nodes with the older program', async (t) => {
-  const updated = new Set(['a', 'b', 'c', 'front'])
-  const program = (node) => {
-    const isNew = updated.has(node)
-    const setUp = (ctx) => {
-      const state = ctx.state({ n: 0 }, { version: isNew && ctx.key === 'newer' ? 2 : 1 })
-      return {
-        where: () => node,
-        add: () => ++state.n,
-        befriend: () => Object.assign(state, { friend: ctx.entity(List, 'x') }).n,
-        greet: () => ctx.tell(state.friend, 'push', 'hello'),
-      }
-    }
-    return isNew ? { cell: setUp, list: list() } : { cell: setUp }
-  }
-  const cluster = await EntityCluster.start(program, THREE)
-  await cluster.ask('newer', 'add')
-  await cluster.ask('other', 'befriend')
-  const [kept, ...others] = THREE.nodes
-  for (const node of others) updated.delete(node)
-  await cluster.restart(THREE.nodes)
-  cluster.world.crash(kept)
-  t.true(others.includes(await cluster.ask('other', 'where')))
-  await cluster.ask('other', 'greet')
-  t.like(await cluster.ask('newer', 'add', undefined, { timeoutMs: 2_000 }), { reason: 'timeout' })
-  t.regex(cluster.log.join(), /\/entities\/cell\/newer has version 2.*redeploy the newer program/)
-  await cluster.restart([kept])
-  t.is(await cluster.ask('newer', 'add'), 2)
-  updated.add(others[0])
-  await cluster.restart([others[0]])
-  await cluster.world.advance(10_000)
-  t.deepEqual(await cluster.ask('list/x', 'read'), ['hello'])
-})
+    const cluster = await EntityCluster.start(program, THREE)
+    await cluster.ask('newer', 'add')
+    await cluster.ask('other', 'befriend')
+    const [kept, ...others] = THREE.nodes
+    for (const node of others) updated.delete(node)
+    await cluster.restart(THREE.nodes)
+    cluster.world.crash(kept)
+    t.true(others.includes(await cluster.ask('other', 'where')))
+    await cluster.ask('other', 'greet')
+    t.like(await cluster.ask('newer', 'add', undefined, { timeoutMs: 2_000 }), { reason: 'timeout' })
+    t.regex(cluster.log.join(), /\/entities\/cell\/newer has version 2.*redeploy the newer program/)
+    await cluster.restart([kept])
+    t.is(await cluster.ask('newer', 'add'), 2)
+    updated.add(others[0])
+    await cluster.restart([others[0]])
+    await cluster.world.advance(10_000)
+    t.deepEqual(await cluster.ask('list/x', 'read'), ['hello'])
+  },
+)
 
 test('the status counts active and failing entities, overdue alarms and undelivered messages', async (t) => {
   let isBroken = true
@@ -655,7 +670,7 @@ test('the status counts active and failing entities, overdue alarms and undelive
   t.like(counts(), { active: 2, overdueAlarms: 0, undelivered: 0, failing: 0 })
 })
 
-test('a tell reaches the node with its handler although the connection to that node is reset (E6)', async (t) => {
+slowTest('a tell reaches the node with its handler although the connection to that node is reset (E6)', async (t) => {
   const handled = []
   let owner = ''
   const cell = (_, node) => ({

@@ -1,6 +1,7 @@
 // The law E10 of docs/entities.md: a program behaves the same with `idleMs: 1` as with an hour.
 import { actor, protocol } from '@troupe/core'
 import test from 'ava'
+import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { EntityCluster, FRONT } from '../../testing/entity-cluster.ts'
 
 /** Runs a test with both values of `idleMs`. Its `ask` leaves time for an eviction after each request. */
@@ -173,7 +174,7 @@ withAnyIdleMs('a subscription of a handler brings later notices', async (t, star
   t.is(counts.at(-1), 1)
 })
 
-test('a shard drops the oldest defaults beyond 8 MiB, and keeps the address of their entity', async (t) => {
+slowTest('a shard drops the oldest defaults beyond 8 MiB, and keeps the address of their entity', async (t) => {
   const cell = (ctx) => {
     const state = ctx.state({ id: ctx.random.next(), text: 'x'.repeat(900_000) })
     return { id: () => state.id, self: () => ctx.self }

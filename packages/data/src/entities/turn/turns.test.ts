@@ -1,6 +1,7 @@
 // The laws of one turn: E1, E2, E8, E9, E11 and E12 of docs/entities.md.
 import { actor, createSystem, oneForOne, protocol, stopOnFailure } from '@troupe/core'
 import test from 'ava'
+import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { entities, entity } from '../../index.ts'
 import { EntityCluster } from '../../testing/entity-cluster.ts'
 
@@ -308,7 +309,7 @@ test('a value that is too large or has no encoding fails its own turn, with the 
     }
 })
 
-test('turns that fit one by one are saved, also if they do not fit one write together (E9)', async (t) => {
+slowTest('turns that fit one by one are saved, also if they do not fit one write together (E9)', async (t) => {
   const cluster = await EntityCluster.start({
     cell: (ctx) => {
       const { add, read } = ctx.events({}, () => {})
@@ -323,7 +324,7 @@ test('turns that fit one by one are saved, also if they do not fit one write tog
   t.deepEqual(await cluster.ask('x', 'sizes'), sizes)
 })
 
-test('forget deletes 10,000 events of the longest key, and the next event has the number 1 (E9)', async (t) => {
+slowTest('forget deletes 10,000 events of the longest key, and the next event has the number 1 (E9)', async (t) => {
   const cluster = await EntityCluster.start({
     cell: (ctx) => {
       const { add, read } = ctx.events({}, () => {}, { keep: 10_000 })
@@ -361,17 +362,20 @@ for (const supervise of [undefined, stopOnFailure, oneForOne({ decide: () => 'es
     t.is(await cluster.ask('bad', 'add'), 2)
   })
 
-test('a set-up whose effects are too large fails like one that throws, and one that forgets handles a message first (E9)', async (t) => {
-  const setUp = (ctx) => {
-    const handlers = running({}).cell(ctx)
-    if (ctx.key === 'large') ctx.alarm('add', { afterMs: 1 }, new Uint8Array(4 * MIB))
-    else ctx.forget()
-    return handlers
-  }
-  const cluster = await EntityCluster.start({ cell: setUp })
-  t.regex((await cluster.ask('large', 'add')).message, /at most 3 MiB/)
-  t.deepEqual([await cluster.ask('x', 'add'), await cluster.ask('x', 'add')], [1, 1])
-})
+slowTest(
+  'a set-up whose effects are too large fails like one that throws, and one that forgets handles a message first (E9)',
+  async (t) => {
+    const setUp = (ctx) => {
+      const handlers = running({}).cell(ctx)
+      if (ctx.key === 'large') ctx.alarm('add', { afterMs: 1 }, new Uint8Array(4 * MIB))
+      else ctx.forget()
+      return handlers
+    }
+    const cluster = await EntityCluster.start({ cell: setUp })
+    t.regex((await cluster.ask('large', 'add')).message, /at most 3 MiB/)
+    t.deepEqual([await cluster.ask('x', 'add'), await cluster.ask('x', 'add')], [1, 1])
+  },
+)
 
 test('a follower sees a change of events as soon as its asker, however long it has waited (E11)', async (t) => {
   const cluster = await EntityCluster.start({
@@ -396,7 +400,7 @@ test('a follower sees a change of events as soon as its asker, however long it h
   }
 })
 
-test('equal followers on several nodes share one evaluation, and each gets a copy (E11)', async (t) => {
+slowTest('equal followers on several nodes share one evaluation, and each gets a copy (E11)', async (t) => {
   let evaluations = 0
   const view = (_, state, { times }) => {
     evaluations++
@@ -497,28 +501,31 @@ test('asks end when the system stops, and later ones are not sent (E12) [real ti
   t.deepEqual(await Promise.all([...asks, ask('ping')]), ['unknown stopped', 'unknown stopped', 'not-sent stopped'])
 })
 
-test('a follower does not bring back a forgotten entity whose set-up has a schedule, and the next message does', async (t) => {
-  const cluster = await EntityCluster.start({
-    cell: (ctx) => {
-      ctx.alarm('add', { cron: '* * * * *' })
-      return running({ forget: ctx.forget }).cell(ctx)
-    },
-  })
-  const seen = []
-  cluster
-    .ref('x')
-    .follow('read')
-    .subscribe(({ n }) => seen.push(n))
-  await cluster.world.advance(60_000)
-  await cluster.ask('x', 'forget')
-  await cluster.world.advance(130_000)
-  t.deepEqual(seen, [0, 1, 0])
-  await cluster.ask('x', 'read')
-  await cluster.world.advance(60_000)
-  t.deepEqual(seen, [0, 1, 0, 1])
-})
+slowTest(
+  'a follower does not bring back a forgotten entity whose set-up has a schedule, and the next message does',
+  async (t) => {
+    const cluster = await EntityCluster.start({
+      cell: (ctx) => {
+        ctx.alarm('add', { cron: '* * * * *' })
+        return running({ forget: ctx.forget }).cell(ctx)
+      },
+    })
+    const seen = []
+    cluster
+      .ref('x')
+      .follow('read')
+      .subscribe(({ n }) => seen.push(n))
+    await cluster.world.advance(60_000)
+    await cluster.ask('x', 'forget')
+    await cluster.world.advance(130_000)
+    t.deepEqual(seen, [0, 1, 0])
+    await cluster.ask('x', 'read')
+    await cluster.world.advance(60_000)
+    t.deepEqual(seen, [0, 1, 0, 1])
+  },
+)
 
-test('a clean-up that fails after a trial of the set-up is logged', async (t) => {
+slowTest('a clean-up that fails after a trial of the set-up is logged', async (t) => {
   const cell = (ctx) => {
     ctx.onStop(() => Promise.reject(new Error('still open')))
     return {}

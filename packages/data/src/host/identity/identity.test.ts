@@ -2,6 +2,7 @@ import { AskError, type Disk, protocol, type Ref } from '@troupe/core'
 import { actorAt } from '@troupe/core/internal'
 import type { RaftGroup } from '@troupe/strategies/consensus'
 import test from 'ava'
+import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { byRange, entities, entity, KeyspaceFolderError, KeyspaceOptionsError } from '../../index.ts'
 import { type Program, StoreCluster } from '../../testing/store-cluster.ts'
 
@@ -141,7 +142,7 @@ test('the record of another cluster beside the logs deletes none of them', async
   t.is(await cluster.count('a'), 30)
 })
 
-test('a node with the folder of another cluster refuses, whether it joins later or starts first', async (t) => {
+slowTest('a node with the folder of another cluster refuses, whether it joins later or starts first', async (t) => {
   const foreign = await staging()
   const cluster = await StoreCluster.start('abcd')
   await cluster.fill('a', 30)
@@ -189,28 +190,31 @@ for (const [hangsMs, changes] of [
   [5_000, 0],
   [15_000, 30],
 ])
-  test(`a watch ends with the refusal of a foreign folder that hangs for ${hangsMs} ms, after ${changes} changes`, async (t) => {
-    const foreign = await staging()
-    const cluster = await StoreCluster.start('abc')
-    await cluster.fill('a', 30)
-    await changeFiles(cluster, 'c', () => foreign)
-    await cluster.start('c', { lateMs: 1, disk: hanging(cluster, 'c', hangsMs) })
-    await cluster.world.advance(10)
-    const seen: string[] = []
-    const watch = (options = {}) => cluster.on('c').watch({ initial: true, ...options }, () => seen.push('change'))
-    const onError = ({ code }) => seen.push(code)
-    watch({ onError })
-    await cluster.world.advance(hangsMs + 3_000)
-    watch({ onError })
-    watch({ onError })()
-    watch()
-    await cluster.fill('a', 30)
-    await cluster.world.advance(3_000)
-    t.deepEqual(seen, [...Array(changes).fill('change'), 'KEYSPACE_FOLDER', 'KEYSPACE_FOLDER'])
-    t.is(cluster.log.filter((line) => line.startsWith('c: a watch has terminated')).length, 1)
-  })
+  slowTest(
+    `a watch ends with the refusal of a foreign folder that hangs for ${hangsMs} ms, after ${changes} changes`,
+    async (t) => {
+      const foreign = await staging()
+      const cluster = await StoreCluster.start('abc')
+      await cluster.fill('a', 30)
+      await changeFiles(cluster, 'c', () => foreign)
+      await cluster.start('c', { lateMs: 1, disk: hanging(cluster, 'c', hangsMs) })
+      await cluster.world.advance(10)
+      const seen: string[] = []
+      const watch = (options = {}) => cluster.on('c').watch({ initial: true, ...options }, () => seen.push('change'))
+      const onError = ({ code }) => seen.push(code)
+      watch({ onError })
+      await cluster.world.advance(hangsMs + 3_000)
+      watch({ onError })
+      watch({ onError })()
+      watch()
+      await cluster.fill('a', 30)
+      await cluster.world.advance(3_000)
+      t.deepEqual(seen, [...Array(changes).fill('change'), 'KEYSPACE_FOLDER', 'KEYSPACE_FOLDER'])
+      t.is(cluster.log.filter((line) => line.startsWith('c: a watch has terminated')).length, 1)
+    },
+  )
 
-test('a watch that begins while its node reads its own folder gets the changes since its call', async (t) => {
+slowTest('a watch that begins while its node reads its own folder gets the changes since its call', async (t) => {
   const cluster = await StoreCluster.start('abc')
   await cluster.restart('c', { lateMs: 1, disk: hanging(cluster, 'c', 5_000) })
   await cluster.world.advance(10)
@@ -250,7 +254,7 @@ test('the errors of an entity type name it and entities(...), not its keyspace',
   t.throws(() => entities(cluster.system('a'), counter), { message: /^entity type "counter" already exists/ })
 })
 
-test('a node that is restarted with another partition runs no replica, and is not ready', async (t) => {
+slowTest('a node that is restarted with another partition runs no replica, and is not ready', async (t) => {
   const cluster = await StoreCluster.start('abc')
   await cluster.restart('c', { keyspaces: { rows: { partition: byRange() } } })
   await cluster.fill('a', 30)
@@ -268,7 +272,7 @@ test('a node that is restarted with another partition runs no replica, and is no
 })
 
 for (const what of ['reads its disk', 'joins the keyspace'])
-  test(`two new nodes do not bootstrap while the node with the data ${what}`, async (t) => {
+  slowTest(`two new nodes do not bootstrap while the node with the data ${what}`, async (t) => {
     const cluster = await StoreCluster.start('a')
     await cluster.fill('a', 30)
     await cluster.stop('a')
@@ -280,7 +284,7 @@ for (const what of ['reads its disk', 'joins the keyspace'])
     t.is(await cluster.count('b'), 30)
   })
 
-test('new nodes do not bootstrap a keyspace whose files a member has without using them', async (t) => {
+slowTest('new nodes do not bootstrap a keyspace whose files a member has without using them', async (t) => {
   const cluster = await StoreCluster.start('a')
   await cluster.fill('a', 30)
   await cluster.restart('a', { keyspaces: {} })
@@ -291,19 +295,22 @@ test('new nodes do not bootstrap a keyspace whose files a member has without usi
   t.is(await cluster.count('b'), 30)
 })
 
-test('a keyspace that one updated node has bootstrapped is not bootstrapped again while that node is away', async (t) => {
-  const cluster = await StoreCluster.start('abc', { keyspaces: {} })
-  await cluster.restart('a')
-  await cluster.fill('a', 30)
-  await cluster.stop('a')
-  for (const node of 'bc') await cluster.restart(node)
-  await t.throwsAsync(cluster.count('b'), { message: /is not initialized/ })
-  t.regex((await cluster.health('b')).problem ?? '', /was created on nodes that are offline/)
-  await cluster.start('a')
-  t.is(await cluster.count('b'), 30)
-})
+slowTest(
+  'a keyspace that one updated node has bootstrapped is not bootstrapped again while that node is away',
+  async (t) => {
+    const cluster = await StoreCluster.start('abc', { keyspaces: {} })
+    await cluster.restart('a')
+    await cluster.fill('a', 30)
+    await cluster.stop('a')
+    for (const node of 'bc') await cluster.restart(node)
+    await t.throwsAsync(cluster.count('b'), { message: /is not initialized/ })
+    t.regex((await cluster.health('b')).problem ?? '', /was created on nodes that are offline/)
+    await cluster.start('a')
+    t.is(await cluster.count('b'), 30)
+  },
+)
 
-test('a rolling update changes the number of replicas once all nodes ask for it', async (t) => {
+slowTest('a rolling update changes the number of replicas once all nodes ask for it', async (t) => {
   const cluster = await StoreCluster.start('abc')
   await cluster.fill('a', 30)
   const replicas: number[] = []
@@ -319,7 +326,7 @@ test('a rolling update changes the number of replicas once all nodes ask for it'
   t.deepEqual(replicas, [3, 3, 2, 2, 2, 3])
 })
 
-test('a node with a copy of the folder of a running node refuses', async (t) => {
+slowTest('a node with a copy of the folder of a running node refuses', async (t) => {
   const cluster = await StoreCluster.start('abc')
   await cluster.fill('a', 30)
   const copy = await changeFiles(cluster, 'a')
@@ -332,7 +339,7 @@ test('a node with a copy of the folder of a running node refuses', async (t) => 
   t.is(await cluster.count('a'), 30)
 })
 
-test('a new keyspace that was rolled back is kept by remove, and deployed again in another order', async (t) => {
+slowTest('a new keyspace that was rolled back is kept by remove, and deployed again in another order', async (t) => {
   const before = { keyspaces: { old: {} }, copies: 2 }
   const after = { keyspaces: { old: {}, rows: {} }, copies: 2 }
   const cluster = await StoreCluster.start('abc', before)

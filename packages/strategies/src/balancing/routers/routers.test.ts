@@ -17,6 +17,7 @@ import { type ManualRuntime, manualRuntime } from '@troupe/core/testing'
 import { memoryNetwork } from '@troupe/transport-memory'
 import test from 'ava'
 import fc from 'fast-check'
+import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { failure, type RouterStage, routerStage, Work, type Worker, workerOf } from '../../testing/router-stage.ts'
 import { within } from '../../testing/within.ts'
 import {
@@ -641,7 +642,7 @@ const strategies: Record<string, () => BalancingStrategy> = {
 }
 
 for (const [name, make] of Object.entries(strategies)) {
-  test(`${name}: a node that restarts at its address has its keys again, for group and balancer`, async (t) => {
+  slowTest(`${name}: a node that restarts at its address has its keys again, for group and balancer`, async (t) => {
     const stage = await restartable(['a', 'b', 'c', 'd'])
     const fronts = [
       stage.here.spawn(group({ follow: Shelf }, { strategy: make() })),

@@ -526,7 +526,7 @@ test('jump hash: a place added at the end of a pool takes its share, and nothing
   t.true(Math.abs(moved - 1_000) < 100, `${moved}`)
 })
 
-test('bounded ring hash: no target ever has more than its share, and few keys move', (t) => {
+slowTest('bounded ring hash: no target ever has more than its share, and few keys move', (t) => {
   for (const [maxShare, most] of [
     [1.1, 110],
     [1.25, 125],

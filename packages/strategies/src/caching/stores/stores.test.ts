@@ -502,6 +502,7 @@ test('a frequency sketch never counts too little, and halves its counts after te
 
 const lmdbTest = ((title: string, run: () => void) =>
   missing === null ? test(`lmdb: ${title}`, run) : test.skip(`lmdb: ${title} [${missing}]`, run)) as typeof test
+const slowLmdbTest = (missing === null ? slowTest : test.skip) as typeof slowTest
 
 const settle = async <T>(answer: T | Promise<T>): Promise<T> => answer
 
@@ -568,7 +569,7 @@ lmdbTest('a file of a newer format is rejected with NEWER_FORMAT, and keeps its 
   await close()
 })
 
-lmdbTest('the file never exceeds maxSizeBytes', async (t) => {
+slowLmdbTest('lmdb: the file never exceeds maxSizeBytes', async (t) => {
   const maxSizeBytes = 4 * 1024 * 1024
   const { store, path, close } = await disk({ maxSizeBytes })
   const writes: Promise<boolean>[] = []
@@ -660,7 +661,6 @@ lmdbTest('a truncated or foreign file is replaced by an empty store', async (t) 
   await close()
 })
 
-const slowLmdbTest = (missing === null ? slowTest : test.skip) as typeof slowTest
 slowLmdbTest('lmdb: a file whose second half is empty is replaced by an empty store [real time]', async (t) => {
   const { store, path, close } = await disk()
   for (let i = 0; i < 50; i++) await store.set(`key-${i}`, 'v'.repeat(i * 100), NEVER)
@@ -690,14 +690,18 @@ posixTest(
   },
 )
 
-posixTest('a store keeps new entries for the next start once a full disk has room again [real time]', async (t) => {
-  const { path, printed } = await onFullDisk(t, 'recovering-disk.ts')
-  t.deepEqual(printed, { rejected: 1_200, stale: 0, isStored: true, size: 1 })
-  const { store, close } = await disk({ path })
-  t.is(store.get('after', 0), 'stored')
-  t.is(store.size(), 1)
-  await close()
-})
+const slowPosixTest = process.platform === 'win32' ? test.skip : slowLmdbTest
+slowPosixTest(
+  'lmdb: a store keeps new entries for the next start once a full disk has room again [real time]',
+  async (t) => {
+    const { path, printed } = await onFullDisk(t, 'recovering-disk.ts')
+    t.deepEqual(printed, { rejected: 1_200, stale: 0, isStored: true, size: 1 })
+    const { store, close } = await disk({ path })
+    t.is(store.get('after', 0), 'stored')
+    t.is(store.size(), 1)
+    await close()
+  },
+)
 
 /** Runs a program whose files cannot exceed 2 or 4 MB, depending on the shell. Larger writes fail as on a full disk. */
 async function onFullDisk(

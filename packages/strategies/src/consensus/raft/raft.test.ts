@@ -73,7 +73,7 @@ async function group(options: Partial<RaftOptions> = {}, log: LogSink | false = 
   return { world, client, refs, systems, events, leader }
 }
 
-test('the status of a client has the lag of each member, and none for a lost one', async (t) => {
+slowTest('the status of a client has the lag of each member, and none for a lost one', async (t) => {
   const { world, client, leader } = await group()
   const lost = await leader()
   await world.advance(100)
@@ -126,7 +126,7 @@ test('a leader that stops in order lets another member lead at once', async (t) 
   }
 })
 
-test('members report a new leader, a snapshot, and a member that is behind until it has caught up', async (t) => {
+slowTest('members report a new leader, a snapshot, and a member that is behind until it has caught up', async (t) => {
   const { world, client, events, leader } = await group({ snapshotEvery: 20 })
   const id = await leader()
   const { term } = await world.during(client.ask('status'))
@@ -207,7 +207,7 @@ test('a question that the state machine rejects fails only its ask, whoever answ
   t.deepEqual(failures, [])
 })
 
-test('questions for any member do not wait for one that cannot use its disk', async (t) => {
+slowTest('questions for any member do not wait for one that cannot use its disk', async (t) => {
   const { world, client, leader } = await group()
   const id = await leader()
   world.setDisk(MEMBERS.find((member) => member !== id)!, { capacityBytes: 1 })
@@ -428,7 +428,7 @@ test('the commit index needs no write of its own while entries are written', asy
   t.is((await storage.load())!.hard.commit, commit)
 })
 
-test('a change that would leave the group without a majority is refused, and the group goes on', async (t) => {
+slowTest('a change that would leave the group without a majority is refused, and the group goes on', async (t) => {
   const { world, client, refs, leader } = await group()
   const id = await leader()
   const [lost, other] = MEMBERS.filter((member) => member !== id)
@@ -453,7 +453,7 @@ test('a change that would leave the group without a majority is refused, and the
   t.is(typeof (await world.during(client.ask('write', 1))), 'number')
 })
 
-test('a group whose majority is lost for good goes on with the log of the member that is left', async (t) => {
+slowTest('a group whose majority is lost for good goes on with the log of the member that is left', async (t) => {
   const world = new World({ seed: 3 })
   const next = (id: string): string => `${id}-new`
   let isRecovery = false
@@ -652,12 +652,13 @@ async function testTakeovers(t: ExecutionContext, inFlights: readonly number[]):
   t.true(quantile('lostToAnswer', 0.99) <= 1_200)
 }
 
-test('a client gets an answer at once when another member leads, however many requests are in flight', (t) =>
-  testTakeovers(t, isSlow ? [1, 40] : [5]))
+slowTest('a client gets an answer at once when another member leads, however many requests are in flight', (t) =>
+  testTakeovers(t, isSlow ? [1, 40] : [5]),
+)
 
-test('a group that rests replaces a lost leader as fast as a busy one', (t) => testTakeovers(t, [0]))
+slowTest('a group that rests replaces a lost leader as fast as a busy one', (t) => testTakeovers(t, [0]))
 
-test('a busy group replaces a leader whose connections close sooner than one that is silent', async (t) => {
+slowTest('a busy group replaces a leader whose connections close sooner than one that is silent', async (t) => {
   const meanMs = async (isSilent: boolean): Promise<number> =>
     (await takeovers(1, 8, 1, isSilent)).reduce((sum, { lostToElected }) => sum + lostToElected / 8, 0)
 
@@ -739,7 +740,7 @@ test('a group of two with an arbiter goes on when either member is lost, and tak
   t.deepEqual(await world.during(client.ask('read', null, ASK)), [0, 1, 2, 3])
 })
 
-test('settle replaces the members of a group with an arbiter, its leader too', async (t) => {
+slowTest('settle replaces the members of a group with an arbiter, its leader too', async (t) => {
   const { world, views, client, add } = await arbitrated(['a', 'b'], 1)
   await add('c')
   await add('d')
@@ -789,7 +790,7 @@ const HANGS = syncsOf(1_000_000)
 const PATIENT = { timeoutMs: 60_000 } as const
 
 for (const syncMs of [1_000, 1_200, 5_000])
-  test(`a commit of ${syncMs} ms is acknowledged, is in the log once, and keeps the leader`, async (t) => {
+  slowTest(`a commit of ${syncMs} ms is acknowledged, is in the log once, and keeps the leader`, async (t) => {
     const { world, client, systems } = await group()
     const before = await world.during(client.ask('status'))
     for (const id of MEMBERS) world.setDisk(id, syncsOf(syncMs))
@@ -806,7 +807,7 @@ for (const syncMs of [1_000, 1_200, 5_000])
     t.deepEqual([after.term, after.commit - before.commit], [before.term, 22])
   })
 
-test('a leader whose storage hangs or is much slower than the others resigns, and catches up later', async (t) => {
+slowTest('a leader whose storage hangs or is much slower than the others resigns, and catches up later', async (t) => {
   const { world, client, leader } = await group()
   for (const [i, model] of [syncsOf(1_500), syncsOf(30_000), HANGS].entries()) {
     const slow = await leader()
@@ -842,7 +843,7 @@ for (const acks of ['all', 1] as const)
       t.deepEqual(await world.during(client.ask('read', null, ASK)), [0, 1, 2])
     })
 
-test('a group with an arbiter keeps its leader and its voters when all storages are slow', async (t) => {
+slowTest('a group with an arbiter keeps its leader and its voters when all storages are slow', async (t) => {
   const { world, views, client } = await arbitrated(['a', 'b'], 'all')
   await world.advance(1_000)
   const before = views.view

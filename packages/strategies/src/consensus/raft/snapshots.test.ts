@@ -76,7 +76,7 @@ async function saved(machine: SessionMachine, change: () => void = () => {}): Pr
   return pieces
 }
 
-test('a state of rows is saved as it was when the snapshot began, and restored with its sessions', async (t) => {
+slowTest('a state of rows is saved as it was when the snapshot began, and restored with its sessions', async (t) => {
   const machine = machineOf(table)
   const rows = Array.from({ length: 5_000 }, (_, i): Row => [`key ${i}`, { text: 'ü'.repeat(i % 150) }])
   machine.apply([0, rows], 1)
@@ -317,27 +317,30 @@ slowTest('a member compacts its log by size, when large operations replace a sma
   t.true(Math.min(...sizes.slice(20)) >= 15, 'entries stay for members that are slightly behind')
 })
 
-test('members save a large state one after the other, each when the log has a quarter to a half of its size', (t) => {
-  const members = ['a', 'b', 'c']
-  const configuration = { voters: members, outgoing: [], learners: [], nextLearners: [], leavesItself: false }
-  const stateBytes = 100_000_000
-  const due: { id: string; index: number }[] = []
-  const schedules = members.map((id) => [id, new SnapshotSchedule(id, 1_000, 0)] as const)
-  for (let index = 100; index <= 3_000_000; index += 100) {
-    // A burst of small operations does not bring the members out of step.
-    const data = new Uint8Array(index % 500_000 < 3_000 ? 10 : 100)
-    const entries = Array.from({ length: 100 }, (_, i): Entry => ({ term: 1, index: index - i, data, change: null }))
-    for (const [id, schedule] of schedules)
-      if (schedule.isDue(entries, index, configuration, stateBytes)) due.push({ id, index })
-  }
-  const order = due.map(({ id }) => id).join('')
-  t.true('abcabc'.repeat(order.length).includes(order) && order.length > 25, order)
-  for (const [i, { id, index }] of due.entries()) {
-    // With its number and its term an entry takes 120 bytes.
-    if (i >= 1) t.true((index - due[i - 1]!.index) * 120 > stateBytes / 4 / 3.1, `${id} at ${index}`)
-    if (i >= 3) t.true((index - due[i - 3]!.index) * 120 < stateBytes / 2, `${id} at ${index}`)
-  }
-})
+slowTest(
+  'members save a large state one after the other, each when the log has a quarter to a half of its size',
+  (t) => {
+    const members = ['a', 'b', 'c']
+    const configuration = { voters: members, outgoing: [], learners: [], nextLearners: [], leavesItself: false }
+    const stateBytes = 100_000_000
+    const due: { id: string; index: number }[] = []
+    const schedules = members.map((id) => [id, new SnapshotSchedule(id, 1_000, 0)] as const)
+    for (let index = 100; index <= 3_000_000; index += 100) {
+      // A burst of small operations does not bring the members out of step.
+      const data = new Uint8Array(index % 500_000 < 3_000 ? 10 : 100)
+      const entries = Array.from({ length: 100 }, (_, i): Entry => ({ term: 1, index: index - i, data, change: null }))
+      for (const [id, schedule] of schedules)
+        if (schedule.isDue(entries, index, configuration, stateBytes)) due.push({ id, index })
+    }
+    const order = due.map(({ id }) => id).join('')
+    t.true('abcabc'.repeat(order.length).includes(order) && order.length > 25, order)
+    for (const [i, { id, index }] of due.entries()) {
+      // With its number and its term an entry takes 120 bytes.
+      if (i >= 1) t.true((index - due[i - 1]!.index) * 120 > stateBytes / 4 / 3.1, `${id} at ${index}`)
+      if (i >= 3) t.true((index - due[i - 3]!.index) * 120 < stateBytes / 2, `${id} at ${index}`)
+    }
+  },
+)
 
 test('other work goes on while a member that starts applies a long log, and its reads wait', async (t) => {
   const runtime = manualRuntime()

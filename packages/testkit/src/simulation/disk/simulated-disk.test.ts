@@ -852,7 +852,7 @@ async function writeDeliveryLog(seed: number, messages: number, model: Partial<D
 const upTo = (last: number): number[] => Array.from({ length: last }, (_, i) => i + 1)
 const numbersOf = (messages: readonly unknown[]): number[] => messages.map((text) => Number.parseInt(String(text), 10))
 
-test('a flipped bit in a delivery log costs at most one message, and is reported', async (t) => {
+slowTest('a flipped bit in a delivery log costs at most one message, and is reported', async (t) => {
   let damaged = 0
   for (let seed = 1; seed <= 200; seed++) {
     const messages = 1 + (seed % 20)
@@ -875,7 +875,7 @@ test('a flipped bit in a delivery log costs at most one message, and is reported
   t.true(damaged > 150, `${damaged} of 200`)
 })
 
-test('a misdirected write in a delivery log loses nothing without a report', async (t) => {
+slowTest('a misdirected write in a delivery log loses nothing without a report', async (t) => {
   let damaged = 0
   for (let seed = 1; seed <= 50; seed++) {
     const { open, run } = await writeDeliveryLog(seed, 60, { misdirectedWritePerMillion: 30_000 })

@@ -193,38 +193,41 @@ test('a snapshot that does not fit on the disk leaves the log its space', async 
   await settle(storage.write(persist({ entries: entriesOf(1, 11, '.'.repeat(40_000)) })))
 })
 
-test('a second process is rejected by the storage while the first runs, and not after it was killed [real time]', async (t) => {
-  const programs = await bundlePrograms([
-    fileURLToPath(new URL('../../../testing/raft/disk-writer.ts', import.meta.url)),
-  ])
-  const folder = mkdtempSync(join(tmpdir(), 'troupe-raft-'))
-  const writer = spawn(process.execPath, [programs.path('disk-writer.ts'), folder], {
-    stdio: ['ignore', 'pipe', 'inherit'],
-  })
-  t.teardown(() => {
-    writer.kill('SIGKILL')
-    programs.remove()
-    rmSync(folder, { recursive: true })
-  })
-  await once(writer.stdout, 'data')
-  const storage = diskRaftStorage(nodeDisk(folder), 'member')
-  const owner = `process ${writer.pid} on ${hostname()}`
-  const error = await t.throwsAsync(storage.load(), { code: 'FILE_IN_USE' })
-  t.true(error!.message.includes(folder) && error!.message.includes(owner))
-  // The name of another member is free.
-  const other = diskRaftStorage(nodeDisk(folder), 'other')
-  t.is(await other.load(), null)
-  await other.close()
+slowTest(
+  'a second process is rejected by the storage while the first runs, and not after it was killed [real time]',
+  async (t) => {
+    const programs = await bundlePrograms([
+      fileURLToPath(new URL('../../../testing/raft/disk-writer.ts', import.meta.url)),
+    ])
+    const folder = mkdtempSync(join(tmpdir(), 'troupe-raft-'))
+    const writer = spawn(process.execPath, [programs.path('disk-writer.ts'), folder], {
+      stdio: ['ignore', 'pipe', 'inherit'],
+    })
+    t.teardown(() => {
+      writer.kill('SIGKILL')
+      programs.remove()
+      rmSync(folder, { recursive: true })
+    })
+    await once(writer.stdout, 'data')
+    const storage = diskRaftStorage(nodeDisk(folder), 'member')
+    const owner = `process ${writer.pid} on ${hostname()}`
+    const error = await t.throwsAsync(storage.load(), { code: 'FILE_IN_USE' })
+    t.true(error!.message.includes(folder) && error!.message.includes(owner))
+    // The name of another member is free.
+    const other = diskRaftStorage(nodeDisk(folder), 'other')
+    t.is(await other.load(), null)
+    await other.close()
 
-  let said = ''
-  writer.stdout.on('data', (text) => (said += text))
-  await once(writer.stdout, 'data')
-  writer.kill('SIGKILL')
-  await once(writer, 'close')
-  const { snapshot, entries } = (await storage.load())!
-  t.true((entries.at(-1)?.index ?? snapshot.index) >= Number(said.split('\n').at(-2)))
-  await storage.close()
-})
+    let said = ''
+    writer.stdout.on('data', (text) => (said += text))
+    await once(writer.stdout, 'data')
+    writer.kill('SIGKILL')
+    await once(writer, 'close')
+    const { snapshot, entries } = (await storage.load())!
+    t.true((entries.at(-1)?.index ?? snapshot.index) >= Number(said.split('\n').at(-2)))
+    await storage.close()
+  },
+)
 
 const posixTest = process.platform === 'win32' ? test.skip : test
 posixTest('a file that has reached the limit of its size counts as a full disk [real time]', async (t) => {
