@@ -239,7 +239,7 @@ test('createAdapter rejects a promise of a system, unknown options and connectio
   t.throws(() => createAdapter(starting as never), { message: /awaited result of createSystem/ })
   t.throws(() => createAdapter(system, { key: 'x' } as never), { code: 'UNKNOWN_OPTION' })
   t.throws(() => new Server({ adapter: createAdapter(system), connectionStateRecovery: {} }), {
-    message: /"connectionStateRecovery" must be removed/,
+    message: /"connectionStateRecovery" must be omitted/,
   })
 })
 
