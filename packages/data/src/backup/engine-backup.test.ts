@@ -1,6 +1,7 @@
 import { protocol } from '@troupe/core'
 import { World } from '@troupe/testkit'
 import test from 'ava'
+import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { checkBackup, entities, entity, exportBackup, keyspace, memoryEngine, store } from '../index.ts'
 
 const ASK = { timeoutMs: 60_000 }
@@ -65,7 +66,7 @@ for (const [from, to] of [
   ['engine', 'embedded store'],
   ['engine', 'engine'],
 ])
-  test(`a backup of the ${from} under load restores everything into other shards of the ${to}`, async (t) => {
+  slowTest(`a backup of the ${from} under load restores everything into other shards of the ${to}`, async (t) => {
     const old = await cluster(from, 3)
     const { accounts, rows } = old.nodes.b
     await old.during(rows.put('kept', 1))

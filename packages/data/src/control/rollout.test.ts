@@ -88,7 +88,7 @@ for (const [what, names, before, hasDisk] of [
   ['the first keyspace to three nodes without disks', THREE, [], false],
   ['a second keyspace to five nodes', [...THREE, 'd', 'e'], ['old'], true],
 ] as const) {
-  const run: typeof slowTest = before.length === 0 ? test : slowTest
+  const run: typeof slowTest = before.length === 0 && hasDisk ? test : slowTest
   run(`a rolling update adds ${what}, and each step settles`, async (t) => {
     const cluster = await started(names, { keyspaces: before, hasDisk })
     const { world } = cluster

@@ -2,6 +2,7 @@ import { actor, protocol } from '@troupe/core'
 import { reachableServices, topic, topics } from '@troupe/core/cluster'
 import { World } from '@troupe/testkit'
 import test from 'ava'
+import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { entities, entity, memoryEngine, store } from '../index.ts'
 
 const Sink = protocol('sink')
@@ -61,32 +62,35 @@ test('a link opens at the first message, and closes when it is idle without look
 })
 
 for (const seed of [1, 2, 3])
-  test(`messages of both sides arrive once and in order while their link closes and opens (seed ${seed})`, async (t) => {
-    const { world, near, far, events } = await cluster(6, { idleLinkMs: 1, seed })
-    const taken = [[], []]
-    const nodes = [near, far]
-    for (const [i, system] of nodes.entries()) sinkOn(system, taken[i])
-    await world.advance(1_100)
-    const count = 60
-    await world.during(
-      Promise.all(
-        nodes.map(async (system, i) => {
-          const [ref, random] = [sinkOf(system, nodes[1 - i]), world.random.stream(`${i}`)]
-          for (let n = 0; n < count; n++) {
-            // Messages meet the heartbeats, at which links are proposed to close.
-            await world.sleep(100 + random.below(60))
-            ref.tell('take', n)
-            if (n % 3 === 0) t.is(await ref.ask('echo', n), n)
-          }
-        }),
-      ),
-    )
-    await world.advance(100)
-    const all = Array.from({ length: count }, (_, n) => n)
-    t.deepEqual(taken, [all, all])
-    t.true(events.filter((type) => type === 'peer-idle').length > count)
-    t.false(events.includes('peer-lost') || events.includes('dead-letter'))
-  })
+  slowTest(
+    `messages of both sides arrive once and in order while their link closes and opens (seed ${seed})`,
+    async (t) => {
+      const { world, near, far, events } = await cluster(6, { idleLinkMs: 1, seed })
+      const taken = [[], []]
+      const nodes = [near, far]
+      for (const [i, system] of nodes.entries()) sinkOn(system, taken[i])
+      await world.advance(1_100)
+      const count = 60
+      await world.during(
+        Promise.all(
+          nodes.map(async (system, i) => {
+            const [ref, random] = [sinkOf(system, nodes[1 - i]), world.random.stream(`${i}`)]
+            for (let n = 0; n < count; n++) {
+              // Messages meet the heartbeats, at which links are proposed to close.
+              await world.sleep(100 + random.below(60))
+              ref.tell('take', n)
+              if (n % 3 === 0) t.is(await ref.ask('echo', n), n)
+            }
+          }),
+        ),
+      )
+      await world.advance(100)
+      const all = Array.from({ length: count }, (_, n) => n)
+      t.deepEqual(taken, [all, all])
+      t.true(events.filter((type) => type === 'peer-idle').length > count)
+      t.false(events.includes('peer-lost') || events.includes('dead-letter'))
+    },
+  )
 
 for (const [how, end, reason] of [
   ['the actor stops', ({ far }, ref) => far.stop(ref), 'stopped'],
@@ -180,22 +184,25 @@ function countersOn({ world, systems, engine }) {
   }
 }
 
-test('an outage of all links for ten minutes, as of a broker, stops no node, and work resumes by itself', async (t) => {
-  const nodes = await cluster(6, { mode: 'fifo' })
-  const { world, systems } = nodes
-  const add = countersOn(nodes)
-  await world.advance(2_000)
-  await add(0)
-  world.network.partition(systems.map(({ name }) => [name]))
-  await world.advance(600_000)
-  world.network.heal()
-  const healedMs = world.nowMs
-  t.deepEqual((await add(3))[0], [2])
-  t.true(world.nowMs - healedMs < 15_000)
-  await world.advance(15_000)
-  t.is((await add(5))[1].length, 6)
-  for (const { members } of systems) t.true(members.every(({ state, reachable }) => state === 'up' && reachable))
-})
+slowTest(
+  'an outage of all links for ten minutes, as of a broker, stops no node, and work resumes by itself',
+  async (t) => {
+    const nodes = await cluster(6, { mode: 'fifo' })
+    const { world, systems } = nodes
+    const add = countersOn(nodes)
+    await world.advance(2_000)
+    await add(0)
+    world.network.partition(systems.map(({ name }) => [name]))
+    await world.advance(600_000)
+    world.network.heal()
+    const healedMs = world.nowMs
+    t.deepEqual((await add(3))[0], [2])
+    t.true(world.nowMs - healedMs < 15_000)
+    await world.advance(15_000)
+    t.is((await add(5))[1].length, 6)
+    for (const { members } of systems) t.true(members.every(({ state, reachable }) => state === 'up' && reachable))
+  },
+)
 
 test('a node that reaches none of its neighbours gives its shards away', async (t) => {
   const nodes = await cluster(8)
