@@ -59,7 +59,7 @@ test('the address of a console may be copied from a browser, and the token from 
     authorization: `Basic ${btoa('u:p@')}`,
   })
   t.throws(() => consoleAddress({ url: 'ws://a:7001' }, {}), { message: /the address for other nodes/ })
-  t.throws(() => consoleAddress({ url: 'ws://me:secret@a:1/?token=x' }, {}), { message: /not ws:\/\/a:1\/,/ })
+  t.throws(() => consoleAddress({ url: 'ws://me:secret@a:1/?token=x' }, {}), { message: /not ws:\/\/a:1\/\./ })
   t.throws(() => consoleAddress({ url: 'a', token: '\uFFFD\uFFFDx' }, {}), { message: /save that file as UTF-8/ })
 })
 
