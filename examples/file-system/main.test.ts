@@ -20,6 +20,7 @@ import { BlockFilter } from './blocks/block-filter.ts'
 import { PackedSet, unpackIds } from './blocks/packed-ids.ts'
 import { main } from './main.ts'
 import { openDataFolder } from './nodes/data-folder.ts'
+import { startMemoryCluster } from './nodes/memory-cluster.ts'
 import { Captured, scratch, until } from './nodes/test-cluster.ts'
 
 const here = (file: string): string => fileURLToPath(new URL(file, import.meta.url))
