@@ -199,7 +199,7 @@ test('a store with an engine is backed up and exported, and status and /readyz s
   t.regex((await troupe('drain', '--replicas')).out, /^a is drained, but keeps its shards until/)
   t.regex((await troupe('undrain')).out, /^a accepts shards again/)
   t.regex((await troupe('remove', 'a')).err, /no other node can run its entities/)
-  t.regex((await troupe('remove', 'a', '--force')).err, /"force".*left out when the store has an engine/)
+  t.regex((await troupe('remove', 'a', '--force')).err, /"force".*omitted when the store uses an engine/)
 
   engine.inject('outage')
   await t.throwsAsync(data.drain('a'), { code: 'ENGINE_FAILED' })

@@ -227,7 +227,7 @@ export async function run(
     .command('doctor')
     .description('check this machine, this project and its database for common problems')
     .option('--database <url>', 'a PostgreSQL database; default DATABASE_URL if the project imports troupe/postgres')
-    .option('--schema <name>', 'its schema, default troupe')
+    .option('--schema <name>', 'schema of that database, default troupe')
     .option('--json', 'print JSON')
     .action(async (options: DoctorOptions) => {
       result = await doctor(options, styled(options))
@@ -243,7 +243,7 @@ export async function run(
     .command('create <folder>')
     .description('create a project with an actor, tests and a Dockerfile')
     .option('--template <name>', 'actors (default), cluster, entities or browser')
-    .option('--engine <name>', 'postgres: the template entities on PostgreSQL, with a Compose file')
+    .option('--engine <name>', 'postgres: the entities template on PostgreSQL, with a Compose file')
     .option('--no-install', 'skip npm install')
     .option('--yes', 'accepted for scripts; create never prompts')
     .option('--json', 'print JSON')

@@ -87,7 +87,7 @@ else
       return pattern.exec(output)[1]
     }
     const url = await printed(/dashboard: (\S+)\n/)
-    await printed(/ECONNREFUSED.*check that the server runs/)
+    await printed(/ECONNREFUSED.*check that the server is running/)
     t.is((await fetch(`${url}/readyz`)).status, 503)
     t.regex(await doctor(server.url), /^warn database: not usable\n.*ECONNREFUSED/m)
     await server.resume()
@@ -104,7 +104,7 @@ else
       INSERT INTO troupe.troupe_format VALUES (2)`)
     await admin.end()
     const asApp = (password) => server.url.replace('troupe@', `app:${password}@`)
-    t.regex(await doctor(server.url), /^warn schema troupe: format 2\n +This version knows format 1/m)
+    t.regex(await doctor(server.url), /^warn schema troupe: format 2\n +This version supports format 1/m)
     t.regex(await doctor(asApp('wrong')), /check the user and password/)
     t.regex(
       await doctor(asApp('right')),

@@ -144,7 +144,7 @@ export class Broker {
       silent = count === heard ? silent + 1 : 0
       heard = count
       if (silent > MAX_SILENT_PINGS)
-        return void this.#lose(connection, `${server.address}: the server does not respond`)
+        return void this.#lose(connection, `${server.address}: the server is not responding`)
       this.#learnServers(connection, server)
       connection.flush().then(
         () => pongs++,
@@ -173,7 +173,7 @@ export class Broker {
     if (connection === null || connection !== this.#connection) return
     this.#connection = null
     this.#timer?.cancel()
-    this.#outage = `the connection to NATS is lost (${why})`
+    this.#outage = `the connection to NATS was lost (${why})`
     void connection.close()
     this.#events.disconnected(this.#outage)
     this.#reconnect(MIN_RETRY_MS)
@@ -232,13 +232,13 @@ function clientOptions({ address, host, requiresTls, login }: Server, settings: 
 const WAYS_OUT: readonly (readonly [failure: RegExp, wayOut: string])[] = [
   [/authorization|authentication/i, 'check "user" and "password", "token" or "authenticator"'],
   [/does not support 'tls'/, 'enable TLS on the server, or use nats:// without the "tls" option'],
-  [/altnames/, 'set the "tls" option, and use a host name that the certificate has'],
+  [/altnames/, 'set the "tls" option, and use a host name that matches the certificate'],
   [
     /certificate|\b(ssl|tls)\b/i,
-    'set "tls.ca" to the issuer of the server, and "tls.cert" and "tls.key" if it verifies clients',
+    'set "tls.ca" to the issuer of the server certificate; if the server verifies clients, also set "tls.cert" and "tls.key"',
   ],
-  [/maximum .*connections/i, 'raise the limit of connections on the server'],
-  [/./, 'check "servers", and that a NATS server is running there'],
+  [/maximum .*connections/i, 'raise the connection limit on the server'],
+  [/./, 'check "servers", and make sure that a NATS server is running there'],
 ]
 
 function explain(failures: ReadonlyMap<string, Error>): string {

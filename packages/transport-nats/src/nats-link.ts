@@ -166,7 +166,7 @@ export class NatsLink implements Link {
     if (data.length === 0 && message.headers?.code === NO_RESPONDERS) {
       const reason =
         this.#peerSubject === null
-          ? 'no node with that name is connected to NATS; check its "name", "prefix" and account, and that it is running'
+          ? 'no node with that name is connected to NATS; check that the node is running, and check its "name", "prefix" and account'
           : 'the peer is no longer connected to NATS'
       return void this.#end({ code: 'lost', reason })
     }
@@ -207,7 +207,7 @@ export class NatsLink implements Link {
     this.#owed += chunk.length + OVERHEAD_BYTES
     this.#allowance -= chunk.length + OVERHEAD_BYTES
     if (this.#allowance < 0)
-      return void this.abort('protocol', 'the peer sent too much before the handshake was complete')
+      return void this.abort('protocol', 'the peer sent too much data before the handshake was complete')
     if (this.#chunkBytes > MAX_FRAME_BYTES)
       return void this.abort('protocol', `a frame exceeds ${MAX_FRAME_BYTES} bytes`)
     // Before the handlers run, so that the peer can already send more.

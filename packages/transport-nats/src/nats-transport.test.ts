@@ -266,7 +266,7 @@ test('a server that is not running fails the start, and the same transport start
 
   await t.throwsAsync(createSystem({ name: 'a', transport }), {
     code: 'LISTEN_FAILED',
-    message: `cannot listen on nats:a: no NATS server accepted the connection (127.0.0.1:${server.port}: connection refused); check "servers", and that a NATS server is running there`,
+    message: `cannot listen on nats:a: no NATS server accepted the connection (127.0.0.1:${server.port}: connection refused); check "servers", and make sure that a NATS server is running there`,
   })
   await server.restart()
   await t.notThrowsAsync(node(t, 'a', { servers: server.url }, { transport }))
@@ -340,7 +340,7 @@ tlsTest('TLS verifies the server by its issuer and address, and the server verif
   await node(t, 'd', { servers: `tls://localhost:${misnamed.port}`, tls })
   t.regex(await failureOf(t, { servers, tls: other }), /certificate.*set "tls\.ca"/)
   t.regex(await failureOf(t, { servers, tls: { ca } }), /"tls\.cert" and "tls\.key"/)
-  t.regex(await failureOf(t, { servers: misnamed.url, tls }), /altnames.*a host name that the certificate has/)
+  t.regex(await failureOf(t, { servers: misnamed.url, tls }), /altnames.*a host name that matches the certificate/)
   t.regex(await failureOf(t, { servers: `tls://127.0.0.1:${shared.port}` }), /enable TLS on the server/)
 })
 
@@ -392,7 +392,7 @@ test('links end when the server dies, dials say why, and both work again after i
     )
 
   await server.kill()
-  for (const side of [link, b.accepted[0]!]) t.regex(await side.ended(), /^lost: the connection to NATS is lost/)
+  for (const side of [link, b.accepted[0]!]) t.regex(await side.ended(), /^lost: the connection to NATS was lost/)
   await dialFails(/connection refused/)
   await server.restart('authorization { token: changed }')
   await dialFails(/Authorization Violation/)

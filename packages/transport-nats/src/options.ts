@@ -69,7 +69,12 @@ export function settingsOf(options: NatsTransportOptions): Settings {
   const { authenticator, tls = {} } = options
   checkOptions(`${WHERE}: tls`, tls, { ca: isPem, cert: isPem, key: isPem })
   if ((tls.cert === undefined) !== (tls.key === undefined))
-    throw new InvalidOptionError(WHERE, 'tls', 'given both "cert" and "key", or neither', Object.keys(tls).join(', '))
+    throw new InvalidOptionError(
+      WHERE,
+      'tls',
+      'an object with both "cert" and "key", or neither',
+      Object.keys(tls).join(', '),
+    )
   if (options.password !== undefined && options.user === undefined)
     throw new InvalidOptionError(WHERE, 'user', 'set together with "password"', undefined)
   const servers = urlsOf(options.servers).map((url) => serverOf(url, options))

@@ -41,7 +41,7 @@ export function create(folder: string, options: CreateOptions, terminal: Termina
       CALLED_WRONGLY,
     )
   if (engine !== undefined && template !== 'entities')
-    throw new CommandError('--engine works with the template entities only. Leave out --template.', CALLED_WRONGLY)
+    throw new CommandError('--engine works only with the template "entities". Omit --template.', CALLED_WRONGLY)
   if (!templates.includes(template))
     throw new CommandError(
       `Unknown template "${template}". Available templates: ${templates.join(', ')}`,

@@ -36,7 +36,7 @@ export async function* backUpEngine(
     if (closed !== undefined)
       throw new BackupError(
         'unavailable',
-        `no backup was made: "${closed.name}" is being restored; complete the restore`,
+        `no backup was made: "${closed.name}" is being restored; complete the restore first`,
       )
     if (spaces.length === 0)
       throw new BackupError('unavailable', `no backup was made: ${node.engine.name} has nothing to back up`)

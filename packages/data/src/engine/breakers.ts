@@ -111,6 +111,6 @@ export class Breakers {
     else this.#failures.delete(operation)
     if (this.problem !== null || this.#logged.size === 0) return
     this.#logged.clear()
-    this.#system.log.info('the database works again')
+    this.#system.log.info('the database is available again')
   }
 }

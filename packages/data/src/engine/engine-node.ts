@@ -50,7 +50,12 @@ export interface Census {
 export function checkNoReplicaOptions(call: string, options: object): void {
   for (const [name, value] of Object.entries(options))
     if (value !== undefined)
-      throw new InvalidOptionError(call, name, 'left out when the store has an engine, which keeps no replicas', value)
+      throw new InvalidOptionError(
+        call,
+        name,
+        'omitted when the store uses an engine, because an engine keeps no replicas',
+        value,
+      )
 }
 
 /**
@@ -278,7 +283,9 @@ export class EngineNode {
       this.#timer?.cancel()
       if (this.#renewedMs !== null) await this.breakers.call('leave', (database) => database.leave(this.system.uid))
     }
-    const left = leave().catch((error) => this.system.log.debug('the lease of this node is left to expire', error))
+    const left = leave().catch((error) =>
+      this.system.log.debug('cannot release the lease of this node; it will expire instead', error),
+    )
     await this.#atMost(HAND_OVER_MS, left)
   }
 

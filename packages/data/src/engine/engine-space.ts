@@ -293,7 +293,7 @@ export class EngineSpace {
     try {
       while ((await step()) && !this.node.isLeaving);
     } catch (error) {
-      system.log.debug('expired rows were not deleted; retrying after the next heartbeat', error)
+      system.log.debug('cannot delete expired rows; retrying after the next heartbeat', error)
     }
     this.#isExpiring = false
   }
@@ -306,11 +306,10 @@ export class EngineSpace {
     const failure = this.#refusal ?? breakers.failure
     if (failure !== null) return failure.message
     if (this.#shards?.length === 0)
-      return `${engine.name} no longer has ${titleOf(this)}; restore the database, or restart the nodes to begin without data`
+      return `${engine.name} no longer has ${titleOf(this)}; restore the database, or restart the nodes to start without data`
     if (this.isClosed) return this.closed().message
     if (this.#shared !== null) return null
-    if (this.node.isIsolated)
-      return 'this node reaches no other node; check the network, and the addresses of the nodes'
+    if (this.node.isIsolated) return "this node cannot reach any other node; check the network and the nodes' addresses"
     // A killed node is a stranger to its successor until its lease ends.
     const stranger = nodes.find(({ uid }) => clock.now() - (this.#strangers.get(uid) ?? Infinity) > 2 * engine.leaseMs)
     if (stranger === undefined) return null

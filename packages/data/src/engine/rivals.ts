@@ -39,7 +39,7 @@ export async function compareWithRivals(space: EngineSpace, sinceMs: number): Pr
     } catch (error) {
       if (error instanceof AskError && error.reason === 'unhandled')
         return judge({ node: rival.address, uid: '', sinceMs: Number.NEGATIVE_INFINITY, engine: null })
-      system.log.debug('a node did not say which store it uses; retrying', error)
+      system.log.debug('a node did not report which store it uses; retrying', error)
       system.after(RETRY_MS, () => void (asked.has(rival.id) && ask(rival)))
     }
   }

@@ -65,7 +65,7 @@ export async function removeEngineNode(
     throw new InvalidOptionError(
       'remove',
       'force',
-      'left out when the store has an engine, which keeps no replicas',
+      'omitted when the store uses an engine, because an engine keeps no replicas',
       force,
     )
   const types = [...engine.types.values()]

@@ -52,7 +52,12 @@ export function store(system: ActorSystem, options?: StoreOptions): Store {
   }
   const listing = system.extension(connections)
   if (engine !== undefined && listing.size > 0 && !listing.has(engine))
-    throw new InvalidOptionError('store', 'engine', 'the same object whose "membership" the system uses', engine.name)
+    throw new InvalidOptionError(
+      'store',
+      'engine',
+      'the same engine whose "membership" was passed to createSystem',
+      engine.name,
+    )
   data.defaults = { ...options }
   if (engine !== undefined) {
     data.engine = new EngineNode(system, engine)

@@ -76,7 +76,12 @@ export function checkMembershipOptions(options: MembershipOptions | true): Membe
   })
   const { table, roles, appVersion, removeAfterMs, idleLinkMs, ...gossip } = chosen
   if (table === undefined && idleLinkMs !== undefined)
-    throw new InvalidOptionError('membership', 'idleLinkMs', 'left out unless a database lists the members', idleLinkMs)
+    throw new InvalidOptionError(
+      'membership',
+      'idleLinkMs',
+      'omitted unless membership is stored in a database',
+      idleLinkMs,
+    )
   for (const [name, value] of table === undefined ? [] : Object.entries(defined(gossip)))
     throw new InvalidOptionError('membership', name, 'omitted when membership is stored in a database', value)
   const probePeriodMs = chosen.probePeriodMs ?? DEFAULT_PERIOD_MS

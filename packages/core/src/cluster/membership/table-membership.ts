@@ -225,7 +225,7 @@ export class TableMembership {
       if (this.#state !== 'down') this.#apply(renewal, changes)
       if (changes.nextExpiryMs !== null) waitMs = Math.min(waitMs, Math.max(GATHER_MS, changes.nextExpiryMs + 1))
     } catch (error) {
-      this.#log.debug('the membership of this node was not renewed; retrying', error)
+      this.#log.debug('cannot renew the membership lease of this node; retrying', error)
       waitMs = Math.min(waitMs, RETRY_MS)
     }
     if (this.#state === 'down') return

@@ -85,7 +85,7 @@ export async function diagnose(
   const format = await formatOf()
   const found =
     format > 0 ? `format ${format}` : hasTables ? 'troupe_format is missing' : 'the first node creates the tables'
-  const advice = format > known ? `This version knows format ${known}. Update Troupe.` : sentence(WAYS_OUT.schema)
+  const advice = format > known ? `This version supports format ${known}. Update Troupe.` : sentence(WAYS_OUT.schema)
   return [...findings, { name: `schema ${schema}`, isGood: format > 0 ? format <= known : !hasTables, found, advice }]
 }
 

@@ -519,7 +519,7 @@ slowTest('an interrupted restore is never served, and a backup ends with its con
   await admin.query("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE state = 'idle in transaction'")
   await t.throwsAsync(all(cut), { code: 'BACKUP_FAILED', message: /the backup is incomplete/ })
   await Promise.all([old.data.backup().next(), old.data.backup().next()])
-  await t.throwsAsync(old.data.backup({ timeoutMs: 100 }).next(), { message: /would leave none of the pool's 3/ })
+  await t.throwsAsync(old.data.backup({ timeoutMs: 100 }).next(), { message: /would exhaust the pool \(max 3\)/ })
   await old.system.stop()
   t.is(pool.idleCount, pool.totalCount)
 
@@ -544,7 +544,7 @@ slowTest('an interrupted restore is never served, and a backup ends with its con
 
 test('postgres rejects a value that is no pool without showing it, and an invalid schema', (t) => {
   for (const value of ['postgres://u:secret@h/d', { password: 'secret' }, new pg.Client(), undefined])
-    t.notRegex(t.throws(() => postgres(value), { message: /a Pool of the package pg/ }).message, /secret/)
+    t.notRegex(t.throws(() => postgres(value), { message: /a Pool from the pg package/ }).message, /secret/)
   for (const schema of ['', 'x'.repeat(64), 'é'.repeat(32), 'a\0', 'pg_temp', '$user'])
     t.throws(() => postgres(new pg.Pool(), { schema }), { code: 'INVALID_OPTION' })
 })
@@ -556,7 +556,7 @@ quickTest(
       "CREATE ROLE guest LOGIN PASSWORD 'right'; CREATE ROLE late LOGIN PASSWORD 'right' CONNECTION LIMIT 0",
     )
     const cases = [
-      [{ port: await freePort() }, /ECONNREFUSED.*check that the server runs/],
+      [{ port: await freePort() }, /ECONNREFUSED.*check that the server is running/],
       [{ user: 'guest' }, /password.*check the user and password/],
       [{ user: 'late', password: 'right' }, /too many connections.*max_connections/],
       [{ options: '-c default_transaction_read_only=on' }, /read-only transaction; connect the pool to the primary/],
@@ -600,7 +600,7 @@ slowTest('a newer format is refused by running and by starting nodes, and a fore
     })
   }
   await admin.query('CREATE SCHEMA taken; CREATE TABLE taken.troupe_rows (n integer)')
-  await (await nodeOf(t, poolOf(), { schema: 'taken' })).fails(/"troupe_rows" already exists; name another schema/)
+  await (await nodeOf(t, poolOf(), { schema: 'taken' })).fails(/"troupe_rows" already exists; choose another schema/)
 })
 
 slowTest('tables that vanish are reported, and are not created again', async (t) => {
@@ -609,7 +609,7 @@ slowTest('tables that vanish are reported, and are not created again', async (t)
   await node.ask('x', 'add')
   await admin.query(`ALTER SCHEMA ${schema} RENAME TO moved`)
   const added = node.ask('x', 'add')
-  await node.fails(/tables of Troupe are missing/)
+  await node.fails(/Troupe tables are missing/)
   await admin.query(`ALTER SCHEMA moved RENAME TO ${schema}`)
   t.is(await added, 2)
 })
@@ -657,7 +657,7 @@ slowTest(
     const node = await nodeOf(t, poolOf({ options: '-c synchronous_commit=off' }), { schema })
     for (let n = 1; n <= 20; n++) await node.ask('x', 'add')
     await server.crash()
-    await node.fails(/check that the server runs/)
+    await node.fails(/check that the server is running/)
     await server.resume('standby')
     const answers = [node.ask('x', 'get'), node.ask('x', 'add')]
     await node.fails(/connect the pool to the primary/)

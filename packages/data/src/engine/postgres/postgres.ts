@@ -52,7 +52,12 @@ export interface PostgresOptions {
 export function postgres(pool: PostgresPool, options: PostgresOptions = {}): Engine {
   // The value is not shown, because a connection string or the options of a pool contain the password.
   if (typeof pool?.connect !== 'function' || typeof pool.totalCount !== 'number')
-    throw new InvalidOptionError('postgres', 'pool', 'a Pool of the package pg: new pg.Pool(options)', typeof pool)
+    throw new InvalidOptionError(
+      'postgres',
+      'pool',
+      'a Pool from the pg package, as in new pg.Pool(options)',
+      typeof pool,
+    )
   checkOptions('postgres', options, { schema: is.string, leaseMs: is.number(100, 3_600_000), timeoutMs: is.number(1) })
   const { schema = 'troupe', leaseMs = 5_000, timeoutMs = 5_000 } = options
   // PostgreSQL would truncate a longer name, so that two clusters could share a schema. `$user` has a meaning in a search path.
@@ -144,7 +149,7 @@ class PostgresDatabase implements Database {
       const previous = format
       format = await this.#format()
       if (duplicate !== null && format === previous)
-        throw new EngineError('schema', `${this.#title}: ${duplicate.message}; name another schema`, duplicate)
+        throw new EngineError('schema', `${this.#title}: ${duplicate.message}; choose another schema`, duplicate)
     }
     this.#isMigrated = true
   }

@@ -78,7 +78,10 @@ export class Queries {
   async snapshot(): Promise<Runner & { readonly end: () => void }> {
     const max = this.#pool.options?.max ?? Number.POSITIVE_INFINITY
     if (this.#snapshots.size + 1 >= max)
-      throw this.#error('pool', `each backup holds a connection, and would leave none of the pool's ${max}`)
+      throw this.#error(
+        'pool',
+        `each backup holds a connection, and another backup would exhaust the pool (max ${max})`,
+      )
     let client: PostgresClient | undefined
     let failure: EngineError | null = null
     const fail = (error: Error): EngineError => {
@@ -209,14 +212,14 @@ const REASONS: Readonly<Record<string, Reason>> = {
 }
 
 export const WAYS_OUT: Readonly<Record<Reason, string>> = {
-  unreachable: 'check that the server runs, and the host, port and database of the pool',
-  credentials: 'check the user and password of the pool, and pg_hba.conf',
+  unreachable: 'check that the server is running, and check the host, port and database of the pool',
+  credentials: 'check the user and password of the pool, and check pg_hba.conf',
   privilege:
     'grant the user CREATE for the first start, and USAGE on the schema with SELECT, INSERT, UPDATE and DELETE on its tables',
   'read-only': 'connect the pool to the primary, and check default_transaction_read_only',
   full: 'free disk space on the database server',
   pool: 'give Troupe a pool of its own, or check "max" of the pool and max_connections of the server',
-  timeout: 'check the load, the locks and the network of the server, or raise "timeoutMs"',
-  schema: 'tables of Troupe are missing or were changed. Restore them, or name another schema',
+  timeout: 'check the server for high load, locks and network problems, or raise "timeoutMs"',
+  schema: 'Troupe tables are missing or were modified. Restore them, or choose another schema',
   query: 'see the log of the database server',
 }
