@@ -20,7 +20,6 @@ export function breakersOf(system: ActorSystem, engine: Engine): Breakers {
 export function membershipOf(engine: Engine): MembershipOptions {
   const connect: MemberTable['connect'] = (system) => {
     const breakers = breakersOf(system, engine)
-    breakers.listsMembers = true
     return (renewal) => breakers.call('members', (database) => database.members(renewal))
   }
   return { table: { name: engine.name, leaseMs: engine.leaseMs, connect } }
@@ -38,8 +37,6 @@ interface Failure {
  * backoff. The other calls reject immediately with the same error, so that callers may retry as often as they like.
  */
 export class Breakers {
-  /** Whether the members of the cluster come from this database. */
-  listsMembers = false
   readonly #system: ActorSystem
   readonly #database: Database
   readonly #failures = new Map<keyof Database, Failure>()

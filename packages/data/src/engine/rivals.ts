@@ -17,9 +17,9 @@ const RETRY_MS = 1_000
  * @returns resolves when the nodes that this one finds at its start were asked
  */
 export async function compareWithRivals(space: EngineSpace, sinceMs: number): Promise<void> {
-  const { system, engine, breakers, clock } = space.node
+  const { system, engine, hasTable, clock } = space.node
   // The members of one table have one engine, which `store` checks, and they refuse connections of other nodes.
-  if (breakers.listsMembers) return
+  if (hasTable) return
   const own: Storage = { node: system.name, uid: system.uid, sinceMs, engine: { name: engine.name, space: space.id } }
   const token: Protocol<Inner> = protocol<Inner>(`troupe/storage/${space.name}`)
   const kinds = [hostProtocol(space.name), token].map(({ id }) => protocol<Rival>(id))
