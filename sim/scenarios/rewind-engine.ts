@@ -22,7 +22,8 @@ const list = entity(protocol<List>('list'), (ctx) => {
   return { append: (id) => void state.ids.push(id), read: () => state.ids }
 })
 
-const KEYS = ['a', 'b', 'c', 'd', 'e', 'f']
+/** So many that some get no write after a rewind, which would hide a stale state. */
+const KEYS = Array.from({ length: 80 }, (_, i) => `${i}`)
 const DURATION_MS = 12_000
 const PATIENT = { timeoutMs: 60_000 } as const
 
