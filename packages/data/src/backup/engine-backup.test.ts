@@ -140,7 +140,7 @@ test('a cut or damaged backup changes nothing in an engine, and an engine with r
   t.deepEqual((await checkBackup(await backup({ omit: ['account'] }))).keyspaces, [{ name: 'rows', rows: 1 }])
 })
 
-test('an engine serves nothing of a restore whose node has died, until another restore is complete', async (t) => {
+slowTest('an engine serves nothing of a restore whose node has died, until another restore is complete', async (t) => {
   const chunks = await sample()
   const { world, nodes, during, restore, ask } = await cluster('engine', 3)
   await ask('x', 'get')
@@ -169,7 +169,7 @@ test('an engine serves nothing of a restore whose node has died, until another r
 })
 
 for (const fault of ['outage', 'lost-answers', 'delay', 'rewind'])
-  test(`a restore into an engine is whole or says that it is not, after the fault "${fault}"`, async (t) => {
+  slowTest(`a restore into an engine is whole or says that it is not, after the fault "${fault}"`, async (t) => {
     const chunks = await sample()
     const { world, nodes, during, restore } = await cluster('engine', 3)
     const { engine, rows } = nodes.a

@@ -310,6 +310,23 @@ test('a store with an engine refuses replica options', async (t) => {
   t.throws(() => keyspace(system, 'rows', { maxShardBytes: 1 }), { message: /"maxShardBytes".*omitted/ })
 })
 
+slowTest('a delayed commit does not hide that a rewind has lost a later one', async (t) => {
+  const { world, on } = await threeNodes()
+  await world.advance(3_000)
+  const { shards, notices, engine } = on('a')
+  const shard = notices.shardOf('x')
+  const fence = await world.during(shards.claim(shard))
+  const write = (n) => world.during(shards.write(shard, fence, [[{ key: stateRow('x'), value: Uint8Array.of(n) }]]))
+  const [rewind, end] = [engine.snapshot(), engine.inject('delay', 'a')]
+  await t.throwsAsync(write(1), { code: 'ENGINE_FAILED' })
+  end()
+  await world.advance(100)
+  await write(2)
+  rewind()
+  await world.advance(500)
+  t.not(await world.during(shards.fence(shard)), fence)
+})
+
 // Different stores
 
 /** Three nodes with seeds. `storeOf` returns the engine of a node, or null. */
@@ -351,28 +368,31 @@ const MIXES = [
 ]
 
 for (const [what, usual, wrong, message] of MIXES)
-  test(`a node that restarts with ${what} runs no entity and is not ready, while the others continue`, async (t) => {
-    const { world, nodes, started, add } = await mixed((node) => (node.incarnation > 1 ? wrong : usual)(node))
-    t.deepEqual(await add('a'), [1])
-    await world.during(world.stop('c'))
-    await world.during(world.boot('c'))
-    started.length = 0
-    const { all, rows, system } = nodes.c
-    const errors = await world.during(
-      Promise.all([all.get('0').ask('add'), rows.put('k', 1)].map((answer) => t.throwsAsync(answer))),
-    )
-    t.regex(errors[0].cause.cause.message, message)
-    t.is(errors[1].code, 'KEYSPACE_OPTIONS')
-    await world.advance(10_000)
-    t.deepEqual(await add('b'), [2])
-    t.false(started.includes('c'))
-    const { isReady, problem } = await world.during(Promise.resolve([...system.extension(statusParts)][0].read()))
-    t.false(isReady)
-    t.regex(problem, message)
-    t.true((await world.during(nodes.a.data.status())).isReady)
-  })
+  slowTest(
+    `a node that restarts with ${what} runs no entity and is not ready, while the others continue`,
+    async (t) => {
+      const { world, nodes, started, add } = await mixed((node) => (node.incarnation > 1 ? wrong : usual)(node))
+      t.deepEqual(await add('a'), [1])
+      await world.during(world.stop('c'))
+      await world.during(world.boot('c'))
+      started.length = 0
+      const { all, rows, system } = nodes.c
+      const errors = await world.during(
+        Promise.all([all.get('0').ask('add'), rows.put('k', 1)].map((answer) => t.throwsAsync(answer))),
+      )
+      t.regex(errors[0].cause.cause.message, message)
+      t.is(errors[1].code, 'KEYSPACE_OPTIONS')
+      await world.advance(10_000)
+      t.deepEqual(await add('b'), [2])
+      t.false(started.includes('c'))
+      const { isReady, problem } = await world.during(Promise.resolve([...system.extension(statusParts)][0].read()))
+      t.false(isReady)
+      t.regex(problem, message)
+      t.true((await world.during(nodes.a.data.status())).isReady)
+    },
+  )
 
-test('a node with an engine refuses a name that a host of the first release has', async (t) => {
+slowTest('a node with an engine refuses a name that a host of the first release has', async (t) => {
   const { world, nodes } = await mixed(inMemory)
   const Host = protocol('keyspace-host/old')
   nodes.a.system.register(Host, nodes.a.system.spawn(actor(Host, () => ({}))))

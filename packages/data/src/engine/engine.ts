@@ -153,8 +153,11 @@ export interface Commit {
   readonly serial: number
   /** Rows that have expired by this time count as absent. */
   readonly nowMs: number
-  /** In ascending order. A shard accepts its batches if it has that fence, and at least that revision. */
-  readonly shards: readonly (ShardState & { readonly shard: number })[]
+  /**
+   * In ascending order. A shard accepts its batches if it has that fence, and at least that revision. Its revision then becomes at least
+   * `next`, which differs for each attempt. So a delayed attempt cannot hide that the database has lost a later one.
+   */
+  readonly shards: readonly (ShardState & { readonly shard: number; readonly next?: number })[]
   /** Each batch is applied if its revisions match. */
   readonly batches: readonly { readonly shard: number; readonly changes: readonly Change[] }[]
 }

@@ -295,12 +295,13 @@ export class MemoryEngine implements Engine {
 
   #commit(space: number, { serial, nowMs, shards, batches }: Commit): Committed {
     const accepted = new Map<number, Shard>()
-    const revisions = shards.map(({ shard: number, fence, revision }) => {
+    const revisions = shards.map(({ shard: number, fence, revision, next = 0 }) => {
       const shard = this.#shard(space, number)
       if (shard?.fence !== fence || shard.revision < revision || shard.serial >= serial) return 0
       accepted.set(number, shard)
       shard.serial = serial
-      return ++shard.revision
+      shard.revision = Math.max(shard.revision + 1, next)
+      return shard.revision
     })
     const conflicts = batches.flatMap(({ shard: number, changes }, batch) => {
       const shard = accepted.get(number)

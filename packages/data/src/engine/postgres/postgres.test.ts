@@ -322,7 +322,14 @@ quickTest('PostgreSQL and the engine in memory give the same answers to random o
         ...pick({}, { expiresAtMs: step + 2.5 }),
       }))
       const batches = [changes.slice(0, 1), changes.slice(1, 3), changes.slice(3, 6)].concat([changes.slice(6)])
-      const shards = [{ shard: 1, fence: pick(fence, fence, fence, 1), revision: pick(0, 0, 0, fence + step) }]
+      const shards = [
+        {
+          shard: 1,
+          fence: pick(fence, fence, fence, 1),
+          revision: pick(0, 0, 0, fence + step),
+          next: pick(undefined, fence + step),
+        },
+      ]
       const commit = {
         serial: step - pick(0, 0, 0, 2),
         nowMs: step,

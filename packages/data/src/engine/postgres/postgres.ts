@@ -207,7 +207,7 @@ class PostgresDatabase implements Database {
     const [revisions, conflicts] = await this.#call<[number[], [change: number, revision: number][]]>(
       'commit',
       ...[space, serial, nowMs],
-      ...columnsOf(shards, 'shard', 'fence', 'revision'),
+      ...columnsOf(shards, 'shard', 'fence', 'revision', 'next'),
       ...columnsOf(changes, 'slot', 'batch', 'bytes', 'value', 'revision', 'expiresAtMs'),
     )
     return {

@@ -102,13 +102,13 @@ const FUNCTIONS: Readonly<Record<string, string>> = {
 
   // The fence is checked by an UPDATE, whose row lock orders the commit against claims. A subquery would read a snapshot, and miss a
   // concurrent claim. The rows are read by a later statement, which sees all earlier commits of the locked shards.
-  [`commit(_space bigint, _serial bigint, _now double precision, _shards integer[], _fences bigint[], _least bigint[],
+  [`commit(_space bigint, _serial bigint, _now double precision, _shards integer[], _fences bigint[], _least bigint[], _next bigint[],
     _slots integer[], _batches integer[], _keys bytea[], _values bytea[], _expected bigint[], _expires double precision[])`]: `
     DECLARE _revisions bigint[] := '{}'; _revision bigint; _conflicts json;
     BEGIN
       ${DURABLE}
       FOR i IN 1 .. cardinality(_shards) LOOP
-        UPDATE troupe_shards SET revision = revision + 1, serial = _serial
+        UPDATE troupe_shards SET revision = greatest(revision + 1, _next[i]), serial = _serial
         WHERE space = _space AND shard = _shards[i] AND fence = _fences[i] AND revision >= _least[i] AND serial < _serial
         RETURNING revision INTO _revision;
         _revisions[i] := coalesce(_revision, 0);

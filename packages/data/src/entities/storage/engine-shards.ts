@@ -39,6 +39,8 @@ export class EngineShards implements Shards {
   readonly #writes = [0, 1].map(() => new Queue<PendingWrite>((writes) => this.#commit(writes)))
   readonly #reads = new Queue<PendingRead>((reads) => this.#read(reads))
   #serial = 0
+  /** The `next` of the latest commit, by shard. */
+  readonly #attempted = new Map<number, number>()
 
   constructor(type: EngineSpace) {
     this.#type = type
@@ -150,7 +152,10 @@ export class EngineShards implements Shards {
       .sort(([a], [b]) => a - b)
       .map(([shard, fence]) => {
         const claim = claimed.get(shard)
-        return { shard, fence, revision: claim?.fence === fence ? claim.revision : 0 }
+        if (claim?.fence !== fence) return { shard, fence, revision: 0 }
+        const next = Math.max(claim.revision, this.#attempted.get(shard) ?? 0) + 1
+        this.#attempted.set(shard, next)
+        return { shard, fence, revision: claim.revision, next }
       })
     const commit: Commit = { serial: ++this.#serial, nowMs: node.clock.wall(), shards, batches }
     const committed = await node.breakers.call('commit', (database) => database.commit(id, commit))
