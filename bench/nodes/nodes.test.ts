@@ -1,9 +1,11 @@
 // [real time]
 import { setTimeout as sleep } from 'node:timers/promises'
-import { createSystem } from '@troupe/core'
+import { appearInConsole, type ClusterView, serveConsole } from '@troupe/console'
+import { createSystem, realRuntime } from '@troupe/core'
 import { singleton } from '@troupe/core/cluster'
-import { entities, store } from '@troupe/data'
+import { entities, memoryEngine, store } from '@troupe/data'
 import { postgres } from '@troupe/data/postgres'
+import { memoryNetwork } from '@troupe/transport-memory'
 import { natsTransport } from '@troupe/transport-nats'
 import test from 'ava'
 import pg from 'pg'
@@ -21,6 +23,28 @@ slowTest('the idle messages, queries and rows of a node at 60 nodes are at most 
   t.is(await main(['nodes', '--quick', '--json'], { log: print, error: print }), 0, lines.join('\n'))
 
   t.like(JSON.parse(lines[0]!).simulated, [{ links: 4 }, { nodes: 60, links: 4 }])
+})
+
+slowTest('the first status of a console has all of 55 members, though most have no link to it', async (t) => {
+  t.timeout(120_000)
+  const network = memoryNetwork()
+  // The clock of the database stands still, so no lease expires on a busy machine.
+  const wallMs = realRuntime().clock.wall()
+  const { membership } = memoryEngine({ now: () => 0, wall: () => wallMs })
+  const systems = await Promise.all(
+    Array.from({ length: 55 }, (_, i) => createSystem({ name: `n${i}`, transport: network.transport(), membership, log: false })),
+  )
+  t.teardown(() => Promise.all(systems.map((system) => system.stop())))
+  for (const system of systems) appearInConsole(system)
+  await systems[0]!.ready({ members: 55 })
+  const { url } = await serveConsole(systems[0]!)
+  await sleep(1_500)
+
+  const { nodes, silent } = (await (await fetch(`${url}/statusz`)).json()) as ClusterView
+
+  t.is(nodes.length + silent!.length, 55)
+  // The dashboard draws a broken link between nodes that do not list each other.
+  t.is(nodes.find(({ name }) => name === 'n0')!.peers.length, 54)
 })
 
 const missing = noPostgres ?? (hasNatsServer ? null : 'needs nats-server')

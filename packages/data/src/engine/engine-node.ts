@@ -232,7 +232,7 @@ export class EngineNode {
     const offers = types.filter(({ isOffered }) => isOffered).map(({ space }) => space!.id)
     const { uid, name } = system
     const heartbeat = { uid, name, leaseMs, offers, problem: breakers.problem }
-    const before = this.census.live.get(uid)
+    const before = this.census.live.get(uid) ?? this.nodes.find((node) => node.uid === uid)
     const claims = types.map((type) => type.claims())
     const ids = types.map(({ space }) => space!.id)
     const sentMs = clock.now()

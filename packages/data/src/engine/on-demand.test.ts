@@ -1,5 +1,5 @@
 import { actor, protocol } from '@troupe/core'
-import { reachableServices, topic, topics } from '@troupe/core/cluster'
+import { reachableServices, singleton, topic, topics } from '@troupe/core/cluster'
 import { World } from '@troupe/testkit'
 import test from 'ava'
 import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
@@ -118,6 +118,22 @@ test('a node that stops first opens the links that its last messages need', asyn
   sinkOf(near, far).tell('take', 'last')
   await world.during(world.stop(near.name))
   t.deepEqual(taken, ['last'])
+})
+
+test('a singleton is handed over without a loss when the links to its host are closed', async (t) => {
+  const { world, systems, near, far, isLinked, log } = await cluster(8)
+  const taken = []
+  const service = () => actor(Sink, () => ({ take: (n) => void taken.push(n) }))
+  const refs = systems.map((system) => singleton(system, { name: 'sink', service }))
+  await world.advance(8_000)
+  t.false(isLinked())
+  const stopped = world.stop(near.name)
+  for (let n = 0; n < 100; n++) {
+    refs[systems.indexOf(far)].tell('take', n)
+    await world.advance(n < 10 ? 1 : 40)
+  }
+  await world.during(stopped)
+  t.deepEqual([taken, log], [Array.from({ length: 100 }, (_, n) => n), []])
 })
 
 test('the link of a client stays open while it is idle', async (t) => {
