@@ -32,7 +32,9 @@ slowTest('the first status of a console has all of 55 members, though most have 
   const wallMs = realRuntime().clock.wall()
   const { membership } = memoryEngine({ now: () => 0, wall: () => wallMs })
   const systems = await Promise.all(
-    Array.from({ length: 55 }, (_, i) => createSystem({ name: `n${i}`, transport: network.transport(), membership, log: false })),
+    Array.from({ length: 55 }, (_, i) =>
+      createSystem({ name: `n${i}`, transport: network.transport(), membership, log: false }),
+    ),
   )
   t.teardown(() => Promise.all(systems.map((system) => system.stop())))
   for (const system of systems) appearInConsole(system)

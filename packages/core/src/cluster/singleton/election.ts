@@ -136,27 +136,35 @@ export class Candidates {
 
   /** All members of the role that are not down, the oldest first. */
   get all(): readonly Member[] {
-    const hasRole = ({ roles }: Member): boolean => this.#role === null || roles.includes(this.#role)
-    return this.#node.members.filter((member) => member.state !== 'down' && hasRole(member))
+    return this.#node.members.filter((member) => member.state !== 'down' && this.#hasRole(member))
   }
 
   /** Members that are up and have not given up. */
   get willing(): readonly Member[] {
-    return this.#staying.filter(({ uid }) => !this.#gaveUp.has(uid))
+    return this.#node.members.filter((member) => this.#isWilling(member))
   }
 
   /** The member that is to host it. If all have given up, the oldest tries again. */
   get chosen(): Member | undefined {
-    return this.willing[0] ?? this.#staying[0]
+    const { members } = this.#node
+    return members.find((member) => this.#isWilling(member)) ?? members.find((member) => this.#isStaying(member))
   }
 
-  get #staying(): readonly Member[] {
-    return this.all.filter(({ state, uid }) => state === 'up' && !(this.isLeaving && uid === this.#node.uid))
+  #isWilling(member: Member): boolean {
+    return this.#isStaying(member) && !this.#gaveUp.has(member.uid)
+  }
+
+  #isStaying(member: Member): boolean {
+    return member.state === 'up' && this.#hasRole(member) && !(this.isLeaving && member.uid === this.#node.uid)
+  }
+
+  #hasRole({ roles }: Member): boolean {
+    return this.#role === null || roles.includes(this.#role)
   }
 
   /** Whether this node is to host it. */
   get isChosen(): boolean {
-    return !this.#isOver && !this.isSelfDown && this.chosen?.uid === this.#node.uid
+    return !this.#isOver && this.chosen?.uid === this.#node.uid && !this.isSelfDown
   }
 
   /** Whether another member would host it if this node gave up. */

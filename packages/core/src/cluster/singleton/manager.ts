@@ -52,8 +52,17 @@ export function singletonManager<P>(settings: SingletonSettings<P>, post: Single
   const token = managerProtocol(settings.name)
   return actor(token, (context) => {
     const manager = new Managing(context, settings as SingletonSettings<never>, post)
+    let reviewed: unknown = null
+    const changed = (isDown: boolean): void => {
+      // A member table reports many changes with one list, and each review scans that list.
+      if (hasMemberTable(post.system)) {
+        if (!isDown && post.system.members === reviewed) return
+        reviewed = post.system.members
+      }
+      context.self.tell('changed', isDown)
+    }
     const unsubscribe = post.system.events.subscribe((event) => {
-      if ('member' in event) context.self.tell('changed', event.type === 'member-down')
+      if ('member' in event) changed(event.type === 'member-down')
       else if (event.type === 'actor-failed' && isRefusal(event.error)) context.self.tell('refused', event.path)
     })
     context.onStop(() => {
