@@ -14,7 +14,7 @@ import { titleOf } from '../errors.ts'
 import { type ClusterClock, clusterClockOf } from '../host/health/cluster-clock.ts'
 import { sleep } from '../sleep.ts'
 import { type Breakers, breakersOf } from './breakers.ts'
-import type { Engine, Leases, NodeLease } from './engine.ts'
+import type { Engine, Leases, Move, NodeLease } from './engine.ts'
 import { EngineSpace, type SpaceOptions } from './engine-space.ts'
 
 /** Makes a node read the table before its next heartbeat is due. A lost message only delays a move. */
@@ -193,9 +193,13 @@ export class EngineNode {
     void this.refresh()
   }
 
-  /** Makes other nodes read the table, after a change that they should act on. With links on demand, only those whose shards move. */
-  wakeAll(): void {
-    const moves = [...this.types.values()].flatMap(({ moves }) => moves)
+  /**
+   * Makes other nodes read the table, after a change that they should act on. With links on demand, only those whose shards move.
+   *
+   * @param isWanted selects the moves
+   */
+  wakeAll(isWanted: (move: Move) => boolean = () => true): void {
+    const moves = [...this.types.values()].flatMap(({ moves }) => moves.filter(isWanted))
     const concerned = new Set([this.system.uid, ...moves.flatMap(({ from, to }) => [from, to])])
     if (this.hasTable && moves.length === 0) return void this.refresh()
     for (const node of this.system.findAll(Wakeup))
@@ -249,7 +253,9 @@ export class EngineNode {
     if (!missesAll && !isCutOff) this.#connectedMs = clock.now()
     this.#isolatedMs = clock.now() - this.#connectedMs
     const moved = await Promise.all(types.map((type, i) => type.apply(spaces[i]!, claims[i]!)))
-    if (moved.includes(true) || before?.offers.length !== offers.length) this.wakeAll()
+    // All nodes see the shards of a lost node move, and must not all dial the new owners.
+    if (moved.includes(true) || before?.offers.length !== offers.length)
+      this.wakeAll(({ from, to }) => from === uid || to === uid)
   }
 
   #applyNodes({ nodes, version, isComplete, nextExpiryMs }: Leases): void {

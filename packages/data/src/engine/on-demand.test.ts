@@ -120,7 +120,7 @@ test('a node that stops first opens the links that its last messages need', asyn
   t.deepEqual(taken, ['last'])
 })
 
-test('a singleton is handed over without a loss when the links to its host are closed', async (t) => {
+slowTest('a singleton is handed over without a loss when the links to its host are closed', async (t) => {
   const { world, systems, near, far, isLinked, log } = await cluster(8)
   const taken = []
   const service = () => actor(Sink, () => ({ take: (n) => void taken.push(n) }))
