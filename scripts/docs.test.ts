@@ -117,7 +117,7 @@ const tables = [
     name: 'membership',
     part: membershipPart,
     file: 'cluster/membership/options.ts',
-    types: ['MembershipOptions'],
+    types: ['MembershipOptions', 'TableMembershipOptions'],
     defaults: checkMembershipOptions(true),
   },
 ]

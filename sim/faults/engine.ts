@@ -1,11 +1,11 @@
-import type { MembershipOptions } from '@troupe/core'
+import type { TableMembershipOptions } from '@troupe/core'
 import { type EngineFault, type MemoryEngine, memoryEngine } from '@troupe/data'
 import type { SimulatedNode } from '@troupe/testkit'
 
 const FAULTS: readonly EngineFault[] = ['outage', 'lost-answers', 'delay']
 
 /** Links close after a short pause, so that closing and dialling meet the other faults. */
-export function withIdleLinks(membership: MembershipOptions): MembershipOptions {
+export function withIdleLinks(membership: TableMembershipOptions): TableMembershipOptions {
   return { ...membership, idleLinkMs: 100 }
 }
 

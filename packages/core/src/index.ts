@@ -31,7 +31,7 @@ export type { KeyedTimer } from './actor/timer.ts'
 export type { Terminated, TerminationReason } from './actor/watcher.ts'
 export { type Discovery, type MemorySeeds, memorySeeds, staticSeeds } from './cluster/discovery/discovery.ts'
 export type { Member, MemberEvent, MemberEventType, MemberInfo, MemberState } from './cluster/membership/member.ts'
-export type { MembershipOptions } from './cluster/membership/options.ts'
+export type { MembershipOptions, TableMembershipOptions } from './cluster/membership/options.ts'
 export { type ClusterLease, type MemoryLease, memoryLease } from './cluster/split-brain/lease.ts'
 export {
   downAll,

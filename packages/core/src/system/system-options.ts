@@ -3,8 +3,8 @@ import type { FieldLogger, LogSink } from '../actor/logger.ts'
 import type { Discovery } from '../cluster/discovery/discovery.ts'
 import {
   checkMembershipOptions,
-  type MembershipOptions,
   type MembershipSettings,
+  type TableMembershipOptions,
 } from '../cluster/membership/options.ts'
 import { describe, InvalidOptionError } from '../errors.ts'
 import { checkOptions, defined, is, type OptionCheck, requireOptions } from '../options.ts'
@@ -62,7 +62,7 @@ export interface CreateSystemOptions {
    * Connects to all nodes that can be reached from the seeds, and keeps a list of members. A member is down when many nodes have
    * lost it, and not this one alone. Use the same value on all nodes of a cluster. Default false.
    */
-  readonly membership?: boolean | MembershipOptions
+  readonly membership?: boolean | TableMembershipOptions
   /** Provides time, random numbers and ids. Default: those of the host. */
   readonly runtime?: Runtime
   /**

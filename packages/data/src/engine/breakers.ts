@@ -1,4 +1,10 @@
-import { type ActorSystem, type Extension, extension, type MembershipOptions, NewerFormatError } from '@troupe/core'
+import {
+  type ActorSystem,
+  type Extension,
+  extension,
+  NewerFormatError,
+  type TableMembershipOptions,
+} from '@troupe/core'
 import type { MemberTable } from '@troupe/core/internal'
 import type { Database, Engine } from './engine.ts'
 
@@ -17,7 +23,7 @@ export function breakersOf(system: ActorSystem, engine: Engine): Breakers {
   return known.get(engine)!
 }
 
-export function membershipOf(engine: Engine): MembershipOptions {
+export function membershipOf(engine: Engine): TableMembershipOptions {
   const connect: MemberTable['connect'] = (system) => {
     const breakers = breakersOf(system, engine)
     return (renewal) => breakers.call('members', (database) => database.members(renewal))

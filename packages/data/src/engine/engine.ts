@@ -1,4 +1,4 @@
-import type { ActorSystem, MembershipOptions } from '@troupe/core'
+import type { ActorSystem, TableMembershipOptions } from '@troupe/core'
 import type { MemberChanges, Renewal } from '@troupe/core/internal'
 import type { Batch, BatchResult, Change, Changes, ChangesRequest, Listing, StoredRow } from '../rows/operations.ts'
 
@@ -9,7 +9,7 @@ export interface Engine {
   /** The time after its last heartbeat at which a node loses its shards. */
   readonly leaseMs: number
   /** For the option `membership` of `createSystem`: the database lists the members, and the nodes need no seeds. */
-  readonly membership: MembershipOptions
+  readonly membership: TableMembershipOptions
   /** Called once by each node. Applications do not call it. */
   connect(system: ActorSystem): Database
 }

@@ -1,4 +1,4 @@
-import type { ActorSystem, Clock, MembershipOptions } from '@troupe/core'
+import type { ActorSystem, Clock, TableMembershipOptions } from '@troupe/core'
 import { EngineError } from '../errors.ts'
 import type { Batch, BatchResult, Change, Changes, ChangesRequest, Listing, StoredRow } from '../rows/operations.ts'
 import { membershipOf } from './breakers.ts'
@@ -67,7 +67,7 @@ export function memoryEngine(clock: Clock): MemoryEngine {
 export class MemoryEngine implements Engine {
   readonly name = 'the engine in memory'
   readonly leaseMs = 5_000
-  readonly membership: MembershipOptions = membershipOf(this)
+  readonly membership: TableMembershipOptions = membershipOf(this)
   readonly #clock: Clock
   #tables: Tables = { members: new MemoryMembers(), spaces: new Map(), shards: new Map() }
   readonly #faults = new Set<{ readonly fault: EngineFault; readonly node: string | undefined }>()

@@ -35,6 +35,10 @@ export interface MembershipOptions {
   readonly foundAfterMs?: number
   /** Decides which side of a partition continues. Default {@link keepMajority}. */
   readonly splitBrain?: SplitBrainStrategy
+}
+
+/** The option `membership` with the settings of a cluster whose members are listed in a database. */
+export interface TableMembershipOptions extends MembershipOptions {
   /**
    * Lists the members in a database instead of finding them by seeds and gossip. `engine.membership` sets it. Of the other options only
    * `roles`, `appVersion`, `removeAfterMs` and `idleLinkMs` apply.
@@ -45,14 +49,14 @@ export interface MembershipOptions {
 }
 
 /** The options with all defaults. */
-export interface MembershipSettings extends Required<Omit<MembershipOptions, 'foundAfterMs' | 'table'>> {
+export interface MembershipSettings extends Required<Omit<TableMembershipOptions, 'foundAfterMs' | 'table'>> {
   readonly table?: MemberTable
   /** Null: depends on the lookup of seeds. */
   readonly foundAfterMs: number | null
 }
 
 /** @throws {UnknownOptionError | InvalidOptionError} */
-export function checkMembershipOptions(options: MembershipOptions | true): MembershipSettings {
+export function checkMembershipOptions(options: TableMembershipOptions | true): MembershipSettings {
   const chosen = options === true ? {} : options
   checkOptions('membership', chosen, {
     roles: (value) =>
