@@ -116,11 +116,17 @@ function place(from, name) {
     if (!/\.(js|d\.ts)$/.test(file) || (name === 'demo' && file.endsWith('.d.ts'))) continue
     const target = join(dist, name, file)
     mkdirSync(dirname(target), { recursive: true })
-    writeFileSync(target, renamed(readFileSync(join(from, file), 'utf8')))
+    const text = renamed(readFileSync(join(from, file), 'utf8'))
+    for (const [, entry] of text.matchAll(/(?:from|import) ?\(?['"]troupe(\/[^'"]*)['"]/g))
+      if (!(`.${entry}` in exports)) throw new Error(`${target} imports troupe${entry}, which is not in "exports"`)
+    writeFileSync(target, text)
   }
 }
 
 /** Names this package in place of those it is made of: a package finds itself by its own name. */
 function renamed(text) {
-  return text.replaceAll('@troupe/core', 'troupe').replaceAll('@troupe/', 'troupe/')
+  return text
+    .replaceAll('@troupe/core', 'troupe')
+    .replaceAll('@troupe/data/postgres', 'troupe/postgres')
+    .replaceAll('@troupe/', 'troupe/')
 }

@@ -165,6 +165,7 @@ function checkCommand(home) {
   console.log(`npx troupe demo: ${last}`)
   run('npx troupe --help', 'npx troupe --help', home)
   run('an unknown command', 'npx troupe perform', home, 2)
+  run('npx troupe doctor, which loads the engines', 'npx troupe doctor --database nowhere', home, 2)
   timed('npx troupe create, and the tests of the project', () => {
     run('npx troupe create', 'npx troupe create shop --template cluster --yes', home)
     run('the tests of the project', 'npm test', join(home, 'shop'))
