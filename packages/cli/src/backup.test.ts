@@ -207,3 +207,25 @@ test('a store with an engine is backed up and exported, and status and /readyz s
   t.regex(failing.out + failing.err, /16 unavailable.*keyspace cart on a: the engine in memory has the injected fault/s)
   t.deepEqual([failing.status, (await fetch(`${url}/readyz`)).status], [1, 503])
 })
+
+slowTest('status names a lost lease, and an outage once for all keyspaces', async (t) => {
+  t.timeout(120_000)
+  const database = await createSystem({ name: 'database' })
+  t.teardown(() => database.stop())
+  const engine = memoryEngine(database.clock)
+  const transport = memoryNetwork().transport()
+  const system = await createSystem({ name: 'a', transport, membership: engine.membership, log: false })
+  t.teardown(() => system.stop())
+  store(system, { engine })
+  for (const name of ['seats', 'prices']) await keyspace(system, name).put('k', 1)
+  const { url } = await serveConsole(system)
+
+  const end = engine.inject('outage')
+  let out = ''
+  while (!/a is (not ready|unreachable)/.test(out) || !/injected fault/.test(out))
+    out = (await called(['status', '--url', url])).out
+  end()
+  t.regex(out, /^a +no lease /m)
+  t.regex(out, /^a is not ready: it cannot renew its lease in the database$/m)
+  t.regex(out, /^keyspaces seats, prices on a: .*injected fault/m)
+})

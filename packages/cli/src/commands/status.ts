@@ -17,6 +17,7 @@ export async function status(options: NodeOptions & { readonly json?: boolean },
 
 /** How long CPU time and messages are counted. */
 const MEASURED_MS = 200
+const NO_LEASE = 'no lease'
 const HEADING = ['NODE', 'STATE', 'CPU', 'MEMORY', 'MESSAGES/S', 'ACTORS', 'PROBLEMS', 'ADDRESS']
 
 interface Node {
@@ -39,10 +40,16 @@ function nodesOf({ nodes, self, silent = [] }: ClusterView): readonly Node[] {
     state: silent.some((node) => node.uid === uid) ? 'unreachable' : state,
     report: nodes.find((node) => node.uid === uid),
   })
-  return [...known.map((member) => nodeOf(member, stateOf(member))), ...alone.map((node) => nodeOf(node, 'connected'))]
+  return [
+    ...known.map((member) => nodeOf(member, stateOf(member, nodes))),
+    ...alone.map((node) => nodeOf(node, 'connected')),
+  ]
 }
 
-function stateOf({ state, isReachable }: MemberView): string {
+function stateOf({ uid, state, isReachable }: MemberView, reports: readonly NodeReport[]): string {
+  // A node lists itself as unreachable when it has not renewed its lease in an engine's database.
+  const own = reports.find((report) => report.uid === uid)?.members.find((member) => member.uid === uid)
+  if (own?.isReachable === false) return NO_LEASE
   return isReachable ? state : 'unreachable'
 }
 
@@ -163,6 +170,7 @@ function unreadyOf(view: ClusterView): readonly string[] {
   return nodesOf(view).flatMap(({ name, state, report }) => {
     const unready = (why: string): string => `${plain(name)} is not ready: ${why}`
     if (report?.isStopping) return unready('the node is shutting down')
+    if (state === NO_LEASE) return unready('it cannot renew its lease in the database')
     if (!['up', 'connected', 'unreachable'].includes(state)) return unready(`its state is "${plain(state)}"`)
     if (report?.silentParts?.length) return unready(`no status from ${plain(report.silentParts.join(', '))}`)
     return (report === undefined ? [] : keyspacesOn(report))
@@ -185,14 +193,27 @@ function lackOf({ missing, nodes = [] }: KeyspaceView): string {
   return away.length === 0 ? lack : `${lack}: ${away.join(', ')} ${away.length === 1 ? 'is' : 'are'} offline`
 }
 
-/** The problems that keep nodes from their part of a keyspace. */
+/** The problems that keep nodes from their part of a keyspace. The keyspaces of an engine share one line for each problem. */
 function problemsOf(view: ClusterView): readonly string[] {
-  const problems = new Map<string, string | null | undefined>()
-  const keyOf = (keyspace: string, node: string): string => `keyspace ${plain(keyspace)} on ${plain(node)}`
+  const known = keyspaces(view)
+  const problems = new Map<string, readonly [keyspace: string, node: string, problem: string | null | undefined]>()
+  const note = (keyspace: string, node: string, problem: string | null | undefined): void =>
+    void problems.set(JSON.stringify([keyspace, node]), [keyspace, node, problem])
   // Others know the problems of nodes without a console. A node's own report is newer.
-  for (const [keyspace, { nodes = [] }] of keyspaces(view))
-    for (const { name, problem } of nodes) if (name !== null) problems.set(keyOf(keyspace, name), problem)
+  for (const [keyspace, { nodes = [] }] of known)
+    for (const { name, problem } of nodes) if (name !== null) note(keyspace, name, problem)
   for (const report of view.nodes)
-    for (const [keyspace, { problem }] of keyspacesOn(report)) problems.set(keyOf(keyspace, report.name), problem)
-  return [...problems].flatMap(([where, problem]) => (problem ? [`${where}: ${plain(problem)}`] : []))
+    for (const [keyspace, { problem }] of keyspacesOn(report)) note(keyspace, report.name, problem)
+  const lines = new Map<string, { readonly names: string[]; readonly text: string }>()
+  for (const [keyspace, node, problem] of problems.values()) {
+    if (!problem) continue
+    const text = `on ${plain(node)}: ${plain(problem)}`
+    const key = JSON.stringify([text, known.get(keyspace)?.engine === undefined ? keyspace : null])
+    if (!lines.has(key)) lines.set(key, { names: [], text })
+    lines.get(key)!.names.push(plain(keyspace))
+  }
+  return Array.from(
+    lines.values(),
+    ({ names, text }) => `${names.length === 1 ? 'keyspace' : 'keyspaces'} ${names.join(', ')} ${text}`,
+  )
 }
