@@ -156,7 +156,7 @@ test('a position that cannot be resumed is rejected, or told as lost', async (t)
   on('a').watch({ after }, ({ key }) => void keys.push(key))
   await world.advance(1_000)
   t.deepEqual(keys, ['new'])
-  t.regex(log.join('\n'), /a watch missed changes/)
+  t.regex(log.join('\n'), /a watch missed changes of keyspace "\w+"/)
 })
 
 test('a watch continues after its listener has thrown', async (t) => {

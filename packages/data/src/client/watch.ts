@@ -122,7 +122,7 @@ export class Watches {
     const token: Protocol<WatcherMessages> = protocol<WatcherMessages>(`keyspace-watch/${name}`)
     const definition = actor(token, (ctx) => {
       const sources = this.#sourcesOf(ctx)
-      const own = new Watcher(ctx, request as WatchRequest<unknown>, sources, first)
+      const own = new Watcher(ctx, name, request as WatchRequest<unknown>, sources, first)
       watcher = own
       ctx.subscribe<Host>(hostProtocol(name), '$hosts')
       ctx.subscribe<Host>(hostProtocol(name), '$reachable', { reachable: true })
@@ -217,12 +217,20 @@ class Run {
 class Watcher {
   run: Run
   readonly #ctx: Context<WatcherMessages>
+  readonly #name: string
   readonly #request: WatchRequest<unknown>
   readonly #sources: WatchSources
   readonly #codec = new DataCodec()
 
-  constructor(ctx: Context<WatcherMessages>, request: WatchRequest<unknown>, sources: WatchSources, run: Run) {
+  constructor(
+    ctx: Context<WatcherMessages>,
+    name: string,
+    request: WatchRequest<unknown>,
+    sources: WatchSources,
+    run: Run,
+  ) {
     this.#ctx = ctx
+    this.#name = name
     this.#request = request
     this.#sources = sources
     this.run = run
@@ -275,7 +283,10 @@ class Watcher {
     this.#begin(this.run, this.#sources.map!)
     const { onLost } = this.#request
     if (onLost !== null) this.#call('onLost', onLost, undefined)
-    else this.#ctx.log.warn('a watch missed changes and is redelivering all current rows; pass onLost to handle this')
+    else
+      this.#ctx.log.warn(
+        `a watch missed changes of keyspace "${this.#name}" and is redelivering all current rows; pass onLost to handle this`,
+      )
   }
 
   async #follow(run: Run, shard: number): Promise<void> {
