@@ -42,6 +42,7 @@ while (!system.stopped) {
     console.log(`ada has paid bob 250 cents, and has ${await ada.ask('balance')} left`)
     break
   } catch (error) {
+    if (system.stopped) break
     console.log(`waiting for the database: ${error}`)
     await sleep(1_000)
   }
