@@ -57,6 +57,7 @@ export class Queries {
     return {
       name: engine.name,
       leaseMs: engine.leaseMs,
+      timeoutMs: engine.timeoutMs,
       get membership() {
         return membershipOf(this)
       },

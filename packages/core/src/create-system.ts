@@ -91,10 +91,11 @@ async function connect(system: LocalSystem, transport: Transport, settings: Sett
     stats: () => remoting.stats(),
     refTo: remoting.refTo,
     connect: (to: string, timeoutMs: number) => remoting.connect(to, timeoutMs),
-    async close() {
+    close() {
       search?.stop()
-      if (members instanceof TableMembership) await members.flush()
-      await Promise.all([members?.close(), remoting.close()])
+      if (members instanceof TableMembership) return members.close()
+      void members?.close()
+      return remoting.close()
     },
   }
   system.attach(remote, address)

@@ -28,7 +28,8 @@ export function membershipOf(engine: Engine): TableMembershipOptions {
     const breakers = breakersOf(system, engine)
     return (renewal) => breakers.call('members', (database) => database.members(renewal))
   }
-  return { table: { name: engine.name, leaseMs: engine.leaseMs, connect } }
+  const { name, leaseMs, timeoutMs } = engine
+  return { table: { name, leaseMs, recoveryMs: timeoutMs + MAX_BACKOFF_MS, connect } }
 }
 
 interface Failure {
@@ -101,6 +102,8 @@ export class Breakers {
   }
 
   #failed(operation: keyof Database, error: Error, previous: Failure | undefined): void {
+    // Earlier failures may have been forgotten without a retry.
+    if (this.failure === null) this.#logged.clear()
     if (error instanceof NewerFormatError) this.#refusal = error
     const backoffMs = previous === undefined ? MIN_BACKOFF_MS : Math.min(MAX_BACKOFF_MS, 2 * previous.backoffMs)
     this.#failures.set(operation, { error, backoffMs, retryMs: this.#system.clock.now() + backoffMs })

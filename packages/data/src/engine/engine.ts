@@ -8,6 +8,8 @@ export interface Engine {
   readonly name: string
   /** The time after its last heartbeat at which a node loses its shards. */
   readonly leaseMs: number
+  /** The deadline of each query. */
+  readonly timeoutMs: number
   /** For the option `membership` of `createSystem`: the database lists the members, and the nodes need no seeds. */
   readonly membership: TableMembershipOptions
   /** Called once by each node. Applications do not call it. */

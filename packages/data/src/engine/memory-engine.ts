@@ -67,6 +67,7 @@ export function memoryEngine(clock: Clock): MemoryEngine {
 export class MemoryEngine implements Engine {
   readonly name = 'the engine in memory'
   readonly leaseMs = 5_000
+  readonly timeoutMs: number = TIMEOUT_MS
   readonly membership: TableMembershipOptions = membershipOf(this)
   readonly #clock: Clock
   #tables: Tables = { members: new MemoryMembers(), spaces: new Map(), shards: new Map() }

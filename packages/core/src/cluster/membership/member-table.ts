@@ -7,6 +7,8 @@ export interface MemberTable {
   readonly name: string
   /** The time after its last renewal at which a member may be marked as down. */
   readonly leaseMs: number
+  /** The longest time between the end of an outage and a node's next query: a query's deadline plus the backoff. */
+  readonly recoveryMs: number
   /**
    * Called once by each node.
    *
@@ -42,7 +44,7 @@ export interface RegistryRequest {
 
 /** Writes the row of a node. */
 export interface Renewal extends MemberRow, RegistryRequest {
-  /** Increases with each renewal of the node. A renewal that a later one has overtaken writes nothing. */
+  /** Increases with each renewal of the node. A renewal that is repeated, or that a later one has overtaken, writes nothing. */
   readonly serial: number
   readonly leaseMs: number
   /**

@@ -11,18 +11,15 @@ import type { MemberChanges, MemberRow, MemberTable, Renewal } from './member-ta
 import type { MembershipSettings } from './options.ts'
 import { MEMBERSHIP_PATH } from './service.ts'
 import { TableRegistry } from './table-registry.ts'
+import { Renewals } from './table-renewals.ts'
 
-const RENEWALS_PER_LEASE = 5
-/** The maximum delay after a failed renewal. The table adds its own backoff. */
-const RETRY_MS = 100
 /** How long a stopping node tries to mark its row as down. */
 const LAST_RENEWAL_MS = 2_000
-/** Changes of registrations wait this long, so that many share a renewal. */
-const GATHER_MS = 10
 /** A node stays connected to this many older and younger members, in a ring. Without any link it could not notice its isolation. */
 const NEIGHBOURS = 2
-/** How long a stopping node waits for the links that its last messages need. */
+/** How long a stopping node waits for the links that its last messages need to open, and then to close. */
 const FLUSH_MS = 1_000
+const POLL_MS = 10
 
 /** Makes a neighbour read new registrations before its next renewal is due. A lost message only delays them. */
 interface Neighbour {
@@ -51,7 +48,7 @@ export class TableMembership {
   readonly #remoting: Remoting
   readonly #leaseMs: number
   readonly #removeAfterMs: number
-  readonly #renew: (renewal: Renewal) => Promise<MemberChanges>
+  readonly #renewals: Renewals
   readonly #registry: TableRegistry
   readonly #log: Logger
   readonly #self: Entry
@@ -68,20 +65,13 @@ export class TableMembership {
   #events: MemberEvent[] | null = null
   /** Members that are down. A table that was restored may list them again. */
   readonly #gone = new Quarantine()
+  /** Peers that use the same table, but are not listed yet. Their links stay open, because the table may never report their end. */
+  readonly #strangers = new Set<Peer>()
   /** The state that this node writes. */
   #state: Renewal['state'] = 'up'
-  /** The time at which the last successful renewal was sent, and the time since which renewals have had no gap. */
-  #renewedMs = Number.NEGATIVE_INFINITY
-  #steadyMs = Number.POSITIVE_INFINITY
   /** The version of the table that this node has read; 0 to read everything. */
   #version = 0
-  #serial = 0
-  #next: Deadline | null = null
-  #gathering: Deadline | null = null
   #lapse: Deadline | null = null
-  /** The latest renewal, and the one that has yet to start. */
-  #latest: Promise<void> = Promise.resolve()
-  #queued: Promise<void> | null = null
 
   constructor(system: LocalSystem, remoting: Remoting, table: MemberTable, settings: MembershipSettings) {
     const { uid, name, address } = system
@@ -90,9 +80,13 @@ export class TableMembership {
     this.#remoting = remoting
     this.#leaseMs = table.leaseMs
     this.#removeAfterMs = removeAfterMs
-    this.#renew = table.connect(system)
-    this.#registry = new TableRegistry(system.registry, remoting, () => this.#renewSoon())
     this.#log = system.logger(MEMBERSHIP_PATH)
+    this.#renewals = new Renewals(system, table, this.#log, {
+      request: () => ({ ...this.#self.member, ...this.#registry.request(), state: this.#state, since: this.#version }),
+      answered: (renewal, changes) => this.#apply(renewal, changes),
+      ended: () => this.#checkConnections(),
+    })
+    this.#registry = new TableRegistry(system.registry, remoting, () => this.#renewals.soon())
     this.#self = this.#add({ uid, name, address, roles, appVersion })
   }
 
@@ -106,40 +100,54 @@ export class TableMembership {
 
   start(): void {
     this.#system.registry.table = this.#registry
-    const neighbour = actor(protocol<Neighbour>('troupe.member-table'), () => ({ registered: () => this.#renewSoon() }))
+    const neighbour = actor(protocol<Neighbour>('troupe.member-table'), () => ({
+      registered: () => this.#renewals.soon(),
+    }))
     this.#system.spawnInternal(neighbour, MEMBERSHIP_PATH.slice('/system/'.length))
     this.#system.onStop('before-stop', 'membership', () => {
       if (this.#state !== 'up' || this.#self.member.state !== 'up') return
       this.#state = 'leaving'
       this.#change(this.#self, 'member-leaving', { state: 'leaving' })
-      void this.#refresh()
+      void this.#renewals.now()
     })
     this.#change(this.#self, 'member-joined', {})
-    void this.#refresh()
+    void this.#renewals.now()
   }
 
-  /** Waits for the links that queued messages need, because the other members refuse this node once its row is down. */
-  async flush(): Promise<void> {
+  /**
+   * Closes the links, and marks the row of this node as down. Its actors have stopped by now. The row comes last, because a member that
+   * reads it drops the messages of this node that are still in flight.
+   */
+  async close(): Promise<void> {
+    await this.#openNeededLinks()
+    this.#renewals.stop()
+    this.#lapse?.cancel()
+    const closed = this.#remoting.close()
+    await this.#atMost(FLUSH_MS, closed)
+    this.#state = 'down'
+    await this.#atMost(LAST_RENEWAL_MS, this.#renewals.now())
+    await closed
+  }
+
+  async #openNeededLinks(): Promise<void> {
     const untilMs = this.#nowMs + FLUSH_MS
     const isWaiting = (): boolean =>
       this.#remoting.runs.book.all.some(
         ({ peer, link, sender }) => sender.hasUnsent && link?.isHeld !== false && this.canDial(peer.uid),
       )
     while (this.#isLive(this.#system.uid) && this.#nowMs < untilMs && isWaiting())
-      await new Promise<void>((resolve) => this.#system.timers.after(GATHER_MS, resolve))
+      await new Promise<void>((resolve) => this.#system.timers.after(POLL_MS, resolve))
   }
 
-  /** Marks the row of this node as down. Its actors have stopped by now. */
-  close(): Promise<void> {
-    this.#state = 'down'
-    this.#lapse?.cancel()
-    this.#gathering?.cancel()
+  /** Waits until `work` has settled, or for `ms`. The caller handles a rejection of `work`. */
+  #atMost(ms: number, work: Promise<void>): Promise<void> {
     return new Promise((resolve) => {
-      const limit = this.#system.timers.after(LAST_RENEWAL_MS, resolve)
-      void this.#refresh().then(() => {
+      const limit = this.#system.timers.after(ms, resolve)
+      const settled = (): void => {
         limit.cancel()
         resolve()
-      })
+      }
+      work.then(settled, settled)
     })
   }
 
@@ -154,9 +162,10 @@ export class TableMembership {
     return this.#isLive(uid) && !entry!.isLost && entry!.member.reachable
   }
 
-  /** Whether the membership decides when that node is down. */
-  judges({ uid }: Peer): boolean {
-    return this.#state !== 'down' && this.#isLive(uid)
+  /** Whether the membership decides when that node is down. During an outage of the table, a stranger may be a new member. */
+  judges(peer: Peer): boolean {
+    const { isStopped, isOverdue } = this.#renewals
+    return !isStopped && (this.#isLive(peer.uid) || (isOverdue && this.#strangers.has(peer)))
   }
 
   refusedBy(uid: string): void {
@@ -165,11 +174,12 @@ export class TableMembership {
 
   peerChanged(event: PeerEvent): void {
     if (event.type !== 'peer-up' && event.type !== 'peer-lost' && event.type !== 'peer-down') return
-    if (event.peer.role === 'client' || this.#state === 'down') return
+    if (event.peer.role === 'client' || this.#renewals.isStopped) return
     const { uid } = event.peer
     const entry = this.#entries.get(uid)
     // The peer may be a new member, and its messages may refer to new registrations.
-    if (event.type === 'peer-up') void this.#refresh()
+    if (event.type === 'peer-up') void this.#renewals.now()
+    if (entry === undefined && this.#remoting.isTableMember(event.peer)) this.#strangers.add(event.peer)
     if (entry === undefined || !this.#isLive(uid)) return
     if (event.type === 'peer-down' && event.reason === 'left') return void this.#down(entry)
     entry.isLost = event.type !== 'peer-up'
@@ -191,47 +201,7 @@ export class TableMembership {
     return this.#system.clock.now()
   }
 
-  // Renewals
-
-  #refresh(): Promise<void> {
-    this.#queued ??= this.#latest.then(() => {
-      this.#queued = null
-      return this.#round()
-    })
-    this.#latest = this.#queued
-    return this.#queued
-  }
-
-  #renewSoon(): void {
-    if (this.#state === 'down') return
-    this.#gathering ??= this.#system.timers.after(GATHER_MS, () => void this.#refresh())
-  }
-
-  async #round(): Promise<void> {
-    this.#next?.cancel()
-    this.#gathering?.cancel()
-    this.#gathering = null
-    const [leaseMs, sentMs] = [this.#leaseMs, this.#nowMs]
-    const renewal: Renewal = {
-      ...{ ...this.#self.member, state: this.#state, ...this.#registry.request() },
-      ...{ serial: ++this.#serial, leaseMs, downsExpired: sentMs - this.#steadyMs >= leaseMs, since: this.#version },
-    }
-    let waitMs = leaseMs / RENEWALS_PER_LEASE
-    try {
-      const changes = await this.#renew(renewal)
-      // After a gap, the other members get a whole lease to reach the table too.
-      if (this.#nowMs - this.#renewedMs > leaseMs / 2) this.#steadyMs = this.#nowMs
-      this.#renewedMs = sentMs
-      if (this.#state !== 'down') this.#apply(renewal, changes)
-      if (changes.nextExpiryMs !== null) waitMs = Math.min(waitMs, Math.max(GATHER_MS, changes.nextExpiryMs + 1))
-    } catch (error) {
-      this.#log.debug('cannot renew the membership lease of this node; retrying', error)
-      waitMs = Math.min(waitMs, RETRY_MS)
-    }
-    if (this.#state === 'down') return
-    this.#checkConnections()
-    this.#next = this.#system.timers.after(waitMs, () => void this.#refresh())
-  }
+  // Answers of the table
 
   #apply(renewal: Renewal, changes: MemberChanges): void {
     const own = changes.members.find(({ uid }) => uid === this.#system.uid)!
@@ -260,7 +230,7 @@ export class TableMembership {
 
   #readAll(): void {
     this.#version = 0
-    void this.#refresh()
+    void this.#renewals.now()
   }
 
   #applyMembers({ isComplete, members }: MemberChanges): void {
@@ -271,7 +241,7 @@ export class TableMembership {
     for (const row of members) if (row.uid !== this.#system.uid) this.#applyRow(row)
     // The table has lost the rows of these members. A running member writes its row again.
     for (const [entry, sinceMs] of this.#unlisted)
-      if (this.#nowMs - Math.max(sinceMs, this.#steadyMs) >= this.#leaseMs) this.#down(entry)
+      if (this.#nowMs - Math.max(sinceMs, this.#renewals.steadyMs) >= this.#leaseMs) this.#down(entry)
     for (const [entry, downMs] of this.#downed) {
       if (this.#nowMs - downMs < this.#removeAfterMs) break
       this.#downed.delete(entry)
@@ -295,7 +265,7 @@ export class TableMembership {
   }
 
   #applyLease({ upNumber }: MemberRow): void {
-    const remainingMs = this.#renewedMs + this.#leaseMs - this.#nowMs
+    const remainingMs = this.#renewals.renewedMs + this.#leaseMs - this.#nowMs
     if (remainingMs <= 0) return
     const { state, reachable } = this.#self.member
     if (state === 'joining') this.#change(this.#self, 'member-up', { state: 'up', upNumber })
@@ -324,14 +294,17 @@ export class TableMembership {
 
   /** A member is unreachable once a needed connection has been missing for the period of renewals. */
   #checkConnections(): void {
+    for (const peer of this.#strangers)
+      if (this.#entries.has(peer.uid) || !this.#remoting.wantPeer(peer.uid, peer.address)) this.#strangers.delete(peer)
     for (const { uid, address } of this.#ring()) if (!this.#remoting.wantPeer(uid, address)) this.#missNode(uid)
     for (const { uid } of this.#remoting.runs.missing) this.#missNode(uid)
+    const { periodMs, renewedMs, steadyMs } = this.#renewals
     for (const entry of this.#missing) {
       const { name, address, reachable } = entry.member
-      if (reachable && this.#nowMs - entry.missingMs! >= this.#leaseMs / RENEWALS_PER_LEASE)
+      if (reachable && this.#nowMs - entry.missingMs! >= periodMs)
         this.#change(entry, 'member-unreachable', { reachable: false })
       // A member that is not running would be down by now.
-      if (entry.isReported || this.#renewedMs - Math.max(entry.missingMs!, this.#steadyMs) < 2 * this.#leaseMs) continue
+      if (entry.isReported || renewedMs - Math.max(entry.missingMs!, steadyMs) < 2 * this.#leaseMs) continue
       entry.isReported = true
       this.#log.warn(
         `member "${name}" is running, but cannot be reached at ${address}; check that address and the network`,
@@ -373,7 +346,7 @@ export class TableMembership {
   }
 
   #stopSelf(why: string): void {
-    if (this.#state === 'down' || !this.#isLive(this.#system.uid)) return
+    if (this.#renewals.isStopped || !this.#isLive(this.#system.uid)) return
     this.#lapse?.cancel()
     this.#change(this.#self, 'member-down', { state: 'down' })
     this.#log.error(`this node is marked as down in its cluster: ${why}. It is stopping; restart it to rejoin`)

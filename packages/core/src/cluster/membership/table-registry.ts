@@ -17,6 +17,8 @@ export class TableRegistry implements RegistryTable {
   readonly #followed = new Set<string>()
   readonly #unread = new Map<string, (() => void)[]>()
   #followsAll = false
+  /** Whether this node follows all protocols, and has read them since it began to. */
+  #knowsAll = false
   /** The protocols whose local registrations are not in the table yet, each with the number of its latest change. */
   readonly #unwritten = new Map<string, number>()
   #changes = 0
@@ -30,9 +32,9 @@ export class TableRegistry implements RegistryTable {
   }
 
   lookedUp(protocol: string): void {
-    if (this.#followed.has(protocol) || this.#followed.size > MAX_FOLLOWED) return
-    this.#followed.add(protocol)
-    if (this.#followsAll) return
+    if (this.#followed.has(protocol) || this.#unread.has(protocol)) return
+    if (this.#followed.size <= MAX_FOLLOWED) this.#followed.add(protocol)
+    if (this.#knowsAll) return
     this.#unread.set(protocol, [])
     this.#renewSoon()
   }
@@ -52,6 +54,7 @@ export class TableRegistry implements RegistryTable {
     const followsAll = members <= SMALL_CLUSTER || this.#followed.size > MAX_FOLLOWED
     if (followsAll === this.#followsAll) return false
     this.#followsAll = followsAll
+    this.#knowsAll = false
     if (!followsAll) this.#receptionist.retain(this.#followed)
     return followsAll
   }
@@ -76,7 +79,8 @@ export class TableRegistry implements RegistryTable {
       })),
       replacesAll: this.#replacesAll,
       followed: this.#followsAll ? null : [...this.#followed],
-      added: [...this.#unread.keys()],
+      // The others wait for the complete read.
+      added: [...this.#unread.keys()].filter((protocol) => this.#followed.has(protocol)),
     }
   }
 
@@ -88,7 +92,8 @@ export class TableRegistry implements RegistryTable {
     const byNode = new Map<string, Listing[]>(changes.isComplete ? changes.members.map(({ uid }) => [uid, []]) : [])
     for (const { uid: nodeUid, protocol, actors } of changes.registrations) {
       const address = memberOf(nodeUid)?.address
-      if (address === undefined) continue
+      // The cluster may have outgrown a request for all protocols.
+      if (address === undefined || !(this.#followsAll || this.#followed.has(protocol))) continue
       const refs = actors.map(([uid, path]) => this.#remoting.refTo({ address, nodeUid, path, uid }))
       if (byNode.get(nodeUid)?.push({ protocol, refs }) === undefined) byNode.set(nodeUid, [{ protocol, refs }])
     }
@@ -98,7 +103,8 @@ export class TableRegistry implements RegistryTable {
         if (changes.isComplete) receptionist.replace(uid, listings)
         else for (const listing of listings) receptionist.set(uid, listing)
     })
-    for (const protocol of request.added) {
+    this.#knowsAll ||= this.#followsAll && changes.isComplete
+    for (const protocol of this.#knowsAll ? [...this.#unread.keys()] : request.added) {
       const listeners = this.#unread.get(protocol)!
       this.#unread.delete(protocol)
       for (const listener of listeners) listener()

@@ -72,6 +72,7 @@ export function postgres(pool: PostgresPool, options: PostgresOptions = {}): Eng
   return {
     name,
     leaseMs,
+    timeoutMs,
     get membership() {
       return membershipOf(this)
     },

@@ -1,0 +1,137 @@
+import type { Logger } from '../../actor/logger.ts'
+import type { Deadline } from '../../runtime/timer-queue.ts'
+import type { LocalSystem } from '../../system/local-system.ts'
+import type { MemberChanges, MemberTable, Renewal } from './member-table.ts'
+
+const RENEWALS_PER_LEASE = 5
+/** The maximum delay after a failed renewal. The table adds its own backoff. */
+const RETRY_MS = 100
+/** Changes of registrations wait this long, so that many share a renewal. */
+const GATHER_MS = 10
+/** An unanswered renewal is sent again after each period, at most this often. */
+const MAX_HEDGES = 2
+
+/** The user of {@link Renewals}. */
+export interface Renewer {
+  request(): Omit<Renewal, 'serial' | 'leaseMs' | 'downsExpired'>
+  answered(renewal: Renewal, changes: MemberChanges): void
+  /** Called after each renewal, whether or not it has succeeded. */
+  ended(): void
+}
+
+/** Renews the lease of a node in its member table: periodically and on demand, one renewal at a time. */
+export class Renewals {
+  readonly periodMs: number
+  /** The time at which the last successful renewal was sent. */
+  renewedMs: number = Number.NEGATIVE_INFINITY
+  /** The time since which all running members should have reached the table. It is in the future after an outage. */
+  steadyMs: number = Number.POSITIVE_INFINITY
+  readonly #system: LocalSystem
+  readonly #table: MemberTable
+  readonly #renew: (renewal: Renewal) => Promise<MemberChanges>
+  readonly #log: Logger
+  readonly #renewer: Renewer
+  #serial = 0
+  /** Whether the last renewal has failed. */
+  #hasFailed = false
+  #next: Deadline | null = null
+  #gathering: Deadline | null = null
+  /** The latest renewal, and the one that has yet to start. */
+  #latest: Promise<void> = Promise.resolve()
+  #queued: Promise<void> | null = null
+  #isStopped = false
+
+  constructor(system: LocalSystem, table: MemberTable, log: Logger, renewer: Renewer) {
+    this.periodMs = table.leaseMs / RENEWALS_PER_LEASE
+    this.#system = system
+    this.#table = table
+    this.#renew = table.connect(system)
+    this.#log = log
+    this.#renewer = renewer
+  }
+
+  get isStopped(): boolean {
+    return this.#isStopped
+  }
+
+  /** Whether the last successful renewal is so old that the table may be unavailable. */
+  get isOverdue(): boolean {
+    return this.#system.clock.now() - this.renewedMs > this.#table.leaseMs / 2
+  }
+
+  /** Resolves after a renewal that starts later than the call, whether or not that succeeds. */
+  now(): Promise<void> {
+    this.#queued ??= this.#latest.then(() => {
+      this.#queued = null
+      return this.#round()
+    })
+    this.#latest = this.#queued
+    return this.#queued
+  }
+
+  soon(): void {
+    if (!this.#isStopped) this.#gathering ??= this.#system.timers.after(GATHER_MS, () => void this.now())
+  }
+
+  /** Ends the periodic renewals, and the reports to the renewer. */
+  stop(): void {
+    this.#isStopped = true
+    this.#cancelTimers()
+  }
+
+  #cancelTimers(): void {
+    this.#next?.cancel()
+    this.#gathering?.cancel()
+    this.#gathering = null
+  }
+
+  async #round(): Promise<void> {
+    this.#cancelTimers()
+    const { clock, timers } = this.#system
+    const { leaseMs, recoveryMs } = this.#table
+    const sentMs = clock.now()
+    const downsExpired = sentMs - this.steadyMs >= leaseMs
+    const renewal = { ...this.#renewer.request(), serial: ++this.#serial, leaseMs, downsExpired }
+    let waitMs = this.periodMs
+    try {
+      const changes = await this.#hedged(renewal)
+      if (this.isOverdue) this.steadyMs = clock.now() + (this.#hasFailed ? recoveryMs : 0)
+      this.#hasFailed = false
+      this.renewedMs = sentMs
+      if (!this.#isStopped) this.#report(renewal, changes)
+      if (changes.nextExpiryMs !== null) waitMs = Math.min(waitMs, Math.max(GATHER_MS, changes.nextExpiryMs + 1))
+    } catch (error) {
+      this.#log.debug('cannot renew the membership lease of this node; retrying', error)
+      this.#hasFailed = true
+      waitMs = Math.min(waitMs, RETRY_MS)
+    }
+    if (this.#isStopped) return
+    this.#renewer.ended()
+    this.#next = timers.after(waitMs, () => void this.now())
+  }
+
+  /** The renewer calls listeners of the application, whose errors are not failures of the table. */
+  #report(renewal: Renewal, changes: MemberChanges): void {
+    try {
+      this.#renewer.answered(renewal, changes)
+    } catch (error) {
+      this.#log.error('a listener failed while this node applied changes of the member table', error)
+    }
+  }
+
+  /**
+   * A query on a dead connection may fail only after the lease has ended, so a slow renewal is sent again, and the first answer counts.
+   * The table applies a serial only once. The renewal fails if its first attempt does.
+   */
+  #hedged(renewal: Renewal): Promise<MemberChanges> {
+    const timers: Deadline[] = []
+    return new Promise<MemberChanges>((resolve, reject) => {
+      this.#renew(renewal).then(resolve, reject)
+      const hedge = (): void =>
+        void this.#renew(renewal).then(resolve, (error) => this.#log.debug('a repeated renewal failed', error))
+      for (let i = 1; i <= MAX_HEDGES; i++) timers.push(this.#system.timers.after(i * this.periodMs, hedge))
+    }).finally(() => {
+      for (const timer of timers) timer.cancel()
+    })
+  }
+}

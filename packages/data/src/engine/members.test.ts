@@ -1,0 +1,156 @@
+import { actor, protocol } from '@troupe/core'
+import { topic, topics, watchServices } from '@troupe/core/cluster'
+import { World } from '@troupe/testkit'
+import test from 'ava'
+import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
+import { EngineError } from '../errors.ts'
+import { memoryEngine } from '../index.ts'
+import { Breakers, membershipOf } from './breakers.ts'
+
+const Sink = protocol('sink')
+/** The default of `postgres`, which equals its lease. */
+const TIMEOUT_MS = 5_000
+
+/** Members whose renewals get no answer, and time out, if `network.drops(name)` is true when they are sent. */
+async function cluster(names, options = {}) {
+  const world = new World({ seed: 1, mode: 'fifo' })
+  const errors = []
+  const network = { drops: () => false }
+  const program = (node) => {
+    const engine = node.outside(memoryEngine)
+    const connect = (system) => {
+      const database = engine.connect(system)
+      const timeOut = (_, reject) => system.after(TIMEOUT_MS, () => reject(new EngineError('timeout', 'no answer')))
+      return { members: (renewal) => (network.drops(node.name) ? new Promise(timeOut) : database.members(renewal)) }
+    }
+    const membership = membershipOf({ ...engine, timeoutMs: TIMEOUT_MS, connect })
+    const log = (level, _, line) => void (level === 'error' && errors.push(line))
+    return node.createSystem({ membership: { ...membership, ...options }, log })
+  }
+  for (const name of names) world.add(name, program)
+  await world.start()
+  await world.advance(12_000)
+  const on = (name) => world.nodes.get(name).system
+  const join = async (name) => {
+    world.add(name, program)
+    await world.during(world.boot(name))
+    await world.advance(100)
+  }
+  const states = (name) => on(name).members.map(({ state, reachable }) => (reachable ? state : 'unreachable'))
+  return { world, network, on, join, states, errors }
+}
+
+function sinkOn(system, taken = []) {
+  const handlers = (ctx) => ({
+    take: (value) => void taken.push(value),
+    watch: (ref) => ctx.watch(ref, 'ended'),
+    ended: ({ reason }) => void taken.push(reason),
+  })
+  const ref = system.spawn(actor(Sink, handlers))
+  system.register(Sink, ref)
+  return ref
+}
+
+const sinkOf = (system, other) => system.findAll(Sink).find(({ nodeUid }) => nodeUid === other.uid)
+
+test('a node keeps its lease when two connections to the database never answer', async (t) => {
+  const { world, network, on, states } = await cluster('ab')
+  const events = []
+  on('a').events.subscribe((event) => void ('member' in event && events.push(event.type)))
+  let dead = 2
+  network.drops = (name) => name === 'a' && dead-- > 0
+  await world.advance(12_000)
+  t.deepEqual([states('b'), events], [['up', 'up'], []])
+})
+
+test('no node is marked as down when an outage ends while its last query waits for the deadline', async (t) => {
+  const { world, network, states } = await cluster('ab')
+  network.drops = () => true
+  await world.advance(40_000)
+  // Both nodes retry at the same times. The query of the first is the last one to be lost.
+  network.drops = () => {
+    network.drops = () => false
+    return true
+  }
+  await world.advance(30_000)
+  t.deepEqual(states('b'), ['up', 'up'])
+})
+
+test('an outage of the database and of the links stops no node that has just joined', async (t) => {
+  const { world, network, join, states } = await cluster('a')
+  network.drops = (name) => name === 'a'
+  await join('b')
+  network.drops = () => true
+  world.network.partition([['a'], ['b']])
+  await world.advance(20_000)
+  network.drops = () => false
+  world.network.heal()
+  await world.advance(15_000)
+  t.deepEqual([states('a'), states('b')].flat(), ['up', 'up', 'up', 'up'])
+})
+
+test('a watch ends when a peer crashes that has an idle link, and was never listed as a member', async (t) => {
+  const { world, network, on, join } = await cluster('a', { idleLinkMs: 1_000 })
+  const taken = []
+  network.drops = (name) => name === 'b'
+  await join('b')
+  await world.during(on('b').connect(on('a').address))
+  const [address, nodeUid, path, uid] = sinkOn(on('b')).toWire()
+  sinkOn(on('a'), taken).tell('watch', on('a').refTo({ address, nodeUid, path, uid }))
+  await world.advance(5_000)
+  world.crash('b')
+  await world.advance(20_000)
+  t.deepEqual(taken, ['node-down'])
+})
+
+test('a node that stops marks its row as down only after its last messages have arrived', async (t) => {
+  const { world, on } = await cluster('ab')
+  const taken = []
+  sinkOn(on('b'), taken)
+  await world.advance(1_100)
+  world.network.hold('a', 'b')
+  sinkOf(on('a'), on('b')).tell('take', 'last')
+  const stopped = world.stop('a')
+  await world.advance(100)
+  // A registration makes `b` read the table.
+  sinkOn(on('b'))
+  await world.advance(100)
+  world.network.release('a', 'b')
+  await world.during(stopped)
+  t.deepEqual(taken, ['last'])
+})
+
+test('an error in a listener of registrations is logged', async (t) => {
+  const { world, on, errors } = await cluster('ab')
+  const unwatch = watchServices(on('a'), Sink, (refs) => {
+    if (refs.length > 0) throw new Error('a fault of the application')
+  })
+  sinkOn(on('b'))
+  await world.advance(1_100)
+  unwatch()
+  t.regex(errors.join(), /a listener failed/)
+})
+
+slowTest('above 50 members, the first values of more than 1,000 topics are not lost', async (t) => {
+  const { world, on } = await cluster(Array.from({ length: 51 }, (_, i) => `n${i}`))
+  const taken = []
+  const sink = sinkOn(on('n1'), taken)
+  for (const n of [0, 1_099, 1_100]) topics(on('n1')).subscribe(topic(`${n}`), sink, 'take')
+  await world.advance(1_100)
+  for (let n = 0; n <= 1_100; n++) topics(on('n0')).publish(topic(`${n}`), n)
+  await world.advance(100)
+  t.deepEqual(taken, [0, 1_099, 1_100])
+})
+
+test('an outage is logged although an earlier failure with the same message was never retried', async (t) => {
+  const logged = []
+  let nowMs = 0
+  const breakers = new Breakers({ clock: { now: () => nowMs }, log: { error: (line) => logged.push(line) } }, {})
+  const fail = (operation) =>
+    t.throwsAsync(breakers.call(operation, () => Promise.reject(new EngineError('timeout', 'no answer'))))
+  await fail('drain')
+  nowMs = 60_000
+  await fail('heartbeat')
+  await fail('commit')
+  t.is(logged.length, 2)
+})
