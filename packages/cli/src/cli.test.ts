@@ -598,7 +598,7 @@ test('sim, replay and check end with status 2 if they are called wrongly', async
   for (const [args, reason] of [
     [['sim', 'away.ts'], /^file not found: away\.ts$/],
     [['sim', 'away.ts', '--seeds', 'many'], /^--seeds must be a positive integer, not many$/],
-    [['fuzz', 'away.ts', '--messages', 'pay,'], /^--messages must be names, separated by commas$/],
+    [['fuzz', 'away.ts', '--messages', 'pay,'], /^--messages must be a comma-separated list of message names$/],
     [['replay', 'away.json'], /away\.json cannot be read/],
     [['check', 'away.jsonl', '--model', 'regster'], /did you mean register\?/],
   ] as const) {

@@ -150,7 +150,7 @@ export class ConsoleClient {
     // Upgrade Required: the answer of a port for WebSockets.
     if (status === 426)
       throw new CommandError(
-        `${this.#url} is the port for other nodes, not a console. Use the port of \`serveConsole\`.`,
+        `${this.#url} is a cluster port, not a console. Use the port of \`serveConsole\`.`,
         UNREACHABLE,
       )
     // The commands send POST to actions only.
@@ -222,7 +222,7 @@ export function nodeNamed({ nodes, silent = [] }: ClusterView, name: string): No
   if (silent.some((node) => node.name === name || node.uid === name))
     throw new CommandError(`The node "${name}" does not respond. Its process may be frozen or overloaded.`)
   const names = nodes.map((node) => plain(node.name)).join(', ')
-  throw new CommandError(`No node with a console is named "${name}". Known nodes: ${names}`)
+  throw new CommandError(`The console knows no node named "${name}". Known nodes: ${names}`)
 }
 
 function jsonOf(body: unknown): Content {

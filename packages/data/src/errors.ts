@@ -167,7 +167,7 @@ export class WriteRejectedError extends TroupeError {
   readonly key: string
 
   constructor(key: string) {
-    super(`the replicas voted against the write to "${key}"; check the value against their validators`)
+    super(`the replicas rejected the write to "${key}"; check that the value passes their validators`)
     this.key = key
   }
 }

@@ -24,7 +24,7 @@ export function sim(file: string, options: GivenOptions, terminal: Terminal): Pr
 export function fuzz(file: string, { messages, ...options }: GivenOptions, terminal: Terminal): Promise<number> {
   const names = typeof messages === 'string' ? messages.split(',').map((name) => name.trim()) : []
   return outcome(() => {
-    if (names.includes('')) throw new UsageError('--messages must be names, separated by commas')
+    if (names.includes('')) throw new UsageError('--messages must be a comma-separated list of message names')
     const again = names.length === 0 ? 'npx troupe fuzz' : `npx troupe fuzz --messages ${quoted(names.join(','))}`
     const project = projectAt(terminal.folder, again, ['fuzz', ...names])
     return simulateScenario(file, read(options), project, printer(terminal))

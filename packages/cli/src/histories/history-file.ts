@@ -66,7 +66,9 @@ function* logRecords(text: string): Generator<NumberedRecord> {
     const isIndented = /^\s|^$/.test(content)
     if (isIndented && isInMap && logged === undefined && !OPERATION.test(content)) continue
     if (!(isIndented && isInMap) && OPERATION_MAP.test(logged ?? words))
-      throw new HistoryError(`line ${line}: a log cannot contain operations in EDN; use one format for the whole file`)
+      throw new HistoryError(
+        `line ${line}: the file mixes log lines and EDN operations; use one format for the whole file`,
+      )
     if (!isIndented) isInMap = words.includes('{') && !words.endsWith('}')
     const found = OPERATION.exec(content)
     if (found === null) {

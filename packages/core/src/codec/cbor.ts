@@ -139,7 +139,7 @@ export class Cbor implements RefForm {
     if (isStrange && checkedNumbers() > MAX_HASHED_NUMBERS) {
       const limit = MAX_HASHED_NUMBERS.toLocaleString('en')
       throw new MalformedFrameError(
-        `the message has more than ${limit} numbers as set members or map keys; clients must send them as arrays`,
+        `the sets and map keys of the message contain more than ${limit} numbers; send such numbers in an array instead`,
       )
     }
     this.objects = checkedObjects()

@@ -46,7 +46,7 @@ export class NotActiveError extends TroupeError {
   override readonly retryable = true
 
   constructor(owner: string) {
-    super(`"${owner}" is on standby; ask the active candidate, or wait until this one takes over`)
+    super(`"${owner}" is on standby; send the request to the active instance, or retry after a failover`)
   }
 }
 

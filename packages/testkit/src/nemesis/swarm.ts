@@ -302,7 +302,7 @@ function pickWeighted(random: Random, kinds: readonly { kind: FaultKind; weight:
     if (left < weight) return kind
     left -= weight
   }
-  throw new RangeError('the fault weights do not add up to their total')
+  throw new RangeError('internal error: cannot choose a fault from the given weights')
 }
 
 function drawDurationMs(random: Random): number {

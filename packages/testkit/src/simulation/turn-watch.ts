@@ -64,7 +64,10 @@ export class TurnWatch {
       throw new LivelockError(`${MAX_MESSAGES.toLocaleString('en')} messages were handled in a loop`, this.#last)
     // If the error is caught, for example by a supervisor, the next clock read throws again.
     if (this.#reads > MAX_READS)
-      throw new LivelockError(`one turn read the clock ${MAX_READS.toLocaleString('en')} times`, this.#last)
+      throw new LivelockError(
+        `a single handler call read the clock ${MAX_READS.toLocaleString('en')} times`,
+        this.#last,
+      )
     this.#checkAt = this.#reads + this.#readsPerCheck
   }
 }

@@ -220,7 +220,7 @@ export class Reassembly {
   /** @throws {MalformedFrameError} if an announced end of a message is missing */
   frameEnds(): void {
     if (this.#joining !== null)
-      throw new MalformedFrameError('the frame ended before the announced last chunk of a message')
+      throw new MalformedFrameError('the frame is truncated: the final chunk of a message is missing')
   }
 
   /** The connection is over. Incomplete messages are dropped. */

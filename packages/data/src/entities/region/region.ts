@@ -201,7 +201,10 @@ export class RegionNode {
     const shard = this.#shardOf(number, fence, key)
     const stream = shard?.streamOf(client)
     if (shard === null || stream?.accepts(streamNumber, place) !== true) {
-      origin.fail(new MovedError('the entity is on another node, or an earlier message was lost'), 'refused')
+      origin.fail(
+        new MovedError('the entity has moved to another node, or an earlier message to it was lost'),
+        'refused',
+      )
       return
     }
     stream.settled = settled

@@ -160,7 +160,7 @@ export class ConflictLostError extends TroupeError {
   constructor(key: string, outcome: 'not-sent' | 'unknown') {
     const effect = outcome === 'unknown' ? 'the change may still take effect' : 'nothing was changed'
     super(
-      `cannot change "${key}": competing proposers won every round; ${effect}. ` +
+      `cannot change "${key}": all attempts conflicted with other proposers; ${effect}. ` +
         'Use a single proposer for a contended key',
     )
     this.outcome = outcome

@@ -106,7 +106,7 @@ export class FoundersDifferError extends TroupeError {
 
   constructor(id: string, own: readonly string[], other: string, founders: readonly string[]) {
     super(
-      `"${id}" was bootstrapped with the members ${own.join(', ')}, but "${other}" with ` +
+      `"${id}" was bootstrapped with the members ${own.join(', ')}, but "${other}" was bootstrapped with ` +
         `${founders.join(', ')}, so they form two groups. ` +
         'Stop the misconfigured member, delete its storage, and start it with the same members as the others. ' +
         'If the group is already in use, start it without members, and add it with "change"',
