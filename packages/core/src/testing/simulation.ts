@@ -70,8 +70,8 @@ export interface WorkAtHand {
 export function workAtHand(system: ActorSystem): WorkAtHand {
   if (!(system instanceof LocalSystem)) return { handled: 0, turn: null, pending: () => null }
   const { handled, running, head } = system.dispatcher
-  // A step of a lifecycle, such as a set-up, has no message.
-  const name = head === undefined ? '' : nameOf(head as Head)
+  // A step of a lifecycle, such as a set-up, has no message. Neither has a handler that has stashed its message.
+  const name = head == null ? '' : nameOf(head as Head)
   return { handled, turn: running === null ? null : turnOf(running.path, name), pending: () => pendingIn(system) }
 }
 

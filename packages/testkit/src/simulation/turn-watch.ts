@@ -65,7 +65,7 @@ export class TurnWatch {
     // If the error is caught, for example by a supervisor, the next clock read throws again.
     if (this.#reads > MAX_READS)
       throw new LivelockError(
-        `a single handler call read the clock ${MAX_READS.toLocaleString('en')} times`,
+        `the clock was read ${MAX_READS.toLocaleString('en')} times without yielding`,
         this.#last,
       )
     this.#checkAt = this.#reads + this.#readsPerCheck

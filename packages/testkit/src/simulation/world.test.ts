@@ -735,3 +735,18 @@ test('an error with a code is classified by the code, and a thrown value by its 
   t.is(crashClass('client', 'a text'), 'client: string')
   t.is(crashClass('client', failed('Error', '')), 'client: Error')
 })
+
+test('the check for livelocks passes a handler that has stashed its message', async (t) => {
+  const world = new World({ seed: 1 })
+  let reads = 0
+  const stashing = actor(protocol<{ go: () => void }>('stashing'), (ctx) => ({
+    go: () => {
+      ctx.stash()
+      for (; reads < 2_000; reads++) ctx.clock.now()
+    },
+  }))
+  world.add('a', async (node) => void (await node.createSystem({ log: false })).spawn(stashing).tell('go'))
+  await world.start()
+  await world.advance(10)
+  t.is(reads, 2_000)
+})
