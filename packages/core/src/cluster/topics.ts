@@ -88,6 +88,7 @@ class NodeTopics implements Topics {
       args: this.#subscriptions,
       supervise: alwaysRestart,
     })
+    if (localOf(system).registry.table !== null) system.onStop('actors-stopped', 'topics', () => this.#dropWaiting())
   }
 
   publish<T>(topic: Topic<T>, value: T): number {
@@ -141,6 +142,12 @@ class NodeTopics implements Topics {
     if (values.length < MAX_WAITING) values.push(cbor.decode(copy, (parts) => system.refTo(parts)))
     else system.undelivered('outbound-full', `topic ${topic}`, 'deliver', value, null)
     return true
+  }
+
+  #dropWaiting(): void {
+    for (const [topic, values] of this.#waiting)
+      for (const value of values.splice(0))
+        localOf(this.#system).undelivered('stopped', `topic ${topic}`, 'deliver', value, null)
   }
 
   #isHere(ref: AnyRef): boolean {

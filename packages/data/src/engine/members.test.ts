@@ -154,3 +154,14 @@ test('an outage is logged although an earlier failure with the same message was 
   await fail('commit')
   t.is(logged.length, 2)
 })
+
+test('values that wait for the subscribers of their topic become dead letters when the node stops', async (t) => {
+  const { world, network, on, join } = await cluster([])
+  network.drops = () => true
+  await join('a')
+  const lost = []
+  on('a').events.subscribe((event) => event.type === 'dead-letter' && lost.push(event.payload))
+  topics(on('a')).publish(topic('news'), 'first')
+  await world.during(on('a').stop())
+  t.deepEqual(lost, ['first'])
+})

@@ -64,10 +64,7 @@ export class TurnWatch {
       throw new LivelockError(`${MAX_MESSAGES.toLocaleString('en')} messages were handled in a loop`, this.#last)
     // If the error is caught, for example by a supervisor, the next clock read throws again.
     if (this.#reads > MAX_READS)
-      throw new LivelockError(
-        `the clock was read ${MAX_READS.toLocaleString('en')} times without yielding`,
-        this.#last,
-      )
+      throw new LivelockError(`the clock was read ${MAX_READS.toLocaleString('en')} times without yielding`, this.#last)
     this.#checkAt = this.#reads + this.#readsPerCheck
   }
 }
