@@ -34,6 +34,8 @@ const LOOKUP_MS = 200
 const MISSED_MEMBERS = 4
 /** The rates of two clocks differ by less than this. */
 const DRIFT = 0.002
+/** The codes with which nodes refuse each other for as long as both run. */
+const MISMATCHES: readonly string[] = ['secret', 'cluster', 'membership', 'protocol', 'address']
 
 /** The nodes of the engine, compared with the members of the cluster. */
 export interface Census {
@@ -41,7 +43,7 @@ export interface Census {
   readonly members: readonly Member[]
   /** The nodes with a lease, by uid. */
   readonly live: ReadonlyMap<string, NodeLease>
-  /** The number of unreachable members, and whether they include all other members with a lease. */
+  /** The number of unreachable members, and whether they include all other members with a lease. Mismatched members do not count. */
   readonly missed: number
   readonly missesAll: boolean
 }
@@ -87,6 +89,9 @@ export class EngineNode {
   /** The last time at which this node reached another node with a lease or found none, and the time since then at the last heartbeat. */
   #connectedMs: number
   #isolatedMs = 0
+  /** The members that have refused a connection of this node because of their options: the reason, by uid. */
+  readonly #mismatched = new Map<string, string>()
+  #mismatch: string | null = null
   /** A time of the database, and a time of this node that is not earlier. */
   #times: { readonly databaseUs: number; readonly ownMs: number } | null = null
   #timer: Cancellable | null = null
@@ -107,7 +112,12 @@ export class EngineNode {
       return { $wake: () => void this.refresh() }
     })
     system.spawn(receiver, { name: 'keyspace:engine', supervise: alwaysResume })
-    system.events.subscribe(({ type }) => void (type === 'member-down' && this.refresh()))
+    system.events.subscribe((event) => {
+      if (event.type === 'member-down' || event.type === 'member-reachable') this.#mismatched.delete(event.member.uid)
+      if (event.type === 'member-down') void this.refresh()
+      if (event.type === 'link-refused' && this.hasTable && MISMATCHES.includes(event.code))
+        this.#refusedAt(event.peer, event.message)
+    })
     system.onStop('before-stop', 'hand-over of shards', () => this.#handOver())
     system.onStop('actors-stopped', 'lease of shards', () => this.#leave())
   }
@@ -141,8 +151,9 @@ export class EngineNode {
     const live = new Map(
       nodes.filter(({ uid, state }) => state === 'live' && !down.has(uid)).map((node) => [node.uid, node]),
     )
-    const peers = members.filter((member) => member.uid !== uid && live.has(member.uid))
-    const missed = members.filter(({ state, reachable }) => state !== 'down' && !reachable).length
+    const matching = members.filter(({ uid }) => !this.#mismatched.has(uid))
+    const peers = matching.filter((member) => member.uid !== uid && live.has(member.uid))
+    const missed = matching.filter(({ state, reachable }) => state !== 'down' && !reachable).length
     this.#census = {
       nodes,
       members,
@@ -161,6 +172,11 @@ export class EngineNode {
   /** Whether this node has reached none of the other running nodes for a whole lease. They could not use its entities. */
   get isIsolated(): boolean {
     return this.#isolatedMs > this.engine.leaseMs
+  }
+
+  /** The reason why this node leaves all shards to members that refuse its connections; null if it does not. */
+  get mismatch(): string | null {
+    return this.#mismatch
   }
 
   /** A lower bound of the database's time at a moment of this node; null before the first heartbeat. */
@@ -233,6 +249,7 @@ export class EngineNode {
     for (const type of this.types.values()) await type.open()
     const types = [...this.types.values()].filter(({ space }) => space !== null)
     if (types.length === 0) return
+    this.#mismatch = this.#findMismatch()
     const offers = types.filter(({ isOffered }) => isOffered).map(({ space }) => space!.id)
     const { uid, name } = system
     const heartbeat = { uid, name, leaseMs, offers, problem: breakers.problem }
@@ -256,6 +273,29 @@ export class EngineNode {
     // All nodes see the shards of a lost node move, and must not all dial the new owners.
     if (moved.includes(true) || before?.offers.length !== offers.length)
       this.wakeAll(({ from, to }) => from === uid || to === uid)
+  }
+
+  #refusedAt(address: string, reason: string): void {
+    for (const member of this.system.members)
+      if (member.address === address && member.state !== 'down' && member.uid !== this.system.uid)
+        this.#mismatched.set(member.uid, reason)
+    this.#census = null
+  }
+
+  /**
+   * Two nodes that refuse each other must not share the shards, so the younger one offers none. It continues to yield to any such node,
+   * or it would take over when the older nodes are replaced. A refusal is not authenticated, so it counts only for an unreachable member.
+   */
+  #findMismatch(): string | null {
+    if (this.#mismatched.size === 0) return null
+    const { members, live } = this.census
+    const place = members.findIndex(({ uid }) => uid === this.system.uid)
+    const rival = (this.#mismatch === null ? members.slice(0, place) : members).find(
+      ({ uid, reachable }) => !reachable && this.#mismatched.has(uid) && (live.get(uid)?.offers.length ?? 0) > 0,
+    )
+    if (rival === undefined) return null
+    const what = `node "${rival.name}" runs shards from ${this.engine.name}, but refuses this node`
+    return `${what}: ${this.#mismatched.get(rival.uid)}; restart this node with the options of that node, or give each cluster its own schema`
   }
 
   #applyNodes({ nodes, version, isComplete, nextExpiryMs }: Leases): void {

@@ -118,8 +118,9 @@ export class EngineSpace {
 
   /** Whether this node accepts shards. */
   get isOffered(): boolean {
-    const { isLeaving, isIsolated, clock } = this.node
-    return this.#runsEntities && this.#refusal === null && !isLeaving && !isIsolated && clock.isCompared
+    const { isLeaving, isIsolated, mismatch, clock } = this.node
+    const isAble = this.#refusal === null && mismatch === null && !isLeaving && !isIsolated && clock.isCompared
+    return this.#runsEntities && isAble
   }
 
   /** Whether this node still runs shards that another node should run. */
@@ -308,6 +309,7 @@ export class EngineSpace {
     if (this.#shards?.length === 0)
       return `${engine.name} no longer has ${titleOf(this)}; restore the database, or restart the nodes to start without data`
     if (this.isClosed) return this.closed().message
+    if (this.node.mismatch !== null) return this.node.mismatch
     if (this.#shared !== null) return null
     if (this.node.isIsolated) return "this node cannot reach any other node; check the network and the nodes' addresses"
     // A killed node is a stranger to its successor until its lease ends.

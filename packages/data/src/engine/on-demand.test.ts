@@ -1,5 +1,6 @@
 import { actor, protocol } from '@troupe/core'
 import { reachableServices, singleton, topic, topics } from '@troupe/core/cluster'
+import { statusParts } from '@troupe/core/internal'
 import { World } from '@troupe/testkit'
 import test from 'ava'
 import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
@@ -239,3 +240,48 @@ test('a node with a wrong wall clock uses the time of the database, and says so'
   t.deepEqual(nodes.log.length, 1)
   t.regex(nodes.log[0], /3600 s ahead of the database; .* TTLs and alarms use its time/)
 })
+
+for (const [what, size, differing, pattern] of [
+  ['secret', 1, () => ({ secret: 'another secret of sufficient length' }), /same secret/],
+  ['cluster', 2, () => ({ cluster: 'other' }), /cluster "other"|not "other"/],
+  ['leaseMs', 6, ({ table }) => ({ membership: { table: { ...table, leaseMs: 6_000 } } }), /leaseMs 6000/],
+])
+  slowTest(
+    `nodes with another ${what} are not ready, and take no shards until the older nodes have stopped`,
+    async (t) => {
+      const world = new World({ seed: 1 })
+      const counter = entity(protocol('counter'), (ctx) => {
+        const state = ctx.state({ n: 0 })
+        return { add: () => ++state.n }
+      })
+      const start = async (prefix, optionsOf) => {
+        const nodes = []
+        for (let i = 0; i < size; i++)
+          world.add(`${prefix}${i}`, async (node) => {
+            const engine = node.outside(memoryEngine)
+            const common = { membership: engine.membership, secret: 'the secret of the older nodes', log: false }
+            const system = await node.createSystem({ ...common, ...optionsOf(engine.membership) })
+            nodes.push({ system, data: store(system, { engine }), all: entities(system, counter) })
+          })
+        await world.start()
+        await world.advance(8_000)
+        return nodes
+      }
+      const add = async ({ all }) => [
+        ...new Set(await world.during(Promise.all(Array.from({ length: 60 }, (_, i) => all.get(`${i}`).ask('add'))))),
+      ]
+      const readiness = ({ system }) =>
+        [...system.extension(statusParts)].find(({ kind }) => kind === 'keyspace').read()
+      const [older, younger] = [await start('a', () => ({})), await start('b', differing)]
+      for (const n of [1, 2]) {
+        t.deepEqual(await add(older[0]), [n])
+        for (const node of older) t.like(readiness(node), { isReady: true, problem: null })
+        for (const node of younger) t.regex(readiness(node).problem, pattern)
+        await world.advance(15_000)
+      }
+      for (const { system } of older) await world.during(world.stop(system.name))
+      t.deepEqual(await add(younger[0]), [3])
+      await world.advance(1_500)
+      for (const node of younger) t.true(readiness(node).isReady)
+    },
+  )
