@@ -144,7 +144,8 @@ function joinEngine(engine: EngineNode, router: Router, options: EntitiesOptions
   const { name, idleMs, maxActive, shards = 16, runsEntities = true, ...replicaOptions } = options
   checkNoReplicaOptions('entities', replicaOptions)
   const type = engine.join({ kind: 'entities', name: router.type, partition: byEntity, shards, runsEntities })
-  router.stallReason = () => type.problem ?? 'call status() to check that its shard is running on a node'
+  router.problem = () => type.problem
+  router.stallReason = 'call status() to check that its shard is running on a node'
   return new EngineShards(type)
 }
 

@@ -47,7 +47,7 @@ class More {
   onAborted: (() => void) | null = null
   endedMs = 0
   /** The cause of a time-out, where the carrier of the ask knows it. */
-  whyLate: string | null = null
+  whyLate: (() => string | null) | null = null
 }
 
 /** Ends an ask that was not over when its time began: most are. */
@@ -179,8 +179,8 @@ export class PendingAsk implements Origin, LazyTimeout {
     this.rare.onEnd = task
   }
 
-  /** Gives a time-out its cause. @param why null if it is not known any more */
-  explain(why: string | null): void {
+  /** Gives a time-out its cause. @param why called at the time-out; returns null for an unknown cause */
+  explain(why: () => string | null): void {
     this.rare.whyLate = why
   }
 
@@ -260,7 +260,7 @@ export class PendingAsk implements Origin, LazyTimeout {
     const within = limited
       ? 'before the deadline inherited from the upstream caller'
       : `within ${Math.ceil(this.timeoutMs)} ms`
-    const why = this.#more?.whyLate ?? 'raise timeoutMs, or check why the actor is busy'
+    const why = this.#more?.whyLate?.() ?? 'raise timeoutMs, or check why the actor is busy'
     this.giveUp('timeout', `no reply ${within}; ${why}`, undefined, dueMs)
   }
 

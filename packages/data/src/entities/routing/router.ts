@@ -50,7 +50,9 @@ export class Router {
   /** Set if the storage publishes the claims. */
   lookUpClaims: (() => void) | undefined
   /** The likely reason why requests find no node. */
-  stallReason = (): string => 'its shard may have no quorum'
+  stallReason = 'its shard may have no quorum'
+  /** The known problem of this node's storage, which explains any time-out. */
+  problem = (): string | null => null
   readonly #routes = new Map<number, Route>()
   /** Requests made before the first shards exist. */
   readonly #unrouted = new Route()
@@ -192,7 +194,7 @@ export class Router {
       if (typeof mode === 'string') route.heldKeys.add(key)
       if (pending.listener !== null || route.heldKeys.has(key)) {
         pending.ask?.explain(
-          'the entity is hosted on a node with an older version of Troupe, which does not support request ids',
+          () => 'the entity is hosted on a node with an older version of Troupe, which does not support request ids',
         )
         this.#poll(route)
         return
@@ -202,7 +204,7 @@ export class Router {
     const isRepeated = pending.attempts++ > 0
     pending.late = null
     pending.ask?.markSent()
-    pending.ask?.explain(null)
+    pending.ask?.explain(this.problem)
     const { stream } = route
     const { uid } = this.types.system
     const place = route.place++
@@ -323,7 +325,7 @@ export class Router {
       this.#restart(route)
       const isDown = route.claim === null || route.stalledMs > EXPLAIN_MS
       if (!isDown) return
-      const why = `${NO_NODE}; ${this.stallReason()}`
+      const why = (): string => `${NO_NODE}; ${this.problem() ?? this.stallReason}`
       for (const { ask } of route.pending.values()) ask?.explain(why)
     })
   }
