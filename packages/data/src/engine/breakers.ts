@@ -6,6 +6,7 @@ import {
   type TableMembershipOptions,
 } from '@troupe/core'
 import type { MemberTable } from '@troupe/core/internal'
+import { EngineError } from '../errors.ts'
 import type { Database, Engine } from './engine.ts'
 
 const MIN_BACKOFF_MS = 50
@@ -47,7 +48,7 @@ export class Breakers {
   readonly #system: ActorSystem
   readonly #database: Database
   readonly #failures = new Map<keyof Database, Failure>()
-  /** The messages that were logged since everything last worked. */
+  /** The kinds of failures that were logged since everything last worked. */
   readonly #logged = new Set<string>()
   #refusal: NewerFormatError | null = null
 
@@ -107,8 +108,10 @@ export class Breakers {
     if (error instanceof NewerFormatError) this.#refusal = error
     const backoffMs = previous === undefined ? MIN_BACKOFF_MS : Math.min(MAX_BACKOFF_MS, 2 * previous.backoffMs)
     this.#failures.set(operation, { error, backoffMs, retryMs: this.#system.clock.now() + backoffMs })
-    if (!this.#logged.has(error.message)) this.#system.log.error(error.message)
-    this.#logged.add(error.message)
+    // One outage fails each operation with another message.
+    const kind = error instanceof EngineError ? error.reason : error.message
+    if (!this.#logged.has(kind)) this.#system.log.error(error.message)
+    this.#logged.add(kind)
   }
 
   #recovered(operation: keyof Database): void {

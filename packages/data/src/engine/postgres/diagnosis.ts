@@ -11,7 +11,7 @@ interface Facts {
   /** The number of standbys, and whether a commit waits for one. */
   readonly standbys: number
   readonly isSynchronous: boolean
-  readonly hasTables: boolean
+  readonly tables: readonly string[]
   /** The privileges that the next start would lack. */
   readonly lacking: readonly string[]
 }
@@ -27,7 +27,7 @@ const FACTS = `
     'syncs', current_setting('fsync')::boolean,
     'standbys', (SELECT count(*) FROM pg_catalog.pg_stat_replication),
     'isSynchronous', current_setting('synchronous_standby_names') <> '' AND current_setting('synchronous_commit') <> 'local',
-    'hasTables', EXISTS (SELECT FROM tables),
+    'tables', ARRAY(SELECT relname FROM tables),
     'lacking', ARRAY(
       SELECT 'CREATE on the database' WHERE NOT EXISTS (SELECT FROM space) AND NOT has_database_privilege(current_database(), 'CREATE')
       UNION ALL SELECT 'USAGE on the schema' FROM space WHERE NOT has_schema_privilege(oid, 'USAGE')
@@ -39,16 +39,16 @@ const FACTS = `
 /**
  * Implements `Database.diagnose`.
  *
- * @param known the newest format that this version knows @param formatOf reads the format of the tables
+ * @param migrations the steps to the newest format that this version knows @param formatOf reads the format of the tables
  */
 export async function diagnose(
   queries: Queries,
   schema: string,
-  known: number,
+  migrations: readonly string[],
   formatOf: () => Promise<number>,
 ): Promise<readonly Finding[]> {
   const facts: Facts = JSON.parse(String(await queries.run(FACTS, [schema])))
-  const { version, isReadOnly, syncs, standbys, isSynchronous, hasTables, lacking } = facts
+  const { version, isReadOnly, syncs, standbys, isSynchronous, tables, lacking } = facts
   const findings: Finding[] = [
     {
       name: 'PostgreSQL',
@@ -83,10 +83,24 @@ export async function diagnose(
   ]
   if (lacking.length > 0) return findings
   const format = await formatOf()
-  const found =
-    format > 0 ? `format ${format}` : hasTables ? 'troupe_format is missing' : 'the first node creates the tables'
+  const known = migrations.length
+  const created = migrations
+    .slice(0, Math.max(1, format))
+    .join()
+    .match(/(?<=CREATE TABLE .*\.)troupe_\w+(?= \()/g)!
+  const missing = tables.length === 0 || format > known ? [] : created.filter((table) => !tables.includes(table))
+  const state = format > 0 ? `format ${format}` : 'the first node creates the tables'
+  const found = missing.length > 0 ? `${missing[0]} is missing` : state
   const advice = format > known ? `This version supports format ${known}. Update Troupe.` : sentence(WAYS_OUT.schema)
-  return [...findings, { name: `schema ${schema}`, isGood: format > 0 ? format <= known : !hasTables, found, advice }]
+  return [
+    ...findings,
+    {
+      name: `schema ${schema}`,
+      isGood: format > 0 ? format <= known && missing.length === 0 : tables.length === 0,
+      found,
+      advice,
+    },
+  ]
 }
 
 function sentence(text: string): string {

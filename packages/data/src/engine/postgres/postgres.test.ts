@@ -619,6 +619,10 @@ slowTest('tables that vanish are reported, and are not created again', async (t)
   await node.fails(/Troupe tables are missing/)
   await admin.query(`ALTER SCHEMA moved RENAME TO ${schema}`)
   t.is(await added, 2)
+  const database = await databaseOf(t, schema)
+  t.like((await database.diagnose()).at(-1), { isGood: true, found: 'format 1' })
+  await admin.query(`DROP TABLE ${schema}.troupe_rows`)
+  t.like((await database.diagnose()).at(-1), { isGood: false, found: 'troupe_rows is missing' })
 })
 
 slowTest('a full database, an exhausted pool and a lock delay a save, which is then made once', async (t) => {
@@ -641,6 +645,39 @@ slowTest('a full database, an exhausted pool and a lock delay a save, which is t
   const locker = await admin.connect()
   await locker.query(`BEGIN; LOCK ${schema}.troupe_rows`)
   await survives(/no answer within 500 ms/, () => locker.query('COMMIT').then(() => locker.release()))
+})
+
+slowTest('a save is committed although the application has left transactions open on the pool', async (t) => {
+  const [schema, pool] = [newSchema(), poolOf({ max: 2, idleTimeoutMillis: 0 })]
+  const node = await nodeOf(t, pool, { schema })
+  const stored = async () => (await admin.query(`SELECT max(revision) AS n FROM ${schema}.troupe_rows`)).rows[0].n
+  await node.ask('x', 'add')
+  for (const leak of ['BEGIN', 'BEGIN; SELECT 1 / 0']) {
+    const before = await stored()
+    const clients = await Promise.all([pool.connect(), pool.connect()])
+    await Promise.allSettled(clients.map((client) => client.query(leak)))
+    for (const client of clients) client.release()
+    await node.ask('x', 'add')
+    t.not(await stored(), before)
+  }
+  t.deepEqual(node.log, [])
+  const [before, clients] = [await stored(), await Promise.all([pool.connect(), pool.connect()])]
+  for (const client of clients) {
+    void client.query('BEGIN; SELECT pg_sleep(0.2)')
+    client.release()
+  }
+  t.is(await node.ask('x', 'add'), 4)
+  t.not(await stored(), before)
+})
+
+slowTest('a pool that the application has ended is named as the cause', async (t) => {
+  const pool = new pg.Pool({ connectionString: server.url })
+  const node = await nodeOf(t, pool, { schema: newSchema() })
+  await node.ask('x', 'add')
+  await pool.end()
+  const pattern = /the pool was ended; call pool.end\(\) only after the system has stopped/
+  await t.throwsAsync(node.ask('x', 'add', undefined, { timeoutMs: 500 }), { message: pattern })
+  await node.fails(pattern)
 })
 
 slowTest(
@@ -670,5 +707,6 @@ slowTest(
     await node.fails(/connect the pool to the primary/)
     await admin.query('SELECT pg_promote()')
     t.deepEqual(await Promise.all(answers), [20, 21])
+    t.is(node.log.filter((line) => line.includes('check that the server is running')).length, 1)
   },
 )

@@ -307,7 +307,7 @@ class PostgresDatabase implements Database {
   }
 
   diagnose(): Promise<readonly Finding[]> {
-    return diagnose(this.#queries, this.#schema, this.#migrations.length, () => this.#format())
+    return diagnose(this.#queries, this.#schema, this.#migrations, () => this.#format())
   }
 
   #call<T>(operation: Operation, ...values: unknown[]): Promise<T> {

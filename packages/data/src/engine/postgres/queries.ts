@@ -1,4 +1,5 @@
 import type { ActorSystem } from '@troupe/core'
+import { warnLimited } from '@troupe/core/internal'
 import { EngineError } from '../../errors.ts'
 
 /** The part of `Pool` from the `pg` package that Troupe uses. */
@@ -7,6 +8,7 @@ export interface PostgresPool {
   on(event: 'error', listener: (error: Error) => void): unknown
   readonly totalCount: number
   readonly waitingCount: number
+  readonly ending?: boolean
   readonly options?: { readonly max?: number | undefined }
 }
 
@@ -18,6 +20,8 @@ interface PostgresClient {
     values: unknown[]
   }): Promise<{ readonly rows: readonly { readonly result?: unknown }[] }>
   release(destroy?: boolean): void
+  /** `T` in a transaction, and `E` in a failed one. Older versions of `pg` lack this method. */
+  getTransactionStatus?(): string | null
   on(event: 'error', listener: (error: Error) => void): unknown
   off(event: 'error', listener: (error: Error) => void): unknown
 }
@@ -34,6 +38,10 @@ const CONCURRENT: readonly string[] = ['40001', '40P01']
 /** An open snapshot keeps the server from vacuuming, so the server ends one that nobody reads. */
 const BEGIN_SNAPSHOT =
   "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET LOCAL idle_in_transaction_session_timeout = '10min'"
+
+/** A query in that transaction would succeed without being committed. Closing the connection rolls the transaction back. */
+const LEFT_OPEN =
+  'the application released a connection with an open transaction, which is rolled back; run COMMIT or ROLLBACK before release()'
 
 const guarded = new WeakSet<PostgresPool>()
 
@@ -114,7 +122,7 @@ export class Queries {
   /** @param keep receives the connection after a success, instead of the pool */
   async #attempt(text: string, values: unknown[], keep?: (client: PostgresClient) => void): Promise<unknown> {
     if (this.#abandoned >= MAX_ABANDONED) throw this.#noConnection()
-    const connecting = this.#pool.connect()
+    let connecting = this.#pool.connect()
     let client: PostgresClient | null = null
     let fail: (error: Error) => void
     const failed = new Promise<never>((_, reject) => {
@@ -128,8 +136,17 @@ export class Queries {
     let isUsable = false
     try {
       client = await Promise.race([connecting, failed])
+      while (isInTransaction(client)) {
+        warnLimited(this.#system, `${this.#title}: ${LEFT_OPEN}`)
+        client.release(true)
+        client = null
+        connecting = this.#pool.connect()
+        client = await Promise.race([connecting, failed])
+      }
       client.on('error', fail!)
       const { rows } = await Promise.race([client.query({ text, values }), failed])
+      // The application may have released the connection before its BEGIN was answered.
+      if (keep === undefined && isInTransaction(client)) throw new EngineError('pool', `${this.#title}: ${LEFT_OPEN}`)
       isUsable = true
       return rows?.[0]?.result
     } catch (error) {
@@ -164,6 +181,10 @@ export class Queries {
   }
 
   #explained(error: Error): EngineError {
+    if (this.#pool.ending) {
+      const wayOut = 'call pool.end() only after the system has stopped, and restart this node'
+      return new EngineError('pool', `${this.#title}: the pool was ended; ${wayOut}`, error)
+    }
     // The message of `pg-pool` after `connectionTimeoutMillis` in its queue.
     if (error.message === 'timeout exceeded when trying to connect') return this.#noConnection(error)
     const code = codeOf(error)
@@ -187,6 +208,11 @@ export class Queries {
   }
 }
 
+function isInTransaction(client: PostgresClient): boolean {
+  const status = client.getTransactionStatus?.()
+  return status === 'T' || status === 'E'
+}
+
 /** The SQLSTATE code of a server's error, or the code of a system error; empty for none. */
 export function codeOf(error: unknown): string {
   return error instanceof Error && 'code' in error && typeof error.code === 'string' ? error.code : ''
@@ -206,7 +232,9 @@ const REASONS: Readonly<Record<string, Reason>> = {
   '57014': 'timeout',
   '3F000': 'schema',
   '42P01': 'schema',
+  '42P10': 'schema',
   '42703': 'schema',
+  '42704': 'schema',
   '42883': 'schema',
   P0002: 'schema',
 }
