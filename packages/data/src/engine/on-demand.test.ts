@@ -211,6 +211,10 @@ slowTest(
     await add(0)
     world.network.partition(systems.map(({ name }) => [name]))
     await world.advance(600_000)
+    t.regex(
+      nodes.log.find((line) => line.includes('cannot be reached')),
+      /reached at \S+: \w.*; check/,
+    )
     world.network.heal()
     const healedMs = world.nowMs
     t.deepEqual((await add(3))[0], [2])
@@ -285,3 +289,30 @@ for (const [what, size, differing, pattern] of [
       for (const node of younger) t.true(readiness(node).isReady)
     },
   )
+
+slowTest('a frozen database that later runs the abandoned renewals marks no member as down', async (t) => {
+  const world = new World({ seed: 1 })
+  let held = null
+  for (const name of 'ab')
+    world.add(name, (node) => {
+      const { table } = node.outside(memoryEngine).membership
+      const connect = (system) => {
+        const renew = table.connect(system)
+        return (renewal) => {
+          if (held === null) return renew(renewal)
+          if (name === 'a') held.push(() => renew(renewal))
+          return world.sleep(1_000).then(() => Promise.reject(new Error('no answer')))
+        }
+      }
+      return node.createSystem({ membership: { table: { ...table, connect } }, log: false })
+    })
+  await world.start()
+  await world.advance(10_000)
+  const systems = [...world.nodes.values()].map(({ system }) => system)
+  held = []
+  await world.advance(20_000)
+  for (const run of held.splice(0)) await world.during(run())
+  held = null
+  await world.advance(20_000)
+  for (const { members } of systems) t.is(members.map(({ state }) => state).join(), 'up,up')
+})

@@ -32,6 +32,8 @@ interface Entry {
   missingMs: number | null
   /** Whether a connection has ended unexpectedly, and no other has opened since. */
   isLost: boolean
+  /** The reason why that connection ended; null if there is none. */
+  lossReason: string | null
   isReported: boolean
 }
 
@@ -183,6 +185,7 @@ export class TableMembership {
     if (entry === undefined || !this.#isLive(uid)) return
     if (event.type === 'peer-down' && event.reason === 'left') return void this.#down(entry)
     entry.isLost = event.type !== 'peer-up'
+    entry.lossReason = event.type === 'peer-lost' ? event.why : null
     if (entry.isLost) this.#miss(entry)
     else {
       this.#missing.delete(entry)
@@ -306,8 +309,9 @@ export class TableMembership {
       // A member that is not running would be down by now.
       if (entry.isReported || renewedMs - Math.max(entry.missingMs!, steadyMs) < 2 * this.#leaseMs) continue
       entry.isReported = true
+      const cause = entry.lossReason === null ? '' : `: ${entry.lossReason}`
       this.#log.warn(
-        `member "${name}" is running, but cannot be reached at ${address}; check that address and the network`,
+        `member "${name}" is running, but cannot be reached at ${address}${cause}; check that address and the network`,
       )
     }
   }
@@ -326,7 +330,7 @@ export class TableMembership {
   #add({ uid, name, address, roles, appVersion }: MemberInfo): Entry {
     // biome-ignore format: one line
     const member: Member = { uid, name, address, roles, appVersion, state: 'joining', upNumber: 0, reachable: true, suspected: false }
-    const entry = { member, missingMs: null, isLost: false, isReported: false }
+    const entry = { member, missingMs: null, isLost: false, lossReason: null, isReported: false }
     this.#entries.set(uid, entry)
     return entry
   }

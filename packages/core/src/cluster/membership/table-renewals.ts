@@ -32,6 +32,7 @@ export class Renewals {
   readonly #log: Logger
   readonly #renewer: Renewer
   #serial = 0
+  #answeredSerial = 0
   /** Whether the last renewal has failed. */
   #hasFailed = false
   #next: Deadline | null = null
@@ -90,7 +91,8 @@ export class Renewals {
     const { clock, timers } = this.#system
     const { leaseMs, recoveryMs } = this.#table
     const sentMs = clock.now()
-    const downsExpired = sentMs - this.steadyMs >= leaseMs
+    // A failed renewal may still run after an outage, and then hides that outage from the table.
+    const downsExpired = this.#answeredSerial === this.#serial && sentMs - this.steadyMs >= leaseMs
     const renewal = { ...this.#renewer.request(), serial: ++this.#serial, leaseMs, downsExpired }
     let waitMs = this.periodMs
     try {
@@ -98,6 +100,7 @@ export class Renewals {
       if (this.isOverdue) this.steadyMs = clock.now() + (this.#hasFailed ? recoveryMs : 0)
       this.#hasFailed = false
       this.renewedMs = sentMs
+      this.#answeredSerial = renewal.serial
       if (!this.#isStopped) this.#report(renewal, changes)
       if (changes.nextExpiryMs !== null) waitMs = Math.min(waitMs, Math.max(GATHER_MS, changes.nextExpiryMs + 1))
     } catch (error) {
