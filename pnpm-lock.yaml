@@ -51,7 +51,7 @@ importers:
         specifier: ^5.1.16
         version: 5.1.16
       pg:
-        specifier: ^8.11.4
+        specifier: ^8.21.0
         version: 8.23.1
       prom-client:
         specifier: ^15.1.3

@@ -1,13 +1,14 @@
 import { InvalidOptionError } from '@troupe/core'
 import { type KeyspaceView, warnLimited } from '@troupe/core/internal'
 import type { Range, Terms } from '../control/shard-map.ts'
-import type { KeyspaceStatus, NodeStatus, Operations } from '../control/status.ts'
+import type { KeyspaceStatus, Operations } from '../control/status.ts'
 import type { ShardListener } from '../entities/storage/shards.ts'
 import { EngineError, KeyspaceOptionsError, type Named, titleOf } from '../errors.ts'
 import type { Partition } from '../rows/partition.ts'
 import { movesOf } from './assignment.ts'
-import { CLOSED, type Move, type NodeLease, type OwnedShard, type ShardState, type Space } from './engine.ts'
+import { CLOSED, type Move, type OwnedShard, type ShardState, type Space } from './engine.ts'
 import type { Census, EngineNode } from './engine-node.ts'
+import { engineStatus } from './engine-status.ts'
 import { compareWithRivals } from './rivals.ts'
 
 /** The number of expired rows that one query deletes. */
@@ -337,41 +338,10 @@ export class EngineSpace {
 
   /** The status as of the last heartbeat. */
   status(): KeyspaceStatus {
-    const { system, clock, hasLapsed, breakers } = this.node
-    const { problem } = this
-    const shards = this.#shards ?? []
-    const id = this.space?.id ?? 0
-    const { live } = this.node.census
-    const own = { uid: system.uid, name: system.name, offers: [], drained: [], problem, state: 'expired' as const }
-    const nodes = this.node.nodes.some(({ uid }) => uid === system.uid) ? this.node.nodes : [...this.node.nodes, own]
-    const statusOf = ({ uid, name, offers, drained, ...node }: NodeLease): NodeStatus => {
-      const isPresent = live.has(uid) || uid === system.uid
-      return {
-        id: uid,
-        uid: isPresent ? uid : null,
-        name: isPresent ? name : null,
-        lastName: name,
-        holdsCopies: live.has(uid) && offers.includes(id),
-        copies: shards.filter(({ owner }) => owner === uid).length,
-        isDraining: drained.includes(id),
-        problem: uid === system.uid ? (problem ?? clock.problem) : isPresent ? node.problem : null,
-      }
-    }
-    const unowned = this.#shared === null ? shards.filter(({ owner }) => owner === null || !live.has(owner)).length : 0
-    return {
-      isReady: problem === null && this.#waiting === null,
-      shards: this.ranges.length,
-      missing: 0,
-      waitingFor: [],
-      moving: this.moves.length,
-      moves: [],
-      withoutMajority: hasLapsed || breakers.problem !== null ? this.ranges.length : unowned,
-      atRisk: 0,
-      nodes: nodes
-        .map(statusOf)
-        .filter(({ uid, copies }) => uid !== null || copies > 0)
-        .sort((a, b) => (a.id < b.id ? -1 : 1)),
-    }
+    return engineStatus(this, this.#shards ?? [], {
+      hasOwners: this.#shared === null,
+      isWaiting: this.#waiting !== null,
+    })
   }
 
   /** The status for consoles. The owner of a shard appears as its only replica. */
