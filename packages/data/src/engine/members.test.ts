@@ -1,5 +1,5 @@
 import { actor, protocol } from '@troupe/core'
-import { topic, topics, watchServices } from '@troupe/core/cluster'
+import { singleton, topic, topics, watchServices } from '@troupe/core/cluster'
 import { World } from '@troupe/testkit'
 import test from 'ava'
 import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
@@ -164,4 +164,17 @@ test('values that wait for the subscribers of their topic become dead letters wh
   topics(on('a')).publish(topic('news'), 'first')
   await world.during(on('a').stop())
   t.deepEqual(lost, ['first'])
+})
+
+test('asks that wait for a singleton are answered at its start, also when local messages are copied', async (t) => {
+  const world = new World({ seed: 1 })
+  const desk = actor(protocol('desk'), () => ({ ping: () => 'pong' }))
+  const refs = []
+  for (const name of 'ab')
+    world.add(name, async (node) => {
+      const system = await node.createSystem({ membership: node.outside(memoryEngine).membership, messages: 'encoded' })
+      refs.push(singleton(system, { name: 'desk', service: () => desk }))
+    })
+  await world.start()
+  t.deepEqual(await world.during(Promise.all(refs.map((ref) => ref.ask('ping')))), ['pong', 'pong'])
 })

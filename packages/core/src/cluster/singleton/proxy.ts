@@ -10,9 +10,7 @@ import { SingletonBufferFullError } from './options.ts'
 
 /** Messages to the proxy itself. It forwards all others to the singleton. */
 export interface SingletonProxy {
-  /** The route has changed. From this node only. */
-  $routed: (route: SingletonRoute) => void
-  /** Answered when the buffered messages have been forwarded, if there is a host. */
+  /** Forwards the buffered messages, if there is a host. */
   $flushed: () => void
 }
 
@@ -58,16 +56,12 @@ class Proxying {
     this.#buffer = buffer
   }
 
-  $routed(route: SingletonRoute): void {
-    if (route === this.#route) this.#release()
-  }
-
   $flushed(): void {
     this.#release()
   }
 
   unhandled(name: string, payload: unknown): Forwarded | undefined {
-    // Send buffered messages first: the route may be back before "$routed" is handled.
+    // Send buffered messages first: the route may be back before "$flushed" is handled.
     if (this.#route.target === null || this.#buffered > 0) return this.#keep(name, payload)
     return this.#forward(this.#route.target, name, payload)
   }
@@ -155,7 +149,7 @@ export class HostTracker {
     this.#tenure = tenure
     this.#route.target = service
     this.#context.watch(service, 'ended')
-    this.#proxy.tell('$routed', this.#route)
+    this.#proxy.tell('$flushed')
   }
 
   /** The tenure of another node accepts no more messages. */
