@@ -124,7 +124,7 @@ const tables = [
 for (const { name, part, file, types, defaults } of tables) {
   test(`docs/reference.md lists every option of ${name}, with its default`, (t) => {
     const source = readFileSync(join(root, 'packages', 'core', 'src', file), 'utf8')
-    const declared = types.map((type) => source.slice(source.indexOf(`export interface ${type} {`)).split('\n}\n')[0])
+    const declared = types.map((type) => source.slice(source.indexOf(`export interface ${type} `)).split('\n}\n')[0])
     const options = [...declared.join('\n').matchAll(/^ {2}readonly (\w+)\??:/gm)].map((match) => match[1]!)
     const rows = [...part.matchAll(/^\| `(\w+)` \| .+? \| (.+?) \| .+ \|$/gm)].map(([, option, cell]) => [
       option!,
