@@ -27,6 +27,11 @@ const pathOf = (suite) => `scripts/suites/${suite}.test.mjs`
 /** Their files run with them, and not alone. A run of all tests uses all suites; `.ci/run` and `--retry` name some. */
 const usedSuites = suites.filter((suite) => !selectsFiles(argv) || argv.includes(pathOf(suite)))
 
+/** `npm test` leaves these to the slow suite, unless they are selected. */
+const SLOW_ONLY = ['examples/**', pathOf('examples'), 'bench/**', 'sim/**', 'scripts/{docs,test-runner}.test.ts']
+const isQuickRun =
+  process.env.TROUPE_TEST_SLOW !== '1' && !selectsFiles(argv) && !argv.some((one) => /^(--match|-m)/.test(one))
+
 export default {
   files: [
     'packages/*/src/**/*.test.ts',
@@ -38,11 +43,12 @@ export default {
     '!**/*.types.test.ts',
     ...usedSuites.map(pathOf),
     ...usedSuites.flatMap(filesOf).map((file) => `!${file}`),
+    ...(isQuickRun ? SLOW_ONLY.map((pattern) => `!${pattern}`) : []),
   ],
   extensions: { ts: 'module', mjs: true },
   sortTestFiles: (a, b) => rankOf(a) - rankOf(b) || a.localeCompare(b),
-  // One more than cores: files that start processes mostly wait for them.
-  concurrency: availableParallelism() + 1,
+  // More than cores: files that start processes mostly wait for them. The slow suite has more such processes, which need the cores.
+  concurrency: availableParallelism() + (isQuickRun && !process.env.CI ? 2 : 1),
   // Packages resolve to their sources, so tests need no build.
   nodeArguments: ['--conditions=@troupe/source', ...(stripsTypes ? ['--disable-warning=ExperimentalWarning'] : [])],
   // The set-up first: what it loads is plain JavaScript, which costs more once module hooks are registered.

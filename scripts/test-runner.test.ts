@@ -60,7 +60,7 @@ test('skipped tests are summed up by reason, with the command that installs the 
     '1 skipped, not available here: IPv6',
     '1 skipped, variables not set: TRACES',
     '1 skipped for other reasons, which --verbose lists',
-    '1 more tests, and more runs of others: npm run test:slow',
+    '1 more tests, more seeds, and the examples: npm run test:slow',
     'real-time tests repeated: 0, of which 0 passed',
     '1 passed, 0 failed, 8 skipped',
   ])

@@ -188,7 +188,7 @@ function conclude(status) {
   if (failed === 0 && status !== 0 && counts.flaky === 0) failed = 1
   if (timings) showDurations()
   showSkipped()
-  if (counts.slow > 0) show(`${counts.slow} more tests, and more runs of others: npm run test:slow`)
+  if (counts.slow > 0) show(`${counts.slow} more tests, more seeds, and the examples: npm run test:slow`)
   if (retry) show(`real-time tests repeated: ${counts.repeated}, of which ${counts.flaky} passed`)
   const skipped = skippedTitles.length > 0 ? `, ${skippedTitles.length} skipped` : ''
   show(`${counts.passed} passed, ${failed} failed${skipped}`)

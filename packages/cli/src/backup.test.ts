@@ -58,7 +58,7 @@ slowTest('a backup of rows in LMDB is restored from a file, and exports the same
   t.deepEqual([await exported(old.troupe, file), await exported(next.troupe)], [lines, lines])
 })
 
-test('a backup passes through pipes, and one that is cut or changed there restores nothing', async (t) => {
+slowTest('a backup passes through pipes, and one that is cut or changed there restores nothing', async (t) => {
   const { output, bytes } = slowPipe()
   const old = await served(t, { rows: ROWS })
   t.like(await old.troupe(['backup'], { output }), { status: 0, out: '' })
@@ -71,7 +71,7 @@ test('a backup passes through pipes, and one that is cut or changed there restor
   t.deepEqual(await seats.get('k0'), await old.seats.get('k0'))
 })
 
-test('a backup that breaks off leaves the older file, and no other', async (t) => {
+slowTest('a backup that breaks off leaves the older file, and no other', async (t) => {
   const { troupe, folder } = await served(t, { rows: 10 })
   await troupe(['backup', 'shop.backup'])
   const whole = readFileSync(join(folder, 'shop.backup'))
@@ -98,18 +98,21 @@ test('backup, export and restore need the token and allowActions', async (t) => 
   t.false(existsSync(join(folder, 'shop.backup')))
 })
 
-test('backup and export end with 1 while the folder has data that nobody serves, unless it is omitted', async (t) => {
-  const { troupe, folder } = await served(t, { rows: 1 })
-  for (const name of ['old', 'older']) writeFileSync(join(folder, 'data', `store-has.${name}`), '')
-  for (const args of [['backup', 'shop.backup'], ['export']]) {
-    const { status, err } = await troupe(args)
-    t.deepEqual([status, /--omit old,older\)/.test(err)], [1, true])
-  }
-  t.false(existsSync(join(folder, 'shop.backup')))
-  t.regex((await troupe(['backup', 'shop.backup', '--omit', 'old,older'])).out, /^Backed up seats \(1 row\)/)
-  t.is((await exported(troupe, '--omit', 'old,older')).length, 1)
-  t.is(await exported(troupe, 'shop.backup', '--omit', 'seats'), 2)
-})
+slowTest(
+  'backup and export end with 1 while the folder has data that nobody serves, unless it is omitted',
+  async (t) => {
+    const { troupe, folder } = await served(t, { rows: 1 })
+    for (const name of ['old', 'older']) writeFileSync(join(folder, 'data', `store-has.${name}`), '')
+    for (const args of [['backup', 'shop.backup'], ['export']]) {
+      const { status, err } = await troupe(args)
+      t.deepEqual([status, /--omit old,older\)/.test(err)], [1, true])
+    }
+    t.false(existsSync(join(folder, 'shop.backup')))
+    t.regex((await troupe(['backup', 'shop.backup', '--omit', 'old,older'])).out, /^Backed up seats \(1 row\)/)
+    t.is((await exported(troupe, '--omit', 'old,older')).length, 1)
+    t.is(await exported(troupe, 'shop.backup', '--omit', 'seats'), 2)
+  },
+)
 
 test('wrong files and a terminal as the pipe are wrong calls', async (t) => {
   const { troupe } = await served(t)
@@ -139,7 +142,7 @@ slowTest('recover refuses the folder of a running node, reports first, and resto
   t.deepEqual([await exported(troupe), await exported(troupe, 'saved')], [lines, lines])
 })
 
-test('drain --replicas and undrain act on all keyspaces', async (t) => {
+slowTest('drain --replicas and undrain act on all keyspaces', async (t) => {
   const { troupe, system } = await served(t, { rows: 1 })
   await keyspace(system, 'second').put('k', 1)
   const draining = async () =>

@@ -360,7 +360,7 @@ slowTest('status ends with status 0 at each step of an update that adds a keyspa
   }
 })
 
-test('node runs the actors of a file until it is drained, and delivers their output', async (t) => {
+slowTest('node runs the actors of a file until it is drained, and delivers their output', async (t) => {
   const folder = emptyFolder(t)
   writeFileSync(
     join(folder, 'shop.ts'),

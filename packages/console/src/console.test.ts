@@ -54,7 +54,7 @@ async function served(t: ExecutionContext, options: ConsoleOptions = {}) {
   return { system, url, get, view }
 }
 
-test('/readyz names what is missing, and is not ready from the beginning of a stop on', async (t) => {
+slowTest('/readyz names what is missing, and is not ready from the beginning of a stop on', async (t) => {
   let isConnected = false
   const checks = {
     database: () => isConnected || 'no connection',
@@ -89,7 +89,7 @@ test('/readyz names what is missing, and is not ready from the beginning of a st
   await t.throwsAsync(get('/livez'))
 })
 
-test('/readyz waits for the keyspaces of a node', async (t) => {
+slowTest('/readyz waits for the keyspaces of a node', async (t) => {
   const { system, get } = await served(t)
   const seats = keyspace<number>(system, 'seats')
   await seats.put('a', 1)
@@ -687,7 +687,7 @@ test('/follow leads through an entity, and leaves out the messages of the runtim
   }
 })
 
-test('/follow shows the next request to an entity, from whichever node it comes', async (t) => {
+slowTest('/follow shows the next request to an entity, from whichever node it comes', async (t) => {
   const network = memoryNetwork()
   const start = async (name: string, seeds: readonly string[]): Promise<ActorSystem> => {
     const transport = memoryTransport({ network, address: `memory://${name}` })
@@ -755,7 +755,7 @@ async function cluster(t: ExecutionContext, idleMs?: number) {
   return { a, b, get, url }
 }
 
-test('/entities finds entities of all nodes by key, and /entity shows the state of one', async (t) => {
+slowTest('/entities finds entities of all nodes by key, and /entity shows the state of one', async (t) => {
   const { a, b, get, url } = await cluster(t)
   const names = Array.from({ length: 20 }, (_, i) => `ada ${i}`)
   const start = (): Promise<unknown> =>

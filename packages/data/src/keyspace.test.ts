@@ -187,7 +187,7 @@ test('a key with a time to live does not exist after it, and its row is deleted'
 })
 
 for (const place of ['memory', 'files']) {
-  test(`rows in ${place} are there again after a restart, if the node has a disk [real time]`, async (t) => {
+  slowTest(`rows in ${place} are there again after a restart, if the node has a disk [real time]`, async (t) => {
     const folder = mkdtempSync(join(tmpdir(), 'troupe-keyspace-'))
     t.teardown(() => rmSync(folder, { recursive: true }))
     for (const start of [1, 2, 3]) {

@@ -1,5 +1,6 @@
 // Restarts and listings of a keyspace of one node.
 import test from 'ava'
+import { slowTest } from '../../../scripts/testing/slow-suite.ts'
 import { byHash } from './index.ts'
 import { ASK, simulated } from './testing/simulated.ts'
 
@@ -39,7 +40,7 @@ test('a page is full also when one shard has far more than its share of the rows
   }
 })
 
-test('a busy shard saves a snapshot after 8 MiB of entries', async (t) => {
+slowTest('a busy shard saves a snapshot after 8 MiB of entries', async (t) => {
   const { world, on, during } = await simulated(['a'], () => ({}))
   for (let i = 0; i < 9; i++) await during(on('a').put(`key ${i}`, new Uint8Array(1_000_000), ASK))
   await world.advance(1_000)

@@ -221,7 +221,7 @@ test('applications with different names are separate', async (t) => {
   t.is((await a.io.fetchSockets()).length, 3)
 })
 
-test('a message that cannot be sent to other nodes is logged, and later ones arrive', async (t) => {
+slowTest('a message that cannot be sent to other nodes is logged, and later ones arrive', async (t) => {
   const { a, received } = await trio(t)
 
   a.io.serverSideEmit('count', 1n)

@@ -249,23 +249,26 @@ async function pair() {
   }
 }
 
-test('large messages arrive complete in both directions, in order for each actor, with others between them', async (t) => {
-  const { world, toServer, toPage } = await pair()
-  for (const [one, other, ofOne, ofOther] of [toServer, toPage]) {
-    one.tell('put', filled(3 * MIB))
-    one.tell('note', 1)
-    other.tell('note', 2)
-    await world.until('the small one', () => ofOther.length > 0)
+slowTest(
+  'large messages arrive complete in both directions, in order for each actor, with others between them',
+  async (t) => {
+    const { world, toServer, toPage } = await pair()
+    for (const [one, other, ofOne, ofOther] of [toServer, toPage]) {
+      one.tell('put', filled(3 * MIB))
+      one.tell('note', 1)
+      other.tell('note', 2)
+      await world.until('the small one', () => ofOther.length > 0)
 
-    t.deepEqual(ofOne, [])
-    await world.until('the rest', () => ofOne.length === 2)
-    t.deepEqual(ofOne, [3 * MIB, 1])
-    t.is(Buffer.compare(await world.during(one.ask('get', 2 * MIB)), filled(2 * MIB)), 0)
-    // Above the limit for clients and for pages.
-    t.throws(() => one.tell('put', filled(17 * MIB)), { code: 'FRAME_TOO_LARGE' })
-  }
-  await world.stop()
-})
+      t.deepEqual(ofOne, [])
+      await world.until('the rest', () => ofOne.length === 2)
+      t.deepEqual(ofOne, [3 * MIB, 1])
+      t.is(Buffer.compare(await world.during(one.ask('get', 2 * MIB)), filled(2 * MIB)), 0)
+      // Above the limit for clients and for pages.
+      t.throws(() => one.tell('put', filled(17 * MIB)), { code: 'FRAME_TOO_LARGE' })
+    }
+    await world.stop()
+  },
+)
 
 slowTest('5,000 offered messages arrive once and in order, in both directions', async (t) => {
   const { world, toServer, toPage } = await pair()
@@ -514,7 +517,7 @@ function memoized<T>(make: () => Promise<T>): () => Promise<T> {
   return () => (made ??= make())
 }
 
-test('instanceof recognises an error of another copy by its class', async (t) => {
+slowTest('instanceof recognises an error of another copy by its class', async (t) => {
   const copy = await anotherCopy()
   const error = t.throws(() => copy.protocol(''))
 

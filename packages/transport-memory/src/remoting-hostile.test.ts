@@ -102,7 +102,7 @@ for (const [what, frame] of badFrames) {
   })
 }
 
-test('a frame with one changed bit closes its link, and nothing of it is delivered', async (t) => {
+slowTest('a frame with one changed bit closes its link, and nothing of it is delivered', async (t) => {
   const { world, a, raw, stillWorks } = await attackedNode()
   const { ref, noted } = recorder(a)
   const uid = Number(ref.id.split('/')[1])

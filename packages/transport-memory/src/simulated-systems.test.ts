@@ -185,7 +185,7 @@ const step = fc.record({
   isThere: fc.boolean(),
 })
 
-test('messages between two actors arrive in order and once, whatever the network does (law 1)', async (t) => {
+slowTest('messages between two actors arrive in order and once, whatever the network does (law 1)', async (t) => {
   await fc.assert(
     fc.asyncProperty(fc.array(step, { minLength: 1, maxLength: 10 }), fc.nat(1_000), async (steps, seed) => {
       const { world, network, a, b, remote, noted } = await linked(seed, { model: { ...MODEL, clogMs: 300 } })

@@ -270,7 +270,7 @@ test('dials above maxConnections get status 503, and open connections stay', asy
   t.is(await connectAndAdd(b.system, a), 2)
 })
 
-test('the last sixteenth of the connections is reserved for nodes', async (t) => {
+slowTest('the last sixteenth of the connections is reserved for nodes', async (t) => {
   const a = await node(t, { port: 0, maxConnections: 16 })
   const clients = await Promise.all(Array.from({ length: 15 }, () => node(t, {}, { role: 'client' })))
   for (const { system } of clients) await system.connect(a.system.address)

@@ -26,6 +26,7 @@ import {
 import test, { type ExecutionContext } from 'ava'
 import { WebSocket } from 'ws'
 import { freePort } from '../../../scripts/testing/free-port.ts'
+import { slowTest } from '../../../scripts/testing/slow-suite.ts'
 import { type BrowserTransportOptions, browserTransport, type PlatformSocketClass } from './browser.ts'
 import { type WebSocketTransportOptions, webSocketTransport } from './index.ts'
 
@@ -322,7 +323,7 @@ test('malformed bytes after a handshake close their link with the reason', async
   await honest.server.until('a frame', () => honest.server.frames.length === 1)
 })
 
-test('a peer that sends to a link before open is slowed down, and uses no memory', async (t) => {
+slowTest('a peer that sends to a link before open is slowed down, and uses no memory', async (t) => {
   const transport = started(t, webSocketTransport({ port: 0 }))
   const links: Link[] = []
   const address = (await transport.listen((link) => links.push(link), runtime)) ?? ''

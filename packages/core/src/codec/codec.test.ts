@@ -491,7 +491,7 @@ test('random bytes are decoded or rejected as malformed', (t) => {
   t.deepEqual(there({ still: 'works' }), { still: 'works' })
 })
 
-test('mutated and truncated messages are decoded or rejected as malformed', (t) => {
+slowTest('mutated and truncated messages are decoded or rejected as malformed', (t) => {
   const mutation = fc.record({ at: fc.nat(), byte: fc.nat(255), cut: fc.boolean() })
   fc.assert(
     fc.property(value, fc.array(mutation, { minLength: 1, maxLength: 4 }), (sent, mutations) => {
@@ -665,7 +665,7 @@ const commonLeaf = fc.oneof(
 )
 const commonValue = anyValue(commonLeaf)
 
-test('a value of any kind arrives equal between any two of pages and nodes', (t) => {
+slowTest('a value of any kind arrives equal between any two of pages and nodes', (t) => {
   fc.assert(
     fc.property(commonValue, (sent) => {
       const bytes = Uint8Array.from(small.encode(sent, 'm'))

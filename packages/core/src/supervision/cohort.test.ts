@@ -1,6 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
-import { times } from '../../../../scripts/testing/slow-suite.ts'
+import { slowTest, times } from '../../../../scripts/testing/slow-suite.ts'
 import { actor } from '../actor/actor.ts'
 import type { Context, SpawnOptions } from '../actor/context.ts'
 import { type ChildFailed, type Protocol, protocol } from '../actor/protocol.ts'
@@ -610,36 +610,39 @@ const steps = fc.array(
   { minLength: 5, maxLength: 25 },
 )
 
-test('trees of cohorts stop in reverse order, start in order, and restart exactly as often as OTP would (law 8)', async (t) => {
-  let worked = 0
-  await fc.assert(
-    fc.asyncProperty(shape(2), steps, async (tree, story) => {
-      const twin = new Twin(tree)
-      const real = await Real.start(tree)
-      t.deepEqual(real.take(), twin.take())
-      for (const { what, who } of story) {
-        const name = twin.pick(who)
-        if (name === null || what === 'time passes') {
-          twin.nowMs += 4 * STEP_MS
-          await real.runtime.advance(4 * STEP_MS)
-          continue
-        }
-        if (what === 'fail') twin.fail(name)
-        else if (what === 'quit') twin.quit(name)
-        else twin.stop(name)
-        await real.perform(what, name)
-        twin.nowMs += STEP_MS
+slowTest(
+  'trees of cohorts stop in reverse order, start in order, and restart exactly as often as OTP would (law 8)',
+  async (t) => {
+    let worked = 0
+    await fc.assert(
+      fc.asyncProperty(shape(2), steps, async (tree, story) => {
+        const twin = new Twin(tree)
+        const real = await Real.start(tree)
+        t.deepEqual(real.take(), twin.take())
+        for (const { what, who } of story) {
+          const name = twin.pick(who)
+          if (name === null || what === 'time passes') {
+            twin.nowMs += 4 * STEP_MS
+            await real.runtime.advance(4 * STEP_MS)
+            continue
+          }
+          if (what === 'fail') twin.fail(name)
+          else if (what === 'quit') twin.quit(name)
+          else twin.stop(name)
+          await real.perform(what, name)
+          twin.nowMs += STEP_MS
 
-        t.deepEqual(real.take(), twin.take(), `${what}: ${name}`)
-        worked++
-      }
-      void real.system.stop()
-      await real.runtime.advance(STEP_MS)
-    }),
-    { numRuns: times(50, 300) },
-  )
-  t.true(worked > times(80, 500))
-})
+          t.deepEqual(real.take(), twin.take(), `${what}: ${name}`)
+          worked++
+        }
+        void real.system.stop()
+        await real.runtime.advance(STEP_MS)
+      }),
+      { numRuns: times(50, 300) },
+    )
+    t.true(worked > times(80, 500))
+  },
+)
 
 // The twin
 

@@ -1,5 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
+import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { actor } from '../actor/actor.ts'
 import { inspect } from '../actor/cell/inspect.ts'
 import type { AnyActor } from '../actor/context.ts'
@@ -377,7 +378,7 @@ test('stats count actors, messages handled, failures, restarts and dead letters 
   t.deepEqual(rest, { failures: 1, restarts: 1, systemBacklogs: 0, deadLetters: { stopped: 2 }, remote: null })
 })
 
-test('stats count each message once, wherever it waits', async (t) => {
+slowTest('stats count each message once, wherever it waits', async (t) => {
   await fc.assert(
     fc.asyncProperty(
       fc.array(fc.record({ to: fc.nat(3), count: fc.integer({ min: 1, max: 300 }), settle: fc.boolean() }), {

@@ -317,14 +317,17 @@ async function startProcess(handlerMs: number | 'forever', stopTimeoutMs: number
   return { child, heard, exited }
 }
 
-test('SIGTERM lets the running handler end and clean-ups run, and the process ends with status 0 [real time]', async (t) => {
-  const { child, heard, exited } = await startProcess(50, LONG_MS)
+slowTest(
+  'SIGTERM lets the running handler end and clean-ups run, and the process ends with status 0 [real time]',
+  async (t) => {
+    const { child, heard, exited } = await startProcess(50, LONG_MS)
 
-  child.kill('SIGTERM')
+    child.kill('SIGTERM')
 
-  t.is(await exited, 0)
-  t.deepEqual(heard, ['handler began', 'handler ended', 'clean-up ran', 'stopped'])
-})
+    t.is(await exited, 0)
+    t.deepEqual(heard, ['handler began', 'handler ended', 'clean-up ran', 'stopped'])
+  },
+)
 
 slowTest(
   'SIGTERM kills a handler that hangs at its limit, and the process ends with status 1 [real time]',

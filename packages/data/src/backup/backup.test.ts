@@ -539,7 +539,7 @@ for (const [name, options] of Object.entries({ ...STRATEGIES, multiWriter: { rep
     t.deepEqual(await old.during(filesOf(folders.b)), files)
   })
 
-test('one folder of three restores the exact sum, and reports that it may be behind', async (t) => {
+slowTest('one folder of three restores the exact sum, and reports that it may be behind', async (t) => {
   const old = await cluster(3, bank(2))
   await old.during(Promise.all(KEYS.map((key) => old.nodes.a.accounts.get(key).ask('transfer', '0'))))
   await t.throwsAsync(old.during(readFolders({ c: old.nodes.c.disk })), { code: 'FILE_IN_USE' })

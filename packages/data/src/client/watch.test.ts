@@ -75,7 +75,7 @@ for (const names of [['a'], ABC])
     },
   )
 
-test('a watch resumes after each of its changes, within a batch too, after all nodes have restarted', async (t) => {
+slowTest('a watch resumes after each of its changes, within a batch too, after all nodes have restarted', async (t) => {
   const { world, on, during } = await simulated<string>(ABC, () => ({}))
   const first = record(on('a'))
   await during(on('a').batch(['x', 'y', 'z'].map((key) => ({ key, value: '1' }))))

@@ -65,7 +65,7 @@ slowTest('leaders are spread from the start and again after a restart, and then 
   t.deepEqual(changes, ['a', 'a'])
 })
 
-test('keyspaces give their odd shards to different nodes', async (t) => {
+slowTest('keyspaces give their odd shards to different nodes', async (t) => {
   const { world, counts, changes } = await cluster(['x', 'y', 'z'], () => ({ leaders: 'spread', priority: 1 }))
   await world.advance(5_000)
   t.deepEqual(counts(), [4, 4, 4])

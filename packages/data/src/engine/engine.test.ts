@@ -266,7 +266,7 @@ slowTest('routers follow new claims after a rewind to before a takeover', async 
   t.deepEqual([await answers('a', 'add'), await answers('b', 'add')], [[2], [3]])
 })
 
-test('drain, undrain and remove move the shards of an engine, and the last node keeps them', async (t) => {
+slowTest('drain, undrain and remove move the shards of an engine, and the last node keeps them', async (t) => {
   const { world, answers, on, status } = await counters()
   const { data, all } = on('a')
   await answers('a', 'add')
@@ -403,7 +403,7 @@ slowTest('a node with an engine refuses a name that a host of the first release 
 
 // Members from the database
 
-test('one survivor of three serves all entities within the lease and one second', async (t) => {
+slowTest('one survivor of three serves all entities within the lease and one second', async (t) => {
   const { world, answers, engine, states } = await counters({ hasTable: true })
   t.deepEqual([await answers('a', 'add'), await answers('a', 'where')], [[1], ['a', 'b', 'c']])
   const killedMs = world.nowMs

@@ -114,7 +114,7 @@ test('messages of one sender are handled in order, also those that wait for the 
   t.deepEqual(await ada.ask('list'), [...teas, 'last'])
 })
 
-test('with a disk states outlive a restart of all nodes [real time]', async (t) => {
+slowTest('with a disk states outlive a restart of all nodes [real time]', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'troupe-entities-'))
   t.teardown(() => rmSync(folder, { recursive: true }))
   for (const start of [1, 2, 3]) {
@@ -264,7 +264,7 @@ test('an idle entity leaves memory, and is there again with its next message', a
   t.is(starts, 2)
 })
 
-test('above maxActive the entities leave memory that were used least recently', async (t) => {
+slowTest('above maxActive the entities leave memory that were used least recently', async (t) => {
   const starts: string[] = []
   const counted = entity(Cart, (ctx) => {
     starts.push(ctx.key)
@@ -382,7 +382,7 @@ function door(node: string, options?: EntityOptions<Door>): Entity<Door> {
   )
 }
 
-test('the fence of an entity grows with each move to another node', async (t) => {
+slowTest('the fence of an entity grows with each move to another node', async (t) => {
   const { world, on, during } = await simulatedEntities(['a', 'b', 'c'], door)
   let before = await during(on('a').get('front').ask('about', undefined, ASK))
   for (let move = 0; move < 2; move++) {
@@ -395,16 +395,19 @@ test('the fence of an entity grows with each move to another node', async (t) =>
   }
 })
 
-test('stashed requests of an entity are answered in order after unstash, also if its node has crashed meanwhile', async (t) => {
-  const { world, on, during } = await simulatedEntities(['a', 'b', 'c'], door)
-  const { node } = await during(on('a').get('front').ask('about', undefined, ASK))
-  const front = on(node === 'a' ? 'b' : 'a').get('front')
-  const guests = ['ada', 'bob'].map((guest) => front.ask('enter', guest, ASK))
-  await during(front.ask('about'))
-  world.crash(node)
-  await during(front.ask('open', undefined, ASK))
-  t.deepEqual(await during(Promise.all(guests)), [1, 2])
-})
+slowTest(
+  'stashed requests of an entity are answered in order after unstash, also if its node has crashed meanwhile',
+  async (t) => {
+    const { world, on, during } = await simulatedEntities(['a', 'b', 'c'], door)
+    const { node } = await during(on('a').get('front').ask('about', undefined, ASK))
+    const front = on(node === 'a' ? 'b' : 'a').get('front')
+    const guests = ['ada', 'bob'].map((guest) => front.ask('enter', guest, ASK))
+    await during(front.ask('about'))
+    world.crash(node)
+    await during(front.ask('open', undefined, ASK))
+    t.deepEqual(await during(Promise.all(guests)), [1, 2])
+  },
+)
 
 for (const supervise of [alwaysResume, stopOnFailure, oneForOne({ backoff: { minMs: 1_000 } })])
   test(`a failed handler changes no state of an entity that is supervised by ${supervise.name}`, async (t) => {
@@ -424,7 +427,7 @@ interface Paper {
 }
 const Paper: Protocol<Paper> = protocol<Paper>('paper')
 
-test('an alarm with a cron pattern comes again and again, once for all times that were missed', async (t) => {
+slowTest('an alarm with a cron pattern comes again and again, once for all times that were missed', async (t) => {
   const paper = entity(Paper, (ctx) => {
     const state = ctx.state({ delivered: [] as string[] })
     return {
@@ -661,7 +664,7 @@ test('ctx.watch tells when an entity is forgotten, and at once if it has no stat
   t.is(await second, '/entities/board/ada stopped')
 })
 
-test('a state may hold refs to entities, which outlive a restart [real time]', async (t) => {
+slowTest('a state may hold refs to entities, which outlive a restart [real time]', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'troupe-refs-'))
   t.teardown(() => rmSync(folder, { recursive: true }))
   const start = async (): Promise<readonly [ActorSystem, Entities<Board>]> => {

@@ -91,38 +91,41 @@ slowTest('one node soon leads all shards of a small keyspace, and another one af
 })
 
 for (const partition of [undefined, byRange()]) {
-  test(`shards by ${partition?.name ?? 'hash'} split as they grow, merge as they shrink, and lose nothing`, async (t) => {
-    const options = { maxShardBytes: 5_000, ...(partition && { partition }) }
-    const { world, on, during } = await simulated<string>(['n1'], () => options, false)
-    const rows = on('n1')
-    const keys = Array.from({ length: 200 }, (_, i) => `row/${String(i).padStart(4, '0')}`)
-    const value = 'v'.repeat(100)
-    const until = async (isTrue: (shards: number) => boolean): Promise<void> => {
-      for (let i = 0; !isTrue((await rows.status()).shards); i++) {
-        await rows.put(keys[i % 10]!, value)
-        await world.sleep(100)
+  slowTest(
+    `shards by ${partition?.name ?? 'hash'} split as they grow, merge as they shrink, and lose nothing`,
+    async (t) => {
+      const options = { maxShardBytes: 5_000, ...(partition && { partition }) }
+      const { world, on, during } = await simulated<string>(['n1'], () => options, false)
+      const rows = on('n1')
+      const keys = Array.from({ length: 200 }, (_, i) => `row/${String(i).padStart(4, '0')}`)
+      const value = 'v'.repeat(100)
+      const until = async (isTrue: (shards: number) => boolean): Promise<void> => {
+        for (let i = 0; !isTrue((await rows.status()).shards); i++) {
+          await rows.put(keys[i % 10]!, value)
+          await world.sleep(100)
+        }
       }
-    }
-    const listed = async (): Promise<string[]> => {
-      const found: string[] = []
-      for await (const { key } of rows.list()) found.push(key)
-      return found
-    }
-    const grow = async (): Promise<string[]> => {
-      await Promise.all(keys.map((key) => rows.put(key, value)))
-      await until((shards) => shards >= 4)
-      return listed()
-    }
-    t.deepEqual(await during(grow()), keys)
+      const listed = async (): Promise<string[]> => {
+        const found: string[] = []
+        for await (const { key } of rows.list()) found.push(key)
+        return found
+      }
+      const grow = async (): Promise<string[]> => {
+        await Promise.all(keys.map((key) => rows.put(key, value)))
+        await until((shards) => shards >= 4)
+        return listed()
+      }
+      t.deepEqual(await during(grow()), keys)
 
-    const shrink = async (): Promise<string[]> => {
-      await Promise.all(keys.slice(10).map((key) => rows.delete(key)))
-      await until((shards) => shards === 1)
-      return listed()
-    }
-    t.deepEqual(await during(shrink()), keys.slice(0, 10))
-    t.is((await during(rows.get('row/0005')))?.value, value)
-  })
+      const shrink = async (): Promise<string[]> => {
+        await Promise.all(keys.slice(10).map((key) => rows.delete(key)))
+        await until((shards) => shards === 1)
+        return listed()
+      }
+      t.deepEqual(await during(shrink()), keys.slice(0, 10))
+      t.is((await during(rows.get('row/0005')))?.value, value)
+    },
+  )
 }
 
 slowTest('the copies of a node that has restarted count as missing until it has read them from its disk', async (t) => {
@@ -227,7 +230,7 @@ test('the map names the new owner of a span before the transfer ends, in a split
   t.deepEqual(owners, ['source', 'target', 'source', 'target'])
 })
 
-test('watch gives all changes of a key in order while shards split', async (t) => {
+slowTest('watch gives all changes of a key in order while shards split', async (t) => {
   const options = { partition: byRange(), maxShardBytes: 2_000 }
   const { world, on, during } = await simulated<number>(['n1'], () => options, false)
   const rows = on('n1')
@@ -734,7 +737,7 @@ async function parted<V>(merge: MergeRule | ((a: V, b: V) => V) | undefined, fir
   return { values: values.map((row) => row?.value), during1, tookMs, conflicts }
 }
 
-test('both sides of a partition take writes, and converge to the later one', async (t) => {
+slowTest('both sides of a partition take writes, and converge to the later one', async (t) => {
   const { values, during1, tookMs, conflicts } = await parted(undefined, 'first', 'left', 'right')
   t.is(during1, 'left')
   t.deepEqual(values, ['right', 'right', 'right'])
@@ -773,7 +776,7 @@ test('counters add up what both sides have counted', async (t) => {
   t.deepEqual((await parted(counters(), 10, 13, 8)).values, [11, 11, 11])
 })
 
-test('sets have what one side has added, and lack what one side has removed', async (t) => {
+slowTest('sets have what one side has added, and lack what one side has removed', async (t) => {
   const { values } = await parted(sets(), ['a', 'b', 'c'], ['a', 'b', 'd'], ['b', 'c', 'e'])
   t.deepEqual(values, [
     ['b', 'd', 'e'],
@@ -782,12 +785,12 @@ test('sets have what one side has added, and lack what one side has removed', as
   ])
 })
 
-test('a function of the application joins two values', async (t) => {
+slowTest('a function of the application joins two values', async (t) => {
   const longer = (a: string, b: string): string => (a.length > b.length ? a : b)
   t.deepEqual((await parted(longer, '', 'the longer one', 'short')).values, Array(3).fill('the longer one'))
 })
 
-test('a write counts when enough copies agree, whose validators know the present value', async (t) => {
+slowTest('a write counts when enough copies agree, whose validators know the present value', async (t) => {
   const { on, during, world } = await simulated<number>(NAMES, (name) => ({
     // The first node is against all changes, and all are against a decrease.
     replicate: voting<number>({ validate: ({ value = 0, present = 0 }) => name !== 'n1' && value >= present }),

@@ -125,7 +125,7 @@ async function* later(rows: Iterable<unknown>): AsyncGenerator<unknown> {
   yield* rows
 }
 
-test('a machine answers like a plain map, and its snapshots stay as they were', async (t) => {
+slowTest('a machine answers like a plain map, and its snapshots stay as they were', async (t) => {
   const property = fc.asyncProperty(
     fc.constantFrom(byHash(), byRange()),
     spans,

@@ -57,7 +57,7 @@ slowTest('one drain empties a node in all keyspaces, also in one that it has joi
   await t.throwsAsync(cluster.during(data.drain('e')), { instanceOf: InvalidOptionError, message: /\(a\)/ })
 })
 
-test('a drain counts as moving until the replica of the shard map has moved too', async (t) => {
+slowTest('a drain counts as moving until the replica of the shard map has moved too', async (t) => {
   const cluster = await StoreCluster.start('abc', { copies: 1 })
   await cluster.start('d', { copies: 1 })
   await cluster.settle()
@@ -94,7 +94,7 @@ for (const stopping of [2, 3])
     if (stopping === 2) t.is(await cluster.count('d', 'rows', 20_000), 40)
   })
 
-test('a cluster grows from one node to three and shrinks to one, which remove allows only by force', async (t) => {
+slowTest('a cluster grows from one node to three and shrinks to one, which remove allows only by force', async (t) => {
   const program = { minMembers: 1, keyspaces: { rows: { shards: 2 }, more: {} } }
   const cluster = await StoreCluster.start('a', program)
   await cluster.fill('a', 50)

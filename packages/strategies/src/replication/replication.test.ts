@@ -466,7 +466,7 @@ slowTest('diskEntries: after any crash and failed sync each key has its last sav
   }
 })
 
-test('diskEntries: any key and value are the same after a restart', async (t) => {
+slowTest('diskEntries: any key and value are the same after a restart', async (t) => {
   const entries = fc.uniqueArray(fc.tuple(anyKey, anyValue(anyText)), { selector: ([key]) => key, maxLength: 10 })
   await fc.assert(
     fc.asyncProperty(entries, async (saved) => {
@@ -709,7 +709,7 @@ test('QuorumRegister rejects invalid options', (t) => {
   t.throws(() => new QuorumRegister({ replicas: [], writer: '' }), { message: /"writer"/ })
 })
 
-test('operations are linearizable with five clients, random delays and a lost replica', async (t) => {
+slowTest('operations are linearizable with five clients, random delays and a lost replica', async (t) => {
   for (let seed = 1; seed <= times(8, 150); seed++) {
     const result = checkLinearizable(await contend(seed, 'linearizable'), registerModel())
     t.is(result.verdict, 'ok', `seed ${seed}: ${JSON.stringify(result)}`)

@@ -374,7 +374,7 @@ test('sessions: repeated values, reads that return no list and other operations 
   t.throws(() => sessions({ guarantees: ['monotonic'] } as object), { code: 'INVALID_OPTION' })
 })
 
-test('sessions: the verdict equals that of the literal definitions on random histories', (t) => {
+slowTest('sessions: the verdict equals that of the literal definitions on random histories', (t) => {
   const seen = { ok: 0, illegal: 0 }
   fc.assert(
     fc.property(fc.array(fc.nat(1 << 16), { minLength: 12, maxLength: 40, size: 'max' }), (draws) => {

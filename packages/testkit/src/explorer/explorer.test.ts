@@ -502,7 +502,7 @@ test('shrink removes the faults of a node together with the node', async (t) => 
   }
 })
 
-test('shrink leaves out the parts of a generated input that the violation does not need', async (t) => {
+slowTest('shrink leaves out the parts of a generated input that the violation does not need', async (t) => {
   const generated = scenario({
     name: 'generated',
     faults: false,

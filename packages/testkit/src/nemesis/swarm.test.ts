@@ -34,7 +34,7 @@ const ENDS: Partial<Record<NemesisOperation['op'], NemesisOperation['op']>> = {
   mistake: 'undo',
 }
 
-test('drawNemesis returns one list for a seed, ordered by time, and another for another seed', (t) => {
+slowTest('drawNemesis returns one list for a seed, ordered by time, and another for another seed', (t) => {
   const lists = Array.from({ length: 50 }, (_, seed) => JSON.stringify(draw(seed)))
 
   t.deepEqual(

@@ -40,7 +40,7 @@ function withNodeDown(isCutOff, parts = {}) {
   })
 }
 
-test('real clients reach what a node exposes, and nothing else', async (t) => {
+slowTest('real clients reach what a node exposes, and nothing else', async (t) => {
   const exposed = await explore(knocking({ realClients: true }, { expose: [Door] }), { seeds: 2 })
   const hidden = await explore(knocking({ realClients: true }), { seeds: 2 })
   const nodes = await explore(knocking(), { seeds: 2 })

@@ -69,7 +69,7 @@ function messageOf(violation: unknown): string {
   return (violation as Violation | undefined)?.message ?? ''
 }
 
-test('a cluster serves requests while nodes crash and links break, and converges after the repair', async (t) => {
+slowTest('a cluster serves requests while nodes crash and links break, and converges after the repair', async (t) => {
   const runs = await firstRuns()
 
   const acknowledged = runs.map(({ history }) => history.filter(({ type }) => type === 'ok').length)
@@ -112,7 +112,7 @@ slowTest(
   },
 )
 
-test('synced data survives crashes and disk faults, and a scenario that does not sync is reported', async (t) => {
+slowTest('synced data survives crashes and disk faults, and a scenario that does not sync is reported', async (t) => {
   const found = async (syncs: boolean): Promise<string[]> => {
     const names: string[] = []
     for (let seed = 1; seed <= times(3, 15); seed++) {
@@ -126,7 +126,7 @@ test('synced data survives crashes and disk faults, and a scenario that does not
   t.deepEqual([...new Set(await found(false))], ['ledger'])
 })
 
-test('a seed determines the run', async (t) => {
+slowTest('a seed determines the run', async (t) => {
   const hashes = await firstHashes()
 
   t.deepEqual(
@@ -157,7 +157,7 @@ slowTest('concurrent runs do not affect each other', async (t) => {
   )
 })
 
-test('the lists of faults of a run replay it without random numbers', async (t) => {
+slowTest('the lists of faults of a run replay it without random numbers', async (t) => {
   const network = { minLatencyMs: 1, resetPerMillion: 20_000 }
   for (let seed = 1; seed <= times(1, 8); seed++) {
     const run = await simulate({ scenario: { ...counting, network }, seed })

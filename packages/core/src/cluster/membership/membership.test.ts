@@ -133,7 +133,7 @@ test('no member is down after a partition shorter than stableAfterMs', (t) => {
   t.false(anyoneDown(loop))
 })
 
-test('only the side with the majority continues, and the other one stops (law 14)', (t) => {
+slowTest('only the side with the majority continues, and the other one stops (law 14)', (t) => {
   fc.assert(
     fc.property(fc.integer({ min: 1, max: 1_000 }), fc.integer({ min: 1, max: 30 }), (seed, mask) => {
       const loop = settled(5, { seed, membership: QUICK })

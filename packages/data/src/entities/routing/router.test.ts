@@ -1,6 +1,7 @@
 // Tests of a rolling update from the first release. Actors that know only its messages stand in for its nodes.
 import { actor, DataCodec } from '@troupe/core'
 import test from 'ava'
+import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { EntityCluster } from '../../testing/entity-cluster.ts'
 import { regionProtocol } from '../messages.ts'
 import { EntityRow } from '../storage/entity-row.ts'
@@ -36,34 +37,37 @@ test('ids and durable messages wait while their shard is on a node of the first 
   t.deepEqual(await cluster.ask('z', 'read'), ['durable'])
 })
 
-test('beside a node of the first release the inbox has a row of its own, until 15 minutes after that node has gone', async (t) => {
-  const setUp = (ctx) => {
-    const { read, push } = list(ctx)
-    const state = ctx.state({ isOpen: false })
-    const open = () => {
-      state.isOpen = true
-      ctx.unstash()
+slowTest(
+  'beside a node of the first release the inbox has a row of its own, until 15 minutes after that node has gone',
+  async (t) => {
+    const setUp = (ctx) => {
+      const { read, push } = list(ctx)
+      const state = ctx.state({ isOpen: false })
+      const open = () => {
+        state.isOpen = true
+        ctx.unstash()
+      }
+      return { read, open, push: (item) => (state.isOpen ? push(item) : ctx.stash()) }
     }
-    return { read, open, push: (item) => (state.isOpen ? push(item) : ctx.stash()) }
-  }
-  const from = (ctx) => ({ send: (item) => ctx.tell(ctx.entity({ id: 'list' }, 'z'), 'push', item) })
-  const cluster = await EntityCluster.start({ list: setUp, from })
-  const old = actor(regionProtocol('list'), (ctx) => {
-    ctx.register(regionProtocol('list'))
-    return { unhandled: () => {} }
-  })
-  cluster.system.spawn(old)
-  await cluster.ask('from/x', 'send', 'stashed')
-  await cluster.world.advance(1_000)
-  t.is(await cluster.rows(), 3, 'the state, the index that wakes a stash, and the side row')
-  await cluster.restart()
-  await cluster.ask('z', 'open')
-  t.deepEqual(await cluster.ask('z', 'read'), ['stashed'])
-  await cluster.world.advance(14 * 60_000)
-  t.is(await cluster.rows(), 2)
-  await cluster.world.advance(2 * 60_000)
-  t.is(await cluster.rows(), 1)
-})
+    const from = (ctx) => ({ send: (item) => ctx.tell(ctx.entity({ id: 'list' }, 'z'), 'push', item) })
+    const cluster = await EntityCluster.start({ list: setUp, from })
+    const old = actor(regionProtocol('list'), (ctx) => {
+      ctx.register(regionProtocol('list'))
+      return { unhandled: () => {} }
+    })
+    cluster.system.spawn(old)
+    await cluster.ask('from/x', 'send', 'stashed')
+    await cluster.world.advance(1_000)
+    t.is(await cluster.rows(), 3, 'the state, the index that wakes a stash, and the side row')
+    await cluster.restart()
+    await cluster.ask('z', 'open')
+    t.deepEqual(await cluster.ask('z', 'read'), ['stashed'])
+    await cluster.world.advance(14 * 60_000)
+    t.is(await cluster.rows(), 2)
+    await cluster.world.advance(2 * 60_000)
+    t.is(await cluster.rows(), 1)
+  },
+)
 
 test('the inbox and the garbage of events survive when the first release drops all that it does not know', async (t) => {
   const types = entityTypesOf((await EntityCluster.start({ list })).system)

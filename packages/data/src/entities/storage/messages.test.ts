@@ -93,7 +93,7 @@ for (const isKilled of [false, true]) {
   })
 }
 
-test('after a move a deferred reply is unknown if its turn was saved, and runs again if not (E3)', async (t) => {
+slowTest('after a move a deferred reply is unknown if its turn was saved, and runs again if not (E3)', async (t) => {
   const waiting = (ctx, state) => {
     const replies = []
     return {
@@ -168,36 +168,42 @@ slowTest('the row of an entity does not grow while an older request of the same 
   t.true((await cluster.bytes()) < 1_000)
 })
 
-test('a request with an id gets the first outcome from any node, after restarts and forget, for 24 hours (E3)', async (t) => {
-  let failures = 1
-  const more = (ctx, state) => ({
-    take: () => state.items.pop() ?? ctx.replyError(new Error('empty')),
-    flaky: () => {
-      if (failures-- > 0) throw new Error('try again')
-      return state.items.push('flaky')
-    },
-  })
-  const cluster = await EntityCluster.start({ list: list(more) }, THREE)
-  const ask = (node, name, payload, id) =>
-    cluster
-      .ref('x', node)
-      .ask(name, payload, { id, timeoutMs: 60_000 })
-      .catch((error) => error)
-  t.like(await cluster.during(ask('a', 'take', undefined, 'take')), { outcome: 'failed' })
-  const pushes = ['a', 'b', 'c', 'front'].map((node) => ask(node, 'push', 'tea', 'push'))
-  t.deepEqual(await cluster.during(Promise.all(pushes)), [1, 1, 1, 1])
-  t.like(await cluster.during(ask('b', 'take', undefined, 'take')), { outcome: 'failed', cause: { message: 'empty' } })
-  t.like(await cluster.during(ask('a', 'flaky', undefined, 'flaky')), { outcome: 'failed' })
-  t.is(await cluster.during(ask('b', 'flaky', undefined, 'flaky')), 2)
-  t.regex((await cluster.during(ask('c', 'clear', undefined, 'push'))).message, /already used for a "push" request/)
-  t.like(await cluster.during(ask('c', 'clear', undefined, '')), { outcome: 'not-sent' })
-  await cluster.ask('x', 'forget')
-  await cluster.restart(['a', 'b', 'c', 'front'], 23 * 3_600_000)
-  t.is(await cluster.during(ask('c', 'flaky', undefined, 'flaky')), 2)
-  t.deepEqual(await cluster.ask('x', 'read'), [])
-  await cluster.restart(['a', 'b', 'c', 'front'], 2 * 3_600_000)
-  t.is(await cluster.during(ask('c', 'flaky', undefined, 'flaky')), 1)
-})
+slowTest(
+  'a request with an id gets the first outcome from any node, after restarts and forget, for 24 hours (E3)',
+  async (t) => {
+    let failures = 1
+    const more = (ctx, state) => ({
+      take: () => state.items.pop() ?? ctx.replyError(new Error('empty')),
+      flaky: () => {
+        if (failures-- > 0) throw new Error('try again')
+        return state.items.push('flaky')
+      },
+    })
+    const cluster = await EntityCluster.start({ list: list(more) }, THREE)
+    const ask = (node, name, payload, id) =>
+      cluster
+        .ref('x', node)
+        .ask(name, payload, { id, timeoutMs: 60_000 })
+        .catch((error) => error)
+    t.like(await cluster.during(ask('a', 'take', undefined, 'take')), { outcome: 'failed' })
+    const pushes = ['a', 'b', 'c', 'front'].map((node) => ask(node, 'push', 'tea', 'push'))
+    t.deepEqual(await cluster.during(Promise.all(pushes)), [1, 1, 1, 1])
+    t.like(await cluster.during(ask('b', 'take', undefined, 'take')), {
+      outcome: 'failed',
+      cause: { message: 'empty' },
+    })
+    t.like(await cluster.during(ask('a', 'flaky', undefined, 'flaky')), { outcome: 'failed' })
+    t.is(await cluster.during(ask('b', 'flaky', undefined, 'flaky')), 2)
+    t.regex((await cluster.during(ask('c', 'clear', undefined, 'push'))).message, /already used for a "push" request/)
+    t.like(await cluster.during(ask('c', 'clear', undefined, '')), { outcome: 'not-sent' })
+    await cluster.ask('x', 'forget')
+    await cluster.restart(['a', 'b', 'c', 'front'], 23 * 3_600_000)
+    t.is(await cluster.during(ask('c', 'flaky', undefined, 'flaky')), 2)
+    t.deepEqual(await cluster.ask('x', 'read'), [])
+    await cluster.restart(['a', 'b', 'c', 'front'], 2 * 3_600_000)
+    t.is(await cluster.during(ask('c', 'flaky', undefined, 'flaky')), 1)
+  },
+)
 
 slowTest(
   'messages of ctx.tell arrive once and in order through kills, splits, merges and restarts of all (E5)',
@@ -503,7 +509,7 @@ slowTest('tells beyond 64 MiB, and those without a handler, are dead letters (E6
   )
 })
 
-test('alarms of the set-up come, and are not set again at each start (E7)', async (t) => {
+slowTest('alarms of the set-up come, and are not set again at each start (E7)', async (t) => {
   const alarms = (ctx) => {
     ctx.alarm('once', { afterMs: 5_000 }, 'once')
     ctx.alarm('often', { cron: '*/10 * * * * *' }, 'often')

@@ -275,39 +275,42 @@ test('a program that does not take the state leaves it as it is (E8)', async (t)
   t.is(await cluster.ask('x', 'add'), 2)
 })
 
-test('a value that is too large or has no encoding fails its own turn, with the key and the limit (E9)', async (t) => {
-  const cluster = await EntityCluster.start({
-    cell: (ctx) => {
-      const { state, add } = ctx.events({ n: 0, value: null }, () => {})
-      const uses = {
-        state: (value) => Object.assign(state, { value }) && null,
-        event: add,
-        alarm: (value) => ctx.alarm('add', { afterMs: 1 }, value),
-        message: (value) => ctx.tell(ctx.entity(protocol('cell'), 'other'), 'add', value),
-        answer: (value) => value,
+slowTest(
+  'a value that is too large or has no encoding fails its own turn, with the key and the limit (E9)',
+  async (t) => {
+    const cluster = await EntityCluster.start({
+      cell: (ctx) => {
+        const { state, add } = ctx.events({ n: 0, value: null }, () => {})
+        const uses = {
+          state: (value) => Object.assign(state, { value }) && null,
+          event: add,
+          alarm: (value) => ctx.alarm('add', { afterMs: 1 }, value),
+          message: (value) => ctx.tell(ctx.entity(protocol('cell'), 'other'), 'add', value),
+          answer: (value) => value,
+        }
+        return {
+          add: () => ++state.n,
+          use: ([where, bytes]) => {
+            state.n = 1_000
+            return uses[where](bytes === null ? { deep: [() => {}] } : new Uint8Array(bytes))
+          },
+        }
+      },
+    })
+    const limits = { state: 1, event: 3, alarm: 3, message: 3, answer: 15 }
+    let n = 0
+    for (const [where, limit] of Object.entries(limits))
+      for (const bytes of [limit * MIB + 1, null]) {
+        const [error, other] = await cluster.during(
+          Promise.all([cluster.send('bad', 'use', [where, bytes]), cluster.send('other', 'add')]),
+        )
+        t.is(error.outcome, 'failed', where)
+        t.regex(error.cause.message, /\/entities\/cell\/bad/)
+        t.regex(error.cause.message, bytes === null ? /deep\[0\] is a function/ : RegExp(`at most ${limit} MiB`))
+        t.deepEqual([other, await cluster.ask('bad', 'add')], [++n, n])
       }
-      return {
-        add: () => ++state.n,
-        use: ([where, bytes]) => {
-          state.n = 1_000
-          return uses[where](bytes === null ? { deep: [() => {}] } : new Uint8Array(bytes))
-        },
-      }
-    },
-  })
-  const limits = { state: 1, event: 3, alarm: 3, message: 3, answer: 15 }
-  let n = 0
-  for (const [where, limit] of Object.entries(limits))
-    for (const bytes of [limit * MIB + 1, null]) {
-      const [error, other] = await cluster.during(
-        Promise.all([cluster.send('bad', 'use', [where, bytes]), cluster.send('other', 'add')]),
-      )
-      t.is(error.outcome, 'failed', where)
-      t.regex(error.cause.message, /\/entities\/cell\/bad/)
-      t.regex(error.cause.message, bytes === null ? /deep\[0\] is a function/ : RegExp(`at most ${limit} MiB`))
-      t.deepEqual([other, await cluster.ask('bad', 'add')], [++n, n])
-    }
-})
+  },
+)
 
 slowTest('turns that fit one by one are saved, also if they do not fit one write together (E9)', async (t) => {
   const cluster = await EntityCluster.start({
@@ -342,25 +345,28 @@ slowTest('forget deletes 10,000 events of the longest key, and the next event ha
 })
 
 for (const supervise of [undefined, stopOnFailure, oneForOne({ decide: () => 'escalate' })])
-  test(`a set-up that throws reaches the asker, with backoff, under ${supervise?.name ?? 'the default'} (E9)`, async (t) => {
-    let starts = 0
-    let isBroken = true
-    const setUp = (ctx) => {
-      if (ctx.key === 'bad' && isBroken) throw new Error(`no tenant, attempt ${++starts}`)
-      return running({}).cell(ctx)
-    }
-    const cluster = await EntityCluster.start({ cell: setUp }, { actor: supervise && { supervise } })
-    cluster.ref('bad').tell('add')
-    for (let i = 0; i < 20; i++) {
-      t.regex((await cluster.ask('bad', 'add')).message, /no tenant/)
-      t.is(await cluster.ask('good', 'add'), i + 1)
-      await cluster.world.advance(100)
-    }
-    t.true(starts > 2 && starts < 8, `${starts}`)
-    isBroken = false
-    await cluster.world.advance(3_000)
-    t.is(await cluster.ask('bad', 'add'), 2)
-  })
+  slowTest(
+    `a set-up that throws reaches the asker, with backoff, under ${supervise?.name ?? 'the default'} (E9)`,
+    async (t) => {
+      let starts = 0
+      let isBroken = true
+      const setUp = (ctx) => {
+        if (ctx.key === 'bad' && isBroken) throw new Error(`no tenant, attempt ${++starts}`)
+        return running({}).cell(ctx)
+      }
+      const cluster = await EntityCluster.start({ cell: setUp }, { actor: supervise && { supervise } })
+      cluster.ref('bad').tell('add')
+      for (let i = 0; i < 20; i++) {
+        t.regex((await cluster.ask('bad', 'add')).message, /no tenant/)
+        t.is(await cluster.ask('good', 'add'), i + 1)
+        await cluster.world.advance(100)
+      }
+      t.true(starts > 2 && starts < 8, `${starts}`)
+      isBroken = false
+      await cluster.world.advance(3_000)
+      t.is(await cluster.ask('bad', 'add'), 2)
+    },
+  )
 
 slowTest(
   'a set-up whose effects are too large fails like one that throws, and one that forgets handles a message first (E9)',
@@ -377,7 +383,7 @@ slowTest(
   },
 )
 
-test('a follower sees a change of events as soon as its asker, however long it has waited (E11)', async (t) => {
+slowTest('a follower sees a change of events as soon as its asker, however long it has waited (E11)', async (t) => {
   const cluster = await EntityCluster.start({
     cell: (ctx) => {
       const { add, read } = ctx.events({}, () => {})
@@ -454,22 +460,25 @@ test('an entity that awaits itself gets an error, and one that pipes its own ans
   t.deepEqual(await cluster.ask('x', 'read'), { n: 2 })
 })
 
-test('entities on several nodes that wait for one another are reported as a cycle, and work on (E12)', async (t) => {
-  const visit = async (ctx, _, key) => {
-    await ctx.sleep(50)
-    return ctx.ask(ctx.entity(protocol('cell'), key), 'add')
-  }
-  const cluster = await EntityCluster.start(running({ visit }), { nodes: ['a', 'b', 'c'], shards: 3 })
-  const visits = ['xy', 'yz', 'zx'].map(([from, to]) => cluster.send(from, 'visit', to, { timeoutMs: 1_000 }))
-  t.like(await cluster.during(Promise.all(visits)), [
-    { reason: 'timeout' },
-    { reason: 'timeout' },
-    { reason: 'timeout' },
-  ])
-  const cycle = cluster.events.find(({ type }) => type === 'ask-cycle')
-  t.deepEqual([...cycle.paths].sort(), ['/entities/cell/x', '/entities/cell/y', '/entities/cell/z'])
-  t.is(typeof (await cluster.ask('x', 'add')), 'number')
-})
+slowTest(
+  'entities on several nodes that wait for one another are reported as a cycle, and work on (E12)',
+  async (t) => {
+    const visit = async (ctx, _, key) => {
+      await ctx.sleep(50)
+      return ctx.ask(ctx.entity(protocol('cell'), key), 'add')
+    }
+    const cluster = await EntityCluster.start(running({ visit }), { nodes: ['a', 'b', 'c'], shards: 3 })
+    const visits = ['xy', 'yz', 'zx'].map(([from, to]) => cluster.send(from, 'visit', to, { timeoutMs: 1_000 }))
+    t.like(await cluster.during(Promise.all(visits)), [
+      { reason: 'timeout' },
+      { reason: 'timeout' },
+      { reason: 'timeout' },
+    ])
+    const cycle = cluster.events.find(({ type }) => type === 'ask-cycle')
+    t.deepEqual([...cycle.paths].sort(), ['/entities/cell/x', '/entities/cell/y', '/entities/cell/z'])
+    t.is(typeof (await cluster.ask('x', 'add')), 'number')
+  },
+)
 
 test('overdueHandlerMs restarts an entity, and the log and the events name its type and key (E12)', async (t) => {
   const hang = (ctx, state) => {

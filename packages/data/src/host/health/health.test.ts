@@ -56,7 +56,7 @@ for (const names of [ABC, ['a', 'b']])
     await t.throwsAsync(during(on('b').put('lock', 'b', { revision: 0, ...ASK })), { code: 'REVISION_CONFLICT' })
   })
 
-test('rows expire without a warning when all clocks are set forward together', async (t) => {
+slowTest('rows expire without a warning when all clocks are set forward together', async (t) => {
   const { world, on, during, log } = await simulated<string>(ABC, () => ({}))
   await during(on('a').put('lock', 'first', { ttlMs: HOUR }))
   for (const name of ABC) world.setClock(name, { stepMs: 2 * HOUR })
@@ -423,7 +423,7 @@ for (const names of [['a'], ['a', 'b']])
     t.like(await during(on('a').status()), { isReady: true, missing: 0, atRisk: 1 })
   })
 
-test('a lost node that no other one can replace stays missing until it is drained', async (t) => {
+slowTest('a lost node that no other one can replace stays missing until it is drained', async (t) => {
   const { world, on, during } = await simulated<number>(ABC, () => ({ replaceAfterMs: 2_000 }))
   await world.advance(5_000)
   world.crash('c')

@@ -162,7 +162,7 @@ slowTest('a node with the folder of another cluster refuses, whether it joins la
   await t.throwsAsync(cluster.during(cluster.store('a').backup().next()), { message: /d has "rows" from a different/ })
 })
 
-test('a node with a foreign folder refuses it, although the others stop right after it has met them', async (t) => {
+slowTest('a node with a foreign folder refuses it, although the others stop right after it has met them', async (t) => {
   const foreign = await staging()
   const cluster = await StoreCluster.start('abc')
   await changeFiles(cluster, 'c', () => foreign)

@@ -623,7 +623,7 @@ test('zones: a key stays in its zone when the strategy within the zones hashes k
   t.throws(() => new Zones({ zones: [], within: () => new RoundRobin() }), { instanceOf: InvalidOptionError })
 })
 
-test('aperture: every target belongs to as many callers as every other, and every caller has 12 or more', (t) => {
+slowTest('aperture: every target belongs to as many callers as every other, and every caller has 12 or more', (t) => {
   for (const [size, callers] of [
     [40, 10],
     [100, 7],

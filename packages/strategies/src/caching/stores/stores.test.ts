@@ -320,7 +320,7 @@ test('memory: set rejects an entry that is larger than the store, and evicts not
   t.is(store.evictions, 0)
 })
 
-test('memory: a store without maxEntries holds as many entries as fit into maxSizeBytes', (t) => {
+slowTest('memory: a store without maxEntries holds as many entries as fit into maxSizeBytes', (t) => {
   const store = new MemoryStore<string>({ maxSizeBytes: 20_000, sizeOf: ({ length }) => length })
   for (let i = 0; i < 30_000; i++) store.set(`${i}`, 'x', Number.POSITIVE_INFINITY, 0)
   t.is(store.size(), 20_000)

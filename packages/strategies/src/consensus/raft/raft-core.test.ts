@@ -1,6 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
-import { times } from '../../../../../scripts/testing/slow-suite.ts'
+import { slowTest, times } from '../../../../../scripts/testing/slow-suite.ts'
 import { Cluster, ELECTION_MS } from '../../testing/raft/cluster.ts'
 import { Walk } from '../../testing/raft/walk.ts'
 import {
@@ -468,7 +468,7 @@ test('a candidate that is removed during the election does not lead', (t) => {
 // is committed, one entry for one place, no commit taken back (Ongaro & Ousterhout 2014, figure 3), and reads that miss nothing.
 
 for (const reads of ['index', 'lease'] as const) {
-  test(`a group keeps the laws of Raft through any faults, and reads by ${reads} are linearizable`, (t) => {
+  slowTest(`a group keeps the laws of Raft through any faults, and reads by ${reads} are linearizable`, (t) => {
     let done = 0
     for (let seed = 1; seed <= times(30, 1_500); seed++) {
       const walk = new Walk(seed, { reads })

@@ -106,7 +106,7 @@ test('founders with new ids elect a leader without waiting for one', async (t) =
   t.true(world.nowMs < 1_000)
 })
 
-test('a leader that stops in order lets another member lead at once', async (t) => {
+slowTest('a leader that stops in order lets another member lead at once', async (t) => {
   const { world, client, refs, systems, leader } = await group()
   for (let i = 0; i < 3; i++) {
     const id = await leader()
@@ -177,7 +177,7 @@ slowTest(
   },
 )
 
-test('a follower answers followerRead with every operation acknowledged before', async (t) => {
+slowTest('a follower answers followerRead with every operation acknowledged before', async (t) => {
   const { world, client, refs, leader } = await group()
   const id = await leader()
   const followers = MEMBERS.filter((member) => member !== id)

@@ -252,7 +252,7 @@ test('a member stores the pieces of a snapshot as they arrive [real time]', asyn
   t.true(sentBefore > 0 && sentBefore <= 3, `${sentBefore} pieces were sent before the first one was stored`)
 })
 
-test('a member saves its rows on disk, and starts again with them [real time]', async (t) => {
+slowTest('a member saves its rows on disk, and starts again with them [real time]', async (t) => {
   const Rows = raftGroup<readonly Row[], number, string, unknown>('rows')
   const folder = await mkdtemp(join(tmpdir(), 'troupe-rows-'))
   const system = await createSystem({ name: 'a', askTimeoutMs: 60_000, log: false })

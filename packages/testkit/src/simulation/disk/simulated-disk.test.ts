@@ -802,7 +802,7 @@ slowTest('a delivery log on disk has all durable messages after each crash, in o
   }
 })
 
-test('a delivery log restores any payload after a crash', async (t) => {
+slowTest('a delivery log restores any payload after a crash', async (t) => {
   await fc.assert(
     fc.asyncProperty(fc.array(anyValue(anyText), { maxLength: 5 }), async (payloads) => {
       const { disk, open, run } = logStage(1)
