@@ -125,7 +125,7 @@ export class RaftStorageDamagedError extends TroupeError {
 
   constructor(file: string, what: string, intactBytes: number | null = null) {
     super(
-      `the Raft file "${file}" ${what}, so the member may have lost its vote or acknowledged entries; ` +
+      `the Raft file "${file}" ${what}, so the member's recorded vote or its log entries may be lost; ` +
         'remove the member from its group, delete all its files, and add it again under a new id. ' +
         'Do not restore the files from a backup, which may lack the same data',
     )
