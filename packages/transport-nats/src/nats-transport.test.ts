@@ -285,7 +285,7 @@ test('a start skips a dead server, and gives up on one that does not speak NATS'
 test('a node logs in by password, URL or nkey, and an error never shows the password', async (t) => {
   const key = nkeys.createUser()
   const users = `{user: ada, password: "12 p@ss,"}, {nkey: ${key.getPublicKey()}}`
-  const { url, port } = await serverFor(t, `authorization { users = [${users}] }`)
+  const { url, port } = await serverFor(t, `authorization { timeout: 30, users = [${users}] }`)
   const seeds = ['nats:a', 'nats:b']
 
   await allAnswer([
@@ -301,7 +301,7 @@ test('a node logs in by password, URL or nkey, and an error never shows the pass
 })
 
 test('a node logs in by token', async (t) => {
-  const { url, port } = await serverFor(t, 'authorization { token: sesame }')
+  const { url, port } = await serverFor(t, 'authorization { timeout: 30, token: sesame }')
 
   await node(t, 'b', { servers: url, token: 'sesame' })
   await node(t, 'c', { servers: `nats://sesame@127.0.0.1:${port}` })
@@ -315,7 +315,7 @@ test('each missing permission fails the start, and names the subjects to allow',
   const users = [...denials, 'publish: "troupe.>", subscribe: "troupe.>"'].map(
     (permissions, i) => `{user: u${i}, password: p, permissions: {${permissions}}}`,
   )
-  const { url } = await serverFor(t, `authorization { users = [${users.join(', ')}] }`)
+  const { url } = await serverFor(t, `authorization { timeout: 30, users = [${users.join(', ')}] }`)
   const as = (i: number) => ({ servers: url, user: `u${i}`, password: 'p', name: `n${i}` })
 
   for (const message of await Promise.all(denials.map((_, i) => failureOf(t, as(i)))))
@@ -394,7 +394,7 @@ test('links end when the server dies, dials say why, and both work again after i
   await server.kill()
   for (const side of [link, b.accepted[0]!]) t.regex(await side.ended(), /^lost: the connection to NATS was lost/)
   await dialFails(/connection refused/)
-  await server.restart('authorization { token: changed }')
+  await server.restart('authorization { timeout: 30, token: changed }')
   await dialFails(/Authorization Violation/)
   await server.restart()
 
