@@ -242,8 +242,12 @@ export async function run(
   program
     .command('create <folder>')
     .description('create a project with an actor, tests and a Dockerfile')
-    .option('--template <name>', 'actors (default), cluster, entities or browser')
-    .option('--engine <name>', 'postgres: the entities template on PostgreSQL, with a Compose file')
+    .option('--template <name>', 'actors, cluster, entities or browser', 'actors')
+    .addOption(
+      new Option('--engine <name>', 'postgres: the entities template on PostgreSQL, with a Compose file').implies({
+        template: 'entities',
+      }),
+    )
     .option('--no-install', 'skip npm install')
     .option('--yes', 'accepted for scripts; create never prompts')
     .option('--json', 'print JSON')

@@ -7,7 +7,7 @@ import { CALLED_WRONGLY, CommandError, DONE, plain, type Terminal } from '../ter
 import { readJsonFile } from '../text-file.ts'
 
 export interface CreateOptions {
-  readonly template?: string
+  readonly template: string
   readonly engine?: string
   /** Whether to run `npm install`. */
   readonly install: boolean
@@ -32,7 +32,7 @@ const TEMPLATES = fileURLToPath(new URL('../../templates/', import.meta.url))
 
 /** `troupe create FOLDER`: a project with an actor, its tests and a Dockerfile. */
 export function create(folder: string, options: CreateOptions, terminal: Terminal): number {
-  const { engine, template = engine === undefined ? 'actors' : 'entities', install, json } = options
+  const { engine, template, install, json } = options
   const templates = readdirSync(TEMPLATES).filter((name) => name !== COMMON && name !== ENGINES)
   const engines = readdirSync(join(TEMPLATES, ENGINES))
   if (engine !== undefined && !engines.includes(engine))
