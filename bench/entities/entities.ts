@@ -65,7 +65,7 @@ const MEASUREMENTS: Readonly<Record<string, Measurement>> = {
       const cpuOf = (idleMs: number): Promise<readonly [few: number, many: number]> =>
         variant.alone(async () => {
           // A quiescent shard polls once in 30 s.
-          const work = { idleMs, forMs: quick ? 100 : 30_000 }
+          const work = { idleMs, forMs: quick ? 100 : 60_000 }
           const few = await variant.ask('alone', 'idle', { types: 3, ...work })
           return [few, await variant.ask('alone', 'idle', { types: 30, ...work })]
         })

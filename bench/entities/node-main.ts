@@ -126,10 +126,8 @@ const works: Works = {
     while (USED_TYPES + idleTypes.length < types)
       idleTypes.push(entities(system, count, { name: `idle-${idleTypes.length}`, idleMs }))
     await Promise.all(idleTypes.map((type) => type.get('0').ask('add', 1, PATIENT)))
-    // The shards quiesce. Without a collection now, V8 would collect the garbage of their start during the measurement.
-    await sleep(forMs / 3)
-    liveBytes()
-    await sleep(forMs)
+    // The first comparison of checksums, and V8's collections after the start, take up to 90 s.
+    await sleep(1.75 * forMs)
     const startMs = cpuMs()
     await sleep(forMs)
     return (1_000 * (cpuMs() - startMs)) / forMs
