@@ -629,10 +629,10 @@ slowTest('a full database, an exhausted pool and a lock delay a save, which is t
   const [schema, pool] = [newSchema(), poolOf()]
   const node = await nodeOf(t, pool, { schema, timeoutMs: 500 })
   let n = await node.ask('x', 'add')
-  const survives = async (pattern, mend) => {
+  const survives = async (pattern, repair) => {
     const added = node.ask('x', 'add')
     await node.fails(pattern)
-    await mend()
+    await repair()
     t.is(await added, ++n)
     await node.ready()
   }

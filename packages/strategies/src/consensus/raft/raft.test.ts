@@ -428,7 +428,7 @@ test('the commit index needs no write of its own while entries are written', asy
   t.is((await storage.load())!.hard.commit, commit)
 })
 
-slowTest('a change that would leave the group without a majority is refused, and the group goes on', async (t) => {
+slowTest('a change that would leave the group without a majority is refused, and the group continues', async (t) => {
   const { world, client, refs, leader } = await group()
   const id = await leader()
   const [lost, other] = MEMBERS.filter((member) => member !== id)
@@ -453,7 +453,7 @@ slowTest('a change that would leave the group without a majority is refused, and
   t.is(typeof (await world.during(client.ask('write', 1))), 'number')
 })
 
-slowTest('a group whose majority is lost for good goes on with the log of the member that is left', async (t) => {
+slowTest('a group whose majority is permanently lost continues with the log of the remaining member', async (t) => {
   const world = new World({ seed: 3 })
   const next = (id: string): string => `${id}-new`
   let isRecovery = false
