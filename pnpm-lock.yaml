@@ -111,6 +111,9 @@ importers:
       '@troupe/transport-ws':
         specifier: workspace:^
         version: link:../packages/transport-ws
+      '@troupe/workflows':
+        specifier: workspace:^
+        version: link:../packages/workflows
     devDependencies:
       '@grpc/grpc-js':
         specifier: 1.14.7
@@ -202,6 +205,9 @@ importers:
       '@troupe/transport-ws':
         specifier: workspace:^
         version: link:../packages/transport-ws
+      '@troupe/workflows':
+        specifier: workspace:^
+        version: link:../packages/workflows
       react:
         specifier: ^19.3.1
         version: 19.3.1
@@ -340,6 +346,9 @@ importers:
       '@troupe/transport-ws':
         specifier: workspace:^
         version: link:../transport-ws
+      '@troupe/workflows':
+        specifier: workspace:^
+        version: link:../workflows
       playwright-core:
         specifier: 1.65.1
         version: 1.65.1
@@ -537,6 +546,22 @@ importers:
         specifier: 4.13.28
         version: 4.13.28
 
+  packages/workflows:
+    dependencies:
+      '@troupe/core':
+        specifier: workspace:^
+        version: link:../core
+      '@troupe/data':
+        specifier: workspace:^
+        version: link:../data
+    devDependencies:
+      '@troupe/testkit':
+        specifier: workspace:^
+        version: link:../testkit
+      '@troupe/transport-memory':
+        specifier: workspace:^
+        version: link:../transport-memory
+
   scripts:
     devDependencies:
       '@arethetypeswrong/cli':
@@ -599,6 +624,9 @@ importers:
       '@troupe/transport-ws':
         specifier: workspace:^
         version: link:../packages/transport-ws
+      '@troupe/workflows':
+        specifier: workspace:^
+        version: link:../packages/workflows
     devDependencies:
       esbuild:
         specifier: 0.28.2

@@ -62,6 +62,10 @@ const DIRECTIONS: Record<string, { allowed: (specifier: string) => boolean; wayO
     allowed: (specifier) => /^(@troupe\/(core|strategies)(\/|$)|croner$|react$|sorted-btree(\/|$))/.test(specifier),
     wayOut: 'data imports @troupe/core, @troupe/strategies, croner, sorted-btree and, in react.ts, react',
   },
+  workflows: {
+    allowed: (specifier) => /^@troupe\/(core(\/internal)?|data)$/.test(specifier),
+    wayOut: 'workflows imports @troupe/core and the public API of @troupe/data only',
+  },
   console: {
     allowed: (specifier) => /^(@troupe\/core(\/internal)?|prom-client|node:.*)$/.test(specifier),
     wayOut:
