@@ -177,6 +177,7 @@ const programPages = [
   'docs/balancing.md',
   'docs/data.md',
   'docs/entities.md',
+  'docs/workflows.md',
   'docs/engines.md',
   'docs/replication.md',
 ].map((path) => {

@@ -4,6 +4,7 @@ import type { AddressInfo } from 'node:net'
 import { type ActorSystem, actor, alwaysRestart, createSystem, protocol } from '@troupe/core'
 import { entities, entity, keyspace, memoryEngine, store } from '@troupe/data'
 import { memoryNetwork, memoryTransport } from '@troupe/transport-memory'
+import { workflow, workflows } from '@troupe/workflows'
 import test, { type ExecutionContext } from 'ava'
 import { chromium, type Page } from 'playwright-core'
 import { appearInConsole, serveConsole } from '../src/index.ts'
@@ -105,6 +106,27 @@ test.serial('the data page names an engine and its outage, and shows no replicas
   engine.inject('outage')
   await page.getByText('no node can use the engine in memory').waitFor(PATIENCE)
   await page.getByText('a: the engine in memory has the injected fault').waitFor(PATIENCE)
+})
+
+test.serial('the workflows page leads from a status to the timeline of a run, which stays current', async (t) => {
+  const system = await createSystem({ name: 'a', log: false })
+  t.teardown(() => system.stop())
+  const checkout = workflow(protocol<{ run: () => void; decide: () => void }>('checkout'), async (ctx) => {
+    await ctx.step('reserve', () => '<b>tea</b>', { undo: () => {} })
+    await ctx.waitFor('decide')
+    await ctx.step('charge', () => Promise.reject(new Error('declined')), { attempts: 2, backoff: { minMs: 500 } })
+  })
+  const checkouts = workflows(system, checkout)
+  await checkouts.start('order-1', undefined, PATIENCE_OF_ASKS)
+  const page = await open(t, (await serveConsole(system)).url, 1_280)
+
+  for (const name of ['Workflows', 'running', 'order-1']) await page.getByRole('link', { name }).click(PATIENCE)
+  await page.getByRole('row', { name: /^reserve completed .*"<b>tea<\/b>"/ }).waitFor(PATIENCE)
+  await page.getByRole('row', { name: /^decide wait running/ }).waitFor(PATIENCE)
+  await checkouts.get('order-1').signal('decide')
+  await page.getByRole('row', { name: /^reserve undo completed/ }).waitFor(PATIENCE)
+  await page.getByRole('row', { name: /^charge failed .*declined/ }).waitFor(PATIENCE)
+  t.is(await page.locator('.timeline rect').count(), 6)
 })
 
 test.serial('the map keeps the nodes of a large cluster apart', async (t) => {

@@ -6,13 +6,16 @@ import { entitiesPage } from './entities.js'
 import { html, render } from './html.js'
 import { groupsOf, problemsPage } from './problems.js'
 import { followFrom } from './request.js'
+import { workflowsPage } from './workflows.js'
 
 /** @import { ClusterView } from '../src/live.ts' */
 
+/** A page with a fourth field has a tab only while a node has a part of that kind. */
 const PAGES = /** @type {const} */ ([
   ['cluster', 'Cluster', clusterPage],
   ['data', 'Data', dataPage],
   ['entities', 'Entities', entitiesPage],
+  ['workflows', 'Workflows', workflowsPage, 'workflows'],
   ['actors', 'Actors', actorsPage],
   ['problems', 'Problems', problemsPage],
 ])
@@ -33,6 +36,8 @@ function draw() {
   const current = place()
   followFrom(current.query, draw)
   const page = PAGES.find(([name]) => name === current.name) ?? PAGES[0]
+  const kinds = new Set(view.nodes.flatMap(({ parts }) => parts.map(({ kind }) => kind)))
+  const tabs = PAGES.filter((one) => one === page || one[3] === undefined || kinds.has(one[3]))
   const lost = isConnected
     ? null
     : html`<p class="banner" role="alert">No connection to this node: the data below is stale. Reconnecting…</p>`
@@ -41,7 +46,7 @@ function draw() {
       <header>
         <h1>Troupe <small>${summary(view)}</small></h1>
         <nav aria-label="Pages">
-          ${PAGES.map(
+          ${tabs.map(
             ([name, title]) =>
               html`<a href="#${name}" aria-current=${name === page[0] ? 'page' : 'false'}>${title}${badge(name)}</a>`,
           )}

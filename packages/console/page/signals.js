@@ -50,7 +50,7 @@ export function entitySignals(name, nodes) {
  * @param {readonly NodeReport[]} nodes
  * @param {(node: NodeReport) => readonly string[] | null} cellsOf null for a node without a row
  */
-function table(headings, nodes, cellsOf) {
+export function table(headings, nodes, cellsOf) {
   const rows = nodes.map((node) => {
     const cells = cellsOf(node)?.map((text) => html`<td>${text}</td>`)
     return cells && html`<tr><th title=${node.name}>${shortName(node.name, 14)}</th>${cells}</tr>`

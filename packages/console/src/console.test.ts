@@ -16,6 +16,7 @@ import { nodeDisk } from '@troupe/core/node-disk'
 import { manualRuntime } from '@troupe/core/testing'
 import { type Entities, entities, entity, keyspace } from '@troupe/data'
 import { memoryNetwork, memoryTransport } from '@troupe/transport-memory'
+import { workflow, workflows } from '@troupe/workflows'
 import test, { type ExecutionContext } from 'ava'
 import { embedConsole } from '../../../scripts/embed-console.mjs'
 import { slowTest } from '../../../scripts/testing/slow-suite.ts'
@@ -805,6 +806,28 @@ slowTest('/entity shows the saved state of an entity that is in no memory, and d
   t.is(view.node, null)
   t.true(view.state.teas[0]!.length < 600, 'the text is cut')
   t.deepEqual(await get('/entities?name=cart&prefix=ada'), [])
+})
+
+slowTest('/part has the runs of a workflow and the timeline of one, and /metrics counts them', async (t) => {
+  const { system, get } = await served(t)
+  const pay = workflow(protocol<{ run: (cents: number) => number }>('pay'), (ctx, cents) =>
+    ctx.step('charge', () => (cents > 0 ? cents : Promise.reject(new Error('no amount'))), { attempts: 1 }),
+  )
+  const runs = workflows(system, pay)
+  await Promise.allSettled([runs.run('good', 3, ASK), runs.run('bad', 0, ASK)])
+  const part = (query: string) => get(`/part?kind=workflows&name=pay&${query}`)
+
+  t.like(await (await part('status=failed')).json(), { length: 1, 0: { id: 'bad', error: { step: 'charge' } } })
+  t.like(await (await part('id=good')).json(), {
+    status: 'completed',
+    entries: [{ value: 3 }, { name: 'charge', value: 3 }],
+  })
+  const wrong = ['id=none', 'name=none', 'status=none', `id=${'x'.repeat(513)}`]
+  t.deepEqual(await Promise.all(wrong.map(async (query) => (await part(query)).status)), [404, 404, 400, 400])
+  const metrics = await (await get('/metrics')).text()
+  t.regex(metrics, /^troupe_workflows_started_total\{workflow="pay"\} 2$/m)
+  t.regex(metrics, /^troupe_workflows_ended_total\{workflow="pay",status="failed"\} 1$/m)
+  t.notRegex(metrics, /^troupe_keyspace_\w+\{workflow=/m)
 })
 
 test('/entities/saved lists by prefix and index, and /entity shows rows and alarms, without starting an entity', async (t) => {

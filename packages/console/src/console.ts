@@ -1,6 +1,16 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import { type AddressInfo, isIP } from 'node:net'
-import { type ActorSystem, type AnyRef, AskError, checkOptions, InvalidOptionError, is, type Ref } from '@troupe/core'
+import {
+  type ActorSystem,
+  type AnyRef,
+  AskError,
+  checkOptions,
+  InvalidOptionError,
+  is,
+  type Ref,
+  TroupeError,
+} from '@troupe/core'
+import { statusParts } from '@troupe/core/internal'
 import type { Registry } from 'prom-client'
 import { Actions } from './actions.ts'
 import { ConsoleAgent, type NodeAgent, nodeAgent } from './agent.ts'
@@ -215,6 +225,8 @@ class Routes {
         return this.#answerSaved(response, searchParams)
       case '/entity':
         return this.#answerEntity(response, searchParams)
+      case '/part':
+        return this.#answerPart(response, searchParams)
       case '/explain': {
         const { text, hint } = explain(searchParams.get('code') ?? '')
         return text === null ? json(response, 404, { error: hint }) : json(response, 200, { text })
@@ -264,6 +276,22 @@ class Routes {
     if (entity === undefined) return json(response, 504, { error: 'The shard of this entity did not answer.' })
     if (entity === null) return json(response, 404, { error: 'No entity with this key has a saved state.' })
     json(response, 200, entity)
+  }
+
+  async #answerPart(response: ServerResponse, search: URLSearchParams): Promise<void> {
+    const { kind, name, ...query } = Object.fromEntries(search)
+    const part = [...this.#system.extension(statusParts)].find((one) => one.kind === kind && one.name === name)
+    if (part?.inspect === undefined)
+      return json(response, 404, { error: 'This node has no part of that kind and name.' })
+    try {
+      const answer = await part.inspect(query, QUERY_MS)
+      json(response, answer === null ? 404 : 200, answer ?? { error: 'Nothing has this id. It may have been removed.' })
+    } catch (error) {
+      if (!(error instanceof TroupeError)) throw error
+      if (error.code === 'KEYSPACE_UNAVAILABLE') json(response, 504, { error: 'A shard did not answer.' })
+      else if (['INVALID_OPTION', 'KEYSPACE_LIMIT'].includes(error.code)) json(response, 400, { error: error.message })
+      else throw error
+    }
   }
 
   get #agents(): readonly Ref<ConsoleAgent>[] {

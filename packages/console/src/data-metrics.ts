@@ -7,6 +7,7 @@ import {
   type RequestCounts,
   readPart,
   statusParts,
+  type WorkflowsView,
 } from '@troupe/core/internal'
 import { within } from './time-limit.ts'
 
@@ -38,7 +39,9 @@ const DEFINITIONS: readonly Definition[] = [
     'gauge',
     '1 if this node can take part in the keyspace, else 0',
     (part, labels) =>
-      part.kind === 'entities' ? [] : [{ labels, value: Number(part.kind === 'keyspace' && part.status.isReady) }],
+      part.kind === 'keyspace' || part.kind === 'silent'
+        ? [{ labels, value: Number(part.kind === 'keyspace' && part.status.isReady) }]
+        : [],
   ],
   ofKeyspace('problem', '1 while this node has a problem, else 0', ({ problem }) =>
     Number(typeof problem === 'string'),
@@ -75,17 +78,36 @@ const DEFINITIONS: readonly Definition[] = [
   ofEntities('failing', 'Entities of this node that cannot start', ({ failing }) => failing),
   ofEntities('overdue_alarms', 'Alarms that are overdue', ({ overdueAlarms }) => overdueAlarms),
   ofEntities('undelivered_messages', 'Undelivered messages between entities', ({ undelivered }) => undelivered),
+  ofWorkflows('started', 'Runs that started on this node', ({ started }) => started),
+  [
+    'workflows_ended_total',
+    'counter',
+    'Runs that ended on this node',
+    (part, labels) =>
+      part.kind === 'workflows'
+        ? (['completed', 'failed', 'cancelled'] as const).flatMap((status) =>
+            gauge(part.status[status], { ...labels, status }),
+          )
+        : [],
+  ],
+  ofWorkflows(
+    'blocked',
+    'Checks that found a run blocked; one or more a minute for each run',
+    ({ blocked }) => blocked,
+  ),
+  ofWorkflows('steps', 'Successful attempts of steps and undos', ({ steps }) => steps),
+  ofWorkflows('failed_attempts', 'Failed attempts of steps and undos', ({ failedAttempts }) => failedAttempts),
 ]
 
 /**
- * The metrics of keyspaces and entities, in the text format of Prometheus. The histograms of prom-client take single observations only,
+ * The metrics of the status parts, in the text format of Prometheus. The histograms of prom-client take single observations only,
  * and these are counted already.
  */
 export async function dataMetrics(system: ActorSystem): Promise<string> {
   const parts = await partsOf(system)
   const metrics = DEFINITIONS.map(([short, type, help, samplesOf]) => {
     const name = `troupe_${short}`
-    const samples = parts.flatMap((part) => samplesOf(part, { keyspace: part.name }))
+    const samples = parts.flatMap((part) => samplesOf(part, { [labelOf(part)]: part.name }))
     const lines = samples.map(({ labels, value, suffix = '' }) => {
       const pairs = Object.entries(labels).map(([label, text]) => `${label}=${JSON.stringify(String(text))}`)
       return `${name}${suffix}{${pairs.join(',')}} ${value}\n`
@@ -93,6 +115,10 @@ export async function dataMetrics(system: ActorSystem): Promise<string> {
     return `\n# HELP ${name} ${help}\n# TYPE ${name} ${type}\n${lines.join('')}`
   })
   return metrics.join('')
+}
+
+function labelOf({ kind }: Part): string {
+  return kind === 'workflows' ? 'workflow' : 'keyspace'
 }
 
 async function partsOf(system: ActorSystem): Promise<readonly Part[]> {
@@ -121,11 +147,20 @@ function ofEntities(name: string, help: string, read: (status: EntitiesView) => 
   ]
 }
 
+function ofWorkflows(name: string, help: string, read: (status: WorkflowsView) => number): Definition {
+  return [
+    `workflows_${name}_total`,
+    'counter',
+    help,
+    (part, labels) => (part.kind === 'workflows' ? gauge(read(part.status), labels) : []),
+  ]
+}
+
 function ofRequests(samplesOf: (counts: RequestCounts, labels: Labels) => readonly Sample[]): Definition[3] {
   return (part, labels) =>
-    Object.entries<RequestCounts>(part.kind === 'silent' ? {} : (part.status.requests ?? {})).flatMap(
-      ([kind, counts]) => samplesOf(counts, { ...labels, kind }),
-    )
+    Object.entries<RequestCounts>(
+      part.kind === 'keyspace' || part.kind === 'entities' ? (part.status.requests ?? {}) : {},
+    ).flatMap(([kind, counts]) => samplesOf(counts, { ...labels, kind }))
 }
 
 function gauge(value: number | undefined, labels: Labels): readonly Sample[] {

@@ -50,10 +50,13 @@ export {
   type PartRow,
   type ReplicaView,
   type RequestCounts,
+  type RunRow,
+  type RunView,
   readPart,
   type SavedActor,
   type ShardLoadView,
   type StatusPart,
   statusParts,
+  type WorkflowsView,
 } from './system/status-parts.ts'
 export { type StoreActions, storeActions } from './system/store-actions.ts'

@@ -1,1 +1,11 @@
-export {}
+export { type RunError, WorkflowError } from './workflow/errors.ts'
+export type { HistoryEntry } from './workflow/history.ts'
+export type { RunInfo, RunStatus } from './workflow/messages.ts'
+export {
+  type StepContext,
+  type StepOptions,
+  type Workflow,
+  type WorkflowContext,
+  workflow,
+} from './workflow/workflow.ts'
+export { WorkflowRun, Workflows, type WorkflowsOptions, workflows } from './workflow/workflows.ts'

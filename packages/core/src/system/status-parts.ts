@@ -8,6 +8,7 @@ import { extension } from './extensions.ts'
 export interface PartStatuses {
   readonly keyspace: KeyspaceView
   readonly entities: EntitiesView
+  readonly workflows: WorkflowsView
 }
 
 /** A part of a program that describes itself to consoles. */
@@ -18,6 +19,8 @@ export type StatusPart = {
     read(): PartStatuses[Kind] | Promise<PartStatuses[Kind]>
     /** For a part with an actor for each key. */
     readonly keyed?: KeyedPart
+    /** Answers a query of the part's page in the dashboard, with plain data. @returns null if there is no such thing */
+    inspect?(query: Readonly<Record<string, string>>, timeoutMs: number): Promise<unknown>
   }
 }[keyof PartStatuses]
 
@@ -34,10 +37,8 @@ export type PartRow = {
 export const statusParts: Extension<Set<StatusPart>> = extension('status-parts', () => new Set<StatusPart>())
 
 export async function readPart(part: StatusPart): Promise<PartRow> {
-  const { name } = part
-  return part.kind === 'keyspace'
-    ? { kind: part.kind, name, status: await part.read() }
-    : { kind: part.kind, name, status: await part.read() }
+  // The compiler does not see that the kind and the status belong together.
+  return { kind: part.kind, name: part.name, status: await part.read() } as PartRow
 }
 
 /** The report of a node about a keyspace, or about the storage of an entity type. */
@@ -131,6 +132,49 @@ export interface EntitiesView {
   readonly failing?: number
   /** The asks that were made on this node. */
   readonly requests?: Readonly<Record<'ask', RequestCounts>>
+}
+
+/** The events of one workflow on a node, since its start. A failover may count an event twice. */
+export interface WorkflowsView {
+  readonly started: number
+  readonly completed: number
+  readonly failed: number
+  readonly cancelled: number
+  /** The checks that found a run blocked. Each blocked run is checked at least once a minute. */
+  readonly blocked: number
+  /** Successful attempts of steps and undos. */
+  readonly steps: number
+  readonly failedAttempts: number
+}
+
+/** The progress of a run of a workflow. */
+export interface RunRow {
+  readonly id: string
+  readonly status: string
+  readonly startedMs: number
+  readonly endedMs: number | null
+  readonly steps: number
+  readonly pending: readonly string[]
+  readonly error: { readonly message: string } | null
+}
+
+/** A run with the last entries of its history. */
+export interface RunView extends RunRow {
+  readonly entries: readonly {
+    readonly kind: string
+    readonly name: string
+    readonly target: string | null
+    readonly id: string | null
+    readonly status: string
+    readonly startedMs: number
+    readonly endedMs: number | null
+    readonly failures: number
+    readonly error: { readonly message: string } | null
+    readonly value: unknown
+  }[]
+  /** The number of earlier entries. */
+  readonly omitted: number
+  readonly nowMs: number
 }
 
 /** Requests since the start of the node. */

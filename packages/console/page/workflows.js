@@ -1,0 +1,112 @@
+import { count, duration } from './format.js'
+import { html, svg } from './html.js'
+import { fetched, typeTabs } from './parts.js'
+import { table } from './signals.js'
+
+/** @import { RunRow, RunView } from '@troupe/core/internal' */
+/** @import { ClusterView } from '../src/live.ts' */
+
+const STATUSES = ['running', 'undoing', 'blocked', 'completed', 'failed', 'cancelled']
+
+/** The list shows the runs whose ids start with it. */
+let prefix = ''
+
+/** @param {ClusterView} view @param {URLSearchParams} search @param {() => void} draw */
+export function workflowsPage(view, search, draw) {
+  const { name, tabs } = typeTabs(view, 'workflows', 'workflows', search)
+  if (name === undefined)
+    return html`<section><p class="notice">No node has workflows. See "Workflows" in the manual of Troupe.</p></section>`
+  const [status, id] = [search.get('status'), search.get('id')]
+  const filter = { name, ...(status !== null && { status }) }
+  const part = { kind: 'workflows', name }
+  const counts = table(
+    ['Started', 'Completed', 'Failed', 'Cancelled', 'Steps', 'Failed attempts'],
+    view.nodes,
+    (node) => {
+      const own = node.parts.find((one) => one.kind === 'workflows' && one.name === name)
+      if (own?.kind !== 'workflows') return null
+      const { started, completed, failed, cancelled, steps, failedAttempts } = own.status
+      return [started, completed, failed, cancelled, steps, failedAttempts].map(count)
+    },
+  )
+  return html`
+    <section>${tabs}${counts}<p class="dim">Each node counts from its start.</p></section>
+    ${
+      id === null
+        ? null
+        : html`<section class="detail">
+            <h2>${id}</h2>
+            <p class="tools"><a class="close" href=${link(filter)}>Close</a></p>
+            ${fetched('run', { ...part, id }, draw, timeline)}
+          </section>`
+    }
+    <section>
+      <div class="tools">
+        <label>Id starts with <input type="search" .value=${prefix} @input=${(/** @type {Event} */ event) => {
+          prefix = /** @type {HTMLInputElement} */ (event.target).value
+          draw()
+        }}></label>
+        <nav class="sorts" aria-label="Status">
+          <a href=${link({ name })} aria-current=${status === null}>all</a>
+          ${STATUSES.map((one) => html`<a href=${link({ name, status: one })} aria-current=${one === status}>${one}</a>`)}
+        </nav>
+      </div>
+      ${fetched('runs', { ...part, ...filter, prefix }, draw, (/** @type {RunRow[]} */ runs) => runTable(runs, filter, id))}
+    </section>
+  `
+}
+
+/** @param {Record<string, string>} search */
+function link(search) {
+  return `#workflows?${new URLSearchParams(search)}`
+}
+
+/** @param {readonly RunRow[]} runs @param {Record<string, string>} filter @param {string | null} chosen */
+function runTable(runs, filter, chosen) {
+  if (runs.length === 0) return html`<p class="dim">No such run is saved.</p>`
+  const rows = runs.map(
+    ({ id, status, startedMs, steps, pending, error }) => html`<tr class=${id === chosen ? 'chosen' : ''}>
+      <th title=${id}><a href=${link({ ...filter, id })}>${id === '' ? '(empty id)' : id}</a></th>
+      <td>${status}</td>
+      <td>${duration(Math.max(0, Date.now() - startedMs))} ago</td>
+      <td>${count(steps)}</td>
+      <td class="value">${error?.message ?? pending.join(', ')}</td>
+    </tr>`,
+  )
+  return html`<div class="scroll low" tabindex="0"><table>
+      <thead><tr><th>Id</th><th>Status</th><th>Started</th><th>Steps</th><th class="value">In progress, or error</th></tr></thead>
+      <tbody>${rows}</tbody>
+    </table></div>
+    <p class="dim">The first ids, at most 50.</p>`
+}
+
+/** @param {RunView} run */
+function timeline({ status, startedMs, endedMs, nowMs, error, entries, omitted }) {
+  const fromMs = entries[0]?.startedMs ?? startedMs
+  const spanMs = Math.max(1, (endedMs ?? nowMs) - fromMs)
+  const rows = entries.map((entry) => {
+    const { kind, name, target, id, failures } = entry
+    const tookMs = Math.max(0, (entry.endedMs ?? nowMs) - entry.startedMs)
+    const width = Math.min(100, Math.max(1, (100 * tookMs) / spanMs))
+    const x = Math.max(0, Math.min(100 - width, (100 * (entry.startedMs - fromMs)) / spanMs))
+    const title = kind === 'child' ? html`<a href=${link({ name: target ?? '', id: id ?? '' })}>${name}</a>` : name
+    const isShown = entry.status !== 'completed' && entry.error !== null
+    return html`<tr>
+      <th>${title} <span class="dim">${kind === 'step' || kind === 'input' ? '' : kind}</span></th>
+      <td>${entry.status}</td>
+      <td><svg viewBox="0 0 100 10" preserveAspectRatio="none" aria-hidden="true">${svg`<rect class=${entry.status} x=${x} width=${width} height="10"></rect>`}</svg></td>
+      <td>${duration(tookMs)}</td>
+      <td title=${entry.error?.message ?? ''}>${failures}</td>
+      <td class="value">${isShown ? entry.error?.message : JSON.stringify(entry.value)}</td>
+    </tr>`
+  })
+  return html`
+    <p><b>${status}</b> <span class="dim">Started ${new Date(startedMs).toLocaleString()}.</span></p>
+    ${error === null ? null : html`<p class="error">${error.message}</p>`}
+    ${omitted === 0 ? null : html`<p class="dim">The first ${count(omitted)} entries are not shown.</p>`}
+    <div class="scroll" tabindex="0"><table class="timeline">
+      <thead><tr><th>Step</th><th>Status</th><th>Timeline of ${duration(spanMs)}</th><th>Took</th><th>Failures</th><th class="value">Result or error</th></tr></thead>
+      <tbody>${rows}</tbody>
+    </table></div>
+  `
+}

@@ -1,0 +1,192 @@
+import { DataCodec } from '@troupe/core'
+import type { EntityRows } from '@troupe/data'
+import { type RunError, runError, WorkflowError } from './errors.ts'
+
+const MAX_ENTRIES = 10_000
+/** A turn has at most 3 MiB, and may save the result of a step, return it and send it to a parent. */
+const MAX_VALUE_BYTES = 512 * 1024
+/** `rows.list` returns at most 15 MiB. */
+const MAX_HISTORY_BYTES = 8 * 1024 * 1024
+const MAX_SIGNALS = 1_000
+const PAGE_ROWS = 1_000
+
+/** One item in the timeline of a run. */
+export interface HistoryEntry {
+  readonly kind: 'input' | 'step' | 'sleep' | 'wait' | 'child' | 'signal' | 'undo'
+  readonly name: string
+  /** The signal of a wait, or the workflow of a child. */
+  readonly target: string | null
+  /** The `id` of a step, or the id of a child's run. */
+  readonly id: string | null
+  readonly status: 'running' | 'completed' | 'failed' | 'timed-out' | 'cancelled'
+  readonly startedMs: number
+  readonly endedMs: number | null
+  /** The number of failed attempts; `error` is that of the last one. */
+  readonly failures: number
+  readonly error: RunError | null
+  /** The result, the input, or the payload of a signal. */
+  readonly value: unknown
+}
+
+/** The stored form of an entry. */
+export type Entry = { -readonly [K in Exclude<keyof HistoryEntry, 'value'>]: HistoryEntry[K] } & {
+  /** The key of its row. */
+  number: number
+  value: Uint8Array | null
+  /** Entries are counted as they end. 0 while it runs. */
+  order: number
+  /** The highest `order` that the code had seen when it made the call. */
+  after: number
+  hasUndo: boolean
+  /** Whether newer code added it in front of older entries. A rollback of that code may drop it. */
+  isLate: boolean
+  /** The number of the signal that a wait took. */
+  signal: number | null
+  /** `parked`: a step has no job, because the code has not called it. `stopping`: a child was told to cancel. */
+  phase: 'parked' | 'stopping' | null
+}
+
+const codec = /* @__PURE__ */ new DataCodec()
+
+/** @throws {NotSerializableError | WorkflowError} */
+export function encode(what: string, value: unknown): Uint8Array {
+  const bytes = codec.encode(value)
+  if (bytes.length <= MAX_VALUE_BYTES) return new Uint8Array(bytes)
+  throw limit(`${what} has ${bytes.length} bytes; at most 512 KiB is allowed, so store it elsewhere and pass its key`)
+}
+
+/** Decodes a copy, because decoded byte strings are views into the input. */
+export function decode(bytes: Uint8Array | null): unknown {
+  return bytes === null ? undefined : codec.decode(new Uint8Array(bytes))
+}
+
+function limit(message: string): WorkflowError {
+  return new WorkflowError(runError('limit', message))
+}
+
+/** The entries of one run in memory. Every change also goes into the rows, and so into the current turn. */
+export class History {
+  /** All entries by number, in the order of their start. The input has number 1. */
+  readonly entries: Map<number, Entry> = new Map()
+  /** The entries of the code's calls, by name. */
+  readonly calls: Map<string, Entry> = new Map()
+  readonly open: Set<Entry> = new Set()
+  /** The undos that have started, by the name of their step. */
+  readonly undos: Map<string, Entry> = new Map()
+  /** The signals that no wait has taken, oldest first. */
+  readonly signals: Set<Entry> = new Set()
+  readonly #rows: EntityRows<Entry, number>
+  #lastNumber = 0
+  #lastOrder = 0
+  #bytes = 0
+
+  private constructor(rows: EntityRows<Entry, number>) {
+    this.#rows = rows
+  }
+
+  static async load(rows: EntityRows<Entry, number>): Promise<History> {
+    const history = new History(rows)
+    for (let count = PAGE_ROWS; count === PAGE_ROWS; ) {
+      const page = await rows.list({ start: history.#lastNumber + 1, limit: PAGE_ROWS })
+      for (const { value } of page) history.#index(value)
+      count = page.length
+    }
+    for (const { signal } of history.calls.values())
+      if (signal !== null) history.signals.delete(history.entries.get(signal)!)
+    return history
+  }
+
+  #index(entry: Entry): void {
+    this.entries.set(entry.number, entry)
+    if (entry.kind === 'undo') this.undos.set(entry.name, entry)
+    else if (entry.kind === 'signal') this.signals.add(entry)
+    else if (entry.kind !== 'input') this.calls.set(entry.name, entry)
+    if (entry.status === 'running') this.open.add(entry)
+    this.#lastNumber = entry.number
+    this.#lastOrder = Math.max(this.#lastOrder, entry.order)
+    this.#bytes += entry.value?.length ?? 0
+  }
+
+  /** @returns null if another call or signal fits. An undo needs no room */
+  refusalOfEntry(kind: Entry['kind']): WorkflowError | null {
+    if (kind === 'signal' && this.signals.size >= MAX_SIGNALS)
+      return limit(`it has ${MAX_SIGNALS} signals that no wait has taken; send this one later`)
+    if (this.entries.size <= MAX_ENTRIES) return null
+    return limit(`a run has at most ${MAX_ENTRIES} steps and signals; split the work into child workflows`)
+  }
+
+  /** @returns null if the value fits */
+  refusalOf(value: Uint8Array): WorkflowError | null {
+    if (this.#bytes + value.length <= MAX_HISTORY_BYTES) return null
+    return limit('the results and signals of a run have at most 8 MiB; store them elsewhere and pass their keys')
+  }
+
+  add(kind: Entry['kind'], name: string, startedMs: number, fields?: Partial<Entry>): Entry {
+    const entry: Entry = {
+      number: this.#lastNumber + 1,
+      kind,
+      name,
+      target: null,
+      id: null,
+      status: 'running',
+      startedMs,
+      endedMs: null,
+      failures: 0,
+      error: null,
+      value: null,
+      order: 0,
+      after: 0,
+      hasUndo: false,
+      isLate: false,
+      signal: null,
+      phase: null,
+    }
+    this.#index(Object.assign(entry, fields))
+    this.#rows.put(entry.number, entry)
+    return entry
+  }
+
+  update(entry: Entry, changes: Partial<Entry>): void {
+    this.#rows.put(entry.number, Object.assign(entry, changes))
+  }
+
+  end(entry: Entry, status: Entry['status'], endedMs: number, changes?: Partial<Entry>): void {
+    this.open.delete(entry)
+    this.#bytes += changes?.value?.length ?? 0
+    this.update(entry, { ...changes, status, endedMs, order: ++this.#lastOrder })
+  }
+
+  valueIn(entry: Entry): unknown {
+    return decode((entry.signal === null ? entry : this.entries.get(entry.signal)!).value)
+  }
+
+  /**
+   * Deletes the entries that a retry runs again: those that were undone or interrupted, failures and timeouts after which the code made
+   * no call, and all calls that may depend on one of these. Load the history again afterwards.
+   *
+   * @param culprit the step whose error ended the run
+   */
+  rewind(culprit: string | null): void {
+    const calls = [...this.calls.values()]
+    const continued = new Set(calls.map(({ after }) => after))
+    const isRepeated = ({ name, status, order }: Entry): boolean =>
+      this.undos.has(name) ||
+      status === 'cancelled' ||
+      (status !== 'completed' && (name === culprit || !continued.has(order)))
+    const first = Math.min(...calls.filter(isRepeated).map(({ order }) => order))
+    for (const entry of calls.filter((one) => isRepeated(one) || one.after >= first)) {
+      this.#rows.delete(entry.number)
+      if (entry.signal !== null) this.#rows.delete(entry.signal)
+    }
+    for (const { number } of this.undos.values()) this.#rows.delete(number)
+  }
+
+  timeline(): HistoryEntry[] {
+    return [...this.entries.values()].map(
+      ({ number, order, after, hasUndo, isLate, signal, phase, value, ...shown }) => ({
+        ...shown,
+        value: decode(value),
+      }),
+    )
+  }
+}

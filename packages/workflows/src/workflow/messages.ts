@@ -1,0 +1,65 @@
+import type { EntityRef } from '@troupe/data'
+import type { RunError } from './errors.ts'
+import type { HistoryEntry } from './history.ts'
+
+export const STATUSES = ['running', 'undoing', 'blocked', 'completed', 'failed', 'cancelled'] as const
+export type RunStatus = (typeof STATUSES)[number]
+
+/** The progress of a run. */
+export interface RunInfo {
+  readonly id: string
+  readonly status: RunStatus
+  readonly startedMs: number
+  readonly endedMs: number | null
+  /** The number of steps, sleeps, waits and children that have ended. */
+  readonly steps: number
+  /** The names of those in progress, at most 10. */
+  readonly pending: readonly string[]
+  /** The reason why the run is blocked, is undoing, has failed or was cancelled. */
+  readonly error: RunError | null
+}
+
+export interface RunState {
+  /** Null until the run starts. */
+  status: RunStatus | null
+  /** Unique among all runs, also after the id of a removed run is reused. */
+  uid: string
+  version: number
+  /** The number of retries. */
+  round: number
+  parent: { readonly ref: EntityRef<RunMessages>; readonly id: string } | null
+  startedMs: number
+  endedMs: number | null
+  steps: number
+  pending: readonly string[]
+  result: Uint8Array | null
+  /** Set once the run must be undone. */
+  error: RunError | null
+  block: { readonly error: RunError; readonly sinceMs: number } | null
+}
+
+export type Outcome = Pick<RunState, 'status' | 'result' | 'error'>
+
+/** The protocol of a run's entity. */
+export interface RunMessages {
+  $start: (start: { input: Uint8Array; parent: RunState['parent'] }) => boolean
+  /** @returns the reason for a refusal */
+  $signal: (signal: { name: string; payload: Uint8Array }) => RunError | null
+  $cancel: (reason: string) => boolean
+  $retry: () => boolean
+  $advance: () => Outcome
+  $attempt: (number: number) => void
+  $due: (number: number) => void
+  $childEnded: (ended: Outcome & { id: string }) => void
+  $expire: () => void
+  $outcome: () => Outcome
+  $info: () => RunInfo | null
+  $history: () => HistoryEntry[]
+}
+
+export function infoOf(
+  id: string,
+  { status, startedMs, endedMs, steps, pending, block, error }: RunState,
+): RunInfo | null {
+  return status === null ? null : { id, status, startedMs, endedMs, steps, pending, error: block?.error ?? error }
+}

@@ -1,0 +1,258 @@
+import { type ActorSystem, checkOptions, InvalidOptionError, is, requireOptions } from '@troupe/core'
+import { toError } from '@troupe/core/internal'
+import { type RunError, runError, thrownError, WorkflowError } from './errors.ts'
+import { type Entry, encode, type History } from './history.ts'
+import type { StepContext, StepOptions, WorkflowContext } from './workflow.ts'
+
+const MAX_NAME_LENGTH = 80
+const MAX_MS = Number.MAX_SAFE_INTEGER
+/** A rehearsal gives up after this many added steps in a row, because a loop may wait for their results. */
+const MAX_REHEARSED = 100
+
+const STEP_OPTIONS = {
+  attempts: is.integer(1),
+  backoff: is.object,
+  timeoutMs: is.number(1, Number.POSITIVE_INFINITY),
+  retryIf: is.function,
+  undo: is.function,
+  formerly: isName,
+} as const
+
+/** The arguments of an operation of the context. */
+interface Operation {
+  readonly kind: 'step' | 'sleep' | 'wait' | 'child'
+  readonly target: string | null
+  readonly options: StepOptions<unknown>
+  readonly work?: (step: StepContext) => unknown
+  /** The end of a sleep or a wait. */
+  readonly time?: number | Date | undefined
+  readonly input?: Uint8Array
+}
+
+export interface Call extends Operation {
+  readonly name: string
+  /** The highest `order` that the code had seen. */
+  readonly after: number
+  readonly resolve: (value: unknown) => void
+  readonly reject: (error: Error) => void
+}
+
+/** The code of a workflow, bound to one run. */
+export interface Program {
+  readonly system: ActorSystem
+  readonly key: string
+  readonly version: number
+  readonly code: (context: WorkflowContext<never>, input: never) => unknown
+}
+
+/**
+ * Runs the code of a workflow against its history, and has no effects. A call is matched with its entry by name. The code gets one
+ * result at a time, in the order in which the entries ended, so a race has the same winner in every replay.
+ */
+export class Replay {
+  /** By name, in the order of the calls. */
+  readonly calls: Map<string, Call> = new Map()
+  /** The calls without an entry. */
+  readonly fresh: Set<Call> = new Set()
+  /** Null while the code runs. */
+  outcome: { readonly result: Uint8Array } | { readonly error: RunError } | null = null
+  thrown: Error | undefined
+  readonly #program: Program
+  readonly #history: History
+  /** The entries that the code has not called. */
+  readonly #missing: Set<Entry>
+  /** The ended entries whose calls still wait, the earliest last. */
+  readonly #ready: Entry[] = []
+  #seen = 0
+  #phase: 'new' | 'advancing' | 'waiting' = 'new'
+  #isCompatible = false
+
+  constructor(program: Program, history: History) {
+    this.#program = program
+    this.#history = history
+    this.#missing = new Set(history.calls.values())
+  }
+
+  /**
+   * Runs the code until it has ended, or waits only for calls without a result.
+   *
+   * @param isRehearsed whether calls have just been given stand-ins
+   */
+  async advance(isRehearsed = false): Promise<void> {
+    const isNew = this.#phase === 'new'
+    this.#phase = 'advancing'
+    if (isNew) void this.#run()
+    // A yield waits for all promise reactions, however long their chains are.
+    if (isNew || isRehearsed) await this.#program.system.yield()
+    for (let entry = this.#ready.pop(); entry !== undefined; entry = this.#ready.pop()) {
+      const { resolve, reject } = this.calls.get(entry.name)!
+      this.#seen = Math.max(this.#seen, entry.order)
+      if (entry.status === 'failed') reject(new WorkflowError(entry.error!))
+      else if (entry.kind !== 'wait') resolve(this.#history.valueIn(entry))
+      else resolve(entry.status === 'timed-out' ? null : orTrue(this.#history.valueIn(entry)))
+      await this.#program.system.yield()
+    }
+    this.#phase = 'waiting'
+  }
+
+  async #run(): Promise<void> {
+    try {
+      const input = this.#history.valueIn(this.#history.entries.get(1)!)
+      const result = encode('the result', await this.#program.code(this.#context(), input as never))
+      this.outcome ??= { result }
+    } catch (error) {
+      this.thrown = toError(error)
+      this.fail(thrownError(error))
+    }
+  }
+
+  /** Ends the code with an error that it cannot catch. */
+  fail(error: RunError): void {
+    this.outcome ??= { error }
+  }
+
+  /** Queues the result of an entry that has ended, if the code has called it. */
+  ended(entry: Entry): void {
+    if (entry.kind === 'undo' || entry.status === 'cancelled' || this.#missing.has(entry)) return
+    this.#ready.splice(this.#ready.findLastIndex(({ order }) => order > entry.order) + 1, 0, entry)
+  }
+
+  /** The first entry that the code has not called. A run that is undoing needs only the entries with an undo. */
+  missing(isUndoing: boolean): Entry | undefined {
+    for (const entry of this.#missing)
+      if (isUndoing ? entry.hasUndo && this.#history.undos.get(entry.name)?.status !== 'completed' : !entry.isLate)
+        return entry
+    return undefined
+  }
+
+  /**
+   * Decides whether the fresh calls were added in front of the missing entries. Otherwise they may be renamed steps, which must not
+   * run a second time. A rehearsal finds out without running them: it replays the code with stand-ins for their results.
+   *
+   * @returns an entry that the code no longer reaches
+   */
+  async unreachable(isUndoing: boolean): Promise<Entry | undefined> {
+    let entry = this.missing(isUndoing)
+    const isWaiting = this.fresh.size > 0 || [...this.#history.open].some(({ name }) => this.calls.has(name))
+    if (this.outcome !== null || !isWaiting) return entry
+    for (const standIn of [anything, undefined]) {
+      if (this.#isCompatible) break
+      entry = await new Replay(this.#program, this.#history).#rehearse(standIn, isUndoing)
+      this.#isCompatible = entry === undefined
+    }
+    return this.#isCompatible ? undefined : entry
+  }
+
+  async #rehearse(standIn: unknown, isUndoing: boolean): Promise<Entry | undefined> {
+    await this.advance()
+    for (let round = 0, answered = 0; round < MAX_REHEARSED && answered < this.calls.size; round++) {
+      if (this.missing(isUndoing) === undefined) break
+      for (const { resolve } of [...this.calls.values()].slice(answered)) resolve(standIn)
+      answered = this.calls.size
+      await this.advance(true)
+    }
+    return this.missing(isUndoing)
+  }
+
+  #context(): WorkflowContext<never> {
+    const { key, version } = this.#program
+    const savedName = (name: string, options: StepOptions<never>): string =>
+      options?.formerly !== undefined && this.#history.calls.has(options.formerly) ? options.formerly : name
+    return {
+      key,
+      version,
+      step: (name, work, options = {}) =>
+        this.#call(savedName(name, options), () => {
+          requireOptions('ctx.step', { work }, { work: is.function })
+          return { kind: 'step', target: null, work, options: checked('ctx.step', options) }
+        }),
+      sleep: (name, time) =>
+        this.#call(name, () => {
+          const ms = time instanceof Date ? time.getTime() : time
+          requireOptions('ctx.sleep', { time: ms }, { time: is.number(-MAX_MS, MAX_MS) })
+          return { kind: 'sleep', target: null, time, options: {} }
+        }),
+      waitFor: (signal, options) =>
+        this.#call(options?.name ?? signal, () => {
+          requireOptions('ctx.waitFor', { signal }, { signal: isName })
+          checkOptions('ctx.waitFor', options, { timeoutMs: is.number(0, MAX_MS), name: is.string })
+          return { kind: 'wait', target: signal, time: options?.timeoutMs, options: {} }
+        }),
+      child: (name, protocol, input, options = {}) =>
+        this.#call(savedName(name, options), () => {
+          requireOptions('ctx.child', { protocol: protocol?.id }, { protocol: is.string })
+          return {
+            kind: 'child',
+            target: protocol.id,
+            input: encode('its input', input),
+            options: checked('ctx.child', options),
+          }
+        }),
+    }
+  }
+
+  #call(name: string, operationOf: () => Operation): Promise<never> {
+    if (this.#phase !== 'advancing')
+      throw new InvalidOptionError('workflow', 'step', 'called by the workflow itself, not by a step or a timer', name)
+    const promise = new Promise<unknown>((resolve, reject) => {
+      const expected = isName(name) ?? (this.calls.has(name) ? 'unique within the run; add a counter in a loop' : null)
+      if (expected !== null) return this.fail(thrownError(new InvalidOptionError('step', 'name', expected, name)))
+      try {
+        this.#match({ ...operationOf(), name, after: this.#seen, resolve, reject })
+      } catch (error) {
+        this.fail(thrownError(error, `step "${name}" cannot start: `, name))
+      }
+    })
+    // The code may await the call later, or never. The history has its failure.
+    promise.catch(() => {})
+    return promise as Promise<never>
+  }
+
+  #match(call: Call): void {
+    const entry = this.#history.calls.get(call.name)
+    if (entry !== undefined && (entry.kind !== call.kind || entry.target !== call.target)) {
+      this.fail(runError('blocked', `the code calls it as ${describe(call)}`, call.name))
+      return
+    }
+    this.calls.set(call.name, call)
+    if (entry === undefined) this.fresh.add(call)
+    else if (this.#missing.delete(entry) && entry.status !== 'running') this.ended(entry)
+  }
+}
+
+export function describe({ kind, target }: Pick<Entry, 'kind' | 'target'>): string {
+  return target === null ? `a ${kind}` : `a ${kind} of "${target}"`
+}
+
+export function isName(name: unknown): string | null {
+  const isValid =
+    is.string(name) === null && String(name).length <= MAX_NAME_LENGTH && !/\p{Surrogate}/u.test(String(name))
+  return isValid ? null : `a string of 1 to ${MAX_NAME_LENGTH} characters`
+}
+
+function checked(where: string, options: StepOptions<never>): StepOptions<unknown> {
+  checkOptions(where, options, STEP_OPTIONS)
+  const { backoff } = options
+  checkOptions(`backoff of ${where}`, backoff, {
+    minMs: is.number(1, MAX_MS),
+    maxMs: is.number(backoff?.minMs ?? 1, MAX_MS),
+  })
+  return options as StepOptions<unknown>
+}
+
+function orTrue(payload: unknown): unknown {
+  return payload === undefined ? true : payload
+}
+
+/** A truthy value that can be read, called and iterated without an error. It has no `then`, so that it can be a result. */
+const anything: unknown = /* @__PURE__ */ new Proxy(() => {}, {
+  get: (_, key) =>
+    key === 'then'
+      ? undefined
+      : key === Symbol.toPrimitive
+        ? () => 0
+        : key === Symbol.iterator
+          ? () => [].values()
+          : anything,
+  apply: () => anything,
+})

@@ -1,0 +1,424 @@
+import { extension, type Handlers, protocol } from '@troupe/core'
+import { type WorkflowsView, warnLimited } from '@troupe/core/internal'
+import { type Entity, type EntityContext, type EntityRef, entity, type JobContext, job, query } from '@troupe/data'
+import { ATTEMPTS, Attempt, type Attempted, unsaved } from './attempt.ts'
+import { type RunError, runError, thrownError, WorkflowError } from './errors.ts'
+import { type Entry, History } from './history.ts'
+import { infoOf, type Outcome, type RunMessages, type RunState } from './messages.ts'
+import { type Call, describe, type Program, Replay } from './replay.ts'
+import type { StepContext } from './workflow.ts'
+
+/** A blocked run checks its code again after as long as it has been blocked, within these bounds. */
+const MIN_RECHECK_MS = 1_000
+const MAX_RECHECK_MS = 60_000
+/** Each open call has an alarm or a job, and an entity has at most 1,000. */
+const MAX_OPEN = 500
+/** Further children start in the next turn, because a turn has at most 3 MiB. */
+const MAX_SENT_BYTES = 512 * 1024
+const MAX_PENDING = 10
+
+/** Numbers the runs of all workflows that start on a node. */
+const starts = /* @__PURE__ */ extension('workflow-starts', () => ({ count: 0 }))
+
+/** The parts that all runs of one workflow share on a node. */
+export interface RunHost extends Pick<Program, 'system' | 'version' | 'code'> {
+  /** The id of the protocol. */
+  readonly id: string
+  readonly keepMs: number
+  readonly counts: { -readonly [K in keyof WorkflowsView]: number }
+}
+
+/** Defines the entity that has one run per key. */
+export function runEntity(host: RunHost): Entity<RunMessages> {
+  return entity(protocol<RunMessages>(host.id), (ctx) => new Run(ctx, host).handlers(), {
+    index: { status: ({ status }: RunState) => status },
+  })
+}
+
+/**
+ * One run. A turn saves an event, such as the result of a step, passes it to the code, and starts the code's next calls: a step
+ * costs one write. An attempt is a job, and a sleep is an alarm, so a waiting run can leave memory.
+ *
+ * Invariants:
+ * - An attempt starts only after its entry is saved, so the undo knows every step that may have had an effect.
+ * - An undo starts only when no other entry is open.
+ */
+class Run {
+  readonly #ctx: EntityContext<RunMessages>
+  readonly #host: RunHost
+  readonly #state: RunState
+  /** The history and the replay are caches. A failed turn discards them, because it restarts the entity. */
+  #loaded: History | null = null
+  #replay: Replay | null = null
+  /** The running attempts, by the number of their entry. */
+  readonly #attempts = new Map<number, Attempt>()
+  /** The calls that remain to be undone, the next one last. */
+  #undos: Call[] | null = null
+  /** The size of the inputs of the children that the current turn has started. */
+  #sentBytes = 0
+
+  constructor(ctx: EntityContext<RunMessages>, host: RunHost) {
+    this.#ctx = ctx
+    this.#host = host
+    this.#state = ctx.state<RunState>({
+      status: null,
+      uid: '',
+      version: 0,
+      round: 0,
+      parent: null,
+      startedMs: 0,
+      endedMs: null,
+      steps: 0,
+      pending: [],
+      result: null,
+      error: null,
+      block: null,
+    })
+  }
+
+  handlers(): Handlers<RunMessages> {
+    const [ctx, state] = [this.#ctx, this.#state]
+    return {
+      $start: ({ input, parent }) =>
+        state.status === null ? this.#start(input, parent) : parent !== null && this.#rejoin(),
+      $signal: ({ name, payload }) => this.#signal(name, payload),
+      $cancel: (reason) => state.error === null && this.#turn(() => (state.error = runError('cancelled', reason))),
+      $retry: () => this.#retry(),
+      $advance: () => this.#turn().then(() => this.#outcome),
+      $attempt: job((number, context) => this.#attempt(number, context)),
+      $due: async (number) => {
+        await this.#turn(({ entries }) => {
+          const entry = entries.get(number)!
+          this.#end(entry, entry.kind === 'wait' ? 'timed-out' : 'completed')
+        })
+      },
+      $childEnded: async ({ id, result, error }) => {
+        await this.#turn(({ open }) => {
+          const entry = [...open].find((one) => one.kind === 'child' && one.id === id)
+          if (entry !== undefined) this.#childEnded(entry, result, error)
+        })
+      },
+      $expire: () => ctx.forget(),
+      $outcome: query(() => this.#outcome),
+      $info: query(() => infoOf(ctx.key, state)),
+      $history: query(async () => (await this.#load()).timeline()),
+    }
+  }
+
+  get #outcome(): Outcome {
+    const { status, result, block, error } = this.#state
+    return { status, result, error: block?.error ?? error }
+  }
+
+  get #history(): History {
+    return this.#loaded!
+  }
+
+  get #isActive(): boolean {
+    return this.#state.status !== null && this.#state.endedMs === null
+  }
+
+  get #nowMs(): number {
+    return this.#ctx.clock.wall()
+  }
+
+  async #load(): Promise<History> {
+    this.#loaded ??= await History.load(this.#ctx.rows('history'))
+    return this.#loaded
+  }
+
+  // Requests
+
+  #start(value: Uint8Array, parent: RunState['parent']): Promise<boolean> {
+    const { system, version, counts } = this.#host
+    const startedMs = this.#nowMs
+    const uid = system.uid + (system.extension(starts).count++).toString(36)
+    counts.started++
+    Object.assign(this.#state, { status: 'running', uid, version, parent, startedMs })
+    return this.#turn((history) =>
+      history.add('input', 'input', startedMs, { status: 'completed', endedMs: startedMs, value }),
+    )
+  }
+
+  /** Called when the parent is retried. */
+  async #rejoin(): Promise<boolean> {
+    if (this.#state.status === 'completed') this.#report()
+    return this.#retry()
+  }
+
+  async #signal(name: string, value: Uint8Array): Promise<RunError | null> {
+    const { status } = this.#state
+    if (status === null) return runError('not-found', 'no run has this id')
+    if (!this.#isActive) return runError('ended', `it has ended as ${status}, and takes no signal`)
+    const history = await this.#load()
+    const refusal = history.refusalOfEntry('signal') ?? history.refusalOf(value)
+    if (refusal !== null) return thrownError(refusal)
+    await this.#turn(() => {
+      history.add('signal', name, this.#nowMs, { status: 'completed', endedMs: this.#nowMs, value })
+      const wait = [...history.open].find(({ kind, target }) => kind === 'wait' && target === name)
+      if (wait !== undefined) this.#takeSignal(wait)
+    })
+    return null
+  }
+
+  async #retry(): Promise<boolean> {
+    const state = this.#state
+    if (state.status === 'blocked')
+      return this.#turn(({ open }) => {
+        for (const entry of open) if (entry.kind === 'undo' && !this.#attempts.has(entry.number)) this.#schedule(entry)
+      })
+    if (state.status !== 'failed' && state.status !== 'cancelled') return false
+    const history = await this.#load()
+    history.rewind(state.error!.step)
+    this.#loaded = null
+    this.#ctx.cancel('$expire')
+    Object.assign(state, { status: 'running', round: state.round + 1, endedMs: null, error: null })
+    return this.#turn()
+  }
+
+  // Decisions
+
+  /** Applies a change, and continues the run. @returns false, without either, if the run has not started or has ended */
+  async #turn(change?: (history: History) => unknown): Promise<boolean> {
+    if (!this.#isActive) return false
+    const [ctx, state, host] = [this.#ctx, this.#state, this.#host]
+    const history = await this.#load()
+    change?.(history)
+    this.#sentBytes = 0
+    const error =
+      state.version > host.version
+        ? runError(
+            'blocked',
+            `it needs version ${state.version} of the workflow, but its node has version ${host.version}`,
+          )
+        : await this.#advance()
+    const open = [...history.open]
+    state.steps = history.calls.size - open.filter(({ kind }) => kind !== 'undo').length
+    state.pending = open.slice(0, MAX_PENDING).map(({ name }) => name)
+    if (!this.#isActive) return true
+    for (const entry of open) if (entry.phase === 'parked' && this.#callOf(entry.number)) this.#schedule(entry)
+    if (error !== null && state.block === null) ctx.log.warn(`the run is blocked: ${error.message}`)
+    state.block = error && { error, sinceMs: state.block?.sinceMs ?? this.#nowMs }
+    state.status = state.block !== null ? 'blocked' : state.error !== null ? 'undoing' : 'running'
+    if (state.block === null) return true
+    host.counts.blocked++
+    const afterMs = Math.min(MAX_RECHECK_MS, Math.max(MIN_RECHECK_MS, this.#nowMs - state.block.sinceMs))
+    ctx.alarm('$advance', { afterMs })
+    return true
+  }
+
+  /** @returns the error that blocks the run */
+  async #advance(): Promise<RunError | null> {
+    const [state, history] = [this.#state, this.#history]
+    this.#replay ??= new Replay({ ...this.#host, key: this.#ctx.key, version: state.version }, history)
+    const replay = this.#replay
+    do {
+      await replay.advance()
+      if (replay.missing(state.error !== null) !== undefined) {
+        const entry = await replay.unreachable(state.error !== null)
+        if (entry !== undefined) return disagreement(entry, replay.outcome)
+        continue
+      }
+      if (history.open.size + replay.fresh.size === 0)
+        replay.fail(runError('failed', 'the workflow awaits something other than a step; move that into ctx.step'))
+      const { outcome } = replay
+      if (state.error === null && outcome !== null && 'error' in outcome) {
+        state.error = outcome.error
+        // The state has no stack trace. The failure of a step was logged with its attempt.
+        if (outcome.error.step === null)
+          warnLimited(
+            this.#host.system,
+            `a run of ${this.#host.id} failed: ${outcome.error.message}`,
+            replay.thrown,
+            this.#host.id,
+          )
+      }
+      if (state.error !== null) return this.#undo(replay)
+      if (outcome !== null && 'result' in outcome) return this.#complete(outcome.result, replay)
+    } while (this.#startCalls(replay))
+    return null
+  }
+
+  /** @returns whether the code can continue in this turn */
+  #startCalls(replay: Replay): boolean {
+    const history = this.#history
+    const isLate = replay.missing(false) !== undefined
+    let canContinue = false
+    for (const call of replay.fresh) {
+      if (history.open.size >= MAX_OPEN) break
+      if (this.#sentBytes > MAX_SENT_BYTES) {
+        this.#ctx.alarm('$advance', { afterMs: 0 })
+        break
+      }
+      try {
+        canContinue = this.#startCall(call, isLate).status !== 'running' || canContinue
+      } catch (error) {
+        replay.fail(thrownError(error, `step "${call.name}" cannot start: `, call.name))
+        return true
+      }
+      replay.fresh.delete(call)
+      this.#sentBytes += call.input?.length ?? 0
+    }
+    return canContinue
+  }
+
+  /** @throws {WorkflowError | InvalidOptionError} before any effect */
+  #startCall({ kind, name, target, after, options, time, input }: Call, isLate: boolean): Entry {
+    const [ctx, history, { uid, round }] = [this.#ctx, this.#history, this.#state]
+    const refusal = history.refusalOfEntry(kind)
+    if (refusal !== null) throw refusal
+    const hasUndo = options.undo !== undefined
+    // After a retry, an outside system must not take a step that was undone for a duplicate.
+    const id = kind === 'step' || kind === 'child' ? `${uid}.${hasUndo ? round : 0}.${name}` : null
+    const child = kind === 'child' ? this.#runOf(target!, id!) : null
+    const entry = history.add(kind, name, this.#nowMs, { target, id, after, hasUndo, isLate })
+    if (kind === 'step') this.#schedule(entry)
+    else if (child !== null) {
+      const parent = { ref: this.#runOf(this.#host.id, ctx.key), id: id! }
+      ctx.tell(child, '$start', { input: input!, parent })
+    } else if (!(kind === 'wait' && this.#takeSignal(entry)) && time !== undefined) {
+      const due = time instanceof Date ? { at: Math.max(0, time.getTime()) } : { afterMs: Math.max(0, time) }
+      ctx.alarm('$due', { ...due, id: String(entry.number) }, entry.number)
+    }
+    return entry
+  }
+
+  #runOf(workflow: string, id: string): EntityRef<RunMessages> {
+    return this.#ctx.entity(protocol<RunMessages>(workflow), id)
+  }
+
+  #takeSignal(wait: Entry): boolean {
+    const { signals } = this.#history
+    const signal = [...signals].find(({ name }) => name === wait.target)
+    if (signal === undefined) return false
+    this.#end(wait, 'completed', { signal: signal.number })
+    return signals.delete(signal)
+  }
+
+  #childEnded(entry: Entry, result: Uint8Array | null, error: RunError | null): void {
+    const failure = error === null ? this.#history.refusalOf(result!) : new WorkflowError(error)
+    if (failure === null) return void this.#end(entry, 'completed', { value: result })
+    const status = entry.phase === 'stopping' ? 'cancelled' : 'failed'
+    this.#end(entry, status, { error: thrownError(failure, `child "${entry.name}" failed: `, entry.name) })
+  }
+
+  #end(entry: Entry, status: Entry['status'], changes?: Partial<Entry>): void {
+    this.#history.end(entry, status, this.#nowMs, changes)
+    this.#replay?.ended(entry)
+    if (entry.kind === 'sleep' || entry.kind === 'wait') this.#ctx.cancel('$due', String(entry.number))
+    else if (status === 'cancelled') this.#ctx.cancel('$attempt', String(entry.number))
+  }
+
+  // Attempts
+
+  #schedule(entry: Entry): void {
+    if (entry.phase === 'parked') this.#history.update(entry, { phase: null })
+    this.#ctx.job('$attempt', entry.number, { id: String(entry.number) })
+  }
+
+  /** The call of an open entry; undefined if the code has not made it. */
+  #callOf(number: number): Call | undefined {
+    const entry = this.#loaded?.entries.get(number)
+    return entry?.status === 'running' ? this.#replay?.calls.get(entry.name) : undefined
+  }
+
+  async #attempt(number: number, { signal, commit }: JobContext): Promise<(() => unknown) | undefined> {
+    if (this.#callOf(number) === undefined)
+      await commit(async () => {
+        await this.#turn()
+        const entry = this.#loaded?.entries.get(number)
+        if (entry?.status !== 'running' || this.#callOf(number) !== undefined) return
+        this.#history.update(entry, { phase: 'parked' })
+        this.#ctx.cancel('$attempt', String(number))
+      })
+    const call = this.#callOf(number)
+    if (call === undefined || signal.aborted) return undefined
+    const history = this.#history
+    const entry = history.entries.get(number)!
+    const attempt = new Attempt(this.#host.system, entry, call.options)
+    const undo = (step: StepContext): unknown =>
+      call.options.undo?.({ ...step, result: history.valueIn(history.calls.get(call.name)!) })
+    this.#attempts.set(number, attempt)
+    const attempted = await attempt.run(entry.kind === 'undo' ? undo : call.work!, signal)
+    return () => this.#turn(() => this.#attempted(entry, attempted))
+  }
+
+  #attempted(entry: Entry, attempted: Attempted): void {
+    const { number, name, kind } = entry
+    const { counts } = this.#host
+    this.#attempts.delete(number)
+    if ('value' in attempted) {
+      const refusal = kind === 'step' ? this.#history.refusalOf(attempted.value) : null
+      if (refusal !== null) return void this.#attempted(entry, unsaved(name, refusal))
+      counts.steps++
+      return void this.#end(entry, 'completed', attempted)
+    }
+    counts.failedAttempts++
+    const changes = { failures: entry.failures + 1, error: attempted.error }
+    if (attempted.retryMs === null) return void this.#end(entry, 'failed', changes)
+    this.#history.update(entry, changes)
+    this.#ctx.alarm('$attempt', { afterMs: attempted.retryMs, id: String(number) }, number)
+  }
+
+  // The end
+
+  /** Stops the open entries, and then starts one undo after the other. @returns the error of an undo that keeps failing */
+  #undo(replay: Replay): RunError | null {
+    const history = this.#history
+    for (const entry of history.open) if (entry.kind !== 'undo') this.#stop(entry, true)
+    const [open] = history.open
+    if (open !== undefined) {
+      const isStuck = open.kind === 'undo' && open.failures >= (this.#callOf(open.number)?.options.attempts ?? ATTEMPTS)
+      return isStuck ? { ...open.error!, reason: 'blocked' } : null
+    }
+    this.#undos ??= [...replay.calls.values()].filter(
+      ({ name, options }) => options.undo !== undefined && history.calls.has(name) && !history.undos.has(name),
+    )
+    const next = this.#undos.pop()
+    if (next === undefined) return this.#finish(this.#state.error!.reason === 'cancelled' ? 'cancelled' : 'failed')
+    this.#schedule(history.add('undo', next.name, this.#nowMs, { id: history.calls.get(next.name)!.id }))
+    return null
+  }
+
+  /** @param waits whether a running attempt or a child stays open until it has ended */
+  #stop(entry: Entry, waits: boolean): void {
+    const attempt = this.#attempts.get(entry.number)
+    attempt?.interrupt()
+    if (entry.kind === 'child' && entry.phase !== 'stopping') {
+      this.#ctx.tell(this.#runOf(entry.target!, entry.id!), '$cancel', 'the run was cancelled by its parent')
+      this.#history.update(entry, { phase: 'stopping' })
+    }
+    if (!waits || (attempt === undefined && entry.kind !== 'child')) this.#end(entry, 'cancelled')
+  }
+
+  #complete(result: Uint8Array, { fresh }: Replay): null {
+    const unstarted = [...fresh].find(({ kind }) => kind === 'step' || kind === 'child')
+    if (unstarted !== undefined)
+      this.#ctx.log.warn(`step "${unstarted.name}" never ran, because the workflow did not await it`)
+    for (const entry of this.#history.open) this.#stop(entry, false)
+    this.#state.result = result
+    return this.#finish('completed')
+  }
+
+  #finish(status: 'completed' | 'failed' | 'cancelled'): null {
+    const [ctx, state, { keepMs, counts }] = [this.#ctx, this.#state, this.#host]
+    if (state.block !== null) ctx.cancel('$advance')
+    Object.assign(state, { status, endedMs: this.#nowMs, block: null })
+    counts[status]++
+    this.#report()
+    if (keepMs !== Number.POSITIVE_INFINITY) ctx.alarm('$expire', { afterMs: keepMs })
+    this.#loaded = this.#replay = this.#undos = null
+    return null
+  }
+
+  #report(): void {
+    const { parent } = this.#state
+    if (parent !== null) this.#ctx.tell(parent.ref, '$childEnded', { ...this.#outcome, id: parent.id })
+  }
+}
+
+function disagreement(entry: Entry, outcome: Replay['outcome']): RunError {
+  const why = outcome !== null && 'error' in outcome ? outcome.error.message : 'the code no longer reaches it'
+  const wayOut = 'restore the call, pass its old name as "formerly", or guard the change with ctx.version'
+  return runError('blocked', `the history has "${entry.name}" as ${describe(entry)}, but ${why}; ${wayOut}`, entry.name)
+}

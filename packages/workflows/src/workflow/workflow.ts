@@ -1,0 +1,98 @@
+import {
+  checkOptions,
+  is,
+  type MessageName,
+  type Payload,
+  type Protocol,
+  type Reply,
+  requireOptions,
+} from '@troupe/core'
+
+/** The protocol of a workflow: `run` has the types of its input and result, and every other member is a signal. */
+export interface WorkflowShape {
+  run: (input: never) => unknown
+}
+
+export type Input<P extends WorkflowShape> = Payload<P, 'run'>[0]
+export type Result<P extends WorkflowShape> = Reply<P, 'run'>
+export type SignalName<P> = Exclude<MessageName<P>, 'run'>
+
+/** The operations of a workflow. Each needs a name of 1 to 80 characters that is unique within its run. */
+export interface WorkflowContext<P> {
+  /** The id of the run. */
+  readonly key: string
+  /** The `version` of the workflow when the run started. */
+  readonly version: number
+  /** Runs `work` at least once, and saves its result once. @returns a copy of the result; rejects with a `WorkflowError` */
+  step<T>(name: string, work: (step: StepContext) => T, options?: StepOptions<Awaited<T>>): Promise<Awaited<T>>
+  /** Waits for a number of ms, or until a date. The run leaves memory meanwhile. */
+  sleep(name: string, time: number | Date): Promise<void>
+  /**
+   * Takes the oldest signal of that name, or waits for one. The `name` of the wait defaults to that of the signal.
+   *
+   * @returns the payload, or true if the signal has none; null after `timeoutMs`
+   */
+  waitFor<K extends SignalName<P>>(
+    signal: K,
+    options?: { readonly timeoutMs?: number; readonly name?: string },
+  ): Promise<(Payload<P, K>[0] extends infer T ? (T extends undefined ? true : T) : never) | null>
+  /** Runs another workflow, which every node must have joined. @returns its result; rejects with a `WorkflowError` */
+  child<Q extends WorkflowShape>(
+    name: string,
+    protocol: Protocol<Q>,
+    input: Input<Q>,
+    options?: StepOptions<Result<Q>>,
+  ): Promise<Result<Q>>
+}
+
+export interface StepContext {
+  /** An idempotency key for outside systems, of at most 120 characters. All attempts and the undo of a step get the same one. */
+  readonly id: string
+  /** Starts at 1. A restart or a move repeats an attempt with the same number. */
+  readonly attempt: number
+  /** Aborts on a timeout, when the run fails or is cancelled, and when it moves to another node. */
+  readonly signal: AbortSignal
+}
+
+export interface StepOptions<T> {
+  /** The step fails after this many failed attempts. Default 5. */
+  readonly attempts?: number
+  /** The delay after a failure doubles from `minMs` (default 1,000) up to `maxMs` (default one hour). */
+  readonly backoff?: { readonly minMs?: number; readonly maxMs?: number }
+  /** An attempt fails after this time. Default 10 minutes. */
+  readonly timeoutMs?: number
+  /** Whether an error may be retried. Default: every error. */
+  readonly retryIf?: (error: Error) => boolean
+  /** The name of this step in older code. A run that has saved that name continues to use it. */
+  readonly formerly?: string
+  /**
+   * Reverts the step if the run fails or is cancelled, and is retried until it succeeds. It also runs for a step that failed or was
+   * interrupted, because such a step may have had an effect. Then `result` is undefined.
+   */
+  readonly undo?: (step: StepContext & { readonly result: T | undefined }) => unknown
+}
+
+/** A workflow definition: a protocol and its code. */
+export interface Workflow<P extends WorkflowShape> {
+  /** The id of the protocol. */
+  readonly id: string
+  readonly version: number
+  readonly code: (context: WorkflowContext<P>, input: Input<P>) => Promise<Result<P>>
+}
+
+/**
+ * Defines a workflow: an async function that survives crashes. The function is replayed with the saved results of its steps, so all
+ * I/O, clocks and random numbers belong into steps.
+ *
+ * @param options `version` is an increasing integer, by default 1. A run keeps the version that it started with, as `ctx.version`
+ * @throws {InvalidOptionError | UnknownOptionError}
+ */
+export function workflow<P extends WorkflowShape>(
+  protocol: Protocol<P>,
+  code: Workflow<P>['code'],
+  options?: { readonly version?: number },
+): Workflow<P> {
+  requireOptions('workflow', { protocol: protocol?.id, code }, { protocol: is.string, code: is.function })
+  checkOptions('workflow', options, { version: is.integer(1) })
+  return { id: protocol.id, version: options?.version ?? 1, code }
+}

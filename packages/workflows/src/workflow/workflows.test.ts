@@ -1,0 +1,579 @@
+import { createSystem, protocol } from '@troupe/core'
+import { memoryEngine, store } from '@troupe/data'
+import { manualRuntime, type SimulatedNode, World, within } from '@troupe/testkit'
+import test, { type ExecutionContext } from 'ava'
+import { slowTest, times } from '../../../../scripts/testing/slow-suite.ts'
+import {
+  type WorkflowContext,
+  WorkflowError,
+  type Workflows,
+  type WorkflowsOptions,
+  workflow,
+  workflows,
+} from '../index.ts'
+
+interface Flow {
+  run: (input: unknown) => unknown
+  go: (payload?: unknown) => void
+}
+type Code = (ctx: WorkflowContext<Flow>, input: unknown) => Promise<unknown>
+
+const Flow = protocol<Flow>('flow')
+const Child = protocol<Flow>('child')
+const DAY = 86_400_000
+const ONCE = { attempts: 1 } as const
+
+/** One node with a disk, on virtual time. */
+class Stage {
+  readonly world = new World({ seed: 1, mode: 'fifo', turnLimitMs: 60_000 })
+  readonly log: string[] = []
+  runs!: Workflows<Flow>
+  #code!: Code
+  #version = 1
+
+  static async start(code: Code, options: WorkflowsOptions = {}, child?: Code): Promise<Stage> {
+    const stage = new Stage()
+    stage.#code = code
+    stage.world.add('a', async (node: SimulatedNode) => {
+      const system = await node.createSystem({
+        membership: { minMembers: 1, foundAfterMs: 10 },
+        log: (level, _, line) => void (['warn', 'error'].includes(level) && stage.log.push(line)),
+      })
+      const own = { shards: 1, disk: node.disk, ...options }
+      stage.runs = workflows(system, workflow(Flow, stage.#code, { version: stage.#version }), own)
+      if (child !== undefined) workflows(system, workflow(Child, child), own)
+    })
+    await stage.world.start()
+    return stage
+  }
+
+  get run() {
+    return this.runs.get('r')
+  }
+
+  during<T>(work: Promise<T>): Promise<T> {
+    return this.world.during(work, 120_000)
+  }
+
+  /** Starts the run `r`, and lets it get as far as it can. */
+  async begin(input?: unknown): Promise<this> {
+    await this.during(this.runs.start('r', input))
+    await this.world.advance(200)
+    return this
+  }
+
+  result(): Promise<unknown> {
+    return this.during(this.run.result())
+  }
+
+  async error(t: ExecutionContext): Promise<WorkflowError> {
+    return t.throwsAsync(this.result(), { instanceOf: WorkflowError })
+  }
+
+  async timeline(): Promise<string[]> {
+    const entries = await this.during(this.run.history())
+    return entries.slice(1).map(({ kind, name, status }) => `${kind} ${name} ${status}`)
+  }
+
+  /** Crashes the node, and starts it with that code. */
+  async deploy(code: Code = this.#code, version = 1): Promise<void> {
+    this.#code = code
+    this.#version = version
+    this.world.crash('a')
+    await this.during(this.world.boot('a'))
+    await this.during(this.run.status())
+  }
+}
+
+const begun = async (code: Code, child?: Code): Promise<Stage> => (await Stage.start(code, {}, child)).begin()
+const never = (): Promise<never> => new Promise(() => {})
+const fail = (message: string): never => {
+  throw Object.assign(new Error(message), { code: 'MINE' })
+}
+
+/** Steps that record their calls. */
+function recorder() {
+  const calls: string[] = []
+  const step = (ctx: WorkflowContext<Flow>, name: string, work: () => unknown = () => name) =>
+    ctx.step(name, () => calls.push(name) && work(), { ...ONCE, undo: () => calls.push(`undo ${name}`) })
+  return { calls, step }
+}
+
+test('a run that is started twice runs once, with its first input (W1)', async (t) => {
+  const { calls, step } = recorder()
+  const stage = await Stage.start(async (ctx, input) => [await step(ctx, 'a'), input, ctx.key])
+
+  t.deepEqual(await stage.during(Promise.all([stage.runs.start('r', 1), stage.runs.start('r', 2)])), [true, false])
+  t.deepEqual(await stage.during(stage.runs.run('r', 3)), ['a', 1, 'r'])
+  t.deepEqual(calls, ['a'])
+  t.deepEqual(stage.log, [])
+})
+
+test('a crash repeats the open step with the same id, and no saved one (W2, W3)', async (t) => {
+  const ids: string[] = []
+  let draws = 0
+  const stage = await begun(async (ctx) => {
+    const drawn = await ctx.step('draw', () => ({ number: ++draws }))
+    drawn.number += 10
+    await ctx.step('hang', ({ id }) => (ids.push(id) === 1 ? never() : null))
+    return drawn.number
+  })
+  await stage.deploy()
+
+  t.is(await stage.result(), 11)
+  t.deepEqual(ids, [ids[0], ids[0]])
+})
+
+slowTest('a saga has the same effects if its node crashes in any one of its steps and undos (W2, W4)', async (t) => {
+  const all = ['a', 'b', 'c', 'undo c', 'undo b', 'undo a']
+  for (const [i, crashed] of all.entries()) {
+    const calls: string[] = []
+    const effect = (name: string) => (calls.push(name) === i + 1 ? never() : name === 'c' && fail('no'))
+    const stage = await begun(async (ctx) => {
+      for (const name of 'abc')
+        await ctx.step(name, () => effect(name), { ...ONCE, undo: () => effect(`undo ${name}`) })
+    })
+    await stage.deploy()
+
+    t.is((await stage.error(t)).step, 'c')
+    t.deepEqual(calls, all.toSpliced(i, 0, crashed))
+  }
+})
+
+test('a race keeps its winner in a replay, however long the chains of promises are (W3)', async (t) => {
+  const stage = await begun(async (ctx) => {
+    const slow = ctx.sleep('slow', 100).then(() => 'slow')
+    const quick = (async () => {
+      await ctx.step('quick', () => {})
+      for (let i = 0; i < 50; i++) await undefined
+      return 'quick'
+    })()
+    const winner = await Promise.race([slow, quick])
+    await ctx.waitFor('go')
+    return winner
+  })
+  await stage.deploy()
+  await stage.during(stage.run.signal('go'))
+
+  t.is(await stage.result(), 'quick')
+})
+
+test('a step is retried with backoff, also after a timeout, and then fails with its cause', async (t) => {
+  const [starts, aborts]: [number[], string[]] = [[], []]
+  const stage: Stage = await Stage.start((ctx) =>
+    ctx.step(
+      'flaky',
+      ({ attempt, signal }) => {
+        starts.push(stage.world.nowMs)
+        signal.addEventListener('abort', () => aborts.push(signal.reason.name))
+        return attempt === 2 ? never() : fail(`no ${attempt}`)
+      },
+      { attempts: 4, backoff: { minMs: 1_000, maxMs: 3_000 }, timeoutMs: 500 },
+    ),
+  )
+  await stage.begin()
+
+  t.like(await stage.error(t), {
+    reason: 'failed',
+    step: 'flaky',
+    message: 'run "r" of flow: step "flaky" failed in attempt 4: no 4',
+    cause: { message: 'no 4', code: 'MINE' },
+  })
+  t.deepEqual(
+    starts.slice(1).map((time, i) => Math.floor((time - starts[i]!) / 500) * 500),
+    [1_000, 2_500, 3_000],
+  )
+  t.deepEqual(aborts, ['TimeoutError'])
+})
+
+test('retryIf ends a step at once, and the workflow can catch its error', async (t) => {
+  let attempts = 0
+  const stage = await begun((ctx) =>
+    ctx
+      .step('card', () => fail(`declined ${++attempts}`), { retryIf: ({ message }) => !message.startsWith('declined') })
+      .catch((error: WorkflowError) => (error.cause as Error).message),
+  )
+
+  t.is(await stage.result(), 'declined 1')
+})
+
+test('waits take signals once and in order, also earlier ones, and time out with null (W5)', async (t) => {
+  const stage = await begun(async (ctx) => {
+    await ctx.sleep('first', 1_000)
+    const got = []
+    for (let i = 0; i < 4; i++) got.push(await ctx.waitFor('go', { name: `go ${i}`, timeoutMs: 9_000 }))
+    return got
+  })
+  for (const id of ['x', 'x', 'y']) await stage.during(stage.run.signal('go', id, { id }))
+  await stage.world.advance(1_000)
+  await stage.deploy()
+  await stage.during(stage.run.signal('go'))
+
+  t.deepEqual(await stage.result(), ['x', 'y', true, null])
+  await t.throwsAsync(stage.during(stage.run.signal('go')), { message: /has ended as completed/ })
+})
+
+test('a signal with an id that comes before the start is rejected, and can be repeated', async (t) => {
+  const stage = await Stage.start((ctx) => ctx.waitFor('go'))
+  const send = () => stage.during(stage.run.signal('go', 1, { id: 'one' }))
+
+  t.like(await t.throwsAsync(send()), { reason: 'not-found' })
+  await stage.begin()
+  await send()
+  t.is(await stage.result(), 1)
+})
+
+for (const storage of ['the embedded store', 'an engine'])
+  test(`a month of sleep on ${storage} uses no memory, ends on time, and the run is removed later (W5)`, async (t) => {
+    const runtime = manualRuntime()
+    const system = await createSystem({ name: 'a', runtime, log: false })
+    if (storage === 'an engine') store(system, { engine: memoryEngine(system.clock) })
+    let replays = 0
+    const sleeper = workflow(Flow, async (ctx) => {
+      replays++
+      await ctx.sleep('month', 30 * DAY)
+      return ctx.step('wake', () => system.clock.now())
+    })
+    const runs = workflows(system, sleeper, { shards: 1, keepMs: DAY, idleMs: 100 })
+    await within(runtime, runs.start('r', null))
+    await runtime.advance(3_000)
+    await runtime.skip(29 * DAY)
+    await runtime.advance(3_000)
+    t.is(replays, 1)
+
+    await runtime.skip(DAY)
+    t.true(Number(await within(runtime, runs.get('r').result())) >= 30 * DAY)
+    t.is(replays, 2)
+    await runtime.skip(DAY)
+    await runtime.advance(3_000)
+    t.like(await t.throwsAsync(within(runtime, runs.get('r').result())), { reason: 'not-found' })
+  })
+
+test('a failure waits for running steps, and then undoes all that started in reverse order (W4)', async (t) => {
+  const { calls, step } = recorder()
+  const stage: Stage = await Stage.start(async (ctx) => {
+    await ctx.step('a', () => 7, { undo: ({ result }) => calls.push(`undo a ${result}`) })
+    const slow = () => stage.world.sleep(500).then(() => calls.push('slow ended'))
+    await Promise.all([step(ctx, 'slow', slow), step(ctx, 'bad', () => fail('no')), ctx.sleep('nap', DAY)])
+    await step(ctx, 'unreached')
+  })
+  await stage.begin()
+
+  t.is((await stage.error(t)).step, 'bad')
+  t.deepEqual(calls, ['slow', 'bad', 'slow ended', 'undo bad', 'undo slow', 'undo a 7'])
+  t.true((await stage.timeline()).includes('sleep nap cancelled'))
+})
+
+test('a cancel aborts the running step, which a crash does not start again, and undoes it (W4)', async (t) => {
+  const { calls, step } = recorder()
+  const stage = await begun(async (ctx) => {
+    await step(ctx, 'a')
+    const work = ({ signal }: { signal: AbortSignal }) => {
+      signal.addEventListener('abort', () => calls.push('aborted'))
+      return never()
+    }
+    await ctx.step('deaf', work, { undo: ({ result }) => calls.push(`undo deaf ${result}`) })
+  })
+
+  t.true(await stage.during(stage.run.cancel('changed my mind')))
+  t.false(await stage.during(stage.run.cancel()))
+  t.like(await stage.during(stage.run.status()), { status: 'undoing', pending: ['deaf'] })
+  await stage.deploy()
+  t.like(await stage.error(t), { reason: 'cancelled', message: 'run "r" of flow: changed my mind' })
+  t.deepEqual(calls, ['a', 'aborted', 'undo deaf undefined', 'undo a'])
+})
+
+test('an undo that keeps failing blocks the run, and no earlier undo overtakes it (W4)', async (t) => {
+  const { calls, step } = recorder()
+  let isDown = true
+  const stage = await begun(async (ctx) => {
+    await step(ctx, 'a')
+    await ctx.step('b', () => {}, { attempts: 2, backoff: { minMs: 10 }, undo: () => isDown && fail('down') })
+    fail('no')
+  })
+
+  t.like(await stage.error(t), { reason: 'blocked', step: 'b', retryable: true, cause: { message: 'down' } })
+  t.deepEqual(calls, ['a'])
+  isDown = false
+  await stage.world.advance(2_000)
+  t.is((await stage.error(t)).reason, 'failed')
+  t.deepEqual(calls, ['a', 'undo a'])
+})
+
+test('retry keeps results and handled failures, and repeats undone steps with new ids', async (t) => {
+  const calls: [name: string, id: string][] = []
+  let isDown = true
+  const stage = await begun(async (ctx) => {
+    const step = (name: string, work = () => {}, undo?: () => void) =>
+      ctx.step(name, ({ id }) => calls.push([name, id]) && work(), { ...ONCE, ...(undo && { undo }) })
+    await step('handled', () => fail('no')).catch(() => ctx.waitFor('go', { timeoutMs: 1 }))
+    await Promise.all([step('kept'), step('undone', undefined, () => {})])
+    await step('later')
+    await step('last', () => isDown && fail('down'))
+    return 'done'
+  })
+  await stage.error(t)
+  const first = new Map(calls.splice(0))
+  isDown = false
+
+  t.true(await stage.during(stage.run.retry()))
+  t.is(await stage.result(), 'done')
+  t.deepEqual(
+    calls.map(([name, id]) => [name, id === first.get(name)]),
+    [
+      ['undone', false],
+      ['later', true],
+      ['last', true],
+    ],
+  )
+  t.false(await stage.during(stage.run.retry()))
+})
+
+test('children run in parallel, and a failed one cancels the others before the parent is undone', async (t) => {
+  const { calls, step } = recorder()
+  const stage = await begun(
+    async (ctx) => {
+      await step(ctx, 'parent')
+      const twice = await ctx.child('first', Child, 21, { undo: ({ result }) => calls.push(`undo first ${result}`) })
+      await Promise.all([ctx.child('sleeper', Child, 'sleep'), ctx.child('bad', Child, `no ${twice}`)])
+    },
+    async (ctx, input) => {
+      if (typeof input === 'number') return 2 * input
+      if (input === 'sleep') await step(ctx, 'child')
+      await ctx.sleep('nap', input === 'sleep' ? DAY : 500)
+      fail(String(input))
+    },
+  )
+
+  t.like(await stage.error(t), { step: 'bad', message: 'run "r" of flow: child "bad" failed: no 42' })
+  t.deepEqual(calls, ['parent', 'child', 'undo child', 'undo first 42', 'undo parent'])
+})
+
+test('retry of a parent retries its failed child, and repeats no completed one', async (t) => {
+  const { calls, step } = recorder()
+  let isDown = true
+  const stage = await begun(
+    async (ctx) => [await step(ctx, 'a'), await ctx.child('x', Child, 'good'), await ctx.child('y', Child, 'bad')],
+    (ctx, input) => step(ctx, String(input), () => (input === 'bad' && isDown ? fail('down') : input)),
+  )
+  await stage.error(t)
+  isDown = false
+  await stage.during(stage.run.retry())
+
+  t.deepEqual(await stage.result(), ['a', 'good', 'bad'])
+  t.deepEqual(calls, ['a', 'good', 'bad', 'undo bad', 'undo a', 'a', 'bad'])
+})
+
+test('a run that returns cancels its open calls, and warns about a step that never ran', async (t) => {
+  const stage = await begun(async (ctx) => {
+    await Promise.race([ctx.step('hang', never), ctx.sleep('limit', 100)])
+    void ctx.step('forgotten', () => {})
+  })
+
+  await stage.result()
+  t.deepEqual(await stage.timeline(), ['step hang cancelled', 'sleep limit completed'])
+  t.regex(stage.log.join(), /^step "forgotten" never ran/)
+})
+
+test('follow shows the progress, list selects by status, and result can stop waiting', async (t) => {
+  const stage = await Stage.start(async (ctx, input) => input ?? ctx.sleep('nap', 1_000).then(() => ctx.waitFor('go')))
+  const seen: string[] = []
+  stage.run.follow().subscribe((info) => info && seen.push(`${info.status} ${info.steps} ${info.pending}`))
+  await stage.during(stage.runs.run('done', 1))
+  await stage.begin()
+  const listed = async (status: 'running' | 'completed') => {
+    const ids: string[] = []
+    for await (const { id } of stage.runs.list({ status })) ids.push(id)
+    return ids
+  }
+
+  t.deepEqual(await stage.during(Promise.all([listed('running'), listed('completed')])), [['r'], ['done']])
+  t.like(await t.throwsAsync(stage.during(stage.run.result({ timeoutMs: 2_000 }))), { reason: 'timeout' })
+  await t.throwsAsync(stage.during(stage.run.result({ signal: AbortSignal.abort(new Error('gone')) })), {
+    message: 'gone',
+  })
+  await stage.during(stage.run.signal('go'))
+  await stage.world.advance(100)
+  t.deepEqual(seen, ['running 0 nap', 'running 1 go', 'completed 2 '])
+})
+
+// Changed code
+
+/** A workflow with the steps of these names. `go` is a wait. */
+function stepsOf(step: ReturnType<typeof recorder>['step'], ...names: string[]): Code {
+  return async (ctx) => {
+    const results = []
+    for (const name of names) results.push(await (name === 'go' ? ctx.waitFor('go') : step(ctx, name)))
+    return results.join()
+  }
+}
+
+test('a run continues when steps were added or reordered (W6)', async (t) => {
+  const { calls, step } = recorder()
+  const stage = await begun(stepsOf(step, 'a', 'b', 'go'))
+  await stage.deploy(async (ctx, input) => {
+    const { list } = (await step(ctx, 'first', () => ({ list: [1] }))) as { list: number[] }
+    return [...list.map(String), await stepsOf(step, 'b', 'middle', 'a', 'go', 'last')(ctx, input)].join()
+  })
+  await stage.during(stage.run.signal('go'))
+
+  t.is(await stage.result(), '1,b,middle,a,true,last')
+  t.deepEqual(calls, ['a', 'b', 'first', 'middle', 'last'])
+})
+
+test('an open step continues after a step that was added in front of it (W6)', async (t) => {
+  const { calls, step } = recorder()
+  const stage = await begun((ctx) => step(ctx, 'open', never))
+  await stage.deploy(stepsOf(step, 'added', 'open'))
+
+  t.is(await stage.result(), 'added,open')
+  t.deepEqual(calls, ['open', 'added', 'open'])
+})
+
+test('a cancel undoes the saved steps behind an added one (W4, W6)', async (t) => {
+  const { calls, step } = recorder()
+  const stage = await begun(stepsOf(step, 'a', 'go'))
+  await stage.deploy(stepsOf(step, 'added', 'a', 'go'))
+  await stage.during(stage.run.cancel())
+
+  t.is((await stage.error(t)).reason, 'cancelled')
+  t.deepEqual(calls, ['a', 'added', 'undo a', 'undo added'])
+})
+
+for (const [change, codeOf] of Object.entries<(step: ReturnType<typeof recorder>['step']) => Code>({
+  renamed: (step) => stepsOf(step, 'a', 'pay', 'go', 'z'),
+  removed: (step) => stepsOf(step, 'a', 'go', 'z'),
+  'turned into a sleep': (step) => async (ctx) => [await step(ctx, 'a'), await ctx.sleep('charge', 1)],
+}))
+  test(`a run whose step was ${change} is blocked without an effect, and resumes after a fix (W6)`, async (t) => {
+    const { calls, step } = recorder()
+    const stage = await begun(stepsOf(step, 'a', 'charge', 'go', 'z'))
+    await stage.deploy(codeOf(step), 2)
+    await stage.during(stage.run.signal('go'))
+
+    const error = await stage.error(t)
+    t.like(error, { reason: 'blocked', step: 'charge' })
+    t.regex(
+      error.message,
+      /the history has "charge" as a step, but the code (no longer reaches it|calls it as a sleep)/,
+    )
+    t.deepEqual(calls, ['a', 'charge'])
+
+    await stage.deploy((ctx, input) => stepsOf(step, 'a', ctx.version < 2 ? 'charge' : 'pay', 'go', 'z')(ctx, input), 2)
+    await stage.world.advance(5_000)
+    t.deepEqual(calls, ['a', 'charge', 'z'])
+    t.is(await stage.result(), 'a,charge,true,z')
+  })
+
+test('a renamed step takes the result of its former name (W6)', async (t) => {
+  const stage = await begun(stepsOf(recorder().step, 'charge', 'go'))
+  await stage.deploy((ctx) => Promise.all([ctx.step('pay', () => 'pay', { formerly: 'charge' }), ctx.waitFor('go')]))
+  await stage.during(stage.run.signal('go'))
+
+  t.deepEqual(await stage.result(), ['charge', true])
+})
+
+test('an open undo continues after a step that was added in front of it (W4, W6)', async (t) => {
+  const { calls, step } = recorder()
+  const stage = await begun((ctx) => ctx.step('a', () => fail('no'), { ...ONCE, undo: never }))
+  await stage.deploy(stepsOf(step, 'added', 'a'))
+
+  t.is((await stage.error(t)).step, 'a')
+  t.deepEqual(calls, ['added', 'undo a', 'undo added'])
+})
+
+test('a run that an added step has stopped resumes after a rollback (W6)', async (t) => {
+  const { step } = recorder()
+  const stage = await begun(stepsOf(step, 'a', 'go'))
+  await stage.deploy(async (ctx, input) => {
+    await ctx.step('check', () => fail('broken'), ONCE)
+    return stepsOf(step, 'a', 'go')(ctx, input)
+  })
+  await stage.during(stage.run.signal('go'))
+
+  t.regex((await stage.error(t)).message, /has "a" as a step, but step "check" failed/)
+  await stage.deploy(stepsOf(step, 'a', 'go'))
+  t.is(await stage.result(), 'a,true')
+})
+
+test('a run of a newer version waits for a node with that version (W6)', async (t) => {
+  const code: Code = async (ctx) => [await ctx.waitFor('go'), ctx.version]
+  const stage = await Stage.start(code)
+  await stage.deploy(code, 2)
+  await stage.begin()
+  await stage.deploy(code, 1)
+  await stage.during(stage.run.signal('go'))
+
+  t.regex((await stage.error(t)).message, /needs version 2 .* has version 1/)
+  await stage.deploy(code, 2)
+  t.deepEqual(await stage.result(), [true, 2])
+})
+
+// Bad input
+
+test('a mistake fails its own run with a clear error, after the undo', async (t) => {
+  const large = new Uint8Array(600_000)
+  const mistakes: [RegExp, Code][] = [
+    [/"name" must be unique within the run.*got "a"/, (ctx) => ctx.step('a', () => {}).catch(() => 'caught')],
+    [/"name" must be a string of 1 to 80/, (ctx) => ctx.step('x'.repeat(81), () => {})],
+    [/step "s" cannot be saved: its result has 600005 bytes/, (ctx) => ctx.step('s', () => large)],
+    [/step "s" cannot be saved: .*function/, (ctx) => ctx.step('s', () => ({ f() {} }))],
+    [/the result has 600005 bytes/, async () => large],
+    [/step "s" cannot start: its input has/, (ctx) => ctx.child('s', Flow, large)],
+    [/step "s" cannot start: .*has joined/, (ctx) => ctx.child('s', Child, 1)],
+    [/step "s" cannot start: .*did you mean "attempts"/, (ctx) => ctx.step('s', () => {}, { attemps: 1 } as object)],
+    [/step "s" cannot start: .*got NaN/, (ctx) => ctx.sleep('s', new Date('no date'))],
+    [
+      /step "s" failed in attempt 1: it took more than 50 ms/,
+      (ctx) => ctx.step('s', never, { ...ONCE, timeoutMs: 50 }),
+    ],
+    [/not by a step/, (ctx) => ctx.step('s', () => ctx.sleep('inner', 1), ONCE)],
+    [/awaits something other than a step/, never],
+    [/thrown: null/, () => Promise.reject(null)],
+    [/x\ufffd$/, async () => fail(`${'x'.repeat(999)}😀`)],
+  ]
+  const undone = new Set<string>()
+  const stage = await Stage.start(async (ctx, input) => {
+    await ctx.step('a', () => {}, { undo: () => undone.add(ctx.key) })
+    return mistakes[Number(input)]?.[1](ctx, input) ?? 'fine'
+  })
+
+  for (const [i, [message]] of mistakes.entries())
+    await t.throwsAsync(stage.during(stage.runs.run(String(i), i)), { instanceOf: WorkflowError, message })
+  t.is(undone.size, mistakes.length)
+  t.is(await stage.during(stage.runs.run('good', -1)), 'fine')
+  t.like(await t.throwsAsync(stage.runs.start('large', large)), { reason: 'limit' })
+  await t.throwsAsync(stage.run.signal('go', Symbol()), { code: 'NOT_SERIALIZABLE' })
+})
+
+slowTest('a run starts more calls than an entity has alarms, and more child input than a turn holds', async (t) => {
+  const stage = await begun(
+    async (ctx) => {
+      const numbers = await Promise.all(Array.from({ length: 1_100 }, (_, i) => ctx.step(`s${i}`, () => i)))
+      await ctx.waitFor('go')
+      const sizes = Array.from({ length: 8 }, (_, i) => ctx.child(`c${i}`, Child, new Uint8Array(500_000)))
+      return [numbers.length, numbers.every((number, i) => number === i), new Set(await Promise.all(sizes))]
+    },
+    async (_, input) => (input as Uint8Array).length,
+  )
+  await stage.world.advance(3_000)
+  await stage.deploy()
+  await stage.during(stage.run.signal('go'))
+
+  t.deepEqual(await stage.result(), [1_100, true, new Set([500_000])])
+})
+
+slowTest('a run fails at the limits of its history, and refuses too many signals', async (t) => {
+  const stage = await Stage.start(async (ctx, input) => {
+    if (input === undefined) return ctx.sleep('deaf', DAY)
+    for (let i = 0; ; i++) await ctx.step(`s${i}`, () => new Uint8Array(Number(input)))
+  })
+  await stage.begin()
+  await stage.during(Promise.all(Array.from({ length: 1_000 }, () => stage.run.signal('go'))))
+
+  await t.throwsAsync(stage.during(stage.run.signal('go')), { message: /1000 signals that no wait has taken/ })
+  await t.throwsAsync(stage.during(stage.runs.run('bytes', 500_000)), { message: /"s16" cannot be saved: .* 8 MiB/ })
+  // These steps take several seconds.
+  if (times(0, 1) === 0) return
+  await t.throwsAsync(stage.during(stage.runs.run('steps', 0)), { message: /"s10000" cannot start: .* 10000 steps/ })
+})

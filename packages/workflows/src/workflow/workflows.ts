@@ -1,0 +1,260 @@
+import {
+  type ActorSystem,
+  type AskOptions,
+  checkOptions,
+  is,
+  type Payload,
+  requireOptions,
+  SystemStoppedError,
+} from '@troupe/core'
+import { copyState, onAbort, type RunView, statusParts } from '@troupe/core/internal'
+import {
+  type Entities,
+  type EntitiesOptions,
+  type EntityAskOptions,
+  type EntityListOptions,
+  type EntityRef,
+  entities,
+  type Live,
+} from '@troupe/data'
+import { type RunError, runError, WorkflowError } from './errors.ts'
+import { decode, encode, type HistoryEntry } from './history.ts'
+import {
+  infoOf,
+  type Outcome,
+  type RunInfo,
+  type RunMessages,
+  type RunState,
+  type RunStatus,
+  STATUSES,
+} from './messages.ts'
+import { isName } from './replay.ts'
+import { runEntity } from './run.ts'
+import type { Input, Result, SignalName, Workflow, WorkflowShape } from './workflow.ts'
+
+const KEEP_MS = 7 * 24 * 3_600_000
+/** Most runs are either busy, or wait for a long time. */
+const IDLE_MS = 5_000
+const SHOWN_RUNS = 50
+const SHOWN_ENTRIES = 500
+const WAIT_OPTIONS = {
+  timeoutMs: is.number(0, Number.POSITIVE_INFINITY),
+  signal: is.objectWith('an AbortSignal', 'addEventListener'),
+} as const
+
+/** The options of `entities` apply, but `idleMs` defaults to 5,000. */
+export interface WorkflowsOptions extends EntitiesOptions {
+  /** The time after its end at which a run is removed, at least 1,000. Default 7 days. */
+  readonly keepMs?: number
+}
+
+/**
+ * Joins a workflow of a cluster. Call it on every node, with the same options.
+ *
+ * ```ts
+ * const checkouts = workflows(system, checkout)
+ * const receipt = await checkouts.run('order-1', order)
+ * ```
+ * @throws {InvalidOptionError | UnknownOptionError | NameTakenError}
+ */
+export function workflows<P extends WorkflowShape>(
+  system: ActorSystem,
+  definition: Workflow<P>,
+  { keepMs = KEEP_MS, idleMs = IDLE_MS, ...options }: WorkflowsOptions = {},
+): Workflows<P> {
+  requireOptions(
+    'workflows',
+    { definition, keepMs },
+    {
+      definition: is.objectWith('the result of workflow(...)', 'code'),
+      keepMs: is.number(1_000, Number.POSITIVE_INFINITY),
+    },
+  )
+  const counts = { started: 0, completed: 0, failed: 0, cancelled: 0, blocked: 0, steps: 0, failedAttempts: 0 }
+  const runs = entities(system, runEntity({ ...definition, system, keepMs, counts }), { ...options, idleMs })
+  const all = new Workflows<P>(system, runs)
+  system.extension(statusParts).add({
+    kind: 'workflows',
+    name: runs.name,
+    read: () => ({ ...counts }),
+    inspect: (query, timeoutMs) => inspect(system, all, query, timeoutMs),
+  })
+  return all
+}
+
+/** The runs of one workflow. */
+export class Workflows<P extends WorkflowShape> {
+  readonly #system: ActorSystem
+  /** The entities that store the runs, for `status`, `drain` and `undrain`. */
+  readonly entities: Pick<Entities<unknown>, 'name' | 'status' | 'drain' | 'undrain'>
+  readonly #runs: Entities<RunMessages>
+
+  constructor(system: ActorSystem, runs: Entities<RunMessages>) {
+    this.#system = system
+    this.#runs = this.entities = runs
+  }
+
+  /**
+   * Starts a run, unless one with that id exists. Repeat the call if its outcome is unknown.
+   *
+   * @returns whether the run is new, once it is saved
+   */
+  async start(id: string, input: Input<P>, options?: AskOptions): Promise<boolean> {
+    return this.#runs.get(id).ask('$start', { input: encode('the input', input), parent: null }, options)
+  }
+
+  /** Starts a run like `start`, and waits for its result. `timeoutMs` applies to each of the two. */
+  async run(id: string, input: Input<P>, options?: AskOptions): Promise<Result<P>> {
+    await this.start(id, input, options)
+    return this.get(id).result(options)
+  }
+
+  /** The run with an id, which need not exist. @throws {KeyspaceLimitError} */
+  get(id: string): WorkflowRun<P> {
+    return new WorkflowRun(this.#system, this.#runs.get(id))
+  }
+
+  /** Yields the runs in the order of their ids, and loads none of them into memory. */
+  async *list({
+    status,
+    ...range
+  }: Omit<EntityListOptions, 'where'> & { readonly status?: RunStatus } = {}): AsyncGenerator<
+    RunInfo,
+    void,
+    undefined
+  > {
+    checkOptions('list', { status }, { status: is.oneOf(...STATUSES) })
+    for await (const { key, state } of this.#runs.list<RunState>({ ...range, ...(status && { where: { status } }) })) {
+      const info = state === undefined ? null : infoOf(key, state)
+      if (info !== null) yield info
+    }
+  }
+}
+
+/** Reaches one run, from any node. */
+export class WorkflowRun<P extends WorkflowShape> {
+  readonly #system: ActorSystem
+  readonly #ref: EntityRef<RunMessages>
+
+  constructor(system: ActorSystem, ref: EntityRef<RunMessages>) {
+    this.#system = system
+    this.#ref = ref
+  }
+
+  /**
+   * Waits until the run has ended, by default without a time limit. A timeout or an abort does not affect the run.
+   *
+   * @returns rejects with a {@link WorkflowError} if the run has failed, was cancelled, is blocked or does not exist
+   */
+  async result(options: AskOptions = {}): Promise<Result<P>> {
+    checkOptions('result', options, WAIT_OPTIONS)
+    const { timeoutMs = Number.POSITIVE_INFINITY, signal } = options
+    const untilMs = this.#system.clock.now() + timeoutMs
+    let outcome = await this.#rest(untilMs, signal)
+    // The code may have been fixed since the run last checked it.
+    if (outcome.status === 'blocked') outcome = await this.#ref.ask('$advance', undefined, options)
+    if (isBusy(outcome)) outcome = await this.#rest(untilMs, signal)
+    if (outcome.status === 'completed') return decode(outcome.result) as Result<P>
+    throw this.#error(outcome.error ?? runError('not-found', 'no run has this id'))
+  }
+
+  /** Waits until the run is neither running nor undoing. */
+  #rest(untilMs: number, signal: AbortSignal | undefined): Promise<Outcome> {
+    const system = this.#system
+    const ends: ((() => void) | null)[] = []
+    const end = (): void => {
+      for (const task of ends) task?.()
+    }
+    return new Promise<Outcome>((resolve, reject) => {
+      const timer = system.after(untilMs - system.clock.now(), () =>
+        reject(this.#error(runError('timeout', 'it has not ended within timeoutMs, and continues'))),
+      )
+      const { unsubscribe } = this.#ref.follow('$outcome').subscribe({
+        next: (outcome) => {
+          if (isBusy(outcome)) return
+          // Unsubscribe now, before the follower polls again.
+          end()
+          resolve(outcome)
+        },
+        error: reject,
+        complete: () => reject(new SystemStoppedError(system.name, `await ${this.#ref.path}`)),
+      })
+      ends.push(unsubscribe, () => timer.cancel(), signal ? onAbort(signal, () => reject(signal.reason)) : null)
+    }).finally(end)
+  }
+
+  /** @returns null if no run has this id */
+  status(options?: AskOptions): Promise<RunInfo | null> {
+    return this.#ref.ask('$info', undefined, options)
+  }
+
+  /** Streams the `status`: the current one, and each later one. The run stays in memory while it is followed. */
+  follow(): Live<RunInfo | null> {
+    return this.#ref.follow('$info')
+  }
+
+  /** The input, the steps, the signals and the undos, in the order of their start. */
+  history(options?: AskOptions): Promise<HistoryEntry[]> {
+    return this.#ref.ask('$history', undefined, options)
+  }
+
+  /**
+   * Saves a signal, which waits for a `ctx.waitFor`. With an `id`, repeating the call has no second effect.
+   *
+   * @returns rejects with a {@link WorkflowError} if the run does not exist, has ended or is full
+   */
+  async signal<K extends SignalName<P>>(
+    name: K,
+    ...[payload, options]: [...payload: Payload<P, K>, options?: EntityAskOptions]
+  ): Promise<void> {
+    requireOptions('signal', { name }, { name: isName })
+    const signal = { name, payload: encode(`the signal "${name}"`, payload) }
+    const { id, ...waiting } = (options ?? {}) as EntityAskOptions
+    // The id would keep the refusal, also after the run has started.
+    const isEarly = id !== undefined && (await this.status(waiting)) === null
+    const refusal = isEarly
+      ? runError('not-found', 'no run has this id')
+      : await this.#ref.ask('$signal', signal, options as EntityAskOptions | undefined)
+    if (refusal !== null) throw this.#error(refusal)
+  }
+
+  /** Stops the run, and undoes its steps. @returns false if it does not exist, has ended or is already undoing */
+  async cancel(reason = 'the run was cancelled', options?: AskOptions): Promise<boolean> {
+    checkOptions('cancel', { reason }, { reason: is.string })
+    return this.#ref.ask('$cancel', reason, options)
+  }
+
+  /** Continues a failed, cancelled or blocked run. @returns false for any other */
+  retry(options?: AskOptions): Promise<boolean> {
+    return this.#ref.ask('$retry', undefined, options)
+  }
+
+  #error(error: RunError): WorkflowError {
+    return new WorkflowError({ ...error, message: `run "${this.#ref.key}" of ${this.#ref.type}: ${error.message}` })
+  }
+}
+
+function isBusy({ status }: Outcome): boolean {
+  return status === 'running' || status === 'undoing'
+}
+
+/** Answers a console: with the timeline of the run `id`, or else with the first runs of a `status` and a `prefix`. */
+async function inspect<P extends WorkflowShape>(
+  system: ActorSystem,
+  all: Workflows<P>,
+  { id, status, prefix = '' }: Readonly<Record<string, string>>,
+  timeoutMs: number,
+): Promise<RunView | RunInfo[] | null> {
+  if (id === undefined) {
+    const runs: RunInfo[] = []
+    const filter = status === undefined ? {} : { status: status as RunStatus }
+    for await (const run of all.list({ ...filter, prefix, limit: SHOWN_RUNS, timeoutMs })) runs.push(run)
+    return runs
+  }
+  const run = all.get(id)
+  const [info, history] = await Promise.all([run.status({ timeoutMs }), run.history({ timeoutMs })])
+  const entries = history
+    .slice(-SHOWN_ENTRIES)
+    .map((one) => ({ ...one, value: one.value === undefined ? undefined : copyState(one.value, {}, system.clock) }))
+  return info && { ...info, entries, omitted: history.length - entries.length, nowMs: system.clock.wall() }
+}

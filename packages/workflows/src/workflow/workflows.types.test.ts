@@ -1,0 +1,34 @@
+import { type ActorSystem, protocol } from '@troupe/core'
+import { workflow, workflows } from '../index.ts'
+
+declare const system: ActorSystem
+const Pack = protocol<{ run: (tea: string) => number }>('pack')
+const Checkout = protocol<{
+  run: (order: { tea: string }) => string
+  decide: (yes: boolean) => void
+  poke: () => void
+}>('checkout')
+
+const checkouts = workflows(
+  system,
+  workflow(Checkout, async (ctx, { tea }) => {
+    const charge = await ctx.step('charge', async ({ id }) => ({ id }), { undo: ({ result }) => result?.id.length })
+    ;(await ctx.child('pack', Pack, tea)) satisfies number
+    ;(await ctx.waitFor('decide')) satisfies boolean | null
+    ;(await ctx.waitFor('poke')) satisfies true | null
+    // @ts-expect-error: the input of the child is a string
+    await ctx.child('pack', Pack, 1)
+    // @ts-expect-error: run is not a signal
+    await ctx.waitFor('run')
+    return charge.id
+  }),
+)
+
+checkouts.run('1', { tea: 'assam' }) satisfies Promise<string>
+void checkouts.get('1').signal('poke')
+// @ts-expect-error: the payload is a boolean
+void checkouts.get('1').signal('decide', 'yes')
+// @ts-expect-error: the input lacks the tea
+void checkouts.start('1', {})
+// @ts-expect-error: the result is a number
+workflow(Pack, async (_, tea) => tea)
