@@ -31,6 +31,7 @@ import { stashAndTimers } from '../scenarios/stash-and-timers.ts'
 import { strangers } from '../scenarios/strangers.ts'
 import { supervision } from '../scenarios/supervision.ts'
 import { systemMessages } from '../scenarios/system-messages.ts'
+import { workflows } from '../scenarios/workflows.ts'
 import { startDesk } from '../workloads/keyspace-desk.ts'
 import { paxosRegisters } from '../workloads/paxos-registers.ts'
 import { replicatedList } from '../workloads/replicated-list.ts'
@@ -327,6 +328,8 @@ export const catalogue: readonly Mutant[] = [
   ),
   // Entities: `ctx.followers` has the open subscriptions.
   mutant('followers-stay', entityPrograms, stayingFollowers),
+  // Workflows: the result of a step is saved before the next step starts.
+  mutant('step-before-the-save', workflows, earlyAcknowledgements),
   // Store: a folder with missing files does not become an empty one.
   mutant('incomplete-folder-is-emptied', operatorMistakes, { disk: tidyingDisk }),
   // Store: a wrong clock expires nothing early.

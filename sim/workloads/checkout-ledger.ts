@@ -1,0 +1,130 @@
+import type { Clock } from '@troupe/core'
+import type { HistoryEntry, RunInfo } from '@troupe/workflows'
+
+/** The steps of a checkout that have an undo, in the order of their calls. */
+export const UNDOABLE = ['audit', 'reserve', 'charge', 'pack', 'ship'] as const
+
+/** The input of a checkout. */
+export interface Plan {
+  readonly key: string
+  /** This step fails permanently until the run is retried, after its effect. */
+  readonly fails: string | null
+  /** The first attempt of this step or undo fails. */
+  readonly flaky: string
+  /** The node crashes once in this step or undo. */
+  readonly crash: { readonly at: string; readonly isAfterEffect: boolean }
+  readonly sleepMs: number
+  readonly waitMs: number
+}
+
+/** The result of a step. Each attempt returns another `token`. */
+export interface Receipt {
+  readonly name: string
+  readonly id: string
+  readonly token: number
+}
+
+/** The results that the code has seen, by the name under which it asked for them. */
+export type Seen = Readonly<Record<string, Receipt>>
+
+/** The facts about one run that its clients and steps have reported. */
+export class RunRecord {
+  readonly plan: Plan
+  /** The answers of `start`. */
+  readonly starts: boolean[] = []
+  /** `sent` has an unknown outcome. */
+  signal: 'sent' | 'saved' | null = null
+  cancel: 'sent' | 'saved' | null = null
+  /** A retry repeats steps, so only the laws about effects apply afterwards. */
+  isRetried = false
+  hasCrashed = false
+  chargedMs = Number.POSITIVE_INFINITY
+  readonly tokens: Map<string, number> = new Map()
+  /** The names of the steps whose effects stand, by id. */
+  readonly effects: Map<string, string> = new Map()
+
+  constructor(plan: Plan) {
+    this.plan = plan
+  }
+}
+
+/** The outside systems of all runs. They apply an id once, and never after its undo. */
+export class Ledger {
+  readonly runs: Map<string, RunRecord> = new Map()
+  readonly clock: Clock
+  /** The first one. */
+  violation: string | null = null
+  readonly #undone = new Set<string>()
+  #tokens = 0
+
+  constructor(clock: Clock) {
+    this.clock = clock
+  }
+
+  #check(holds: boolean, law: string, { plan }: RunRecord, problem: string): void {
+    if (!holds) this.violation ??= `${law}: run ${plan.key} ${problem}`
+  }
+
+  /** Checks the results that a step or the end of a run is based on. */
+  saw(run: RunRecord, seen: Seen): void {
+    for (const [name, receipt] of Object.entries(seen)) {
+      this.#check(receipt.name.startsWith(name), 'W6', run, `got the result of ${receipt.name} for ${name}`)
+      if (!run.tokens.has(name)) run.tokens.set(name, receipt.token)
+      this.#check(run.isRetried || run.tokens.get(name) === receipt.token, 'W3', run, `saw two results of ${name}`)
+    }
+  }
+
+  apply(run: RunRecord, name: string, id: string): Receipt {
+    const nowMs = this.clock.now()
+    if (name === 'charge') run.chargedMs = Math.min(run.chargedMs, nowMs)
+    if (name === 'ship') this.#check(nowMs + 1 >= run.chargedMs + run.plan.sleepMs, 'W5', run, 'woke early')
+    if (rankOf(name) !== -1 && !this.#undone.has(id) && !run.effects.has(id)) {
+      this.#check(![...run.effects.values()].includes(name), 'W2', run, `ran ${name} under two ids`)
+      run.effects.set(id, name)
+    }
+    return { name, id, token: ++this.#tokens }
+  }
+
+  undo(run: RunRecord, name: string, id: string): void {
+    if (this.#undone.has(id)) return
+    this.#undone.add(id)
+    run.effects.delete(id)
+    // A child that fails undoes its own steps, before its parent knows.
+    const later = name === 'pack' ? undefined : [...run.effects.values()].find((one) => rankOf(one) > rankOf(name))
+    this.#check(later === undefined, 'W4', run, `undid ${name} before ${later}`)
+  }
+
+  /** Checks a run after all faults. @param result null unless it has completed */
+  audit(run: RunRecord, info: RunInfo | null, history: readonly HistoryEntry[], result: Seen | null): void {
+    const { plan, starts, effects, isRetried, cancel, signal } = run
+    const status = info?.status ?? 'missing'
+    this.#check(starts.filter(Boolean).length <= 1, 'W1', run, 'started twice')
+    const expected = [
+      ...(starts.length === 0 ? ['missing'] : []),
+      ...(cancel === null ? [] : ['cancelled']),
+      ...(cancel === 'saved' && !isRetried ? [] : plan.fails === null ? ['completed'] : ['failed']),
+      ...(isRetried ? ['completed'] : []),
+    ]
+    this.#check(
+      expected.includes(status),
+      'end',
+      run,
+      `is ${status}, not ${expected}: ${info?.error?.message ?? info?.pending}`,
+    )
+    const standing = UNDOABLE.filter((name) => [...effects.values()].includes(name))
+    const wanted = UNDOABLE.filter((name) => result?.[name] !== undefined)
+    this.#check(`${standing}` === `${wanted}`, result ? 'W2' : 'W4', run, `is ${status} with the effects [${standing}]`)
+    this.saw(run, result ?? {})
+    if (isRetried) return
+    const signals = history.filter(({ kind }) => kind === 'signal')
+    const counts = signal === 'saved' ? [1] : signal === 'sent' ? [0, 1] : [0]
+    this.#check(counts.includes(signals.length), 'W5', run, `has ${signals.length} signals`)
+    const wait = history.find(({ kind }) => kind === 'wait')
+    const isMissed = wait?.status === 'timed-out' && signals.some(({ startedMs }) => startedMs < wait.endedMs! - 1)
+    this.#check(!isMissed, 'W5', run, 'timed out after its signal')
+  }
+}
+
+function rankOf(name: string): number {
+  return (UNDOABLE as readonly string[]).indexOf(name)
+}
