@@ -3,6 +3,8 @@ import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { KeyspaceStatus, Row } from '@troupe/data'
+import { checkOut } from './checkout/demo.ts'
+import { serveCheckouts } from './checkout/server.ts'
 import { type Started, serve } from './server.ts'
 import type { Order, Tea } from './shop.ts'
 
@@ -103,4 +105,6 @@ async function main(): Promise<void> {
 
 const [role, name = '', ...seeds] = process.argv.slice(2)
 if (role === 'serve') await serve(name, seeds)
+else if (role === 'checkout') await checkOut(new URL(import.meta.url), Number(name || 500))
+else if (role?.startsWith('{')) await serveCheckouts(JSON.parse(role))
 else await main()

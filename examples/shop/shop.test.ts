@@ -6,6 +6,7 @@ import { type ActorSystem, createSystem, memorySeeds } from '@troupe/core'
 import { memoryNetwork } from '@troupe/transport-memory'
 import test from 'ava'
 import { bundlePrograms } from '../../scripts/testing/bundle-programs.ts'
+import { noPostgres, PostgresServer } from '../../scripts/testing/postgres-server.ts'
 import { slowTest } from '../../scripts/testing/slow-suite.ts'
 import { openShop, type Shop } from './shop.ts'
 
@@ -60,3 +61,29 @@ slowTest('no order is lost while one of five processes is killed, one is added a
   const { stdout } = await promisify(execFile)(process.execPath, [programs.path(main)], { timeout: 170_000 })
   t.regex(stdout, /\nnothing is lost\n$/)
 })
+
+/** The full demonstration has 500. */
+const CHECKOUTS = process.env.CHECKOUTS ?? '60'
+
+for (const storage of ['disks', 'PostgreSQL']) {
+  const title = `on ${storage}, cards and stock agree with all checkouts after two kills and a rolling update`
+  if (storage === 'PostgreSQL' && noPostgres !== null) test.skip(`${title} [${noPostgres}]`, () => {})
+  else
+    slowTest(title, async (t) => {
+      t.timeout(180_000)
+      const main = fileURLToPath(new URL('main.ts', import.meta.url))
+      const programs = await bundlePrograms([main])
+      const database = storage === 'disks' ? null : await PostgresServer.start()
+      t.teardown(() => Promise.all([database?.stop(), programs.remove()]))
+      const options = { env: { ...process.env, SHOP_DATABASE_URL: database?.url }, timeout: 170_000 }
+      const { stdout } = await promisify(execFile)(
+        process.execPath,
+        [programs.path(main), 'checkout', CHECKOUTS],
+        options,
+      )
+
+      t.deepEqual([stdout.match(/kill -9/g)?.length, stdout.match(/update of/g)?.length], [2, 3])
+      t.regex(stdout, /\n[1-9]\d* completed, [1-9]\d* failed, [1-9]\d* cancelled\n/)
+      t.regex(stdout, /\nthe cards and the stock agree with every run\n$/)
+    })
+}

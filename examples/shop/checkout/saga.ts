@@ -1,0 +1,75 @@
+import { type ActorSystem, protocol } from '@troupe/core'
+import { entities, entity, query } from '@troupe/data'
+import { workflow, workflows } from '@troupe/workflows'
+import { type Cards, isTransient } from './cards.ts'
+
+export interface Order {
+  readonly tea: string
+  readonly card: string
+  readonly cents: number
+}
+
+/** Larger orders need an approval. */
+export const APPROVAL_CENTS = 5_000
+const DAY = 86_400_000
+
+interface Stock {
+  /** @returns whether the reservation holds a tea */
+  reserve: (id: string) => boolean
+  release: (id: string) => void
+  left: () => number
+}
+
+interface Checkout {
+  /** @returns the id of the charge */
+  run: (order: Order) => string
+  decide: (isApproved: boolean) => void
+}
+
+export type Checkouts = ReturnType<typeof openCheckouts>
+
+/** @param release 2 adds a step, while runs of release 1 are in progress */
+export function openCheckouts(system: ActorSystem, cards: Cards, teasOfEach: number, release: number) {
+  const tea = entity(protocol<Stock>('stock'), (ctx) => {
+    const state = ctx.state({ left: teasOfEach })
+    // A released id stays, so that a late duplicate of its reservation takes no tea.
+    const isHeld = ctx.rows<boolean, string>('reservations')
+    return {
+      reserve: async (id) => {
+        const known = await isHeld.get(id)
+        if (known !== undefined || state.left === 0) return known ?? false
+        isHeld.put(id, true)
+        state.left--
+        return true
+      },
+      release: async (id) => {
+        if (await isHeld.get(id)) state.left++
+        isHeld.put(id, false)
+      },
+      left: query(() => state.left),
+    }
+  })
+  const stock = entities(system, tea)
+
+  const retries = { attempts: 8, backoff: { minMs: 50, maxMs: 1_000 } }
+  const checkout = workflow(protocol<Checkout>('checkout'), async (ctx, { tea, card, cents }) => {
+    const shelf = stock.get(tea)
+    const undo = ({ id }: { id: string }) => shelf.ask('release', id)
+    if (!(await ctx.step('reserve', ({ id }) => shelf.ask('reserve', id), { ...retries, undo })))
+      throw new Error('sold out')
+    if (release >= 2) await ctx.step('verify', ({ signal }) => cards.verify(card, signal), { ...retries, attempts: 20 })
+    const charge = await ctx.step(
+      'charge',
+      ({ id, signal }) => cards.charge(id, { card, cents }, signal).then(() => id),
+      {
+        ...retries,
+        timeoutMs: 1_000,
+        retryIf: isTransient,
+        undo: ({ id, signal }) => cards.refund(id, signal),
+      },
+    )
+    if (cents >= APPROVAL_CENTS && !(await ctx.waitFor('decide', { timeoutMs: DAY }))) throw new Error('not approved')
+    return charge
+  })
+  return { stock, runs: workflows(system, checkout) }
+}

@@ -1,0 +1,61 @@
+import { createServer, type IncomingMessage } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { json } from 'node:stream/consumers'
+import { serveConsole } from '@troupe/console'
+import { createSystem } from '@troupe/core'
+import { nodeDisk } from '@troupe/core/node-disk'
+import { store } from '@troupe/data'
+import { postgres } from '@troupe/data/postgres'
+import { webSocketTransport } from '@troupe/transport-ws'
+import { WorkflowError } from '@troupe/workflows'
+import pg from 'pg'
+import type { ServerOptions } from '../../bank/server.ts'
+import { Cards } from './cards.ts'
+import { type Checkouts, type Order, openCheckouts } from './saga.ts'
+
+/** Runs one server. It sends its parent its addresses, and then `ready` when all replicas have caught up. */
+export async function serveCheckouts({ name, port, seeds, folder }: ServerOptions): Promise<void> {
+  process.on('disconnect', () => process.exit())
+  const { SHOP_DATABASE_URL: connectionString, SHOP_CARDS_URL = '', SHOP_TEAS, SHOP_RELEASE } = process.env
+  const engine = connectionString === undefined ? null : postgres(new pg.Pool({ connectionString }), { schema: 'shop' })
+  const system = await createSystem({
+    name,
+    transport: webSocketTransport({ port }),
+    ...(engine === null ? { seeds, membership: { minMembers: 2 } } : { membership: engine.membership }),
+    stopOnSignals: true,
+    exitWhenDown: true,
+    log: false,
+  })
+  store(system, engine === null ? { disk: nodeDisk(folder) } : { engine })
+  const checkouts = openCheckouts(system, new Cards(SHOP_CARDS_URL), Number(SHOP_TEAS), Number(SHOP_RELEASE))
+  const dashboard = await serveConsole(system)
+  const http = createServer((request, response) => {
+    const answering = request.url === '/dashboard' ? Promise.resolve(dashboard.url) : answer(checkouts, request)
+    answering.then(
+      (body) => response.end(JSON.stringify(body ?? null)),
+      (error: Error) => response.writeHead(error instanceof WorkflowError ? 409 : 503).end(error.message),
+    )
+  })
+  system.onStop('before-stop', 'http', () => http.close().closeAllConnections())
+  await new Promise<void>((listening) => http.listen(0, '127.0.0.1', listening))
+  process.send?.({ address: system.address, url: `http://127.0.0.1:${(http.address() as AddressInfo).port}` })
+  const polling = setInterval(async () => {
+    const all = await Promise.all(
+      [checkouts.stock, checkouts.runs.entities].map((one) => one.status().catch(() => null)),
+    )
+    if (!all.every((status) => status?.isReady && status.missing === 0)) return
+    clearInterval(polling)
+    process.send?.('ready')
+  }, 100)
+}
+
+async function answer({ stock, runs }: Checkouts, request: IncomingMessage): Promise<unknown> {
+  const [, what, id = '', decision] = (request.url ?? '').split('/').map(decodeURIComponent)
+  if (what === 'stock') return stock.get(id).ask('left')
+  const run = runs.get(id)
+  if (request.method === 'PUT') return runs.start(id, (await json(request)) as Order)
+  if (request.method === 'DELETE') return run.cancel()
+  if (request.method === 'POST') return run.signal('decide', decision === 'approve', { id: 'decision' })
+  const info = await run.status()
+  return { ...info, charge: info?.status === 'completed' ? await run.result() : null }
+}
