@@ -178,6 +178,7 @@ const programPages = [
   'docs/data.md',
   'docs/entities.md',
   'docs/workflows.md',
+  'docs/queues.md',
   'docs/engines.md',
   'docs/replication.md',
 ].map((path) => {

@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net'
 import { type ActorSystem, actor, alwaysRestart, createSystem, protocol } from '@troupe/core'
 import { entities, entity, keyspace, memoryEngine, store } from '@troupe/data'
 import { memoryNetwork, memoryTransport } from '@troupe/transport-memory'
-import { workflow, workflows } from '@troupe/workflows'
+import { queue, workflow, workflows } from '@troupe/workflows'
 import test, { type ExecutionContext } from 'ava'
 import { chromium, type Page } from 'playwright-core'
 import { appearInConsole, serveConsole } from '../src/index.ts'
@@ -127,6 +127,21 @@ test.serial('the workflows page leads from a status to the timeline of a run, wh
   await page.getByRole('row', { name: /^reserve undo completed/ }).waitFor(PATIENCE)
   await page.getByRole('row', { name: /^charge failed .*declined/ }).waitFor(PATIENCE)
   t.is(await page.locator('.timeline rect').count(), 6)
+})
+
+test.serial('the queues page shows the counts, the oldest job and the failures', async (t) => {
+  const system = await createSystem({ name: 'a', log: false })
+  t.teardown(() => system.stop())
+  const mails = queue<string>(system, 'mails', { attempts: 1 })
+  await mails.add('ada', { id: 'welcome' })
+  const page = await open(t, (await serveConsole(system)).url, 1_280)
+
+  await page.getByRole('link', { name: 'Queues' }).click(PATIENCE)
+  await page.getByText(/^welcome, waiting for/).waitFor(PATIENCE)
+  mails.work((to) => Promise.reject(new Error(`<b>${to}</b> has no mailbox`)))
+  await page.getByText('<b>ada</b> has no mailbox').waitFor(PATIENCE)
+  await page.getByRole('row', { name: /^a 1 0 1 / }).waitFor(PATIENCE)
+  t.is(await page.locator('dt:text("Dead letters") + dd').textContent(), '1')
 })
 
 test.serial('the map keeps the nodes of a large cluster apart', async (t) => {

@@ -5,6 +5,7 @@ import { dataPage } from './data.js'
 import { entitiesPage } from './entities.js'
 import { html, render } from './html.js'
 import { groupsOf, problemsPage } from './problems.js'
+import { queuesPage } from './queues.js'
 import { followFrom } from './request.js'
 import { workflowsPage } from './workflows.js'
 
@@ -16,6 +17,7 @@ const PAGES = /** @type {const} */ ([
   ['data', 'Data', dataPage],
   ['entities', 'Entities', entitiesPage],
   ['workflows', 'Workflows', workflowsPage, 'workflows'],
+  ['queues', 'Queues', queuesPage, 'queue'],
   ['actors', 'Actors', actorsPage],
   ['problems', 'Problems', problemsPage],
 ])

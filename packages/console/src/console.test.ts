@@ -16,7 +16,7 @@ import { nodeDisk } from '@troupe/core/node-disk'
 import { manualRuntime } from '@troupe/core/testing'
 import { type Entities, entities, entity, keyspace } from '@troupe/data'
 import { memoryNetwork, memoryTransport } from '@troupe/transport-memory'
-import { workflow, workflows } from '@troupe/workflows'
+import { queue, workflow, workflows } from '@troupe/workflows'
 import test, { type ExecutionContext } from 'ava'
 import { embedConsole } from '../../../scripts/embed-console.mjs'
 import { slowTest } from '../../../scripts/testing/slow-suite.ts'
@@ -828,6 +828,30 @@ slowTest('/part has the runs of a workflow and the timeline of one, and /metrics
   t.regex(metrics, /^troupe_workflows_started_total\{workflow="pay"\} 2$/m)
   t.regex(metrics, /^troupe_workflows_ended_total\{workflow="pay",status="failed"\} 1$/m)
   t.notRegex(metrics, /^troupe_keyspace_\w+\{workflow=/m)
+})
+
+slowTest('/part has the status of a queue, and /metrics has its jobs and attempts', async (t) => {
+  const { system, get } = await served(t)
+  const mails = queue<string>(system, 'mails', { attempts: 1, shards: 1 })
+  await mails.add('ada', { id: 'bad' })
+  await new Promise((stopped) => {
+    const worker = mails.work(() => {
+      stopped(worker.stop())
+      throw new Error('no mailbox')
+    })
+  })
+  await mails.add('bob', { id: 'next' })
+
+  t.like(await (await get('/part?kind=queue&name=mails')).json(), {
+    counts: { waiting: 1, dead: 1 },
+    oldest: { id: 'next' },
+    failures: [{ id: 'bad', error: 'no mailbox' }],
+  })
+  const metrics = await (await get('/metrics')).text()
+  t.regex(metrics, /^troupe_queue_jobs\{queue="mails",status="dead"\} 1$/m)
+  t.regex(metrics, /^troupe_queue_oldest_job_seconds\{queue="mails"\} [\d.]+$/m)
+  t.regex(metrics, /^troupe_queue_attempts_total\{queue="mails",outcome="failed"\} 1$/m)
+  t.regex(metrics, /^troupe_queue_workers\{queue="mails"\} 0$/m)
 })
 
 test('/entities/saved lists by prefix and index, and /entity shows rows and alarms, without starting an entity', async (t) => {

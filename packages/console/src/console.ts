@@ -288,7 +288,8 @@ class Routes {
       json(response, answer === null ? 404 : 200, answer ?? { error: 'Nothing has this id. It may have been removed.' })
     } catch (error) {
       if (!(error instanceof TroupeError)) throw error
-      if (error.code === 'KEYSPACE_UNAVAILABLE') json(response, 504, { error: 'A shard did not answer.' })
+      if (error.code === 'KEYSPACE_UNAVAILABLE' || (error instanceof AskError && error.outcome !== 'failed'))
+        json(response, 504, { error: 'A shard did not answer.' })
       else if (['INVALID_OPTION', 'KEYSPACE_LIMIT'].includes(error.code)) json(response, 400, { error: error.message })
       else throw error
     }

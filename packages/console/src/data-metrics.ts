@@ -4,6 +4,8 @@ import {
   type EntitiesView,
   type KeyspaceView,
   type PartRow,
+  type QueueTotals,
+  type QueueView,
   type RequestCounts,
   readPart,
   statusParts,
@@ -24,7 +26,10 @@ interface Sample {
 }
 
 /** A keyspace that does not answer has no status. */
-type Part = PartRow | { readonly kind: 'silent'; readonly name: string }
+type Part =
+  | PartRow
+  | { readonly kind: 'silent'; readonly name: string }
+  | { readonly kind: 'jobs'; readonly name: string; readonly status: QueueTotals }
 
 type Definition = readonly [
   name: string,
@@ -97,6 +102,21 @@ const DEFINITIONS: readonly Definition[] = [
   ),
   ofWorkflows('steps', 'Successful attempts of steps and undos', ({ steps }) => steps),
   ofWorkflows('failed_attempts', 'Failed attempts of steps and undos', ({ failedAttempts }) => failedAttempts),
+  ofJobs('jobs', 'Jobs of the whole queue', ({ counts }, labels) =>
+    (['waiting', 'delayed', 'active', 'dead'] as const).flatMap((status) =>
+      gauge(counts[status], { ...labels, status }),
+    ),
+  ),
+  ofJobs('oldest_job_seconds', 'Longest wait of a job for a worker', ({ oldest }, labels) =>
+    gauge((oldest?.waitedMs ?? 0) / 1_000, labels),
+  ),
+  ofQueue('workers', 'gauge', 'Workers on this node', ({ workers }, labels) => gauge(workers, labels)),
+  ofQueue('attempts_total', 'counter', 'Attempts that ended on this node', ({ attempts }, labels) =>
+    (['completed', 'failed'] as const).flatMap((outcome) => gauge(attempts[outcome], { ...labels, outcome })),
+  ),
+  ofQueue('busy_seconds_total', 'counter', 'Total duration of those attempts', ({ attempts }, labels) =>
+    gauge(attempts.sumMs / 1_000, labels),
+  ),
 ]
 
 /**
@@ -118,7 +138,7 @@ export async function dataMetrics(system: ActorSystem): Promise<string> {
 }
 
 function labelOf({ kind }: Part): string {
-  return kind === 'workflows' ? 'workflow' : 'keyspace'
+  return kind === 'workflows' ? 'workflow' : kind === 'queue' || kind === 'jobs' ? 'queue' : 'keyspace'
 }
 
 async function partsOf(system: ActorSystem): Promise<readonly Part[]> {
@@ -126,7 +146,12 @@ async function partsOf(system: ActorSystem): Promise<readonly Part[]> {
     const silent = (): Part[] => (part.kind === 'keyspace' ? [{ kind: 'silent', name: part.name }] : [])
     return within(system, STATUS_MS, readPart(part), silent).catch(silent)
   })
-  return (await Promise.all(parts)).flat()
+  const jobs = [...system.extension(statusParts)].map(async ({ kind, name, inspect }): Promise<Part[]> => {
+    // The metrics of its entity type show why a queue does not answer.
+    const status = kind === 'queue' ? await inspect?.({}, STATUS_MS).catch(() => null) : null
+    return status == null ? [] : [{ kind: 'jobs', name, status: status as QueueTotals }]
+  })
+  return (await Promise.all([...parts, ...jobs])).flat()
 }
 
 function ofKeyspace(name: string, help: string, read: (status: KeyspaceView) => number | undefined): Definition {
@@ -154,6 +179,23 @@ function ofWorkflows(name: string, help: string, read: (status: WorkflowsView) =
     help,
     (part, labels) => (part.kind === 'workflows' ? gauge(read(part.status), labels) : []),
   ]
+}
+
+function ofJobs(
+  name: string,
+  help: string,
+  read: (status: QueueTotals, labels: Labels) => readonly Sample[],
+): Definition {
+  return [`queue_${name}`, 'gauge', help, (part, labels) => (part.kind === 'jobs' ? read(part.status, labels) : [])]
+}
+
+function ofQueue(
+  name: string,
+  type: Definition[1],
+  help: string,
+  read: (status: QueueView, labels: Labels) => readonly Sample[],
+): Definition {
+  return [`queue_${name}`, type, help, (part, labels) => (part.kind === 'queue' ? read(part.status, labels) : [])]
 }
 
 function ofRequests(samplesOf: (counts: RequestCounts, labels: Labels) => readonly Sample[]): Definition[3] {

@@ -48,6 +48,8 @@ export {
   type KeyspaceNode,
   type KeyspaceView,
   type PartRow,
+  type QueueTotals,
+  type QueueView,
   type ReplicaView,
   type RequestCounts,
   type RunRow,

@@ -1,3 +1,14 @@
+export { JobQueueFullError } from './queue/errors.ts'
+export type { QueuedJob } from './queue/messages.ts'
+export {
+  type AddOptions,
+  Queue,
+  type QueueOptions,
+  type QueueStatus,
+  queue,
+  type ScheduleOptions,
+} from './queue/queue.ts'
+export type { WorkContext, Worker, WorkOptions } from './queue/worker.ts'
 export { type RunError, WorkflowError } from './workflow/errors.ts'
 export type { HistoryEntry } from './workflow/history.ts'
 export type { RunInfo, RunStatus } from './workflow/messages.ts'

@@ -9,6 +9,7 @@ export interface PartStatuses {
   readonly keyspace: KeyspaceView
   readonly entities: EntitiesView
   readonly workflows: WorkflowsView
+  readonly queue: QueueView
 }
 
 /** A part of a program that describes itself to consoles. */
@@ -175,6 +176,29 @@ export interface RunView extends RunRow {
   /** The number of earlier entries. */
   readonly omitted: number
   readonly nowMs: number
+}
+
+/** The workers of one queue on a node. */
+export interface QueueView {
+  readonly workers: number
+  /** The attempts that have ended since the node's start, and their total duration. */
+  readonly attempts: { readonly completed: number; readonly failed: number; readonly sumMs: number }
+}
+
+/** The jobs of a queue in the whole cluster: the answer of its part to `inspect`. */
+export interface QueueTotals {
+  /** The jobs by status. `completed` counts all jobs that were ever completed. */
+  readonly counts: Readonly<Record<'waiting' | 'delayed' | 'active' | 'dead' | 'completed', number>>
+  /** The job that has waited longest for a worker. */
+  readonly oldest: { readonly id: string; readonly waitedMs: number } | null
+  /** The last 10 failed or stalled attempts, the latest first. */
+  readonly failures: readonly {
+    readonly id: string
+    readonly error: string
+    readonly atMs: number
+    /** Whether the job became a dead letter. */
+    readonly isDead: boolean
+  }[]
 }
 
 /** Requests since the start of the node. */

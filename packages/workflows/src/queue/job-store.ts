@@ -1,0 +1,247 @@
+import type { EntityRows } from '@troupe/data'
+import { type JobName, MAX_PRIORITY, type NewJob, NO_JOB, type QueueContext } from './messages.ts'
+
+/** A `blocked` job waits for an earlier one of its group. A `ready` job may be leased. */
+export type Phase = 'blocked' | 'delayed' | 'ready' | 'dead' | 'completed'
+
+export interface StoredJob {
+  readonly id: string
+  readonly isNamed: boolean
+  readonly group: string | null
+  readonly priority: number
+  /** Null if it is stored in a row of its own, or the job is completed. */
+  payload: Uint8Array | null
+  bytes: number
+  /** Null before the job is first saved. */
+  phase: Phase | null
+  /** By the cluster's clock: the earliest start, the time since which a job is ready, or the end of a completed job's row. */
+  atMs: number
+  /** The position in the index of its phase, and the position in its group. */
+  order: number
+  turn: number
+  failures: number
+  stalls: number
+  error: string | null
+}
+
+/** The part of a partition's state that describes its rows. */
+export interface Totals {
+  readonly counts: Record<Phase, number>
+  /** The payloads of all jobs. */
+  bytes: number
+  /** The source of all positions and tokens. */
+  lastNumber: number
+  /** No job in `ready` has a lower priority number. */
+  priority: number
+  /** The time of the alarm `wake`. */
+  wakeMs: number
+}
+
+/** A larger payload has its own row, so that a change of the job does not write it again. */
+const INLINE_BYTES = 1_024
+const ORDERS_PER_PRIORITY = 2 ** 45
+
+/**
+ * The jobs of one partition, with an index for each phase. No operation depends on the number of jobs.
+ *
+ * Invariants:
+ * - A job is in the index of its phase, unless it is blocked or leased.
+ * - A job of a group is in `groups` until it is completed or dead. All but the first of each group are blocked.
+ */
+export class JobStore {
+  readonly #ctx: QueueContext
+  readonly #totals: Totals
+  readonly #jobs: EntityRows<StoredJob, string>
+  readonly #payloads: EntityRows<Uint8Array, string>
+  /** The indexes hold keys of `jobs`. */
+  readonly #ready: EntityRows<string, number>
+  readonly #timers: EntityRows<string, string>
+  readonly #dead: EntityRows<string, number>
+  readonly #groups: EntityRows<string, string>
+
+  constructor(ctx: QueueContext, totals: Totals) {
+    this.#ctx = ctx
+    this.#totals = totals
+    this.#jobs = ctx.rows('jobs')
+    this.#payloads = ctx.rows('payloads')
+    this.#ready = ctx.rows('ready')
+    this.#timers = ctx.rows('timers')
+    this.#dead = ctx.rows('dead')
+    this.#groups = ctx.rows('groups')
+  }
+
+  get(key: string): Promise<StoredJob | undefined> {
+    return this.#jobs.get(key)
+  }
+
+  /** The first jobs with an id, of any group. */
+  async named(id: string, limit: number): Promise<StoredJob[]> {
+    return (await this.#jobs.list({ prefix: prefixOf(id), limit })).map(({ value }) => value)
+  }
+
+  async payloadOf(job: StoredJob): Promise<Uint8Array | undefined> {
+    return job.payload ?? this.#payloads.get(keyOf(job))
+  }
+
+  /** Reads the jobs of index rows in one request. */
+  load(rows: readonly { readonly value: string }[]): Promise<StoredJob[]> {
+    return Promise.all(rows.map(({ value }) => this.#jobs.get(value) as Promise<StoredJob>))
+  }
+
+  /** The key of the first job of a group. */
+  async firstOf(group: string): Promise<string | undefined> {
+    return (await this.#groups.list({ prefix: prefixOf(group), limit: 1 }))[0]?.value
+  }
+
+  /** @param isBlocked whether its group has a job */
+  add({ id, isNamed, group, priority, delayMs, payload }: NewJob, isBlocked: boolean): void {
+    const isInline = payload.length <= INLINE_BYTES
+    const job: StoredJob = {
+      ...{ id, isNamed, group, priority, payload: isInline ? payload : null, bytes: payload.length },
+      ...{ phase: null, atMs: 0, order: 0, turn: 0, failures: 0, stalls: 0, error: null },
+    }
+    if (!isInline) this.#payloads.put(keyOf(job), payload)
+    this.#totals.bytes += job.bytes
+    this.admit(job, this.#ctx.clock.wall() + delayMs, isBlocked)
+  }
+
+  /** Puts a new or dead job at the end of its group. */
+  admit(job: StoredJob, atMs: number, isBlocked: boolean): void {
+    if (job.group !== null) {
+      job.turn = ++this.#totals.lastNumber
+      this.#groups.put(prefixOf(job.group) + padded(job.turn), keyOf(job))
+    }
+    if (isBlocked) this.move(job, 'blocked', atMs)
+    else this.schedule(job, atMs)
+  }
+
+  /** Makes a job ready, now or later. */
+  schedule(job: StoredJob, atMs: number): void {
+    const nowMs = this.#ctx.clock.wall()
+    this.move(job, atMs > nowMs ? 'delayed' : 'ready', Math.max(atMs, nowMs))
+  }
+
+  /** Saves a job at the end of a phase. */
+  move(job: StoredJob, phase: Phase, atMs: number): void {
+    this.#leave(job)
+    Object.assign(job, { phase, atMs, order: ++this.#totals.lastNumber })
+    this.#totals.counts[phase]++
+    if (phase === 'completed') this.#dropPayload(job)
+    if (phase === 'delayed' || phase === 'completed') {
+      this.#timers.put(timerOf(job), keyOf(job))
+      this.wakeAt(atMs)
+    } else if (phase === 'dead') this.#dead.put(job.order, keyOf(job))
+    else if (phase === 'ready') this.offer(job)
+    this.save(job)
+  }
+
+  save(job: StoredJob): void {
+    this.#jobs.put(keyOf(job), job)
+  }
+
+  delete(job: StoredJob): void {
+    this.#leave(job)
+    this.#dropPayload(job)
+    this.#jobs.delete(keyOf(job))
+  }
+
+  /** Takes a job out of its group, and unblocks the next one. */
+  async leaveGroup({ group, turn }: StoredJob): Promise<void> {
+    if (group === null) return
+    this.#groups.delete(prefixOf(group) + padded(turn))
+    const key = await this.firstOf(group)
+    const next = key === undefined ? undefined : await this.get(key)
+    if (next?.phase === 'blocked') this.schedule(next, next.atMs)
+  }
+
+  /** Lets workers take a ready job. A job that has been leased returns to its position. */
+  offer(job: StoredJob): void {
+    this.#ready.put(positionOf(job.priority, job.order), keyOf(job))
+    this.#totals.priority = Math.min(this.#totals.priority, job.priority)
+  }
+
+  /** Removes a ready job from its index without leasing it. */
+  withdraw(job: StoredJob): void {
+    this.#ready.delete(positionOf(job.priority, job.order))
+  }
+
+  /** Removes the first jobs from the index `ready`, up to a priority. */
+  async take(limit: number, priority: number): Promise<StoredJob[]> {
+    const rows = await this.#ready.list({ limit: limit + 1 })
+    const taken = rows.slice(0, limit).filter(({ key }) => priorityAt(key) <= priority)
+    for (const { key } of taken) this.#ready.delete(key)
+    const next = rows[taken.length]
+    this.#totals.priority = next === undefined ? NO_JOB : priorityAt(next.key)
+    return this.load(taken)
+  }
+
+  /** The first ready job of each priority. */
+  async heads(): Promise<StoredJob[]> {
+    const heads: { readonly value: string }[] = []
+    for (let start = 0; ; ) {
+      const [head] = await this.#ready.list({ start, limit: 1 })
+      if (head === undefined) return this.load(heads)
+      heads.push(head)
+      start = positionOf(priorityAt(head.key) + 1, 0)
+    }
+  }
+
+  async deadBefore(end: number | undefined, limit: number): Promise<StoredJob[]> {
+    return this.load(await this.#dead.list({ end, reverse: true, limit }))
+  }
+
+  /** The first delayed and completed jobs whose time has come. Sets the alarm for the others. */
+  async due(limit: number): Promise<StoredJob[]> {
+    const rows = await this.#timers.list({ limit: limit + 1 })
+    const nowMs = this.#ctx.clock.wall()
+    const due = rows.slice(0, limit).filter(({ key }) => Number.parseInt(key, 10) <= nowMs)
+    const next = rows[due.length]
+    if (next !== undefined) this.wakeAt(Number.parseInt(next.key, 10))
+    return this.load(due)
+  }
+
+  /** A partition has one alarm, for the earliest of its deadlines. */
+  wakeAt(atMs: number): void {
+    if (atMs >= this.#totals.wakeMs) return
+    this.#totals.wakeMs = atMs
+    this.#ctx.alarm('wake', { at: atMs })
+  }
+
+  #leave(job: StoredJob): void {
+    if (job.phase === null) return
+    this.#totals.counts[job.phase]--
+    if (job.phase === 'delayed' || job.phase === 'completed') this.#timers.delete(timerOf(job))
+    else if (job.phase === 'dead') this.#dead.delete(job.order)
+  }
+
+  #dropPayload(job: StoredJob): void {
+    if (job.bytes > INLINE_BYTES) this.#payloads.delete(keyOf(job))
+    this.#totals.bytes -= job.bytes
+    Object.assign(job, { payload: null, bytes: 0 })
+  }
+}
+
+export function keyOf({ id, group }: JobName): string {
+  return prefixOf(id) + (group ?? '')
+}
+
+/** The length keeps one name from being the prefix of another. */
+function prefixOf(name: string): string {
+  return `${name.length}:${name}`
+}
+
+function timerOf({ atMs, order }: StoredJob): string {
+  return `${padded(Math.ceil(atMs))}:${padded(order)}`
+}
+
+function padded(number: number): string {
+  return String(number).padStart(16, '0')
+}
+
+function positionOf(priority: number, order: number): number {
+  return (priority + MAX_PRIORITY) * ORDERS_PER_PRIORITY + order
+}
+
+function priorityAt(position: number): number {
+  return Math.floor(position / ORDERS_PER_PRIORITY) - MAX_PRIORITY
+}

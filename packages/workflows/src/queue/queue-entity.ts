@@ -1,0 +1,80 @@
+import { type Handlers, protocol } from '@troupe/core'
+import { type Entity, entity } from '@troupe/data'
+import {
+  LIMITER_KEY,
+  type LimiterMessages,
+  partitionOf,
+  type QueueContext,
+  type QueueMessages,
+  RESERVED_MS,
+  SCHEDULE_PREFIX,
+  type ScheduleMessages,
+  type Settings,
+  type StoredSchedule,
+} from './messages.ts'
+import { partition } from './partition.ts'
+
+/** The limiter counts starts in this many steps per window, which costs at most 1 % of the rate. */
+const STEPS = 100
+
+/** The entity type of a queue: its partitions, its rate limiter, and one entity for each schedule. */
+export function queueEntity(settings: Settings): Entity<QueueMessages> {
+  const Queue = protocol<QueueMessages>(`queue-${settings.name}`)
+  return entity(Queue, (ctx) => {
+    const role = ctx.key === LIMITER_KEY ? limiter : ctx.key.startsWith(SCHEDULE_PREFIX) ? schedule : partition
+    return role(ctx, settings) as Handlers<QueueMessages>
+  })
+}
+
+/** A sliding window. It gives each start the earliest free time. */
+function limiter(ctx: QueueContext, { rateLimit }: Settings): Handlers<LimiterMessages> {
+  // In the order of time. Each start counts as if it were at the end of its step.
+  const state = ctx.state({ lastMs: 0, steps: [] as { endMs: number; starts: number }[] })
+  const reserve = (nowMs: number): number => {
+    // A rolling update may add or remove the limit.
+    if (rateLimit === null) return 0
+    const { max, perMs } = rateLimit
+    state.steps = state.steps.filter(({ endMs }) => endMs + perMs > nowMs)
+    let startMs = Math.max(nowMs, state.lastMs)
+    let starts = state.steps.reduce((sum, step) => sum + step.starts, 0)
+    for (const step of state.steps) {
+      if (starts < max) break
+      starts -= step.starts
+      startMs = Math.max(startMs, step.endMs + perMs)
+    }
+    if (startMs - nowMs > RESERVED_MS) return startMs - nowMs
+    state.lastMs = startMs
+    const last = state.steps.at(-1)
+    if (last !== undefined && last.endMs >= startMs) last.starts++
+    else state.steps.push({ endMs: startMs + perMs / STEPS, starts: 1 })
+    return startMs - nowMs
+  }
+  return { reserve: (starts) => Array.from({ length: starts }, () => reserve(ctx.clock.wall())) }
+}
+
+function schedule(ctx: QueueContext, { name, partitions }: Settings): Handlers<ScheduleMessages> {
+  const state = ctx.state({ schedule: null as StoredSchedule | null })
+  return {
+    schedule: (schedule) => {
+      const { cron, timeZone } = schedule
+      try {
+        // Programs set their schedules at each start, which must not skip a time that is overdue.
+        if (cron !== state.schedule?.cron || timeZone !== state.schedule.timeZone) ctx.alarm('due', { cron, timeZone })
+      } catch (error) {
+        return ctx.replyError(error as Error)
+      }
+      state.schedule = schedule
+      return undefined
+    },
+    unschedule: () => {
+      ctx.forget()
+      return state.schedule !== null
+    },
+    due: () => {
+      const template = state.schedule!.job
+      const job = { ...template, id: `${template.id}@${new Date(ctx.alarms()[0]!.atMs).toISOString()}` }
+      const to = ctx.entity(protocol<QueueMessages>(`queue-${name}`), String(partitionOf(job, partitions)))
+      ctx.tell(to, 'addScheduled', { partitions, jobs: [job] })
+    },
+  }
+}

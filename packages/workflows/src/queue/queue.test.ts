@@ -1,0 +1,398 @@
+// docs/queues.md, on virtual time.
+import { InvalidOptionError } from '@troupe/core'
+import { statusParts } from '@troupe/core/internal'
+import { memoryEngine, store } from '@troupe/data'
+import { World } from '@troupe/testkit'
+import test from 'ava'
+import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
+import { JobQueueFullError, queue } from '../index.ts'
+
+const DAY_MS = 86_400_000
+
+/** Nodes with the queue `jobs`. `runs` has each start of a handler of `work`. */
+async function start(options = {}, { nodes = ['a'], hasEngine = false } = {}) {
+  const world = new World({ seed: 1, mode: 'fifo', turnLimitMs: 60_000 })
+  const [queues, systems, log, runs] = [{}, {}, [], []]
+  for (const name of nodes)
+    world.add(name, async (node) => {
+      const engine = hasEngine ? node.outside(memoryEngine) : null
+      systems[name] = await node.createSystem({
+        seeds: node.others,
+        membership: { minMembers: Math.min(2, nodes.length), foundAfterMs: 100 },
+        log: (level, _, line) => void (['warn', 'error'].includes(level) && log.push(line)),
+      })
+      store(systems[name], hasEngine ? { engine } : { disk: node.disk })
+      queues[name] = queue(systems[name], 'jobs', { shards: 1, ...options })
+    })
+  await world.start()
+  await world.advance(nodes.length > 1 ? 4_000 : 1_000)
+  const during = (work) => world.during(work, 300_000)
+  const sleep = (ms, node = 'a') => new Promise((resolve) => systems[node].after(ms, resolve))
+  const call = (method, ...args) => during(queues.a[method](...args))
+  return {
+    ...{ world, queues, systems, log, runs, during, sleep, call },
+    add: (...jobs) => during(Promise.all(jobs.map(([payload, more]) => queues.a.add(payload, more)))),
+    counts: async () => (await call('status')).counts,
+    all: async (method) => {
+      const items = []
+      await during(
+        (async () => {
+          for await (const item of queues.a[method]()) items.push(item)
+        })(),
+      )
+      return items
+    },
+    work: (handler = () => {}, more = {}, node = 'a') =>
+      queues[node].work((payload, context) => {
+        runs.push({ payload, node, atMs: world.nowMs, ...context })
+        return handler(payload, context)
+      }, more),
+    ran: async (ms = 100) => {
+      await world.advance(ms)
+      return runs.map(({ payload }) => payload)
+    },
+  }
+}
+
+const range = (count) => Array.from({ length: count }, (_, i) => i)
+const never = () => new Promise(() => {})
+const fail = () => {
+  throw new Error('no luck')
+}
+const gapsOf = (runs) => runs.slice(1).map(({ atMs }, i) => Math.round((atMs - runs[i].atMs) / 100) * 100)
+const NONE = { waiting: 0, delayed: 0, active: 0, dead: 0, completed: 0 }
+
+test('a worker runs each job once, with a copy of its payload (Q1)', async (t) => {
+  const { queues, during, work, ran, counts, log } = await start({ partitions: 1 })
+  const payload = { to: new Set(['ada']), at: new Date(5) }
+  const added = [queues.a.add(payload), queues.a.add(undefined), queues.a.add('x'.repeat(5_000))]
+  payload.to.clear()
+  await during(Promise.all(added))
+  work()
+  t.deepEqual(await ran(), [{ to: new Set(['ada']), at: new Date(5) }, undefined, 'x'.repeat(5_000)])
+  t.deepEqual([await counts(), log], [{ ...NONE, completed: 3 }, []])
+})
+
+for (const hasEngine of [false, true]) {
+  const where = hasEngine ? 'on an engine' : 'on the embedded store'
+
+  slowTest(`jobs start by priority across partitions, and delayed jobs on time, ${where} (Q5)`, async (t) => {
+    const { add, work, ran, call, world } = await start({}, { hasEngine })
+    const priorities = [3, -100, 100, 0, 7, -2, 50, 1]
+    await add(...priorities.map((priority) => [priority, { priority, id: `p${priority}` }]))
+    await add(['late', { delayMs: 5_000, priority: -100 }])
+    await world.advance(1_000)
+    const { counts, oldest } = await call('status')
+    t.deepEqual([counts, Math.round(oldest.waitedMs / 500)], [{ ...NONE, waiting: 8, delayed: 1 }, 2])
+    work()
+    t.deepEqual(await ran(3_500), [-100, -2, 0, 1, 3, 7, 50, 100])
+    t.is((await ran(600)).at(-1), 'late')
+  })
+
+  slowTest(`a group keeps its order through retries, delays, removals and dead letters, ${where} (Q4)`, async (t) => {
+    const { add, work, ran, call, counts } = await start({ attempts: 2 }, { hasEngine })
+    const group = 'ada'
+    await add(
+      ['removed first', { group, id: 'x' }],
+      ['flaky', { group }],
+      ['urgent', { group, priority: -5 }],
+      ['removed', { group, id: 'y' }],
+      ['broken', { group, id: 'broken', delayMs: 3_000 }],
+      ['last', { group }],
+    )
+    t.deepEqual([await call('remove', 'y'), await call('remove', 'x'), await call('remove', 'x')], [true, true, false])
+    work((name, { attempt }) => (name === 'broken' || (name === 'flaky' && attempt === 1)) && fail(), {
+      concurrency: 9,
+    })
+    await ran()
+    await add(['other', { group: 'ad' }])
+    t.deepEqual(await ran(5_000), ['flaky', 'other', 'flaky', 'urgent', 'broken', 'broken', 'last'])
+    t.deepEqual(await counts(), { ...NONE, dead: 1, completed: 4 })
+  })
+}
+
+slowTest('an id prevents duplicates until keepIdsMs after the job is completed (Q2)', async (t) => {
+  const { add, work, ran, call } = await start({ keepIdsMs: 5_000 })
+  const id = '__proto__'
+  const news = async (...jobs) => (await add(...jobs)).map(({ isNew }) => isNew)
+  t.deepEqual(await news([1, { id }], [2, { id }]), [true, false])
+  t.like(await call('get', id), { id, status: 'waiting', payload: 1 })
+  work()
+  await ran(4_000)
+  t.like(await call('get', id), { status: 'completed', payload: undefined })
+  t.deepEqual(await news([3, { id }]), [false])
+  await ran(2_100)
+  t.is(await call('get', id), undefined)
+  t.deepEqual([await news([4, { id }]), await ran()], [[true], [1, 4]])
+})
+
+slowTest('jobs of different groups may share an id, which then needs its group', async (t) => {
+  const { add, call, counts } = await start()
+  await add(...[undefined, 'a', 'b'].map((group) => [group, { id: 'sync', group }]))
+  await t.throwsAsync(call('remove', 'sync'), { message: /"group" must be given, because several jobs have the id/ })
+  t.deepEqual([await call('remove', 'sync', null), await call('remove', 'sync', 'a')], [true, true])
+  t.deepEqual([(await call('get', 'sync')).payload, (await counts()).waiting], ['b', 1])
+})
+
+slowTest('a queue spreads a bulk of jobs over its partitions, and holds more than one of them could', async (t) => {
+  const { add, work, ran } = await start({ partitions: 4, maxPartitionJobs: 100 })
+  await add(...range(400).map((i) => [i]))
+  work(undefined, { concurrency: 64 })
+  t.deepEqual(
+    (await ran(1_000)).sort((a, b) => a - b),
+    range(400),
+  )
+})
+
+slowTest('a failing job backs off, becomes a dead letter, and runs again after retry (Q5)', async (t) => {
+  const { add, work, ran, runs, call, all, counts, log } = await start({
+    attempts: 4,
+    backoff: { minMs: 500, maxMs: 1_500 },
+  })
+  let isFixed = false
+  work((payload) => payload === 'bad' && !isFixed && fail())
+  await add(['bad', { id: 'one' }])
+  await ran(10_000)
+  t.deepEqual(
+    [gapsOf(runs), runs.map(({ attempt }) => attempt)],
+    [
+      [500, 1_000, 1_500],
+      [1, 2, 3, 4],
+    ],
+  )
+  t.like(await all('deadLetters'), [{ id: 'one', status: 'dead', payload: 'bad', failures: 4, error: 'no luck' }])
+  t.deepEqual(
+    (await call('status')).failures.map(({ isDead }) => isDead),
+    [true, false, false, false],
+  )
+  t.regex(log[0], /attempt 1 of job "one" of queue "jobs" failed/)
+  isFixed = true
+  t.deepEqual([await call('retry', 'one'), await call('retry', 'one')], [true, false])
+  await ran()
+  t.deepEqual([runs.at(-1).attempt, await counts()], [1, { ...NONE, completed: 1 }])
+})
+
+slowTest('a job that hangs, or throws anything, fails alone with a clear error', async (t) => {
+  const { add, work, ran, runs, all, counts } = await start({ attempts: 2 })
+  const handlers = {
+    hangs: never,
+    null: () => Promise.reject(null),
+    long: () => Promise.reject(new Error('x'.repeat(2_000_000))),
+    final: () => Promise.reject(new RangeError('no such user')),
+    fine: () => () => 'a result is ignored',
+  }
+  await add(...Object.keys(handlers).map((id) => [id, { id }]))
+  work((id) => handlers[id](), { timeoutMs: 1_000, retryIf: (error) => !(error instanceof RangeError) })
+  await ran(6_000)
+  const dead = Object.fromEntries((await all('deadLetters')).map(({ id, failures, error }) => [id, [failures, error]]))
+  t.deepEqual(dead, {
+    hangs: [2, 'the job took longer than 1000 ms (timeoutMs)'],
+    null: [2, 'thrown: null'],
+    long: [2, 'x'.repeat(1_000)],
+    final: [1, 'no such user'],
+  })
+  t.is(runs.find(({ id }) => id === 'hangs').signal.reason.name, 'TimeoutError')
+  t.is((await counts()).completed, 1)
+})
+
+slowTest('add rejects a bad payload or option, and the jobs beside it are added', async (t) => {
+  const { queues, systems, during, counts } = await start()
+  const jobs = [
+    [1],
+    [{ f() {} }],
+    ['x'.repeat(300_000)],
+    [2, { priority: 0.5 }],
+    [3, { delay: 5 }],
+    [4, { id: '' }],
+    [5],
+  ]
+  const results = await during(Promise.allSettled(jobs.map((job) => queues.a.add(...job))))
+  t.deepEqual(
+    results.map(({ reason }) => reason?.code),
+    [undefined, 'NOT_SERIALIZABLE', 'KEYSPACE_LIMIT', 'INVALID_OPTION', 'UNKNOWN_OPTION', 'INVALID_OPTION', undefined],
+  )
+  t.regex(results[1].reason.message, /^a job of queue "jobs" cannot be encoded: .*\.f is a function/)
+  t.is((await counts()).waiting, 2)
+  t.throws(() => queue(systems.a, 'two words'), { instanceOf: InvalidOptionError })
+  t.throws(() => queue(systems.a, 'b', { rateLimit: { max: 1 } }), { message: /"perMs"/ })
+  t.throws(() => queue(systems.a, 'b', { atempts: 1 }), { message: /attempts/ })
+  t.throws(() => queue(systems.a, 'jobs'), { code: 'NAME_TAKEN' })
+  t.throws(() => queues.a.work(() => {}, { concurrency: 0 }), { instanceOf: InvalidOptionError })
+})
+
+slowTest('a full partition refuses a job immediately, and accepts it when there is room', async (t) => {
+  const { add, call, work, ran, world } = await start({ partitions: 1, maxPartitionJobs: 3, maxPartitionBytes: 3_000 })
+  const large = 'x'.repeat(2_000)
+  await add([large, { id: 'large' }])
+  const sinceMs = world.nowMs
+  await t.throwsAsync(add([large]), { instanceOf: JobQueueFullError })
+  await add([1], [2])
+  await t.throwsAsync(add([3]), { code: 'JOB_QUEUE_FULL', message: /at most 3 jobs/ })
+  t.true(world.nowMs - sinceMs < 100)
+  t.false((await call('add', large, { id: 'large' })).isNew)
+  work()
+  await ran()
+  await t.notThrowsAsync(add([large], [3], [4]))
+})
+
+slowTest('the largest jobs, ids and errors fit in a turn, in bulk', async (t) => {
+  const { add, work, ran, counts, all, queues, during, log } = await start({ partitions: 1, attempts: 1 })
+  const text = (i, length) => `${i}`.padEnd(length, '語')
+  const sizeOf = (i) => (i < 60 ? 255 * 1024 : 1_000)
+  await add(...range(1_100).map((i) => [new Uint8Array(sizeOf(i)), { id: text(i, 128), group: text(i, 120) }]))
+  let open = () => {}
+  const gate = new Promise((resolve) => (open = resolve))
+  work(() => gate.then(() => Promise.reject(new Error(text(0, 1_000)))), { concurrency: 2_000 })
+  t.is((await ran(500)).length, 1_000)
+  open()
+  await ran(1_000)
+  t.deepEqual([await counts(), (await all('deadLetters')).length], [{ ...NONE, dead: 1_100 }, 1_100])
+  t.deepEqual(
+    log.filter((line) => !line.startsWith('attempt 1')),
+    [],
+  )
+  t.true(await during(queues.a.retry(text(0, 128))))
+})
+
+slowTest('workers on all nodes share the jobs within their concurrency and the rate limit (Q6)', async (t) => {
+  const nodes = ['a', 'b', 'c']
+  const { add, work, ran, runs, sleep } = await start({ shards: 3, rateLimit: { max: 10, perMs: 1_000 } }, { nodes })
+  await add(...range(50).map((i) => [i]))
+  for (const node of nodes) work(() => sleep(300, node), { concurrency: 2 }, node)
+  t.is((await ran(5_000)).length, 50)
+  t.true(runs.slice(10).every(({ atMs }, i) => atMs - runs[i].atMs >= 990))
+  for (const node of nodes) {
+    const own = runs.filter((run) => run.node === node)
+    t.true(own.length > 10 && own.slice(2).every(({ atMs }, i) => atMs - own[i].atMs >= 300))
+  }
+})
+
+slowTest('the job of a crashed worker goes to another one, and a long job keeps its lease (Q1, Q3)', async (t) => {
+  const { add, work, ran, runs, world, counts, sleep } = await start({ attempts: 1 }, { nodes: ['a', 'b', 'c'] })
+  work(never, { leaseMs: 6_000 }, 'b')
+  await add(['x'])
+  await ran()
+  work(() => sleep(10), {}, 'a')
+  t.is((await ran(20_000)).length, 1)
+  world.crash('b')
+  await ran(12_000)
+  t.like(runs, [{ node: 'b' }, { node: 'a', attempt: 1, id: runs[0].id }])
+  t.deepEqual(await counts(), { ...NONE, completed: 1 })
+})
+
+slowTest('a job that crashes each of its workers becomes a dead letter', async (t) => {
+  const { add, work, ran, world, all, during } = await start({ maxStalls: 1 })
+  await add(['poison'])
+  for (const count of [1, 2]) {
+    work(never, { leaseMs: 1_000 })
+    t.is((await ran(3_000)).length, count)
+    world.crash('a')
+    await during(world.boot('a'))
+  }
+  await ran(3_000)
+  t.regex((await all('deadLetters'))[0].error, /^the job has stalled 2 times/)
+})
+
+slowTest('a worker that is cut off aborts its job before another worker starts it (Q3)', async (t) => {
+  const { add, work, ran, runs, world } = await start({}, { nodes: ['a', 'b', 'c'] })
+  work(never, { leaseMs: 2_000 }, 'b')
+  await add(['x'])
+  await ran()
+  let wasAborted = false
+  work(() => (wasAborted = runs[0].signal.aborted))
+  world.network.partition([['a', 'c'], ['b']])
+  await ran(40_000)
+  t.true(wasAborted)
+})
+
+for (const what of ['worker', 'system'])
+  slowTest(`a ${what} that stops finishes its running jobs, and leaves the others (Q7)`, async (t) => {
+    const { add, work, ran, sleep, world, during, counts, log } = await start({}, { nodes: ['a', 'b', 'c'] })
+    await add(...range(5).map((i) => [i]))
+    const worker = work(() => sleep(2_000, 'b'), { concurrency: 2 }, 'b')
+    await ran(500)
+    await during(what === 'worker' ? worker.stop() : world.stop('b'))
+    t.deepEqual([await counts(), (await ran()).length], [{ ...NONE, waiting: 3, completed: 2 }, 2])
+    t.deepEqual(
+      log.filter((line) => line.includes('queue "jobs"')),
+      [],
+    )
+  })
+
+slowTest('a single node saves the outcomes of its last jobs when it stops, and aborts longer jobs (Q7)', async (t) => {
+  const { add, work, ran, runs, sleep, world, during, counts, log } = await start()
+  await add([1_000, { priority: -1 }], [60_000])
+  work((ms) => sleep(ms), { concurrency: 2 })
+  await ran()
+  await during(world.stop('a'))
+  t.deepEqual(
+    runs.map(({ signal }) => signal.aborted),
+    [false, true],
+  )
+  t.true(log.some((line) => line.includes('raise stopPhaseTimeoutMs')))
+  await during(world.boot('a'))
+  t.deepEqual(await counts(), { ...NONE, active: 1, completed: 1 })
+})
+
+slowTest('jobs wait in the queue for a distant start of the rate limit, which no restart postpones (Q6)', async (t) => {
+  const { add, work, ran, during, counts } = await start({ partitions: 1, rateLimit: { max: 1, perMs: 20_000 } })
+  await add([1], [2], [3])
+  for (let i = 0; i < 3; i++) {
+    const worker = work(undefined, { concurrency: 9 })
+    await ran()
+    t.deepEqual(await counts(), { ...NONE, waiting: 2, completed: 1 })
+    await during(worker.stop())
+  }
+  work()
+  await add(['urgent', { priority: -1 }])
+  t.deepEqual(await ran(19_500), [1])
+  t.deepEqual(await ran(1_000), [1, 'urgent'])
+})
+
+slowTest('an idle worker sends no requests, and starts a new job immediately', async (t) => {
+  const { add, work, ran, systems } = await start()
+  const part = [...systems.a.extension(statusParts)].find(({ kind }) => kind === 'entities')
+  const asks = () => part.read().requests.ask.durations.counts.reduce((sum, count) => sum + count)
+  await add(['next month', { delayMs: 30 * DAY_MS }])
+  work()
+  await ran()
+  const before = asks()
+  await ran(100_000)
+  t.is(asks(), before)
+  await add(['now'])
+  t.deepEqual(await ran(20), ['now'])
+})
+
+slowTest('a schedule adds one job at each time, however often it is set, until it is deleted', async (t) => {
+  const { call, work, ran, runs, all } = await start()
+  const options = { cron: '*/10 * * * * *', group: 'reports' }
+  work()
+  for (const payload of ['old', 'new']) await call('schedule', 'report', payload, options)
+  await t.throwsAsync(call('schedule', 'report', 0, { cron: 'daily' }), { message: /cron pattern/ })
+  await t.throwsAsync(call('schedule', 'other', 0, { cron: '* * * * *', timeZone: 'Nowhere' }))
+  t.deepEqual(await all('schedules'), [{ id: 'report', cron: options.cron, timeZone: 'UTC' }])
+  t.deepEqual(
+    [await ran(30_000), gapsOf(runs)],
+    [
+      ['new', 'new', 'new'],
+      [10_000, 10_000],
+    ],
+  )
+  t.regex(runs[0].id, /^report@\d{4}-.*0\.000Z$/)
+  t.deepEqual([await call('unschedule', 'report'), await call('unschedule', 'report')], [true, false])
+  t.deepEqual([(await ran(30_000)).length, await all('schedules')], [3, []])
+})
+
+slowTest('a queue with jobs refuses new ones from a program with another number of partitions', async (t) => {
+  const options = { partitions: 2 }
+  const { add, work, ran, world, during } = await start(options)
+  await add([1])
+  options.partitions = 1
+  await during(world.stop('a'))
+  await during(world.boot('a'))
+  await t.throwsAsync(add([2]), { message: /"partitions" must be 2 until it is empty, got 1/ })
+  work()
+  await ran()
+  await add([3])
+  t.deepEqual(await ran(), [1, 3])
+})

@@ -1,0 +1,366 @@
+import {
+  type ActorSystem,
+  AskError,
+  type AskOptions,
+  checkOptions,
+  DataCodec,
+  InvalidOptionError,
+  is,
+  NotSerializableError,
+  type OptionCheck,
+  requireOptions,
+  SystemStoppedError,
+} from '@troupe/core'
+import { type QueueTotals, statusParts } from '@troupe/core/internal'
+import { type EntitiesOptions, type EntityRef, entities, KeyspaceLimitError } from '@troupe/data'
+import { JobQueueFullError } from './errors.ts'
+import {
+  type Added,
+  BATCH_JOBS,
+  type JobName,
+  MAX_PRIORITY,
+  type NewJob,
+  partitionOf,
+  type QueuedJob,
+  type QueueMessages,
+  SCHEDULE_PREFIX,
+  type Settings,
+  type StoredSchedule,
+} from './messages.ts'
+import { queueEntity } from './queue-entity.ts'
+import { type WorkContext, Worker, type WorkOptions, type Workplace } from './worker.ts'
+
+/** Use the same options on all nodes, except `disk` and `runsEntities`. */
+export interface QueueOptions extends Omit<EntitiesOptions, 'name'> {
+  /** A job becomes a dead letter after this many failed attempts. Default 3. */
+  readonly attempts?: number | undefined
+  /** The delay after a failure doubles from `minMs` (default 1,000) up to `maxMs` (default one hour). */
+  readonly backoff?: { readonly minMs?: number | undefined; readonly maxMs?: number | undefined } | undefined
+  /** A job becomes a dead letter if it loses its worker more often. Default 3. */
+  readonly maxStalls?: number | undefined
+  /** How long the `id` of a completed job still prevents a duplicate. Default 24 hours. */
+  readonly keepIdsMs?: number | undefined
+  /** All workers together start at most `max` attempts within any `perMs`. Default: no limit. */
+  readonly rateLimit?: { readonly max: number; readonly perMs: number } | undefined
+  /** The number of entities that hold the jobs. Change it only while the queue is empty. Default 8. */
+  readonly partitions?: number | undefined
+  /** The maximum number of jobs in one partition, including dead letters. Default 250,000. */
+  readonly maxPartitionJobs?: number | undefined
+  /** The maximum size of their payloads. Default 256 MiB. */
+  readonly maxPartitionBytes?: number | undefined
+}
+
+export interface AddOptions {
+  /** The job is not added if its group already has one with this id. 1 to 128 characters. Default: a unique id. */
+  readonly id?: string | undefined
+  /** The jobs of a group run one at a time, in the order in which they were added. 1 to 120 characters. */
+  readonly group?: string | undefined
+  /** An integer from -100 to 100. Lower numbers run first. Default 0. */
+  readonly priority?: number | undefined
+  /** The job starts no earlier than this long after it is added. Default 0. */
+  readonly delayMs?: number | undefined
+}
+
+export interface ScheduleOptions extends Pick<AddOptions, 'group' | 'priority'> {
+  /** A pattern such as `0 8 * * mon-fri`. */
+  readonly cron: string
+  /** A name such as `Europe/Berlin`. Default `UTC`. */
+  readonly timeZone?: string | undefined
+}
+
+/** The counts, the oldest job and the latest failures of a queue. */
+export interface QueueStatus extends QueueTotals {}
+
+/** Jobs that are sent to a partition together. */
+interface Batch {
+  readonly jobs: NewJob[]
+  bytes: number
+  readonly added: Promise<readonly Added[]>
+}
+
+const MAX_PAYLOAD_BYTES = 256 * 1024
+const BATCH_BYTES = 1024 * 1024
+/** A hundred years. */
+const MAX_MS = 36_525 * 86_400_000
+const SHOWN_FAILURES = 10
+/** Long enough for a failover, or for the other nodes of a new cluster. */
+const PATIENT = { timeoutMs: 60_000 } as const
+
+const isText =
+  (maxLength: number): OptionCheck =>
+  (value) =>
+    is.string(value) === null && String(value).length <= maxLength ? null : `a string of 1 to ${maxLength} characters`
+const ID = { id: isText(128) }
+const PLACE = { group: isText(120), priority: is.integer(-MAX_PRIORITY, MAX_PRIORITY) }
+const ADD = { ...ID, ...PLACE, delayMs: is.number(0, MAX_MS) }
+/** Leaves room for the time in the ids of its jobs. */
+const SCHEDULE_ID = { id: isText(100) }
+const OWN_OPTIONS = {
+  attempts: is.integer(1),
+  backoff: is.object,
+  maxStalls: is.integer(0),
+  keepIdsMs: is.number(0, MAX_MS),
+  rateLimit: is.object,
+  partitions: is.integer(1, 256),
+  maxPartitionJobs: is.integer(1),
+  maxPartitionBytes: is.integer(1),
+}
+/** `entities` checks their values. */
+const STORAGE_OPTIONS: Record<keyof Omit<EntitiesOptions, 'name'>, OptionCheck> = {
+  ...{ disk: is.anything, copies: is.anything, rows: is.anything, replaceAfterMs: is.anything, reads: is.anything },
+  ...{ runsEntities: is.anything, shards: is.anything, maxShardBytes: is.anything, spread: is.anything },
+  ...{ idleMs: is.anything, maxActive: is.anything },
+}
+
+/**
+ * Joins a durable job queue of a cluster. Call it on every node.
+ *
+ * ```ts
+ * const mails = queue<Mail>(system, 'mails', { attempts: 5 })
+ * mails.work((mail, { signal }) => send(mail, signal), { concurrency: 8 })
+ * await mails.add({ to: 'ada@example.com' })
+ * ```
+ * @param name 1 to 26 characters of A-Z, a-z, 0-9, `_` and `-`
+ * @throws {InvalidOptionError | UnknownOptionError}
+ * @throws {NameTakenError} when this node has already joined the queue
+ */
+export function queue<T>(system: ActorSystem, name: string, options: QueueOptions = {}): Queue<T> {
+  if (typeof name !== 'string' || !/^[\w-]{1,26}$/.test(name))
+    throw new InvalidOptionError('queue', 'name', '1 to 26 characters of A-Z, a-z, 0-9, _ and -', name)
+  checkOptions('queue', options, { ...OWN_OPTIONS, ...STORAGE_OPTIONS })
+  const {
+    attempts = 3,
+    backoff = {},
+    maxStalls = 3,
+    keepIdsMs = 86_400_000,
+    rateLimit = null,
+    partitions = 8,
+    maxPartitionJobs = 250_000,
+    maxPartitionBytes = 256 * 1024 * 1024,
+    ...storage
+  } = options
+  checkOptions('backoff of queue', backoff, {
+    minMs: is.number(1, MAX_MS),
+    maxMs: is.number(backoff.minMs ?? 1, MAX_MS),
+  })
+  if (rateLimit !== null)
+    requireOptions('rateLimit of queue', rateLimit, { max: is.integer(1), perMs: is.number(1, MAX_MS) })
+  const { minMs = 1_000, maxMs = Math.max(minMs, 3_600_000) } = backoff
+  const settings: Settings = {
+    ...{ name, attempts, backoff: { minMs, maxMs }, maxStalls, keepIdsMs, rateLimit },
+    ...{ partitions, maxPartitionJobs, maxPartitionBytes },
+  }
+  return new Queue({
+    system,
+    settings,
+    entities: entities(system, queueEntity(settings), storage),
+    workers: new Set(),
+    attempts: { completed: 0, failed: 0, sumMs: 0 },
+  })
+}
+
+/** A job queue of a cluster. Its asynchronous methods reject with {@link AskError} if a partition is unreachable. */
+export class Queue<T> {
+  readonly name: string
+  readonly #place: Workplace
+  readonly #partitions: readonly EntityRef<QueueMessages>[]
+  readonly #codec = new DataCodec()
+  /** By partition. */
+  readonly #batches = new Map<number, Batch>()
+  /** The partition of the next job without an id or a group. It changes with each batch. */
+  #next = 0
+  #lastId = 0
+  #isStopping = false
+
+  /** @internal */
+  constructor(place: Workplace) {
+    const { system, settings, workers, attempts } = place
+    const { name } = settings
+    this.name = name
+    this.#place = place
+    this.#partitions = Array.from({ length: settings.partitions }, (_, i) => place.entities.get(String(i)))
+    system.onStop('before-stop', `workers of queue "${name}"`, async () => {
+      this.#isStopping = true
+      await Promise.all([...workers].map((worker) => worker.stop()))
+    })
+    system.onStop('actors-stopped', `jobs of queue "${name}"`, () => {
+      for (const worker of workers) worker.abandon()
+    })
+    system.extension(statusParts).add({
+      kind: 'queue',
+      name,
+      read: () => ({ workers: workers.size, attempts: { ...attempts } }),
+      inspect: (_, timeoutMs) => this.status({ timeoutMs }),
+    })
+  }
+
+  /**
+   * Adds a job, and resolves once it is saved.
+   *
+   * @param payload plain data of at most 256 KiB
+   * @returns `isNew` is false for a duplicate. Rejects with {@link JobQueueFullError}, `KeyspaceLimitError` or `NotSerializableError`
+   */
+  async add(payload: T, options: AddOptions = {}): Promise<{ readonly id: string; readonly isNew: boolean }> {
+    checkOptions('add', options, ADD)
+    const job = this.#jobOf(payload, options)
+    const { settings } = this.#place
+    const batch = this.#batchFor(job.isNamed || job.group !== null ? partitionOf(job, settings.partitions) : this.#next)
+    const index = batch.jobs.push(job) - 1
+    batch.bytes += job.payload.length
+    if (index === BATCH_JOBS - 1) this.#next = (this.#next + 1) % settings.partitions
+    const added = (await batch.added)[index]
+    if (added === 'full') throw new JobQueueFullError(settings)
+    return { id: job.id, isNew: added === 'new' }
+  }
+
+  #jobOf(value: T, { id, group, priority = 0, delayMs = 0 }: AddOptions): NewJob {
+    const subject = `a job of queue "${this.name}"`
+    let payload: Uint8Array
+    try {
+      payload = this.#codec.encode(value)
+    } catch (error) {
+      if (error instanceof NotSerializableError)
+        error.message = error.message.replace(/^message "data"/, subject).replace(' and refs only', ' only')
+      throw error
+    }
+    if (payload.length > MAX_PAYLOAD_BYTES)
+      throw new KeyspaceLimitError(
+        'value',
+        `${subject} has ${payload.length} bytes; at most 256 KiB are allowed, so store the data elsewhere and add its key`,
+      )
+    const isNamed = id !== undefined
+    return {
+      id: id ?? this.#newId(),
+      isNamed,
+      group: group ?? null,
+      priority,
+      delayMs,
+      payload: new Uint8Array(payload),
+    }
+  }
+
+  #newId(): string {
+    return `${this.#place.system.uid.slice(0, 12)}-${this.#place.settings.name}-${++this.#lastId}`
+  }
+
+  /** The jobs of one synchronous run of code share a request. Requests to a partition take effect in order. */
+  #batchFor(partition: number): Batch {
+    const open = this.#batches.get(partition)
+    if (open !== undefined && open.jobs.length < BATCH_JOBS && open.bytes < BATCH_BYTES) return open
+    const { partitions } = this.#place.settings
+    const jobs: NewJob[] = []
+    const added = Promise.resolve().then(() => {
+      if (this.#batches.get(partition)?.jobs === jobs) this.#batches.delete(partition)
+      if (partition === this.#next) this.#next = (partition + 1) % partitions
+      return this.#partitions[partition]!.ask('add', { partitions, jobs }, PATIENT).catch(unwrapped)
+    })
+    const batch = { jobs, bytes: 0, added }
+    this.#batches.set(partition, batch)
+    return batch
+  }
+
+  /**
+   * Starts a worker on this node. A job is completed when `handler` returns, and its attempt fails when `handler` throws.
+   *
+   * @throws {InvalidOptionError | UnknownOptionError | SystemStoppedError}
+   */
+  work(handler: (payload: T, context: WorkContext) => unknown, options: WorkOptions = {}): Worker {
+    if (this.#isStopping) throw new SystemStoppedError(this.#place.system.name, `work on queue "${this.name}"`)
+    return new Worker(this.#place, this.#newId(), handler, options)
+  }
+
+  /** Adds a job at each time of a cron pattern. It replaces the schedule with the same id, which has 1 to 100 characters. */
+  async schedule(id: string, payload: T, options: ScheduleOptions): Promise<void> {
+    requireOptions('schedule', options, { cron: is.string }, { timeZone: is.string, ...PLACE })
+    const { cron, timeZone = 'UTC' } = options
+    const job = this.#jobOf(payload, { ...options, id })
+    await this.#scheduleOf(id).ask('schedule', { cron, timeZone, job }, PATIENT).catch(unwrapped)
+  }
+
+  /** Deletes a schedule, but not the jobs that it has added. @returns whether there was one */
+  async unschedule(id: string): Promise<boolean> {
+    return this.#scheduleOf(id).ask('unschedule')
+  }
+
+  #scheduleOf(id: string): EntityRef<QueueMessages> {
+    requireOptions('schedule', { id }, SCHEDULE_ID)
+    return this.#place.entities.get(SCHEDULE_PREFIX + id)
+  }
+
+  /** Yields the schedules, in the order of their ids. */
+  async *schedules(): AsyncGenerator<{ readonly id: string; readonly cron: string; readonly timeZone: string }> {
+    for await (const { state } of this.#place.entities.list<{ schedule: StoredSchedule }>(SCHEDULE_PREFIX)) {
+      const { job, cron, timeZone } = state!.schedule
+      yield { id: job.id, cron, timeZone }
+    }
+  }
+
+  /**
+   * A job. A completed one is found only if it was added with an id, for `keepIdsMs`.
+   *
+   * @param group null for none. It is needed only if several groups use the id, here and in `retry` and `remove`
+   */
+  async get(id: string, group?: string | null): Promise<QueuedJob<T> | undefined> {
+    const job = await this.#askAbout(id, group, (partition, name) => partition.ask('get', name))
+    return job && this.#decoded(job)
+  }
+
+  /** Yields the jobs that have run out of attempts, partition by partition. */
+  async *deadLetters(): AsyncGenerator<QueuedJob<T>> {
+    for (const partition of this.#partitions)
+      for (let page = await partition.ask('dead', undefined); page.length > 0; ) {
+        for (const [, job] of page) yield this.#decoded(job)
+        page = await partition.ask('dead', page.at(-1)![0])
+      }
+  }
+
+  /** Gives a dead letter all its attempts again, at the end of its group. @returns whether there was one */
+  async retry(id: string, group?: string | null): Promise<boolean> {
+    return (await this.#askAbout(id, group, (partition, name) => partition.ask('retry', name))) === true
+  }
+
+  /** Deletes a job that is not active, and frees its id. @returns whether there was one */
+  async remove(id: string, group?: string | null): Promise<boolean> {
+    return (await this.#askAbout(id, group, (partition, name) => partition.ask('remove', name))) === true
+  }
+
+  /** The counts, the oldest job and the latest failures of the whole queue. */
+  async status(options?: AskOptions): Promise<QueueStatus> {
+    const all = await Promise.all(this.#partitions.map((partition) => partition.ask('status', undefined, options)))
+    const counts = { waiting: 0, delayed: 0, active: 0, dead: 0, completed: 0 }
+    for (const status of Object.keys(counts) as (keyof typeof counts)[])
+      for (const one of all) counts[status] += one.counts[status]
+    const [oldest = null] = all.flatMap(({ oldest }) => oldest ?? []).sort((a, b) => b.waitedMs - a.waitedMs)
+    const failures = all.flatMap(({ failures }) => failures).sort((a, b) => b.atMs - a.atMs)
+    return { counts, oldest, failures: failures.slice(0, SHOWN_FAILURES) }
+  }
+
+  /** Asks the partition of a job. All partitions are searched, because a job without an id of the user's may be in any. */
+  async #askAbout<R>(
+    id: string,
+    group: string | null | undefined,
+    ask: (partition: EntityRef<QueueMessages>, name: JobName) => Promise<R>,
+  ): Promise<R | undefined> {
+    const where = `queue "${this.name}"`
+    requireOptions(where, { id, group: group ?? undefined }, ID, PLACE)
+    // The jobs that were just added are sent first.
+    await undefined
+    if (group != null) return ask(this.#partitions[partitionOf({ id, group }, this.#partitions.length)]!, { id, group })
+    const groups = await Promise.all(this.#partitions.map((partition) => partition.ask('groupsOf', id)))
+    const found = groups.flatMap((all, i) =>
+      all.filter((one) => one === null || group !== null).map((one) => [i, one] as const),
+    )
+    if (found.length > 1)
+      throw new InvalidOptionError(where, 'group', `given, because several jobs have the id "${id}"`, group)
+    return found[0] && ask(this.#partitions[found[0][0]]!, { id, group: found[0][1] })
+  }
+
+  #decoded(job: QueuedJob<Uint8Array>): QueuedJob<T> {
+    return { ...job, payload: job.payload && (this.#codec.decode(job.payload) as T) }
+  }
+}
+
+/** Throws the reason for which an entity has rejected a request, without the `AskError` around it. */
+function unwrapped(error: unknown): never {
+  throw error instanceof AskError && error.reason === 'refused' && error.cause instanceof Error ? error.cause : error
+}

@@ -1,0 +1,380 @@
+import { type ActorSystem, type Cancellable, checkOptions, DataCodec, InvalidOptionError, is } from '@troupe/core'
+import { textsOf, toError, warnLimited } from '@troupe/core/internal'
+import type { Entities, EntityRef } from '@troupe/data'
+import {
+  BATCH_JOBS,
+  type Exchanged,
+  type LeasedJob,
+  LIMITER_KEY,
+  NO_JOB,
+  type Outcome,
+  type QueueMessages,
+  RESERVED_MS,
+  type Settings,
+} from './messages.ts'
+
+export interface WorkOptions {
+  /** The maximum number of jobs that this worker runs concurrently. Default 1. */
+  readonly concurrency?: number | undefined
+  /** An attempt fails after this time, and its `signal` aborts. Default 10 minutes. */
+  readonly timeoutMs?: number | undefined
+  /** If the worker is silent for this time, its jobs go to other workers. It renews its leases itself. Default 30,000. */
+  readonly leaseMs?: number | undefined
+  /** Returns false for an error that another attempt cannot fix. The job then becomes a dead letter. Default: always true. */
+  readonly retryIf?: ((error: Error) => boolean) | undefined
+}
+
+/** The second argument of a worker's handler. */
+export interface WorkContext {
+  /** The same in each attempt. Use it to make calls to other systems idempotent. */
+  readonly id: string
+  readonly group: string | null
+  /** One more than the number of failed attempts. */
+  readonly attempt: number
+  /** Aborts at the timeout, and when another worker may get the job. */
+  readonly signal: AbortSignal
+}
+
+/** The parts of a queue that its workers use. */
+export interface Workplace {
+  readonly system: ActorSystem
+  readonly settings: Settings
+  readonly entities: Entities<QueueMessages>
+  /** The workers of this node that have not stopped. */
+  readonly workers: Set<Worker>
+  /** The attempts that have ended on this node, and their total duration. */
+  readonly attempts: { completed: number; failed: number; sumMs: number }
+}
+
+/** A leased job. */
+interface Run {
+  readonly link: Link
+  readonly job: LeasedJob
+  readonly abort: AbortController
+  /** The wait for the rate limit, and then the timeout. */
+  timer: Cancellable | null
+}
+
+/** A worker's view of one partition. At most one exchange is in flight, so each one lists all jobs that the worker has. */
+class Link {
+  readonly ref: EntityRef<QueueMessages>
+  /** By token. */
+  readonly runs: Map<number, Run> = new Map()
+  readonly outcomes: Outcome[] = []
+  /** The priority of the partition's next job. Until the first answer, it keeps the worker from taking less urgent jobs elsewhere. */
+  priority: number = Number.NEGATIVE_INFINITY
+  /** The most urgent priority that was announced during the current exchange, whose answer may be older. */
+  announced: number = NO_JOB
+  isBusy = false
+  /** Whether an exchange is needed even without outcomes or free slots. */
+  isDue = true
+  /** Whether the last exchange has failed. The worker then reserves no slots for this partition. */
+  isDown = false
+  /** Set while the partition may have leased jobs to this worker. */
+  expiry: Cancellable | null = null
+  /** The end of the leases, by this node's monotonic clock. */
+  untilMs = 0
+  renewal: Cancellable | null = null
+  following: { unsubscribe(): void } | null = null
+
+  constructor(ref: EntityRef<QueueMessages>) {
+    this.ref = ref
+  }
+}
+
+const RETRY_MS = 500
+const MAX_ERROR_LENGTH = 1_000
+/** A worker takes jobs ahead of the rate limit for at most this much time, or one job. */
+const AHEAD_MS = 100
+
+/** Runs the jobs of a queue. It follows each partition, and so sends nothing while there is no work. */
+export class Worker {
+  readonly #place: Workplace
+  readonly #id: string
+  readonly #handler: (payload: never, context: WorkContext) => unknown
+  readonly #concurrency: number
+  readonly #timeoutMs: number
+  readonly #leaseMs: number
+  readonly #retryIf: (error: Error) => boolean
+  readonly #codec = new DataCodec()
+  /** The link that has waited longest for slots is first. */
+  readonly #links: Set<Link>
+  /** The runs that wait for the rate limit. */
+  readonly #unstarted = new Set<Run>()
+  /** The number of jobs that the exchanges in flight have asked for. */
+  #wanted = 0
+  /** Set while the rate limit has no start in sight. The worker then takes no job. */
+  #pause: Cancellable | null = null
+  #isDispatching = false
+  #stopping: Promise<void> | null = null
+  #onDrained: (() => void) | null = null
+
+  /** @internal */
+  constructor(
+    place: Workplace,
+    id: string,
+    handler: (payload: never, context: WorkContext) => unknown,
+    options: WorkOptions,
+  ) {
+    if (typeof handler !== 'function') throw new InvalidOptionError('work', 'handler', 'a function', handler)
+    checkOptions('work', options, {
+      concurrency: is.integer(1),
+      timeoutMs: is.number(1, Number.POSITIVE_INFINITY),
+      leaseMs: is.number(100, 24 * 3_600_000),
+      retryIf: is.function,
+    })
+    this.#place = place
+    this.#id = id
+    this.#handler = handler
+    this.#concurrency = options.concurrency ?? 1
+    this.#timeoutMs = options.timeoutMs ?? 600_000
+    this.#leaseMs = options.leaseMs ?? 30_000
+    this.#retryIf = options.retryIf ?? (() => true)
+    const { settings, entities, workers } = place
+    this.#links = new Set(Array.from({ length: settings.partitions }, (_, i) => new Link(entities.get(String(i)))))
+    for (const link of this.#links) this.#follow(link)
+    workers.add(this)
+    this.#dispatchSoon()
+  }
+
+  /**
+   * Stops taking jobs. `system.stop` calls it too.
+   *
+   * @returns resolves when the running jobs have ended, and their outcomes are saved or their leases have expired. Never rejects
+   */
+  stop(): Promise<void> {
+    this.#stopping ??= new Promise((resolve) => {
+      this.#onDrained = resolve
+    })
+    this.#pause?.cancel()
+    for (const link of this.#links) link.following?.unsubscribe()
+    for (const run of this.#unstarted) this.#release(run, 'its worker is stopping')
+    this.#dispatchSoon()
+    return this.#stopping
+  }
+
+  /** Abandons all jobs, because the system can no longer report them. @internal */
+  abandon(): void {
+    void this.stop()
+    for (const link of this.#links) this.#expire(link, 'its node has stopped; raise stopPhaseTimeoutMs for long jobs')
+  }
+
+  #follow(link: Link): void {
+    if (this.#stopping !== null) return
+    link.following = link.ref.follow('next').subscribe({
+      next: ([priority]) => {
+        link.priority = priority
+        link.announced = Math.min(link.announced, priority)
+        this.#dispatchSoon()
+      },
+      error: (error) => this.#retry('follow a partition', error, () => this.#follow(link)),
+    })
+  }
+
+  #retry(what: string, error: unknown, next: () => void): void {
+    const { system, settings, workers } = this.#place
+    if (workers.has(this)) warnLimited(system, `a worker of queue "${settings.name}" cannot ${what}; retrying`, error)
+    system.after(RETRY_MS, next)
+  }
+
+  /** Jobs that end together share an exchange. */
+  #dispatchSoon(): void {
+    if (this.#isDispatching || !this.#place.workers.has(this)) return
+    this.#isDispatching = true
+    void Promise.resolve().then(() => {
+      this.#isDispatching = false
+      this.#dispatch()
+    })
+  }
+
+  /** Shares the free slots among the partitions with the most urgent jobs, and sends all outcomes. */
+  #dispatch(): void {
+    const links = [...this.#links]
+    if (this.#stopping !== null && links.every(({ expiry }) => expiry === null)) {
+      this.#place.workers.delete(this)
+      this.#onDrained?.()
+      return
+    }
+    const priority = Math.min(NO_JOB, ...links.map((link) => (link.isDown ? NO_JOB : link.priority)))
+    const idle = links.filter(({ isBusy }) => !isBusy)
+    // With no job in sight, an outcome may still unblock the next job of its group.
+    const canGive = (link: Link): boolean =>
+      !link.isDown && link.priority === priority && (priority !== NO_JOB || link.outcomes.length > 0)
+    let givers = idle.filter(canGive).length
+    let free = priority === Number.NEGATIVE_INFINITY ? 0 : this.#freeSlots()
+    for (const link of idle) {
+      const wanted = canGive(link) ? Math.ceil(free / givers--) : 0
+      free -= wanted
+      if (wanted > 0 || link.isDue || link.outcomes.length > 0) void this.#exchange(link, wanted, priority)
+    }
+  }
+
+  #freeSlots(): number {
+    if (this.#stopping !== null || this.#pause !== null) return 0
+    const { rateLimit } = this.#place.settings
+    let free = this.#concurrency
+    for (const { runs } of this.#links) free -= runs.size
+    if (rateLimit !== null)
+      free = Math.min(free, Math.ceil((AHEAD_MS * rateLimit.max) / rateLimit.perMs) - this.#unstarted.size)
+    return Math.max(0, free - this.#wanted)
+  }
+
+  async #exchange(link: Link, wanted: number, priority: number): Promise<void> {
+    const { system } = this.#place
+    const leaseMs = this.#leaseMs
+    const outcomes = link.outcomes.slice(0, BATCH_JOBS)
+    const held = [...link.runs.keys(), ...link.outcomes.slice(BATCH_JOBS).map(([token]) => token)]
+    // The partition counts from a later moment, so the worker gives a job up before another worker can get it.
+    const untilMs = system.clock.now() + leaseMs
+    Object.assign(link, { isBusy: true, isDue: false, announced: NO_JOB })
+    if (wanted > 0) {
+      this.#wanted += wanted
+      this.#links.delete(link)
+      this.#links.add(link)
+      link.expiry ??= system.after(leaseMs, () => this.#expire(link))
+    }
+    const resume = (): void => {
+      link.isBusy = false
+      this.#dispatchSoon()
+    }
+    await link.ref.ask('exchange', { worker: this.#id, leaseMs, outcomes, held, wanted, priority }).then(
+      (answer) => {
+        link.outcomes.splice(0, outcomes.length)
+        this.#receive(link, answer, held.length, untilMs)
+        resume()
+      },
+      (error) => {
+        // The partition may have leased jobs in a lost answer. The next exchange returns them.
+        Object.assign(link, { isDown: true, isDue: true })
+        this.#retry('reach a partition', error, resume)
+      },
+    )
+    this.#wanted -= wanted
+    this.#dispatchSoon()
+  }
+
+  #receive(link: Link, { jobs, lost, priority }: Exchanged, held: number, untilMs: number): void {
+    const { system, settings } = this.#place
+    const leftMs = untilMs - system.clock.now()
+    link.expiry?.cancel()
+    link.renewal?.cancel()
+    Object.assign(link, { isDown: false, priority: Math.min(priority, link.announced), expiry: null, untilMs })
+    for (const token of lost) this.#release(link.runs.get(token), 'its lease has expired')
+    if (held + jobs.length === 0) return
+    link.expiry = system.after(leftMs, () => this.#expire(link))
+    link.renewal = system.after(leftMs - (2 / 3) * this.#leaseMs, () => {
+      link.isDue = true
+      this.#dispatchSoon()
+    })
+    if (this.#stopping !== null) {
+      // The next exchange returns the new jobs.
+      link.isDue ||= jobs.length > 0
+      return
+    }
+    const runs = jobs.map((job): Run => ({ link, job, abort: new AbortController(), timer: null }))
+    for (const run of runs) link.runs.set(run.job.token, run)
+    if (settings.rateLimit !== null) this.#reserve(runs)
+    else for (const run of runs) void this.#run(run)
+  }
+
+  #reserve(runs: readonly Run[]): void {
+    const { entities } = this.#place
+    for (const run of runs) this.#unstarted.add(run)
+    const waiting = (): Run[] => runs.filter((run) => this.#unstarted.has(run))
+    const ask = (starts: number): void => {
+      if (starts === 0) return
+      entities
+        .get(LIMITER_KEY)
+        .ask('reserve', starts)
+        .then(
+          (delays) => {
+            for (const [i, run] of waiting().entries()) this.#startAfter(run, delays[i]!)
+          },
+          (error) => this.#retry('reach its rate limit', error, () => ask(waiting().length)),
+        )
+    }
+    ask(runs.length)
+  }
+
+  #startAfter(run: Run, delayMs: number): void {
+    const { system } = this.#place
+    if (delayMs <= RESERVED_MS) {
+      run.timer = system.after(delayMs, () => void this.#run(run))
+      return
+    }
+    this.#release(run, 'the rate limit is reached')
+    this.#pause ??= system.after(delayMs - RESERVED_MS / 2, () => {
+      this.#pause = null
+      this.#dispatchSoon()
+    })
+  }
+
+  async #run(run: Run): Promise<void> {
+    const { system, settings, attempts } = this.#place
+    const { link, job, abort } = run
+    const { token, id, group, attempt } = job
+    const sinceMs = system.clock.now()
+    // After a pause of the process, another worker may have the job.
+    if (sinceMs >= link.untilMs) return this.#release(run, 'its lease has expired')
+    if (this.#unstarted.delete(run)) this.#dispatchSoon()
+    let error: Error | null = null
+    try {
+      await new Promise((resolve, reject) => {
+        run.timer = system.after(this.#timeoutMs, () => {
+          abort.abort(new DOMException(`the job took longer than ${this.#timeoutMs} ms (timeoutMs)`, 'TimeoutError'))
+          reject(abort.signal.reason)
+        })
+        // Resolving with the handler's promise would ignore the timeout.
+        const result = this.#handler(this.#codec.decode(job.payload) as never, {
+          id,
+          group,
+          attempt,
+          signal: abort.signal,
+        })
+        Promise.resolve(result).then(resolve, reject)
+      })
+    } catch (thrown) {
+      error = toError(thrown)
+    }
+    run.timer?.cancel()
+    // The lease has ended, and with it this worker's say.
+    if (!link.runs.delete(token)) return
+    attempts[error === null ? 'completed' : 'failed']++
+    attempts.sumMs += system.clock.now() - sinceMs
+    if (error === null) link.outcomes.push([token, null, false])
+    else {
+      link.outcomes.push([token, textsOf(error).message.slice(0, MAX_ERROR_LENGTH), !this.#mayRetry(error)])
+      warnLimited(system, `attempt ${attempt} of job "${id}" of queue "${settings.name}" failed`, error, settings.name)
+    }
+    this.#dispatchSoon()
+  }
+
+  #mayRetry(error: Error): boolean {
+    try {
+      return this.#retryIf(error) !== false
+    } catch (thrown) {
+      this.#place.system.log.error(`retryIf of queue "${this.#place.settings.name}" threw an error`, thrown)
+      return true
+    }
+  }
+
+  #expire(link: Link, why = 'its worker could not renew the lease within leaseMs'): void {
+    link.expiry?.cancel()
+    link.expiry = null
+    for (const run of link.runs.values()) this.#release(run, why)
+    this.#dispatchSoon()
+  }
+
+  /** Gives a job up without an outcome. */
+  #release(run: Run | undefined, why: string): void {
+    if (run === undefined) return
+    const { system, settings } = this.#place
+    const line = `job "${run.job.id}" of queue "${settings.name}" is aborted: ${why}`
+    run.timer?.cancel()
+    run.link.runs.delete(run.job.token)
+    run.link.isDue = true
+    if (!this.#unstarted.delete(run)) warnLimited(system, line, undefined, why)
+    run.abort.abort(new DOMException(line, 'AbortError'))
+    this.#dispatchSoon()
+  }
+}
