@@ -69,6 +69,7 @@ const laws: readonly (readonly [promise: string, scenario: string])[] = [
   ['an entity is one object for all nodes, wherever it runs, and no alarm is lost', 'entities'],
   ['generated programs of entities agree with a reference model (laws E1 to E15)', 'entity-programs'],
   ['workflows keep their laws through crashes in their steps, and changes of their code (laws W1 to W6)', 'workflows'],
+  ['a queue loses no job, and keeps its order and its limits (laws Q1 to Q7)', 'queues'],
   ['each handler sees the true caller, and no client reaches what it is not allowed to (law 18)', 'callers'],
   ['a store loses nothing by the mistakes of an operator, and serves once they are undone', 'operator-mistakes'],
   ['a stranger breaks nothing and changes no prototype (law 18)', 'hostile-frames'],
@@ -82,7 +83,7 @@ const laws: readonly (readonly [promise: string, scenario: string])[] = [
  */
 const slowOnly = new Set([
   ...['slow-receiver', 'overload', 'large-messages', 'singleton', 'cache-failover', 'changed-sides', 'discovery'],
-  ...['entities', 'keyspace', 'keyspace-asynchronous', 'keyspace-memory', 'keyspace-multi-writer'],
+  ...['entities', 'keyspace', 'keyspace-asynchronous', 'keyspace-memory', 'keyspace-multi-writer', 'queues'],
   ...['operator-mistakes', 'entity-programs', 'fairness', 'delivery', 'balancers', 'hostile-frames', 'mixed-versions'],
   ...['split-by-hearsay', 'rolling-restarts', 'singleton-handover', 'saturated-link', 'callers', 'workflows'],
 ])

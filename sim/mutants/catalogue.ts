@@ -19,6 +19,7 @@ import { operatorMistakes } from '../scenarios/operator-mistakes.ts'
 import { overload } from '../scenarios/overload.ts'
 import { pairOrder } from '../scenarios/pair-order.ts'
 import { paxos } from '../scenarios/paxos.ts'
+import { queues } from '../scenarios/queues.ts'
 import { raftCore, raftWalks } from '../scenarios/raft-core.ts'
 import { raftCrashes } from '../scenarios/raft-crashes.ts'
 import { Rooms, receptionist } from '../scenarios/receptionist.ts'
@@ -55,6 +56,7 @@ import {
   tidyingDisk,
   unsyncedDisk,
 } from './faulty-parts.ts'
+import { changedJobs, shortLeases, swallowedFailures } from './faulty-queues.ts'
 import { type AnyActor, type AnyProtocol, type Mutant, mutant } from './planting.ts'
 
 /** Reports every group as complete, before its copies are. */
@@ -330,6 +332,22 @@ export const catalogue: readonly Mutant[] = [
   mutant('followers-stay', entityPrograms, stayingFollowers),
   // Workflows: the result of a step is saved before the next step starts.
   mutant('step-before-the-save', workflows, earlyAcknowledgements),
+  // Queues: a job runs until it is completed or is a dead letter (Q1).
+  mutant('failed-job-is-dropped', queues, swallowedFailures),
+  // Queues: a duplicate id adds nothing (Q2).
+  mutant(
+    'job-ids-are-ignored',
+    queues,
+    changedJobs(({ id, isNamed }, request) => (isNamed ? { id: `${id} ${request}` } : {})),
+  ),
+  // Queues: a job has one worker at a time (Q3).
+  mutant('lease-ends-early', queues, shortLeases),
+  // Queues: the jobs of a group run in order (Q4).
+  mutant(
+    'job-groups-are-ignored',
+    queues,
+    changedJobs(() => ({ group: null })),
+  ),
   // Store: a folder with missing files does not become an empty one.
   mutant('incomplete-folder-is-emptied', operatorMistakes, { disk: tidyingDisk }),
   // Store: a wrong clock expires nothing early.

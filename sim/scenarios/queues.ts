@@ -1,0 +1,28 @@
+import { scenario } from '@troupe/testkit'
+import { agree } from '../checks/members.ts'
+import { SITE } from '../faults/network.ts'
+import { auditQueue, startQueue, useQueue } from '../workloads/queue-desk.ts'
+
+/**
+ * A queue on the embedded store or an engine: crashes, pauses, partitions, stops, and jobs that fail or hang. Each run keeps the
+ * laws Q1 to Q7.
+ */
+export const queues = scenario({
+  name: 'queues',
+  nodes: { min: 1, max: 4 },
+  clients: 2,
+  durationMs: 10_000,
+  convergeMs: 60_000,
+  thinkMs: 300,
+  faults: {
+    // No 'clock' faults: a step of the wall clock shortens leases and delays, which the laws measure in true time.
+    kinds: ['crash', 'stop', 'pause', 'partition', 'clog', 'reset', 'slow', 'slow-disk', 'disk-errors'],
+    meanGapMs: 1_200,
+    afterMs: 1_500,
+  },
+  network: SITE,
+  start: startQueue,
+  client: useQueue,
+  converged: agree,
+  settle: auditQueue,
+})

@@ -1,0 +1,211 @@
+import { actor, type Deferred, type Protocol, protocol, relayed } from '@troupe/core'
+import { store } from '@troupe/data'
+import type { SimulatedClient, SimulatedCluster, SimulatedNode } from '@troupe/testkit'
+import { type AddOptions, type Queue, type QueueOptions, queue, type Worker } from '@troupe/workflows'
+import { join } from '../checks/members.ts'
+import { ATTEMPTS, BACKOFF, ledgerOf, RATE_LIMIT } from '../checks/queue-laws.ts'
+import { faultyEngine, withIdleLinks } from '../faults/engine.ts'
+
+/** The payload of a job says how its handler behaves. */
+interface Task {
+  /** Empty for the jobs of the schedule. */
+  readonly name: string
+  readonly runsMs: number
+  /** The number of first attempts that throw. */
+  readonly failures: number
+}
+
+/** Gives the clients of the simulation access to the queue through each node. */
+interface Desk {
+  add: (job: readonly [task: Task, options: AddOptions]) => void
+  /** Adds a job, and removes it again. */
+  cancel: (job: readonly [task: Task, options: AddOptions]) => void
+  schedule: () => void
+  /** Stops the node's worker gracefully, and starts another one. */
+  replace: () => void
+}
+
+const Desk: Protocol<Desk> = protocol<Desk>('queue-desk')
+const CONCURRENCY = 3
+const LEASE_MS = 1_500
+const TIMEOUT_MS = 2_500
+const TICK_MS = 100
+const DRAIN_MS = 120_000
+
+/** The choices of a run, and the queue of each node. */
+const termsOf = (): { hasEngine: boolean; options: QueueOptions | null; queues: Map<string, Queue<Task>> } => ({
+  hasEngine: false,
+  options: null,
+  queues: new Map(),
+})
+
+/** Starts a node with a worker. Half of the runs use the engine in memory, and the others the embedded store. */
+export async function startQueue(node: SimulatedNode): Promise<void> {
+  const { random } = node
+  const terms = node.outside(termsOf)
+  const ledger = node.outside(ledgerOf)
+  if (terms.options === null) {
+    terms.hasEngine = random.below(2) === 0
+    ledger.hasRateLimit = random.below(3) === 0
+    terms.options = {
+      ...{ attempts: ATTEMPTS, backoff: BACKOFF, maxStalls: 1 + random.below(3) },
+      ...{ partitions: 1 + random.below(4), shards: 1 + random.below(2), idleMs: 50 + random.below(2_000) },
+      ...(ledger.hasRateLimit && { rateLimit: RATE_LIMIT }),
+    }
+  }
+  const engine = terms.hasEngine ? faultyEngine(node, 8_000, 2_000) : null
+  const system = await join(
+    node,
+    {},
+    engine === null ? {} : { seeds: [], membership: withIdleLinks(engine.membership) },
+  )
+  store(system, engine === null ? { disk: node.disk } : { engine })
+  const tasks = queue<Task>(system, 'tasks', terms.options)
+  terms.queues.set(node.name, tasks)
+  system.register(Desk, system.spawn(desk(tasks, node), { name: 'desk' }))
+}
+
+/** @returns a function that stops the worker */
+function work(tasks: Queue<Task>, node: SimulatedNode): () => Promise<void> {
+  const ledger = node.outside(ledgerOf)
+  const { system } = node
+  const number = ++ledger.workers
+  const signals = new Set<AbortSignal>()
+  const running = (): number => [...signals].filter(({ aborted }) => !aborted).length
+  const worker: Worker = tasks.work(
+    async ({ name, runsMs, failures }, { id, attempt: count, signal }) => {
+      const attempt = ledger.start(ledger.entryOf(name || id), number, count)
+      signals.add(signal)
+      ledger.check(running() <= CONCURRENCY, 'Q6', `a worker of ${node.name} runs ${running()} jobs`)
+      for (let leftMs = ledger.isRepaired ? 0 : runsMs; leftMs > 0 && !signal.aborted; leftMs -= TICK_MS) {
+        // A paused process learns late that its lease has ended, so only the due time of a timer counts.
+        const dueMs = ledger.clock.now() + Math.min(TICK_MS, leftMs)
+        await new Promise<void>((resolve) => system.after(Math.min(TICK_MS, leftMs), resolve))
+        if (!signal.aborted) attempt.aliveMs = dueMs
+      }
+      signals.delete(signal)
+      attempt.end = {
+        atMs: ledger.clock.now(),
+        isCompleted: !signal.aborted && (ledger.isRepaired || count > failures),
+      }
+      if (!attempt.end.isCompleted) throw new Error('no luck')
+    },
+    { concurrency: CONCURRENCY, leaseMs: LEASE_MS, timeoutMs: TIMEOUT_MS },
+  )
+  return async () => {
+    await worker.stop()
+    ledger.check(running() === 0, 'Q7', `a worker of ${node.name} has stopped with ${running()} running jobs`)
+  }
+}
+
+function desk(tasks: Queue<Task>, node: SimulatedNode) {
+  const ledger = node.outside(ledgerOf)
+  let stop = work(tasks, node)
+  const add = async ([task, options]: readonly [Task, AddOptions]): Promise<string> => {
+    const entry = ledger.entryOf(task.name, options.group, options.delayMs)
+    const { id, isNew } = await tasks.add(task, options)
+    entry.savedMs ??= ledger.clock.now()
+    entry.news += Number(isNew)
+    return id
+  }
+  const cancel = async (job: readonly [Task, AddOptions]): Promise<void> => {
+    const id = await add(job)
+    const entry = ledger.entryOf(job[0].name)
+    entry.removal = 'unknown'
+    entry.removal = (await tasks.remove(id)) ? 'done' : 'none'
+  }
+  return actor(Desk, (ctx) => {
+    const answer = (work: Promise<unknown>): Deferred<void> => {
+      const reply = ctx.reply<void>()
+      work.then(
+        () => reply.resolve(),
+        (error) => reply.reject(relayed(error)),
+      )
+      return reply
+    }
+    return {
+      add: (job) => answer(add(job)),
+      cancel: (job) => answer(cancel(job)),
+      schedule: () => answer(tasks.schedule('tick', { name: '', runsMs: 0, failures: 0 }, { cron: '* * * * * *' })),
+      replace: () => {
+        const stopOld = stop
+        stop = work(tasks, node)
+        void stopOld()
+      },
+    }
+  })
+}
+
+/** Runs one operation of a client, on any node. */
+export async function useQueue(client: SimulatedClient): Promise<void> {
+  const { random, system } = client
+  const desks = system.findAll(Desk)
+  if (desks.length === 0) return
+  const oneOf = <T>(...values: readonly T[]): T => values[random.below(values.length)]!
+  const name = `job ${client.unique()}`
+  const task = {
+    name,
+    runsMs: oneOf(0, 0, 0, 0, 30, 30, 30, 300, 300, 2_000, 1e9),
+    failures: oneOf(0, 0, 0, 0, 1, 2, 3),
+  }
+  const options = {
+    group: oneOf(undefined, undefined, 'a', 'b', 'c'),
+    priority: oneOf(0, 0, -1, 5),
+    delayMs: oneOf(0, 0, 0, 700),
+  }
+  const send = (f: keyof Desk, payload?: unknown): Promise<unknown> =>
+    client.operation(f, { key: name }, () => oneOf(...desks).ask(f, payload as never, { timeoutMs: 2_000 }))
+  const one = random.below(30)
+  if (one < 2) await send(oneOf('schedule', 'replace', 'replace'))
+  else if (one < 5) await send('cancel', [task, options])
+  else if (one < 18) await send('add', [task, options])
+  else for (let i = 0; i < 2; i++) await send('add', [task, { ...options, id: name }])
+}
+
+/** Waits until all jobs have run, retries the dead letters, and reports the broken laws. */
+export async function auditQueue(cluster: SimulatedCluster): Promise<void> {
+  const { world } = cluster
+  const [node] = cluster.nodes.values()
+  const ledger = node!.outside(ledgerOf)
+  const { queues } = node!.outside(termsOf)
+  const endMs = cluster.nowMs + DRAIN_MS
+  let last: unknown
+  // A node may still be marked as down, and then its requests never end.
+  const until = async <T>(step: (tasks: Queue<Task>) => Promise<T | null>): Promise<T> => {
+    while (cluster.nowMs < endMs) {
+      const tried = step(queues.get(node!.name)!).catch((error) => {
+        last = error
+        return null
+      })
+      const result = await Promise.race([tried, cluster.sleep(10_000)])
+      if (result != null) return result
+      await cluster.sleep(500)
+    }
+    throw new Error(`the queue does not drain: ${last instanceof Error ? last.message : JSON.stringify(last)}`)
+  }
+  const drained = async (tasks: Queue<Task>) => {
+    await tasks.unschedule('tick')
+    const status = await tasks.status()
+    last = status.counts
+    const { waiting, delayed, active } = status.counts
+    return waiting === 0 && delayed === 0 && active === 0 ? status : null
+  }
+  const deadOf = async (tasks: Queue<Task>) => {
+    const dead = []
+    for await (const job of tasks.deadLetters()) dead.push(job)
+    return dead
+  }
+  try {
+    await until(drained)
+    // Requests whose clients have given up, and the last job of the schedule, may still be on their way.
+    await cluster.sleep(2_000)
+    await until(drained)
+    ledger.drained(await until(deadOf))
+    await until(async (tasks) => Promise.all((await deadOf(tasks)).map(({ id }) => tasks.retry(id))))
+    ledger.audit(await until(drained))
+  } catch (error) {
+    world.violations.push({ kind: 'liveness', name: 'Q1', message: (error as Error).message, atMs: world.nowMs })
+  }
+  for (const [name, message] of ledger.complaints)
+    world.violations.push({ kind: 'safety', name, message, atMs: world.nowMs })
+}
