@@ -361,6 +361,17 @@ slowTest('the bench of entities measures the chosen figures, also with spread: f
   t.deepEqual([laterWriteHops, readsPerSecond], [4, undefined])
 })
 
+slowTest('the bench of workflows measures runs and jobs, also behind a backlog', async (t) => {
+  const { status, out, err } = await called('workflows', '--quick', '--rounds=1', '--only=troupe,waiting', '--json')
+
+  t.is(status, 0, err)
+  const { troupeRunsPerSecond, waitingVsNone, waitingIdleCpuMs, jobsVsBullMq } = JSON.parse(out)
+  t.deepEqual(
+    [troupeRunsPerSecond > 0, waitingVsNone > 0, waitingIdleCpuMs >= 0, jobsVsBullMq],
+    [true, true, true, undefined],
+  )
+})
+
 const FAILOVERS =
   "on PostgreSQL a graceful stop fails no request, and a killed node's entities answer within the lease and 1 s"
 if (noPostgres !== null) test.skip(`${FAILOVERS} [${noPostgres}]`, () => {})

@@ -25,6 +25,7 @@ import { room } from './room/room.ts'
 import { slowReceiver } from './slow-receiver/slow-receiver.ts'
 import { soak } from './soak/soak.ts'
 import { tell } from './tell.ts'
+import { workflows } from './workflows/workflows.ts'
 
 const benches: readonly Bench[] = [
   tell,
@@ -36,6 +37,7 @@ const benches: readonly Bench[] = [
   keyspaceChanges,
   backup,
   entities,
+  workflows,
   fileSystem,
   replication,
   slowReceiver,

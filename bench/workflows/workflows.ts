@@ -1,0 +1,185 @@
+import type { ChildProcess } from 'node:child_process'
+import { mkdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { freePort } from '../../scripts/testing/free-port.ts'
+import { type Bench, chosen, listOf, median, type RunOptions, rotated } from '../bench.ts'
+import { bundle } from '../bundle.ts'
+import { answerOf, killAll, start } from '../replication/processes.ts'
+import { PEERS, type PeerName, startPeer } from './peers.ts'
+import { IN_FLIGHT, type Works } from './work.ts'
+
+type Load = 'workflows' | 'jobs'
+
+/** The loads of each column. */
+const COLUMNS = {
+  troupe: ['workflows', 'jobs'],
+  three: ['workflows', 'jobs'],
+  sleeping: ['workflows'],
+  waiting: ['jobs'],
+  dbos: ['workflows'],
+  restate: ['workflows'],
+  bullmq: ['jobs'],
+} as const satisfies Record<string, readonly Load[]>
+type Column = keyof typeof COLUMNS
+const NAMES = Object.keys(COLUMNS) as Column[]
+
+/** The rate of one column divided by that of another, and its target. */
+const RATIOS: readonly (readonly [figure: string, load: Load, of: Column, to: Column, least: number])[] = [
+  ['workflowsVsDbos', 'workflows', 'troupe', 'dbos', 5],
+  ['workflowsVsRestate', 'workflows', 'troupe', 'restate', 3],
+  ['threeNodesVsDbos', 'workflows', 'three', 'dbos', 1],
+  ['threeNodesVsRestate', 'workflows', 'three', 'restate', 1],
+  ['sleepingVsNone', 'workflows', 'sleeping', 'troupe', 0.8],
+  ['jobsVsBullMq', 'jobs', 'troupe', 'bullmq', 2],
+  ['waitingVsNone', 'jobs', 'waiting', 'troupe', 0.8],
+]
+
+const SAMPLE_MS = 3_000
+const WARM_UPS = 3
+/** Entities leave the memory after a minute, and V8 then shrinks its heap. */
+const QUIET_MS = 90_000
+const IDLE_WINDOWS = 7
+const IDLE_WINDOW_MS = 10_000
+
+export const workflows: Bench = {
+  name: 'workflows',
+  about: 'workflows and queues beside DBOS, Restate and BullMQ, also with many that sleep or wait',
+  rounds: 5,
+  extra: { only: listOf(NAMES) },
+  async run(options) {
+    const [nodes, peers] = await Promise.all([bundle('workflows/node-main.ts'), bundle('workflows/peer-main.ts')])
+    const contest = new Contest(nodes.dir, peers.dir, options)
+    try {
+      const names = chosen(NAMES, options.extra.only)
+      const idle = await contest.measureIdle(names)
+      for (const name of names) await contest.start(name)
+      const { rates, ratios, missed } = await contest.measureRates()
+      const figures = Object.entries({ ...rates, ...ratios, ...idle })
+      const width = Math.max(0, ...figures.map(([name]) => name.length))
+      return {
+        json: Object.fromEntries(figures),
+        text: figures.map(([name, value]) => `${name.padEnd(width)}  ${value.toFixed(value < 100 ? 2 : 0)}`).join('\n'),
+        ...(missed.length > 0 && !options.quick && { failed: missed.join('\n') }),
+      }
+    } finally {
+      await contest.stop()
+      for (const built of [nodes, peers]) built.remove()
+    }
+  },
+}
+
+/** The processes of all columns. */
+class Contest {
+  readonly #dir: string
+  readonly #peerDir: string
+  readonly #options: RunOptions
+  /** The process that sends the load of each column. */
+  readonly #columns = new Map<Column, ChildProcess>()
+  readonly #children: ChildProcess[] = []
+  readonly #stops: (() => Promise<void>)[] = []
+
+  constructor(dir: string, peerDir: string, options: RunOptions) {
+    this.#dir = dir
+    this.#peerDir = peerDir
+    this.#options = options
+  }
+
+  /** Starts a column, unless it runs. */
+  async start(name: Column): Promise<void> {
+    if (this.#columns.has(name)) return
+    if (PEERS.includes(name as PeerName)) return this.#startPeer(name as PeerName)
+    const { quick } = this.#options
+    const ports = name === 'three' ? [await freePort(), await freePort(), await freePort()] : [null]
+    const nodes = await Promise.all(
+      ports.map((port, i) => {
+        const folder = join(this.#dir, `${name}-${i}`)
+        mkdirSync(folder)
+        const cluster = port === null ? [] : [String(port), ...ports.map((seed) => `ws://127.0.0.1:${seed}`)]
+        return this.#fork(join(this.#dir, 'node-main.js'), folder, ...cluster)
+      }),
+    )
+    this.#columns.set(name, nodes[0]!)
+    await this.#ask(name, 'settle', nodes.length)
+    if (name === 'sleeping') await this.#ask(name, 'sleep', quick ? 100 : 100_000)
+    if (name === 'waiting') await this.#ask(name, 'fill', quick ? 1_000 : 1_000_000)
+  }
+
+  async #startPeer(name: PeerName): Promise<void> {
+    const server = await startPeer(name, join(this.#dir, name))
+    if (typeof server === 'string') return console.error(`${name} is skipped: it ${server}`)
+    this.#stops.push(server.stop)
+    // Restate's SDK logs each invocation.
+    process.env.RESTATE_LOGGING = 'ERROR'
+    this.#columns.set(name, await this.#fork(join(this.#peerDir, 'peer-main.js'), ...server.args))
+  }
+
+  async #fork(program: string, ...args: readonly string[]): Promise<ChildProcess> {
+    const child = await start(program, ...args)
+    this.#children.push(child)
+    return child
+  }
+
+  #ask<K extends keyof Works>(name: Column, kind: K, argument: number): ReturnType<Works[K]> {
+    const child = this.#columns.get(name)!
+    const answer = answerOf(child)
+    child.send([kind, argument])
+    return answer as ReturnType<Works[K]>
+  }
+
+  /** Measures the single nodes at the same time, before the other columns start. */
+  async measureIdle(chosen: readonly Column[]): Promise<Record<string, number>> {
+    const { quick } = this.#options
+    const names = chosen.filter((name) => ['troupe', 'sleeping', 'waiting'].includes(name))
+    if (names.every((name) => name === 'troupe')) return {}
+    for (const name of names) await this.start(name)
+    await sleep(quick ? 0 : QUIET_MS)
+    const figures = names.map(async (name) => {
+      const windows = []
+      for (let i = 0; i < IDLE_WINDOWS; i++) windows.push(await this.#ask(name, 'idle', quick ? 20 : IDLE_WINDOW_MS))
+      return [
+        [`${name}IdleCpuMs`, median(windows.map(({ cpuMs }) => cpuMs))],
+        [`${name}MiB`, windows.at(-1)!.rssBytes / 2 ** 20],
+      ] as const
+    })
+    return Object.fromEntries((await Promise.all(figures)).flat())
+  }
+
+  async measureRates(): Promise<{ rates: Record<string, number>; ratios: Record<string, number>; missed: string[] }> {
+    const { rounds, quick } = this.#options
+    const rows = [...this.#columns.keys()].flatMap((name) =>
+      COLUMNS[name].map((load: Load) => ({
+        name,
+        load,
+        count: quick ? IN_FLIGHT : 8 * IN_FLIGHT,
+        rates: [] as number[],
+      })),
+    )
+    for (let round = quick ? 0 : -WARM_UPS; round < rounds; round++)
+      for (const row of rotated(rows, round + WARM_UPS)) {
+        const rate = (1_000 * row.count) / (await this.#ask(row.name, row.load, row.count))
+        if (round >= 0) row.rates.push(rate)
+        // All samples take about the same time.
+        if (!quick) row.count = Math.max(4 * IN_FLIGHT, Math.round((rate * SAMPLE_MS) / 1_000))
+      }
+    const rates = rows.map(({ name, load, rates }) => [
+      `${name}${load === 'jobs' ? 'Jobs' : 'Runs'}PerSecond`,
+      median(rates),
+    ])
+    const ratios: Record<string, number> = {}
+    const missed: string[] = []
+    for (const [figure, load, of, to, least] of RATIOS) {
+      const [own, other] = [of, to].map((name) => rows.find((row) => row.name === name && row.load === load)?.rates)
+      if (own === undefined || other === undefined) continue
+      ratios[figure] = median(own.map((rate, i) => rate / other[i]!))
+      if (ratios[figure] < least)
+        missed.push(`${figure} is ${ratios[figure].toFixed(2)}, and should be at least ${least}`)
+    }
+    return { rates: Object.fromEntries(rates), ratios, missed }
+  }
+
+  async stop(): Promise<void> {
+    await killAll(this.#children)
+    for (const stop of this.#stops) await stop()
+  }
+}
