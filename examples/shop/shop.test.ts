@@ -84,6 +84,6 @@ for (const storage of ['disks', 'PostgreSQL']) {
 
       t.deepEqual([stdout.match(/kill -9/g)?.length, stdout.match(/update of/g)?.length], [2, 3])
       t.regex(stdout, /\n[1-9]\d* completed, [1-9]\d* failed, [1-9]\d* cancelled\n/)
-      t.regex(stdout, /\nthe cards and the stock agree with every run\n$/)
+      t.regex(stdout, /\nthe cards, the mails and the stock agree with every run\n$/)
     })
 }

@@ -1,6 +1,6 @@
 import { rmSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { RunInfo } from '@troupe/workflows'
+import type { QueueStatus, RunInfo } from '@troupe/workflows'
 import { Servers } from '../../bank/servers.ts'
 import { serveCards } from './cards.ts'
 import { APPROVAL_CENTS, type Order } from './saga.ts'
@@ -73,6 +73,10 @@ export async function checkOut(program: URL, count: number): Promise<void> {
     }),
   )
   const left = await Promise.all(TEAS.map((tea) => request<number>('GET', `stock/${tea}`)))
+  for (const endMs = Date.now() + END_MS; Date.now() < endMs; await sleep(200)) {
+    const { waiting, delayed, active } = await request<QueueStatus['counts']>('GET', 'mails')
+    if (waiting + delayed + active === 0) break
+  }
   await servers.kill(SERVERS)
   cards.close()
 
@@ -85,6 +89,12 @@ export async function checkOut(program: URL, count: number): Promise<void> {
     const isRight = endedMs !== null && `${found}` === (charge === null ? '' : `${charge} ${cents}`)
     return isRight ? [] : [`checkout ${i} is ${status}, and its card has the charges [${found}]`]
   })
+  for (const [i, { status }] of runs.entries()) {
+    const subjects = [...cards.mails.values()].flatMap(({ order, subject }) => (order === String(i) ? subject : []))
+    // A cancel may interrupt the last step.
+    const allowed = status === 'completed' ? ['receipt'] : ['', 'refund', 'receipt,refund']
+    if (!allowed.includes(`${subjects}`)) problems.push(`checkout ${i} is ${status}, and has the mails [${subjects}]`)
+  }
   const sold = TEAS.map((tea) => runs.filter(({ charge }, i) => charge !== null && orders[i]!.tea === tea).length)
   for (const [i, tea] of TEAS.entries())
     if (sold[i]! + left[i]! !== teasOfEach)
@@ -95,8 +105,10 @@ export async function checkOut(program: URL, count: number): Promise<void> {
   )
   console.log(counts.join(', '))
   console.log(
-    `${cards.charges.size} charges, ${cards.charges.size - standing.length} refunded; teas sold ${sold}, left ${left}`,
+    `${cards.charges.size} charges, ${cards.charges.size - standing.length} refunded; ${cards.mails.size} mails; teas sold ${sold}, left ${left}`,
   )
-  console.log(problems.length === 0 ? 'the cards and the stock agree with every run' : `WRONG\n${problems.join('\n')}`)
+  console.log(
+    problems.length === 0 ? 'the cards, the mails and the stock agree with every run' : `WRONG\n${problems.join('\n')}`,
+  )
   process.exitCode = problems.length === 0 ? 0 : 1
 }

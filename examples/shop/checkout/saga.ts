@@ -1,7 +1,7 @@
 import { type ActorSystem, protocol } from '@troupe/core'
 import { entities, entity, query } from '@troupe/data'
-import { workflow, workflows } from '@troupe/workflows'
-import { type Cards, isTransient } from './cards.ts'
+import { queue, workflow, workflows } from '@troupe/workflows'
+import { type Cards, isTransient, type Mail } from './cards.ts'
 
 export interface Order {
   readonly tea: string
@@ -51,6 +51,9 @@ export function openCheckouts(system: ActorSystem, cards: Cards, teasOfEach: num
   })
   const stock = entities(system, tea)
 
+  const mails = queue<Mail>(system, 'mails', { attempts: 20, backoff: { minMs: 50, maxMs: 1_000 } })
+  mails.work((mail, { id, signal }) => cards.mail(id, mail, signal), { concurrency: 8, leaseMs: 3_000 })
+
   const retries = { attempts: 8, backoff: { minMs: 50, maxMs: 1_000 } }
   const checkout = workflow(protocol<Checkout>('checkout'), async (ctx, { tea, card, cents }) => {
     const shelf = stock.get(tea)
@@ -69,7 +72,11 @@ export function openCheckouts(system: ActorSystem, cards: Cards, teasOfEach: num
       },
     )
     if (cents >= APPROVAL_CENTS && !(await ctx.waitFor('decide', { timeoutMs: DAY }))) throw new Error('not approved')
+    // The id prevents a second mail, and the group keeps the mails of an order in sequence.
+    const mail = (subject: Mail['subject'], id: string) =>
+      mails.add({ order: ctx.key, subject }, { id: `${id}/${subject}`, group: ctx.key })
+    await ctx.step('mail', ({ id }) => mail('receipt', id), { ...retries, undo: ({ id }) => mail('refund', id) })
     return charge
   })
-  return { stock, runs: workflows(system, checkout) }
+  return { stock, mails, runs: workflows(system, checkout) }
 }

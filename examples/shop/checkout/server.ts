@@ -49,9 +49,10 @@ export async function serveCheckouts({ name, port, seeds, folder }: ServerOption
   }, 100)
 }
 
-async function answer({ stock, runs }: Checkouts, request: IncomingMessage): Promise<unknown> {
+async function answer({ stock, mails, runs }: Checkouts, request: IncomingMessage): Promise<unknown> {
   const [, what, id = '', decision] = (request.url ?? '').split('/').map(decodeURIComponent)
   if (what === 'stock') return stock.get(id).ask('left')
+  if (what === 'mails') return (await mails.status()).counts
   const run = runs.get(id)
   if (request.method === 'PUT') return runs.start(id, (await json(request)) as Order)
   if (request.method === 'DELETE') return run.cancel()
