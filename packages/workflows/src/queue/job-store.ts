@@ -97,8 +97,19 @@ export class JobStore {
   add({ id, isNamed, group, priority, delayMs, payload }: NewJob, isBlocked: boolean): void {
     const isInline = payload.length <= INLINE_BYTES
     const job: StoredJob = {
-      ...{ id, isNamed, group, priority, payload: isInline ? payload : null, bytes: payload.length },
-      ...{ phase: null, atMs: 0, order: 0, turn: 0, failures: 0, stalls: 0, error: null },
+      id,
+      isNamed,
+      group,
+      priority,
+      payload: isInline ? payload : null,
+      bytes: payload.length,
+      phase: null,
+      atMs: 0,
+      order: 0,
+      turn: 0,
+      failures: 0,
+      stalls: 0,
+      error: null,
     }
     if (!isInline) this.#payloads.put(keyOf(job), payload)
     this.#totals.bytes += job.bytes
@@ -124,7 +135,9 @@ export class JobStore {
   /** Saves a job at the end of a phase. */
   move(job: StoredJob, phase: Phase, atMs: number): void {
     this.#leave(job)
-    Object.assign(job, { phase, atMs, order: ++this.#totals.lastNumber })
+    job.phase = phase
+    job.atMs = atMs
+    job.order = ++this.#totals.lastNumber
     this.#totals.counts[phase]++
     if (phase === 'completed') this.#dropPayload(job)
     if (phase === 'delayed' || phase === 'completed') {
