@@ -1,5 +1,5 @@
 import type { Clock } from '@troupe/core'
-import type { QueuedJob, QueueStatus } from '@troupe/workflows'
+import type { DeadJob, QueueStatus } from '@troupe/workflows'
 
 export const ATTEMPTS = 3
 export const BACKOFF = { minMs: 200, maxMs: 300 } as const
@@ -93,9 +93,9 @@ export class Ledger {
   }
 
   /** Called when no job waits any more, before the dead letters are retried. */
-  drained(dead: readonly QueuedJob<{ readonly name: string }>[]): void {
+  drained(dead: readonly DeadJob<{ readonly name: string }>[]): void {
     for (const { id, failures, error } of dead)
-      this.check(failures === ATTEMPTS || /stalled/.test(error ?? ''), 'Q5', `${id} is dead after ${failures} failures`)
+      this.check(failures === ATTEMPTS || /stalled/.test(error), 'Q5', `${id} is dead after ${failures} failures`)
     this.isRepaired = true
   }
 

@@ -1,4 +1,4 @@
-import type { Addition, Exchange, NewJob } from '../../packages/workflows/src/queue/messages.ts'
+import type { Exchange, NewJob } from '../../packages/workflows/src/queue/messages.ts'
 import { faultyHandlers } from './faulty-parts.ts'
 import type { FaultyParts } from './planting.ts'
 
@@ -24,16 +24,15 @@ function faultyRequests<T>(name: string, change: (payload: T, request: unknown) 
 
 /** Partitions save each new job with other fields. @param change also gets the number of the request */
 export function changedJobs(change: (job: NewJob, request: unknown) => Partial<NewJob>): FaultyParts {
-  return faultyRequests<Addition>('add', (addition, request) => ({
-    ...addition,
-    jobs: addition.jobs.map((job) => ({ ...job, ...change(job, request) })),
-  }))
+  return faultyRequests<readonly NewJob[]>('add', (jobs, request) =>
+    jobs.map((job) => ({ ...job, ...change(job, request) })),
+  )
 }
 
 /** Partitions take a failed attempt for a completed one. */
 export const swallowedFailures: FaultyParts = faultyRequests<Exchange>('exchange', (exchange) => ({
   ...exchange,
-  outcomes: exchange.outcomes.map(([token]) => [token, null, false]),
+  outcomes: exchange.outcomes.map((outcome) => (outcome[1] === 'failed' ? [outcome[0], 'completed'] : outcome)),
 }))
 
 /** Partitions end a lease long before its worker expects it. */

@@ -49,7 +49,7 @@ export async function startQueue(node: SimulatedNode): Promise<void> {
     ledger.hasRateLimit = random.below(3) === 0
     terms.options = {
       ...{ attempts: ATTEMPTS, backoff: BACKOFF, maxStalls: 1 + random.below(3) },
-      ...{ partitions: 1 + random.below(4), shards: 1 + random.below(2), idleMs: 50 + random.below(2_000) },
+      ...{ shards: 1 + random.below(2), idleMs: 50 + random.below(2_000) },
       ...(ledger.hasRateLimit && { rateLimit: RATE_LIMIT }),
     }
   }
@@ -112,7 +112,7 @@ function desk(tasks: Queue<Task>, node: SimulatedNode) {
     const id = await add(job)
     const entry = ledger.entryOf(job[0].name)
     entry.removal = 'unknown'
-    entry.removal = (await tasks.remove(id)) ? 'done' : 'none'
+    entry.removal = (await tasks.remove({ id, group: job[1].group })) ? 'done' : 'none'
   }
   return actor(Desk, (ctx) => {
     const answer = (work: Promise<unknown>): Deferred<void> => {
@@ -201,7 +201,7 @@ export async function auditQueue(cluster: SimulatedCluster): Promise<void> {
     await cluster.sleep(2_000)
     await until(drained)
     ledger.drained(await until(deadOf))
-    await until(async (tasks) => Promise.all((await deadOf(tasks)).map(({ id }) => tasks.retry(id))))
+    await until(async (tasks) => Promise.all((await deadOf(tasks)).map((job) => tasks.retry(job))))
     ledger.audit(await until(drained))
   } catch (error) {
     world.violations.push({ kind: 'liveness', name: 'Q1', message: (error as Error).message, atMs: world.nowMs })

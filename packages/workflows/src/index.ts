@@ -1,5 +1,4 @@
-export { JobQueueFullError } from './queue/errors.ts'
-export type { QueuedJob } from './queue/messages.ts'
+export { type DeadJob, JobQueueFullError } from './queue/messages.ts'
 export {
   type AddOptions,
   Queue,

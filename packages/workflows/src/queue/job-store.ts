@@ -1,14 +1,10 @@
 import type { EntityRows } from '@troupe/data'
-import { type JobName, MAX_PRIORITY, type NewJob, NO_JOB, type QueueContext } from './messages.ts'
+import { type DeadJob, type JobName, MAX_PRIORITY, type NewJob, NO_JOB, type QueueContext } from './messages.ts'
 
 /** A `blocked` job waits for an earlier one of its group. A `ready` job may be leased. */
 export type Phase = 'blocked' | 'delayed' | 'ready' | 'dead' | 'completed'
 
-export interface StoredJob {
-  readonly id: string
-  readonly isNamed: boolean
-  readonly group: string | null
-  readonly priority: number
+export interface StoredJob extends Omit<NewJob, 'delayMs' | 'payload'> {
   /** Null if it is stored in a row of its own, or the job is completed. */
   payload: Uint8Array | null
   bytes: number
@@ -74,18 +70,8 @@ export class JobStore {
     return this.#jobs.get(key)
   }
 
-  /** The first jobs with an id, of any group. */
-  async named(id: string, limit: number): Promise<StoredJob[]> {
-    return (await this.#jobs.list({ prefix: prefixOf(id), limit })).map(({ value }) => value)
-  }
-
-  async payloadOf(job: StoredJob): Promise<Uint8Array | undefined> {
-    return job.payload ?? this.#payloads.get(keyOf(job))
-  }
-
-  /** Reads the jobs of index rows in one request. */
-  load(rows: readonly { readonly value: string }[]): Promise<StoredJob[]> {
-    return Promise.all(rows.map(({ value }) => this.#jobs.get(value) as Promise<StoredJob>))
+  async payloadOf(job: StoredJob): Promise<Uint8Array> {
+    return job.payload ?? (await this.#payloads.get(keyOf(job)))!
   }
 
   /** The key of the first job of a group. */
@@ -185,22 +171,27 @@ export class JobStore {
     for (const { key } of taken) this.#ready.delete(key)
     const next = rows[taken.length]
     this.#totals.priority = next === undefined ? NO_JOB : priorityAt(next.key)
-    return this.load(taken)
+    return this.#load(taken)
   }
 
-  /** The first ready job of each priority. */
-  async heads(): Promise<StoredJob[]> {
+  /** The ready job that has waited longest. It is the first of its priority. */
+  async oldest(): Promise<StoredJob | undefined> {
     const heads: { readonly value: string }[] = []
     for (let start = 0; ; ) {
       const [head] = await this.#ready.list({ start, limit: 1 })
-      if (head === undefined) return this.load(heads)
+      if (head === undefined) return (await this.#load(heads)).sort((a, b) => a.atMs - b.atMs)[0]
       heads.push(head)
       start = positionOf(priorityAt(head.key) + 1, 0)
     }
   }
 
-  async deadBefore(end: number | undefined, limit: number): Promise<StoredJob[]> {
-    return this.load(await this.#dead.list({ end, reverse: true, limit }))
+  /** The dead letters with their positions, the latest first. */
+  async deadBefore(end: number | undefined, limit: number): Promise<(readonly [number, DeadJob<Uint8Array>])[]> {
+    const dead = (await this.#load(await this.#dead.list({ end, reverse: true, limit }))).map(async (job) => {
+      const { order, id, group, failures, error } = job
+      return [order, { id, group, payload: await this.payloadOf(job), failures, error: error! }] as const
+    })
+    return Promise.all(dead)
   }
 
   /** The first delayed and completed jobs whose time has come. Sets the alarm for the others. */
@@ -210,7 +201,7 @@ export class JobStore {
     const due = rows.slice(0, limit).filter(({ key }) => Number.parseInt(key, 10) <= nowMs)
     const next = rows[due.length]
     if (next !== undefined) this.wakeAt(Number.parseInt(next.key, 10))
-    return this.load(due)
+    return this.#load(due)
   }
 
   /** A partition has one alarm, for the earliest of its deadlines. */
@@ -218,6 +209,11 @@ export class JobStore {
     if (atMs >= this.#totals.wakeMs) return
     this.#totals.wakeMs = atMs
     this.#ctx.alarm('wake', { at: atMs })
+  }
+
+  /** Reads the jobs of index rows in one request. */
+  #load(rows: readonly { readonly value: string }[]): Promise<StoredJob[]> {
+    return Promise.all(rows.map(({ value }) => this.#jobs.get(value) as Promise<StoredJob>))
   }
 
   #leave(job: StoredJob): void {

@@ -1,8 +1,10 @@
-// The messages between a queue's clients and its entities. All are plain data.
-import { hash32 } from '@troupe/core'
+// The contract between a queue's clients and its entities.
+import { hash32, TroupeError } from '@troupe/core'
 import type { QueueTotals } from '@troupe/core/internal'
 import type { EntityContext } from '@troupe/data'
 
+/** The number of entities that hold a queue's jobs. It is part of the stored format: another one would strand jobs and split groups. */
+export const PARTITIONS = 8
 /** The most jobs that one turn adds, ends or wakes. Even with the longest ids and errors, such a turn is within the entity limits. */
 export const BATCH_JOBS = 100
 /** A priority is from `-MAX_PRIORITY` to `MAX_PRIORITY`. */
@@ -11,6 +13,7 @@ export const MAX_PRIORITY = 100
 export const NO_JOB: number = MAX_PRIORITY + 1
 /** The rate limiter reserves no later start, because a worker that stops would waste it. */
 export const RESERVED_MS = 1_000
+export const KEPT_FAILURES = 10
 export const LIMITER_KEY = 'rate-limit'
 export const SCHEDULE_PREFIX = 'schedule/'
 
@@ -22,9 +25,23 @@ export interface Settings {
   readonly maxStalls: number
   readonly keepIdsMs: number
   readonly rateLimit: { readonly max: number; readonly perMs: number } | null
-  readonly partitions: number
   readonly maxPartitionJobs: number
   readonly maxPartitionBytes: number
+}
+
+/** A partition of a queue has reached its limit. The job was not added. */
+export class JobQueueFullError extends TroupeError {
+  static override readonly brand: symbol = Symbol.for('troupe.JobQueueFullError')
+  override readonly name = 'JobQueueFullError'
+  readonly code = 'JOB_QUEUE_FULL'
+  override readonly retryable = true
+
+  constructor(settings: Pick<Settings, 'name' | 'maxPartitionJobs' | 'maxPartitionBytes'>) {
+    super(
+      `queue "${settings.name}" is full: a partition holds at most ${settings.maxPartitionJobs} jobs (maxPartitionJobs) and ` +
+        `${settings.maxPartitionBytes} bytes (maxPartitionBytes); add workers, remove dead letters, or raise the limit`,
+    )
+  }
 }
 
 /** An id is unique within its group. */
@@ -42,41 +59,28 @@ export interface NewJob extends JobName {
   readonly payload: Uint8Array
 }
 
-export interface Addition {
-  /** The sender's option, by which it has chosen the partition. */
-  readonly partitions: number
-  readonly jobs: readonly NewJob[]
-}
-
 export type Added = 'new' | 'duplicate' | 'full'
 
-/** A job of a queue. */
-export interface QueuedJob<T> {
-  readonly id: string
-  readonly group: string | null
-  readonly priority: number
-  /** A `delayed` job waits for its delay or its next attempt. A `dead` job is a dead letter. */
-  readonly status: 'waiting' | 'delayed' | 'active' | 'dead' | 'completed'
-  /** Undefined once the job is completed. */
-  readonly payload: T | undefined
+/** A job that has run out of attempts, or has stalled too often. */
+export interface DeadJob<T> extends JobName {
+  readonly payload: T
   /** The number of failed attempts. */
   readonly failures: number
   /** The message of the last error, cut to 1,000 characters. */
-  readonly error: string | null
+  readonly error: string
 }
 
-/** A job that is leased to a worker. */
-export interface LeasedJob {
+export interface LeasedJob extends JobName {
   /** Identifies the lease within its partition. */
   readonly token: number
-  readonly id: string
-  readonly group: string | null
   readonly attempt: number
   readonly payload: Uint8Array
 }
 
-/** The end of an attempt. `error` is null if the job is completed. */
-export type Outcome = readonly [token: number, error: string | null, isFinal: boolean]
+/** The end of an attempt. */
+export type Outcome =
+  | readonly [token: number, 'completed' | 'stalled']
+  | readonly [token: number, 'failed', error: string]
 
 /** A worker's only request to a partition. It is idempotent, apart from the new leases, which the next request confirms or returns. */
 export interface Exchange {
@@ -106,40 +110,33 @@ export interface StoredSchedule {
 }
 
 export interface PartitionMessages {
-  add: (addition: Addition) => readonly Added[]
+  add: (jobs: readonly NewJob[]) => readonly Added[]
   /** A durable message, which becomes a dead letter if the partition is full. */
-  addScheduled: (addition: Addition) => void
+  addScheduled: (job: NewJob) => void
   exchange: (request: Exchange) => Exchanged
   /** Workers follow it. The count of changes reveals a priority that has changed back. */
   next: () => readonly [priority: number, changes: number]
-  /** The groups that have a job with this id, at most two. */
-  groupsOf: (id: string) => readonly (string | null)[]
-  get: (job: JobName) => QueuedJob<Uint8Array> | undefined
   /** A page of dead letters, the latest first. */
-  dead: (before: number | undefined) => readonly (readonly [number: number, job: QueuedJob<Uint8Array>])[]
+  dead: (before: number | undefined) => readonly (readonly [number: number, job: DeadJob<Uint8Array>])[]
   retry: (job: JobName) => boolean
   remove: (job: JobName) => boolean
   status: () => QueueTotals
   wake: () => void
 }
 
-export interface LimiterMessages {
-  /** @returns the delay of each start, in ms. A delay above `RESERVED_MS` only says when to ask again */
+/** The entities of a queue have one type, and so share its shards. The key decides which messages an entity handles. */
+export interface QueueMessages extends PartitionMessages {
+  /** For the rate limiter. @returns the delay of each start, in ms. A delay above `RESERVED_MS` only says when to ask again */
   reserve: (starts: number) => readonly number[]
-}
-
-export interface ScheduleMessages {
+  /** For a schedule. */
   schedule: (schedule: StoredSchedule) => void
   unschedule: () => boolean
   due: () => void
 }
 
-/** The entities of a queue have one type, and so share its shards. The key decides which messages an entity handles. */
-export interface QueueMessages extends PartitionMessages, LimiterMessages, ScheduleMessages {}
-
 export type QueueContext = EntityContext<QueueMessages>
 
-/** The jobs of a group share a partition, and so do duplicates. This is part of the stored format. */
-export function partitionOf({ group, id }: JobName, partitions: number): number {
-  return hash32(group ?? id) % partitions
+/** The jobs of a group share a partition, and so do duplicates. A generated id starts with its partition, so that a batch stays whole. */
+export function partitionOf({ group, id }: JobName): number {
+  return (group === null && /^\d~/.test(id) ? Number(id[0]) : hash32(group ?? id)) % PARTITIONS
 }

@@ -2,13 +2,11 @@ import { type Handlers, protocol } from '@troupe/core'
 import { type Entity, entity } from '@troupe/data'
 import {
   LIMITER_KEY,
-  type LimiterMessages,
   partitionOf,
   type QueueContext,
   type QueueMessages,
   RESERVED_MS,
   SCHEDULE_PREFIX,
-  type ScheduleMessages,
   type Settings,
   type StoredSchedule,
 } from './messages.ts'
@@ -27,7 +25,7 @@ export function queueEntity(settings: Settings): Entity<QueueMessages> {
 }
 
 /** A sliding window. It gives each start the earliest free time. */
-function limiter(ctx: QueueContext, { rateLimit }: Settings): Handlers<LimiterMessages> {
+function limiter(ctx: QueueContext, { rateLimit }: Settings): Partial<Handlers<QueueMessages>> {
   // In the order of time. Each start counts as if it were at the end of its step.
   const state = ctx.state({ lastMs: 0, steps: [] as { endMs: number; starts: number }[] })
   const reserve = (nowMs: number): number => {
@@ -52,7 +50,7 @@ function limiter(ctx: QueueContext, { rateLimit }: Settings): Handlers<LimiterMe
   return { reserve: (starts) => Array.from({ length: starts }, () => reserve(ctx.clock.wall())) }
 }
 
-function schedule(ctx: QueueContext, { name, partitions }: Settings): Handlers<ScheduleMessages> {
+function schedule(ctx: QueueContext, { name }: Settings): Partial<Handlers<QueueMessages>> {
   const state = ctx.state({ schedule: null as StoredSchedule | null })
   return {
     schedule: (schedule) => {
@@ -73,8 +71,8 @@ function schedule(ctx: QueueContext, { name, partitions }: Settings): Handlers<S
     due: () => {
       const template = state.schedule!.job
       const job = { ...template, id: `${template.id}@${new Date(ctx.alarms()[0]!.atMs).toISOString()}` }
-      const to = ctx.entity(protocol<QueueMessages>(`queue-${name}`), String(partitionOf(job, partitions)))
-      ctx.tell(to, 'addScheduled', { partitions, jobs: [job] })
+      const to = ctx.entity(protocol<QueueMessages>(`queue-${name}`), String(partitionOf(job)))
+      ctx.tell(to, 'addScheduled', job)
     },
   }
 }

@@ -6,6 +6,7 @@ import { World } from '@troupe/testkit'
 import test from 'ava'
 import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { JobQueueFullError, queue } from '../index.ts'
+import { partitionOf } from './messages.ts'
 
 const DAY_MS = 86_400_000
 
@@ -63,7 +64,7 @@ const gapsOf = (runs) => runs.slice(1).map(({ atMs }, i) => Math.round((atMs - r
 const NONE = { waiting: 0, delayed: 0, active: 0, dead: 0, completed: 0 }
 
 test('a worker runs each job once, with a copy of its payload (Q1)', async (t) => {
-  const { queues, during, work, ran, counts, log } = await start({ partitions: 1 })
+  const { queues, during, work, ran, counts, log } = await start()
   const payload = { to: new Set(['ada']), at: new Date(5) }
   const added = [queues.a.add(payload), queues.a.add(undefined), queues.a.add('x'.repeat(5_000))]
   payload.to.clear()
@@ -100,7 +101,8 @@ for (const hasEngine of [false, true]) {
       ['broken', { group, id: 'broken', delayMs: 3_000 }],
       ['last', { group }],
     )
-    t.deepEqual([await call('remove', 'y'), await call('remove', 'x'), await call('remove', 'x')], [true, true, false])
+    const remove = (id) => call('remove', { id, group })
+    t.deepEqual([await remove('y'), await remove('x'), await remove('x')], [true, true, false])
     work((name, { attempt }) => (name === 'broken' || (name === 'flaky' && attempt === 1)) && fail(), {
       concurrency: 9,
     })
@@ -112,35 +114,34 @@ for (const hasEngine of [false, true]) {
 }
 
 slowTest('an id prevents duplicates until keepIdsMs after the job is completed (Q2)', async (t) => {
-  const { add, work, ran, call } = await start({ keepIdsMs: 5_000 })
+  const { add, work, ran } = await start({ keepIdsMs: 5_000 })
   const id = '__proto__'
   const news = async (...jobs) => (await add(...jobs)).map(({ isNew }) => isNew)
   t.deepEqual(await news([1, { id }], [2, { id }]), [true, false])
-  t.like(await call('get', id), { id, status: 'waiting', payload: 1 })
   work()
   await ran(4_000)
-  t.like(await call('get', id), { status: 'completed', payload: undefined })
   t.deepEqual(await news([3, { id }]), [false])
   await ran(2_100)
-  t.is(await call('get', id), undefined)
   t.deepEqual([await news([4, { id }]), await ran()], [[true], [1, 4]])
 })
 
-slowTest('jobs of different groups may share an id, which then needs its group', async (t) => {
-  const { add, call, counts } = await start()
-  await add(...[undefined, 'a', 'b'].map((group) => [group, { id: 'sync', group }]))
-  await t.throwsAsync(call('remove', 'sync'), { message: /"group" must be given, because several jobs have the id/ })
-  t.deepEqual([await call('remove', 'sync', null), await call('remove', 'sync', 'a')], [true, true])
-  t.deepEqual([(await call('get', 'sync')).payload, (await counts()).waiting], ['b', 1])
+slowTest('remove finds a job by its id and its group, also if the id is generated', async (t) => {
+  const { add, call, work, ran } = await start()
+  const jobs = await add(...[undefined, 'a', 'b'].map((group) => [group, { id: 'sync', group }]))
+  for (const options of [{}, {}, { group: 'a' }]) jobs.push(...(await add(['generated', options])))
+  await t.throwsAsync(call('remove', 'sync'), { message: /"job" must be an object with its id and group/ })
+  for (const job of [{ id: 'sync' }, jobs[1], ...jobs.slice(3)]) t.true(await call('remove', job))
+  work()
+  t.deepEqual(await ran(), ['b'])
 })
 
 slowTest('a queue spreads a bulk of jobs over its partitions, and holds more than one of them could', async (t) => {
-  const { add, work, ran } = await start({ partitions: 4, maxPartitionJobs: 100 })
-  await add(...range(400).map((i) => [i]))
+  const { add, work, ran } = await start({ maxPartitionJobs: 100 })
+  await add(...range(800).map((i) => [i]))
   work(undefined, { concurrency: 64 })
   t.deepEqual(
     (await ran(1_000)).sort((a, b) => a - b),
-    range(400),
+    range(800),
   )
 })
 
@@ -160,14 +161,14 @@ slowTest('a failing job backs off, becomes a dead letter, and runs again after r
       [1, 2, 3, 4],
     ],
   )
-  t.like(await all('deadLetters'), [{ id: 'one', status: 'dead', payload: 'bad', failures: 4, error: 'no luck' }])
+  t.like(await all('deadLetters'), [{ id: 'one', group: null, payload: 'bad', failures: 4, error: 'no luck' }])
   t.deepEqual(
     (await call('status')).failures.map(({ isDead }) => isDead),
     [true, false, false, false],
   )
   t.regex(log[0], /attempt 1 of job "one" of queue "jobs" failed/)
   isFixed = true
-  t.deepEqual([await call('retry', 'one'), await call('retry', 'one')], [true, false])
+  t.deepEqual([await call('retry', { id: 'one' }), await call('retry', { id: 'one' })], [true, false])
   await ran()
   t.deepEqual([runs.at(-1).attempt, await counts()], [1, { ...NONE, completed: 1 }])
 })
@@ -178,18 +179,18 @@ slowTest('a job that hangs, or throws anything, fails alone with a clear error',
     hangs: never,
     null: () => Promise.reject(null),
     long: () => Promise.reject(new Error('x'.repeat(2_000_000))),
-    final: () => Promise.reject(new RangeError('no such user')),
+    emoji: () => Promise.reject(new Error(`x${'😀'.repeat(600)}`)),
     fine: () => () => 'a result is ignored',
   }
   await add(...Object.keys(handlers).map((id) => [id, { id }]))
-  work((id) => handlers[id](), { timeoutMs: 1_000, retryIf: (error) => !(error instanceof RangeError) })
+  work((id) => handlers[id](), { timeoutMs: 1_000 })
   await ran(6_000)
   const dead = Object.fromEntries((await all('deadLetters')).map(({ id, failures, error }) => [id, [failures, error]]))
   t.deepEqual(dead, {
     hangs: [2, 'the job took longer than 1000 ms (timeoutMs)'],
     null: [2, 'thrown: null'],
     long: [2, 'x'.repeat(1_000)],
-    final: [1, 'no such user'],
+    emoji: [2, `x${'😀'.repeat(499)}\ud83d`],
   })
   t.is(runs.find(({ id }) => id === 'hangs').signal.reason.name, 'TimeoutError')
   t.is((await counts()).completed, 1)
@@ -221,7 +222,8 @@ slowTest('add rejects a bad payload or option, and the jobs beside it are added'
 })
 
 slowTest('a full partition refuses a job immediately, and accepts it when there is room', async (t) => {
-  const { add, call, work, ran, world } = await start({ partitions: 1, maxPartitionJobs: 3, maxPartitionBytes: 3_000 })
+  const { add: addAnywhere, work, ran, world } = await start({ maxPartitionJobs: 3, maxPartitionBytes: 3_000 })
+  const add = (...jobs) => addAnywhere(...jobs.map(([payload, more]) => [payload, { ...more, group: 'one' }]))
   const large = 'x'.repeat(2_000)
   await add([large, { id: 'large' }])
   const sinceMs = world.nowMs
@@ -229,17 +231,19 @@ slowTest('a full partition refuses a job immediately, and accepts it when there 
   await add([1], [2])
   await t.throwsAsync(add([3]), { code: 'JOB_QUEUE_FULL', message: /at most 3 jobs/ })
   t.true(world.nowMs - sinceMs < 100)
-  t.false((await call('add', large, { id: 'large' })).isNew)
+  t.like(await add([large, { id: 'large' }]), [{ isNew: false }])
   work()
   await ran()
   await t.notThrowsAsync(add([large], [3], [4]))
 })
 
 slowTest('the largest jobs, ids and errors fit in a turn, in bulk', async (t) => {
-  const { add, work, ran, counts, all, queues, during, log } = await start({ partitions: 1, attempts: 1 })
+  const { add, work, ran, counts, all, queues, during, log } = await start({ attempts: 1 })
   const text = (i, length) => `${i}`.padEnd(length, '語')
   const sizeOf = (i) => (i < 60 ? 255 * 1024 : 1_000)
-  await add(...range(1_100).map((i) => [new Uint8Array(sizeOf(i)), { id: text(i, 128), group: text(i, 120) }]))
+  const names = range(10_000).map((i) => ({ id: text(i, 128), group: text(i, 120) }))
+  const together = names.filter((name) => partitionOf(name) === 0).slice(0, 1_100)
+  await add(...together.map((name, i) => [new Uint8Array(sizeOf(i)), name]))
   let open = () => {}
   const gate = new Promise((resolve) => (open = resolve))
   work(() => gate.then(() => Promise.reject(new Error(text(0, 1_000)))), { concurrency: 2_000 })
@@ -251,7 +255,7 @@ slowTest('the largest jobs, ids and errors fit in a turn, in bulk', async (t) =>
     log.filter((line) => !line.startsWith('attempt 1')),
     [],
   )
-  t.true(await during(queues.a.retry(text(0, 128))))
+  t.true(await during(queues.a.retry(together[0])))
 })
 
 slowTest('workers on all nodes share the jobs within their concurrency and the rate limit (Q6)', async (t) => {
@@ -335,7 +339,7 @@ slowTest('a single node saves the outcomes of its last jobs when it stops, and a
 })
 
 slowTest('jobs wait in the queue for a distant start of the rate limit, which no restart postpones (Q6)', async (t) => {
-  const { add, work, ran, during, counts } = await start({ partitions: 1, rateLimit: { max: 1, perMs: 20_000 } })
+  const { add, work, ran, during, counts } = await start({ rateLimit: { max: 1, perMs: 20_000 } })
   await add([1], [2], [3])
   for (let i = 0; i < 3; i++) {
     const worker = work(undefined, { concurrency: 9 })
@@ -383,16 +387,46 @@ slowTest('a schedule adds one job at each time, however often it is set, until i
   t.deepEqual([(await ran(30_000)).length, await all('schedules')], [3, []])
 })
 
-slowTest('a queue with jobs refuses new ones from a program with another number of partitions', async (t) => {
-  const options = { partitions: 2 }
-  const { add, work, ran, world, during } = await start(options)
-  await add([1])
-  options.partitions = 1
-  await during(world.stop('a'))
-  await during(world.boot('a'))
-  await t.throwsAsync(add([2]), { message: /"partitions" must be 2 until it is empty, got 1/ })
+slowTest('a job that always blocks its process for longer than the lease becomes a dead letter', async (t) => {
+  const { add, work, ran, world, counts } = await start({ maxStalls: 1 })
+  await add(['blocks'])
+  work(never, { leaseMs: 1_000 })
+  for (const count of [1, 2]) {
+    t.is((await ran()).length, count)
+    world.pause('a')
+    await world.advance(2_000)
+    world.resume('a')
+  }
+  t.deepEqual([(await ran()).length, await counts()], [2, { ...NONE, dead: 1 }])
+})
+
+slowTest('the jobs beside one that crashes each of its workers are completed', async (t) => {
+  const { add, work, ran, runs, sleep, world, during, counts } = await start()
+  await add(...range(8).map((i) => [i]))
+  for (let crashes = 0; crashes < 4; crashes++) {
+    runs.length = 0
+    work(() => sleep(200), { concurrency: 8, leaseMs: 10_000 })
+    for (let i = 0; i < 300 && !(await ran()).includes(0); i++);
+    world.crash('a')
+    await during(world.boot('a'))
+  }
   work()
-  await ran()
-  await add([3])
-  t.deepEqual(await ran(), [1, 3])
+  await ran(30_000)
+  t.deepEqual(await counts(), { ...NONE, dead: 1, completed: 7 })
+})
+
+slowTest('a worker that its handler stops starts none of the jobs that it got with that one (Q7)', async (t) => {
+  const { add, work, ran, counts } = await start()
+  await add([1], [2], [3])
+  const worker = work(() => void worker.stop(), { concurrency: 24 })
+  t.deepEqual([await ran(), await counts()], [[1], { ...NONE, waiting: 2, completed: 1 }])
+})
+
+slowTest('processes that each add one job use several partitions', async (t) => {
+  const { add, world, during } = await start({ maxPartitionJobs: 3 })
+  for (const i of range(4)) {
+    await t.notThrowsAsync(add([i]))
+    await during(world.stop('a'))
+    await during(world.boot('a'))
+  }
 })

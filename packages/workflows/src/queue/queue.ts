@@ -4,6 +4,7 @@ import {
   type AskOptions,
   checkOptions,
   DataCodec,
+  hash32,
   InvalidOptionError,
   is,
   NotSerializableError,
@@ -12,23 +13,25 @@ import {
   SystemStoppedError,
 } from '@troupe/core'
 import { type QueueTotals, statusParts } from '@troupe/core/internal'
-import { type EntitiesOptions, type EntityRef, entities, KeyspaceLimitError } from '@troupe/data'
-import { JobQueueFullError } from './errors.ts'
+import { type Entities, type EntitiesOptions, type EntityRef, entities, KeyspaceLimitError } from '@troupe/data'
 import {
   type Added,
   BATCH_JOBS,
+  type DeadJob,
   type JobName,
+  JobQueueFullError,
+  KEPT_FAILURES,
   MAX_PRIORITY,
   type NewJob,
+  PARTITIONS,
   partitionOf,
-  type QueuedJob,
   type QueueMessages,
   SCHEDULE_PREFIX,
   type Settings,
   type StoredSchedule,
 } from './messages.ts'
 import { queueEntity } from './queue-entity.ts'
-import { type WorkContext, Worker, type WorkOptions, type Workplace } from './worker.ts'
+import { type LocalQueue, type WorkContext, Worker, type WorkOptions } from './worker.ts'
 
 /** Use the same options on all nodes, except `disk` and `runsEntities`. */
 export interface QueueOptions extends Omit<EntitiesOptions, 'name'> {
@@ -42,9 +45,7 @@ export interface QueueOptions extends Omit<EntitiesOptions, 'name'> {
   readonly keepIdsMs?: number | undefined
   /** All workers together start at most `max` attempts within any `perMs`. Default: no limit. */
   readonly rateLimit?: { readonly max: number; readonly perMs: number } | undefined
-  /** The number of entities that hold the jobs. Change it only while the queue is empty. Default 8. */
-  readonly partitions?: number | undefined
-  /** The maximum number of jobs in one partition, including dead letters. Default 250,000. */
+  /** The maximum number of jobs in each of the 8 partitions, including dead letters. Default 250,000. */
   readonly maxPartitionJobs?: number | undefined
   /** The maximum size of their payloads. Default 256 MiB. */
   readonly maxPartitionBytes?: number | undefined
@@ -71,6 +72,9 @@ export interface ScheduleOptions extends Pick<AddOptions, 'group' | 'priority'> 
 /** The counts, the oldest job and the latest failures of a queue. */
 export interface QueueStatus extends QueueTotals {}
 
+/** The result of `add`, a dead letter, or an id with its group. */
+type JobAddress = { readonly id: string; readonly group?: string | null | undefined }
+
 /** Jobs that are sent to a partition together. */
 interface Batch {
   readonly jobs: NewJob[]
@@ -82,7 +86,6 @@ const MAX_PAYLOAD_BYTES = 256 * 1024
 const BATCH_BYTES = 1024 * 1024
 /** A hundred years. */
 const MAX_MS = 36_525 * 86_400_000
-const SHOWN_FAILURES = 10
 /** Long enough for a failover, or for the other nodes of a new cluster. */
 const PATIENT = { timeoutMs: 60_000 } as const
 
@@ -101,7 +104,6 @@ const OWN_OPTIONS = {
   maxStalls: is.integer(0),
   keepIdsMs: is.number(0, MAX_MS),
   rateLimit: is.object,
-  partitions: is.integer(1, 256),
   maxPartitionJobs: is.integer(1),
   maxPartitionBytes: is.integer(1),
 }
@@ -134,7 +136,6 @@ export function queue<T>(system: ActorSystem, name: string, options: QueueOption
     maxStalls = 3,
     keepIdsMs = 86_400_000,
     rateLimit = null,
-    partitions = 8,
     maxPartitionJobs = 250_000,
     maxPartitionBytes = 256 * 1024 * 1024,
     ...storage
@@ -146,39 +147,34 @@ export function queue<T>(system: ActorSystem, name: string, options: QueueOption
   if (rateLimit !== null)
     requireOptions('rateLimit of queue', rateLimit, { max: is.integer(1), perMs: is.number(1, MAX_MS) })
   const { minMs = 1_000, maxMs = Math.max(minMs, 3_600_000) } = backoff
-  const settings: Settings = {
-    ...{ name, attempts, backoff: { minMs, maxMs }, maxStalls, keepIdsMs, rateLimit },
-    ...{ partitions, maxPartitionJobs, maxPartitionBytes },
-  }
-  return new Queue({
-    system,
-    settings,
-    entities: entities(system, queueEntity(settings), storage),
-    workers: new Set(),
-    attempts: { completed: 0, failed: 0, sumMs: 0 },
-  })
+  const limits = { maxStalls, keepIdsMs, rateLimit, maxPartitionJobs, maxPartitionBytes }
+  const settings: Settings = { name, attempts, backoff: { minMs, maxMs }, ...limits }
+  return new Queue(system, settings, entities(system, queueEntity(settings), storage))
 }
 
 /** A job queue of a cluster. Its asynchronous methods reject with {@link AskError} if a partition is unreachable. */
 export class Queue<T> {
   readonly name: string
-  readonly #place: Workplace
+  readonly #local: LocalQueue
   readonly #partitions: readonly EntityRef<QueueMessages>[]
   readonly #codec = new DataCodec()
   /** By partition. */
   readonly #batches = new Map<number, Batch>()
   /** The partition of the next job without an id or a group. It changes with each batch. */
-  #next = 0
+  #next: number
   #lastId = 0
   #isStopping = false
 
   /** @internal */
-  constructor(place: Workplace) {
-    const { system, settings, workers, attempts } = place
+  constructor(system: ActorSystem, settings: Settings, entities: Entities<QueueMessages>) {
     const { name } = settings
+    const workers = new Set<Worker>()
+    const attempts = { completed: 0, failed: 0, sumMs: 0 }
     this.name = name
-    this.#place = place
-    this.#partitions = Array.from({ length: settings.partitions }, (_, i) => place.entities.get(String(i)))
+    this.#local = { system, settings, entities, workers, attempts }
+    this.#partitions = Array.from({ length: PARTITIONS }, (_, i) => entities.get(String(i)))
+    // Processes that add only a few jobs must not all fill the first partition.
+    this.#next = hash32(system.uid) % PARTITIONS
     system.onStop('before-stop', `workers of queue "${name}"`, async () => {
       this.#isStopping = true
       await Promise.all([...workers].map((worker) => worker.stop()))
@@ -200,20 +196,20 @@ export class Queue<T> {
    * @param payload plain data of at most 256 KiB
    * @returns `isNew` is false for a duplicate. Rejects with {@link JobQueueFullError}, `KeyspaceLimitError` or `NotSerializableError`
    */
-  async add(payload: T, options: AddOptions = {}): Promise<{ readonly id: string; readonly isNew: boolean }> {
+  async add(payload: T, options: AddOptions = {}): Promise<JobName & { readonly isNew: boolean }> {
     checkOptions('add', options, ADD)
     const job = this.#jobOf(payload, options)
-    const { settings } = this.#place
-    const batch = this.#batchFor(job.isNamed || job.group !== null ? partitionOf(job, settings.partitions) : this.#next)
+    const batch = this.#batchFor(partitionOf(job))
     const index = batch.jobs.push(job) - 1
     batch.bytes += job.payload.length
-    if (index === BATCH_JOBS - 1) this.#next = (this.#next + 1) % settings.partitions
+    if (index === BATCH_JOBS - 1) this.#next = (this.#next + 1) % PARTITIONS
     const added = (await batch.added)[index]
-    if (added === 'full') throw new JobQueueFullError(settings)
-    return { id: job.id, isNew: added === 'new' }
+    if (added === 'full') throw new JobQueueFullError(this.#local.settings)
+    return { id: job.id, group: job.group, isNew: added === 'new' }
   }
 
-  #jobOf(value: T, { id, group, priority = 0, delayMs = 0 }: AddOptions): NewJob {
+  #jobOf(value: T, options: AddOptions): NewJob {
+    const { id = `${this.#next}~${this.#newId()}`, group = null, priority = 0, delayMs = 0 } = options
     const subject = `a job of queue "${this.name}"`
     let payload: Uint8Array
     try {
@@ -228,31 +224,22 @@ export class Queue<T> {
         'value',
         `${subject} has ${payload.length} bytes; at most 256 KiB are allowed, so store the data elsewhere and add its key`,
       )
-    const isNamed = id !== undefined
-    return {
-      id: id ?? this.#newId(),
-      isNamed,
-      group: group ?? null,
-      priority,
-      delayMs,
-      payload: new Uint8Array(payload),
-    }
+    return { id, isNamed: options.id !== undefined, group, priority, delayMs, payload: new Uint8Array(payload) }
   }
 
   #newId(): string {
-    return `${this.#place.system.uid.slice(0, 12)}-${this.#place.settings.name}-${++this.#lastId}`
+    return `${this.#local.system.uid.slice(0, 12)}-${this.name}-${++this.#lastId}`
   }
 
   /** The jobs of one synchronous run of code share a request. Requests to a partition take effect in order. */
   #batchFor(partition: number): Batch {
     const open = this.#batches.get(partition)
     if (open !== undefined && open.jobs.length < BATCH_JOBS && open.bytes < BATCH_BYTES) return open
-    const { partitions } = this.#place.settings
     const jobs: NewJob[] = []
     const added = Promise.resolve().then(() => {
       if (this.#batches.get(partition)?.jobs === jobs) this.#batches.delete(partition)
-      if (partition === this.#next) this.#next = (partition + 1) % partitions
-      return this.#partitions[partition]!.ask('add', { partitions, jobs }, PATIENT).catch(unwrapped)
+      if (partition === this.#next) this.#next = (partition + 1) % PARTITIONS
+      return this.#partitions[partition]!.ask('add', jobs, PATIENT)
     })
     const batch = { jobs, bytes: 0, added }
     this.#batches.set(partition, batch)
@@ -265,8 +252,8 @@ export class Queue<T> {
    * @throws {InvalidOptionError | UnknownOptionError | SystemStoppedError}
    */
   work(handler: (payload: T, context: WorkContext) => unknown, options: WorkOptions = {}): Worker {
-    if (this.#isStopping) throw new SystemStoppedError(this.#place.system.name, `work on queue "${this.name}"`)
-    return new Worker(this.#place, this.#newId(), handler, options)
+    if (this.#isStopping) throw new SystemStoppedError(this.#local.system.name, `work on queue "${this.name}"`)
+    return new Worker(this.#local, this.#newId(), handler, options)
   }
 
   /** Adds a job at each time of a cron pattern. It replaces the schedule with the same id, which has 1 to 100 characters. */
@@ -274,7 +261,12 @@ export class Queue<T> {
     requireOptions('schedule', options, { cron: is.string }, { timeZone: is.string, ...PLACE })
     const { cron, timeZone = 'UTC' } = options
     const job = this.#jobOf(payload, { ...options, id })
-    await this.#scheduleOf(id).ask('schedule', { cron, timeZone, job }, PATIENT).catch(unwrapped)
+    try {
+      await this.#scheduleOf(id).ask('schedule', { cron, timeZone, job }, PATIENT)
+    } catch (error) {
+      // The entity checks the pattern and the time zone.
+      throw error instanceof AskError && error.reason === 'refused' ? (error.cause ?? error) : error
+    }
   }
 
   /** Deletes a schedule, but not the jobs that it has added. @returns whether there was one */
@@ -284,44 +276,43 @@ export class Queue<T> {
 
   #scheduleOf(id: string): EntityRef<QueueMessages> {
     requireOptions('schedule', { id }, SCHEDULE_ID)
-    return this.#place.entities.get(SCHEDULE_PREFIX + id)
+    return this.#local.entities.get(SCHEDULE_PREFIX + id)
   }
 
   /** Yields the schedules, in the order of their ids. */
   async *schedules(): AsyncGenerator<{ readonly id: string; readonly cron: string; readonly timeZone: string }> {
-    for await (const { state } of this.#place.entities.list<{ schedule: StoredSchedule }>(SCHEDULE_PREFIX)) {
+    for await (const { state } of this.#local.entities.list<{ schedule: StoredSchedule }>(SCHEDULE_PREFIX)) {
       const { job, cron, timeZone } = state!.schedule
       yield { id: job.id, cron, timeZone }
     }
   }
 
-  /**
-   * A job. A completed one is found only if it was added with an id, for `keepIdsMs`.
-   *
-   * @param group null for none. It is needed only if several groups use the id, here and in `retry` and `remove`
-   */
-  async get(id: string, group?: string | null): Promise<QueuedJob<T> | undefined> {
-    const job = await this.#askAbout(id, group, (partition, name) => partition.ask('get', name))
-    return job && this.#decoded(job)
-  }
-
   /** Yields the jobs that have run out of attempts, partition by partition. */
-  async *deadLetters(): AsyncGenerator<QueuedJob<T>> {
+  async *deadLetters(): AsyncGenerator<DeadJob<T>> {
     for (const partition of this.#partitions)
       for (let page = await partition.ask('dead', undefined); page.length > 0; ) {
-        for (const [, job] of page) yield this.#decoded(job)
+        for (const [, job] of page) yield { ...job, payload: this.#codec.decode(job.payload) as T }
         page = await partition.ask('dead', page.at(-1)![0])
       }
   }
 
   /** Gives a dead letter all its attempts again, at the end of its group. @returns whether there was one */
-  async retry(id: string, group?: string | null): Promise<boolean> {
-    return (await this.#askAbout(id, group, (partition, name) => partition.ask('retry', name))) === true
+  retry(job: JobAddress): Promise<boolean> {
+    return this.#change('retry', job)
   }
 
   /** Deletes a job that is not active, and frees its id. @returns whether there was one */
-  async remove(id: string, group?: string | null): Promise<boolean> {
-    return (await this.#askAbout(id, group, (partition, name) => partition.ask('remove', name))) === true
+  remove(job: JobAddress): Promise<boolean> {
+    return this.#change('remove', job)
+  }
+
+  async #change(message: 'retry' | 'remove', job: JobAddress): Promise<boolean> {
+    if (is.object(job) !== null) throw new InvalidOptionError(message, 'job', 'an object with its id and group', job)
+    const { id, group = null } = job
+    requireOptions(message, { id, group: group ?? undefined }, ID, PLACE)
+    // The jobs that were just added are sent first.
+    await undefined
+    return this.#partitions[partitionOf({ id, group })]!.ask(message, { id, group })
   }
 
   /** The counts, the oldest job and the latest failures of the whole queue. */
@@ -332,35 +323,6 @@ export class Queue<T> {
       for (const one of all) counts[status] += one.counts[status]
     const [oldest = null] = all.flatMap(({ oldest }) => oldest ?? []).sort((a, b) => b.waitedMs - a.waitedMs)
     const failures = all.flatMap(({ failures }) => failures).sort((a, b) => b.atMs - a.atMs)
-    return { counts, oldest, failures: failures.slice(0, SHOWN_FAILURES) }
+    return { counts, oldest, failures: failures.slice(0, KEPT_FAILURES) }
   }
-
-  /** Asks the partition of a job. All partitions are searched, because a job without an id of the user's may be in any. */
-  async #askAbout<R>(
-    id: string,
-    group: string | null | undefined,
-    ask: (partition: EntityRef<QueueMessages>, name: JobName) => Promise<R>,
-  ): Promise<R | undefined> {
-    const where = `queue "${this.name}"`
-    requireOptions(where, { id, group: group ?? undefined }, ID, PLACE)
-    // The jobs that were just added are sent first.
-    await undefined
-    if (group != null) return ask(this.#partitions[partitionOf({ id, group }, this.#partitions.length)]!, { id, group })
-    const groups = await Promise.all(this.#partitions.map((partition) => partition.ask('groupsOf', id)))
-    const found = groups.flatMap((all, i) =>
-      all.filter((one) => one === null || group !== null).map((one) => [i, one] as const),
-    )
-    if (found.length > 1)
-      throw new InvalidOptionError(where, 'group', `given, because several jobs have the id "${id}"`, group)
-    return found[0] && ask(this.#partitions[found[0][0]]!, { id, group: found[0][1] })
-  }
-
-  #decoded(job: QueuedJob<Uint8Array>): QueuedJob<T> {
-    return { ...job, payload: job.payload && (this.#codec.decode(job.payload) as T) }
-  }
-}
-
-/** Throws the reason for which an entity has rejected a request, without the `AskError` around it. */
-function unwrapped(error: unknown): never {
-  throw error instanceof AskError && error.reason === 'refused' && error.cause instanceof Error ? error.cause : error
 }

@@ -4,10 +4,12 @@ import type { Entities, EntityRef } from '@troupe/data'
 import {
   BATCH_JOBS,
   type Exchanged,
+  type JobName,
   type LeasedJob,
   LIMITER_KEY,
   NO_JOB,
   type Outcome,
+  PARTITIONS,
   type QueueMessages,
   RESERVED_MS,
   type Settings,
@@ -20,23 +22,18 @@ export interface WorkOptions {
   readonly timeoutMs?: number | undefined
   /** If the worker is silent for this time, its jobs go to other workers. It renews its leases itself. Default 30,000. */
   readonly leaseMs?: number | undefined
-  /** Returns false for an error that another attempt cannot fix. The job then becomes a dead letter. Default: always true. */
-  readonly retryIf?: ((error: Error) => boolean) | undefined
 }
 
-/** The second argument of a worker's handler. */
-export interface WorkContext {
-  /** The same in each attempt. Use it to make calls to other systems idempotent. */
-  readonly id: string
-  readonly group: string | null
+/** The second argument of a worker's handler. Its `id` is the same in each attempt, so it can make calls to other systems idempotent. */
+export interface WorkContext extends JobName {
   /** One more than the number of failed attempts. */
   readonly attempt: number
   /** Aborts at the timeout, and when another worker may get the job. */
   readonly signal: AbortSignal
 }
 
-/** The parts of a queue that its workers use. */
-export interface Workplace {
+/** The parts of a queue that its workers on this node share. */
+export interface LocalQueue {
   readonly system: ActorSystem
   readonly settings: Settings
   readonly entities: Entities<QueueMessages>
@@ -45,6 +42,8 @@ export interface Workplace {
   /** The attempts that have ended on this node, and their total duration. */
   readonly attempts: { completed: number; failed: number; sumMs: number }
 }
+
+type Handler = (payload: never, context: WorkContext) => unknown
 
 /** A leased job. */
 interface Run {
@@ -89,17 +88,16 @@ const AHEAD_MS = 100
 
 /** Runs the jobs of a queue. It follows each partition, and so sends nothing while there is no work. */
 export class Worker {
-  readonly #place: Workplace
+  readonly #queue: LocalQueue
   readonly #id: string
-  readonly #handler: (payload: never, context: WorkContext) => unknown
+  readonly #handler: Handler
   readonly #concurrency: number
   readonly #timeoutMs: number
   readonly #leaseMs: number
-  readonly #retryIf: (error: Error) => boolean
   readonly #codec = new DataCodec()
   /** The link that has waited longest for slots is first. */
   readonly #links: Set<Link>
-  /** The runs that wait for the rate limit. */
+  /** The runs whose handler has not been called. They wait for the rate limit, if there is one. */
   readonly #unstarted = new Set<Run>()
   /** The number of jobs that the exchanges in flight have asked for. */
   #wanted = 0
@@ -110,30 +108,22 @@ export class Worker {
   #onDrained: (() => void) | null = null
 
   /** @internal */
-  constructor(
-    place: Workplace,
-    id: string,
-    handler: (payload: never, context: WorkContext) => unknown,
-    options: WorkOptions,
-  ) {
+  constructor(queue: LocalQueue, id: string, handler: Handler, options: WorkOptions) {
     if (typeof handler !== 'function') throw new InvalidOptionError('work', 'handler', 'a function', handler)
     checkOptions('work', options, {
       concurrency: is.integer(1),
       timeoutMs: is.number(1, Number.POSITIVE_INFINITY),
       leaseMs: is.number(100, 24 * 3_600_000),
-      retryIf: is.function,
     })
-    this.#place = place
+    this.#queue = queue
     this.#id = id
     this.#handler = handler
     this.#concurrency = options.concurrency ?? 1
     this.#timeoutMs = options.timeoutMs ?? 600_000
     this.#leaseMs = options.leaseMs ?? 30_000
-    this.#retryIf = options.retryIf ?? (() => true)
-    const { settings, entities, workers } = place
-    this.#links = new Set(Array.from({ length: settings.partitions }, (_, i) => new Link(entities.get(String(i)))))
+    this.#links = new Set(Array.from({ length: PARTITIONS }, (_, i) => new Link(queue.entities.get(String(i)))))
     for (const link of this.#links) this.#follow(link)
-    workers.add(this)
+    queue.workers.add(this)
     this.#dispatchSoon()
   }
 
@@ -148,7 +138,7 @@ export class Worker {
     })
     this.#pause?.cancel()
     for (const link of this.#links) link.following?.unsubscribe()
-    for (const run of this.#unstarted) this.#release(run, 'its worker is stopping')
+    for (const run of this.#unstarted) this.#putBack(run)
     this.#dispatchSoon()
     return this.#stopping
   }
@@ -172,14 +162,14 @@ export class Worker {
   }
 
   #retry(what: string, error: unknown, next: () => void): void {
-    const { system, settings, workers } = this.#place
+    const { system, settings, workers } = this.#queue
     if (workers.has(this)) warnLimited(system, `a worker of queue "${settings.name}" cannot ${what}; retrying`, error)
     system.after(RETRY_MS, next)
   }
 
   /** Jobs that end together share an exchange. */
   #dispatchSoon(): void {
-    if (this.#isDispatching || !this.#place.workers.has(this)) return
+    if (this.#isDispatching || !this.#queue.workers.has(this)) return
     this.#isDispatching = true
     void Promise.resolve().then(() => {
       this.#isDispatching = false
@@ -191,7 +181,7 @@ export class Worker {
   #dispatch(): void {
     const links = [...this.#links]
     if (this.#stopping !== null && links.every(({ expiry }) => expiry === null)) {
-      this.#place.workers.delete(this)
+      this.#queue.workers.delete(this)
       this.#onDrained?.()
       return
     }
@@ -211,7 +201,7 @@ export class Worker {
 
   #freeSlots(): number {
     if (this.#stopping !== null || this.#pause !== null) return 0
-    const { rateLimit } = this.#place.settings
+    const { rateLimit } = this.#queue.settings
     let free = this.#concurrency
     for (const { runs } of this.#links) free -= runs.size
     if (rateLimit !== null)
@@ -220,7 +210,7 @@ export class Worker {
   }
 
   async #exchange(link: Link, wanted: number, priority: number): Promise<void> {
-    const { system } = this.#place
+    const { system } = this.#queue
     const leaseMs = this.#leaseMs
     const outcomes = link.outcomes.slice(0, BATCH_JOBS)
     const held = [...link.runs.keys(), ...link.outcomes.slice(BATCH_JOBS).map(([token]) => token)]
@@ -254,55 +244,46 @@ export class Worker {
   }
 
   #receive(link: Link, { jobs, lost, priority }: Exchanged, held: number, untilMs: number): void {
-    const { system, settings } = this.#place
+    const { system, settings } = this.#queue
     const leftMs = untilMs - system.clock.now()
     link.expiry?.cancel()
     link.renewal?.cancel()
     Object.assign(link, { isDown: false, priority: Math.min(priority, link.announced), expiry: null, untilMs })
-    for (const token of lost) this.#release(link.runs.get(token), 'its lease has expired')
+    for (const token of lost) this.#abort(link.runs.get(token), 'its lease has expired')
     if (held + jobs.length === 0) return
     link.expiry = system.after(leftMs, () => this.#expire(link))
     link.renewal = system.after(leftMs - (2 / 3) * this.#leaseMs, () => {
       link.isDue = true
       this.#dispatchSoon()
     })
-    if (this.#stopping !== null) {
-      // The next exchange returns the new jobs.
-      link.isDue ||= jobs.length > 0
-      return
-    }
     const runs = jobs.map((job): Run => ({ link, job, abort: new AbortController(), timer: null }))
-    for (const run of runs) link.runs.set(run.job.token, run)
-    if (settings.rateLimit !== null) this.#reserve(runs)
+    for (const run of runs) {
+      link.runs.set(run.job.token, run)
+      this.#unstarted.add(run)
+    }
+    if (settings.rateLimit !== null && this.#stopping === null) this.#reserve(runs)
     else for (const run of runs) void this.#run(run)
   }
 
   #reserve(runs: readonly Run[]): void {
-    const { entities } = this.#place
-    for (const run of runs) this.#unstarted.add(run)
-    const waiting = (): Run[] => runs.filter((run) => this.#unstarted.has(run))
-    const ask = (starts: number): void => {
-      if (starts === 0) return
-      entities
-        .get(LIMITER_KEY)
-        .ask('reserve', starts)
-        .then(
-          (delays) => {
-            for (const [i, run] of waiting().entries()) this.#startAfter(run, delays[i]!)
-          },
-          (error) => this.#retry('reach its rate limit', error, () => ask(waiting().length)),
-        )
-    }
-    ask(runs.length)
+    const waiting = runs.filter((run) => this.#unstarted.has(run))
+    if (waiting.length === 0) return
+    const reserved = this.#queue.entities.get(LIMITER_KEY).ask('reserve', waiting.length)
+    reserved.then(
+      (delays) => {
+        for (const [i, run] of waiting.entries()) if (this.#unstarted.has(run)) this.#startAfter(run, delays[i]!)
+      },
+      (error) => this.#retry('reach its rate limit', error, () => this.#reserve(waiting)),
+    )
   }
 
   #startAfter(run: Run, delayMs: number): void {
-    const { system } = this.#place
+    const { system } = this.#queue
     if (delayMs <= RESERVED_MS) {
       run.timer = system.after(delayMs, () => void this.#run(run))
       return
     }
-    this.#release(run, 'the rate limit is reached')
+    this.#putBack(run)
     this.#pause ??= system.after(delayMs - RESERVED_MS / 2, () => {
       this.#pause = null
       this.#dispatchSoon()
@@ -310,71 +291,60 @@ export class Worker {
   }
 
   async #run(run: Run): Promise<void> {
-    const { system, settings, attempts } = this.#place
+    const { system, settings, attempts } = this.#queue
     const { link, job, abort } = run
     const { token, id, group, attempt } = job
     const sinceMs = system.clock.now()
+    if (this.#stopping !== null) return this.#putBack(run)
     // After a pause of the process, another worker may have the job.
-    if (sinceMs >= link.untilMs) return this.#release(run, 'its lease has expired')
-    if (this.#unstarted.delete(run)) this.#dispatchSoon()
-    let error: Error | null = null
-    try {
-      await new Promise((resolve, reject) => {
-        run.timer = system.after(this.#timeoutMs, () => {
-          abort.abort(new DOMException(`the job took longer than ${this.#timeoutMs} ms (timeoutMs)`, 'TimeoutError'))
-          reject(abort.signal.reason)
-        })
-        // Resolving with the handler's promise would ignore the timeout.
-        const result = this.#handler(this.#codec.decode(job.payload) as never, {
-          id,
-          group,
-          attempt,
-          signal: abort.signal,
-        })
-        Promise.resolve(result).then(resolve, reject)
+    if (sinceMs >= link.untilMs) return this.#abort(run, 'it could not start within leaseMs')
+    this.#unstarted.delete(run)
+    this.#dispatchSoon()
+    const error = await new Promise((resolve, reject) => {
+      run.timer = system.after(this.#timeoutMs, () => {
+        abort.abort(new DOMException(`the job took longer than ${this.#timeoutMs} ms (timeoutMs)`, 'TimeoutError'))
+        reject(abort.signal.reason)
       })
-    } catch (thrown) {
-      error = toError(thrown)
-    }
+      const context = { id, group, attempt, signal: abort.signal }
+      // Resolving with the handler's promise would ignore the timeout.
+      Promise.resolve(this.#handler(this.#codec.decode(job.payload) as never, context)).then(resolve, reject)
+    }).then(() => null, toError)
     run.timer?.cancel()
-    // The lease has ended, and with it this worker's say.
+    // An attempt whose lease has ended has already counted as a stall.
     if (!link.runs.delete(token)) return
     attempts[error === null ? 'completed' : 'failed']++
     attempts.sumMs += system.clock.now() - sinceMs
-    if (error === null) link.outcomes.push([token, null, false])
+    if (error === null) link.outcomes.push([token, 'completed'])
     else {
-      link.outcomes.push([token, textsOf(error).message.slice(0, MAX_ERROR_LENGTH), !this.#mayRetry(error)])
+      link.outcomes.push([token, 'failed', textsOf(error).message.slice(0, MAX_ERROR_LENGTH)])
       warnLimited(system, `attempt ${attempt} of job "${id}" of queue "${settings.name}" failed`, error, settings.name)
     }
     this.#dispatchSoon()
   }
 
-  #mayRetry(error: Error): boolean {
-    try {
-      return this.#retryIf(error) !== false
-    } catch (thrown) {
-      this.#place.system.log.error(`retryIf of queue "${this.#place.settings.name}" threw an error`, thrown)
-      return true
-    }
-  }
-
   #expire(link: Link, why = 'its worker could not renew the lease within leaseMs'): void {
     link.expiry?.cancel()
     link.expiry = null
-    for (const run of link.runs.values()) this.#release(run, why)
+    for (const run of link.runs.values()) this.#abort(run, why)
     this.#dispatchSoon()
   }
 
-  /** Gives a job up without an outcome. */
-  #release(run: Run | undefined, why: string): void {
+  /** Gives up a job whose lease has ended. It reports the stall, because the partition may not have noticed it yet. */
+  #abort(run: Run | undefined, why: string): void {
     if (run === undefined) return
-    const { system, settings } = this.#place
-    const line = `job "${run.job.id}" of queue "${settings.name}" is aborted: ${why}`
+    const line = `job "${run.job.id}" of queue "${this.#queue.settings.name}" is aborted: ${why}`
+    if (!this.#unstarted.has(run)) run.link.outcomes.push([run.job.token, 'stalled'])
+    this.#putBack(run)
+    warnLimited(this.#queue.system, line, undefined, why)
+    run.abort.abort(new DOMException(line, 'AbortError'))
+  }
+
+  /** The next exchange returns the job to its partition. */
+  #putBack(run: Run): void {
     run.timer?.cancel()
     run.link.runs.delete(run.job.token)
     run.link.isDue = true
-    if (!this.#unstarted.delete(run)) warnLimited(system, line, undefined, why)
-    run.abort.abort(new DOMException(line, 'AbortError'))
+    this.#unstarted.delete(run)
     this.#dispatchSoon()
   }
 }
