@@ -1,4 +1,4 @@
-export { type DeadJob, JobQueueFullError } from './queue/messages.ts'
+export { type DeadJob, type JobName, JobQueueFullError } from './queue/messages.ts'
 export {
   type AddOptions,
   Queue,

@@ -36,6 +36,7 @@ export class JobQueueFullError extends TroupeError {
   readonly code = 'JOB_QUEUE_FULL'
   override readonly retryable = true
 
+  /** @internal */
   constructor(settings: Pick<Settings, 'name' | 'maxPartitionJobs' | 'maxPartitionBytes'>) {
     super(
       `queue "${settings.name}" is full: a partition holds at most ${settings.maxPartitionJobs} jobs (maxPartitionJobs) and ` +

@@ -72,9 +72,6 @@ export interface ScheduleOptions extends Pick<AddOptions, 'group' | 'priority'> 
 /** The counts, the oldest job and the latest failures of a queue. */
 export interface QueueStatus extends QueueTotals {}
 
-/** The result of `add`, a dead letter, or an id with its group. */
-type JobAddress = { readonly id: string; readonly group?: string | null | undefined }
-
 /** Jobs that are sent to a partition together. */
 interface Batch {
   readonly jobs: NewJob[]
@@ -297,16 +294,16 @@ export class Queue<T> {
   }
 
   /** Gives a dead letter all its attempts again, at the end of its group. @returns whether there was one */
-  retry(job: JobAddress): Promise<boolean> {
+  retry(job: { readonly id: string; readonly group?: string | null | undefined }): Promise<boolean> {
     return this.#change('retry', job)
   }
 
   /** Deletes a job that is not active, and frees its id. @returns whether there was one */
-  remove(job: JobAddress): Promise<boolean> {
+  remove(job: { readonly id: string; readonly group?: string | null | undefined }): Promise<boolean> {
     return this.#change('remove', job)
   }
 
-  async #change(message: 'retry' | 'remove', job: JobAddress): Promise<boolean> {
+  async #change(message: 'retry' | 'remove', job: Parameters<Queue<T>['retry']>[0]): Promise<boolean> {
     if (is.object(job) !== null) throw new InvalidOptionError(message, 'job', 'an object with its id and group', job)
     const { id, group = null } = job
     requireOptions(message, { id, group: group ?? undefined }, ID, PLACE)
