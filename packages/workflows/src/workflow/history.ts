@@ -16,7 +16,7 @@ export interface HistoryEntry {
   readonly name: string
   /** The signal of a wait, or the workflow of a child. */
   readonly target: string | null
-  /** The `id` of a step, or the id of a child's run. */
+  /** The `id` of a step or a signal, or the id of a child's run. */
   readonly id: string | null
   readonly status: 'running' | 'completed' | 'failed' | 'timed-out' | 'cancelled'
   readonly startedMs: number
@@ -42,7 +42,7 @@ export type Entry = { -readonly [K in Exclude<keyof HistoryEntry, 'value'>]: His
   isLate: boolean
   /** The number of the signal that a wait took. */
   signal: number | null
-  /** `parked`: a step has no job, because the code has not called it. `stopping`: a child was told to cancel. */
+  /** `parked`: a step has no job, because the code has not called it. `stopping`: the code does not get the result. */
   phase: 'parked' | 'stopping' | null
 }
 
@@ -75,6 +75,7 @@ export class History {
   readonly undos: Map<string, Entry> = new Map()
   /** The signals that no wait has taken, oldest first. */
   readonly signals: Set<Entry> = new Set()
+  readonly #signalKeys = new Set<string>()
   readonly #rows: EntityRows<Entry, number>
   #lastNumber = 0
   #lastOrder = 0
@@ -101,10 +102,15 @@ export class History {
     if (entry.kind === 'undo') this.undos.set(entry.name, entry)
     else if (entry.kind === 'signal') this.signals.add(entry)
     else if (entry.kind !== 'input') this.calls.set(entry.name, entry)
+    if (entry.kind === 'signal' && entry.id !== null) this.#signalKeys.add(JSON.stringify([entry.name, entry.id]))
     if (entry.status === 'running') this.open.add(entry)
     this.#lastNumber = entry.number
     this.#lastOrder = Math.max(this.#lastOrder, entry.order)
     this.#bytes += entry.value?.length ?? 0
+  }
+
+  hasSignal(name: string, id: string | null): boolean {
+    return this.#signalKeys.has(JSON.stringify([name, id]))
   }
 
   /** @returns null if another call or signal fits. An undo needs no room */
@@ -156,6 +162,14 @@ export class History {
     this.update(entry, { ...changes, status, endedMs, order: ++this.#lastOrder })
   }
 
+  /** Deletes a call that has ended, with the signal that it took. */
+  delete({ number, name, signal }: Entry): void {
+    this.entries.delete(number)
+    this.calls.delete(name)
+    this.#rows.delete(number)
+    if (signal !== null) this.#rows.delete(signal)
+  }
+
   valueIn(entry: Entry): unknown {
     return decode((entry.signal === null ? entry : this.entries.get(entry.signal)!).value)
   }
@@ -174,10 +188,9 @@ export class History {
       status === 'cancelled' ||
       (status !== 'completed' && (name === culprit || !continued.has(order)))
     const first = Math.min(...calls.filter(isRepeated).map(({ order }) => order))
-    for (const entry of calls.filter((one) => isRepeated(one) || one.after >= first)) {
-      this.#rows.delete(entry.number)
-      if (entry.signal !== null) this.#rows.delete(entry.signal)
-    }
+    for (const entry of calls)
+      if (isRepeated(entry) || entry.after >= first) this.delete(entry)
+      else if (entry.phase !== null) this.update(entry, { phase: null })
     for (const { number } of this.undos.values()) this.#rows.delete(number)
   }
 

@@ -2,6 +2,7 @@ import type { EntityRef } from '@troupe/data'
 import type { RunError } from './errors.ts'
 import type { HistoryEntry } from './history.ts'
 
+export const POLL_MS = 10_000
 export const STATUSES = ['running', 'undoing', 'blocked', 'completed', 'failed', 'cancelled'] as const
 export type RunStatus = (typeof STATUSES)[number]
 
@@ -19,7 +20,7 @@ export interface RunInfo {
   readonly error: RunError | null
 }
 
-export interface RunState {
+export interface RunState extends Omit<{ -readonly [K in keyof RunInfo]: RunInfo[K] }, 'id' | 'status' | 'error'> {
   /** Null until the run starts. */
   status: RunStatus | null
   /** Unique among all runs, also after the id of a removed run is reused. */
@@ -28,10 +29,6 @@ export interface RunState {
   /** The number of retries. */
   round: number
   parent: { readonly ref: EntityRef<RunMessages>; readonly id: string } | null
-  startedMs: number
-  endedMs: number | null
-  steps: number
-  pending: readonly string[]
   result: Uint8Array | null
   /** Set once the run must be undone. */
   error: RunError | null
@@ -44,15 +41,16 @@ export type Outcome = Pick<RunState, 'status' | 'result' | 'error'>
 export interface RunMessages {
   $start: (start: { input: Uint8Array; parent: RunState['parent'] }) => boolean
   /** @returns the reason for a refusal */
-  $signal: (signal: { name: string; payload: Uint8Array }) => RunError | null
+  $signal: (signal: { name: string; payload: Uint8Array; id: string | null }) => RunError | null
   $cancel: (reason: string) => boolean
   $retry: () => boolean
-  $advance: () => Outcome
+  $advance: () => void
   $attempt: (number: number) => void
   $due: (number: number) => void
   $childEnded: (ended: Outcome & { id: string }) => void
   $expire: () => void
-  $outcome: () => Outcome
+  /** A long poll. @returns null if the run is still running or undoing after {@link POLL_MS} */
+  $outcome: () => Outcome | null
   $info: () => RunInfo | null
   $history: () => HistoryEntry[]
 }

@@ -63,9 +63,14 @@ export class Replay {
   readonly #missing: Set<Entry>
   /** The ended entries whose calls still wait, the earliest last. */
   readonly #ready: Entry[] = []
+  /** The fresh and late calls that still wait. Only they can lead the code to the missing entries. */
+  readonly #added = new Set<Call>()
   #seen = 0
   #phase: 'new' | 'advancing' | 'waiting' = 'new'
-  #isCompatible = false
+  /** The calls of the last rehearsal that reached all entries. */
+  #rehearsed: ReadonlyMap<string, Call> | null = null
+  /** An entry that the code has called as another kind. */
+  #conflict: Entry | undefined
 
   constructor(program: Program, history: History) {
     this.#program = program
@@ -84,8 +89,10 @@ export class Replay {
     if (isNew) void this.#run()
     // A yield waits for all promise reactions, however long their chains are.
     if (isNew || isRehearsed) await this.#program.system.yield()
-    for (let entry = this.#ready.pop(); entry !== undefined; entry = this.#ready.pop()) {
-      const { resolve, reject } = this.calls.get(entry.name)!
+    for (let entry = this.#next(); entry !== undefined; entry = this.#next()) {
+      const call = this.calls.get(entry.name)!
+      const { resolve, reject } = call
+      this.#added.delete(call)
       this.#seen = Math.max(this.#seen, entry.order)
       if (entry.status === 'failed') reject(new WorkflowError(entry.error!))
       else if (entry.kind !== 'wait') resolve(this.#history.valueIn(entry))
@@ -93,6 +100,19 @@ export class Replay {
       await this.#program.system.yield()
     }
     this.#phase = 'waiting'
+  }
+
+  /** Takes the earliest result. If added calls are in front of an even earlier one, their results go first. */
+  #next(): Entry | undefined {
+    const next = this.#ready.at(-1)
+    if (next === undefined || next.isLate || this.#added.size === 0) return this.#ready.pop()
+    for (const { after, order, isLate } of this.#missing) {
+      if (after >= next.order) break
+      if (isLate || order === 0 || order > next.order) continue
+      const late = this.#ready.findLastIndex((entry) => entry.isLate)
+      return late === -1 ? undefined : this.#ready.splice(late, 1)[0]
+    }
+    return this.#ready.pop()
   }
 
   async #run(): Promise<void> {
@@ -113,7 +133,7 @@ export class Replay {
 
   /** Queues the result of an entry that has ended, if the code has called it. */
   ended(entry: Entry): void {
-    if (entry.kind === 'undo' || entry.status === 'cancelled' || this.#missing.has(entry)) return
+    if (entry.kind === 'undo' || entry.phase === 'stopping' || this.#missing.has(entry)) return
     this.#ready.splice(this.#ready.findLastIndex(({ order }) => order > entry.order) + 1, 0, entry)
   }
 
@@ -122,7 +142,7 @@ export class Replay {
     for (const entry of this.#missing)
       if (isUndoing ? entry.hasUndo && this.#history.undos.get(entry.name)?.status !== 'completed' : !entry.isLate)
         return entry
-    return undefined
+    return isUndoing ? undefined : this.#conflict
   }
 
   /**
@@ -131,27 +151,31 @@ export class Replay {
    *
    * @returns an entry that the code no longer reaches
    */
-  async unreachable(isUndoing: boolean): Promise<Entry | undefined> {
-    let entry = this.missing(isUndoing)
-    const isWaiting = this.fresh.size > 0 || [...this.#history.open].some(({ name }) => this.calls.has(name))
-    if (this.outcome !== null || !isWaiting) return entry
+  async unreachable(missing: Entry): Promise<Entry | undefined> {
+    if (this.outcome !== null || this.#added.size === 0) return this.#conflict ?? missing
+    // A real result may lead to calls that its stand-in did not.
+    if (this.#rehearsed !== null && [...this.fresh].every(({ name }) => this.#rehearsed!.has(name))) return undefined
+    let entry: Entry | undefined
     for (const standIn of [anything, undefined]) {
-      if (this.#isCompatible) break
-      entry = await new Replay(this.#program, this.#history).#rehearse(standIn, isUndoing)
-      this.#isCompatible = entry === undefined
+      const rehearsal = new Replay(this.#program, this.#history)
+      entry = await rehearsal.#rehearse(standIn)
+      this.#rehearsed = entry === undefined ? rehearsal.calls : null
+      if (entry === undefined) break
     }
-    return this.#isCompatible ? undefined : entry
+    return entry
   }
 
-  async #rehearse(standIn: unknown, isUndoing: boolean): Promise<Entry | undefined> {
+  /** @returns the first entry that the code has not called */
+  async #rehearse(standIn: unknown): Promise<Entry | undefined> {
     await this.advance()
-    for (let round = 0, answered = 0; round < MAX_REHEARSED && answered < this.calls.size; round++) {
-      if (this.missing(isUndoing) === undefined) break
-      for (const { resolve } of [...this.calls.values()].slice(answered)) resolve(standIn)
-      answered = this.calls.size
+    for (let stalls = 0; stalls < MAX_REHEARSED && this.#missing.size > 0 && this.#added.size > 0; ) {
+      const { size } = this.#missing
+      for (const { resolve } of this.#added) resolve(standIn)
+      this.#added.clear()
       await this.advance(true)
+      stalls = this.#missing.size < size ? 0 : stalls + 1
     }
-    return this.missing(isUndoing)
+    return this.#missing.values().next().value
   }
 
   #context(): WorkflowContext<never> {
@@ -211,10 +235,12 @@ export class Replay {
   #match(call: Call): void {
     const entry = this.#history.calls.get(call.name)
     if (entry !== undefined && (entry.kind !== call.kind || entry.target !== call.target)) {
+      this.#conflict ??= entry
       this.fail(runError('blocked', `the code calls it as ${describe(call)}`, call.name))
       return
     }
     this.calls.set(call.name, call)
+    if (entry?.isLate ?? true) this.#added.add(call)
     if (entry === undefined) this.fresh.add(call)
     else if (this.#missing.delete(entry) && entry.status !== 'running') this.ended(entry)
   }
@@ -224,10 +250,9 @@ export function describe({ kind, target }: Pick<Entry, 'kind' | 'target'>): stri
   return target === null ? `a ${kind}` : `a ${kind} of "${target}"`
 }
 
-export function isName(name: unknown): string | null {
-  const isValid =
-    is.string(name) === null && String(name).length <= MAX_NAME_LENGTH && !/\p{Surrogate}/u.test(String(name))
-  return isValid ? null : `a string of 1 to ${MAX_NAME_LENGTH} characters`
+export function isName(name: unknown, maxLength: number = MAX_NAME_LENGTH): string | null {
+  const isValid = is.string(name) === null && String(name).length <= maxLength && !/\p{Surrogate}/u.test(String(name))
+  return isValid ? null : `a string of 1 to ${maxLength} characters`
 }
 
 function checked(where: string, options: StepOptions<never>): StepOptions<unknown> {

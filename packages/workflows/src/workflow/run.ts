@@ -1,10 +1,10 @@
-import { extension, type Handlers, protocol } from '@troupe/core'
+import { type Deferred, extension, type Handlers, hash32, protocol } from '@troupe/core'
 import { type WorkflowsView, warnLimited } from '@troupe/core/internal'
 import { type Entity, type EntityContext, type EntityRef, entity, type JobContext, job, query } from '@troupe/data'
-import { ATTEMPTS, Attempt, type Attempted, unsaved } from './attempt.ts'
+import { ATTEMPTS, type Attempted, attempt, unsaved } from './attempt.ts'
 import { type RunError, runError, thrownError, WorkflowError } from './errors.ts'
 import { type Entry, History } from './history.ts'
-import { infoOf, type Outcome, type RunMessages, type RunState } from './messages.ts'
+import { infoOf, type Outcome, POLL_MS, type RunMessages, type RunState } from './messages.ts'
 import { type Call, describe, type Program, Replay } from './replay.ts'
 import type { StepContext } from './workflow.ts'
 
@@ -16,6 +16,8 @@ const MAX_OPEN = 500
 /** Further children start in the next turn, because a turn has at most 3 MiB. */
 const MAX_SENT_BYTES = 512 * 1024
 const MAX_PENDING = 10
+/** Gives each byte a character of its own. */
+const latin1 = /* @__PURE__ */ new TextDecoder('latin1')
 
 /** Numbers the runs of all workflows that start on a node. */
 const starts = /* @__PURE__ */ extension('workflow-starts', () => ({ count: 0 }))
@@ -42,6 +44,7 @@ export function runEntity(host: RunHost): Entity<RunMessages> {
  * Invariants:
  * - An attempt starts only after its entry is saved, so the undo knows every step that may have had an effect.
  * - An undo starts only when no other entry is open.
+ * - A run that is undoing starts only those calls that newer code has added in front of an undo.
  */
 class Run {
   readonly #ctx: EntityContext<RunMessages>
@@ -51,7 +54,9 @@ class Run {
   #loaded: History | null = null
   #replay: Replay | null = null
   /** The running attempts, by the number of their entry. */
-  readonly #attempts = new Map<number, Attempt>()
+  readonly #attempts = new Map<number, AbortController>()
+  /** Each answers a waiting `$outcome`. */
+  readonly #polls = new Set<(outcome: Outcome | null) => void>()
   /** The calls that remain to be undone, the next one last. */
   #undos: Call[] | null = null
   /** The size of the inputs of the children that the current turn has started. */
@@ -81,10 +86,10 @@ class Run {
     return {
       $start: ({ input, parent }) =>
         state.status === null ? this.#start(input, parent) : parent !== null && this.#rejoin(),
-      $signal: ({ name, payload }) => this.#signal(name, payload),
+      $signal: ({ name, payload, id }) => this.#signal(name, payload, id),
       $cancel: (reason) => state.error === null && this.#turn(() => (state.error = runError('cancelled', reason))),
       $retry: () => this.#retry(),
-      $advance: () => this.#turn().then(() => this.#outcome),
+      $advance: async () => void (await this.#turn()),
       $attempt: job((number, context) => this.#attempt(number, context)),
       $due: async (number) => {
         await this.#turn(({ entries }) => {
@@ -92,14 +97,9 @@ class Run {
           this.#end(entry, entry.kind === 'wait' ? 'timed-out' : 'completed')
         })
       },
-      $childEnded: async ({ id, result, error }) => {
-        await this.#turn(({ open }) => {
-          const entry = [...open].find((one) => one.kind === 'child' && one.id === id)
-          if (entry !== undefined) this.#childEnded(entry, result, error)
-        })
-      },
+      $childEnded: async (ended) => void (await this.#turn(() => this.#childEnded(ended))),
       $expire: () => ctx.forget(),
-      $outcome: query(() => this.#outcome),
+      $outcome: () => this.#poll(),
       $info: query(() => infoOf(ctx.key, state)),
       $history: query(async () => (await this.#load()).timeline()),
     }
@@ -146,15 +146,33 @@ class Run {
     return this.#retry()
   }
 
-  async #signal(name: string, value: Uint8Array): Promise<RunError | null> {
+  /** A deferred reply costs nothing until the run ends, whereas a followed query is evaluated after each step. */
+  #poll(): Outcome | Deferred<Outcome | null> {
+    if (!this.#isActive) return this.#outcome
+    // The code may have been fixed since the run last checked it.
+    if (this.#state.status === 'blocked') this.#ctx.alarm('$advance', { afterMs: 0 })
+    const reply = this.#ctx.reply<Outcome | null>()
+    const answer = (outcome: Outcome | null): void => {
+      this.#polls.delete(answer)
+      timer.cancel()
+      reply.resolve(outcome)
+    }
+    const timer = this.#host.system.after(POLL_MS, () => answer(null))
+    this.#polls.add(answer)
+    return reply
+  }
+
+  /** The history keeps the `id`, because a request id would expire before the run, and would repeat a refusal. */
+  async #signal(name: string, value: Uint8Array, id: string | null): Promise<RunError | null> {
     const { status } = this.#state
     if (status === null) return runError('not-found', 'no run has this id')
-    if (!this.#isActive) return runError('ended', `it has ended as ${status}, and takes no signal`)
     const history = await this.#load()
+    if (history.hasSignal(name, id)) return null
+    if (!this.#isActive) return runError('ended', `it has ended as ${status}, and takes no signal`)
     const refusal = history.refusalOfEntry('signal') ?? history.refusalOf(value)
     if (refusal !== null) return thrownError(refusal)
     await this.#turn(() => {
-      history.add('signal', name, this.#nowMs, { status: 'completed', endedMs: this.#nowMs, value })
+      history.add('signal', name, this.#nowMs, { status: 'completed', endedMs: this.#nowMs, value, id })
       const wait = [...history.open].find(({ kind, target }) => kind === 'wait' && target === name)
       if (wait !== undefined) this.#takeSignal(wait)
     })
@@ -163,10 +181,7 @@ class Run {
 
   async #retry(): Promise<boolean> {
     const state = this.#state
-    if (state.status === 'blocked')
-      return this.#turn(({ open }) => {
-        for (const entry of open) if (entry.kind === 'undo' && !this.#attempts.has(entry.number)) this.#schedule(entry)
-      })
+    if (state.status === 'blocked') return (await this.#turn()) && this.#turn((history) => this.#unblock(history))
     if (state.status !== 'failed' && state.status !== 'cancelled') return false
     const history = await this.#load()
     history.rewind(state.error!.step)
@@ -176,46 +191,61 @@ class Run {
     return this.#turn()
   }
 
+  /** Repeats a failing undo now, and the added calls whose failure ends the code before its saved calls. */
+  #unblock(history: History): void {
+    for (const entry of history.open)
+      if (entry.kind === 'undo' && !this.#attempts.has(entry.number)) this.#schedule(entry)
+    if (this.#replay?.outcome == null || this.#replay.missing(this.#state.error !== null) === undefined) return
+    for (const entry of history.calls.values())
+      if (entry.isLate && ['failed', 'timed-out'].includes(entry.status) && !history.undos.has(entry.name))
+        history.delete(entry)
+    this.#replay = null
+  }
+
   // Decisions
 
   /** Applies a change, and continues the run. @returns false, without either, if the run has not started or has ended */
   async #turn(change?: (history: History) => unknown): Promise<boolean> {
     if (!this.#isActive) return false
-    const [ctx, state, host] = [this.#ctx, this.#state, this.#host]
+    const state = this.#state
     const history = await this.#load()
     change?.(history)
     this.#sentBytes = 0
-    const error =
-      state.version > host.version
-        ? runError(
-            'blocked',
-            `it needs version ${state.version} of the workflow, but its node has version ${host.version}`,
-          )
-        : await this.#advance()
+    const error = await this.#advance()
     const open = [...history.open]
     state.steps = history.calls.size - open.filter(({ kind }) => kind !== 'undo').length
     state.pending = open.slice(0, MAX_PENDING).map(({ name }) => name)
-    if (!this.#isActive) return true
     for (const entry of open) if (entry.phase === 'parked' && this.#callOf(entry.number)) this.#schedule(entry)
-    if (error !== null && state.block === null) ctx.log.warn(`the run is blocked: ${error.message}`)
-    state.block = error && { error, sinceMs: state.block?.sinceMs ?? this.#nowMs }
-    state.status = state.block !== null ? 'blocked' : state.error !== null ? 'undoing' : 'running'
-    if (state.block === null) return true
-    host.counts.blocked++
+    if (error !== null) this.#block(error)
+    else if (this.#isActive) Object.assign(state, { block: null, status: state.error === null ? 'running' : 'undoing' })
+    if (error !== null || !this.#isActive) for (const answer of this.#polls) answer(this.#outcome)
+    return true
+  }
+
+  #block(error: RunError): void {
+    const [ctx, state] = [this.#ctx, this.#state]
+    if (state.block === null) ctx.log.warn(`the run is blocked: ${error.message}`)
+    state.block = { error, sinceMs: state.block?.sinceMs ?? this.#nowMs }
+    state.status = 'blocked'
+    this.#host.counts.blocked++
     const afterMs = Math.min(MAX_RECHECK_MS, Math.max(MIN_RECHECK_MS, this.#nowMs - state.block.sinceMs))
     ctx.alarm('$advance', { afterMs })
-    return true
   }
 
   /** @returns the error that blocks the run */
   async #advance(): Promise<RunError | null> {
     const [state, history] = [this.#state, this.#history]
-    this.#replay ??= new Replay({ ...this.#host, key: this.#ctx.key, version: state.version }, history)
+    const { system, id, version, code } = this.#host
+    if (state.error !== null) for (const entry of history.open) if (!entry.isLate) this.#stop(entry, true)
+    if (state.version > version)
+      return runError('blocked', `it needs version ${state.version} of the code, but its node has version ${version}`)
+    this.#replay ??= new Replay({ system, code, key: this.#ctx.key, version: state.version }, history)
     const replay = this.#replay
     do {
       await replay.advance()
-      if (replay.missing(state.error !== null) !== undefined) {
-        const entry = await replay.unreachable(state.error !== null)
+      const missing = replay.missing(state.error !== null)
+      if (missing !== undefined) {
+        const entry = await replay.unreachable(missing)
         if (entry !== undefined) return disagreement(entry, replay.outcome)
         continue
       }
@@ -226,17 +256,16 @@ class Run {
         state.error = outcome.error
         // The state has no stack trace. The failure of a step was logged with its attempt.
         if (outcome.error.step === null)
-          warnLimited(
-            this.#host.system,
-            `a run of ${this.#host.id} failed: ${outcome.error.message}`,
-            replay.thrown,
-            this.#host.id,
-          )
+          warnLimited(system, `a run of ${id} failed: ${outcome.error.message}`, replay.thrown, id)
       }
       if (state.error !== null) return this.#undo(replay)
       if (outcome !== null && 'result' in outcome) return this.#complete(outcome.result, replay)
     } while (this.#startCalls(replay))
-    return null
+    // An added sleep or wait could delay the undo for months, so the run reports it.
+    const delay = state.error && [...history.open].find(({ kind }) => kind === 'sleep' || kind === 'wait')
+    if (delay == null) return null
+    const why = `the undo waits for "${delay.name}", ${describe(delay)} that newer code has added`
+    return runError('blocked', `${why}; guard that call with ctx.version`, delay.name)
   }
 
   /** @returns whether the code can continue in this turn */
@@ -268,8 +297,10 @@ class Run {
     const refusal = history.refusalOfEntry(kind)
     if (refusal !== null) throw refusal
     const hasUndo = options.undo !== undefined
-    // After a retry, an outside system must not take a step that was undone for a duplicate.
-    const id = kind === 'step' || kind === 'child' ? `${uid}.${hasUndo ? round : 0}.${name}` : null
+    // After a retry, an outside system must not take a step that was undone for a duplicate, and a child must not keep an old input.
+    const seed = hasUndo ? round : 0
+    const variant = input === undefined ? seed : hash32(latin1.decode(input), seed).toString(36)
+    const id = kind === 'step' || kind === 'child' ? `${uid}.${variant}.${name}` : null
     const child = kind === 'child' ? this.#runOf(target!, id!) : null
     const entry = history.add(kind, name, this.#nowMs, { target, id, after, hasUndo, isLate })
     if (kind === 'step') this.#schedule(entry)
@@ -295,7 +326,9 @@ class Run {
     return signals.delete(signal)
   }
 
-  #childEnded(entry: Entry, result: Uint8Array | null, error: RunError | null): void {
+  #childEnded({ id, result, error }: Outcome & { id: string }): void {
+    const entry = [...this.#history.open].find((one) => one.kind === 'child' && one.id === id)
+    if (entry === undefined) return
     const failure = error === null ? this.#history.refusalOf(result!) : new WorkflowError(error)
     if (failure === null) return void this.#end(entry, 'completed', { value: result })
     const status = entry.phase === 'stopping' ? 'cancelled' : 'failed'
@@ -316,10 +349,10 @@ class Run {
     this.#ctx.job('$attempt', entry.number, { id: String(entry.number) })
   }
 
-  /** The call of an open entry; undefined if the code has not made it. */
+  /** The call of an open entry; undefined if the code has not made it, or the entry is stopping. */
   #callOf(number: number): Call | undefined {
     const entry = this.#loaded?.entries.get(number)
-    return entry?.status === 'running' ? this.#replay?.calls.get(entry.name) : undefined
+    return entry?.status === 'running' && entry.phase !== 'stopping' ? this.#replay?.calls.get(entry.name) : undefined
   }
 
   async #attempt(number: number, { signal, commit }: JobContext): Promise<(() => unknown) | undefined> {
@@ -335,11 +368,12 @@ class Run {
     if (call === undefined || signal.aborted) return undefined
     const history = this.#history
     const entry = history.entries.get(number)!
-    const attempt = new Attempt(this.#host.system, entry, call.options)
+    const abort = new AbortController()
     const undo = (step: StepContext): unknown =>
       call.options.undo?.({ ...step, result: history.valueIn(history.calls.get(call.name)!) })
-    this.#attempts.set(number, attempt)
-    const attempted = await attempt.run(entry.kind === 'undo' ? undo : call.work!, signal)
+    const work = entry.kind === 'undo' ? undo : call.work!
+    this.#attempts.set(number, abort)
+    const attempted = await attempt(this.#host.system, entry, call.options, work, abort, signal)
     return () => this.#turn(() => this.#attempted(entry, attempted))
   }
 
@@ -365,7 +399,7 @@ class Run {
   /** Stops the open entries, and then starts one undo after the other. @returns the error of an undo that keeps failing */
   #undo(replay: Replay): RunError | null {
     const history = this.#history
-    for (const entry of history.open) if (entry.kind !== 'undo') this.#stop(entry, true)
+    for (const entry of history.open) this.#stop(entry, true)
     const [open] = history.open
     if (open !== undefined) {
       const isStuck = open.kind === 'undo' && open.failures >= (this.#callOf(open.number)?.options.attempts ?? ATTEMPTS)
@@ -382,13 +416,15 @@ class Run {
 
   /** @param waits whether a running attempt or a child stays open until it has ended */
   #stop(entry: Entry, waits: boolean): void {
-    const attempt = this.#attempts.get(entry.number)
-    attempt?.interrupt()
-    if (entry.kind === 'child' && entry.phase !== 'stopping') {
-      this.#ctx.tell(this.#runOf(entry.target!, entry.id!), '$cancel', 'the run was cancelled by its parent')
+    if (entry.kind === 'undo') return
+    const abort = this.#attempts.get(entry.number)
+    if (entry.phase !== 'stopping') {
       this.#history.update(entry, { phase: 'stopping' })
+      abort?.abort(new DOMException('the run is ending', 'AbortError'))
+      if (entry.kind === 'child')
+        this.#ctx.tell(this.#runOf(entry.target!, entry.id!), '$cancel', 'the run was cancelled by its parent')
     }
-    if (!waits || (attempt === undefined && entry.kind !== 'child')) this.#end(entry, 'cancelled')
+    if (!waits || (abort === undefined && entry.kind !== 'child')) this.#end(entry, 'cancelled')
   }
 
   #complete(result: Uint8Array, { fresh }: Replay): null {
@@ -419,6 +455,7 @@ class Run {
 
 function disagreement(entry: Entry, outcome: Replay['outcome']): RunError {
   const why = outcome !== null && 'error' in outcome ? outcome.error.message : 'the code no longer reaches it'
-  const wayOut = 'restore the call, pass its old name as "formerly", or guard the change with ctx.version'
+  const wayOut =
+    'restore the call, pass its old name as "formerly", guard the change with ctx.version, or retry a failed step'
   return runError('blocked', `the history has "${entry.name}" as ${describe(entry)}, but ${why}; ${wayOut}`, entry.name)
 }

@@ -1,5 +1,5 @@
 import { createSystem, protocol } from '@troupe/core'
-import { memoryEngine, store } from '@troupe/data'
+import { type Entities, memoryEngine, store } from '@troupe/data'
 import { manualRuntime, type SimulatedNode, World, within } from '@troupe/testkit'
 import test, { type ExecutionContext } from 'ava'
 import { slowTest, times } from '../../../../scripts/testing/slow-suite.ts'
@@ -213,14 +213,24 @@ test('waits take signals once and in order, also earlier ones, and time out with
   await t.throwsAsync(stage.during(stage.run.signal('go')), { message: /has ended as completed/ })
 })
 
-test('a signal with an id that comes before the start is rejected, and can be repeated', async (t) => {
-  const stage = await Stage.start((ctx) => ctx.waitFor('go'))
-  const send = () => stage.during(stage.run.signal('go', 1, { id: 'one' }))
-
+test('the id of a signal lasts as long as its run, and a rejection does not use it up (W5)', async (t) => {
+  const runtime = manualRuntime()
+  const twice = workflow(Flow, async (ctx) => [
+    await ctx.waitFor('go'),
+    await ctx.waitFor('go', { name: 'again', timeoutMs: 3 * DAY }),
+  ])
+  const runs = workflows(await createSystem({ name: 'a', runtime, log: false }), twice, { shards: 1 })
+  const run = runs.get('r')
+  const send = () => within(runtime, run.signal('go', 1, { id: 'one' }))
   t.like(await t.throwsAsync(send()), { reason: 'not-found' })
-  await stage.begin()
-  await send()
-  t.is(await stage.result(), 1)
+  await within(runtime, runs.start('r', null))
+  await within(runtime, run.cancel())
+  t.like(await t.throwsAsync(send()), { reason: 'ended' })
+
+  await within(runtime, run.retry())
+  for (let i = 0; i < 2; i++) await send().then(() => runtime.skip(2 * DAY))
+  t.deepEqual(await within(runtime, run.result()), [1, null])
+  await t.notThrowsAsync(send())
 })
 
 for (const storage of ['the embedded store', 'an engine'])
@@ -364,6 +374,30 @@ test('retry of a parent retries its failed child, and repeats no completed one',
   t.deepEqual(calls, ['a', 'good', 'bad', 'undo bad', 'undo a', 'a', 'bad'])
 })
 
+test('retry of a parent starts a new child if the input of the child has changed', async (t) => {
+  let [seat, isDown] = [0, true]
+  const stage = await begun(
+    async (ctx) => ctx.child('print', Child, await ctx.step('reserve', () => ++seat, { undo: () => {} })),
+    (ctx, input) => ctx.step('print', () => (isDown ? fail('down') : `seat ${input}`), ONCE),
+  )
+  await stage.error(t)
+  isDown = false
+  await stage.during(stage.run.retry())
+
+  t.is(await stage.result(), 'seat 2')
+})
+
+test('retry after a cancel keeps the result of a step that ended during the undo', async (t) => {
+  let runs = 0
+  const stage: Stage = await Stage.start((ctx) => ctx.step('slow', () => stage.world.sleep(1_000).then(() => ++runs)))
+  await stage.begin()
+  await stage.during(stage.run.cancel())
+  await stage.error(t)
+  await stage.during(stage.run.retry())
+
+  t.is(await stage.result(), 1)
+})
+
 test('a run that returns cancels its open calls, and warns about a step that never ran', async (t) => {
   const stage = await begun(async (ctx) => {
     await Promise.race([ctx.step('hang', never), ctx.sleep('limit', 100)])
@@ -395,6 +429,18 @@ test('follow shows the progress, list selects by status, and result can stop wai
   await stage.during(stage.run.signal('go'))
   await stage.world.advance(100)
   t.deepEqual(seen, ['running 0 nap', 'running 1 go', 'completed 2 '])
+})
+
+slowTest('result keeps waiting through a long sleep and a restart of the entity', async (t) => {
+  const stage = await begun((ctx) => ctx.sleep('nap', 12_000).then(() => 'awake'))
+  const result = stage.run.result()
+  await stage.world.advance(100)
+  // The entry 0 does not exist, so this turn fails.
+  await t.throwsAsync(
+    stage.during((stage.runs.entities as Entities<{ $due: (_: number) => void }>).get('r').ask('$due', 0)),
+  )
+
+  t.is(await stage.during(result), 'awake')
 })
 
 // Changed code
@@ -494,6 +540,131 @@ test('a run that an added step has stopped resumes after a rollback (W6)', async
   t.regex((await stage.error(t)).message, /has "a" as a step, but step "check" failed/)
   await stage.deploy(stepsOf(step, 'a', 'go'))
   t.is(await stage.result(), 'a,true')
+})
+
+test('a race keeps its winner when a step was added to the winning branch (W3, W6)', async (t) => {
+  const { step } = recorder()
+  const racing =
+    (...names: string[]): Code =>
+    async (ctx, input) => {
+      const slow = ctx.sleep('slow', 100).then(() => 'slow')
+      const winner = await Promise.race([stepsOf(step, ...names)(ctx, input).then(() => 'quick'), slow])
+      return [winner, await ctx.waitFor('go'), await ctx.waitFor('go', { name: 'again' })]
+    }
+  const stage = await begun(racing('quick'))
+  for (let i = 0; i < 2; i++) {
+    await stage.deploy(racing('added', 'quick'))
+    await stage.during(stage.run.signal('go'))
+    await stage.world.advance(200)
+  }
+
+  t.deepEqual(await stage.result(), ['quick', true, true])
+})
+
+test('retry repeats an added step that has failed (W6)', async (t) => {
+  const { step } = recorder()
+  let isDown = true
+  const stage = await begun(stepsOf(step, 'a', 'go'))
+  await stage.deploy(async (ctx, input) => {
+    await ctx.step('check', () => isDown && fail('down'), ONCE)
+    return stepsOf(step, 'a', 'go')(ctx, input)
+  })
+  await stage.during(stage.run.signal('go'))
+  await stage.error(t)
+  isDown = false
+  await stage.during(stage.run.retry())
+
+  t.is(await stage.result(), 'a,true')
+})
+
+test('an added step whose result leads past a saved step blocks the run before the other branch (W6)', async (t) => {
+  const { calls, step } = recorder()
+  const stage = await begun(stepsOf(step, 'charge', 'go'))
+  await stage.deploy(async (ctx, input) =>
+    stepsOf(step, (await step(ctx, 'flag')) ? 'pay' : 'charge', 'go')(ctx, input),
+  )
+  await stage.during(stage.run.signal('go'))
+  await stage.world.advance(200)
+
+  t.like(await stage.error(t), { reason: 'blocked', step: 'charge' })
+  t.deepEqual(calls, ['charge', 'flag'])
+})
+
+for (const [change, call] of Object.entries<Code>({
+  renamed: (ctx) => ctx.step('other fee', () => {}),
+  'turned into a sleep': (ctx) => ctx.sleep('fee', 1),
+}))
+  slowTest(`a run is blocked if a step that was added earlier is ${change} (W6)`, async (t) => {
+    const { step } = recorder()
+    const stage = await begun(stepsOf(step, 'a', 'go'))
+    await stage.deploy(async (ctx, input) => [
+      await stepsOf(step, 'fee', 'a', 'go')(ctx, input),
+      await ctx.waitFor('go', { name: 'end' }),
+    ])
+    await stage.during(stage.run.signal('go'))
+    await stage.world.advance(200)
+    await stage.deploy(async (ctx, input) => [
+      await call(ctx, input),
+      await stepsOf(step, 'a', 'go')(ctx, input),
+      await ctx.waitFor('go', { name: 'end' }),
+    ])
+    await stage.during(stage.run.signal('go'))
+
+    t.like(await stage.error(t), { reason: 'blocked', step: 'fee' })
+  })
+
+test('a cancel does not run a renamed step again (W4, W6)', async (t) => {
+  const { calls, step } = recorder()
+  const mailing =
+    (name: string): Code =>
+    async (ctx, input) => [await ctx.step(name, () => calls.push('mail')), await stepsOf(step, 'a', 'go')(ctx, input)]
+  const stage = await begun(mailing('mail'))
+  await stage.deploy(mailing('renamed'))
+  await stage.during(stage.run.cancel())
+
+  t.like(await stage.error(t), { reason: 'blocked', step: 'mail' })
+  t.deepEqual(calls, ['mail', 'a'])
+})
+
+slowTest('a cancel behind an added step continues no parallel branch (W4, W6)', async (t) => {
+  const { calls, step } = recorder()
+  const branches =
+    (...names: string[]): Code =>
+    (ctx, input) =>
+      Promise.all([stepsOf(step, ...names)(ctx, input), ctx.sleep('nap', 4_000).then(() => step(ctx, 'ship'))])
+  const stage = await begun(branches('a'))
+  await stage.deploy(async (ctx, input) => {
+    const slow = ctx.step('added', () => stage.world.sleep(4_000)).then(() => step(ctx, 'a'))
+    return Promise.all([slow, branches()(ctx, input)])
+  })
+  await stage.during(stage.run.cancel())
+
+  t.is((await stage.error(t)).reason, 'cancelled')
+  t.deepEqual(calls, ['a', 'undo a'])
+})
+
+test('a cancel behind an added wait blocks the run with an error that names the wait (W4, W6)', async (t) => {
+  const { calls, step } = recorder()
+  const stage = await begun(async (ctx) => [await step(ctx, 'a'), await ctx.sleep('nap', DAY)])
+  await stage.deploy(async (ctx) => [await ctx.waitFor('go'), await step(ctx, 'a'), await ctx.sleep('nap', DAY)])
+  await stage.during(stage.run.cancel())
+
+  t.like(await stage.error(t), { reason: 'blocked', step: 'go' })
+  await stage.during(stage.run.signal('go'))
+  t.is((await stage.error(t)).reason, 'cancelled')
+  t.deepEqual(calls, ['a', 'undo a'])
+})
+
+slowTest('a run continues when a step was added to each round of a long loop (W6)', async (t) => {
+  const { calls, step } = recorder()
+  const loop = (...names: string[]) => Array.from({ length: 150 }, (_, i) => names.map((name) => name + i)).flat()
+  const stage = await begun(stepsOf(step, ...loop('send'), 'go'))
+  await stage.world.advance(3_000)
+  await stage.deploy(stepsOf(step, ...loop('check', 'send'), 'go'))
+  await stage.during(stage.run.signal('go'))
+
+  await stage.result()
+  t.deepEqual(calls, [...loop('send'), ...loop('check')])
 })
 
 test('a run of a newer version waits for a node with that version (W6)', async (t) => {

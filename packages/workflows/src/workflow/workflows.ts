@@ -1,13 +1,13 @@
 import {
   type ActorSystem,
+  AskError,
   type AskOptions,
   checkOptions,
   is,
   type Payload,
   requireOptions,
-  SystemStoppedError,
 } from '@troupe/core'
-import { copyState, onAbort, type RunView, statusParts } from '@troupe/core/internal'
+import { copyState, type RunView, statusParts } from '@troupe/core/internal'
 import {
   type Entities,
   type EntitiesOptions,
@@ -19,15 +19,7 @@ import {
 } from '@troupe/data'
 import { type RunError, runError, WorkflowError } from './errors.ts'
 import { decode, encode, type HistoryEntry } from './history.ts'
-import {
-  infoOf,
-  type Outcome,
-  type RunInfo,
-  type RunMessages,
-  type RunState,
-  type RunStatus,
-  STATUSES,
-} from './messages.ts'
+import { infoOf, POLL_MS, type RunInfo, type RunMessages, type RunState, type RunStatus, STATUSES } from './messages.ts'
 import { isName } from './replay.ts'
 import { runEntity } from './run.ts'
 import type { Input, Result, SignalName, Workflow, WorkflowShape } from './workflow.ts'
@@ -35,6 +27,7 @@ import type { Input, Result, SignalName, Workflow, WorkflowShape } from './workf
 const KEEP_MS = 7 * 24 * 3_600_000
 /** Most runs are either busy, or wait for a long time. */
 const IDLE_MS = 5_000
+const MAX_ID_LENGTH = 128
 const SHOWN_RUNS = 50
 const SHOWN_ENTRIES = 500
 const WAIT_OPTIONS = {
@@ -150,37 +143,19 @@ export class WorkflowRun<P extends WorkflowShape> {
     checkOptions('result', options, WAIT_OPTIONS)
     const { timeoutMs = Number.POSITIVE_INFINITY, signal } = options
     const untilMs = this.#system.clock.now() + timeoutMs
-    let outcome = await this.#rest(untilMs, signal)
-    // The code may have been fixed since the run last checked it.
-    if (outcome.status === 'blocked') outcome = await this.#ref.ask('$advance', undefined, options)
-    if (isBusy(outcome)) outcome = await this.#rest(untilMs, signal)
-    if (outcome.status === 'completed') return decode(outcome.result) as Result<P>
-    throw this.#error(outcome.error ?? runError('not-found', 'no run has this id'))
-  }
-
-  /** Waits until the run is neither running nor undoing. */
-  #rest(untilMs: number, signal: AbortSignal | undefined): Promise<Outcome> {
-    const system = this.#system
-    const ends: ((() => void) | null)[] = []
-    const end = (): void => {
-      for (const task of ends) task?.()
-    }
-    return new Promise<Outcome>((resolve, reject) => {
-      const timer = system.after(untilMs - system.clock.now(), () =>
-        reject(this.#error(runError('timeout', 'it has not ended within timeoutMs, and continues'))),
-      )
-      const { unsubscribe } = this.#ref.follow('$outcome').subscribe({
-        next: (outcome) => {
-          if (isBusy(outcome)) return
-          // Unsubscribe now, before the follower polls again.
-          end()
-          resolve(outcome)
-        },
-        error: reject,
-        complete: () => reject(new SystemStoppedError(system.name, `await ${this.#ref.path}`)),
+    for (let leftMs = Math.max(1, timeoutMs); leftMs > 0; leftMs = untilMs - this.#system.clock.now()) {
+      const poll = { ...options, timeoutMs: Math.min(leftMs, 2 * POLL_MS) }
+      const outcome = await this.#ref.ask('$outcome', undefined, poll).catch((error) => {
+        signal?.throwIfAborted()
+        // A move or an outage loses the poll, but not the run.
+        const isLost = error instanceof AskError && (error.outcome === 'unknown' || error.reason === 'timeout')
+        if (isLost && error.reason !== 'aborted') return null
+        throw error
       })
-      ends.push(unsubscribe, () => timer.cancel(), signal ? onAbort(signal, () => reject(signal.reason)) : null)
-    }).finally(end)
+      if (outcome?.status === 'completed') return decode(outcome.result) as Result<P>
+      if (outcome !== null) throw this.#error(outcome.error ?? runError('not-found', 'no run has this id'))
+    }
+    throw this.#error(runError('timeout', 'it has not ended within timeoutMs, and continues'))
   }
 
   /** @returns null if no run has this id */
@@ -207,14 +182,10 @@ export class WorkflowRun<P extends WorkflowShape> {
     name: K,
     ...[payload, options]: [...payload: Payload<P, K>, options?: EntityAskOptions]
   ): Promise<void> {
-    requireOptions('signal', { name }, { name: isName })
-    const signal = { name, payload: encode(`the signal "${name}"`, payload) }
     const { id, ...waiting } = (options ?? {}) as EntityAskOptions
-    // The id would keep the refusal, also after the run has started.
-    const isEarly = id !== undefined && (await this.status(waiting)) === null
-    const refusal = isEarly
-      ? runError('not-found', 'no run has this id')
-      : await this.#ref.ask('$signal', signal, options as EntityAskOptions | undefined)
+    requireOptions('signal', { name, id }, { name: isName }, { id: (one) => isName(one, MAX_ID_LENGTH) })
+    const signal = { name, payload: encode(`the signal "${name}"`, payload), id: id ?? null }
+    const refusal = await this.#ref.ask('$signal', signal, waiting)
     if (refusal !== null) throw this.#error(refusal)
   }
 
@@ -232,10 +203,6 @@ export class WorkflowRun<P extends WorkflowShape> {
   #error(error: RunError): WorkflowError {
     return new WorkflowError({ ...error, message: `run "${this.#ref.key}" of ${this.#ref.type}: ${error.message}` })
   }
-}
-
-function isBusy({ status }: Outcome): boolean {
-  return status === 'running' || status === 'undoing'
 }
 
 /** Answers a console: with the timeline of the run `id`, or else with the first runs of a `status` and a `prefix`. */
