@@ -257,6 +257,8 @@ class Run {
         // The state has no stack trace. The failure of a step was logged with its attempt.
         if (outcome.error.step === null)
           warnLimited(system, `a run of ${id} failed: ${outcome.error.message}`, replay.thrown, id)
+        // The undo may need calls that a rollback has removed.
+        return this.#advance()
       }
       if (state.error !== null) return this.#undo(replay)
       if (outcome !== null && 'result' in outcome) return this.#complete(outcome.result, replay)
@@ -338,6 +340,9 @@ class Run {
   #end(entry: Entry, status: Entry['status'], changes?: Partial<Entry>): void {
     this.#history.end(entry, status, this.#nowMs, changes)
     this.#replay?.ended(entry)
+    // A rollback has removed this call. If the newer code returns, the call must run again, or it would hide the undos behind it.
+    if (entry.phase === 'stopping' && entry.isLate && !entry.hasUndo && this.#replay?.calls.has(entry.name) === false)
+      this.#history.delete(entry)
     if (entry.kind === 'sleep' || entry.kind === 'wait') this.#ctx.cancel('$due', String(entry.number))
     else if (status === 'cancelled') this.#ctx.cancel('$attempt', String(entry.number))
   }

@@ -667,6 +667,33 @@ slowTest('a run continues when a step was added to each round of a long loop (W6
   t.deepEqual(calls, [...loop('send'), ...loop('check')])
 })
 
+for (const hasUndo of [true, false])
+  slowTest(
+    `a run that fails after a rollback is undone ${hasUndo ? 'with' : 'past'} an added step (W4, W6)`,
+    async (t) => {
+      const calls: string[] = []
+      let isSlow = true
+      const effect = (name: string) => () => (isSlow ? never() : calls.push(name))
+      const old: Code = async (ctx) => {
+        await ctx.step('a', () => {}, { undo: effect('undo a') })
+        await ctx.waitFor('go')
+        fail('no')
+      }
+      const next: Code = (ctx, input) =>
+        ctx.step('added', effect('added'), hasUndo ? { undo: effect('undo added') } : {}).then(() => old(ctx, input))
+      const stage = await begun(old)
+      await stage.deploy(next)
+      await stage.during(stage.run.signal('go'))
+      await stage.deploy(old)
+      await stage.world.advance(1_000)
+      isSlow = false
+      await stage.deploy(next)
+
+      t.is((await stage.error(t)).reason, 'failed')
+      t.deepEqual(calls, ['added', 'undo a', ...(hasUndo ? ['undo added'] : [])])
+    },
+  )
+
 test('a run of a newer version waits for a node with that version (W6)', async (t) => {
   const code: Code = async (ctx) => [await ctx.waitFor('go'), ctx.version]
   const stage = await Stage.start(code)
