@@ -24,7 +24,10 @@ export function describeUnawaited({ message, target, error }: UnawaitedAsk): str
   return `an ask failed and was not awaited: ${said.includes(what) ? said : `ask ${what}: ${said}`}; await it, or use tell`
 }
 
-/** The promise of an answer. It knows whether anybody awaits it. */
+/**
+ * The promise of an answer. It knows whether anybody awaits it. That needs a `Promise` subclass, for which V8 has no fast paths:
+ * docs/performance.md has the cost.
+ */
 export class Answer extends Promise<unknown> {
   #isAwaited = false
 
