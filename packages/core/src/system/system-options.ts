@@ -34,7 +34,7 @@ export interface CreateSystemOptions {
    * The shared secret of the nodes of a cluster: text or bytes, at least 16 bytes, preferably random. Two nodes prove that they
    * know it before they accept anything else from each other. Without a secret, anybody who can connect is accepted. To change
    * it node by node, give several: this node proves the first when it dials, and accepts each of them. It authenticates, and
-   * does not encrypt. Default none.
+   * does not encrypt. A node with a secret and a node without one reject each other. Default none.
    */
   readonly secret?: string | Uint8Array | readonly (string | Uint8Array)[]
   /**
@@ -56,7 +56,10 @@ export interface CreateSystemOptions {
    * is a `clientSecret`. Default: none, and clients have no caller.
    */
   readonly admit?: Admit
-  /** The credential of a client, for `admit`. A function is called before each connection. Default none. */
+  /**
+   * The credential of a client, for `admit`. A function is called before each connection. If the function fails or takes over 30 s,
+   * the client retries. Default none.
+   */
   readonly token?: string | (() => string | undefined | Promise<string | undefined>)
   /**
    * The rate limit of each caller on this node, or without `admit` of each client. Default: 100 messages per second and bursts of
