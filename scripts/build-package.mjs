@@ -1,6 +1,7 @@
 // `npm run prepare`, which npm runs by itself before it packs this folder or installs it from git: builds the package
 // `troupe` into dist/, all packages and the demonstration in one. In the copy that npm builds, only the root's
 // dependencies are installed, and no link leads from one package to the next. So nothing is type-checked here.
+// Imports of `@troupe/` are rewritten to `troupe/`. A test keeps the root's `exports` and `dependencies` in sync with the packages.
 import { spawnSync } from 'node:child_process'
 import {
   chmodSync,

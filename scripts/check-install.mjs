@@ -1,5 +1,6 @@
 // `npm run check:install`: installs the package `troupe` as users do, from the tarball of `npm pack`, from a git URL and,
 // with pnpm, from the branch that `npm run pack:branch` writes. Each time it compiles and runs programs of the manual.
+// It also runs the tests of the templates that have a React page.
 import { spawnSync } from 'node:child_process'
 import {
   existsSync,

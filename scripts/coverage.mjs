@@ -2,6 +2,7 @@
 //
 // Files of types alone have no lines that could run and are left out; a file that no test loads counts as uncovered.
 // Run over all tests, it fails when a package is below what is asked of it.
+// The uncovered lines of core are unused interface members, races inside the runtime, and the failure reports of the contract suites.
 import { spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'

@@ -1,5 +1,6 @@
 // Runs AVA, shows what it prints except for passed and skipped tests, and sums up why tests were skipped. It ends with
-// `N passed, N failed[, N skipped]`, alone on the last line.
+// `N passed, N failed[, N skipped]`, alone on the last line. Failures, crashes, hangs, `process.exit` and files without tests fail
+// the run. A test that passes only on a retry is reported as `flaky`. `npx ava` runs the same tests with AVA's full output.
 //
 //   npm test                                 everything
 //   npm test -- packages/core                a folder, a file (`x.test.ts:12` for the test at line 12) or a glob

@@ -48,6 +48,13 @@ const CAUGHT_UP = /* @__PURE__ */ digestOf(Uint8Array.of(0x80))
  *
  * A poll carries the caller of one waiter. If the handler reads that caller or fails, only equal callers get the outcome. The
  * others continue at a personal position, which only equal callers share.
+ *
+ * A streamed row, or a followed answer, reaches a page in these steps:
+ * 1. The page keeps one ask to its server open (clients/client.ts). The server reports the subscription to the entity (rosters.ts),
+ *    which lists it in `ctx.followers` (region/presence.ts).
+ * 2. The subscription's feed sends a long poll to the entity (long-polls.ts).
+ * 3. A commit makes the entity evaluate the query again (region/followers.ts). The output gate holds the reply.
+ * 4. The server calls `allow` for each page, and pushes the rows, which are encoded once (clients/subscriptions.ts).
  */
 export class Feeds {
   readonly #router: Router

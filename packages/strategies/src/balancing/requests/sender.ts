@@ -23,6 +23,9 @@ export interface SenderMessages extends ExpiryTimer {
 /**
  * Sends the requests of a balancer to targets, or queues them while no target is available. It answers each ask once: with
  * the answer of a target, of another target where asking again is safe, or with the reason for the failure.
+ *
+ * `Selection` lets the strategy pick a target, and `Chooser` asks that target. The outcome goes to the caller, the strategy and the
+ * target's statistics in `TargetSet`. Repeated failures eject the target.
  */
 export class Sender {
   readonly queue: RequestQueue
