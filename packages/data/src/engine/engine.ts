@@ -10,7 +10,10 @@ export interface Engine {
   readonly leaseMs: number
   /** The deadline of each query. */
   readonly timeoutMs: number
-  /** For the option `membership` of `createSystem`: the database lists the members, and the nodes need no seeds. */
+  /**
+   * For the option `membership` of `createSystem`: the database lists the members and their addresses, and the nodes need no seeds.
+   * Each node reads only the changes to that list.
+   */
   readonly membership: TableMembershipOptions
   /** Called once by each node. Applications do not call it. */
   connect(system: ActorSystem): Database
