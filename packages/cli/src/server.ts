@@ -23,7 +23,10 @@ const GENERATE = '"openssl rand -hex 32" generates one'
 
 /** Options of {@link startServer}. Those of `createSystem` replace the values from the environment. */
 export interface ServerOptions extends Partial<Omit<CreateSystemOptions, 'transport' | 'admit'>> {
-  /** The application's HTTP server. It must not be listening yet. */
+  /**
+   * The application's HTTP server. It must not be listening yet. With Express, pass `createServer(app)`. With Fastify, await
+   * `app.ready()`, and pass `app.server`.
+   */
   readonly server: Server
   /** Names the caller of each page, or refuses it. */
   readonly admit: NonNullable<CreateSystemOptions['admit']>
@@ -42,7 +45,8 @@ export interface ServerOptions extends Partial<Omit<CreateSystemOptions, 'transp
  * const rooms = entities(system, room)
  * ```
  * The settings are `HOST`, `PORT`, `ORIGIN`, `NAME`, `DATA_FOLDER`, `SEEDS`, `NODE_PORT`, `ADVERTISE`, `TROUPE_SECRET`,
- * `CONSOLE_PORT`, `CONSOLE_TOKEN` and `ALLOW_ACTIONS`.
+ * `CONSOLE_PORT`, `CONSOLE_TOKEN` and `ALLOW_ACTIONS`. The node logs a warning if a page's origin is not in `ORIGIN`, or if a
+ * proxy drops the `Upgrade` header.
  *
  * @returns rejects with {@link InvalidOptionError} for an invalid setting, and with {@link AddressInUseError} or {@link ListenError}
  */

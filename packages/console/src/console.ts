@@ -33,13 +33,20 @@ export interface ConsoleOptions {
   readonly port?: number
   /** The interface to listen on. Default 127.0.0.1. Others need a `token`. */
   readonly host?: string
-  /** Required by all routes except `/livez` and `/readyz`. Default: none. */
+  /**
+   * All routes except `/livez` and `/readyz` require it as `Authorization: Bearer TOKEN`. In a browser, enter the token in the
+   * form, or open `/?token=TOKEN` once. Default: none.
+   */
   readonly token?: string
-  /** Checks that must pass before this node takes requests, by name. `/readyz` answers 503 as long as one of them fails. */
+  /**
+   * Checks that must pass before this node takes requests, by name. `/readyz` answers 503 as long as one of them fails. A check
+   * fails if it returns a string or `false`, throws, or takes longer than 800 ms.
+   */
   readonly checks?: Readonly<Record<string, ReadinessCheck>>
   /**
    * Whether users of consoles may send messages to the actors of this node, stop it, and read or restore all data of its store:
-   * `troupe ask`, `tell`, `drain`, `backup` and so on. Default false.
+   * `troupe ask`, `tell`, `drain`, `backup` and so on. Users can also send messages to entities on any node. Internal `$`
+   * messages are allowed too. Each action is logged at level `info`. Default false.
    */
   readonly allowActions?: boolean
 }
@@ -55,6 +62,35 @@ export interface Console {
 /**
  * Serves health checks, metrics and the dashboard of a node, and of all others that have a console or `appearInConsole`. It
  * answers until the system has stopped.
+ *
+ * Besides `/livez`, `/readyz`, `/metrics` and `/cluster/members`, the console has these routes:
+ * - `/statusz`: the dashboard's data. The `silent` field lists the nodes that did not answer within 2 s.
+ * - `/cluster/events`: this node's events, as server-sent events with a heartbeat every 10 s. `Last-Event-ID` resumes the stream,
+ *   even after a restart.
+ * - `/actors?below=PATH`, `/actor?path=PATH`: a paginated list of actors, or one actor with its state. `&node=UID` queries
+ *   another node, and returns 504 if that node does not respond within 4 s.
+ * - `/entities?name=NAME&prefix=PREFIX`: up to 50 active entities with that key prefix.
+ * - `/entities/saved?name=NAME&prefix=PREFIX`: the first 50 keys of saved entities. `&index=INDEX&value=VALUE` searches an index.
+ * - `/entity?name=NAME&key=KEY`: one entity with its state, alarms and last rows. The request does not activate the entity.
+ * - `/part?kind=workflows&name=NAME`: the first 50 runs of a workflow, optionally filtered by `&status=` and `&prefix=`. `&id=ID`
+ *   returns one run with its last 500 entries.
+ * - `/part?kind=queue&name=NAME`: the status of a queue.
+ * - `/explain?code=CODE`: the error reference for a code.
+ * - `/follow?path=PATH`: a trace of the next request to an actor, as server-sent events that end with `"state":"over"`. Nodes
+ *   record messages only while a trace is pending or in progress.
+ * - `POST /stop`: stops a node. Requires `allowActions`.
+ * - `POST /ask`, `POST /tell`: send a message such as `{ "path": "/user/stock", "message": "add", "payload": 3 }`. `"node": UID`
+ *   targets another node, and `"id"` sets the idempotency key of an entity request. Both this node and the target node need
+ *   `allowActions`.
+ *
+ * `/readyz` tells authorized callers which check failed. The dashboard adds no overhead while it is closed.
+ *
+ * A reverse proxy can serve the console under a path prefix, if the proxy strips the prefix. An esbuild bundle includes the
+ * dashboard. An ESM bundle must define `require` for `prom-client`:
+ * ```sh
+ * esbuild server.ts --bundle --platform=node --format=esm \
+ *   --banner:js="import { createRequire as cr } from 'node:module'; const require = cr(import.meta.url);"
+ * ```
  *
  * @returns rejects with what `listen` says: EADDRINUSE, EACCES and so on
  * @throws {InvalidOptionError | UnknownOptionError}

@@ -54,7 +54,10 @@ export interface MemberView {
 export interface ActorRow extends ActorInfo {
   /** Its path, or that of the entity which it runs. */
   readonly title: string
-  /** Share of the time in which its handlers kept the thread busy since the last report: an estimate. */
+  /**
+   * Share of the time in which its handlers kept the thread busy since the last report. This estimate excludes work after a
+   * handler's first `await`.
+   */
   readonly load: number
   /** Whether the runtime has started it, and it has little to do. Lists leave it out at first. */
   readonly isBackground: boolean

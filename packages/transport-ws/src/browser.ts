@@ -36,6 +36,12 @@ export interface BrowserTransportOptions {
  * Links over the WebSocket of the platform, for browsers. It dials `ws://` and `wss://` addresses, and cannot be
  * dialled. The server must list the page's origin in its option `origins`.
  *
+ * The transport imports neither `ws` nor Node modules, and also runs on Node 22. It inherits these limits from browsers:
+ * - A socket cannot be paused. Messages that arrive before the connection is ready are buffered, up to `maxFrameBytes`.
+ * - There is no drain event. A blocked sender polls every 10 ms, or once a second in a background tab.
+ * - Only the close codes 1000 and 3000 to 4999 are allowed, so Troupe sends 4002 instead of 1002, and 4011 instead of 1011.
+ * - Browsers do not report why a connection attempt failed.
+ *
  * @throws {UnknownOptionError | InvalidOptionError} also without a WebSocket
  */
 export function browserTransport(options: BrowserTransportOptions = {}): Transport {

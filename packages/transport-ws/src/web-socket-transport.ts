@@ -54,7 +54,7 @@ export interface WebSocketTransportOptions {
   readonly maxPendingConnections?: number
   /** Maximum time to make a connection, on either side. Default: 10 s. */
   readonly handshakeTimeoutMs?: number
-  /** Maximum time until the peer answers a close, buffered frames included. Default: 2 s. */
+  /** Maximum time until the peer answers a close. Data that the peer has not read by then is lost. Default: 2 s. */
   readonly closeTimeoutMs?: number
 }
 
@@ -73,6 +73,8 @@ export interface WebSocketTransport extends Transport {
 
 /**
  * Links over WebSockets, for Node. Addresses are URLs: `ws://127.0.0.1:7000`, or `wss://` with `tls`. It dials both.
+ * A text frame or invalid WebSocket data closes the connection with the code `protocol`. Compression is disabled to prevent
+ * decompression bombs.
  *
  * @throws {UnknownOptionError | InvalidOptionError}
  */

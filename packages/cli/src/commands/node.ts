@@ -30,6 +30,7 @@ export async function node(file: string | undefined, options: NodeCommandOptions
   const start = file === undefined ? () => {} : await startOf(file, terminal.folder)
   const system = await withoutStack(() => createSystem(systemOptions(options, terminal.env)))
   // After a signal the system exits the process itself, which would drop the output that a slow pipe has not accepted.
+  // The wait ends after 5 s (`stopPhaseTimeoutMs`).
   system.onStop('connections-closed', 'output', async () => {
     await Promise.all([flushed(process.stdout), flushed(process.stderr)])
   })

@@ -18,6 +18,7 @@ export async function status(options: NodeOptions & { readonly json?: boolean },
 /** How long CPU time and messages are counted. */
 const MEASURED_MS = 200
 const NO_LEASE = 'no lease'
+/** The PROBLEMS column counts distinct kinds of failures and dead letters. It does not affect the exit status. */
 const HEADING = ['NODE', 'STATE', 'CPU', 'MEMORY', 'MESSAGES/S', 'ACTORS', 'PROBLEMS', 'ADDRESS']
 
 interface Node {

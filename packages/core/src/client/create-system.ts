@@ -90,6 +90,19 @@ const TIMES = {
  * Creates the runtime of a page. It is made to be small, the one of nodes to be fast: it uses arrays and closures
  * instead of rings and classes, and options import what not every page needs. The tests of actors and supervision run
  * on both.
+ *
+ * A page's system differs from a node's system in these ways:
+ * - It has no `inspect`, `snapshot`, `suspend`, `resume`, `stats`, `extension`, `onStop` or `members`.
+ * - It does not support the options `interceptors`, `messages`, `diagnostics`, `membership`, `expose` and `stopOnSignals`.
+ * - `seeds` must be a list of addresses.
+ * - `secret` must be `proofs('...')`, so that pages without a secret do not bundle the authentication code.
+ * - It does not emit the events `high-water`, `slow-turn`, `stuck-handler`, `ask-cycle` and `system-backlog`.
+ * - Custom supervision must include `enforcement` from `troupe`, as the built-in strategies do.
+ * - Actors yield after each message, and large messages are sent one at a time.
+ * - `AskError` and `OfferError` give only a one-word reason.
+ * - `disconnectGraceMs` defaults to 60,000, to match the server's `clientGraceMs`.
+ *
+ * Browsers throttle timers in background tabs to once a second, and later to once a minute. Such tabs still answer pings.
  */
 export async function createSystem(options: ClientOptions): Promise<ClientSystem> {
   checkOptions('createSystem', options, {

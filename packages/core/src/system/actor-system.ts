@@ -78,7 +78,7 @@ export interface ActorSystem {
   ready(options?: ReadyOptions): Promise<void>
   /**
    * Disconnects the clients of a caller, or of one of its sessions, on all nodes, and marks them as down. Invalidate their
-   * credentials first, because `admit` alone decides on new clients.
+   * credentials first, because `admit` alone decides on new clients. Nodes that join within 10 minutes also apply the revocation.
    *
    * @returns resolves when each known node has confirmed it or is down; rejects with {@link SystemStoppedError} if this node stops
    *   first

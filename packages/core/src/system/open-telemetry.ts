@@ -67,8 +67,15 @@ export interface OpenSpan {
  * Takes traces of OpenTelemetry along with messages: what is sent within a sampled span has its handler called in a span below
  * that, also on other nodes that call this function.
  *
+ * The producer span `send NAME` marks the moment at which a message is sent. Its child, the consumer span `process NAME`, is also
+ * linked to it, and lasts until the handler returns or its promise settles. `NAME` is the message name, and the attribute
+ * `messaging.destination.name` is the actor's path. A span adds 30 bytes plus its `tracestate` to each remote message.
+ *
+ * Traces do not propagate through timers, internal messages, producers or clients. An `offer` does not propagate the trace if it
+ * is remote or must wait. A trace ends at a node that runs an older Troupe version.
+ *
  * @param api the module: `import * as api from '@opentelemetry/api'`
- * @returns ends it
+ * @returns a function that stops tracing
  * @throws {InvalidOptionError}
  */
 export function traceWith(system: ActorSystem, api: OpenTelemetryApi): () => void {

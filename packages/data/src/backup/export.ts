@@ -38,7 +38,8 @@ const codec = /* @__PURE__ */ new DataCodec(({ path }) => new EntityPath(path))
 
 /**
  * Yields the rows and entity states of a backup as JSON lines, without line breaks and in no particular order. A value that JSON
- * cannot represent becomes an object with one field, such as `{"$bigint":"1"}`.
+ * cannot represent becomes an object with one field, such as `{"$bigint":"1"}`. The `stateVersion` field gives the `version`
+ * with which a state was saved.
  *
  * ```ts
  * for await (const line of exportBackup(data.backup())) console.log(line)

@@ -18,7 +18,8 @@ export interface KeyspaceStatus {
   readonly missing: number
   /**
    * The names of the nodes that a rolling update has not yet given this keyspace, while it needs them for its first shards or for
-   * more replicas. Those replicas do not count as `missing`.
+   * more replicas. Those replicas do not count as `missing`. Nodes that confirm the new keyspace record it in their data folders.
+   * If the node that created the keyspace is offline, other updated nodes become ready, but their requests wait for that node.
    */
   readonly waitingFor: readonly string[]
   /**
@@ -26,7 +27,10 @@ export interface KeyspaceStatus {
    * local replicas that still hand over writes.
    */
   readonly moving: number
-  /** The moves, splits and merges that have taken more than 10 s, with their phase and last error. */
+  /**
+   * The moves, splits and merges that have taken more than 10 s, with their phase and last error. A failing move is also logged
+   * after 30 s.
+   */
   readonly moves: readonly SlowMove[]
   /**
    * The number of shards without a quorum on live nodes: a majority, or as many replicas as the strategy needs. Requests to them

@@ -135,7 +135,8 @@ export class Store {
 
   /**
    * Yields the bytes of a backup: a consistent snapshot of all keyspaces and entity types of the cluster. Without an engine, writes
-   * pause for up to 0.3 s at the start. Rows are read as the caller consumes the chunks.
+   * pause for up to 0.3 s at the start, and again if a failover or shard split forces a retry. Rows are read from snapshots as the
+   * caller consumes the chunks. The backup fails if a node that holds a snapshot stops, or if no chunk is read for 10 minutes.
    *
    * ```ts
    * await pipeline(data.backup(), createWriteStream('shop.backup'))

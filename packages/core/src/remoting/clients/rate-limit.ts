@@ -1,7 +1,10 @@
 import type { Clock } from '../../runtime/runtime.ts'
 import { AccessError } from './access.ts'
 
-/** The rate of a caller's messages on one node. */
+/**
+ * The rate of a caller's messages on one node. Each 16 KiB counts as one more message. New subscriptions and query evaluations
+ * are each counted separately from messages. Followers that share an evaluation split its cost.
+ */
 export interface ClientRate {
   /** The sustained number of messages per second. */
   readonly perSecond: number
