@@ -12,7 +12,10 @@ import { Affinity, type AffinityOptions } from './targets/affinity.ts'
 import type { WeightedTarget } from './targets/member.ts'
 import { areTargets, isProtocol } from './targets/target-set.ts'
 
-/** The targets of a balancer, and its behaviour when they are full, slow, failing or gone. */
+/**
+ * The targets of a balancer, and its behaviour when they are full, slow, failing or gone. Options are on by default unless they
+ * send extra requests, use memory per key, or drop requests that could still succeed.
+ */
 export interface BalancerOptions<P> {
   /** Picks the target of each request. */
   readonly strategy: BalancingChoice
@@ -33,7 +36,17 @@ export interface BalancerOptions<P> {
    */
   readonly idempotent?: readonly (keyof P & string)[] | 'all'
 
-  /** Requests that one target may have at once from this balancer; more wait. Default: no limit. */
+  /**
+   * Maximum number of concurrent requests from this balancer to one target. Further requests wait. Default: no limit.
+   *
+   * For long jobs, match the limit to the target's concurrency. Otherwise jobs queue at the target. If that target is lost, their
+   * outcome is unknown, and the retry budget may not cover them all.
+   *
+   * A new target is also limited to 64 concurrent requests, until 2 s after the last target was added. Targets that start
+   * together therefore share the queued requests. If a new target is lost, its requests can then be retried on the other targets.
+   * This limit is lifted early if the queue is full or a queued request is about to time out. It does not apply with `affinity`,
+   * `shed` or routing by key.
+   */
   readonly maxInFlight?: number
   /** Maximum numbers of requests of each priority. */
   readonly limits?: LimitOptions
@@ -42,11 +55,20 @@ export interface BalancerOptions<P> {
 
   /** How long a target that could not be reached gets nothing, in ms. Default 1,000. */
   readonly awayTimeoutMs?: number
-  /** How long after a refusal with NODE_FULL a target is tried with one request more, in ms. Default 20. */
+  /**
+   * How long after a refusal with NODE_FULL a target is tried with one request more, in ms. Default 20. The target's cap rises by
+   * 1, 3, 7 and so on, one step per interval.
+   */
   readonly fullTimeoutMs?: number
-  /** When a target with many errors is ejected, so that it gets no requests for a while. Default on. */
+  /**
+   * When a target with many errors is ejected, so that it gets no requests for a while. Default on. After an ejection, the target
+   * receives trial requests, one at a time.
+   */
   readonly eject?: EjectOptions | false
-  /** How the share of a target grows after an ejection or a restart. Default on. */
+  /**
+   * How the share of a target grows after an ejection or a restart. Default on. Slow start does not apply when all targets start
+   * together.
+   */
   readonly slowStart?: SlowStartOptions | false
 
   /**
@@ -54,9 +76,15 @@ export interface BalancerOptions<P> {
    * `RetryBudget` to several balancers to share it.
    */
   readonly retry?: RetryBudget | RetryBudgetOptions
-  /** When a slow idempotent request is sent to a second target as well. The first answer counts. Default false. */
+  /**
+   * When a slow idempotent request is sent to a second target as well. The first answer counts. Default false. The slower ask is
+   * aborted, but its target continues to process the request. Hedging uses the retry budget.
+   */
   readonly hedge?: HedgeOptions | false
-  /** Keeps requests with equal keys at the target of the last one, whatever the strategy picks. Default false. */
+  /**
+   * Keeps requests with equal keys at the target of the last one, whatever the strategy picks. Default false. A key moves
+   * permanently if its target terminates, is ejected or is drained. While the target is full, requests go to other targets.
+   */
   readonly affinity?: AffinityOptions | false
 }
 

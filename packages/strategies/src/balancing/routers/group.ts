@@ -41,6 +41,9 @@ interface Inner extends GroupControl<AnyProtocol>, RouterNotices, Listings {}
  * Without routees asks fail at once with NO_ROUTEES and tells become dead letters. A group queues nothing and sends nothing
  * again: messages of a routee that ends are lost with it. Use `balancer` where that matters.
  *
+ * A group spawns nothing, so its routees can have any `args`. A group that follows a protocol holds its first message until it
+ * has found the routees. Later messages do not overtake that message.
+ *
  * @throws {InvalidOptionError | UnknownOptionError}
  */
 export function group<P>(targets: GroupTargets<P>, options: RouterOptions): Actor<P & GroupControl<P>>

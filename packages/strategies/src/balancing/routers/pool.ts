@@ -23,7 +23,10 @@ import { Router, type RouterControl, type RouterNotices, type RouterOptions, rou
 
 /** How a pool chooses, how many routees it has, and what happens when one ends. */
 export interface PoolOptions extends RouterOptions {
-  /** Number of routees. */
+  /**
+   * Number of routees. They are identified by position, from 1 to `size`. The pool holds its first message until the routees are
+   * known, and later messages do not overtake that message.
+   */
   readonly size: number
   /** Supervises the routees. Default: `alwaysRestart`, which keeps the queue of a failed routee. */
   readonly supervise?: Supervision

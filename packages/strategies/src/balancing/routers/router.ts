@@ -25,8 +25,12 @@ import { type EndNotices, TargetSet } from '../targets/target-set.ts'
 /** How a router chooses. */
 export interface RouterOptions {
   /**
-   * Chooses the routee for each message. Asks are forwarded with their asker. Where the strategy learns from their outcome
-   * (`learnsFrom`, as `LeastConnections` does) the router asks itself and relays the answer.
+   * Chooses the routee for each message. Asks are normally forwarded, so the router does not see their replies. If the strategy
+   * declares `learnsFrom`, as `LeastConnections` does, the router proxies each ask, which costs one extra ask. Errors reach the
+   * caller unchanged.
+   *
+   * Tells and messages that bypass the router never count as in flight. Without `learnsFrom`, a strategy sees an `inFlight` of
+   * zero.
    */
   readonly strategy: BalancingChoice
   /** Finds the key of a message, for strategies that use one. Default: a string payload, or its `key`. */

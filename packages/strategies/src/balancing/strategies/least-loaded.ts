@@ -62,6 +62,10 @@ const SIGNIFICANT = 6
  * latency. Weights apply in addition to reports: leave them equal, unless some targets should get less than they can
  * handle.
  *
+ * Service times below 1 ms count as 1 ms, and older reports carry less weight. A local actor reports its load only if its mailbox
+ * is visible. A target that is not a `node` receives one load probe, which becomes a dead letter (`unhandled`). Retrying a
+ * rejected ask sends its payload again. Tells are never rejected.
+ *
  * @see Eager, Lazowska & Zahorjan 1986, "Adaptive Load Sharing in Homogeneous Distributed Systems": the threshold
  *   policy
  */

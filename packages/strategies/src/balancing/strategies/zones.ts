@@ -10,8 +10,9 @@ export interface ZonesOptions {
 }
 
 /**
- * Prefers near targets. The nearest zone gets all requests while at least 72 % of its targets are available. With
- * fewer, the next zones get the rest. Another strategy picks the target within a zone. O(1) besides that.
+ * Prefers near targets. The nearest zone gets all requests while at least 72 % of its targets are available. If only half are
+ * available, the nearest zone gets 70 % of the requests, and the next zones get the rest. Another strategy picks the target
+ * within a zone. O(1) besides that.
  *
  * @see Envoy, "Priority levels" in load_balancers.rst
  */
