@@ -9,6 +9,9 @@ export interface CacheOptions<V> {
   /**
    * Loads a value that the store does not have. There is one call per key at a time, and its error rejects all gets
    * that wait for it. `signal` is aborted when no get waits any more, or when the cache stops.
+   *
+   * A result that arrives after the abort is still cached. Asks made inside `load`, `loadMany` or `save` do not inherit a
+   * reader's deadline, and use their own `timeoutMs`.
    */
   readonly load?: (key: string, signal: AbortSignal) => Loadable<V> | Promise<Loadable<V>>
   /** Loads several keys at once. A key that is missing in the map has no value. Default: one `load` for each key. */

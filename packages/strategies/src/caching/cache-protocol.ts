@@ -11,7 +11,10 @@ export interface Cache<V> {
   set: (write: CacheWrite<V>) => void
   /** Invalidates a key. A load in progress answers the gets that wait for it, but its value is not stored. */
   delete: (key: string) => void
-  /** Invalidates all values that have one of these tags, at the same cost for any number of values. */
+  /**
+   * Invalidates all values that have one of these tags, at the same cost for any number of values. Tags are checked when a value
+   * is read. Tagged values that were stored by a previous cache instance are reloaded.
+   */
   invalidate: (tags: readonly string[]) => void
   /** Invalidates everything, including loads in progress. */
   clear: () => void

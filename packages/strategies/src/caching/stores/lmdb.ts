@@ -64,6 +64,13 @@ const MEASURE_EVERY = 1_000
  * store evicts the entries that were written first. Writes are committed in batches. A crash may lose the last ones,
  * and leaves none half done. A damaged entry is a miss; it is counted and removed. Keys longer than 650 characters and
  * values larger than a sixteenth of the file are not stored.
+ *
+ * On a full disk, `set` rejects with the operating system's error. Once space is available, the store removes the stale entries
+ * that it could not overwrite. If more than 1,000 entries are affected, the whole store is cleared. If the process exits before
+ * this cleanup, the next process starts with an empty cache.
+ *
+ * Entries use the machine's wall clock. Setting the clock back does not extend an entry's lifetime. If the clock was more than a
+ * minute ahead when an entry was stored, that entry is a miss after the next restart.
  */
 export class LmdbStore<V = unknown> implements CacheStore<V> {
   readonly name = 'lmdb'

@@ -28,6 +28,9 @@ const MAX_KEY_LENGTH = 100
  * A cache in Memcached. Values are CBOR. Larger ones than the server accepts, 1 MiB by default, are not stored.
  * Memcached has no namespaces, so each entry begins with the id of its generation, and `clear` starts a new one. The
  * number of entries is unknown.
+ *
+ * `size` therefore returns NaN. A server restart also starts a new generation. If a memjs connection breaks during a reply, the
+ * store replaces the connection.
  */
 export class MemcachedStore<V = unknown> extends ServerStore<V> {
   /** @throws {InvalidOptionError | UnknownOptionError} */

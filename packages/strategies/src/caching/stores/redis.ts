@@ -31,8 +31,8 @@ const LAST_INTEGER = 0x1b
 const NULL = 0xf6
 
 /**
- * A cache in Redis or a compatible server, such as Valkey. It does not support Redis Cluster. Values are CBOR. `clear`
- * and `size` scan all keys of the database, a thousand at a time.
+ * A cache in Redis or a compatible server, such as Valkey. It does not support Redis Cluster. Values are CBOR. `clear` and `size`
+ * scan all keys of the database, a thousand at a time. `timeoutMs` applies to each step of a scan.
  */
 export class RedisStore<V = unknown> extends ServerStore<V> {
   /** @throws {InvalidOptionError | UnknownOptionError} */

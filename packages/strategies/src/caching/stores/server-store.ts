@@ -123,7 +123,11 @@ export class ServerStore<V> implements CacheStore<V> {
     return deleted !== undefined && deleted > 0
   }
 
-  /** Makes all keys misses at once. @returns when the server has deleted them, or is unavailable */
+  /**
+   * Makes all keys misses at once. Does not block reads or writes. Entries that are set afterwards are kept.
+   *
+   * @returns when the server has deleted them, or is unavailable
+   */
   async clear(): Promise<void> {
     this.#stale.clear()
     this.#kept = new Set()
