@@ -80,7 +80,10 @@ interface Visibility {
 /** How often nodes compare versions, in ms, to detect messages that were lost without a lost connection. */
 const DIGEST_MS = 10_000
 
-/** Sends changes of `receptionist` to every connected node, and applies theirs. Checks all that it gets. */
+/**
+ * Sends changes of `receptionist` to every connected node, and applies theirs. Checks all that it gets. A lost update is detected
+ * when the next one arrives, or within 10 s.
+ */
 export function receptionistSync(
   receptionist: Receptionist,
   uid: string,

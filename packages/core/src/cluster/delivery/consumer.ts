@@ -22,6 +22,10 @@ export interface ConsumerOptions<P, K extends MessageName<P>> {
   /**
    * Maximum size of the messages that wait here, of all producers, in bytes. One node gets at most half of it. Messages without
    * space are sent again later. Default 64 MiB.
+   *
+   * In addition, a producer with nothing buffered can always send one message of up to 3 KiB. Such messages take at most 30 MiB
+   * in total. A consumer tracks up to 10,000 producers. Beyond that limit, it forgets one producer from the node with the most
+   * producers.
    */
   readonly bufferBytes?: number
   /** How long the target may take for one message, in ms. Default 5,000. */

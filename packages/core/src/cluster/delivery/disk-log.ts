@@ -10,6 +10,8 @@ import { type DeliveryLog, DeliveryLogDamagedError, type Logged } from './log.ts
  *
  * Messages must be plain data. A message with a ref makes the producer fail, because no ref survives a restart.
  *
+ * If the file is corrupt, you can restore an older copy of it, but newer unsent messages are then lost.
+ *
  * @param disk `nodeDisk(folder)` of `@troupe/core/node-disk`, or that of a simulated node
  * @param name of the file. Each producer needs its own. Sometimes there is also a file `NAME.next`
  */

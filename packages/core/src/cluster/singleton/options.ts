@@ -10,6 +10,10 @@ export interface SingletonOptions<P> {
   /**
    * Makes its actor, for each start and restart. `fence` is a safe integer above those of all earlier starts. Send it with each
    * request to a resource, so that the resource can refuse older ones.
+   *
+   * Tokens keep increasing as long as any member remembers the last token. After a full cluster restart, tokens are derived from
+   * the wall clock. If the clock was ahead before the restart, resources reject the first new tokens. Even then, the singleton
+   * obtains a valid token within a minute.
    */
   readonly service: (fence: number) => Actor<P>
   /** Only members with this role host it. Others can still send to it. Default: all members host it. */

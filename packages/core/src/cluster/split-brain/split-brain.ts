@@ -5,6 +5,9 @@ import type { ClusterLease } from './lease.ts'
 /**
  * Decides which side of a partition continues, once the view has not changed for `stableAfterMs`. Each node decides for
  * itself. So the result must be the same for all nodes of one side, and the opposite on the other side. Pure.
+ *
+ * In a large cluster, the eight oldest members on each side decide for that side. If members are joining or about to be marked as
+ * down, a side survives only if it wins both with and without those members.
  */
 export interface SplitBrainStrategy {
   readonly name: string
@@ -129,6 +132,12 @@ export interface KeepLeaseHolderOptions {
  * The side that gets the lease continues, however small it is: for clusters of two, and clusters that may lose half of their
  * nodes at once. The oldest member of each side tries to take it, and keeps it as long as it runs. A side that does not get
  * the lease, or cannot reach it, stops.
+ *
+ * If the lease's owner terminates before the split-brain decision, its side goes down unless the next oldest member acquires the
+ * lease. If the owner is paused until the lease expires, and another node takes the lease, the old owner goes down.
+ *
+ * If the owner cannot renew the lease, its side goes down before the lease expires. Once the lease has been held for three times
+ * `ttlMs`, a failed renewal is harmless, because the other side has stopped competing for the lease.
  *
  * @throws {UnknownOptionError | InvalidOptionError}
  */

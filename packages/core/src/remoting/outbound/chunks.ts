@@ -25,8 +25,8 @@ class Stream {
 }
 
 /**
- * Sends large messages and answers to one peer in pieces. Those under way take turns, and other messages go in between.
- * A large message delays only later ones to the same actor.
+ * Sends large messages and answers to one peer in pieces. Those under way take turns, and other messages go in between. A large
+ * message delays only later ones to the same actor. Chunks are at most 256 KiB, and up to four messages are interleaved.
  */
 export class ChunkSender {
   readonly #lanes: Lanes

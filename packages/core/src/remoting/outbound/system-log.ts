@@ -16,6 +16,8 @@ const BATCH = 1_000
  * it is acknowledged. If a link is lost, unacknowledged messages are sent again over the next one, and duplicates are
  * recognised by number. So each arrives exactly once, in order. Registrations and gossip are not numbered, because a
  * new connection brings their present state.
+ *
+ * A watch notification waits only for earlier messages to the same actor.
  */
 export class SystemLog {
   /** The number of the last acknowledged message. Those of the kept ones follow in order, `#onLink` first. */

@@ -20,7 +20,11 @@ export interface Pulse {
   readonly receivedBytes: number
 }
 
-/** Watches an open link. It sends pings when the link is silent, and closes one that is silent or full for too long. */
+/**
+ * Watches an open link. It sends pings when the link is silent, and closes one that is silent or full for too long. A ping
+ * bypasses queued messages, and its timeout starts only once it is sent. A congested link is therefore not mistaken for a dead
+ * one.
+ */
 export class Heartbeat extends Deadline {
   readonly #node: Pick<CellHost, 'timers' | 'runtime'>
   readonly #periodMs: number

@@ -170,7 +170,7 @@ export class PeerBook {
 /** Maximum of kept uids. Each is a run that has ended, so the oldest of so many will not return. */
 const MOST = 10_000
 
-/** The runs that count as down. They are rejected for good. */
+/** The runs that count as down, and are rejected permanently. Only the last 10,000 nodes and 10,000 clients are remembered. */
 export class Quarantine {
   readonly #nodes = new Set<string>()
   /** Kept apart: clients come and go by the thousand, and would drive out the nodes. */
