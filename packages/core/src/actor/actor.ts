@@ -51,14 +51,22 @@ export interface ActorOptions<P> {
    * what was sent before them. Such a handler has `ctx.reply`, `ctx.forward`, `ctx.replyError` and `ctx.stash` for
    * its own message before its first await only. A bounded or priority mailbox keeps back those that were queued in
    * it before the handler began. Default: none.
+   *
+   * In an interleaved handler, `ctx.ask` inherits the pending handler's deadline. With a bounded mailbox, at most 128 messages
+   * can bypass a pending handler at once.
    */
   readonly interleave?: readonly MessageName<P>[]
-  /** Most messages set aside by `ctx.stash()` at a time; one more is a {@link StashFullError}. Default 1,000. */
+  /**
+   * Most messages set aside by `ctx.stash()` at a time; one more is a {@link StashFullError}. Default 1,000. Expired or aborted
+   * asks do not count.
+   */
   readonly stashCapacity?: number
   /**
    * How long a handler may go on after the ask that it handles has timed out or was aborted, in ms. If it still does and other
    * messages wait, the actor fails with a {@link HandlerOverdueError}. Infinity: for ever. Default: 30,000 for a service of
    * `node`, `pool` and `singleton`, otherwise Infinity. Checked every 5 s, and not in browsers.
+   *
+   * The limit does not apply to a handler that is processing a `tell`, or whose caller is still waiting.
    */
   readonly overdueHandlerMs?: number
   /** Supervises actors that are spawned without `supervise`. Default: the option `supervise` of `createSystem`. */

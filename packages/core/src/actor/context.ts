@@ -123,7 +123,9 @@ export interface Context<P> {
   readonly caller: Caller | null
 
   /**
-   * Starts a child. Its set-up runs in its own first turn, before any message.
+   * Starts a child. Its set-up runs in its own first turn, before any message. That turn follows any messages that were sent
+   * before `spawn`. If the child is stopped before that turn, its set-up never runs. If a set-up spawns several children, all of
+   * them are set up before any of them handles a message.
    *
    * @throws {NameTakenError | InvalidOptionError | UnknownOptionError}
    * @throws {SystemStoppedError} while this actor is ending
@@ -239,7 +241,10 @@ export interface Context<P> {
   pipe<T>(work: Promise<T>, name: NameAccepting<P, T>, onError?: NameAccepting<P, Error>): void
   /** Takes over the answer to the present message: give it later, from anywhere in this incarnation. */
   reply<R>(): Deferred<R>
-  /** Answers the present message with an error, without failing. */
+  /**
+   * Answers the present message with an error, without failing. The caller gets the error's name, code and message. A numeric
+   * code arrives as a string.
+   */
   replyError(error: unknown): Forwarded
   /** Hands the present message on; whoever asked gets the answer from there. Return the result. @throws {NoMessageError} */
   forward(to: AnyRef): Forwarded

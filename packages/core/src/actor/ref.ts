@@ -35,7 +35,9 @@ export interface Ref<P> extends AnyRef {
    */
   tell<K extends MessageName<P>>(name: K, ...payload: Payload<P, K>): boolean
   /**
-   * Sends a message and waits for the answer, at most `timeoutMs` (default 5,000).
+   * Sends a message and waits for the answer, at most `timeoutMs` (default 5,000). An ask to another node carries its remaining
+   * time, not a timestamp. If the event loop has been blocked, pending input is read before deadlines are checked, so a reply
+   * that was already in the socket is accepted.
    *
    * @returns what the handler answered; rejects with {@link AskError}, whose `outcome` says whether asking
    *   again is safe

@@ -18,7 +18,10 @@ const OVERFLOWS: readonly Overflow[] = ['drop-newest', 'drop-oldest', 'reject', 
 
 /** Options of {@link bounded}. */
 export interface BoundedOptions {
-  /** The maximum number of queued messages: an integer of at least 1. The actor's own messages do not count. */
+  /**
+   * The maximum number of queued messages: an integer of at least 1. The actor's own messages, replies to its asks and stashed
+   * messages do not count, and are never dropped to make room.
+   */
   readonly capacity: number
   /** How a full mailbox treats a new message. Default `reject`: no other policy tells the sender. */
   readonly overflow?: Overflow

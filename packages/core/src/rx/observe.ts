@@ -28,6 +28,8 @@ const REJOIN_MS = 1_000
  * Values arrive in order, each at most once. Some may be missing after a lost connection. Listeners run in a turn of `system`,
  * and their errors go to its log. There is no backpressure. The Observable is cold: each subscription costs an actor here and
  * a watch each way, and each value a message. So `share()` an Observable with many listeners.
+ *
+ * Unsubscribing notifies the actor. Values in flight are then dropped without becoming dead letters.
  */
 export function observe<P, K extends OutputName<P>>(
   system: ClientSystem,

@@ -21,8 +21,10 @@ export interface SupervisionOptions {
    */
   readonly maxRestarts?: number
   /**
-   * The sliding window for `maxRestarts`, in ms. A restart counts for longer if the actor has run for less than half of that
-   * time since. So an actor that fails in each start reaches any limit, however long the waits become. Default 10,000.
+   * The sliding window for `maxRestarts`, in ms. Default 10,000.
+   *
+   * If the restart delays add up to more than half of `withinMs`, the window is extended, so that backoff cannot hide a crash
+   * loop. Each restart then counts towards the limit until the actor has run for another half of `withinMs`.
    */
   readonly withinMs?: number
   /** Waits between a failure and the restart. Messages wait in the mailbox meanwhile. Default: 100 ms, then longer. */
@@ -37,8 +39,9 @@ export interface SupervisionOptions {
 }
 
 /**
- * The wait between a failure and the restart: `minMs` at first, then `factor` times as long each time, up to `maxMs`. It
- * starts at `minMs` again once the actor has run for `(minMs + maxMs) / 2` without a failure.
+ * The wait between a failure and the restart: `minMs` at first, then `factor` times as long each time, up to `maxMs`. It starts
+ * at `minMs` again once the actor has run for `(minMs + maxMs) / 2` without a failure. A failed set-up is retried after at least
+ * 100 ms.
  */
 export interface BackoffOptions {
   /** First wait, in ms. Default 100. */

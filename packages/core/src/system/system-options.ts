@@ -94,7 +94,11 @@ export interface CreateSystemOptions {
    * own. Default: the first failure ends an actor.
    */
   readonly supervise?: Supervision
-  /** Detects actors that wait for one another (event `ask-cycle`), for a few ns per ask of a handler. Default true. */
+  /**
+   * Detects actors that wait for one another (event `ask-cycle`), for a few ns per ask of a handler. Default true. An ask is
+   * tracked only if it uses `ctx.ask` or precedes the handler's first await. False positives are possible if a handler does not
+   * await its ask, or if an interleaved handler asks after its first await.
+   */
   readonly diagnostics?: boolean
   /** The timeout of an ask, in ms. Default 5,000, which is longer than any pause of a healthy node. */
   readonly askTimeoutMs?: number
@@ -142,7 +146,10 @@ export interface CreateSystemOptions {
   readonly interceptors?: readonly Interceptor[]
   /** A turn that blocks the process for longer is reported as `slow-turn`, in ms. Default 50. */
   readonly slowTurnMs?: number
-  /** A handler whose promise is pending for longer is reported as `stuck-handler`, in ms. Default 20,000. */
+  /**
+   * A handler whose promise is pending for longer is reported as `stuck-handler`, in ms. Default 20,000. The event can be up to
+   * 25 % late. Stashed messages do not count as pending.
+   */
   readonly stuckHandlerMs?: number
   /** The time limit for the tasks of each phase of the stop, in ms. Default 5,000. */
   readonly stopPhaseTimeoutMs?: number

@@ -163,6 +163,10 @@ export type CellEvent =
   | { readonly type: 'stale-context'; readonly path: string; readonly action: string }
   /** A turn held up the whole process. `exact` is false where others ran in the same stretch of time. */
   | { readonly type: 'slow-turn'; readonly path: string; readonly tookMs: number; readonly exact: boolean }
+  /**
+   * A mailbox has reached 1,000 messages, or has doubled since the last event. The threshold resets once the queue has shrunk to
+   * a quarter of the last reported length.
+   */
   | { readonly type: 'high-water'; readonly path: string; readonly queued: number }
   /** A handler's promise has been pending for longer than `stuckHandlerMs`. Once for each such handler. */
   | {
