@@ -59,9 +59,18 @@ import { store } from './store/store.ts'
 export interface KeyspaceOptions {
   /** Assigns keys to shards. Default `byHash()`. */
   readonly partition?: Partition
-  /** The replication strategy of each shard. Default `consensus({ copies: 3 })`. */
+  /**
+   * The replication strategy of each shard. Default `consensus({ copies: 3 })`: on five nodes, the data then survives one node
+   * failure, and another one a few seconds later.
+   */
   readonly replicate?: Replication
-  /** `nodeDisk(folder)` of `troupe/node-disk`. Default: replicas are in memory, and a restarted node gets them from other nodes. */
+  /**
+   * `nodeDisk(folder)` of `troupe/node-disk`. Default: replicas are in memory, and a restarted node gets them from other nodes.
+   *
+   * Never start a node with an old copy of its data folder. Unless a running node remembers the newer state of that folder, the
+   * outdated node can form a quorum with a lagging replica. Acknowledged writes are then lost, and any replica that stored them
+   * logs an error.
+   */
   readonly disk?: Disk
   /** `await lmdbRows({ path })` of `troupe/data/lmdb`, for more rows than memory. Needs `disk`. Default: rows are in memory. */
   readonly rows?: RowStore
@@ -71,7 +80,10 @@ export interface KeyspaceOptions {
   readonly shards?: number
   /** A shard is split when its keys and values exceed this size. Default 64 MiB. */
   readonly maxShardBytes?: number
-  /** How long a node with a disk may be offline before its replicas are rebuilt on other nodes. Default 5 min. */
+  /**
+   * How long a node with a disk may be offline before its replicas are rebuilt on other nodes. Default 5 min. If a node with a
+   * unique name restarts with an empty data folder, the wait is at most 10 s.
+   */
   readonly replaceAfterMs?: number
 }
 
@@ -111,6 +123,10 @@ export interface WatchOptions extends KeyRange {
   /**
    * Called when changes were lost, usually because this node was unreachable or `after` is too old. All current rows follow:
    * discard the rows that are not delivered again. Default: a warning in the log.
+   *
+   * A shard retains its last 10,000 changes, up to 8 MiB. After a merge, the old shard's changes stay in memory for 10 minutes.
+   * The rows are also resent if the `after` position predates a restore, or was taken during the initial listing. A `multiWriter`
+   * watch resends the rows whenever it switches replicas.
    */
   readonly onLost?: () => void
   /** Called when the watch has ended, because this node has a wrong folder or wrong options. Default: an error in the log. */
@@ -412,6 +428,9 @@ export class Keyspace<V> {
    * key on this node run in order, and queued updates share one write. `timeoutMs` limits each step: the wait in the queue, the
    * read and the write.
    *
+   * Queued updates share a read and a write only if they have the same `timeoutMs`, and never with `byColumn`, `columnGroups` or
+   * `voting`. An update that times out in the queue is an exception to the order.
+   *
    * @param change returns the new value; undefined deletes the key
    * @returns the new value
    */
@@ -459,6 +478,9 @@ export class Keyspace<V> {
 
   /**
    * Moves all replicas of a node to other nodes. Resolves when the decision is committed; `status` shows the progress.
+   *
+   * A node with a disk stays drained if it restarts within `replaceAfterMs`. A drained node's last log file may still contain
+   * rows. While another node is absent, a drain can finish only with `consensus` or `voting`.
    *
    * @param node the node's `id` in `status`
    * @returns rejects with {@link InvalidOptionError} for an unknown id, and with {@link KeyspaceUnavailableError}

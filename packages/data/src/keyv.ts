@@ -11,6 +11,9 @@ const storesOf = new WeakMap<Keyspace<unknown>, Set<KeyvStore>>()
  * Lets [Keyv](https://keyv.org) store its values in a keyspace, with their TTL. Give each namespace its own `KeyvStore`; the stores
  * may share the keyspace.
  *
+ * Leave Keyv's `useKeyPrefix` option on. If several namespaces share a store, `clear` fails, because Keyv 5 does not say which
+ * namespace to clear. Clearing namespace `a` also clears a nested namespace `a:b`, unless the same process has a store for `a:b`.
+ *
  * ```ts
  * const sessions = new Keyv({ store: new KeyvStore(keyspace(system, 'sessions')), namespace: 'web' })
  * await sessions.set('ada', { cart: ['tea'] }, 60_000)

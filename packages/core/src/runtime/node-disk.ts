@@ -24,6 +24,9 @@ import {
  * Keeps files in `folder` on the host's disk, and makes that folder when first needed. Storages lock their names in it, so a
  * second process that starts with the same folder is rejected. Files that you open yourself are not locked.
  *
+ * A storage holds its lock from `load` until `close`. Network file systems lock across machines if they support `flock`. An NFS 4
+ * server keeps a failed machine's locks for about 90 s. An NFS 3 server keeps them until that machine restarts.
+ *
  * ```ts
  * const runtime = { ...realRuntime(), disk: nodeDisk('/var/lib/store') }
  * ```

@@ -24,6 +24,7 @@ import { restOf, StoredValues, storedListing } from './stored-values.ts'
  * moves when its value changes.
  *
  * A directory maps each key to its location. So `get` and `put` take two steps, and a `put` that inserts or moves a row takes six.
+ * Such a `put` makes five writes.
  *
  * @param name the column. Its values are strings, numbers, booleans or null
  * @throws {InvalidOptionError}

@@ -21,6 +21,8 @@ import { prefixEnd, restOf, StoredValues, storedListing } from './stored-values.
  *
  * Each group of a row has its own revision. A change to several groups is not atomic.
  *
+ * A read of several groups returns the revision -1.
+ *
  * @param groups the columns of each group, by group name. Group by access pattern: separate frequently changed columns from large
  * ones
  * @throws {InvalidOptionError} when a column is in two groups

@@ -17,7 +17,12 @@ const PAGE_MS = 1_000
 /** A follower that has not applied the operation after these delays is excluded from the comparison. */
 const WAITS_MS = [0, 50, 200, 1_000] as const
 
-/** Compares the rows of all replicas, one page at a time, and rebuilds any replica that differs from the majority. */
+/**
+ * Compares the rows of all replicas, one page at a time, and rebuilds any replica that differs from the majority.
+ *
+ * Replicas scan their rows at 1 MiB a second. The first pass starts one minute after startup, and later passes are 10 minutes
+ * apart.
+ */
 export class Checksums {
   readonly #system: ActorSystem
   readonly #options: Named & { readonly replicate: Replication }

@@ -14,6 +14,9 @@ export interface KeyspaceStatus {
   /**
    * The number of replicas that the shards and the shard map lack, because nodes are lost, unreachable, stalled, starting, catching
    * up or copying. A cluster with fewer nodes than `copies` needs one replica on each node.
+   *
+   * If a lost or stopped node cannot be replaced, its replicas stay missing until you add a node, or `drain` or `remove` the lost
+   * node.
    */
   readonly missing: number
   /**
@@ -35,6 +38,8 @@ export interface KeyspaceStatus {
   /**
    * The number of shards without a quorum on live nodes: a majority, or as many replicas as the strategy needs. Requests to them
    * wait until enough nodes are back.
+   *
+   * `primaryBackup` needs `acks` + 1 replicas. `synchronous`, `asynchronous` and `multiWriter` need one replica.
    */
   readonly withoutMajority: number
   /** The number of shards that would lose their quorum with one more node. */
@@ -63,7 +68,16 @@ export interface NodeStatus {
   /** The number of shard replicas. */
   readonly copies: number
   readonly isDraining: boolean
-  /** The reason why its replicas fail, or why it has none, such as a full disk. Null if it is healthy. */
+  /**
+   * The reason why its replicas fail, or why it has none, such as a full disk. Null if it is healthy.
+   *
+   * If another process has locked the node's data folder, the node can use the keyspace, but stores no replicas until the lock is
+   * released.
+   *
+   * A slow disk is reported until 10 s after its last slow write. During that time, the node serves watches only for shards that
+   * it leads. A slow commit is still acknowledged if it completes within the request's timeout. After a 5 s stall, the node gives
+   * up leadership of the shard map and, with `consensus`, of its idle shards.
+   */
   readonly problem: string | null
 }
 

@@ -27,6 +27,9 @@ export interface MultiWriterOptions<V> {
  * conditions of `put` are local to the replica that answers. A write fails if its replica is lost before it answers, because the
  * write may have been applied.
  *
+ * Requests other than writes are retried on another replica. If a node is absent for longer than `replaceAfterMs`, its replicas
+ * are replaced. When the node returns with its disk, its old replicas first send their writes to the other replicas.
+ *
  * @throws {InvalidOptionError | UnknownOptionError}
  */
 export function multiWriter<V = unknown>(options: MultiWriterOptions<V> = {}): Replication {

@@ -22,6 +22,11 @@ export interface StoreStatus extends KeyspaceStatus {
 /**
  * Configures where this node stores its data. The keyspaces and entity types that it joins afterwards use these options.
  *
+ * Call it early during startup, and pass `{}` on a node that stores no data. A keyspace is created only after all members have
+ * reported that they have no files for it. A member that has not called `store`, `keyspace` or `entities` cannot report, so the
+ * other nodes wait 12 s for it (3 s in a rolling update). If a member stops before it has reported, the other nodes wait 12 s for
+ * it to return.
+ *
  * ```ts
  * const data = store(system, { disk: nodeDisk('/var/lib/shop') })
  * const carts = entities(system, cart)

@@ -19,6 +19,8 @@ interface Operation {
 /**
  * Admission control for the entities of one shard. A turn cannot be undone, so an ask is rejected before its turn if its write
  * would wait longer than its timeout.
+ *
+ * A burst of asks is accepted in full if it arrives before the shard's first commit.
  */
 export class Backlog {
   readonly #clock: Clock

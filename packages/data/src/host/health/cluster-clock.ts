@@ -47,6 +47,8 @@ export function clusterClockOf(system: ActorSystem): ClusterClock {
  * the earlier of the middle clocks and `latestWall` the later one, so that data expires late, never early.
  *
  * If a database lists the members, its clock takes the place of the other nodes, and needs no majority.
+ *
+ * A single node uses its own clock, and logs clock jumps.
  */
 export class ClusterClock implements Clock {
   readonly #system: ActorSystem

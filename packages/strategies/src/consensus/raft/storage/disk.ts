@@ -14,6 +14,14 @@ const DEFAULT_SEGMENT_BYTES: number = 16 * 1024 * 1024
  * the next one. Pass the same storage to an actor that is started again, or close it before you make another. For many groups on
  * one node take {@link sharedRaftLog}.
  *
+ * A member needs free space for a copy of its last log file, up to `segmentBytes`. If there is no space for a snapshot, the member
+ * keeps running and its log grows.
+ *
+ * A truncated file looks like the result of a crash, so the member fetches the missing entries from its peers. If the leader knows
+ * that the member had acknowledged those entries, the member stops with `RAFT_HISTORY_LOST`.
+ *
+ * After a disk failure, the member reloads its data as soon as the disk works again.
+ *
  * @param disk `nodeDisk(folder)` of `@troupe/core/node-disk`, or that of a simulated node
  * @param name of the member on this disk: its files are called `NAME.log.1`, `NAME.snapshot.1` and so on
  * @throws {UnknownOptionError | InvalidOptionError}
