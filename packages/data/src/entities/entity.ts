@@ -32,6 +32,9 @@ export interface EntityContext<P> extends Context<P> {
    * The state of the entity, as plain data. Mutate it in place. It is saved when a handler ends, before the answer is sent. Call it
    * once, in the setup.
    *
+   * Defaults are saved with the next change, so a read creates no row. When a saved state is loaded, `-0` becomes 0, and an object
+   * from `Object.create(null)` gets a prototype.
+   *
    * @param initial the state of a new entity. It also supplies the fields that a saved state lacks
    * @throws {NewerFormatError} for a state saved by a newer version of the program
    */
@@ -72,6 +75,9 @@ export interface EntityContext<P> extends Context<P> {
    * Sends a message when the current turn is saved, and not at all if it fails. A message to an entity is saved with the turn, and
    * arrives once and in order. One to an actor arrives at most once.
    *
+   * If a message to an entity becomes a dead letter, the event includes the payload, and the log identifies the sender and
+   * the receiver.
+   *
    * @throws {NotSerializableError}
    */
   tell<Q, K extends MessageName<Q>>(ref: Ref<Q>, name: K, ...payload: Payload<Q, K>): void
@@ -79,6 +85,11 @@ export interface EntityContext<P> extends Context<P> {
    * Schedules a message to this entity, wherever it runs by then. Delivery is at least once, and by default is retried every
    * second until the handler succeeds. An alarm replaces an earlier one with the same message and `id`, and is saved with the
    * current turn. An alarm in the setup takes effect once, however often the entity starts.
+   *
+   * A one-time alarm in the setup never replaces a due alarm, or a one-time alarm that a handler has set.
+   *
+   * If the entities are exposed without `admit` and rules, start the names of alarm and `onGiveUp` handlers with `$`, so that
+   * clients cannot call them. Otherwise this method throws if it gets any `AlarmOptions`, and logs a warning if it gets none.
    *
    * @throws {InvalidOptionError | UnknownOptionError} also for a message that the `expose` of any node lists
    */
@@ -99,11 +110,22 @@ export interface EntityContext<P> extends Context<P> {
   cancel(name: MessageName<P>, id?: string | null): boolean
   /** The alarms and jobs of this entity, including the changes of the current turn, earliest first. */
   alarms(): PendingAlarm<P>[]
-  /** Deletes the state, the rows, the jobs and the alarms when the current handler has ended. The next message finds a new entity. */
+  /**
+   * Deletes the state, the rows, the jobs and the alarms when the current handler has ended. The next message finds a new entity.
+   *
+   * The rows are deleted atomically, and their space is freed in the background, 1,000 rows per write. Existing followers see the
+   * initial state, but their queries do not recreate the alarms that the setup sets.
+   */
   forget(): void
   /**
    * One entry for each `follow` or `stream` of this entity, in the order of their arrival. A followed message that reads it is
    * evaluated again when it changes. It is not saved: after a move, the followers appear again.
+   *
+   * Presence costs no turns unless the entity uses `followers` or `onFollow`. Each node with followers sends the entity a message
+   * every 10 s. A page that runs an earlier Troupe release stays listed for up to 12 s after it unsubscribes. Followers on nodes
+   * that run such a release are not listed.
+   *
+   * One page can have several followers.
    */
   readonly followers: readonly EntityFollower[]
   /**
@@ -142,7 +164,7 @@ export interface EntityEvents<S, E> {
   readonly state: Readonly<S>
   /** Applies an event now, and saves it when the current handler ends. */
   add(event: E): void
-  /** The retained events after that number, at most 1,000. Default: from the first one. */
+  /** The retained events of earlier turns after that number, at most 1,000. Default: from the first one. */
   read(after?: number): Promise<readonly NumberedEvent<E>[]>
 }
 
@@ -193,13 +215,19 @@ export type AlarmTime =
 export interface AlarmOptions<P, K extends keyof P> {
   /** Distinguishes alarms or jobs with the same message: 1 to 128 characters. */
   readonly id?: string | undefined
-  /** The entity gives up after this many failures. Restarts and moves do not count. Default: no limit. */
+  /**
+   * The entity gives up after this many failures. The count is saved, and restarts and moves do not add to it. A `cron` schedule
+   * continues after the entity gives up. Default: no limit.
+   */
   readonly attempts?: number | undefined
   /** The delay after a failure doubles from `minMs` (default 1,000) up to `maxMs` (default one hour). Default: always one second. */
   readonly backoff?: { readonly minMs?: number | undefined; readonly maxMs?: number | undefined } | undefined
-  /** The time limit of each attempt of a job. After it the `signal` aborts, and the attempt has failed. Default: no limit. */
+  /**
+   * The time limit of each attempt of a job. When it expires, the `signal` aborts with a `TimeoutError`, and the attempt fails and
+   * can commit nothing more. A restart or a move resets the time. Default: no limit.
+   */
   readonly timeoutMs?: number | undefined
-  /** The message that the entity gets when it gives up. Default: a dead letter. */
+  /** The durable message that the entity gets when it gives up. Requires `attempts`. Default: a dead letter. */
   readonly onGiveUp?: NameAccepting<P, GivenUp<Payload<P, K>[0]>> | undefined
 }
 
@@ -248,12 +276,17 @@ export type EntityOptions<P> = Omit<ActorOptions<P>, 'interleave'> & {
   /**
    * The indexes for `list`, by name: `{ status: (state: Order) => state.status }`. Each is saved together with the state. An index
    * omits an entity for which it returns null or undefined.
+   *
+   * If an index function fails for a saved state, Troupe logs a warning. Reads still work, but the next change must fix the value.
    */
   readonly index?: Readonly<Record<string, (state: never) => IndexValue | null | undefined>> | undefined
 }
 
 /**
  * Defines an entity: an actor with durable state, of which the cluster has one instance per key.
+ *
+ * If a node lacks the code that an entity needs, Troupe looks for a suitable node. To do so, it runs `setup` on each node with a
+ * context that has no effects.
  *
  * @param setup runs when an entity starts on a node, and again at each restart
  * @throws {InvalidOptionError | UnknownOptionError}

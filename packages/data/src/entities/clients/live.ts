@@ -31,6 +31,10 @@ export interface FollowedRef<P> extends Ref<P> {
    * Streams the answer to a message: the current one, and each later one that differs. The message must be read-only. The entity
    * stays in memory while it is followed.
    *
+   * If the handler has an effect, the turn fails, and that caller cannot follow the message again until the entity is evicted.
+   * While a task runs, effects during an `await` are attributed to the task. After 100 such turns in a row, the caller's
+   * subscription ends, unless the handler is a `query`.
+   *
    * ```ts
    * boards.get('ada').follow('notes').subscribe((notes) => render(notes))
    * ```
@@ -39,6 +43,10 @@ export interface FollowedRef<P> extends Ref<P> {
   /**
    * Yields the rows after a key, each once and in order, and waits for new ones. The message is a query that gets the last key,
    * and returns the next rows. A slow consumer skips nothing.
+   *
+   * Rows that were deleted before the stream reached them are omitted. Consumers at the same cursor on a node share one
+   * evaluation, unless the query reads `ctx.caller`. A stream waits while its client is connected only to a server that runs an
+   * earlier Troupe release.
    *
    * ```ts
    * // In the entity: lines: query((after: number) => lines.list({ start: after + 1, limit: 100 }))

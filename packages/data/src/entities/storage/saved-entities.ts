@@ -25,7 +25,7 @@ import {
   stateRow,
 } from './row-keys.ts'
 
-/** `timeoutMs` applies to each page of the listing. */
+/** `timeoutMs` applies to each page of the listing, and defaults to 60 s. */
 export interface EntityListOptions extends KeyRange, AskOptions {
   /** Only entities with this value in one index: `{ status: 'running' }`. Default: all. */
   readonly where?: Readonly<Record<string, IndexValue>> | undefined
