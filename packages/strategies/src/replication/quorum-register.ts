@@ -30,7 +30,11 @@ export interface QuorumRegisterOptions {
    * The name of this client in stamps. It must be different at each start of the program, like the `uid` of a system.
    */
   readonly writer: string
-  /** The longest time for each of the two rounds of an operation, in ms. Default 2,000. */
+  /**
+   * The longest time for each of the two rounds of an operation, in ms. Default 2,000.
+   *
+   * A write takes both rounds, and one save on each replica.
+   */
   readonly timeoutMs?: number
   /**
    * With `linearizable`, a read writes the value that it found to a majority before it returns. `regular` skips that,

@@ -42,6 +42,10 @@ interface Waiting {
  * two during a change. Proposers that change the same key at the same time hinder each other. For such loads, use
  * `raft`, which has a leader.
  *
+ * Each acceptor saves once for each round trip of a change. A read causes a save only on acceptors that lacked the value. Changes
+ * to one key that a proposer batches share their round trips and saves. Each stored value records which changes have been applied
+ * to it, so no change is applied twice.
+ *
  * @see Rystsov 2018, "CASPaxos: Replicated State Machines without logs"
  */
 export class PaxosRegister<V = unknown> {

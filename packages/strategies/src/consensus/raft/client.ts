@@ -86,6 +86,9 @@ export interface RaftClientOptions {
  * until the deadline of the ask. An operation whose ask has timed out may still be applied, once. Start one for each part
  * of a program that writes independently.
  *
+ * The first request waits up to 5 s for the members to start; increase `timeoutMs` if they take longer. After 2 s, the client logs
+ * what it is waiting for. A retried request waits for the log entry that its first attempt created.
+ *
  * @throws {UnknownOptionError | InvalidOptionError}
  */
 export function raftClient<O, R, Q, A>(

@@ -25,7 +25,12 @@ import { memoryRaftStorage } from './storage/memory.ts'
 import type { RaftStorage } from './storage.ts'
 import { type ArbiterOptions, isArbiter } from './views.ts'
 
-/** The state that a group replicates. `O` is an operation, `R` its result, `Q` a question, `A` its answer; all are plain data. */
+/**
+ * The state that a group replicates. `O` is an operation, `R` its result, `Q` a question, `A` its answer; all are plain data.
+ *
+ * If the state cannot be encoded, for example because it has over a million objects, the member logs an error. The Raft log then
+ * grows until a snapshot succeeds.
+ */
 export interface RaftMachine<O, R, Q, A> extends StateMachine<O, R> {
   /** Answers from the present state, without changing it. */
   query(question: Q): A
@@ -37,7 +42,12 @@ export interface RaftMachine<O, R, Q, A> extends StateMachine<O, R> {
   rows?(): Iterable<unknown>
   /** Puts these rows into this machine, which is new. Resolves when all are in. */
   restoreRows?(rows: AsyncIterable<unknown>): Promise<void>
-  /** The approximate size of a snapshot. With it, deleted data frees its room in the storage within seconds, without further writes. */
+  /**
+   * The approximate size of a snapshot. With it, deleted data frees its room in the storage within seconds, without further writes.
+   *
+   * The member takes a snapshot when the state has shrunk by half, or when the member has been idle for 4 s and the log is larger
+   * than the state. It also takes a snapshot if replaying the log would slow down a restart.
+   */
   sizeBytes?(): number
 }
 
@@ -59,8 +69,9 @@ export interface RaftOptions {
   /** Default: in memory, which is lost with the process and suits tests only. */
   readonly storage?: RaftStorage
   /**
-   * How long a member waits for its leader, in ms: drawn from this range each time. After a lost connection two heartbeats count as `least`,
-   * unless it has an arbiter or a lease is running. Default 300 to 600.
+   * How long a member waits for its leader, in ms: drawn from this range each time. If the leader's connections close, the
+   * election starts 0.2 s earlier, because two heartbeats count as `least`. There is no early election if the group has an
+   * `arbiter` or the leader holds a lease. Elections allow extra time for votes from slow disks. Default 300 to 600.
    */
   readonly electionMs?: readonly [least: number, most: number]
   /** Default 50 ms. */
@@ -80,6 +91,10 @@ export interface RaftOptions {
    * Number of entries after which a snapshot is stored and the log compacted. A large state is stored less often, so that snapshots
    * do not cost more than the writes between them. Large entries are compacted sooner: when they have 32 MiB, or the size of the
    * state. Default 10,000.
+   *
+   * If the state exceeds 4 MiB, the snapshot is postponed until the log reaches 25 to 50 % of the size of the state. Members take
+   * their snapshots at different times. Compaction keeps recent entries, up to half of the size that triggers an early compaction,
+   * so that lagging members can catch up.
    */
   readonly snapshotEvery?: number
   /** Called on this node for each event, for logs, metrics and alerts. */
@@ -87,6 +102,8 @@ export interface RaftOptions {
   /**
    * Decides who leads and who votes, so that the group works without a majority of its members. The same for all of them. Default:
    * none; the members elect their leader.
+   *
+   * A group with an arbiter never quiesces, whatever `restAfterMs` is.
    */
   readonly arbiter?: ArbiterOptions
 }
@@ -124,6 +141,9 @@ const LIMITS = {
  * group of three works without one of its members, a group of five without two.
  *
  * The members find each other by the protocol of the group, under which they register. Start each on a node of its own.
+ *
+ * A group of four tolerates no more failures than a group of three. A leader steps down if a write to its disk takes more than 1 s
+ * and four times as long as on the other members. If all disks are slow, the leader does not change.
  *
  * @param machine makes a new, empty state machine. Equal operations in equal order must give equal states
  * @throws {InvalidOptionError | UnknownOptionError}
