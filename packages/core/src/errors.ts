@@ -13,7 +13,10 @@ export abstract class TroupeError extends Error {
   /** Whether the same call may succeed later without a change by the caller. */
   readonly retryable: boolean = false
 
-  /** Makes `instanceof` work for errors of another copy of Troupe. */
+  /**
+   * Makes `instanceof` work for errors of another copy of Troupe. A program has two copies if it depends on both `troupe` and
+   * `@troupe/core`, or if its packages need different versions.
+   */
   static override [Symbol.hasInstance](error: unknown): boolean {
     // biome-ignore lint/complexity/noThisInStatic: `this` is the subclass on the right of `instanceof`
     return isOfClass(this, error)
