@@ -15,7 +15,10 @@ import { SimulatedTransport } from './simulated-transport.ts'
 
 /** Options of {@link simulatedNetwork}. */
 export interface SimulatedNetworkOptions {
-  /** Source of all random draws, in a stream `net:a>b` for each direction. The same seed repeats the run. */
+  /**
+   * Source of all random draws, in a stream `net:a>b` for each direction. The same seed repeats the run. The draws for a frame depend
+   * only on the seed, the direction and the frame's number, so removing one fault leaves the other draws unchanged.
+   */
   readonly random: Random
   /** How links behave. Default: ordered, with 0.5 ms latency and 1.5 ms more on average, without faults. */
   readonly model?: LinkModel

@@ -15,7 +15,10 @@ export interface HistoryEvent {
   readonly key?: string
   /** Input at `invoke`, output at `ok`. */
   readonly value?: unknown
-  /** Reason of a `fail` or `info`. A `fail` without one is a regular answer: the object refused (`Model.canRefuse`). */
+  /**
+   * Reason of a `fail` or `info`. A `fail` without one is a regular answer: the object refused (`Model.canRefuse`). Set `error` if
+   * the request was never sent.
+   */
   readonly error?: string
   /** Time in ms since the start of the run; virtual time in a simulation. Used only for display and messages. */
   readonly at?: number

@@ -3,6 +3,16 @@ import type { Action } from './history.ts'
 /**
  * Sequential specification of an object: a deterministic state machine over values. `step` must depend only on the `f`,
  * `input`, `output` and `outcome` of an operation, as its result is cached for equal ones.
+ *
+ * ```ts
+ * const flag: Model<boolean> = {
+ *   name: 'flag',
+ *   initial: false,
+ *   step: (state, { f, output }) => (f === 'raise' ? { state: true } : output === state ? { state } : null),
+ *   identify: String,
+ *   isRead: (f) => f === 'look',
+ * }
+ * ```
  */
 export interface Model<S> {
   /** Used in messages, such as `register`. */

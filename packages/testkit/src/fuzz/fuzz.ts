@@ -14,7 +14,7 @@ const GAP_MS = 5
 /**
  * Returns a scenario with malformed traffic instead of its faults. The traffic must not break an invariant, and no
  * actor may stop or lose its state in a restart. With `messages` it also sends the messages of these names, with any payload: name those that untrusted programs
- * may send.
+ * may send. The fuzzer reaches only actors that are registered, or whose refs were sent to another node.
  *
  * ```ts
  * assertNoViolations(await explore(fuzzed(shop, { messages: ['take'] })))

@@ -20,6 +20,12 @@
  * - `wrong-options`: it starts with options that the scenario chooses when it finds this in `node.mistake`
  * - `wrong-clock`: its wall clock is off by a minute, an hour or a day, also after a restart
  * - `procedure`: one of the scenario's `procedures` runs
+ *
+ * A partition can isolate the leader, leave one node as a bridge between two sides, or form a ring of overlapping majorities. A clog
+ * sometimes affects a random half of the machines, one after another.
+ *
+ * When a mistake is undone, the node restarts with its own files and options, or its clock is corrected. The node keeps the data that
+ * it wrote in the meantime, except after `foreign-folder`.
  */
 export type FaultKind = (typeof FAULT_KINDS)[number]
 

@@ -49,7 +49,8 @@ export interface Scenario {
   readonly faults?: FaultOptions | false
   /**
    * Work of an operator, by name, such as a backup or a change of the cluster's size. The fault `procedure` runs one at a time, amid
-   * the other faults. It must not reject, and must end within `convergeMs` after all faults are healed.
+   * the other faults. It must not reject, and must end within `convergeMs` after all faults are healed. A procedure never overlaps with
+   * a `wipe`, or with a mistake such as `lost-files`. It can use `stop`, `boot`, `files` and `setFiles` of `cluster.world`.
    */
   readonly procedures?: Readonly<Record<string, (cluster: SimulatedCluster) => Promise<void>>>
   /** Model of the links. Default: drawn from the seed. */
@@ -64,6 +65,13 @@ export interface Scenario {
   /**
    * Checks a property that must always hold. Called after each fault and every 100 ms. Returns null, or the problem as
    * a text or {@link Wrong}.
+   *
+   * ```ts
+   * invariant({ history }) {
+   *   const tickets = history.flatMap(({ type, value }) => (type === 'ok' ? [value] : []))
+   *   return new Set(tickets).size === tickets.length ? null : 'a ticket was issued twice'
+   * }
+   * ```
    */
   invariant?(cluster: SimulatedCluster): string | Wrong | null
   /** Must return true some time after all faults are healed. Called every 100 ms, once all nodes have started. */
