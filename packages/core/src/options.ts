@@ -42,10 +42,10 @@ export function requireOptions(
   required: Readonly<Record<string, OptionCheck>>,
   optional: Readonly<Record<string, OptionCheck>> = {},
 ): void {
-  checkOptions(where, given, { ...required, ...optional })
-  for (const [option, check] of Object.entries(required)) {
+  checkOptions(where, given, Object.assign({}, required, optional))
+  for (const option in required) {
     const value: unknown = Reflect.get(given ?? {}, option)
-    const expected = check(value)
+    const expected = required[option]!(value)
     if (expected !== null) throw new InvalidOptionError(where, option, expected, value)
   }
 }

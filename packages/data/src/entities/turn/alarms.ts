@@ -46,7 +46,7 @@ export const ALARM_OPTIONS: Readonly<Record<keyof AnyAlarmOptions, (value: unkno
 
 /** Validates the arguments of `ctx.alarm` or `ctx.job`. @throws {InvalidOptionError | UnknownOptionError | NotSerializableError} */
 export function alarmOf(
-  call: string,
+  call: 'ctx.alarm' | 'ctx.job',
   activation: Activation,
   name: string,
   time: AlarmTime & AnyAlarmOptions,
@@ -63,7 +63,7 @@ export function alarmOf(
     id: time.id ?? null,
     retry: retryOf(call, time),
     failures: 0,
-    isRunning: false,
+    isRunning: call === 'ctx.job',
   }
 }
 

@@ -174,8 +174,8 @@ export class LifeContext {
     return (name: string, payload?: unknown, options?: AnyAlarmOptions): void => {
       checkName('ctx.job', name)
       checkOptions('ctx.job', options, ALARM_OPTIONS)
-      const time = { ...options, afterMs: 0 }
-      this.#schedule({ ...alarmOf('ctx.job', this.#life.activation, name, time, payload), isRunning: true }, time)
+      const time = Object.assign({ afterMs: 0 }, options)
+      this.#schedule(alarmOf('ctx.job', this.#life.activation, name, time, payload), time)
     }
   }
 

@@ -1,4 +1,4 @@
-import { InvalidOptionError } from '@troupe/core'
+import { type Cancellable, InvalidOptionError } from '@troupe/core'
 import { onAbort, toError } from '@troupe/core/internal'
 import type { JobContext } from '../handlers.ts'
 import { type DueAlarm, JobTurn, type Settle } from '../region/inbound.ts'
@@ -12,6 +12,7 @@ export type JobHandler = (payload: unknown, context: JobContext) => unknown
 
 /** The entity handles the failure of a last turn, and the job has no code left that could wait for it. */
 const UNAWAITED: Settle = { resolve: () => {}, reject: () => {} }
+const ENDED = 'has ended, or was cancelled or replaced'
 
 /**
  * The running jobs of one incarnation. A job is an alarm that stays stored while its handler runs beside the mailbox.
@@ -22,7 +23,9 @@ const UNAWAITED: Settle = { resolve: () => {}, reject: () => {} }
  */
 export class Jobs {
   readonly #life: Life
-  readonly #attempts = new Map<Alarm, AbortController>()
+  readonly #attempts = new Map<Alarm, Attempt>()
+  /** The attempts whose alarms are deleted or replaced in a turn that is not saved yet. */
+  readonly #ending = new Set<Attempt>()
 
   constructor(life: Life) {
     this.#life = life
@@ -41,7 +44,7 @@ export class Jobs {
       turn.alarms = new Map([[slotOf(alarm), alarm]])
       activation.commit(turn)
     }
-    const attempt = new AbortController()
+    const attempt = new Attempt(alarm)
     this.#attempts.set(alarm, attempt)
     activation.respond(due, null)
     activation.release(() => {
@@ -49,13 +52,12 @@ export class Jobs {
     })
   }
 
-  async #run(alarm: Alarm, handler: JobHandler, attempt: AbortController): Promise<void> {
+  async #run(alarm: Alarm, handler: JobHandler, attempt: Attempt): Promise<void> {
     const life = this.#life
     const { activation } = life
-    const { signal } = attempt
     const { types } = activation.shard.region
     const end = (last: () => unknown): void => {
-      if (this.runs(alarm) && !signal.aborted) activation.enqueue(new JobTurn(this, alarm, last, true, UNAWAITED))
+      if (this.runs(alarm) && !attempt.isAborted) activation.enqueue(new JobTurn(this, alarm, last, true, UNAWAITED))
     }
     const fail = (error: unknown): void =>
       end(() => addFailure(life.turnFor('a job'), activation, alarm, toError(error)))
@@ -65,18 +67,22 @@ export class Jobs {
       fail(error)
       attempt.abort(error)
     }
-    const limit = timeoutMs === undefined ? null : types.system.after(timeoutMs, expire)
-    // A handler that ignores its signal may never return.
-    if (limit !== null) onAbort(signal, () => limit.cancel())
-    const commit = <T>(work: () => T): Promise<Awaited<T>> => this.#commit(alarm, signal, work) as Promise<Awaited<T>>
-    const context: JobContext = { signal, commit, id: alarm.id, attempt: alarm.failures + 1 }
+    if (timeoutMs !== undefined) attempt.limit = types.system.after(timeoutMs, expire)
+    const context: JobContext = {
+      id: alarm.id,
+      attempt: alarm.failures + 1,
+      commit: <T>(work: () => T) => this.#commit(alarm, attempt.signal, work) as Promise<Awaited<T>>,
+      get signal(): AbortSignal {
+        return attempt.signal
+      },
+    }
     try {
       const result = await handler.call(life.handlers, types.decode(alarm.payload), context)
       end(typeof result === 'function' ? (result as () => unknown) : () => {})
     } catch (error) {
       fail(error)
     }
-    limit?.cancel()
+    attempt.limit?.cancel()
   }
 
   #commit(alarm: Alarm, signal: AbortSignal, work: () => unknown): Promise<unknown> {
@@ -100,25 +106,56 @@ export class Jobs {
     for (const [alarm, attempt] of this.#attempts) {
       if (current.has(alarm)) continue
       this.#attempts.delete(alarm)
-      const { signal } = this.#life.ctx
-      const abort = (): void => attempt.abort(aborted(alarm, 'has ended, or was cancelled or replaced'))
-      // The turn is never saved if the entity moves first.
-      const ignore = onAbort(signal, abort)
+      this.#ending.add(attempt)
       this.#life.activation.release(() => {
-        ignore?.()
-        abort()
+        this.#ending.delete(attempt)
+        attempt.abort(ENDED)
       })
     }
   }
 
   /** Called when the incarnation has ended. */
   end(): void {
-    const attempts = [...this.#attempts]
+    const attempts = [...this.#attempts.values()]
     this.#attempts.clear()
-    for (const [alarm, attempt] of attempts) attempt.abort(aborted(alarm, 'was interrupted by a restart or a move'))
+    // The turns that have ended these attempts are never saved if the entity moves first.
+    for (const attempt of this.#ending) attempt.abort(ENDED)
+    for (const attempt of attempts) attempt.abort('was interrupted by a restart or a move')
   }
 }
 
-function aborted({ name }: Alarm, why: string): Error {
-  return new DOMException(`the job "${name}" ${why}`, 'AbortError')
+/** Creates its signal at the first use. Signals took 13 % of the CPU time in `npm run bench -- workflows`. */
+class Attempt {
+  /** The timer of `timeoutMs`. */
+  limit: Cancellable | null = null
+  readonly #alarm: Alarm
+  #controller: AbortController | null = null
+  #reason: Error | string | null = null
+
+  constructor(alarm: Alarm) {
+    this.#alarm = alarm
+  }
+
+  get isAborted(): boolean {
+    return this.#reason !== null
+  }
+
+  get signal(): AbortSignal {
+    if (this.#controller === null) {
+      this.#controller = new AbortController()
+      if (this.#reason !== null) this.abort(this.#reason)
+    }
+    return this.#controller.signal
+  }
+
+  /** @param reason an error, or the end of a sentence about the job. The first reason stays */
+  abort(reason: Error | string): void {
+    this.#reason ??= reason
+    // A handler that ignores its signal may never return.
+    this.limit?.cancel()
+    const first = this.#reason
+    this.#controller?.abort(
+      typeof first === 'string' ? new DOMException(`the job "${this.#alarm.name}" ${first}`, 'AbortError') : first,
+    )
+  }
 }
