@@ -35,6 +35,8 @@ export interface Totals {
 
 /** A larger payload has its own row, so that a change of the job does not write it again. */
 const INLINE_BYTES = 1_024
+/** The payloads of the jobs that a worker takes share a reply, which has at most 15 MiB. */
+const TAKEN_BYTES = 8 * 1024 * 1024
 const ORDERS_PER_PRIORITY = 2 ** 45
 
 /**
@@ -47,7 +49,7 @@ const ORDERS_PER_PRIORITY = 2 ** 45
 export class JobStore {
   readonly #ctx: QueueContext
   readonly #totals: Totals
-  readonly #jobs: EntityRows<StoredJob, string>
+  readonly #jobs: EntityRows<ReturnType<typeof rowOf>, string>
   readonly #payloads: EntityRows<Uint8Array, string>
   /** The indexes hold keys of `jobs`. */
   readonly #ready: EntityRows<string, number>
@@ -67,7 +69,7 @@ export class JobStore {
   }
 
   get(key: string): Promise<StoredJob | undefined> {
-    return this.#jobs.get(key)
+    return this.#jobs.get(key).then((row) => row && jobOf(row))
   }
 
   async payloadOf(job: StoredJob): Promise<Uint8Array> {
@@ -135,7 +137,7 @@ export class JobStore {
   }
 
   save(job: StoredJob): void {
-    this.#jobs.put(keyOf(job), job)
+    this.#jobs.put(keyOf(job), rowOf(job))
   }
 
   delete(job: StoredJob): void {
@@ -159,7 +161,7 @@ export class JobStore {
     this.#totals.priority = Math.min(this.#totals.priority, job.priority)
   }
 
-  /** Removes a ready job from its index without leasing it. */
+  /** Removes a ready job from its index. */
   withdraw(job: StoredJob): void {
     this.#ready.delete(positionOf(job.priority, job.order))
   }
@@ -167,11 +169,18 @@ export class JobStore {
   /** Removes the first jobs from the index `ready`, up to a priority. */
   async take(limit: number, priority: number): Promise<StoredJob[]> {
     const rows = await this.#ready.list({ limit: limit + 1 })
-    const taken = rows.slice(0, limit).filter(({ key }) => priorityAt(key) <= priority)
-    for (const { key } of taken) this.#ready.delete(key)
+    const jobs = await this.#load(rows.slice(0, limit).filter(({ key }) => priorityAt(key) <= priority))
+    const taken: StoredJob[] = []
+    let bytes = 0
+    for (const job of jobs) {
+      bytes += job.bytes
+      if (bytes > TAKEN_BYTES) break
+      this.withdraw(job)
+      taken.push(job)
+    }
     const next = rows[taken.length]
     this.#totals.priority = next === undefined ? NO_JOB : priorityAt(next.key)
-    return this.#load(taken)
+    return taken
   }
 
   /** The ready job that has waited longest. It is the first of its priority. */
@@ -213,7 +222,7 @@ export class JobStore {
 
   /** Reads the jobs of index rows in one request. */
   #load(rows: readonly { readonly value: string }[]): Promise<StoredJob[]> {
-    return Promise.all(rows.map(({ value }) => this.#jobs.get(value) as Promise<StoredJob>))
+    return Promise.all(rows.map(({ value }) => this.get(value) as Promise<StoredJob>))
   }
 
   #leave(job: StoredJob): void {
@@ -226,8 +235,33 @@ export class JobStore {
   #dropPayload(job: StoredJob): void {
     if (job.bytes > INLINE_BYTES) this.#payloads.delete(keyOf(job))
     this.#totals.bytes -= job.bytes
-    Object.assign(job, { payload: null, bytes: 0 })
+    job.payload = null
+    job.bytes = 0
   }
+}
+
+/** The stored form of a job. The names of its fields would be half of the row. */
+function rowOf({
+  id,
+  isNamed,
+  group,
+  priority,
+  payload,
+  bytes,
+  phase,
+  atMs,
+  order,
+  turn,
+  failures,
+  stalls,
+  error,
+}: StoredJob) {
+  return [id, isNamed, group, priority, payload, bytes, phase, atMs, order, turn, failures, stalls, error] as const
+}
+
+function jobOf(row: ReturnType<typeof rowOf>): StoredJob {
+  const [id, isNamed, group, priority, payload, bytes, phase, atMs, order, turn, failures, stalls, error] = row
+  return { id, isNamed, group, priority, payload, bytes, phase, atMs, order, turn, failures, stalls, error }
 }
 
 export function keyOf({ id, group }: JobName): string {

@@ -37,8 +37,8 @@ interface State extends Totals {
 
 /** The leases are part of the state, which has at most 1 MiB. */
 const MAX_LEASES = 1_000
-/** With the largest payloads, a reply of this many jobs has 12.5 MiB. */
-const REPLY_JOBS = 50
+/** With the largest payloads, a page of this many dead letters has 12.5 MiB. */
+const PAGE_JOBS = 50
 /** The rows of completed jobs expire together, at multiples of this time. */
 const EXPIRY_MS = 1_000
 
@@ -54,6 +54,8 @@ export function partition(ctx: QueueContext, settings: Settings): Handlers<Parti
     ...{ leases: [], next: [NO_JOB, 0], completed: 0, failures: 0 },
   })
   const jobs = new JobStore(ctx, state)
+  /** The leased jobs by token, so that their end needs no read. A failed turn restarts the entity, and so empties this cache. */
+  const leasedJobs = new Map<number, StoredJob>()
   /** A ring of the latest failed attempts. */
   const failures = ctx.rows<QueueTotals['failures'][number], number>('failures')
 
@@ -68,7 +70,7 @@ export function partition(ctx: QueueContext, settings: Settings): Handlers<Parti
     retry: (name) => retry(keyOf(name)).finally(announce),
     remove: (name) => remove(keyOf(name)).finally(announce),
     next: query(() => state.next),
-    dead: query((before) => jobs.deadBefore(before, REPLY_JOBS)),
+    dead: query((before) => jobs.deadBefore(before, PAGE_JOBS)),
     status: query(status),
   }
 
@@ -103,7 +105,7 @@ export function partition(ctx: QueueContext, settings: Settings): Handlers<Parti
     const lost = new Set(held)
     const ended = state.leases.filter((lease) => lease.worker === worker && !lost.delete(lease.token))
     await end(ended, outcomes)
-    const count = Math.min(wanted, REPLY_JOBS, MAX_LEASES - state.leases.length)
+    const count = Math.min(wanted, BATCH_JOBS, MAX_LEASES - state.leases.length)
     const taken = count > 0 && state.priority !== NO_JOB ? await jobs.take(count, priority) : []
     const leased = await Promise.all(taken.map((job) => lease(job, worker, leaseMs)))
     const untilMs = ctx.clock.wall() + leaseMs
@@ -118,6 +120,7 @@ export function partition(ctx: QueueContext, settings: Settings): Handlers<Parti
 
   async function lease(job: StoredJob, worker: string, leaseMs: number): Promise<LeasedJob> {
     const token = ++state.lastNumber
+    leasedJobs.set(token, job)
     state.leases.push({ token, key: keyOf(job), worker, leaseMs, untilMs: 0 })
     return { token, id: job.id, group: job.group, attempt: job.failures + 1, payload: await jobs.payloadOf(job) }
   }
@@ -128,7 +131,8 @@ export function partition(ctx: QueueContext, settings: Settings): Handlers<Parti
     const byToken = new Map(outcomes.map((outcome) => [outcome[0], outcome]))
     state.leases = state.leases.filter((lease) => !ended.has(lease))
     const endings = leases.map(async ({ key, token, leaseMs }) => {
-      const job = (await jobs.get(key))!
+      const job = leasedJobs.get(token) ?? (await jobs.get(key))!
+      leasedJobs.delete(token)
       const outcome = byToken.get(token)
       if (outcome === undefined) return jobs.offer(job)
       return outcome[1] === 'completed'

@@ -171,7 +171,7 @@ export class Worker {
   #dispatchSoon(): void {
     if (this.#isDispatching || !this.#queue.workers.has(this)) return
     this.#isDispatching = true
-    void Promise.resolve().then(() => {
+    void this.#queue.system.yield().then(() => {
       this.#isDispatching = false
       this.#dispatch()
     })
@@ -305,7 +305,15 @@ export class Worker {
         abort.abort(new DOMException(`the job took longer than ${this.#timeoutMs} ms (timeoutMs)`, 'TimeoutError'))
         reject(abort.signal.reason)
       })
-      const context = { id, group, attempt, signal: abort.signal }
+      // Node creates a signal at its first use, and many handlers use none.
+      const context = {
+        id,
+        group,
+        attempt,
+        get signal(): AbortSignal {
+          return abort.signal
+        },
+      }
       // Resolving with the handler's promise would ignore the timeout.
       Promise.resolve(this.#handler(this.#codec.decode(job.payload) as never, context)).then(resolve, reject)
     }).then(() => null, toError)

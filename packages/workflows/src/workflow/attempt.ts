@@ -1,5 +1,6 @@
 import type { ActorSystem } from '@troupe/core'
 import { onAbort, toError, warnLimited } from '@troupe/core/internal'
+import type { JobContext } from '@troupe/data'
 import { type RunError, thrownError } from './errors.ts'
 import { type Entry, encode } from './history.ts'
 import type { StepContext, StepOptions } from './workflow.ts'
@@ -16,7 +17,6 @@ export type Attempted = { readonly value: Uint8Array } | { readonly error: RunEr
  * Runs one attempt of a step or of its undo.
  *
  * @param abort asks the work to stop. The attempt still waits for it, so that an undo cannot overtake it
- * @param job the signal of the attempt's job
  */
 export async function attempt(
   system: ActorSystem,
@@ -24,14 +24,14 @@ export async function attempt(
   options: StepOptions<unknown>,
   work: (step: StepContext) => unknown,
   abort: AbortController,
-  job: AbortSignal,
+  job: JobContext,
 ): Promise<Attempted> {
   const { timeoutMs = TIMEOUT_MS, attempts = ATTEMPTS, backoff = {}, retryIf } = options
   let giveUp: (reason: unknown) => void
   const timer = system.after(timeoutMs, () =>
     giveUp(new DOMException(`it took more than ${timeoutMs} ms (timeoutMs)`, 'TimeoutError')),
   )
-  const ignore = onAbort(job, () => giveUp(job.reason))
+  let ignore = null as (() => void) | null
   let result: unknown
   try {
     result = await new Promise((resolve, reject) => {
@@ -39,11 +39,12 @@ export async function attempt(
         reject(reason)
         abort.abort(reason)
       }
-      // Node creates a signal at its first use, which many steps never make.
+      // Signals are created at their first use, and many steps use none.
       const step = {
         id: id!,
         attempt: failures + 1,
         get signal(): AbortSignal {
+          ignore ??= onAbort(job.signal, () => giveUp(job.signal.reason))
           return abort.signal
         },
       }
@@ -52,7 +53,8 @@ export async function attempt(
   } catch (thrown) {
     const subject = `${kind === 'undo' ? 'the undo of ' : ''}step "${name}"`
     const error = thrownError(thrown, `${subject} failed in attempt ${failures + 1}: `, name)
-    if (abort.signal.reason?.name !== 'AbortError') warnLimited(system, error.message, toError(thrown), subject)
+    if (abort.signal.reason?.name !== 'AbortError' && !job.signal.aborted)
+      warnLimited(system, error.message, toError(thrown), subject)
     const { minMs = MIN_BACKOFF_MS, maxMs = Math.max(minMs, MAX_BACKOFF_MS) } = backoff
     try {
       if (kind === 'undo' || (failures + 1 < attempts && (retryIf?.(toError(thrown)) ?? true)))

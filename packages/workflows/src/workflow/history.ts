@@ -28,7 +28,7 @@ export interface HistoryEntry {
   readonly value: unknown
 }
 
-/** The stored form of an entry. */
+/** An entry with the fields that only the run needs. */
 export type Entry = { -readonly [K in Exclude<keyof HistoryEntry, 'value'>]: HistoryEntry[K] } & {
   /** The key of its row. */
   number: number
@@ -45,6 +45,24 @@ export type Entry = { -readonly [K in Exclude<keyof HistoryEntry, 'value'>]: His
   /** `parked`: a step has no job, because the code has not called it. `stopping`: the code does not get the result. */
   phase: 'parked' | 'stopping' | null
 }
+
+/** A row has the values of an entry in this order. The names would be more than half of it. Add new fields only at the end. */
+const FIELDS = [
+  ...([
+    'number',
+    'kind',
+    'name',
+    'target',
+    'id',
+    'status',
+    'startedMs',
+    'endedMs',
+    'failures',
+    'error',
+    'value',
+  ] as const),
+  ...(['order', 'after', 'hasUndo', 'isLate', 'signal', 'phase'] as const),
+] satisfies (keyof Entry)[]
 
 const codec = /* @__PURE__ */ new DataCodec()
 
@@ -76,20 +94,21 @@ export class History {
   /** The signals that no wait has taken, oldest first. */
   readonly signals: Set<Entry> = new Set()
   readonly #signalKeys = new Set<string>()
-  readonly #rows: EntityRows<Entry, number>
+  readonly #rows: EntityRows<readonly unknown[], number>
   #lastNumber = 0
   #lastOrder = 0
   #bytes = 0
 
-  private constructor(rows: EntityRows<Entry, number>) {
+  private constructor(rows: EntityRows<readonly unknown[], number>) {
     this.#rows = rows
   }
 
-  static async load(rows: EntityRows<Entry, number>): Promise<History> {
+  static async load(rows: EntityRows<readonly unknown[], number>): Promise<History> {
     const history = new History(rows)
     for (let count = PAGE_ROWS; count === PAGE_ROWS; ) {
       const page = await rows.list({ start: history.#lastNumber + 1, limit: PAGE_ROWS })
-      for (const { value } of page) history.#index(value)
+      for (const { value } of page)
+        history.#index(Object.fromEntries(FIELDS.map((field, i) => [field, value[i]])) as Entry)
       count = page.length
     }
     for (const { signal } of history.calls.values())
@@ -148,18 +167,25 @@ export class History {
       phase: null,
     }
     this.#index(Object.assign(entry, fields))
-    this.#rows.put(entry.number, entry)
+    this.#save(entry)
     return entry
   }
 
   update(entry: Entry, changes: Partial<Entry>): void {
-    this.#rows.put(entry.number, Object.assign(entry, changes))
+    this.#save(Object.assign(entry, changes))
+  }
+
+  #save(entry: Entry): void {
+    this.#rows.put(
+      entry.number,
+      FIELDS.map((field) => entry[field]),
+    )
   }
 
   end(entry: Entry, status: Entry['status'], endedMs: number, changes?: Partial<Entry>): void {
     this.open.delete(entry)
     this.#bytes += changes?.value?.length ?? 0
-    this.update(entry, { ...changes, status, endedMs, order: ++this.#lastOrder })
+    this.update(Object.assign(entry, changes), { status, endedMs, order: ++this.#lastOrder })
   }
 
   /** Deletes a call that has ended, with the signal that it took. */

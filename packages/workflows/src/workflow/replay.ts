@@ -1,4 +1,4 @@
-import { type ActorSystem, checkOptions, InvalidOptionError, is, requireOptions } from '@troupe/core'
+import { type ActorSystem, checkOptions, extension, InvalidOptionError, is, requireOptions } from '@troupe/core'
 import { toError } from '@troupe/core/internal'
 import { type RunError, runError, thrownError, WorkflowError } from './errors.ts'
 import { type Entry, encode, type History } from './history.ts'
@@ -17,6 +17,8 @@ const STEP_OPTIONS = {
   undo: is.function,
   formerly: isName,
 } as const
+
+const yields = /* @__PURE__ */ extension('workflow-yields', () => ({ next: null as Promise<void> | null }))
 
 /** The arguments of an operation of the context. */
 interface Operation {
@@ -87,8 +89,7 @@ export class Replay {
     const isNew = this.#phase === 'new'
     this.#phase = 'advancing'
     if (isNew) void this.#run()
-    // A yield waits for all promise reactions, however long their chains are.
-    if (isNew || isRehearsed) await this.#program.system.yield()
+    if (isNew || isRehearsed) await settled(this.#program.system)
     for (let entry = this.#next(); entry !== undefined; entry = this.#next()) {
       const call = this.calls.get(entry.name)!
       const { resolve, reject } = call
@@ -97,7 +98,7 @@ export class Replay {
       if (entry.status === 'failed') reject(new WorkflowError(entry.error!))
       else if (entry.kind !== 'wait') resolve(this.#history.valueIn(entry))
       else resolve(entry.status === 'timed-out' ? null : orTrue(this.#history.valueIn(entry)))
-      await this.#program.system.yield()
+      await settled(this.#program.system)
     }
     this.#phase = 'waiting'
   }
@@ -222,7 +223,7 @@ export class Replay {
       const expected = isName(name) ?? (this.calls.has(name) ? 'unique within the run; add a counter in a loop' : null)
       if (expected !== null) return this.fail(thrownError(new InvalidOptionError('step', 'name', expected, name)))
       try {
-        this.#match({ ...operationOf(), name, after: this.#seen, resolve, reject })
+        this.#match(Object.assign(operationOf(), { name, after: this.#seen, resolve, reject }))
       } catch (error) {
         this.fail(thrownError(error, `step "${name}" cannot start: `, name))
       }
@@ -244,6 +245,18 @@ export class Replay {
     if (entry === undefined) this.fresh.add(call)
     else if (this.#missing.delete(entry) && entry.status !== 'running') this.ended(entry)
   }
+}
+
+/**
+ * Waits for all promise reactions, however long their chains are. All runs of a node share one yield, so that their turns end together
+ * and share a write.
+ */
+function settled(system: ActorSystem): Promise<void> {
+  const shared = system.extension(yields)
+  shared.next ??= system.yield().then(() => {
+    shared.next = null
+  })
+  return shared.next
 }
 
 export function describe({ kind, target }: Pick<Entry, 'kind' | 'target'>): string {

@@ -360,17 +360,19 @@ class Run {
     return entry?.status === 'running' && entry.phase !== 'stopping' ? this.#replay?.calls.get(entry.name) : undefined
   }
 
-  async #attempt(number: number, { signal, commit }: JobContext): Promise<(() => unknown) | undefined> {
-    if (this.#callOf(number) === undefined)
-      await commit(async () => {
+  async #attempt(number: number, job: JobContext): Promise<(() => unknown) | undefined> {
+    if (this.#callOf(number) === undefined) {
+      await job.commit(async () => {
         await this.#turn()
         const entry = this.#loaded?.entries.get(number)
         if (entry?.status !== 'running' || this.#callOf(number) !== undefined) return
         this.#history.update(entry, { phase: 'parked' })
         this.#ctx.cancel('$attempt', String(number))
       })
+      job.signal.throwIfAborted()
+    }
     const call = this.#callOf(number)
-    if (call === undefined || signal.aborted) return undefined
+    if (call === undefined) return undefined
     const history = this.#history
     const entry = history.entries.get(number)!
     const abort = new AbortController()
@@ -378,7 +380,7 @@ class Run {
       call.options.undo?.({ ...step, result: history.valueIn(history.calls.get(call.name)!) })
     const work = entry.kind === 'undo' ? undo : call.work!
     this.#attempts.set(number, abort)
-    const attempted = await attempt(this.#host.system, entry, call.options, work, abort, signal)
+    const attempted = await attempt(this.#host.system, entry, call.options, work, abort, job)
     return () => this.#turn(() => this.#attempted(entry, attempted))
   }
 
