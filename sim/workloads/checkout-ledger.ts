@@ -112,7 +112,10 @@ export class Ledger {
       `is ${status}, not ${expected}: ${info?.error?.message ?? info?.pending}`,
     )
     const standing = UNDOABLE.filter((name) => [...effects.values()].includes(name))
-    const wanted = UNDOABLE.filter((name) => result?.[name] !== undefined)
+    // In a rolling update, newer code can add the audit to a run that older code then completes without its result.
+    const audit = history.slice(2).find(({ kind, name }) => kind === 'step' && name === 'audit')
+    const hasAudit = audit !== undefined && (audit.status === 'completed' || standing.includes('audit'))
+    const wanted = UNDOABLE.filter((name) => result !== null && (name in result || (name === 'audit' && hasAudit)))
     this.#check(`${standing}` === `${wanted}`, result ? 'W2' : 'W4', run, `is ${status} with the effects [${standing}]`)
     this.saw(run, result ?? {})
     if (isRetried) return
