@@ -222,7 +222,7 @@ export function nodeNamed({ nodes, silent = [] }: ClusterView, name: string): No
   if (silent.some((node) => node.name === name || node.uid === name))
     throw new CommandError(`The node "${name}" does not respond. Its process may be frozen or overloaded.`)
   const names = nodes.map((node) => plain(node.name)).join(', ')
-  throw new CommandError(`The console knows no node named "${name}". Known nodes: ${names}`)
+  throw new CommandError(`There is no node named "${name}". Known nodes: ${names}`)
 }
 
 function jsonOf(body: unknown): Content {

@@ -61,12 +61,12 @@ export async function startServer({
     throw new InvalidOptionError('startServer', 'server', expected, server)
   }
   if (typeof options.admit !== 'function')
-    throw new InvalidOptionError('startServer', 'admit', 'a function that names the caller of a page', options.admit)
+    throw new InvalidOptionError('startServer', 'admit', 'a function that authenticates each client', options.admit)
   if (engine !== undefined && engine?.membership === undefined)
     throw new InvalidOptionError('startServer', 'engine', 'an engine, such as postgres(pool)', typeof engine)
   const { host, port, origins, name, folder, seeds, nodes, secret, dashboard } = settingsOf(env)
   const isAlone = seeds.length === 0 && engine === undefined
-  if (!isAlone && nodes.port === port) throw invalid('NODE_PORT', 'another port than PORT', port)
+  if (!isAlone && nodes.port === port) throw invalid('NODE_PORT', 'different from PORT', port)
   if (!isAlone && nodes.advertise === undefined && ['0.0.0.0', '::'].includes(host))
     throw invalid('ADVERTISE', `the address that other nodes dial, such as ws://10.0.0.1:${nodes.port}`, undefined)
   const transport = webSocketTransport({ clients: { server }, origins, ...(!isAlone && nodes) })

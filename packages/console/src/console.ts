@@ -299,9 +299,9 @@ class Routes {
 
   async #answerSaved(response: ServerResponse, query: URLSearchParams): Promise<void> {
     const [search, value] = [entityQuery(query, 'prefix'), query.get('value') ?? '']
-    if (value.length > 256) return json(response, 400, { error: 'The value of an index has at most 256 characters.' })
+    if (value.length > 256) return json(response, 400, { error: 'The index value must be at most 256 characters.' })
     const saved = await listEntities(this.#system, search, query.get('index'), value)
-    if (saved === undefined) return json(response, 504, { error: 'A shard of these entities did not answer.' })
+    if (saved === undefined) return json(response, 504, { error: 'A shard of this entity type did not answer.' })
     if (saved === null) return json(response, 404, { error: 'This node has no such entity type or index.' })
     json(response, 200, saved)
   }
@@ -318,10 +318,14 @@ class Routes {
     const { kind, name, ...query } = Object.fromEntries(search)
     const part = [...this.#system.extension(statusParts)].find((one) => one.kind === kind && one.name === name)
     if (part?.inspect === undefined)
-      return json(response, 404, { error: 'This node has no part of that kind and name.' })
+      return json(response, 404, { error: 'This node has no component with that "kind" and "name".' })
     try {
       const answer = await part.inspect(query, QUERY_MS)
-      json(response, answer === null ? 404 : 200, answer ?? { error: 'Nothing has this id. It may have been removed.' })
+      json(
+        response,
+        answer === null ? 404 : 200,
+        answer ?? { error: 'No item with this id exists. It may have been removed.' },
+      )
     } catch (error) {
       if (!(error instanceof TroupeError)) throw error
       if (error.code === 'KEYSPACE_UNAVAILABLE' || (error instanceof AskError && error.outcome !== 'failed'))

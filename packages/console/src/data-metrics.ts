@@ -97,25 +97,28 @@ const DEFINITIONS: readonly Definition[] = [
   ],
   ofWorkflows(
     'blocked',
-    'Checks that found a run blocked; one or more a minute for each run',
+    'Times a run was found blocked; each blocked run is counted at least once a minute',
     ({ blocked }) => blocked,
   ),
   ofWorkflows('steps', 'Successful attempts of steps and undos', ({ steps }) => steps),
   ofWorkflows('failed_attempts', 'Failed attempts of steps and undos', ({ failedAttempts }) => failedAttempts),
-  ofJobs('jobs', 'Jobs of the whole queue', ({ counts }, labels) =>
+  ofJobs('jobs', 'Jobs in the whole queue, by status', ({ counts }, labels) =>
     (['waiting', 'delayed', 'active', 'dead'] as const).flatMap((status) =>
       gauge(counts[status], { ...labels, status }),
     ),
   ),
-  ofJobs('oldest_job_seconds', 'Longest wait of a job for a worker', ({ oldest }, labels) =>
+  ofJobs('oldest_job_seconds', 'Time that the oldest waiting job has waited for a worker', ({ oldest }, labels) =>
     gauge((oldest?.waitedMs ?? 0) / 1_000, labels),
   ),
   ofQueue('workers', 'gauge', 'Workers on this node', ({ workers }, labels) => gauge(workers, labels)),
   ofQueue('attempts_total', 'counter', 'Attempts that ended on this node', ({ attempts }, labels) =>
     (['completed', 'failed'] as const).flatMap((outcome) => gauge(attempts[outcome], { ...labels, outcome })),
   ),
-  ofQueue('busy_seconds_total', 'counter', 'Total duration of those attempts', ({ attempts }, labels) =>
-    gauge(attempts.sumMs / 1_000, labels),
+  ofQueue(
+    'busy_seconds_total',
+    'counter',
+    'Total duration of the attempts that ended on this node',
+    ({ attempts }, labels) => gauge(attempts.sumMs / 1_000, labels),
   ),
 ]
 

@@ -410,7 +410,7 @@ test('a client that spreads a flood over many receivers is marked as down, and i
   const payload = cbor(null)
   link.batch(...Array.from({ length: 17_000 }, (_, i) => [Kind.tell, 1_000 + (i % 10), 'say', payload]))
   await world.time.advance(1)
-  t.regex(link.ended.reason, /above its rate limit/)
+  t.regex(link.ended.reason, /exceeded its rate limit/)
   t.is(eventsOf(server, 'peer-down').length, 1)
   const again = (await open('eve')).system.connect(server.system.address, { timeoutMs: 100 })
   await t.throwsAsync(world.during(again), { message: /\(busy\).*rate limit/ })

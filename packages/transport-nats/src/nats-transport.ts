@@ -211,7 +211,7 @@ class Endpoint {
       this.#broker.publish(reply, reply, encode(Kind.close, 0, encodeEnding({ code: 'normal', reason })))
     if (data[0] !== Kind.open) return void refuse('the name is taken')
     if (integerAt(data, 1) !== VERSION)
-      return void refuse(`its NATS transport has version ${VERSION}; upgrade the older node`)
+      return void refuse(`the remote NATS transport has version ${VERSION}; upgrade the older node`)
     if (this.#accept === null) return void refuse('the node is starting or stopping')
     this.#diallers.add(reply)
     const link = this.#addLink(`a node at ${reply}`, { ended: () => this.#diallers.delete(reply) })

@@ -88,8 +88,8 @@ export class NodeTransport implements WebSocketTransport {
             accepted(opened, request, request.socket.localPort ?? 0, true),
           ),
         missed() {
-          const wayOut = 'let your proxy use HTTP/1.1, and forward the headers Upgrade and Connection'
-          warn('upgrade', `a WebSocket for ${clients.path} arrived as a plain request; ${wayOut}`)
+          const wayOut = 'configure your proxy to use HTTP/1.1 and to forward the Upgrade and Connection headers'
+          warn('upgrade', `a WebSocket handshake for ${clients.path} arrived as a plain HTTP request; ${wayOut}`)
         },
       })
     }

@@ -119,8 +119,8 @@ export function upgrader(
       if (origin !== undefined && !options.origins.includes(origin)) {
         counters.originRefused++
         const [page, allowed] = [JSON.stringify(origin.slice(0, 200)), options.origins.join(', ') || 'none']
-        const wayOut = `if the page is yours, add it to "origins" (ORIGIN for startServer). Allowed: ${allowed}`
-        options.warn('origin', `refused a page from ${page}; ${wayOut}`)
+        const wayOut = `if you trust this origin, add it to "origins" (ORIGIN for startServer). Allowed: ${allowed}`
+        options.warn('origin', `refused a connection from the origin ${page}; ${wayOut}`)
         decide(false, 403)
       } else if (isFull()) {
         counters.fullRefused++

@@ -94,7 +94,7 @@ export class Access {
    */
   check(caller: Caller | null, target: LocalTarget, relay: Relay | null, sent: Call): Verdict | Promise<Verdict> {
     // A node that dials a client does not call `admit`.
-    if (caller === null && this.#hasCallers) return denied('this client was not admitted; it must dial the server')
+    if (caller === null && this.#hasCallers) return denied('only clients that dial the server are admitted')
     const rules = this.#rulesOf(target, relay, sent.name)
     if (rules === null) return sent
     const call = relay?.unpack(sent.name, sent.payload) ?? sent

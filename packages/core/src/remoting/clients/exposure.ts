@@ -82,7 +82,7 @@ export function rulesOf(expose: readonly Exposure[], hasAdmit: boolean): Readonl
 
 function checked(where: string, options: object, hasAdmit: boolean): Rules {
   const allowCheck = (value: unknown): string | null =>
-    is.function(value) ?? (hasAdmit ? null : 'used together with "admit" of createSystem, which names the caller')
+    is.function(value) ?? (hasAdmit ? null : 'used together with "admit" in the options of createSystem')
   requireOptions(where, options, { messages: messagesCheck }, { allow: allowCheck })
   const { messages, allow } = options as { readonly messages: object; readonly allow: Rules['allow'] }
   const schemas = entriesOf(messages).map(([name, schema]) => [name, schema === true ? null : schema])

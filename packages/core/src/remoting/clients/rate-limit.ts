@@ -53,7 +53,7 @@ export class RateLimit {
     // Half a message absorbs rounding errors.
     this.#toleranceMs = (burst - 0.5) * this.#intervalMs
     const limit = `more than ${perSecond} messages per second ("clientRate" of the server)`
-    this.error = new AccessError('RATE_LIMITED', `this caller sends ${limit}; send more slowly, and retry`)
+    this.error = new AccessError('RATE_LIMITED', `rate limit exceeded: ${limit}; slow down and retry`)
   }
 
   /** Counts a message, unless the bucket is empty. A large message may overdraw it. @returns whether the message may pass */

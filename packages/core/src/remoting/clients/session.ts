@@ -84,7 +84,7 @@ export class Session {
     if (rate.take(key, sizeBytes)) return null
     if (!rates.rejections.take(key, sizeBytes)) {
       rates.rejections.block(key, BLOCKED_MS)
-      this.#association.expel('the client keeps sending above its rate limit')
+      this.#association.expel('the client repeatedly exceeded its rate limit')
     }
     return rate.error
   }
@@ -157,7 +157,7 @@ export class Session {
   #failed(thrown: unknown): Verdict {
     const { node } = this.#remoting
     // A stop fails the asks of the checks in progress.
-    if (node.whyStopped('allow') === undefined) node.threw('"allow" or a schema of "expose" failed', thrown)
+    if (node.whyStopped('allow') === undefined) node.threw('"allow" or a schema in "expose" threw', thrown)
     return { error: new AccessError('ACCESS_DENIED', 'the server could not check the message; see its log', true) }
   }
 

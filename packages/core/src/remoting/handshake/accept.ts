@@ -164,7 +164,7 @@ export class Acceptor {
     if (runs.quarantine.isRevoked(hello.uid)) return refuse('denied', REVOKED)
     if (admission.revoked.some((revoked) => isRevoked(caller, revoked))) return refuse('busy', REVOKED)
     if (this.#remoting.rates?.rejections.isEmpty(caller.id))
-      return refuse('busy', 'this caller keeps sending above its rate limit')
+      return refuse('busy', 'this caller repeatedly exceeded its rate limit')
     if (!this.#pending.has(by)) return
     const known = clientUid(hello.key ?? '') === hello.uid ? runs.book.byUid(hello.uid) : null
     // Another user must not inherit the refs and the queued messages of the client.
