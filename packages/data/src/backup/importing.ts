@@ -69,7 +69,9 @@ export function failureOf(error: unknown, hasLocked: boolean): BackupError {
   if (error instanceof BackupError && !hasLocked) return error
   const cause = reasonOf(error)
   const why = cause instanceof Error ? cause.message : String(cause)
-  const state = hasLocked ? 'is incomplete, and the cluster does not serve partial data' : 'has changed nothing'
+  const state = hasLocked
+    ? 'is incomplete, and the cluster does not serve partial data'
+    : 'failed without changing any data'
   const reason = cause instanceof BackupError ? cause.reason : 'unavailable'
   return new BackupError(reason, `the restore ${state}; run it again (${why})`, cause)
 }

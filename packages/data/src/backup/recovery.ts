@@ -76,7 +76,7 @@ export async function readFolders(
     if (typeof disk?.list !== 'function') throw new InvalidOptionError('readFolders', folder, 'a disk', disk)
     const files = await disk.list()
     const own = keyspacesIn(files)
-    if (own.length === 0) warnings.push(`${folder} has no keyspace and no entities`)
+    if (own.length === 0) warnings.push(`${folder} contains no keyspaces or entities`)
     for (const name of own) names.add(name)
     for (const name of own) if (files.includes(MARKER + name)) marked.set(name, folder)
   }

@@ -51,7 +51,7 @@ export async function survey(system: ActorSystem, omit: readonly string[]): Prom
   const unjoined = lacking.filter(([name]) => !joined.has(name))
   if (unjoined.length > 0) {
     const where = unjoined.map(([name, nodes]) => `"${name}" (files on ${[...nodes].sort().join(', ')})`)
-    const what = `no backup was made: it would lack ${where.join(' and ')}, which no running node has joined`
+    const what = `no backup was made: the backup would lack ${where.join(' and ')}, which no running node has joined`
     const names = unjoined.map(([name]) => name)
     throw new BackupError('unjoined', `${what}; start a node that joins it, or ${omission(names)}`)
   }

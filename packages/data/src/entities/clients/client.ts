@@ -155,7 +155,7 @@ function ofEntity(
 }
 
 const HINT =
-  'no reachable server exposes this entity type; check the connection, and that the server calls `entities` and has it in `expose`'
+  "no reachable server exposes this entity type; check the connection, and the server's `entities` call and `expose` list"
 
 /** The reasons of failures between this client and a server. */
 const IN_TRANSIT: ReadonlySet<string> = new Set([

@@ -191,12 +191,15 @@ class ClientSubscriptions {
     const encoded = router.types.carrier.encode(payload, name)
     const bytes = SUBSCRIPTION_BYTES + encoded.length
     if ((this.#bytes.get(client) ?? 0) + bytes > MAX_CLIENT_BYTES)
-      throw new AccessError('ACCESS_DENIED', 'the subscriptions of this client exceed 16 MiB; unsubscribe from some')
+      throw new AccessError(
+        'ACCESS_DENIED',
+        'the subscriptions of this client exceed the limit of 16 MiB; close unused subscriptions',
+      )
     const pair = origin.caller == null ? null : JSON.stringify([origin.caller.id, key])
     if (pair !== null && this.#counts.get(pair) === MAX_OF_CALLER)
       throw new AccessError(
         'ACCESS_DENIED',
-        `this caller has ${MAX_OF_CALLER} subscriptions to this entity; unsubscribe from some`,
+        `this caller has reached the limit of ${MAX_OF_CALLER} subscriptions to this entity; close unused subscriptions`,
       )
     const count = (sign: 1 | -1): void => {
       addTo(this.#bytes, client, sign * bytes)

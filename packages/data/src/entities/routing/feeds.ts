@@ -67,7 +67,7 @@ export class Feeds {
   /** @throws {InvalidOptionError | NotSerializableError} */
   positionOf({ key, name, payload, isStream, seen }: Omit<Position, 'id'>): Position {
     if (isStream && !(Number.isSafeInteger(payload) && Number(payload) >= 0))
-      throw new InvalidOptionError('stream', 'after', 'the last key that the consumer has, or 0', payload)
+      throw new InvalidOptionError('stream', 'after', 'the last key that the consumer received, or 0', payload)
     const digest = digestOf(this.#router.types.carrier.encode(payload, name))
     return { key, name, payload, isStream, seen, id: JSON.stringify([key, name, digest, isStream, seen]) }
   }
@@ -133,15 +133,19 @@ export class Feeds {
     let cursor = from.payload as number
     const known = from.seen?.[2] ?? null
     if (cursor > 0 && known !== null && known !== generation)
-      throw this.#refusal(from, 'STREAM_RESET', 'the entity was deleted, and its keys start again; stream from 0')
+      throw this.#refusal(
+        from,
+        'STREAM_RESET',
+        'the entity was deleted, so its row keys were reset; restart the stream from 0',
+      )
     const invalid = (what: string): AskError =>
       this.#refusal(from, 'INVALID_STREAM', `${what}; reply with rows.list({ start: after + 1, limit })`)
     if (!Array.isArray(rows)) throw invalid('the reply is not an array')
     for (const row of rows as readonly ({ readonly key?: unknown } | null | undefined)[]) {
       const key = row?.key
       if (typeof key !== 'number' || !Number.isSafeInteger(key) || !('value' in row!))
-        throw invalid('each item of the reply must be a { key, value } with an integer key')
-      if (key <= cursor) throw invalid(`the keys of the reply must ascend, but ${key} follows ${cursor}`)
+        throw invalid('each item of the reply must be a { key, value } object with an integer key')
+      if (key <= cursor) throw invalid(`the keys of the reply must be in ascending order, but ${key} follows ${cursor}`)
       cursor = key
     }
     // No version matches this one, so the next poll is evaluated, and then waits for a reply that is not empty.

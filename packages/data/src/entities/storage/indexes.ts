@@ -19,7 +19,7 @@ export function checkIndexes(indexes: unknown): void {
   const entries = typeof indexes === 'object' && indexes !== null ? Object.entries(indexes) : null
   const isValid = entries?.every(([name, read]) => name.length <= MAX_NAME_LENGTH && typeof read === 'function')
   if (isValid === true && entries!.length <= MAX_INDEXES) return
-  const expected = `an object of at most ${MAX_INDEXES} functions of the state, with names of at most ${MAX_NAME_LENGTH} characters`
+  const expected = `an object with at most ${MAX_INDEXES} index functions, each with a name of at most ${MAX_NAME_LENGTH} characters`
   throw new InvalidOptionError('entity', 'index', expected, indexes)
 }
 

@@ -32,8 +32,8 @@ export function placed(row: string, key: string): string {
   if (lengthWithin(row, MAX_BYTES) < row.length)
     throw new KeyspaceLimitError(
       'key',
-      `a row key or an indexed value of the entity "${key}" is too long; with the entity's key and the name of the collection ` +
-        'or index, at most 1,900 bytes of UTF-8 are allowed',
+      `a row key or an indexed value of the entity "${key}" is too long; at most 1,900 bytes of UTF-8 are allowed, ` +
+        "including the entity's key and the name of the collection or index",
     )
   const start = fnv(row, 1)
   // The state before the last multiplication. The third character sets its low half, so the other two must produce its high half.

@@ -111,9 +111,9 @@ export class SavedEntities {
   #termOf(where: Readonly<Record<string, unknown>>): string {
     const names = Object.keys(this.#region.definition.index ?? {})
     const [name = '', ...others] = Object.keys(where)
-    if (names.includes(name) && others.length === 0) return termOf('where of list', name, where[name])
-    const declared = names.length === 0 ? 'the entity declares none' : names.join(', ')
-    throw new InvalidOptionError('list', 'where', `an object with the name of one index (${declared})`, where)
+    if (names.includes(name) && others.length === 0) return termOf('list({ where })', name, where[name])
+    const declared = names.length === 0 ? 'this entity type has no indexes' : names.join(', ')
+    throw new InvalidOptionError('list', 'where', `an object that names exactly one index (${declared})`, where)
   }
 
   /** A page of entities' rows. @returns null if positions have moved between shards meanwhile */
@@ -191,7 +191,7 @@ export class SavedEntities {
         if (one !== undefined) cleanUps.push(onAbort(one, () => reject(one.reason)))
       }
       const timer = types.system.after(timeoutMs, () => {
-        const what = `entity type "${type}" cannot be listed within ${timeoutMs} ms, because a shard does not answer`
+        const what = `entity type "${type}" could not be listed within ${timeoutMs} ms, because a shard did not respond`
         reject(new KeyspaceUnavailableError('not-sent', `${what}; ${router.problem() ?? router.stallReason}`, cause))
       })
       cleanUps.push(() => timer.cancel())

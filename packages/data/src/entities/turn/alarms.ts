@@ -88,17 +88,23 @@ export function checkHandlers({ shard }: Activation, alarm: Alarm, handlers: obj
   const [, , , onGiveUp, timeoutMs] = alarm.retry ?? EVERY_SECOND
   const isJob = handler !== undefined && roleOf(handler) === 'job'
   if (timeoutMs !== undefined && handler !== undefined && !isJob)
-    throw new InvalidOptionError(call, 'timeoutMs', 'set only for a handler that job(...) declares', timeoutMs)
+    throw new InvalidOptionError(call, 'timeoutMs', 'omitted unless the handler is declared with job(...)', timeoutMs)
   const giveUp = onGiveUp === null ? undefined : handlerOf(handlers, onGiveUp)
   if (giveUp !== undefined && roleOf(giveUp) === 'job')
-    throw new InvalidOptionError(call, 'onGiveUp', 'an ordinary handler, which may start a job', onGiveUp)
+    throw new InvalidOptionError(
+      call,
+      'onGiveUp',
+      'the name of a handler that is not a job (the handler may start one)',
+      onGiveUp,
+    )
   for (const name of onGiveUp === null ? [alarm.name] : [alarm.name, onGiveUp]) {
     const exposure = exposureOf(region.router, name)
     if (exposure === 'listed')
       throw new InvalidOptionError(call, 'name', 'a message that "expose" does not list for clients', name)
     if (exposure === null || (isJob && name === alarm.name)) continue
-    const wayOut = 'start its name with $, or list the messages in entitiesOf'
-    if (!isPlain(alarm)) throw new InvalidOptionError(call, 'name', `out of the reach of clients (${wayOut})`, name)
+    const wayOut = 'start its name with $, or list the allowed messages in entitiesOf'
+    if (!isPlain(alarm))
+      throw new InvalidOptionError(call, 'name', `a handler that clients cannot call (${wayOut})`, name)
     // Programs of the first release may rely on it.
     region.warn(`clients can call the alarm handler "${name}" of "${region.type}"; ${wayOut}`, `exposed ${name}`)
   }
@@ -190,17 +196,17 @@ export function addFailure(turn: Turn, { shard, key, path }: Activation, alarm: 
   const [attempts, minMs, maxMs, onGiveUp] = alarm.retry ?? EVERY_SECOND
   const failures = alarm.failures + 1
   const text = String(textsOf(error).message).slice(0, MAX_ERROR_LENGTH)
-  const subject = `"${name}"${id === null ? '' : ` with the id "${id}"`} of ${path}`
+  const subject = `handler "${name}" of ${path}${id === null ? '' : ` for id "${id}"`}`
   turn.alarms ??= new Map()
   if (failures < attempts) {
     const delayMs = Math.min(maxMs, minMs * 2 ** (failures - 1))
     turn.alarms.set(slotOf(alarm), { ...alarm, atMs: afterDelay(clock, delayMs), failures, isRunning: false })
-    region.warn(`attempt ${failures} of ${subject} failed, and is retried in ${delayMs} ms: ${text}`, `attempt ${name}`)
+    region.warn(`${subject} failed (attempt ${failures}); retrying in ${delayMs} ms: ${text}`, `attempt ${name}`)
     return
   }
   turn.alarms.set(slotOf(alarm), repeated(alarm, clock.wall()))
   const payload = types.decode(alarm.payload)
-  const line = `${subject} is given up after ${failures} failed attempts: ${text}`
+  const line = `${subject} failed (attempt ${failures}); giving up: ${text}`
   if (onGiveUp === null) {
     // Report before the save, so that a crash repeats the report instead of losing it.
     types.system.log.warn(line)
@@ -227,7 +233,7 @@ export function commitFailure(activation: Activation, alarm: Alarm, error: Error
     activation.commit(turn)
     return true
   } catch (cause) {
-    const line = `the failure of "${alarm.name}" of ${activation.path} cannot be saved: ${toError(cause).message}`
+    const line = `cannot record that handler "${alarm.name}" of ${activation.path} failed: ${toError(cause).message}`
     activation.shard.region.warn(line, 'unsaved failure')
     return false
   }

@@ -50,7 +50,7 @@ function isFailure(result: Result): result is Failure {
 
 /** Nobody waits for the outcome of an alarm or a job. */
 function warnOfRejection({ shard, path }: Activation, { name }: Inbound, { cause }: Failure): void {
-  const line = `"${name}" of ${path} is not retried, because it called ctx.replyError instead of throwing: ${cause.message}`
+  const line = `handler "${name}" of ${path} will not be retried, because it called ctx.replyError instead of throwing: ${cause.message}`
   shard.region.warn(line, `rejected ${name}`)
 }
 

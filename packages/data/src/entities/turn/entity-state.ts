@@ -131,7 +131,7 @@ export class EntityState {
       return current.length === terms.length && current.every((term) => terms.includes(term)) ? null : current
     } catch (error) {
       // A failed setup would leave no handler that could correct the state.
-      const wayOut = 'its changes fail until you correct the value or the index'
+      const wayOut = 'changes to this entity will fail until you correct the value or the index'
       region.warn(`${activation.path} cannot be indexed, and ${wayOut}: ${toError(error).message}`, 'index')
       return null
     }
@@ -187,7 +187,7 @@ function migrated(activation: Activation, migrate: () => unknown, version: numbe
     const { path, row, shard } = activation
     const what = `migrate threw an error for ${path} (version ${row!.stateVersion} to ${version})`
     shard.region.warn(
-      `${what}: the state is unchanged, and requests to this key fail until you fix the migration`,
+      `${what}: the state is unchanged, and requests to this key will fail until you fix the migration`,
       'migrate',
     )
     throw error

@@ -98,7 +98,10 @@ slowTest('a restart of its entity aborts a job, and starts it again without coun
   t.deepEqual(await logAfter(65_000), ['begin a', 'begin a', 'end a'])
   t.deepEqual(
     attempts.map(({ signal }) => signal.reason.message),
-    ['the job "work" was interrupted by a restart or a move', 'the job "work" has ended, or was cancelled or replaced'],
+    [
+      'the job "work" was interrupted because its entity restarted or moved',
+      'the job "work" has already finished, or was cancelled or replaced',
+    ],
   )
 })
 
@@ -130,7 +133,7 @@ test('ctx.replyError ends an alarm or a job with a warning (E8)', async (t) => {
   for (const name of ['work', 'ring']) {
     await cluster.ask('x', 'start', name)
     await cluster.world.advance(100)
-    t.regex(cluster.log.join(), new RegExp(`"${name}" of .*/x is not retried.*no luck`))
+    t.regex(cluster.log.join(), new RegExp(`"${name}" of .*/x will not be retried.*no luck`))
   }
   t.deepEqual(await cluster.ask('x', 'alarms'), [])
 })
@@ -205,7 +208,7 @@ test('an attempt that exceeds timeoutMs is aborted, commits nothing more, and co
   await cluster.world.advance(2_500)
   t.like(await ask('alarms'), [{ failures: 1, isRunning: false }])
   await cluster.restart()
-  t.like(await logAfter(10_000), { length: 1, 0: { error: 'the job "work" did not end within 2000 ms' } })
+  t.like(await logAfter(10_000), { length: 1, 0: { error: 'the job "work" timed out after 2000 ms' } })
   t.deepEqual(
     attempts.map(({ signal }) => signal.reason.name),
     ['TimeoutError', 'TimeoutError'],
@@ -222,7 +225,10 @@ test('timeoutMs drops a commit that waits for a busy entity, but not the last tu
   for (const id of ['commits', 'returns']) await ask('start', [id, { id, attempts: 1, timeoutMs: 500 }])
   await ask('alarm', ['ring', { afterMs: 0 }])
   t.deepEqual([await logAfter(2_000), cluster.deadLetters], [['returns'], ['rejected work /entities/agent/x']])
-  t.regex((await ask('alarm', ['ring', { afterMs: 0, timeoutMs: 1 }])).message, /only for a handler that job/)
+  t.regex(
+    (await ask('alarm', ['ring', { afterMs: 0, timeoutMs: 1 }])).message,
+    /unless the handler is declared with job/,
+  )
 })
 
 test('the failures of an alarm are counted across a crash, and the last one is a dead letter', async (t) => {
@@ -233,7 +239,7 @@ test('the failures of an alarm are counted across a crash, and the last one is a
   await cluster.restart()
   await cluster.world.advance(10_000)
   t.deepEqual([rings, cluster.deadLetters], [3, ['rejected ring /entities/agent/x']])
-  t.true(cluster.log.some((line) => /"ring" of .*x is given up after 3 failed attempts: no luck/.test(line)))
+  t.true(cluster.log.some((line) => /"ring" of .*x failed \(attempt 3\); giving up: no luck/.test(line)))
 })
 
 test('alarms with ids are independent, and a follower sees their list change (E7, E11)', async (t) => {

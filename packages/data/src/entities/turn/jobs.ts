@@ -12,7 +12,7 @@ export type JobHandler = (payload: unknown, context: JobContext) => unknown
 
 /** The entity handles the failure of a last turn, and the job has no code left that could wait for it. */
 const UNAWAITED: Settle = { resolve: () => {}, reject: () => {} }
-const ENDED = 'has ended, or was cancelled or replaced'
+const ENDED = 'has already finished, or was cancelled or replaced'
 
 /**
  * The running jobs of one incarnation. A job is an alarm that stays stored while its handler runs beside the mailbox.
@@ -63,7 +63,7 @@ export class Jobs {
       end(() => addFailure(life.turnFor('a job'), activation, alarm, toError(error)))
     const timeoutMs = alarm.retry?.[4]
     const expire = (): void => {
-      const error = new DOMException(`the job "${alarm.name}" did not end within ${timeoutMs} ms`, 'TimeoutError')
+      const error = new DOMException(`the job "${alarm.name}" timed out after ${timeoutMs} ms`, 'TimeoutError')
       fail(error)
       attempt.abort(error)
     }
@@ -120,7 +120,7 @@ export class Jobs {
     this.#attempts.clear()
     // The turns that have ended these attempts are never saved if the entity moves first.
     for (const attempt of this.#ending) attempt.abort(ENDED)
-    for (const attempt of attempts) attempt.abort('was interrupted by a restart or a move')
+    for (const attempt of attempts) attempt.abort('was interrupted because its entity restarted or moved')
   }
 }
 

@@ -59,8 +59,8 @@ export function measure(
     if (alarms.length > Math.max(MAX_ALARMS, row.alarms.length) && !added.every(isPlain))
       throw new KeyspaceLimitError(
         'value',
-        `${activation.path} would have ${alarms.length} alarms and jobs; at most ${MAX_ALARMS} are allowed, ` +
-          'so store the deadlines in ctx.rows and schedule the earliest',
+        `${activation.path} has too many alarms and jobs (${alarms.length}); at most ${MAX_ALARMS} are allowed, ` +
+          'so store the deadlines in ctx.rows and set an alarm only for the earliest one',
       )
   }
 
@@ -113,7 +113,7 @@ export function checkListed({ path }: Activation, collection: string, bytes: num
   if (bytes <= MAX_LISTED * MIB) return
   throw new KeyspaceLimitError(
     'value',
-    `a list of "${collection}" of ${path} exceeds ${MAX_LISTED} MiB; read the rows in pages, with a smaller limit`,
+    `the result of listing "${collection}" of ${path} exceeds ${MAX_LISTED} MiB; read the rows in pages, with a smaller limit`,
   )
 }
 

@@ -42,7 +42,7 @@ export function tell(life: Life, ref: Target, name: string, payload: unknown, ca
       if (caller !== null && ref instanceof ActorRef) ref.deliver(name, copy, tellBy(caller, name))
       else ref.tell(name, copy)
     } catch (error) {
-      ctx.log.error(`"${name}" cannot be sent`, error)
+      ctx.log.error(`cannot send the message "${name}"`, error)
     }
   }
   const turn = life.turnFor('ctx.tell')
