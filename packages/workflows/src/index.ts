@@ -16,6 +16,7 @@ export {
   type StepOptions,
   type Workflow,
   type WorkflowContext,
+  type WorkflowShape,
   workflow,
 } from './workflow/workflow.ts'
 export { WorkflowRun, Workflows, type WorkflowsOptions, workflows } from './workflow/workflows.ts'

@@ -3,17 +3,16 @@ import {
   AskError,
   type AskOptions,
   checkOptions,
-  DataCodec,
   hash32,
   InvalidOptionError,
   is,
-  NotSerializableError,
   type OptionCheck,
   requireOptions,
   SystemStoppedError,
 } from '@troupe/core'
 import { type QueueTotals, statusParts } from '@troupe/core/internal'
 import { type Entities, type EntitiesOptions, type EntityRef, entities, KeyspaceLimitError } from '@troupe/data'
+import { codec, encodeData, STORAGE_OPTIONS } from '../storage.ts'
 import {
   type Added,
   BATCH_JOBS,
@@ -104,12 +103,6 @@ const OWN_OPTIONS = {
   maxPartitionJobs: is.integer(1),
   maxPartitionBytes: is.integer(1),
 }
-/** `entities` checks their values. */
-const STORAGE_OPTIONS: Record<keyof Omit<EntitiesOptions, 'name'>, OptionCheck> = {
-  ...{ disk: is.anything, copies: is.anything, rows: is.anything, replaceAfterMs: is.anything, reads: is.anything },
-  ...{ runsEntities: is.anything, shards: is.anything, maxShardBytes: is.anything, spread: is.anything },
-  ...{ idleMs: is.anything, maxActive: is.anything },
-}
 
 /**
  * Joins a durable job queue of a cluster. Call it on every node.
@@ -154,7 +147,6 @@ export class Queue<T> {
   readonly name: string
   readonly #local: LocalQueue
   readonly #partitions: readonly EntityRef<QueueMessages>[]
-  readonly #codec = new DataCodec()
   /** By partition. */
   readonly #batches = new Map<number, Batch>()
   /** The partition of the next job without an id or a group. It changes with each batch. */
@@ -208,14 +200,7 @@ export class Queue<T> {
   #jobOf(value: T, options: AddOptions): NewJob {
     const { id = `${this.#next}~${this.#newId()}`, group = null, priority = 0, delayMs = 0 } = options
     const subject = `a job of queue "${this.name}"`
-    let payload: Uint8Array
-    try {
-      payload = this.#codec.encode(value)
-    } catch (error) {
-      if (error instanceof NotSerializableError)
-        error.message = error.message.replace(/^message "data"/, subject).replace(' and refs only', ' only')
-      throw error
-    }
+    const payload = encodeData(subject, value)
     if (payload.length > MAX_PAYLOAD_BYTES)
       throw new KeyspaceLimitError(
         'value',
@@ -288,7 +273,7 @@ export class Queue<T> {
   async *deadLetters(): AsyncGenerator<DeadJob<T>> {
     for (const partition of this.#partitions)
       for (let page = await partition.ask('dead', undefined); page.length > 0; ) {
-        for (const [, job] of page) yield { ...job, payload: this.#codec.decode(job.payload) as T }
+        for (const [, job] of page) yield { ...job, payload: codec.decode(job.payload) as T }
         page = await partition.ask('dead', page.at(-1)![0])
       }
   }

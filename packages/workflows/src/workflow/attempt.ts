@@ -16,10 +16,12 @@ export type Attempted = { readonly value: Uint8Array } | { readonly error: RunEr
 /**
  * Runs one attempt of a step or of its undo.
  *
+ * @param run names the run in the log
  * @param abort asks the work to stop. The attempt still waits for it, so that an undo cannot overtake it
  */
 export async function attempt(
   system: ActorSystem,
+  run: string,
   { kind, name, id, failures }: Entry,
   options: StepOptions<unknown>,
   work: (step: StepContext) => unknown,
@@ -54,13 +56,13 @@ export async function attempt(
     const subject = `${kind === 'undo' ? 'the undo of ' : ''}step "${name}"`
     const error = thrownError(thrown, `${subject} failed in attempt ${failures + 1}: `, name)
     if (abort.signal.reason?.name !== 'AbortError' && !job.signal.aborted)
-      warnLimited(system, error.message, toError(thrown), subject)
+      warnLimited(system, `${run}: ${error.message}`, toError(thrown), subject)
     const { minMs = MIN_BACKOFF_MS, maxMs = Math.max(minMs, MAX_BACKOFF_MS) } = backoff
     try {
       if (kind === 'undo' || (failures + 1 < attempts && (retryIf?.(toError(thrown)) ?? true)))
         return { error, retryMs: Math.min(maxMs, minMs * 2 ** failures) }
     } catch (mistake) {
-      system.log.error(`retryIf of ${subject} threw an error, so the step is not retried`, mistake)
+      system.log.error(`${run}: retryIf of ${subject} threw an error, so the step is not retried`, mistake)
     }
     return { error, retryMs: null }
   } finally {

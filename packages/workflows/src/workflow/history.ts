@@ -1,5 +1,5 @@
-import { DataCodec } from '@troupe/core'
 import type { EntityRows } from '@troupe/data'
+import { codec, encodeData } from '../storage.ts'
 import { type RunError, runError, WorkflowError } from './errors.ts'
 
 const MAX_ENTRIES = 10_000
@@ -64,11 +64,9 @@ const FIELDS = [
   ...(['order', 'after', 'hasUndo', 'isLate', 'signal', 'phase'] as const),
 ] satisfies (keyof Entry)[]
 
-const codec = /* @__PURE__ */ new DataCodec()
-
 /** @throws {NotSerializableError | WorkflowError} */
 export function encode(what: string, value: unknown): Uint8Array {
-  const bytes = codec.encode(value)
+  const bytes = encodeData(what, value)
   if (bytes.length <= MAX_VALUE_BYTES) return new Uint8Array(bytes)
   throw limit(`${what} has ${bytes.length} bytes; at most 512 KiB is allowed, so store it elsewhere and pass its key`)
 }

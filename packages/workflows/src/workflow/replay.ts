@@ -10,7 +10,7 @@ const MAX_MS = Number.MAX_SAFE_INTEGER
 const MAX_REHEARSED = 100
 
 const STEP_OPTIONS = {
-  attempts: is.integer(1),
+  attempts: (value: unknown) => (value === Number.POSITIVE_INFINITY ? null : is.integer(1)(value)),
   backoff: is.object,
   timeoutMs: is.number(1, Number.POSITIVE_INFINITY),
   retryIf: is.function,
@@ -197,7 +197,7 @@ export class Replay {
           requireOptions('ctx.sleep', { time: ms }, { time: is.number(-MAX_MS, MAX_MS) })
           return { kind: 'sleep', target: null, time, options: {} }
         }),
-      waitFor: (signal, options) =>
+      waitFor: (signal: string, options?: { readonly timeoutMs?: number; readonly name?: string }) =>
         this.#call(options?.name ?? signal, () => {
           requireOptions('ctx.waitFor', { signal }, { signal: isName })
           checkOptions('ctx.waitFor', options, { timeoutMs: is.number(0, MAX_MS), name: is.string })
@@ -220,7 +220,9 @@ export class Replay {
     if (this.#phase !== 'advancing')
       throw new InvalidOptionError('workflow', 'step', 'called by the workflow itself, not by a step or a timer', name)
     const promise = new Promise<unknown>((resolve, reject) => {
-      const expected = isName(name) ?? (this.calls.has(name) ? 'unique within the run; add a counter in a loop' : null)
+      const wayOut = 'in a loop, add a counter to the name, or to the option "name" of waitFor'
+      if (this.calls.has(name)) return this.fail(runError('failed', `two calls have the name "${name}"; ${wayOut}`))
+      const expected = isName(name)
       if (expected !== null) return this.fail(thrownError(new InvalidOptionError('step', 'name', expected, name)))
       try {
         this.#match(Object.assign(operationOf(), { name, after: this.#seen, resolve, reject }))

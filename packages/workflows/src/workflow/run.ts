@@ -110,6 +110,10 @@ class Run {
     return { status, result, error: block?.error ?? error }
   }
 
+  get #label(): string {
+    return `run "${this.#ctx.key}" of ${this.#host.id}`
+  }
+
   get #history(): History {
     return this.#loaded!
   }
@@ -256,7 +260,7 @@ class Run {
         state.error = outcome.error
         // The state has no stack trace. The failure of a step was logged with its attempt.
         if (outcome.error.step === null)
-          warnLimited(system, `a run of ${id} failed: ${outcome.error.message}`, replay.thrown, id)
+          warnLimited(system, `${this.#label} failed: ${outcome.error.message}`, replay.thrown, id)
         // The undo may need calls that a rollback has removed.
         return this.#advance()
       }
@@ -317,7 +321,11 @@ class Run {
   }
 
   #runOf(workflow: string, id: string): EntityRef<RunMessages> {
-    return this.#ctx.entity(protocol<RunMessages>(workflow), id)
+    try {
+      return this.#ctx.entity(protocol<RunMessages>(workflow), id)
+    } catch (cause) {
+      throw new Error(`this node has not called workflows(...) for "${workflow}"`, { cause })
+    }
   }
 
   #takeSignal(wait: Entry): boolean {
@@ -380,7 +388,7 @@ class Run {
       call.options.undo?.({ ...step, result: history.valueIn(history.calls.get(call.name)!) })
     const work = entry.kind === 'undo' ? undo : call.work!
     this.#attempts.set(number, abort)
-    const attempted = await attempt(this.#host.system, entry, call.options, work, abort, job)
+    const attempted = await attempt(this.#host.system, this.#label, entry, call.options, work, abort, job)
     return () => this.#turn(() => this.#attempted(entry, attempted))
   }
 

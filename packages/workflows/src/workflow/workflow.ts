@@ -16,6 +16,7 @@ export interface WorkflowShape {
 export type Input<P extends WorkflowShape> = Payload<P, 'run'>[0]
 export type Result<P extends WorkflowShape> = Reply<P, 'run'>
 export type SignalName<P> = Exclude<MessageName<P>, 'run'>
+type Signalled<T> = T extends undefined ? true : T
 
 /** The operations of a workflow. Each needs a name of 1 to 80 characters that is unique within its run. */
 export interface WorkflowContext<P> {
@@ -34,8 +35,12 @@ export interface WorkflowContext<P> {
    */
   waitFor<K extends SignalName<P>>(
     signal: K,
+    options?: { readonly timeoutMs?: never; readonly name?: string },
+  ): Promise<Signalled<Payload<P, K>[0]>>
+  waitFor<K extends SignalName<P>>(
+    signal: K,
     options?: { readonly timeoutMs?: number; readonly name?: string },
-  ): Promise<(Payload<P, K>[0] extends infer T ? (T extends undefined ? true : T) : never) | null>
+  ): Promise<Signalled<Payload<P, K>[0]> | null>
   /** Runs another workflow, which every node must have joined. @returns its result; rejects with a `WorkflowError` */
   child<Q extends WorkflowShape>(
     name: string,
@@ -55,7 +60,7 @@ export interface StepContext {
 }
 
 export interface StepOptions<T> {
-  /** The step fails after this many failed attempts. Default 5. */
+  /** The step fails after this many failed attempts, which may be `Infinity`. Default 5. */
   readonly attempts?: number
   /** The delay after a failure doubles from `minMs` (default 1,000) up to `maxMs` (default one hour). */
   readonly backoff?: { readonly minMs?: number; readonly maxMs?: number }
@@ -67,7 +72,8 @@ export interface StepOptions<T> {
   readonly formerly?: string
   /**
    * Reverts the step if the run fails or is cancelled, and is retried until it succeeds. It also runs for a step that failed or was
-   * interrupted, because such a step may have had an effect. Then `result` is undefined.
+   * interrupted, because such a step may have had an effect. Then `result` is undefined. `id` is that of the step, so add a suffix
+   * before you use it as the idempotency key of the undo.
    */
   readonly undo?: (step: StepContext & { readonly result: T | undefined }) => unknown
 }

@@ -709,16 +709,40 @@ test('a run of a newer version waits for a node with that version (W6)', async (
 
 // Bad input
 
+test('workflows names itself and its own options when it rejects an option', async (t) => {
+  const system = await createSystem({ name: 'a', runtime: manualRuntime(), log: false })
+  const join = () => workflows(system, workflow(Flow, never), { keepMS: 5_000 } as object)
+
+  t.throws(join, { message: 'workflows: unknown option "keepMS"; did you mean "keepMs"?' })
+})
+
+test('the warnings about a failed attempt and a failed run name the run', async (t) => {
+  const stage = await begun((ctx) => ctx.step('s', () => fail('no'), ONCE).catch(() => fail('sold out')))
+
+  t.deepEqual(stage.log, ['run "r" of flow: step "s" failed in attempt 1: no', 'run "r" of flow failed: sold out'])
+})
+
+test('a step accepts Infinity for its attempts and its timeout', async (t) => {
+  const options = { attempts: Infinity, timeoutMs: Infinity, backoff: { minMs: 1, maxMs: 1 } }
+  const stage: Stage = await Stage.start((ctx) =>
+    ctx.step('s', ({ attempt }) => (attempt < 7 ? fail('no') : stage.world.sleep(50).then(() => attempt)), options),
+  )
+  await stage.begin()
+
+  t.is(await stage.result(), 7)
+})
+
 test('a mistake fails its own run with a clear error, after the undo', async (t) => {
   const large = new Uint8Array(600_000)
   const mistakes: [RegExp, Code][] = [
-    [/"name" must be unique within the run.*got "a"/, (ctx) => ctx.step('a', () => {}).catch(() => 'caught')],
+    [/two calls have the name "a"/, (ctx) => ctx.step('a', () => {}).catch(() => 'caught')],
+    [/two calls have the name "go".*"name" of waitFor/, (ctx) => Promise.all([ctx.waitFor('go'), ctx.waitFor('go')])],
     [/"name" must be a string of 1 to 80/, (ctx) => ctx.step('x'.repeat(81), () => {})],
     [/step "s" cannot be saved: its result has 600005 bytes/, (ctx) => ctx.step('s', () => large)],
-    [/step "s" cannot be saved: .*function/, (ctx) => ctx.step('s', () => ({ f() {} }))],
+    [/saved: its result cannot be encoded: .*function; send plain data only/, (ctx) => ctx.step('s', () => never)],
     [/the result has 600005 bytes/, async () => large],
     [/step "s" cannot start: its input has/, (ctx) => ctx.child('s', Flow, large)],
-    [/step "s" cannot start: .*has joined/, (ctx) => ctx.child('s', Child, 1)],
+    [/step "s" cannot start: this node has not called workflows\(...\) for "child"/, (ctx) => ctx.child('s', Child, 1)],
     [/step "s" cannot start: .*did you mean "attempts"/, (ctx) => ctx.step('s', () => {}, { attemps: 1 } as object)],
     [/step "s" cannot start: .*got NaN/, (ctx) => ctx.sleep('s', new Date('no date'))],
     [

@@ -17,12 +17,13 @@ import {
   entities,
   type Live,
 } from '@troupe/data'
+import { STORAGE_OPTIONS } from '../storage.ts'
 import { type RunError, runError, WorkflowError } from './errors.ts'
 import { decode, encode, type HistoryEntry } from './history.ts'
 import { infoOf, POLL_MS, type RunInfo, type RunMessages, type RunState, type RunStatus, STATUSES } from './messages.ts'
 import { isName } from './replay.ts'
 import { runEntity } from './run.ts'
-import type { Input, Result, SignalName, Workflow, WorkflowShape } from './workflow.ts'
+import type { Result, SignalName, Workflow, WorkflowShape } from './workflow.ts'
 
 const KEEP_MS = 7 * 24 * 3_600_000
 /** Most runs are either busy, or wait for a long time. */
@@ -34,6 +35,8 @@ const WAIT_OPTIONS = {
   timeoutMs: is.number(0, Number.POSITIVE_INFINITY),
   signal: is.objectWith('an AbortSignal', 'addEventListener'),
 } as const
+
+type StartArguments<P extends WorkflowShape> = [...input: Payload<P, 'run'>, options?: AskOptions | undefined]
 
 /** The options of `entities` apply, but `idleMs` defaults to 5,000. */
 export interface WorkflowsOptions extends EntitiesOptions {
@@ -53,18 +56,13 @@ export interface WorkflowsOptions extends EntitiesOptions {
 export function workflows<P extends WorkflowShape>(
   system: ActorSystem,
   definition: Workflow<P>,
-  { keepMs = KEEP_MS, idleMs = IDLE_MS, ...options }: WorkflowsOptions = {},
+  options: WorkflowsOptions = {},
 ): Workflows<P> {
-  requireOptions(
-    'workflows',
-    { definition, keepMs },
-    {
-      definition: is.objectWith('the result of workflow(...)', 'code'),
-      keepMs: is.number(1_000, Number.POSITIVE_INFINITY),
-    },
-  )
+  requireOptions('workflows', { definition }, { definition: is.objectWith('the result of workflow(...)', 'code') })
+  checkOptions('workflows', options, { keepMs: is.number(1_000, Infinity), name: is.string, ...STORAGE_OPTIONS })
+  const { keepMs = KEEP_MS, idleMs = IDLE_MS, ...storage } = options
   const counts = { started: 0, completed: 0, failed: 0, cancelled: 0, blocked: 0, steps: 0, failedAttempts: 0 }
-  const runs = entities(system, runEntity({ ...definition, system, keepMs, counts }), { ...options, idleMs })
+  const runs = entities(system, runEntity({ ...definition, system, keepMs, counts }), { ...storage, idleMs })
   const all = new Workflows<P>(system, runs)
   system.extension(statusParts).add({
     kind: 'workflows',
@@ -92,14 +90,14 @@ export class Workflows<P extends WorkflowShape> {
    *
    * @returns whether the run is new, once it is saved
    */
-  async start(id: string, input: Input<P>, options?: AskOptions): Promise<boolean> {
+  async start(id: string, ...[input, options]: StartArguments<P>): Promise<boolean> {
     return this.#runs.get(id).ask('$start', { input: encode('the input', input), parent: null }, options)
   }
 
   /** Starts a run like `start`, and waits for its result. `timeoutMs` applies to each of the two. */
-  async run(id: string, input: Input<P>, options?: AskOptions): Promise<Result<P>> {
-    await this.start(id, input, options)
-    return this.get(id).result(options)
+  async run(id: string, ...start: StartArguments<P>): Promise<Result<P>> {
+    await this.start(id, ...start)
+    return this.get(id).result(start[1])
   }
 
   /** The run with an id, which need not exist. @throws {KeyspaceLimitError} */
@@ -163,7 +161,7 @@ export class WorkflowRun<P extends WorkflowShape> {
     return this.#ref.ask('$info', undefined, options)
   }
 
-  /** Streams the `status`: the current one, and each later one. The run stays in memory while it is followed. */
+  /** Streams the `status`: the current one, and each later one, also after the end. The run stays in memory meanwhile. */
   follow(): Live<RunInfo | null> {
     return this.#ref.follow('$info')
   }

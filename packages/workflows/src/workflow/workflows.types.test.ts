@@ -14,8 +14,10 @@ const checkouts = workflows(
   workflow(Checkout, async (ctx, { tea }) => {
     const charge = await ctx.step('charge', async ({ id }) => ({ id }), { undo: ({ result }) => result?.id.length })
     ;(await ctx.child('pack', Pack, tea)) satisfies number
-    ;(await ctx.waitFor('decide')) satisfies boolean | null
-    ;(await ctx.waitFor('poke')) satisfies true | null
+    ;(await ctx.waitFor('decide')) satisfies boolean
+    ;(await ctx.waitFor('poke', { name: 'again' })) satisfies true
+    // @ts-expect-error: a timeout gives null
+    ;(await ctx.waitFor('decide', { timeoutMs: 1 })) satisfies boolean
     // @ts-expect-error: the input of the child is a string
     await ctx.child('pack', Pack, 1)
     // @ts-expect-error: run is not a signal
@@ -30,5 +32,11 @@ void checkouts.get('1').signal('poke')
 void checkouts.get('1').signal('decide', 'yes')
 // @ts-expect-error: the input lacks the tea
 void checkouts.start('1', {})
+// @ts-expect-error: the input is missing
+void checkouts.start('1')
+const Sweep = protocol<{ run: () => void }>('sweep')
+const sweep = workflow(Sweep, async () => {})
+void workflows(system, sweep).start('1')
+void workflows(system, sweep).run('1', undefined, { timeoutMs: 1 })
 // @ts-expect-error: the result is a number
 workflow(Pack, async (_, tea) => tea)
