@@ -107,10 +107,16 @@ export interface ActorSystem {
    * `stopPhaseTimeoutMs`, that is reported as the event `stop-task-failed`, and the stop continues.
    *
    * @param name for reports
+   * @param options `timeoutMs` replaces `stopPhaseTimeoutMs` for this task. A node that is marked as down ignores a longer one
    * @returns removes the task
    * @throws {SystemStoppedError} when that phase is over
    */
-  onStop(phase: StopPhase, name: string, task: () => void | Promise<void>): () => void
+  onStop(
+    phase: StopPhase,
+    name: string,
+    task: () => void | Promise<void>,
+    options?: { readonly timeoutMs?: number },
+  ): () => void
 
   /** The system's instance of an extension. The first call makes it. @throws the errors of its `create` */
   extension<T>(extension: Extension<T>): T

@@ -191,6 +191,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
 
   /** Stops the system because this node counts as down, and ends the process with `exitWhenDown`. */
   stopAsDown(): void {
+    this.#stopPhases.isUrgent = true
     const stop = (): Promise<number> => this.#stopAll().then(() => 1)
     if (this.#exitsWhenDown) this.runtime.signals?.exit?.(stop)
     else void stop()
@@ -339,8 +340,13 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     return counters.givenUp === before
   }
 
-  onStop(phase: StopPhase, name: string, task: () => void | Promise<void>): () => void {
-    return this.#stopPhases.add(phase, name, task)
+  onStop(
+    phase: StopPhase,
+    name: string,
+    task: () => void | Promise<void>,
+    options?: { readonly timeoutMs?: number },
+  ): () => void {
+    return this.#stopPhases.add(phase, name, task, options)
   }
 
   extension<T>(extension: Extension<T>): T {

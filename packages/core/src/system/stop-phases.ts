@@ -1,4 +1,5 @@
 import { InvalidOptionError, SystemStoppedError, toError } from '../errors.ts'
+import { checkOptions, is } from '../options.ts'
 import type { TimerQueue } from '../runtime/timer-queue.ts'
 
 /**
@@ -30,10 +31,12 @@ export class StopPhases {
   readonly #timers: TimerQueue
   readonly #limitMs: number
   readonly #report: (event: StopTaskFailed) => void
-  readonly #tasks = new Map<StopPhase, Set<{ readonly name: string; readonly task: Task }>>(
+  readonly #tasks = new Map<StopPhase, Set<{ readonly name: string; readonly task: Task; readonly limitMs: number }>>(
     STOP_PHASES.map((phase) => [phase, new Set()]),
   )
   readonly #over = new Set<StopPhase>()
+  /** Set when the node counts as down. It can save no more work, so no task may extend the time limit. */
+  isUrgent = false
 
   constructor(system: string, timers: TimerQueue, limitMs: number, report: (event: StopTaskFailed) => void) {
     this.#system = system
@@ -43,12 +46,13 @@ export class StopPhases {
   }
 
   /** @returns removes the task */
-  add(phase: StopPhase, name: string, task: Task): () => void {
+  add(phase: StopPhase, name: string, task: Task, options: { readonly timeoutMs?: number } = {}): () => void {
+    checkOptions('system.onStop', options, { timeoutMs: is.number(0, Number.POSITIVE_INFINITY) })
     const tasks = this.#tasks.get(phase)
     if (tasks === undefined)
       throw new InvalidOptionError('system.onStop', 'phase', `one of ${STOP_PHASES.join(', ')}`, phase)
     if (this.#over.has(phase)) throw new SystemStoppedError(this.#system, `run "${name}" in phase ${phase}`)
-    const entry = { name, task }
+    const entry = { name, task, limitMs: options.timeoutMs ?? this.#limitMs }
     tasks.add(entry)
     return () => void tasks.delete(entry)
   }
@@ -57,11 +61,12 @@ export class StopPhases {
   async run(phase: StopPhase): Promise<void> {
     const tasks = [...this.#tasks.get(phase)!]
     this.#over.add(phase)
-    await Promise.all(tasks.map(({ name, task }) => this.attempt(phase, name, task)))
+    const maxMs = this.isUrgent ? this.#limitMs : Number.POSITIVE_INFINITY
+    await Promise.all(tasks.map(({ name, task, limitMs }) => this.attempt(phase, name, task, Math.min(limitMs, maxMs))))
   }
 
-  /** Runs one step within the time limit of a phase. Reports its failure, and never rejects. */
-  attempt(phase: StopTaskFailed['phase'], name: string, task: Task): Promise<void> {
+  /** Runs one step within a time limit. Reports its failure, and never rejects. */
+  attempt(phase: StopTaskFailed['phase'], name: string, task: Task, limitMs: number = this.#limitMs): Promise<void> {
     return new Promise((resolve) => {
       const giveUp = (error: Error): void => {
         this.#report({ type: 'stop-task-failed', phase, task: name, error })
@@ -79,9 +84,9 @@ export class StopPhases {
           limit?.cancel()
         }
       }
-      limit = this.#timers.after(this.#limitMs, () => {
+      limit = this.#timers.after(limitMs, () => {
         limit = null
-        giveUp(new Error(`"${name}" took longer than ${this.#limitMs} ms`))
+        giveUp(new Error(`"${name}" took longer than ${limitMs} ms`))
       })
       void ended()
     })

@@ -9,6 +9,7 @@ import { InvalidOptionError, SystemStoppedError } from '../errors.ts'
 import { manualRuntime } from '../runtime/manual.ts'
 import { ProcessSignals, type SignalledProcess } from '../runtime/signals.ts'
 import type { SystemEvent } from './events.ts'
+import { localOf } from './observation.ts'
 import type { StopPhase } from './stop-phases.ts'
 import type { CreateSystemOptions } from './system-options.ts'
 
@@ -114,6 +115,22 @@ test('a task that throws, rejects or exceeds 5 s is reported, and the stop conti
     ],
   )
 })
+
+for (const [how, limitMs] of [
+  ['stop', 20_000],
+  ['stopAsDown', 5_000],
+] as const)
+  test(`a task with a timeoutMs of 20 s delays ${how} by ${limitMs} ms`, async (t) => {
+    const { runtime, system, failed } = await start()
+    system.onStop('before-stop', 'hangs', () => new Promise<void>(() => {}), { timeoutMs: 20_000 })
+    t.throws(() => system.onStop('before-stop', 'wrong', () => {}, { timeoutMs: -1 }), { code: 'INVALID_OPTION' })
+    void localOf(system)[how]()
+
+    await runtime.advance(limitMs - 1)
+    t.is(failed.length, 0)
+    await runtime.advance(1)
+    t.is(failed.length, 1)
+  })
 
 test('stopPhaseTimeoutMs sets the limit of a phase', async (t) => {
   const { runtime, system, failed } = await start({ stopPhaseTimeoutMs: 50 })
