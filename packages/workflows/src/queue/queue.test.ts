@@ -323,19 +323,32 @@ for (const what of ['worker', 'system'])
     )
   })
 
-slowTest('a single node saves the outcomes of its last jobs when it stops, and aborts longer jobs (Q7)', async (t) => {
-  const { add, work, ran, runs, sleep, world, during, counts, log } = await start()
-  await add([1_000, { priority: -1 }], [60_000])
-  work((ms) => sleep(ms), { concurrency: 2 })
+for (const hasEngine of [false, true])
+  slowTest(`a node that stops finishes long jobs, and returns longer ones, engine: ${hasEngine} (Q7)`, async (t) => {
+    const { add, work, ran, runs, sleep, world, during, counts, log } = await start({ maxStalls: 0 }, { hasEngine })
+    await add([20_000, { priority: -1 }], [60_000])
+    work((ms) => sleep(ms), { concurrency: 2 })
+    await ran()
+    await during(world.stop('a'))
+    t.deepEqual(
+      runs.map(({ signal }) => signal.aborted),
+      [false, true],
+    )
+    t.regex(log.join('\n'), /^job .* is aborted: .*stopTimeoutMs$/)
+    await during(world.boot('a'))
+    t.deepEqual(await counts(), { ...NONE, waiting: 1, completed: 1 })
+  })
+
+slowTest('a node that cannot save an outcome reports that, and does not wait for its lease to stop', async (t) => {
+  const { add, work, ran, sleep, world, during, log } = await start({}, { nodes: ['a', 'b', 'c'] })
+  await add([1])
+  work(() => sleep(1_000))
   await ran()
+  await during(Promise.all([world.stop('b'), world.stop('c')]))
+  const sinceMs = world.nowMs
   await during(world.stop('a'))
-  t.deepEqual(
-    runs.map(({ signal }) => signal.aborted),
-    [false, true],
-  )
-  t.true(log.some((line) => line.includes('raise stopPhaseTimeoutMs')))
-  await during(world.boot('a'))
-  t.deepEqual(await counts(), { ...NONE, active: 1, completed: 1 })
+  t.true(world.nowMs - sinceMs < 10_000)
+  t.regex(log.join('\n'), /has stopped with 1 unsaved outcome/)
 })
 
 slowTest('jobs wait in the queue for a distant start of the rate limit, which no restart postpones (Q6)', async (t) => {

@@ -8,7 +8,6 @@ import {
   is,
   type OptionCheck,
   requireOptions,
-  SystemStoppedError,
 } from '@troupe/core'
 import { type QueueTotals, statusParts } from '@troupe/core/internal'
 import { type Entities, type EntitiesOptions, type EntityRef, entities, KeyspaceLimitError } from '@troupe/data'
@@ -152,7 +151,6 @@ export class Queue<T> {
   /** The partition of the next job without an id or a group. It changes with each batch. */
   #next: number
   #lastId = 0
-  #isStopping = false
 
   /** @internal */
   constructor(system: ActorSystem, settings: Settings, entities: Entities<QueueMessages>) {
@@ -164,10 +162,6 @@ export class Queue<T> {
     this.#partitions = Array.from({ length: PARTITIONS }, (_, i) => entities.get(String(i)))
     // Processes that add only a few jobs must not all fill the first partition.
     this.#next = hash32(system.uid) % PARTITIONS
-    system.onStop('before-stop', `workers of queue "${name}"`, async () => {
-      this.#isStopping = true
-      await Promise.all([...workers].map((worker) => worker.stop()))
-    })
     system.onStop('actors-stopped', `jobs of queue "${name}"`, () => {
       for (const worker of workers) worker.abandon()
     })
@@ -234,7 +228,6 @@ export class Queue<T> {
    * @throws {InvalidOptionError | UnknownOptionError | SystemStoppedError}
    */
   work(handler: (payload: T, context: WorkContext) => unknown, options: WorkOptions = {}): Worker {
-    if (this.#isStopping) throw new SystemStoppedError(this.#local.system.name, `work on queue "${this.name}"`)
     return new Worker(this.#local, this.#newId(), handler, options)
   }
 

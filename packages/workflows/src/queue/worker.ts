@@ -22,6 +22,8 @@ export interface WorkOptions {
   readonly timeoutMs?: number | undefined
   /** If the worker is silent for this time, its jobs go to other workers. It renews its leases itself. Default 30,000. */
   readonly leaseMs?: number | undefined
+  /** `system.stop` waits this long for the running jobs. It then aborts them, and returns them to the queue. Default 25,000. */
+  readonly stopTimeoutMs?: number | undefined
 }
 
 /** The second argument of a worker's handler. Its `id` is the same in each attempt, so it can make calls to other systems idempotent. */
@@ -82,6 +84,8 @@ class Link {
 }
 
 const RETRY_MS = 500
+/** A node that stops waits this long for the partitions to save its last outcomes. */
+const SAVE_MS = 4_000
 const MAX_ERROR_LENGTH = 1_000
 /** A worker takes jobs ahead of the rate limit for at most this much time, or one job. */
 const AHEAD_MS = 100
@@ -106,6 +110,9 @@ export class Worker {
   #isDispatching = false
   #stopping: Promise<void> | null = null
   #onDrained: (() => void) | null = null
+  /** Set while the system stops. Called when the worker has no more jobs. */
+  #onIdle: (() => void) | null = null
+  readonly #removeStopTask: () => void
 
   /** @internal */
   constructor(queue: LocalQueue, id: string, handler: Handler, options: WorkOptions) {
@@ -114,7 +121,13 @@ export class Worker {
       concurrency: is.integer(1),
       timeoutMs: is.number(1, Number.POSITIVE_INFINITY),
       leaseMs: is.number(100, 24 * 3_600_000),
+      stopTimeoutMs: is.number(0, Number.POSITIVE_INFINITY),
     })
+    // Kubernetes kills a process 30 s after SIGTERM by default.
+    const { stopTimeoutMs = 25_000 } = options
+    const task = `worker of queue "${queue.settings.name}"`
+    const limit = { timeoutMs: stopTimeoutMs + SAVE_MS + RETRY_MS }
+    this.#removeStopTask = queue.system.onStop('before-stop', task, () => this.#shutDown(stopTimeoutMs), limit)
     this.#queue = queue
     this.#id = id
     this.#handler = handler
@@ -128,7 +141,7 @@ export class Worker {
   }
 
   /**
-   * Stops taking jobs. `system.stop` calls it too.
+   * Stops taking jobs. Unlike `system.stop`, it ignores `stopTimeoutMs`.
    *
    * @returns resolves when the running jobs have ended, and their outcomes are saved or their leases have expired. Never rejects
    */
@@ -143,10 +156,26 @@ export class Worker {
     return this.#stopping
   }
 
+  async #shutDown(timeoutMs: number): Promise<void> {
+    const { system } = this.#queue
+    const stopped = this.stop()
+    const why = `its node is stopping, and has waited ${timeoutMs} ms for it; raise stopTimeoutMs`
+    let timer = system.after(timeoutMs, () => {
+      for (const { runs } of this.#links) for (const run of runs.values()) this.#abort(run, why, false)
+    })
+    this.#onIdle = () => {
+      this.#onIdle = null
+      timer.cancel()
+      timer = system.after(SAVE_MS, () => this.abandon())
+    }
+    await stopped
+    timer.cancel()
+  }
+
   /** Abandons all jobs, because the system can no longer report them. @internal */
   abandon(): void {
     void this.stop()
-    for (const link of this.#links) this.#expire(link, 'its node has stopped; raise stopPhaseTimeoutMs for long jobs')
+    for (const link of this.#links) this.#expire(link, 'its node has stopped')
   }
 
   #follow(link: Link): void {
@@ -181,10 +210,17 @@ export class Worker {
   #dispatch(): void {
     const links = [...this.#links]
     if (this.#stopping !== null && links.every(({ expiry }) => expiry === null)) {
-      this.#queue.workers.delete(this)
+      const { system, settings, workers } = this.#queue
+      const unsaved = links.reduce((sum, { outcomes }) => sum + outcomes.length, 0)
+      if (workers.delete(this) && unsaved > 0)
+        system.log.warn(
+          `a worker of queue "${settings.name}" has stopped with ${unsaved} unsaved outcomes; those jobs may run again`,
+        )
+      this.#removeStopTask()
       this.#onDrained?.()
       return
     }
+    if (this.#onIdle !== null && links.every(({ runs }) => runs.size === 0)) this.#onIdle()
     const priority = Math.min(NO_JOB, ...links.map((link) => (link.isDown ? NO_JOB : link.priority)))
     const idle = links.filter(({ isBusy }) => !isBusy)
     // With no job in sight, an outcome may still unblock the next job of its group.
@@ -337,11 +373,11 @@ export class Worker {
     this.#dispatchSoon()
   }
 
-  /** Gives up a job whose lease has ended. It reports the stall, because the partition may not have noticed it yet. */
-  #abort(run: Run | undefined, why: string): void {
+  /** @param isStalled whether the lease has ended. The worker reports that, because the partition may not have noticed it yet */
+  #abort(run: Run | undefined, why: string, isStalled = true): void {
     if (run === undefined) return
     const line = `job "${run.job.id}" of queue "${this.#queue.settings.name}" is aborted: ${why}`
-    if (!this.#unstarted.has(run)) run.link.outcomes.push([run.job.token, 'stalled'])
+    if (isStalled && !this.#unstarted.has(run)) run.link.outcomes.push([run.job.token, 'stalled'])
     this.#putBack(run)
     warnLimited(this.#queue.system, line, undefined, why)
     run.abort.abort(new DOMException(line, 'AbortError'))
