@@ -1,7 +1,9 @@
 import { TroupeError } from '@troupe/core'
 import { textsOf, toError } from '@troupe/core/internal'
 
-const MAX_MESSAGE_LENGTH = 1_000
+/** One turn may save the errors of all open steps of a run. */
+const MAX_MESSAGE_BYTES = 1_000
+const MAX_NAME_BYTES = 100
 
 /** A run or a step has no result. */
 export class WorkflowError extends TroupeError {
@@ -43,11 +45,15 @@ export function thrownError(thrown: unknown, prefix = '', step: string | null = 
     reason: isOwn && thrown.reason === 'limit' ? 'limit' : 'failed',
     message: cut(prefix + message),
     step: step ?? (isOwn ? thrown.step : null),
-    cause: cause && { name: cut(cause.name), message: cut(cause.message), code: cause.code && cut(cause.code) },
+    cause: cause && {
+      name: cut(cause.name, MAX_NAME_BYTES),
+      message: cut(cause.message),
+      code: cause.code && cut(cause.code, MAX_NAME_BYTES),
+    },
   }
 }
 
-/** A cut may split a surrogate pair, which CBOR cannot encode. */
-function cut(text: string): string {
-  return text.slice(0, MAX_MESSAGE_LENGTH).replace(/\p{Surrogate}/gu, '\ufffd')
+/** Shortens a string to its first whole characters that fit in `maxBytes` of UTF-8. */
+function cut(text: string, maxBytes = MAX_MESSAGE_BYTES): string {
+  return text.slice(0, new TextEncoder().encodeInto(text, new Uint8Array(maxBytes)).read)
 }

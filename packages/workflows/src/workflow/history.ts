@@ -5,10 +5,10 @@ import { type RunError, runError, WorkflowError } from './errors.ts'
 const MAX_ENTRIES = 10_000
 /** A turn has at most 3 MiB, and may save the result of a step, return it and send it to a parent. */
 const MAX_VALUE_BYTES = 512 * 1024
-/** `rows.list` returns at most 15 MiB. */
+/** A reply has at most 15 MiB, and so has a page of rows. */
 const MAX_HISTORY_BYTES = 8 * 1024 * 1024
 const MAX_SIGNALS = 1_000
-const PAGE_ROWS = 1_000
+const PAGE_ROWS = 500
 
 /** One item in the timeline of a run. */
 export interface HistoryEntry {
@@ -33,12 +33,12 @@ export type Entry = { -readonly [K in Exclude<keyof HistoryEntry, 'value'>]: His
   /** The key of its row. */
   number: number
   value: Uint8Array | null
-  /** Entries are counted as they end. 0 while it runs. */
+  /** Numbers the entries in the order of their end. 0 while the entry is open. */
   order: number
   /** The highest `order` that the code had seen when it made the call. */
   after: number
   hasUndo: boolean
-  /** Whether newer code added it in front of older entries. A rollback of that code may drop it. */
+  /** Whether newer code added the call in front of saved calls. After a rollback, the code need not make this call. */
   isLate: boolean
   /** The number of the signal that a wait took. */
   signal: number | null
@@ -46,22 +46,33 @@ export type Entry = { -readonly [K in Exclude<keyof HistoryEntry, 'value'>]: His
   phase: 'parked' | 'stopping' | null
 }
 
-/** A row has the values of an entry in this order. The names would be more than half of it. Add new fields only at the end. */
+/** The effect of the latest retry on the history. It is part of the run's state, because one turn cannot change all rows. */
+export interface Rewind {
+  /** The highest number of an entry at that time. The entries up to this number are no longer `stopping`. */
+  readonly lastNumber: number
+  /** The numbers of the rows that are no longer part of the history, until they are deleted. */
+  readonly obsolete: number[]
+}
+
+/** A row is an array of these fields, because their names would double its size. Add new fields only at the end. */
 const FIELDS = [
-  ...([
-    'number',
-    'kind',
-    'name',
-    'target',
-    'id',
-    'status',
-    'startedMs',
-    'endedMs',
-    'failures',
-    'error',
-    'value',
-  ] as const),
-  ...(['order', 'after', 'hasUndo', 'isLate', 'signal', 'phase'] as const),
+  'number',
+  'kind',
+  'name',
+  'target',
+  'id',
+  'status',
+  'startedMs',
+  'endedMs',
+  'failures',
+  'error',
+  'value',
+  'order',
+  'after',
+  'hasUndo',
+  'isLate',
+  'signal',
+  'phase',
 ] satisfies (keyof Entry)[]
 
 /** @throws {NotSerializableError | WorkflowError} */
@@ -101,14 +112,21 @@ export class History {
     this.#rows = rows
   }
 
-  static async load(rows: EntityRows<readonly unknown[], number>): Promise<History> {
+  static async load(rows: EntityRows<readonly unknown[], number>, rewind: Rewind | null): Promise<History> {
     const history = new History(rows)
-    for (let count = PAGE_ROWS; count === PAGE_ROWS; ) {
-      const page = await rows.list({ start: history.#lastNumber + 1, limit: PAGE_ROWS })
-      for (const { value } of page)
-        history.#index(Object.fromEntries(FIELDS.map((field, i) => [field, value[i]])) as Entry)
-      count = page.length
+    const obsolete = new Set(rewind?.obsolete)
+    const rewound = rewind?.lastNumber ?? 0
+    for (let start: number | null = 1; start !== null; ) {
+      const page = await rows.list({ start, limit: PAGE_ROWS })
+      for (const { key, value } of page) {
+        if (obsolete.has(key)) continue
+        const entry = Object.fromEntries(FIELDS.map((field, i) => [field, value[i]])) as Entry
+        if (key <= rewound) entry.phase = null
+        history.#index(entry)
+      }
+      start = page.length < PAGE_ROWS ? null : page.at(-1)!.key + 1
     }
+    history.#lastNumber = Math.max(history.#lastNumber, rewound)
     for (const { signal } of history.calls.values())
       if (signal !== null) history.signals.delete(history.entries.get(signal)!)
     return history
@@ -130,7 +148,7 @@ export class History {
     return this.#signalKeys.has(JSON.stringify([name, id]))
   }
 
-  /** @returns null if another call or signal fits. An undo needs no room */
+  /** @returns null if another call or signal fits */
   refusalOfEntry(kind: Entry['kind']): WorkflowError | null {
     if (kind === 'signal' && this.signals.size >= MAX_SIGNALS)
       return limit(`it has ${MAX_SIGNALS} signals that no wait has taken; send this one later`)
@@ -186,12 +204,11 @@ export class History {
     this.update(Object.assign(entry, changes), { status, endedMs, order: ++this.#lastOrder })
   }
 
-  /** Deletes a call that has ended, with the signal that it took. */
-  delete({ number, name, signal }: Entry): void {
+  /** Deletes a call that has ended without taking a signal. */
+  delete({ number, name }: Entry): void {
     this.entries.delete(number)
     this.calls.delete(name)
     this.#rows.delete(number)
-    if (signal !== null) this.#rows.delete(signal)
   }
 
   valueIn(entry: Entry): unknown {
@@ -199,23 +216,26 @@ export class History {
   }
 
   /**
-   * Deletes the entries that a retry runs again: those that were undone or interrupted, failures and timeouts after which the code made
-   * no call, and all calls that may depend on one of these. Load the history again afterwards.
+   * Selects the entries that a retry discards: the undos, the calls that were undone or interrupted, the failures and timeouts after
+   * which the code made no call, and all calls that may depend on one of these. Load the history again with the result.
    *
-   * @param culprit the step whose error ended the run
+   * @param error the error that ended the run
    */
-  rewind(culprit: string | null): void {
+  rewind(error: RunError, previous: Rewind | null): Rewind {
     const calls = [...this.calls.values()]
     const continued = new Set(calls.map(({ after }) => after))
-    const isRepeated = ({ name, status, order }: Entry): boolean =>
+    const seen = calls.filter(({ phase }) => phase !== 'stopping').map(({ order }) => order)
+    // If the code threw after a sleep while other calls were open, that sleep was a timeout in a race.
+    const raced = error.reason === 'failed' && error.step === null && seen.length < calls.length ? Math.max(...seen) : 0
+    const isRepeated = ({ kind, name, status, order }: Entry): boolean =>
       this.undos.has(name) ||
       status === 'cancelled' ||
-      (status !== 'completed' && (name === culprit || !continued.has(order)))
+      (kind === 'sleep' && order === raced) ||
+      (status !== 'completed' && (name === error.step || !continued.has(order)))
     const first = Math.min(...calls.filter(isRepeated).map(({ order }) => order))
-    for (const entry of calls)
-      if (isRepeated(entry) || entry.after >= first) this.delete(entry)
-      else if (entry.phase !== null) this.update(entry, { phase: null })
-    for (const { number } of this.undos.values()) this.#rows.delete(number)
+    const discarded = [...calls.filter((entry) => isRepeated(entry) || entry.after >= first), ...this.undos.values()]
+    const numbers = discarded.flatMap(({ number, signal }) => (signal === null ? [number] : [number, signal]))
+    return { lastNumber: this.#lastNumber, obsolete: numbers.concat(previous?.obsolete ?? []) }
   }
 
   timeline(): HistoryEntry[] {

@@ -1,6 +1,6 @@
 import type { EntityRef } from '@troupe/data'
 import type { RunError } from './errors.ts'
-import type { HistoryEntry } from './history.ts'
+import type { HistoryEntry, Rewind } from './history.ts'
 
 export const POLL_MS = 10_000
 export const STATUSES = ['running', 'undoing', 'blocked', 'completed', 'failed', 'cancelled'] as const
@@ -23,11 +23,12 @@ export interface RunInfo {
 export interface RunState extends Omit<{ -readonly [K in keyof RunInfo]: RunInfo[K] }, 'id' | 'status' | 'error'> {
   /** Null until the run starts. */
   status: RunStatus | null
-  /** Unique among all runs, also after the id of a removed run is reused. */
+  /** Unique among all runs, even if the id of a removed run is reused. */
   uid: string
   version: number
   /** The number of retries. */
   round: number
+  rewind: Rewind | null
   parent: { readonly ref: EntityRef<RunMessages>; readonly id: string } | null
   result: Uint8Array | null
   /** Set once the run must be undone. */
@@ -40,7 +41,7 @@ export type Outcome = Pick<RunState, 'status' | 'result' | 'error'>
 /** The protocol of a run's entity. */
 export interface RunMessages {
   $start: (start: { input: Uint8Array; parent: RunState['parent'] }) => boolean
-  /** @returns the reason for a refusal */
+  /** @returns the reason for a rejection */
   $signal: (signal: { name: string; payload: Uint8Array; id: string | null }) => RunError | null
   $cancel: (reason: string) => boolean
   $retry: () => boolean
@@ -49,6 +50,7 @@ export interface RunMessages {
   $due: (number: number) => void
   $childEnded: (ended: Outcome & { id: string }) => void
   $expire: () => void
+  $sweep: () => void
   /** A long poll. @returns null if the run is still running or undoing after {@link POLL_MS} */
   $outcome: () => Outcome | null
   $info: () => RunInfo | null

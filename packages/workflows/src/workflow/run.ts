@@ -8,15 +8,19 @@ import { infoOf, type Outcome, POLL_MS, type RunMessages, type RunState } from '
 import { type Call, describe, type Program, Replay } from './replay.ts'
 import type { StepContext } from './workflow.ts'
 
-/** A blocked run checks its code again after as long as it has been blocked, within these bounds. */
+/** The delay before a blocked run checks its code again doubles between these bounds. */
 const MIN_RECHECK_MS = 1_000
 const MAX_RECHECK_MS = 60_000
 /** Each open call has an alarm or a job, and an entity has at most 1,000. */
 const MAX_OPEN = 500
-/** Further children start in the next turn, because a turn has at most 3 MiB. */
-const MAX_SENT_BYTES = 512 * 1024
+/** A turn has at most 3 MiB. Beyond this size, further calls start in the next turn. */
+const MAX_STARTED_BYTES = 512 * 1024
+/** The row and the alarm or message of a call, with the longest ids and without an input. */
+const CALL_BYTES = 4 * 1024
+/** The number of rows that one turn deletes. Each has less than 2 KiB of key. */
+const SWEPT_ROWS = 1_000
 const MAX_PENDING = 10
-/** Gives each byte a character of its own. */
+/** Maps each byte to a distinct character, so that an input can be hashed as a string. */
 const latin1 = /* @__PURE__ */ new TextDecoder('latin1')
 
 /** Numbers the runs of all workflows that start on a node. */
@@ -55,12 +59,12 @@ class Run {
   #replay: Replay | null = null
   /** The running attempts, by the number of their entry. */
   readonly #attempts = new Map<number, AbortController>()
-  /** Each answers a waiting `$outcome`. */
+  /** The callbacks that answer the waiting `$outcome` requests. */
   readonly #polls = new Set<(outcome: Outcome | null) => void>()
   /** The calls that remain to be undone, the next one last. */
   #undos: Call[] | null = null
-  /** The size of the inputs of the children that the current turn has started. */
-  #sentBytes = 0
+  /** The size of the calls that the current turn has started. */
+  #startedBytes = 0
 
   constructor(ctx: EntityContext<RunMessages>, host: RunHost) {
     this.#ctx = ctx
@@ -70,6 +74,7 @@ class Run {
       uid: '',
       version: 0,
       round: 0,
+      rewind: null,
       parent: null,
       startedMs: 0,
       endedMs: null,
@@ -99,6 +104,7 @@ class Run {
       },
       $childEnded: async (ended) => void (await this.#turn(() => this.#childEnded(ended))),
       $expire: () => ctx.forget(),
+      $sweep: () => this.#sweep(),
       $outcome: () => this.#poll(),
       $info: query(() => infoOf(ctx.key, state)),
       $history: query(async () => (await this.#load()).timeline()),
@@ -127,7 +133,7 @@ class Run {
   }
 
   async #load(): Promise<History> {
-    this.#loaded ??= await History.load(this.#ctx.rows('history'))
+    this.#loaded ??= await History.load(this.#ctx.rows('history'), this.#state.rewind)
     return this.#loaded
   }
 
@@ -144,7 +150,7 @@ class Run {
     )
   }
 
-  /** Called when the parent is retried. */
+  /** A retried parent starts its child again. The child then reports its result, or is retried too. */
   async #rejoin(): Promise<boolean> {
     if (this.#state.status === 'completed') this.#report()
     return this.#retry()
@@ -166,7 +172,7 @@ class Run {
     return reply
   }
 
-  /** The history keeps the `id`, because a request id would expire before the run, and would repeat a refusal. */
+  /** The history keeps the `id`. An entity's request id would expire before the run ends, and would also repeat a rejection. */
   async #signal(name: string, value: Uint8Array, id: string | null): Promise<RunError | null> {
     const { status } = this.#state
     if (status === null) return runError('not-found', 'no run has this id')
@@ -187,15 +193,23 @@ class Run {
     const state = this.#state
     if (state.status === 'blocked') return (await this.#turn()) && this.#turn((history) => this.#unblock(history))
     if (state.status !== 'failed' && state.status !== 'cancelled') return false
-    const history = await this.#load()
-    history.rewind(state.error!.step)
+    state.rewind = (await this.#load()).rewind(state.error!, state.rewind)
     this.#loaded = null
+    this.#ctx.alarm('$sweep', { afterMs: 0 })
     this.#ctx.cancel('$expire')
     Object.assign(state, { status: 'running', round: state.round + 1, endedMs: null, error: null })
     return this.#turn()
   }
 
-  /** Repeats a failing undo now, and the added calls whose failure ends the code before its saved calls. */
+  /** Deletes the rows that a retry has discarded. */
+  #sweep(): void {
+    const { obsolete } = this.#state.rewind!
+    const rows = this.#ctx.rows('history')
+    for (const number of obsolete.splice(-SWEPT_ROWS)) rows.delete(number)
+    if (obsolete.length > 0) this.#ctx.alarm('$sweep', { afterMs: 0 })
+  }
+
+  /** Repeats a failing undo immediately. Also repeats the added calls that have failed, if they keep the code from its saved calls. */
   #unblock(history: History): void {
     for (const entry of history.open)
       if (entry.kind === 'undo' && !this.#attempts.has(entry.number)) this.#schedule(entry)
@@ -208,13 +222,13 @@ class Run {
 
   // Decisions
 
-  /** Applies a change, and continues the run. @returns false, without either, if the run has not started or has ended */
+  /** Applies a change, and continues the run. @returns false, and does nothing, if the run has not started or has ended */
   async #turn(change?: (history: History) => unknown): Promise<boolean> {
     if (!this.#isActive) return false
     const state = this.#state
     const history = await this.#load()
     change?.(history)
-    this.#sentBytes = 0
+    this.#startedBytes = 0
     const error = await this.#advance()
     const open = [...history.open]
     state.steps = history.calls.size - open.filter(({ kind }) => kind !== 'undo').length
@@ -254,14 +268,14 @@ class Run {
         continue
       }
       if (history.open.size + replay.fresh.size === 0)
-        replay.fail(runError('failed', 'the workflow awaits something other than a step; move that into ctx.step'))
+        replay.fail(runError('failed', 'the workflow awaits something other than a step; move that work into ctx.step'))
       const { outcome } = replay
       if (state.error === null && outcome !== null && 'error' in outcome) {
         state.error = outcome.error
-        // The state has no stack trace. The failure of a step was logged with its attempt.
+        // Only the log gets the stack trace. The error of a step has already been logged by its attempt.
         if (outcome.error.step === null)
           warnLimited(system, `${this.#label} failed: ${outcome.error.message}`, replay.thrown, id)
-        // The undo may need calls that a rollback has removed.
+        // Check the history again: the undo may need calls that a rollback has removed.
         return this.#advance()
       }
       if (state.error !== null) return this.#undo(replay)
@@ -281,7 +295,7 @@ class Run {
     let canContinue = false
     for (const call of replay.fresh) {
       if (history.open.size >= MAX_OPEN) break
-      if (this.#sentBytes > MAX_SENT_BYTES) {
+      if (this.#startedBytes > MAX_STARTED_BYTES) {
         this.#ctx.alarm('$advance', { afterMs: 0 })
         break
       }
@@ -292,7 +306,7 @@ class Run {
         return true
       }
       replay.fresh.delete(call)
-      this.#sentBytes += call.input?.length ?? 0
+      this.#startedBytes += CALL_BYTES + (call.input?.length ?? 0)
     }
     return canContinue
   }
@@ -303,7 +317,7 @@ class Run {
     const refusal = history.refusalOfEntry(kind)
     if (refusal !== null) throw refusal
     const hasUndo = options.undo !== undefined
-    // After a retry, an outside system must not take a step that was undone for a duplicate, and a child must not keep an old input.
+    // After a retry, an undone step needs a new id, or an outside system would ignore it as a duplicate. So does a child with a new input.
     const seed = hasUndo ? round : 0
     const variant = input === undefined ? seed : hash32(latin1.decode(input), seed).toString(36)
     const id = kind === 'step' || kind === 'child' ? `${uid}.${variant}.${name}` : null
@@ -348,7 +362,8 @@ class Run {
   #end(entry: Entry, status: Entry['status'], changes?: Partial<Entry>): void {
     this.#history.end(entry, status, this.#nowMs, changes)
     this.#replay?.ended(entry)
-    // A rollback has removed this call. If the newer code returns, the call must run again, or it would hide the undos behind it.
+    // A rollback has removed this call. If the newer code is deployed again, the call must run again, or the code could not reach the
+    // steps behind it to undo them.
     if (entry.phase === 'stopping' && entry.isLate && !entry.hasUndo && this.#replay?.calls.has(entry.name) === false)
       this.#history.delete(entry)
     if (entry.kind === 'sleep' || entry.kind === 'wait') this.#ctx.cancel('$due', String(entry.number))
@@ -369,6 +384,7 @@ class Run {
   }
 
   async #attempt(number: number, job: JobContext): Promise<(() => unknown) | undefined> {
+    // After a move or an eviction, only a replay can provide the step's function.
     if (this.#callOf(number) === undefined) {
       await job.commit(async () => {
         await this.#turn()
@@ -385,7 +401,7 @@ class Run {
     const entry = history.entries.get(number)!
     const abort = new AbortController()
     const undo = (step: StepContext): unknown =>
-      call.options.undo?.({ ...step, result: history.valueIn(history.calls.get(call.name)!) })
+      call.options.undo?.({ ...step, result: history.valueIn(history.calls.get(call.name)!) as never })
     const work = entry.kind === 'undo' ? undo : call.work!
     this.#attempts.set(number, abort)
     const attempted = await attempt(this.#host.system, this.#label, entry, call.options, work, abort, job)
@@ -411,7 +427,7 @@ class Run {
 
   // The end
 
-  /** Stops the open entries, and then starts one undo after the other. @returns the error of an undo that keeps failing */
+  /** Stops the open entries, and then starts the undos one at a time. @returns the error of an undo that keeps failing */
   #undo(replay: Replay): RunError | null {
     const history = this.#history
     for (const entry of history.open) this.#stop(entry, true)

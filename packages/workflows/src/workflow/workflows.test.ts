@@ -1,9 +1,11 @@
-import { createSystem, protocol } from '@troupe/core'
+import { isDeepStrictEqual } from 'node:util'
+import { type ActorSystem, createSystem, protocol } from '@troupe/core'
 import { type Entities, memoryEngine, store } from '@troupe/data'
 import { manualRuntime, type SimulatedNode, World, within } from '@troupe/testkit'
 import test, { type ExecutionContext } from 'ava'
 import { slowTest, times } from '../../../../scripts/testing/slow-suite.ts'
 import {
+  type StepContext,
   type WorkflowContext,
   WorkflowError,
   type Workflows,
@@ -27,7 +29,9 @@ const ONCE = { attempts: 1 } as const
 class Stage {
   readonly world = new World({ seed: 1, mode: 'fifo', turnLimitMs: 60_000 })
   readonly log: string[] = []
+  system!: ActorSystem
   runs!: Workflows<Flow>
+  id = 'r'
   #code!: Code
   #version = 1
 
@@ -39,6 +43,7 @@ class Stage {
         membership: { minMembers: 1, foundAfterMs: 10 },
         log: (level, _, line) => void (['warn', 'error'].includes(level) && stage.log.push(line)),
       })
+      stage.system = system
       const own = { shards: 1, disk: node.disk, ...options }
       stage.runs = workflows(system, workflow(Flow, stage.#code, { version: stage.#version }), own)
       if (child !== undefined) workflows(system, workflow(Child, child), own)
@@ -48,16 +53,16 @@ class Stage {
   }
 
   get run() {
-    return this.runs.get('r')
+    return this.runs.get(this.id)
   }
 
   during<T>(work: Promise<T>): Promise<T> {
     return this.world.during(work, 120_000)
   }
 
-  /** Starts the run `r`, and lets it get as far as it can. */
+  /** Starts the run, and lets it get as far as it can. */
   async begin(input?: unknown): Promise<this> {
-    await this.during(this.runs.start('r', input))
+    await this.during(this.runs.start(this.id, input))
     await this.world.advance(200)
     return this
   }
@@ -73,6 +78,12 @@ class Stage {
   async timeline(): Promise<string[]> {
     const entries = await this.during(this.run.history())
     return entries.slice(1).map(({ kind, name, status }) => `${kind} ${name} ${status}`)
+  }
+
+  /** Restarts the entity of the run. The entry 0 does not exist, so its turn fails. */
+  async restart(t: ExecutionContext): Promise<void> {
+    const entities = this.runs.entities as Entities<{ $due: (_: number) => void }>
+    await t.throwsAsync(this.during(entities.get(this.id).ask('$due', 0)))
   }
 
   /** Crashes the node, and starts it with that code. */
@@ -398,6 +409,60 @@ test('retry after a cancel keeps the result of a step that ended during the undo
   t.is(await stage.result(), 1)
 })
 
+slowTest('retry keeps more late results than a turn holds, also after a crash', async (t) => {
+  let runs = 0
+  const stage: Stage = await Stage.start(async (ctx) => {
+    const work = () => stage.world.sleep(1_000).then(() => new Uint8Array(500_000).fill(++runs))
+    await Promise.all([...'abcdefg'].map((name) => ctx.step(name, work)))
+    await ctx.waitFor('go')
+    return runs
+  })
+  await stage.begin()
+  await stage.during(stage.run.cancel())
+  await stage.error(t)
+  await stage.during(stage.run.retry())
+  await stage.deploy()
+  await stage.during(stage.run.signal('go'))
+
+  t.is(await stage.result(), 7)
+})
+
+slowTest('retry repeats more calls than a turn can delete, also if its node crashes meanwhile', async (t) => {
+  let rounds = 0
+  const stage = await Stage.start(async (ctx) => {
+    if ((await ctx.step('round', () => ++rounds, { undo: () => {} })) > 1) return ctx.waitFor('go')
+    for (let i = 0; i < 20; i++) await Promise.all(Array.from({ length: 100 }, (_, j) => ctx.sleep(`${i} ${j}`, 0)))
+    return fail('no')
+  })
+  stage.id = 'x'.repeat(512)
+  await stage.begin()
+  await stage.error(t)
+  await stage.during(stage.run.retry())
+  await stage.deploy()
+  await stage.during(stage.run.signal('go'))
+
+  t.is(await stage.result(), true)
+  await stage.world.advance(1_000)
+  await stage.deploy()
+  t.deepEqual(await stage.timeline(), ['step round completed', 'signal go completed', 'wait go completed'])
+})
+
+test('retry repeats a sleep that has failed the run by winning a race, and no other sleep', async (t) => {
+  let isSlow = true
+  const stage = await begun(async (ctx) => {
+    await ctx.sleep('before', 100)
+    const limit = ctx.sleep('limit', 1_000).then(() => fail('too slow'))
+    return Promise.race([ctx.step('work', () => (isSlow ? never() : 'done'), { timeoutMs: 2_000 }), limit])
+  })
+  await stage.error(t)
+  const [, before] = await stage.during(stage.run.history())
+  isSlow = false
+  await stage.during(stage.run.retry())
+
+  t.is(await stage.result(), 'done')
+  t.deepEqual((await stage.during(stage.run.history()))[1], before)
+})
+
 test('a run that returns cancels its open calls, and warns about a step that never ran', async (t) => {
   const stage = await begun(async (ctx) => {
     await Promise.race([ctx.step('hang', never), ctx.sleep('limit', 100)])
@@ -435,12 +500,35 @@ slowTest('result keeps waiting through a long sleep and a restart of the entity'
   const stage = await begun((ctx) => ctx.sleep('nap', 12_000).then(() => 'awake'))
   const result = stage.run.result()
   await stage.world.advance(100)
-  // The entry 0 does not exist, so this turn fails.
-  await t.throwsAsync(
-    stage.during((stage.runs.entities as Entities<{ $due: (_: number) => void }>).get('r').ask('$due', 0)),
-  )
+  await stage.restart(t)
 
   t.is(await stage.during(result), 'awake')
+})
+
+slowTest('waiting for a result writes nothing, and delays neither a signal nor a stop', async (t) => {
+  const stage = await begun(async (ctx) => [await ctx.waitFor('go'), await ctx.sleep('nap', DAY)])
+  const stored = () => stage.world.files('a')
+  await stage.world.advance(2_000)
+  const before = stored()
+  const results = Promise.allSettled(Array.from({ length: 50 }, () => stage.run.result()))
+  await stage.world.advance(35_000)
+  t.true(isDeepStrictEqual(stored(), before))
+
+  await stage.world.during(stage.run.signal('go'), 100)
+  await stage.world.during(stage.world.stop('a'), 1_000)
+  t.true((await stage.world.during(results, 100)).every(({ status }) => status === 'rejected'))
+})
+
+test('a step that first reads its signal after a restart of its run finds it aborted (W2)', async (t) => {
+  const steps: StepContext[] = []
+  const stage = await begun((ctx) => ctx.step('hang', (step) => steps.push(step) && never()))
+  await stage.restart(t)
+  await stage.world.advance(2_000)
+
+  t.deepEqual(
+    steps.map(({ signal }) => signal.aborted),
+    [true, false],
+  )
 })
 
 // Changed code
@@ -752,7 +840,7 @@ test('a mistake fails its own run with a clear error, after the undo', async (t)
     [/not by a step/, (ctx) => ctx.step('s', () => ctx.sleep('inner', 1), ONCE)],
     [/awaits something other than a step/, never],
     [/thrown: null/, () => Promise.reject(null)],
-    [/x\ufffd$/, async () => fail(`${'x'.repeat(999)}😀`)],
+    [/x$/, async () => fail(`${'x'.repeat(999)}😀`)],
   ]
   const undone = new Set<string>()
   const stage = await Stage.start(async (ctx, input) => {
@@ -766,6 +854,28 @@ test('a mistake fails its own run with a clear error, after the undo', async (t)
   t.is(await stage.during(stage.runs.run('good', -1)), 'fine')
   t.like(await t.throwsAsync(stage.runs.start('large', large)), { reason: 'limit' })
   await t.throwsAsync(stage.run.signal('go', Symbol()), { code: 'NOT_SERIALIZABLE' })
+})
+
+slowTest('a run with the longest id starts 500 children, and stops 500 steps with long errors', async (t) => {
+  const many = (call: (name: string) => Promise<unknown>) =>
+    Promise.all(Array.from({ length: 500 }, (_, i) => call(String(i).padEnd(80, '語'))))
+  const stage = await Stage.start(
+    async (ctx) => {
+      await many((name) => ctx.child(name, Child, new Uint8Array(1_000)))
+      await many((name) =>
+        ctx.step(`s${name.slice(0, -1)}`, () => fail('語'.repeat(1_000)), { backoff: { minMs: DAY } }),
+      )
+    },
+    {},
+    async () => {},
+  )
+  stage.id = '語'.repeat(512)
+  await stage.begin()
+  await stage.world.advance(20_000)
+  await stage.during(stage.run.cancel())
+
+  t.regex((await stage.error(t)).message, /the run was cancelled$/)
+  t.is((await stage.timeline()).length, 1_000)
 })
 
 slowTest('a run starts more calls than an entity has alarms, and more child input than a turn holds', async (t) => {
