@@ -17,13 +17,13 @@ export type Attempted = { readonly value: Uint8Array } | { readonly error: RunEr
  * Runs one attempt of a step or of its undo.
  *
  * @param run names the run in the log
- * @param abort asks the work to stop. The attempt still waits for it, so that an undo cannot overtake it
+ * @param abort asks the work to stop. The attempt still waits for the work, so that an undo cannot overtake the step
  */
 export async function attempt(
   system: ActorSystem,
   run: string,
   { kind, name, id, failures }: Entry,
-  options: StepOptions<unknown>,
+  options: StepOptions<never>,
   work: (step: StepContext) => unknown,
   abort: AbortController,
   job: JobContext,
@@ -41,7 +41,7 @@ export async function attempt(
         reject(reason)
         abort.abort(reason)
       }
-      // Signals are created at their first use, and many steps use none.
+      // Both signals are created at their first use, because they are costly and many steps do not read them.
       const step = {
         id: id!,
         attempt: failures + 1,

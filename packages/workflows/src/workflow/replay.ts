@@ -8,6 +8,8 @@ const MAX_NAME_LENGTH = 80
 const MAX_MS = Number.MAX_SAFE_INTEGER
 /** A rehearsal gives up after this many added steps in a row, because a loop may wait for their results. */
 const MAX_REHEARSED = 100
+/** A stand-in throws after this many reads, because a loop such as `while (list.length)` would never end. */
+const MAX_STAND_IN_READS = 1_000_000
 
 const STEP_OPTIONS = {
   attempts: (value: unknown) => (value === Number.POSITIVE_INFINITY ? null : is.integer(1)(value)),
@@ -18,17 +20,23 @@ const STEP_OPTIONS = {
   formerly: isName,
 } as const
 
-const yields = /* @__PURE__ */ extension('workflow-yields', () => ({ next: null as Promise<void> | null }))
+/** Two consecutive yields. Only promise reactions run between them: no timer and no I/O callback, and so no running step. */
+interface Window {
+  readonly opened: Promise<void>
+  readonly closed: Promise<unknown>
+}
+
+const windows = /* @__PURE__ */ extension('workflow-windows', () => ({ next: null as Window | null }))
 
 /** The arguments of an operation of the context. */
 interface Operation {
   readonly kind: 'step' | 'sleep' | 'wait' | 'child'
   readonly target: string | null
-  readonly options: StepOptions<unknown>
+  readonly options: StepOptions<never>
   readonly work?: (step: StepContext) => unknown
   /** The end of a sleep or a wait. */
   readonly time?: number | Date | undefined
-  readonly input?: Uint8Array
+  input?: Uint8Array
 }
 
 export interface Call extends Operation {
@@ -63,12 +71,16 @@ export class Replay {
   readonly #history: History
   /** The entries that the code has not called. */
   readonly #missing: Set<Entry>
-  /** The ended entries whose calls still wait, the earliest last. */
+  /** The ended entries whose results the code has not received, the earliest last. */
   readonly #ready: Entry[] = []
-  /** The fresh and late calls that still wait. Only they can lead the code to the missing entries. */
+  /** The fresh and late calls that have no result yet. Only their results can lead the code to the missing entries. */
   readonly #added = new Set<Call>()
+  /** The highest `order` that the code has received. */
   #seen = 0
-  #phase: 'new' | 'advancing' | 'waiting' = 'new'
+  #isStarted = false
+  /** Whether the workflow function is running. At any other time, a call comes from a step or a timer. */
+  #isRunning = false
+  #isRehearsal = false
   /** The calls of the last rehearsal that reached all entries. */
   #rehearsed: ReadonlyMap<string, Call> | null = null
   /** An entry that the code has called as another kind. */
@@ -80,30 +92,38 @@ export class Replay {
     this.#missing = new Set(history.calls.values())
   }
 
-  /**
-   * Runs the code until it has ended, or waits only for calls without a result.
-   *
-   * @param isRehearsed whether calls have just been given stand-ins
-   */
-  async advance(isRehearsed = false): Promise<void> {
-    const isNew = this.#phase === 'new'
-    this.#phase = 'advancing'
-    if (isNew) void this.#run()
-    if (isNew || isRehearsed) await settled(this.#program.system)
+  /** Runs the code until it has ended, or waits only for calls without a result. */
+  async advance(): Promise<void> {
+    if (!this.#isStarted) await this.#resume(() => void this.#run())
     for (let entry = this.#next(); entry !== undefined; entry = this.#next()) {
-      const call = this.calls.get(entry.name)!
-      const { resolve, reject } = call
-      this.#added.delete(call)
-      this.#seen = Math.max(this.#seen, entry.order)
-      if (entry.status === 'failed') reject(new WorkflowError(entry.error!))
-      else if (entry.kind !== 'wait') resolve(this.#history.valueIn(entry))
-      else resolve(entry.status === 'timed-out' ? null : orTrue(this.#history.valueIn(entry)))
-      await settled(this.#program.system)
+      const ended = entry
+      await this.#resume(() => this.#deliver(ended))
     }
-    this.#phase = 'waiting'
   }
 
-  /** Takes the earliest result. If added calls are in front of an even earlier one, their results go first. */
+  /** Calls `wake`, and lets the code run until all its promise reactions are done, however long their chains are. */
+  async #resume(wake: () => void): Promise<void> {
+    const { opened, closed } = nextWindow(this.#program.system)
+    await opened
+    this.#isRunning = true
+    wake()
+    await closed
+    this.#isRunning = false
+  }
+
+  #deliver(entry: Entry): void {
+    const call = this.calls.get(entry.name)!
+    this.#added.delete(call)
+    this.#seen = Math.max(this.#seen, entry.order)
+    if (entry.status === 'failed') call.reject(new WorkflowError(entry.error!))
+    else if (entry.kind !== 'wait') call.resolve(this.#history.valueIn(entry))
+    else call.resolve(entry.status === 'timed-out' ? null : orTrue(this.#history.valueIn(entry)))
+  }
+
+  /**
+   * Takes the earliest result. If the code has not yet called an entry that ended even earlier, the added calls in front of that entry
+   * get their results first.
+   */
   #next(): Entry | undefined {
     const next = this.#ready.at(-1)
     if (next === undefined || next.isLate || this.#added.size === 0) return this.#ready.pop()
@@ -117,6 +137,7 @@ export class Replay {
   }
 
   async #run(): Promise<void> {
+    this.#isStarted = true
     try {
       const input = this.#history.valueIn(this.#history.entries.get(1)!)
       const result = encode('the result', await this.#program.code(this.#context(), input as never))
@@ -135,7 +156,14 @@ export class Replay {
   /** Queues the result of an entry that has ended, if the code has called it. */
   ended(entry: Entry): void {
     if (entry.kind === 'undo' || entry.phase === 'stopping' || this.#missing.has(entry)) return
-    this.#ready.splice(this.#ready.findLastIndex(({ order }) => order > entry.order) + 1, 0, entry)
+    // A binary search, because the replay of parallel steps queues thousands of results at once.
+    let [low, high] = [0, this.#ready.length]
+    while (low < high) {
+      const middle = (low + high) >>> 1
+      if (this.#ready[middle]!.order > entry.order) low = middle + 1
+      else high = middle
+    }
+    this.#ready.splice(low, 0, entry)
   }
 
   /** The first entry that the code has not called. A run that is undoing needs only the entries with an undo. */
@@ -157,7 +185,7 @@ export class Replay {
     // A real result may lead to calls that its stand-in did not.
     if (this.#rehearsed !== null && [...this.fresh].every(({ name }) => this.#rehearsed!.has(name))) return undefined
     let entry: Entry | undefined
-    for (const standIn of [anything, undefined]) {
+    for (const standIn of [anything(), undefined]) {
       const rehearsal = new Replay(this.#program, this.#history)
       entry = await rehearsal.#rehearse(standIn)
       this.#rehearsed = entry === undefined ? rehearsal.calls : null
@@ -168,12 +196,15 @@ export class Replay {
 
   /** @returns the first entry that the code has not called */
   async #rehearse(standIn: unknown): Promise<Entry | undefined> {
+    this.#isRehearsal = true
     await this.advance()
     for (let stalls = 0; stalls < MAX_REHEARSED && this.#missing.size > 0 && this.#added.size > 0; ) {
       const { size } = this.#missing
-      for (const { resolve } of this.#added) resolve(standIn)
-      this.#added.clear()
-      await this.advance(true)
+      await this.#resume(() => {
+        for (const { resolve } of this.#added) resolve(standIn)
+        this.#added.clear()
+      })
+      await this.advance()
       stalls = this.#missing.size < size ? 0 : stalls + 1
     }
     return this.#missing.values().next().value
@@ -181,43 +212,41 @@ export class Replay {
 
   #context(): WorkflowContext<never> {
     const { key, version } = this.#program
+    const { calls } = this.#history
     const savedName = (name: string, options: StepOptions<never>): string =>
-      options?.formerly !== undefined && this.#history.calls.has(options.formerly) ? options.formerly : name
+      options?.formerly !== undefined && !calls.has(name) && calls.has(options.formerly) ? options.formerly : name
     return {
       key,
       version,
       step: (name, work, options = {}) =>
-        this.#call(savedName(name, options), () => {
+        this.#call(savedName(name, options), { kind: 'step', target: null, work, options }, () => {
           requireOptions('ctx.step', { work }, { work: is.function })
-          return { kind: 'step', target: null, work, options: checked('ctx.step', options) }
+          checkStepOptions('ctx.step', options)
         }),
       sleep: (name, time) =>
-        this.#call(name, () => {
+        this.#call(name, { kind: 'sleep', target: null, time, options: {} }, () => {
           const ms = time instanceof Date ? time.getTime() : time
           requireOptions('ctx.sleep', { time: ms }, { time: is.number(-MAX_MS, MAX_MS) })
-          return { kind: 'sleep', target: null, time, options: {} }
         }),
-      waitFor: (signal: string, options?: { readonly timeoutMs?: number; readonly name?: string }) =>
-        this.#call(options?.name ?? signal, () => {
+      waitFor: (signal: string, options?: { readonly timeoutMs?: number; readonly name?: string }) => {
+        const operation: Operation = { kind: 'wait', target: signal, time: options?.timeoutMs, options: {} }
+        return this.#call(options?.name ?? signal, operation, () => {
           requireOptions('ctx.waitFor', { signal }, { signal: isName })
           checkOptions('ctx.waitFor', options, { timeoutMs: is.number(0, MAX_MS), name: is.string })
-          return { kind: 'wait', target: signal, time: options?.timeoutMs, options: {} }
-        }),
+        })
+      },
       child: (name, protocol, input, options = {}) =>
-        this.#call(savedName(name, options), () => {
+        this.#call(savedName(name, options), { kind: 'child', target: protocol?.id, options }, (operation) => {
           requireOptions('ctx.child', { protocol: protocol?.id }, { protocol: is.string })
-          return {
-            kind: 'child',
-            target: protocol.id,
-            input: encode('its input', input),
-            options: checked('ctx.child', options),
-          }
+          checkStepOptions('ctx.child', options)
+          operation.input = encode('its input', input)
         }),
     }
   }
 
-  #call(name: string, operationOf: () => Operation): Promise<never> {
-    if (this.#phase !== 'advancing')
+  /** @param prepare checks and encodes the arguments. A rehearsal skips it, because the arguments may contain stand-ins */
+  #call(name: string, operation: Operation, prepare: (operation: Operation) => void): Promise<never> {
+    if (!this.#isRunning)
       throw new InvalidOptionError('workflow', 'step', 'called by the workflow itself, not by a step or a timer', name)
     const promise = new Promise<unknown>((resolve, reject) => {
       const wayOut = 'in a loop, add a counter to the name, or to the option "name" of waitFor'
@@ -225,7 +254,8 @@ export class Replay {
       const expected = isName(name)
       if (expected !== null) return this.fail(thrownError(new InvalidOptionError('step', 'name', expected, name)))
       try {
-        this.#match(Object.assign(operationOf(), { name, after: this.#seen, resolve, reject }))
+        if (!this.#isRehearsal) prepare(operation)
+        this.#match(Object.assign(operation, { name, after: this.#seen, resolve, reject }))
       } catch (error) {
         this.fail(thrownError(error, `step "${name}" cannot start: `, name))
       }
@@ -249,15 +279,17 @@ export class Replay {
   }
 }
 
-/**
- * Waits for all promise reactions, however long their chains are. All runs of a node share one yield, so that their turns end together
- * and share a write.
- */
-function settled(system: ActorSystem): Promise<void> {
-  const shared = system.extension(yields)
-  shared.next ??= system.yield().then(() => {
-    shared.next = null
-  })
+/** All runs of a node share a window, so that their turns end together and share a write. */
+function nextWindow(system: ActorSystem): Window {
+  const shared = system.extension(windows)
+  if (shared.next === null) {
+    // A simulation may run the two yields in either order.
+    const yields = [system.yield(), system.yield()]
+    const opened = Promise.race(yields).then(() => {
+      shared.next = null
+    })
+    shared.next = { opened, closed: Promise.all(yields) }
+  }
   return shared.next
 }
 
@@ -270,29 +302,30 @@ export function isName(name: unknown, maxLength: number = MAX_NAME_LENGTH): stri
   return isValid ? null : `a string of 1 to ${maxLength} characters`
 }
 
-function checked(where: string, options: StepOptions<never>): StepOptions<unknown> {
+function checkStepOptions(where: string, options: StepOptions<never>): void {
   checkOptions(where, options, STEP_OPTIONS)
   const { backoff } = options
   checkOptions(`backoff of ${where}`, backoff, {
     minMs: is.number(1, MAX_MS),
     maxMs: is.number(backoff?.minMs ?? 1, MAX_MS),
   })
-  return options as StepOptions<unknown>
 }
 
 function orTrue(payload: unknown): unknown {
   return payload === undefined ? true : payload
 }
 
-/** A truthy value that can be read, called and iterated without an error. It has no `then`, so that it can be a result. */
-const anything: unknown = /* @__PURE__ */ new Proxy(() => {}, {
-  get: (_, key) =>
-    key === 'then'
-      ? undefined
-      : key === Symbol.toPrimitive
-        ? () => 0
-        : key === Symbol.iterator
-          ? () => [].values()
-          : anything,
-  apply: () => anything,
-})
+/** Creates a truthy value that can be read, called and iterated without an error. It has no `then`, so that it can be a result. */
+function anything(): unknown {
+  let reads = 0
+  const standIn: unknown = new Proxy(() => {}, {
+    get: (_, key) => {
+      if (++reads > MAX_STAND_IN_READS) throw new RangeError('the code loops over the stand-in for an added step')
+      if (key === Symbol.toPrimitive) return () => 0
+      if (key === Symbol.iterator) return () => [].values()
+      return key === 'then' ? undefined : standIn
+    },
+    apply: () => standIn,
+  })
+  return standIn
+}

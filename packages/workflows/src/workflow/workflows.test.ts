@@ -607,6 +607,48 @@ test('a renamed step takes the result of its former name (W6)', async (t) => {
   t.deepEqual(await stage.result(), ['charge', true])
 })
 
+test('a renamed step keeps its own result when another step has its former name (W6)', async (t) => {
+  const stage = await begun(async (ctx) => [
+    await ctx.step('pay', () => 'pay', { formerly: 'charge' }),
+    await ctx.step('charge', () => 'charge'),
+    await ctx.waitFor('go'),
+  ])
+  await stage.deploy()
+  await stage.during(stage.run.signal('go'))
+
+  t.deepEqual(await stage.result(), ['pay', 'charge', true])
+})
+
+test('a run continues when the result of an added step goes into the arguments of saved calls (W6)', async (t) => {
+  const rest = async (ctx: WorkflowContext<Flow>, ms: number) => [
+    await ctx.child('child', Child, { ms }),
+    await ctx.sleep('nap', ms),
+    await ctx.waitFor('go', { timeoutMs: 1_000 * ms }),
+  ]
+  const stage = await begun(
+    (ctx) => rest(ctx, 50),
+    async (_, input) => input,
+  )
+  await stage.deploy(async (ctx) => rest(ctx, (await ctx.step('settings', () => ({ ms: 70 }))).ms))
+  await stage.during(stage.run.signal('go'))
+
+  t.deepEqual(await stage.result(), [{ ms: 50 }, undefined, true])
+})
+
+slowTest('a loop over the stand-in for an added step ends (W6)', async (t) => {
+  const stage = await begun((ctx) => ctx.waitFor('go'))
+  let rounds = 0
+  await stage.deploy(async (ctx) => {
+    const items = (await ctx.step('items', () => [1, 2, 3])) ?? []
+    while (items.length && ++rounds < 1e7) items.splice(0, 2)
+    return ctx.waitFor('go')
+  })
+  await stage.during(stage.run.signal('go'))
+
+  t.is(await stage.result(), true)
+  t.true(rounds < 1e7)
+})
+
 test('an open undo continues after a step that was added in front of it (W4, W6)', async (t) => {
   const { calls, step } = recorder()
   const stage = await begun((ctx) => ctx.step('a', () => fail('no'), { ...ONCE, undo: never }))
@@ -854,6 +896,21 @@ test('a mistake fails its own run with a clear error, after the undo', async (t)
   t.is(await stage.during(stage.runs.run('good', -1)), 'fine')
   t.like(await t.throwsAsync(stage.runs.start('large', large)), { reason: 'limit' })
   await t.throwsAsync(stage.run.signal('go', Symbol()), { code: 'NOT_SERIALIZABLE' })
+})
+
+test('a step that uses ctx fails, also while its run passes results to the code', async (t) => {
+  const stage: Stage = await Stage.start(async (ctx) => {
+    const nap = ctx.sleep('nap', 1_000)
+    const misuse = () => nap.then(() => stage.system.yield()).then(() => ctx.sleep('inner', 1))
+    const outer = ctx.step('outer', misuse, ONCE)
+    await nap
+    await ctx.waitFor('go')
+    return outer
+  })
+  await stage.begin()
+  await stage.during(stage.run.signal('go'))
+
+  t.regex((await stage.error(t)).message, /step "outer" failed .* not by a step/)
 })
 
 slowTest('a run with the longest id starts 500 children, and stops 500 steps with long errors', async (t) => {
