@@ -5,6 +5,11 @@ import type { EntityContext } from '@troupe/data'
 
 /** The number of entities that hold a queue's jobs. It is part of the stored format: another one would strand jobs and split groups. */
 export const PARTITIONS = 8
+/** The hashes of these keys fall into different eighths, so each partition starts in its own shard, and a backlog causes no split. */
+export const PARTITION_KEYS: readonly string[] = /* @__PURE__ */ Array.from(
+  { length: PARTITIONS },
+  (_, i) => `queue:${i + 1} of 8`,
+)
 /** The most jobs that one turn adds, ends or wakes. Even with the longest ids and errors, such a turn is within the entity limits. */
 export const BATCH_JOBS = 100
 /** A priority is from `-MAX_PRIORITY` to `MAX_PRIORITY`. */

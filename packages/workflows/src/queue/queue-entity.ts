@@ -2,6 +2,7 @@ import { type Handlers, protocol } from '@troupe/core'
 import { type Entity, entity } from '@troupe/data'
 import {
   LIMITER_KEY,
+  PARTITION_KEYS,
   partitionOf,
   type QueueContext,
   type QueueMessages,
@@ -71,7 +72,7 @@ function schedule(ctx: QueueContext, { name }: Settings): Partial<Handlers<Queue
     due: () => {
       const template = state.schedule!.job
       const job = { ...template, id: `${template.id}@${new Date(ctx.alarms()[0]!.atMs).toISOString()}` }
-      const to = ctx.entity(protocol<QueueMessages>(`queue-${name}`), String(partitionOf(job)))
+      const to = ctx.entity(protocol<QueueMessages>(`queue-${name}`), PARTITION_KEYS[partitionOf(job)]!)
       ctx.tell(to, 'addScheduled', job)
     },
   }

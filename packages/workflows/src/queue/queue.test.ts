@@ -13,7 +13,7 @@ const DAY_MS = 86_400_000
 /** Nodes with the queue `jobs`. `runs` has each start of a handler of `work`. */
 async function start(options = {}, { nodes = ['a'], hasEngine = false } = {}) {
   const world = new World({ seed: 1, mode: 'fifo', turnLimitMs: 60_000 })
-  const [queues, systems, log, runs] = [{}, {}, [], []]
+  const [queues, stores, systems, log, runs] = [{}, {}, {}, [], []]
   for (const name of nodes)
     world.add(name, async (node) => {
       const engine = hasEngine ? node.outside(memoryEngine) : null
@@ -22,7 +22,7 @@ async function start(options = {}, { nodes = ['a'], hasEngine = false } = {}) {
         membership: { minMembers: Math.min(2, nodes.length), foundAfterMs: 100 },
         log: (level, _, line) => void (['warn', 'error'].includes(level) && log.push(line)),
       })
-      store(systems[name], hasEngine ? { engine } : { disk: node.disk })
+      stores[name] = store(systems[name], hasEngine ? { engine } : { disk: node.disk })
       queues[name] = queue(systems[name], 'jobs', { shards: 1, ...options })
     })
   await world.start()
@@ -31,7 +31,7 @@ async function start(options = {}, { nodes = ['a'], hasEngine = false } = {}) {
   const sleep = (ms, node = 'a') => new Promise((resolve) => systems[node].after(ms, resolve))
   const call = (method, ...args) => during(queues.a[method](...args))
   return {
-    ...{ world, queues, systems, log, runs, during, sleep, call },
+    ...{ world, queues, stores, systems, log, runs, during, sleep, call },
     add: (...jobs) => during(Promise.all(jobs.map(([payload, more]) => queues.a.add(payload, more)))),
     counts: async () => (await call('status')).counts,
     all: async (method) => {
@@ -143,6 +143,14 @@ slowTest('a queue spreads a bulk of jobs over its partitions, and holds more tha
     (await ran(1_000)).sort((a, b) => a - b),
     range(800),
   )
+})
+
+slowTest('each partition has its own shard, so a backlog moves no jobs', async (t) => {
+  const { add, world, stores, during } = await start({ shards: undefined, maxShardBytes: 10_000 })
+  await add(...range(800).map((i) => [i]))
+  await world.advance(20_000)
+
+  t.is((await during(stores.a.status())).keyspaces['queue-jobs'].shards, 8)
 })
 
 slowTest('a failing job backs off, becomes a dead letter, and runs again after retry (Q5)', async (t) => {

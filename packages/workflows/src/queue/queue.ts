@@ -21,6 +21,7 @@ import {
   KEPT_FAILURES,
   MAX_PRIORITY,
   type NewJob,
+  PARTITION_KEYS,
   PARTITIONS,
   partitionOf,
   type QueueMessages,
@@ -31,7 +32,7 @@ import {
 import { queueEntity } from './queue-entity.ts'
 import { type LocalQueue, type WorkContext, Worker, type WorkOptions } from './worker.ts'
 
-/** Use the same options on all nodes, except `disk` and `runsEntities`. */
+/** Use the same options on all nodes, except `disk` and `runsEntities`. `shards` defaults to 8, one for each partition. */
 export interface QueueOptions extends Omit<EntitiesOptions, 'name'> {
   /** A job becomes a dead letter after this many failed attempts. Default 3. */
   readonly attempts?: number | undefined
@@ -127,6 +128,7 @@ export function queue<T>(system: ActorSystem, name: string, options: QueueOption
     rateLimit = null,
     maxPartitionJobs = 250_000,
     maxPartitionBytes = 256 * 1024 * 1024,
+    shards = PARTITIONS,
     ...storage
   } = options
   checkOptions('backoff of queue', backoff, {
@@ -138,7 +140,7 @@ export function queue<T>(system: ActorSystem, name: string, options: QueueOption
   const { minMs = 1_000, maxMs = Math.max(minMs, 3_600_000) } = backoff
   const limits = { maxStalls, keepIdsMs, rateLimit, maxPartitionJobs, maxPartitionBytes }
   const settings: Settings = { name, attempts, backoff: { minMs, maxMs }, ...limits }
-  return new Queue(system, settings, entities(system, queueEntity(settings), storage))
+  return new Queue(system, settings, entities(system, queueEntity(settings), { ...storage, shards }))
 }
 
 /** A job queue of a cluster. Its asynchronous methods reject with {@link AskError} if a partition is unreachable. */
@@ -159,7 +161,7 @@ export class Queue<T> {
     const attempts = { completed: 0, failed: 0, sumMs: 0 }
     this.name = name
     this.#local = { system, settings, entities, workers, attempts }
-    this.#partitions = Array.from({ length: PARTITIONS }, (_, i) => entities.get(String(i)))
+    this.#partitions = PARTITION_KEYS.map((key) => entities.get(key))
     // Processes that add only a few jobs must not all fill the first partition.
     this.#next = hash32(system.uid) % PARTITIONS
     system.onStop('actors-stopped', `jobs of queue "${name}"`, () => {

@@ -9,7 +9,7 @@ import {
   LIMITER_KEY,
   NO_JOB,
   type Outcome,
-  PARTITIONS,
+  PARTITION_KEYS,
   type QueueMessages,
   RESERVED_MS,
   type Settings,
@@ -134,7 +134,7 @@ export class Worker {
     this.#concurrency = options.concurrency ?? 1
     this.#timeoutMs = options.timeoutMs ?? 600_000
     this.#leaseMs = options.leaseMs ?? 30_000
-    this.#links = new Set(Array.from({ length: PARTITIONS }, (_, i) => new Link(queue.entities.get(String(i)))))
+    this.#links = new Set(PARTITION_KEYS.map((key) => new Link(queue.entities.get(key))))
     for (const link of this.#links) this.#follow(link)
     queue.workers.add(this)
     this.#dispatchSoon()
