@@ -33,6 +33,8 @@ export class Life {
   #turn: Turn | null = null
   /** Whether code outside of handlers may have changed the state since the last commit. */
   isUnchecked = false
+  /** Whether a handler still runs although the entity has moved or its node stops. Its caller retries, or gets an error. */
+  #isInterrupted = false
   /** Few incarnations need these. */
   #background: Background | null = null
   #replies: Replies | null = null
@@ -94,7 +96,7 @@ export class Life {
       const { path, shard } = this.activation
       const why =
         'the entity has restarted, moved or been evicted; do background work in ctx.task, and stop when its signal aborts'
-      shard.region.warn(`${what} of ${path} has no effect: ${why}`, what)
+      if (!this.#isInterrupted) shard.region.warn(`${what} of ${path} has no effect: ${why}`, what)
       return new Turn()
     }
     this.#turn ??= new Turn()
@@ -233,6 +235,7 @@ export class Life {
   }
 
   #commit(result: unknown, isShared = false, isReadOnly = false): void {
+    this.#isInterrupted = false
     // The actor was restarted or has stopped while the handler waited.
     if (this.phase === 'over') return
     const { message, activation, runner } = this
@@ -269,6 +272,7 @@ export class Life {
    * supervision
    */
   #abort(error: unknown, origin: Origin | null): never {
+    this.#isInterrupted = false
     if (this.phase === 'over') throw error
     const { activation, runner } = this
     const { region } = activation.shard
@@ -312,6 +316,7 @@ export class Life {
     const { region, isOver } = activation.shard
     if (this.phase === 'idle' && (this.#turn?.hasEffects === true || (this.isUnchecked && this.hasChanges())))
       region.warn(`${activation.path} stopped or moved before the latest changes of a task were saved`, 'task')
+    this.#isInterrupted = this.isRunning && failure === null && (isOver || region.isStopping)
     this.phase = 'over'
     this.message = null
     this.#turn = null

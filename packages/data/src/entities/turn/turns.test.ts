@@ -234,6 +234,30 @@ test('an effect after the end of an incarnation is a warning with the key (E8)',
   t.regex(cluster.log.join(), /ctx.alarm of \/entities\/cell\/x has no effect.*ctx.task/)
 })
 
+slowTest('a handler that a failover interrupts gets no warning for its effects, because it runs again', async (t) => {
+  const ended: string[] = []
+  let owner = ''
+  const cell = (ctx, node) => ({
+    add: () => {},
+    slow: async () => {
+      owner ||= node
+      if (node === owner) await cluster.world.sleep(9_000)
+      ctx.alarm('add', { afterMs: 1 })
+      ended.push(node)
+    },
+  })
+  const cluster = await EntityCluster.start({ cell }, { nodes: ['a', 'b', 'c'] })
+  const asked = cluster.send('x', 'slow')
+  await cluster.world.advance(500)
+  cluster.world.pause(owner)
+  await cluster.world.advance(6_000)
+  cluster.world.resume(owner)
+  await cluster.world.advance(3_000)
+  t.is(await cluster.during(asked), undefined)
+  t.is(ended.length, 2)
+  t.notRegex(cluster.log.join(), /has no effect/)
+})
+
 test('a second ctx.state and an object of a class are warnings, and an array is an error (E8)', async (t) => {
   class Money {
     cents = 0
