@@ -2,6 +2,7 @@
 import { hash32, TroupeError } from '@troupe/core'
 import type { QueueTotals } from '@troupe/core/internal'
 import type { EntityContext } from '@troupe/data'
+import type { Backoff } from '../options.ts'
 
 /** The number of entities that hold a queue's jobs. It is part of the stored format: another one would strand jobs and split groups. */
 export const PARTITIONS = 8
@@ -26,7 +27,7 @@ export const SCHEDULE_PREFIX = 'schedule/'
 export interface Settings {
   readonly name: string
   readonly attempts: number
-  readonly backoff: { readonly minMs: number; readonly maxMs: number }
+  readonly backoff: Backoff
   readonly maxStalls: number
   readonly keepIdsMs: number
   readonly rateLimit: { readonly max: number; readonly perMs: number } | null

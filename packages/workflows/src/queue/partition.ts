@@ -1,6 +1,7 @@
 import type { Handlers } from '@troupe/core'
 import type { QueueTotals } from '@troupe/core/internal'
 import { query } from '@troupe/data'
+import { backoffMs } from '../options.ts'
 import { JobStore, keyOf, type StoredJob, type Totals } from './job-store.ts'
 import {
   type Added,
@@ -152,7 +153,7 @@ export function partition(ctx: QueueContext, settings: Settings): Handlers<Parti
   }
 
   function fail(job: StoredJob, error: string): Promise<void> {
-    const delayMs = Math.min(backoff.maxMs, backoff.minMs * 2 ** job.failures)
+    const delayMs = backoffMs(backoff, job.failures)
     return requeue(job, error, ++job.failures < attempts ? delayMs : null)
   }
 

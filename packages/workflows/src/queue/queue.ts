@@ -6,12 +6,12 @@ import {
   hash32,
   InvalidOptionError,
   is,
-  type OptionCheck,
   requireOptions,
 } from '@troupe/core'
 import { type QueueTotals, statusParts } from '@troupe/core/internal'
 import { type Entities, type EntitiesOptions, type EntityRef, entities, KeyspaceLimitError } from '@troupe/data'
-import { codec, encodeData, STORAGE_OPTIONS } from '../storage.ts'
+import { codec, encodeData } from '../codec.ts'
+import { type Backoff, checkBackoff, isText, MAX_DELAY_MS, STORAGE_OPTIONS } from '../options.ts'
 import {
   type Added,
   BATCH_JOBS,
@@ -37,7 +37,7 @@ export interface QueueOptions extends Omit<EntitiesOptions, 'name'> {
   /** A job becomes a dead letter after this many failed attempts. Default 3. */
   readonly attempts?: number | undefined
   /** The delay after a failure doubles from `minMs` (default 1,000) up to `maxMs` (default one hour). */
-  readonly backoff?: { readonly minMs?: number | undefined; readonly maxMs?: number | undefined } | undefined
+  readonly backoff?: Backoff | undefined
   /** A job becomes a dead letter if it loses its worker more often. Default 3. */
   readonly maxStalls?: number | undefined
   /** How long the `id` of a completed job still prevents a duplicate. Default 24 hours. */
@@ -80,25 +80,19 @@ interface Batch {
 
 const MAX_PAYLOAD_BYTES = 256 * 1024
 const BATCH_BYTES = 1024 * 1024
-/** A hundred years. */
-const MAX_MS = 36_525 * 86_400_000
 /** Long enough for a failover, or for the other nodes of a new cluster. */
 const PATIENT = { timeoutMs: 60_000 } as const
 
-const isText =
-  (maxLength: number): OptionCheck =>
-  (value) =>
-    is.string(value) === null && String(value).length <= maxLength ? null : `a string of 1 to ${maxLength} characters`
 const ID = { id: isText(128) }
 const PLACE = { group: isText(120), priority: is.integer(-MAX_PRIORITY, MAX_PRIORITY) }
-const ADD = { ...ID, ...PLACE, delayMs: is.number(0, MAX_MS) }
+const ADD = { ...ID, ...PLACE, delayMs: is.number(0, MAX_DELAY_MS) }
 /** Leaves room for the time in the ids of its jobs. */
 const SCHEDULE_ID = { id: isText(100) }
 const OWN_OPTIONS = {
   attempts: is.integer(1),
   backoff: is.object,
   maxStalls: is.integer(0),
-  keepIdsMs: is.number(0, MAX_MS),
+  keepIdsMs: is.number(0, MAX_DELAY_MS),
   rateLimit: is.object,
   maxPartitionJobs: is.integer(1),
   maxPartitionBytes: is.integer(1),
@@ -131,15 +125,11 @@ export function queue<T>(system: ActorSystem, name: string, options: QueueOption
     shards = PARTITIONS,
     ...storage
   } = options
-  checkOptions('backoff of queue', backoff, {
-    minMs: is.number(1, MAX_MS),
-    maxMs: is.number(backoff.minMs ?? 1, MAX_MS),
-  })
+  checkBackoff('queue', backoff)
   if (rateLimit !== null)
-    requireOptions('rateLimit of queue', rateLimit, { max: is.integer(1), perMs: is.number(1, MAX_MS) })
-  const { minMs = 1_000, maxMs = Math.max(minMs, 3_600_000) } = backoff
+    requireOptions('rateLimit of queue', rateLimit, { max: is.integer(1), perMs: is.number(1, MAX_DELAY_MS) })
   const limits = { maxStalls, keepIdsMs, rateLimit, maxPartitionJobs, maxPartitionBytes }
-  const settings: Settings = { name, attempts, backoff: { minMs, maxMs }, ...limits }
+  const settings: Settings = { name, attempts, backoff, ...limits }
   return new Queue(system, settings, entities(system, queueEntity(settings), { ...storage, shards }))
 }
 

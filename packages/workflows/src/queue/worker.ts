@@ -1,6 +1,7 @@
-import { type ActorSystem, type Cancellable, checkOptions, DataCodec, InvalidOptionError, is } from '@troupe/core'
+import { type ActorSystem, type Cancellable, checkOptions, InvalidOptionError, is } from '@troupe/core'
 import { textsOf, toError, warnLimited } from '@troupe/core/internal'
 import type { Entities, EntityRef } from '@troupe/data'
+import { codec } from '../codec.ts'
 import {
   BATCH_JOBS,
   type Exchanged,
@@ -98,7 +99,6 @@ export class Worker {
   readonly #concurrency: number
   readonly #timeoutMs: number
   readonly #leaseMs: number
-  readonly #codec = new DataCodec()
   /** The link that has waited longest for slots is first. */
   readonly #links: Set<Link>
   /** The runs whose handler has not been called. They wait for the rate limit, if there is one. */
@@ -351,7 +351,7 @@ export class Worker {
         },
       }
       // Resolving with the handler's promise would ignore the timeout.
-      Promise.resolve(this.#handler(this.#codec.decode(job.payload) as never, context)).then(resolve, reject)
+      Promise.resolve(this.#handler(codec.decode(job.payload) as never, context)).then(resolve, reject)
     }).then(() => null, toError)
     run.timer?.cancel()
     // An attempt whose lease has ended has already counted as a stall.

@@ -1,14 +1,13 @@
 import type { ActorSystem } from '@troupe/core'
 import { onAbort, toError, warnLimited } from '@troupe/core/internal'
 import type { JobContext } from '@troupe/data'
+import { backoffMs } from '../options.ts'
 import { type RunError, thrownError } from './errors.ts'
 import { type Entry, encode } from './history.ts'
 import type { StepContext, StepOptions } from './workflow.ts'
 
 export const ATTEMPTS = 5
 const TIMEOUT_MS = 10 * 60_000
-const MIN_BACKOFF_MS = 1_000
-const MAX_BACKOFF_MS = 60 * 60_000
 
 /** The end of an attempt. `retryMs` is the delay before the next one; null if there is none. */
 export type Attempted = { readonly value: Uint8Array } | { readonly error: RunError; readonly retryMs: number | null }
@@ -28,7 +27,7 @@ export async function attempt(
   abort: AbortController,
   job: JobContext,
 ): Promise<Attempted> {
-  const { timeoutMs = TIMEOUT_MS, attempts = ATTEMPTS, backoff = {}, retryIf } = options
+  const { timeoutMs = TIMEOUT_MS, attempts = ATTEMPTS, backoff, retryIf } = options
   let giveUp: (reason: unknown) => void
   const timer = system.after(timeoutMs, () =>
     giveUp(new DOMException(`it took more than ${timeoutMs} ms (timeoutMs)`, 'TimeoutError')),
@@ -57,10 +56,9 @@ export async function attempt(
     const error = thrownError(thrown, `${subject} failed in attempt ${failures + 1}: `, name)
     if (abort.signal.reason?.name !== 'AbortError' && !job.signal.aborted)
       warnLimited(system, `${run}: ${error.message}`, toError(thrown), subject)
-    const { minMs = MIN_BACKOFF_MS, maxMs = Math.max(minMs, MAX_BACKOFF_MS) } = backoff
     try {
       if (kind === 'undo' || (failures + 1 < attempts && (retryIf?.(toError(thrown)) ?? true)))
-        return { error, retryMs: Math.min(maxMs, minMs * 2 ** failures) }
+        return { error, retryMs: backoffMs(backoff, failures) }
     } catch (mistake) {
       system.log.error(`${run}: retryIf of ${subject} threw an error, so the step is not retried`, mistake)
     }

@@ -1,5 +1,5 @@
 import type { EntityRows } from '@troupe/data'
-import { codec, encodeData } from '../storage.ts'
+import { codec, encodeData } from '../codec.ts'
 import { type RunError, runError, WorkflowError } from './errors.ts'
 
 const MAX_ENTRIES = 10_000

@@ -1,15 +1,25 @@
-import { type ActorSystem, checkOptions, extension, InvalidOptionError, is, requireOptions } from '@troupe/core'
+import {
+  type ActorSystem,
+  checkOptions,
+  extension,
+  InvalidOptionError,
+  is,
+  type OptionCheck,
+  requireOptions,
+} from '@troupe/core'
 import { toError } from '@troupe/core/internal'
+import { checkBackoff, isText } from '../options.ts'
 import { type RunError, runError, thrownError, WorkflowError } from './errors.ts'
 import { type Entry, encode, type History } from './history.ts'
 import type { StepContext, StepOptions, WorkflowContext } from './workflow.ts'
 
-const MAX_NAME_LENGTH = 80
 const MAX_MS = Number.MAX_SAFE_INTEGER
 /** A rehearsal gives up after this many added steps in a row, because a loop may wait for their results. */
 const MAX_REHEARSED = 100
 /** A stand-in throws after this many reads, because a loop such as `while (list.length)` would never end. */
 const MAX_STAND_IN_READS = 1_000_000
+
+export const isName: OptionCheck = isText(80)
 
 const STEP_OPTIONS = {
   attempts: (value: unknown) => (value === Number.POSITIVE_INFINITY ? null : is.integer(1)(value)),
@@ -20,7 +30,7 @@ const STEP_OPTIONS = {
   formerly: isName,
 } as const
 
-/** Two consecutive yields. Only promise reactions run between them: no timer and no I/O callback, and so no running step. */
+/** Two consecutive yields. Only promise reactions run between them, so no timer or I/O callback can wake a step there. */
 interface Window {
   readonly opened: Promise<void>
   readonly closed: Promise<unknown>
@@ -246,8 +256,10 @@ export class Replay {
 
   /** @param prepare checks and encodes the arguments. A rehearsal skips it, because the arguments may contain stand-ins */
   #call(name: string, operation: Operation, prepare: (operation: Operation) => void): Promise<never> {
-    if (!this.#isRunning)
-      throw new InvalidOptionError('workflow', 'step', 'called by the workflow itself, not by a step or a timer', name)
+    if (!this.#isRunning) {
+      const wayOut = 'use ctx only in the workflow function, and await only its promises there'
+      throw new WorkflowError(runError('failed', `"${name}" was called by a step or a timer; ${wayOut}`))
+    }
     const promise = new Promise<unknown>((resolve, reject) => {
       const wayOut = 'in a loop, add a counter to the name, or to the option "name" of waitFor'
       if (this.calls.has(name)) return this.fail(runError('failed', `two calls have the name "${name}"; ${wayOut}`))
@@ -297,18 +309,9 @@ export function describe({ kind, target }: Pick<Entry, 'kind' | 'target'>): stri
   return target === null ? `a ${kind}` : `a ${kind} of "${target}"`
 }
 
-export function isName(name: unknown, maxLength: number = MAX_NAME_LENGTH): string | null {
-  const isValid = is.string(name) === null && String(name).length <= maxLength && !/\p{Surrogate}/u.test(String(name))
-  return isValid ? null : `a string of 1 to ${maxLength} characters`
-}
-
 function checkStepOptions(where: string, options: StepOptions<never>): void {
   checkOptions(where, options, STEP_OPTIONS)
-  const { backoff } = options
-  checkOptions(`backoff of ${where}`, backoff, {
-    minMs: is.number(1, MAX_MS),
-    maxMs: is.number(backoff?.minMs ?? 1, MAX_MS),
-  })
+  checkBackoff(where, options.backoff)
 }
 
 function orTrue(payload: unknown): unknown {

@@ -23,8 +23,8 @@ const MAX_PENDING = 10
 /** Maps each byte to a distinct character, so that an input can be hashed as a string. */
 const latin1 = /* @__PURE__ */ new TextDecoder('latin1')
 
-/** Numbers the runs of all workflows that start on a node. */
-const starts = /* @__PURE__ */ extension('workflow-starts', () => ({ count: 0 }))
+/** The protocol ids of a node's workflows, and the number of runs that have started on it. */
+const local = /* @__PURE__ */ extension('workflows', () => ({ ids: new Set<string>(), starts: 0 }))
 
 /** The parts that all runs of one workflow share on a node. */
 export interface RunHost extends Pick<Program, 'system' | 'version' | 'code'> {
@@ -36,6 +36,7 @@ export interface RunHost extends Pick<Program, 'system' | 'version' | 'code'> {
 
 /** Defines the entity that has one run per key. */
 export function runEntity(host: RunHost): Entity<RunMessages> {
+  host.system.extension(local).ids.add(host.id)
   return entity(protocol<RunMessages>(host.id), (ctx) => new Run(ctx, host).handlers(), {
     index: { status: ({ status }: RunState) => status },
   })
@@ -142,7 +143,7 @@ class Run {
   #start(value: Uint8Array, parent: RunState['parent']): Promise<boolean> {
     const { system, version, counts } = this.#host
     const startedMs = this.#nowMs
-    const uid = system.uid + (system.extension(starts).count++).toString(36)
+    const uid = system.uid + (system.extension(local).starts++).toString(36)
     counts.started++
     Object.assign(this.#state, { status: 'running', uid, version, parent, startedMs })
     return this.#turn((history) =>
@@ -311,7 +312,7 @@ class Run {
     return canContinue
   }
 
-  /** @throws {WorkflowError | InvalidOptionError} before any effect */
+  /** @throws {Error} before any effect, if the history is full or the child is no workflow */
   #startCall({ kind, name, target, after, options, time, input }: Call, isLate: boolean): Entry {
     const [ctx, history, { uid, round }] = [this.#ctx, this.#history, this.#state]
     const refusal = history.refusalOfEntry(kind)
@@ -335,11 +336,10 @@ class Run {
   }
 
   #runOf(workflow: string, id: string): EntityRef<RunMessages> {
-    try {
-      return this.#ctx.entity(protocol<RunMessages>(workflow), id)
-    } catch (cause) {
-      throw new Error(`this node has not called workflows(...) for "${workflow}"`, { cause })
-    }
+    // Any other type of entity would never report an end, so its parent could not even be cancelled.
+    if (!this.#host.system.extension(local).ids.has(workflow))
+      throw new Error(`this node has not called workflows(...) for "${workflow}"`)
+    return this.#ctx.entity(protocol<RunMessages>(workflow), id)
   }
 
   #takeSignal(wait: Entry): boolean {

@@ -7,6 +7,7 @@ import {
   type Reply,
   requireOptions,
 } from '@troupe/core'
+import type { Backoff } from '../options.ts'
 
 /** The protocol of a workflow: `run` has the types of its input and result, and every other member is a signal. */
 export interface WorkflowShape {
@@ -41,7 +42,7 @@ export interface WorkflowContext<P> {
     signal: K,
     options?: { readonly timeoutMs?: number; readonly name?: string },
   ): Promise<Signalled<Payload<P, K>[0]> | null>
-  /** Runs another workflow, which every node must have joined. @returns its result; rejects with a `WorkflowError` */
+  /** Runs another workflow. Every node must have called `workflows` for it. @returns its result; rejects with a `WorkflowError` */
   child<Q extends WorkflowShape>(
     name: string,
     protocol: Protocol<Q>,
@@ -63,7 +64,7 @@ export interface StepOptions<T> {
   /** The step fails after this many failed attempts, which may be `Infinity`. Default 5. */
   readonly attempts?: number
   /** The delay after a failure doubles from `minMs` (default 1,000) up to `maxMs` (default one hour). */
-  readonly backoff?: { readonly minMs?: number; readonly maxMs?: number }
+  readonly backoff?: Backoff
   /** An attempt fails after this time. Default 10 minutes. */
   readonly timeoutMs?: number
   /** Whether an error may be retried. Default: every error. */
@@ -88,7 +89,7 @@ export interface Workflow<P extends WorkflowShape> {
 
 /**
  * Defines a workflow: an async function that survives crashes. The function is replayed with the saved results of its steps, so all
- * I/O, clocks and random numbers belong into steps.
+ * I/O, clocks and random numbers belong in steps.
  *
  * @param options `version` is an increasing integer, by default 1. A run keeps the version that it started with, as `ctx.version`
  * @throws {InvalidOptionError | UnknownOptionError}

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { type ActorSystem, createSystem, protocol } from '@troupe/core'
-import { type Entities, memoryEngine, store } from '@troupe/data'
+import { type Entities, entities, entity, memoryEngine, store } from '@troupe/data'
 import { manualRuntime, type SimulatedNode, World, within } from '@troupe/testkit'
 import test, { type ExecutionContext } from 'ava'
 import { slowTest, times } from '../../../../scripts/testing/slow-suite.ts'
@@ -864,6 +864,7 @@ test('a step accepts Infinity for its attempts and its timeout', async (t) => {
 
 test('a mistake fails its own run with a clear error, after the undo', async (t) => {
   const large = new Uint8Array(600_000)
+  const Plain = protocol<Flow>('plain')
   const mistakes: [RegExp, Code][] = [
     [/two calls have the name "a"/, (ctx) => ctx.step('a', () => {}).catch(() => 'caught')],
     [/two calls have the name "go".*"name" of waitFor/, (ctx) => Promise.all([ctx.waitFor('go'), ctx.waitFor('go')])],
@@ -873,13 +874,14 @@ test('a mistake fails its own run with a clear error, after the undo', async (t)
     [/the result has 600005 bytes/, async () => large],
     [/step "s" cannot start: its input has/, (ctx) => ctx.child('s', Flow, large)],
     [/step "s" cannot start: this node has not called workflows\(...\) for "child"/, (ctx) => ctx.child('s', Child, 1)],
+    [/has not called workflows\(...\) for "plain"/, (ctx) => ctx.child('s', Plain, 1)],
     [/step "s" cannot start: .*did you mean "attempts"/, (ctx) => ctx.step('s', () => {}, { attemps: 1 } as object)],
     [/step "s" cannot start: .*got NaN/, (ctx) => ctx.sleep('s', new Date('no date'))],
     [
       /step "s" failed in attempt 1: it took more than 50 ms/,
       (ctx) => ctx.step('s', never, { ...ONCE, timeoutMs: 50 }),
     ],
-    [/not by a step/, (ctx) => ctx.step('s', () => ctx.sleep('inner', 1), ONCE)],
+    [/"inner" was called by a step or a timer/, (ctx) => ctx.step('s', () => ctx.sleep('inner', 1), ONCE)],
     [/awaits something other than a step/, never],
     [/thrown: null/, () => Promise.reject(null)],
     [/x$/, async () => fail(`${'x'.repeat(999)}😀`)],
@@ -889,6 +891,11 @@ test('a mistake fails its own run with a clear error, after the undo', async (t)
     await ctx.step('a', () => {}, { undo: () => undone.add(ctx.key) })
     return mistakes[Number(input)]?.[1](ctx, input) ?? 'fine'
   })
+  entities(
+    stage.system,
+    entity(Plain, () => ({ run: () => {}, go: () => {} })),
+    { shards: 1 },
+  )
 
   for (const [i, [message]] of mistakes.entries())
     await t.throwsAsync(stage.during(stage.runs.run(String(i), i)), { instanceOf: WorkflowError, message })
@@ -910,7 +917,7 @@ test('a step that uses ctx fails, also while its run passes results to the code'
   await stage.begin()
   await stage.during(stage.run.signal('go'))
 
-  t.regex((await stage.error(t)).message, /step "outer" failed .* not by a step/)
+  t.regex((await stage.error(t)).message, /step "outer" failed .* "inner" was called by a step/)
 })
 
 slowTest('a run with the longest id starts 500 children, and stops 500 steps with long errors', async (t) => {

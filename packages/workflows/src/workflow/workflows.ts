@@ -17,7 +17,7 @@ import {
   entities,
   type Live,
 } from '@troupe/data'
-import { STORAGE_OPTIONS } from '../storage.ts'
+import { isText, STORAGE_OPTIONS } from '../options.ts'
 import { type RunError, runError, WorkflowError } from './errors.ts'
 import { decode, encode, type HistoryEntry } from './history.ts'
 import { infoOf, POLL_MS, type RunInfo, type RunMessages, type RunState, type RunStatus, STATUSES } from './messages.ts'
@@ -28,9 +28,9 @@ import type { Result, SignalName, Workflow, WorkflowShape } from './workflow.ts'
 const KEEP_MS = 7 * 24 * 3_600_000
 /** Most runs are either busy, or wait for a long time. */
 const IDLE_MS = 5_000
-const MAX_ID_LENGTH = 128
 const SHOWN_RUNS = 50
 const SHOWN_ENTRIES = 500
+const SIGNAL_OPTIONS = { id: isText(128) }
 const WAIT_OPTIONS = {
   timeoutMs: is.number(0, Number.POSITIVE_INFINITY),
   signal: is.objectWith('an AbortSignal', 'addEventListener'),
@@ -122,7 +122,7 @@ export class Workflows<P extends WorkflowShape> {
   }
 }
 
-/** Reaches one run, from any node. */
+/** A handle to one run, which works on any node. */
 export class WorkflowRun<P extends WorkflowShape> {
   readonly #system: ActorSystem
   readonly #ref: EntityRef<RunMessages>
@@ -181,7 +181,7 @@ export class WorkflowRun<P extends WorkflowShape> {
     ...[payload, options]: [...payload: Payload<P, K>, options?: EntityAskOptions]
   ): Promise<void> {
     const { id, ...waiting } = (options ?? {}) as EntityAskOptions
-    requireOptions('signal', { name, id }, { name: isName }, { id: (one) => isName(one, MAX_ID_LENGTH) })
+    requireOptions('signal', { name, id }, { name: isName }, SIGNAL_OPTIONS)
     const signal = { name, payload: encode(`the signal "${name}"`, payload), id: id ?? null }
     const refusal = await this.#ref.ask('$signal', signal, waiting)
     if (refusal !== null) throw this.#error(refusal)
@@ -193,7 +193,7 @@ export class WorkflowRun<P extends WorkflowShape> {
     return this.#ref.ask('$cancel', reason, options)
   }
 
-  /** Continues a failed, cancelled or blocked run. @returns false for any other */
+  /** Continues a failed, cancelled or blocked run. @returns false for any other run */
   retry(options?: AskOptions): Promise<boolean> {
     return this.#ref.ask('$retry', undefined, options)
   }
@@ -203,7 +203,7 @@ export class WorkflowRun<P extends WorkflowShape> {
   }
 }
 
-/** Answers a console: with the timeline of the run `id`, or else with the first runs of a `status` and a `prefix`. */
+/** Answers the dashboard with the timeline of the run `id`. Without an `id`, lists the first runs with a `status` and a `prefix`. */
 async function inspect<P extends WorkflowShape>(
   system: ActorSystem,
   all: Workflows<P>,

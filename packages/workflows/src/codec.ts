@@ -1,0 +1,14 @@
+import { DataCodec, NotSerializableError } from '@troupe/core'
+
+export const codec: DataCodec = /* @__PURE__ */ new DataCodec()
+
+/** @param subject names the value in the error @throws {NotSerializableError} */
+export function encodeData(subject: string, value: unknown): Uint8Array {
+  try {
+    return codec.encode(value)
+  } catch (error) {
+    if (error instanceof NotSerializableError)
+      error.message = error.message.replace(/^message "data"/, () => subject).replace(' and refs only', ' only')
+    throw error
+  }
+}

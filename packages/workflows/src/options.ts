@@ -1,0 +1,38 @@
+// The options that workflows and queues have in common.
+import { checkOptions, is, type OptionCheck } from '@troupe/core'
+import type { EntitiesOptions } from '@troupe/data'
+
+/** A hundred years. */
+export const MAX_DELAY_MS: number = 36_525 * 86_400_000
+
+/** The options that workflows and queues pass to `entities`, which checks their values. */
+export const STORAGE_OPTIONS: Record<keyof Omit<EntitiesOptions, 'name'>, OptionCheck> = {
+  ...{ disk: is.anything, copies: is.anything, rows: is.anything, replaceAfterMs: is.anything, reads: is.anything },
+  ...{ runsEntities: is.anything, shards: is.anything, maxShardBytes: is.anything, spread: is.anything },
+  ...{ idleMs: is.anything, maxActive: is.anything },
+}
+
+export interface Backoff {
+  readonly minMs?: number | undefined
+  readonly maxMs?: number | undefined
+}
+
+/** @throws {InvalidOptionError | UnknownOptionError} */
+export function checkBackoff(where: string, backoff: Backoff | undefined): void {
+  if (backoff === undefined) return
+  checkOptions(`backoff of ${where}`, backoff, {
+    minMs: is.number(1, MAX_DELAY_MS),
+    maxMs: is.number(backoff.minMs ?? 1, MAX_DELAY_MS),
+  })
+}
+
+/** The delay after a failed attempt. @param failures the number of earlier failures */
+export function backoffMs(backoff: Backoff | undefined, failures: number): number {
+  const { minMs = 1_000, maxMs = Math.max(minMs, 3_600_000) } = backoff ?? {}
+  return Math.min(maxMs, minMs * 2 ** failures)
+}
+
+export function isText(maxLength: number): OptionCheck {
+  const expected = `a string of 1 to ${maxLength} characters`
+  return (value) => (is.string(value) === null && String(value).length <= maxLength ? null : expected)
+}
