@@ -67,6 +67,8 @@ class Link {
   priority: number = Number.NEGATIVE_INFINITY
   /** The most urgent priority that was announced during the current exchange, whose answer may be older. */
   announced: number = NO_JOB
+  /** Whether the partition had more jobs than the last request for jobs took. */
+  hasBacklog = false
   isBusy = false
   /** Whether an exchange is needed even without outcomes or free slots. */
   isDue = true
@@ -229,7 +231,9 @@ export class Worker {
     let givers = idle.filter(canGive).length
     let free = priority === Number.NEGATIVE_INFINITY ? 0 : this.#freeSlots()
     for (const link of idle) {
-      const wanted = canGive(link) ? Math.ceil(free / givers--) : 0
+      const share = canGive(link) ? Math.ceil(free / givers--) : 0
+      // Each exchange is a write, so partitions with a backlog take turns instead of sharing the slots.
+      const wanted = share > 0 && link.hasBacklog ? Math.max(share, Math.min(free, BATCH_JOBS)) : share
       free -= wanted
       if (wanted > 0 || link.isDue || link.outcomes.length > 0) void this.#exchange(link, wanted, priority)
     }
@@ -266,6 +270,7 @@ export class Worker {
     await link.ref.ask('exchange', { worker: this.#id, leaseMs, outcomes, held, wanted, priority }).then(
       (answer) => {
         link.outcomes.splice(0, outcomes.length)
+        if (wanted > 0) link.hasBacklog = answer.priority !== NO_JOB
         this.#receive(link, answer, held.length, untilMs)
         resume()
       },
