@@ -43,7 +43,7 @@ export function thrownError(thrown: unknown, prefix = '', step: string | null = 
   const cause = !isOwn ? { name, message, code } : thrown.cause === undefined ? null : textsOf(thrown.cause)
   return {
     reason: isOwn && thrown.reason === 'limit' ? 'limit' : 'failed',
-    message: cut(prefix + message),
+    message: cut(prefix + message + (isOwn ? '' : detailOf(thrown, message))),
     step: step ?? (isOwn ? thrown.step : null),
     cause: cause && {
       name: cut(cause.name, MAX_NAME_BYTES),
@@ -51,6 +51,14 @@ export function thrownError(thrown: unknown, prefix = '', step: string | null = 
       code: cause.code && cut(cause.code, MAX_NAME_BYTES),
     },
   }
+}
+
+/** The text of an error's own cause. `fetch`, for example, reports only "fetch failed" in its message. */
+function detailOf(thrown: unknown, message: string): string {
+  if (!(thrown instanceof Error && thrown.cause instanceof Error)) return ''
+  const cause = textsOf(thrown.cause)
+  const detail = cause.message || cause.code
+  return detail === null || message.includes(detail) ? '' : ` (${detail})`
 }
 
 /** Shortens a string to its first whole characters that fit in `maxBytes` of UTF-8. */

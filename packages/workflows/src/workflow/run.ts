@@ -282,11 +282,25 @@ class Run {
       if (state.error !== null) return this.#undo(replay)
       if (outcome !== null && 'result' in outcome) return this.#complete(outcome.result, replay)
     } while (this.#startCalls(replay))
+    return this.#obstacle(replay)
+  }
+
+  /** @returns the error that blocks a run whose code agrees with its history */
+  #obstacle({ fresh: [next] }: Replay): RunError | null {
+    if (next !== undefined && this.#lacksWorkflow(next)) {
+      const why = `this node has not called workflows(...) for "${next.target}"`
+      return runError('blocked', `child "${next.name}" cannot start: ${why}`, next.name)
+    }
     // An added sleep or wait could delay the undo for months, so the run reports it.
-    const delay = state.error && [...history.open].find(({ kind }) => kind === 'sleep' || kind === 'wait')
+    const delay = this.#state.error && [...this.#history.open].find(({ kind }) => kind === 'sleep' || kind === 'wait')
     if (delay == null) return null
     const why = `the undo waits for "${delay.name}", ${describe(delay)} that newer code has added`
     return runError('blocked', `${why}; guard that call with ctx.version`, delay.name)
+  }
+
+  /** A node that is starting may resume a parent before it has the workflow of the child. */
+  #lacksWorkflow({ kind, target }: Call): boolean {
+    return kind === 'child' && !this.#host.system.extension(local).ids.has(target!)
   }
 
   /** @returns whether the code can continue in this turn */
@@ -295,7 +309,7 @@ class Run {
     const isLate = replay.missing(false) !== undefined
     let canContinue = false
     for (const call of replay.fresh) {
-      if (history.open.size >= MAX_OPEN) break
+      if (history.open.size >= MAX_OPEN || this.#lacksWorkflow(call)) break
       if (this.#startedBytes > MAX_STARTED_BYTES) {
         this.#ctx.alarm('$advance', { afterMs: 0 })
         break
@@ -312,7 +326,7 @@ class Run {
     return canContinue
   }
 
-  /** @throws {Error} before any effect, if the history is full or the child is no workflow */
+  /** @throws {WorkflowError} before any effect, if the history is full */
   #startCall({ kind, name, target, after, options, time, input }: Call, isLate: boolean): Entry {
     const [ctx, history, { uid, round }] = [this.#ctx, this.#history, this.#state]
     const refusal = history.refusalOfEntry(kind)
@@ -336,9 +350,6 @@ class Run {
   }
 
   #runOf(workflow: string, id: string): EntityRef<RunMessages> {
-    // Any other type of entity would never report an end, so its parent could not even be cancelled.
-    if (!this.#host.system.extension(local).ids.has(workflow))
-      throw new Error(`this node has not called workflows(...) for "${workflow}"`)
     return this.#ctx.entity(protocol<RunMessages>(workflow), id)
   }
 

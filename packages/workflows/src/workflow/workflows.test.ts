@@ -370,6 +370,28 @@ test('children run in parallel, and a failed one cancels the others before the p
   t.deepEqual(calls, ['parent', 'child', 'undo child', 'undo first 42', 'undo parent'])
 })
 
+test('a parent is blocked until its node has called workflows for the child', async (t) => {
+  const { calls, step } = recorder()
+  const Plain = protocol<Flow>('plain')
+  const stage = await Stage.start(async (ctx) => [
+    await step(ctx, 'a'),
+    await ctx.child('x', Child, 1),
+    await ctx.child('y', Plain, 1),
+  ])
+  const plain = entity(Plain, () => ({ run: () => {}, go: () => {} }))
+  entities(stage.system, plain, { shards: 1 })
+  await stage.begin()
+  t.like(await stage.error(t), { reason: 'blocked', step: 'x' })
+
+  const child = workflow(Child, async () => {})
+  workflows(stage.system, child, { shards: 1 })
+  await stage.world.advance(3_000)
+  t.regex((await stage.error(t)).message, /child "y" cannot start: .* not called workflows\(...\) for "plain"/)
+  t.deepEqual(calls, ['a'])
+  await stage.during(stage.run.cancel())
+  t.is((await stage.error(t)).reason, 'cancelled')
+})
+
 test('retry of a parent retries its failed child, and repeats no completed one', async (t) => {
   const { calls, step } = recorder()
   let isDown = true
@@ -864,7 +886,6 @@ test('a step accepts Infinity for its attempts and its timeout', async (t) => {
 
 test('a mistake fails its own run with a clear error, after the undo', async (t) => {
   const large = new Uint8Array(600_000)
-  const Plain = protocol<Flow>('plain')
   const mistakes: [RegExp, Code][] = [
     [/two calls have the name "a"/, (ctx) => ctx.step('a', () => {}).catch(() => 'caught')],
     [/two calls have the name "go".*"name" of waitFor/, (ctx) => Promise.all([ctx.waitFor('go'), ctx.waitFor('go')])],
@@ -873,8 +894,6 @@ test('a mistake fails its own run with a clear error, after the undo', async (t)
     [/saved: its result cannot be encoded: .*function; send plain data only/, (ctx) => ctx.step('s', () => never)],
     [/the result has 600005 bytes/, async () => large],
     [/step "s" cannot start: its input has/, (ctx) => ctx.child('s', Flow, large)],
-    [/step "s" cannot start: this node has not called workflows\(...\) for "child"/, (ctx) => ctx.child('s', Child, 1)],
-    [/has not called workflows\(...\) for "plain"/, (ctx) => ctx.child('s', Plain, 1)],
     [/step "s" cannot start: .*did you mean "attempts"/, (ctx) => ctx.step('s', () => {}, { attemps: 1 } as object)],
     [/step "s" cannot start: .*got NaN/, (ctx) => ctx.sleep('s', new Date('no date'))],
     [
@@ -883,6 +902,7 @@ test('a mistake fails its own run with a clear error, after the undo', async (t)
     ],
     [/"inner" was called by a step or a timer/, (ctx) => ctx.step('s', () => ctx.sleep('inner', 1), ONCE)],
     [/awaits something other than a step/, never],
+    [/fetch failed \(refused\)$/, () => Promise.reject(new Error('fetch failed', { cause: new Error('refused') }))],
     [/thrown: null/, () => Promise.reject(null)],
     [/x$/, async () => fail(`${'x'.repeat(999)}😀`)],
   ]
@@ -891,11 +911,6 @@ test('a mistake fails its own run with a clear error, after the undo', async (t)
     await ctx.step('a', () => {}, { undo: () => undone.add(ctx.key) })
     return mistakes[Number(input)]?.[1](ctx, input) ?? 'fine'
   })
-  entities(
-    stage.system,
-    entity(Plain, () => ({ run: () => {}, go: () => {} })),
-    { shards: 1 },
-  )
 
   for (const [i, [message]] of mistakes.entries())
     await t.throwsAsync(stage.during(stage.runs.run(String(i), i)), { instanceOf: WorkflowError, message })
