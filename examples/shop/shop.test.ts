@@ -65,25 +65,31 @@ slowTest('no order is lost while one of five processes is killed, one is added a
 /** The full demonstration has 500. */
 const CHECKOUTS = process.env.CHECKOUTS ?? '60'
 
-for (const storage of ['disks', 'PostgreSQL']) {
-  const title = `on ${storage}, cards and stock agree with all checkouts after two kills and a rolling update`
-  if (storage === 'PostgreSQL' && noPostgres !== null) test.skip(`${title} [${noPostgres}]`, () => {})
-  else
-    slowTest(title, async (t) => {
-      t.timeout(180_000)
-      const main = fileURLToPath(new URL('main.ts', import.meta.url))
-      const programs = await bundlePrograms([main])
-      const database = storage === 'disks' ? null : await PostgresServer.start()
-      t.teardown(() => Promise.all([database?.stop(), programs.remove()]))
+if (noPostgres !== null) test.skip(`the checkouts also run on PostgreSQL [${noPostgres}]`, () => {})
+
+slowTest(
+  'on disks and on PostgreSQL, cards and stock agree with all checkouts after two kills and a rolling update',
+  async (t) => {
+    t.timeout(180_000)
+    const main = fileURLToPath(new URL('main.ts', import.meta.url))
+    const programs = await bundlePrograms([main])
+    t.teardown(() => programs.remove())
+    async function checkOut(storage: string, database?: PostgresServer): Promise<void> {
+      t.teardown(() => database?.stop())
       const options = { env: { ...process.env, SHOP_DATABASE_URL: database?.url }, timeout: 170_000 }
-      const { stdout } = await promisify(execFile)(
-        process.execPath,
-        [programs.path(main), 'checkout', CHECKOUTS],
-        options,
+      const running = promisify(execFile)(process.execPath, [programs.path(main), 'checkout', CHECKOUTS], options)
+      const stdout = await running.then(
+        ({ stdout }) => stdout,
+        (error) => `${error.stdout}${error.message}`,
       )
 
-      t.deepEqual([stdout.match(/kill -9/g)?.length, stdout.match(/update of/g)?.length], [2, 3])
-      t.regex(stdout, /\n[1-9]\d* completed, [1-9]\d* failed, [1-9]\d* cancelled\n/)
-      t.regex(stdout, /\nthe cards, the mails and the stock agree with every run\n$/)
-    })
-}
+      t.regex(stdout, /\nthe cards, the mails and the stock agree with every run\n$/, storage)
+      t.deepEqual([stdout.match(/kill -9/g)?.length, stdout.match(/update of/g)?.length], [2, 3], storage)
+      t.regex(stdout, /\n[1-9]\d* completed, [1-9]\d* failed, [1-9]\d* cancelled\n/, storage)
+    }
+    // Both clusters mostly wait for restarts and leases, so they run concurrently.
+    const onPostgres =
+      noPostgres === null && PostgresServer.start().then((database) => checkOut('PostgreSQL', database))
+    await Promise.all([checkOut('disks'), onPostgres])
+  },
+)

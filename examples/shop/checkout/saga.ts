@@ -49,9 +49,10 @@ export function openCheckouts(system: ActorSystem, cards: Cards, teasOfEach: num
       left: query(() => state.left),
     }
   })
-  const stock = entities(system, tea)
+  // Each shard is a replicated group, and three servers need few of them.
+  const stock = entities(system, tea, { shards: 1 })
 
-  const mails = queue<Mail>(system, 'mails', { attempts: 20, backoff: { minMs: 50, maxMs: 1_000 } })
+  const mails = queue<Mail>(system, 'mails', { shards: 2, attempts: 20, backoff: { minMs: 50, maxMs: 1_000 } })
   mails.work((mail, { id, signal }) => cards.mail(id, mail, signal), { concurrency: 8, leaseMs: 3_000 })
 
   const retries = { attempts: 8, backoff: { minMs: 50, maxMs: 1_000 } }
@@ -78,5 +79,5 @@ export function openCheckouts(system: ActorSystem, cards: Cards, teasOfEach: num
     await ctx.step('mail', ({ id }) => mail('receipt', id), { ...retries, undo: ({ id }) => mail('refund', id) })
     return charge
   })
-  return { stock, mails, runs: workflows(system, checkout) }
+  return { stock, mails, runs: workflows(system, checkout, { shards: 3 }) }
 }

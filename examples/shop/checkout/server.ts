@@ -26,7 +26,7 @@ export async function serveCheckouts({ name, port, seeds, folder }: ServerOption
     exitWhenDown: true,
     log: false,
   })
-  store(system, engine === null ? { disk: nodeDisk(folder) } : { engine })
+  const storage = store(system, engine === null ? { disk: nodeDisk(folder) } : { engine })
   const checkouts = openCheckouts(system, new Cards(SHOP_CARDS_URL), Number(SHOP_TEAS), Number(SHOP_RELEASE))
   const dashboard = await serveConsole(system)
   const http = createServer((request, response) => {
@@ -40,10 +40,9 @@ export async function serveCheckouts({ name, port, seeds, folder }: ServerOption
   await new Promise<void>((listening) => http.listen(0, '127.0.0.1', listening))
   process.send?.({ address: system.address, url: `http://127.0.0.1:${(http.address() as AddressInfo).port}` })
   const polling = setInterval(async () => {
-    const all = await Promise.all(
-      [checkouts.stock, checkouts.runs.entities].map((one) => one.status().catch(() => null)),
-    )
-    if (!all.every((status) => status?.isReady && status.missing === 0)) return
+    // The status is unavailable until the cluster has formed.
+    const status = await storage.status().catch(() => null)
+    if (!status?.isReady || status.missing > 0) return
     clearInterval(polling)
     process.send?.('ready')
   }, 100)
