@@ -42,7 +42,7 @@ const url = `git+${pathToFileURL(clone)}`
 const fromTarball = project('from a tarball')
 timed('npm install TARBALL', () => run('npm install', `npm install --no-audit --no-fund "${tarball}"`, fromTarball))
 checkSize(fromTarball)
-for (const program of programs) checkProgram(fromTarball, program)
+for (const program of [programsOf('docs/workflows.md')[0], ...programs]) checkProgram(fromTarball, program)
 checkTypes(fromTarball)
 checkEntries(fromTarball)
 checkBundle(fromTarball)
