@@ -194,6 +194,7 @@ export interface QueueTotals {
   /** The last 10 failed or stalled attempts, the latest first. */
   readonly failures: readonly {
     readonly id: string
+    readonly group: string | null
     readonly error: string
     readonly atMs: number
     /** Whether the job became a dead letter. */

@@ -1,5 +1,5 @@
 import type { EntityRows } from '@troupe/data'
-import { type DeadJob, type JobName, MAX_PRIORITY, type NewJob, NO_JOB, type QueueContext } from './messages.ts'
+import { BATCH_BYTES, type JobName, MAX_PRIORITY, type NewJob, NO_JOB, type QueueContext } from './messages.ts'
 
 /** A `blocked` job waits for an earlier one of its group. A `ready` job may be leased. */
 export type Phase = 'blocked' | 'delayed' | 'ready' | 'dead' | 'completed'
@@ -35,8 +35,6 @@ export interface Totals {
 
 /** A larger payload has its own row, so that a change of the job does not write it again. */
 const INLINE_BYTES = 1_024
-/** The payloads of the jobs that a worker takes share a reply, which has at most 15 MiB. */
-const TAKEN_BYTES = 8 * 1024 * 1024
 const ORDERS_PER_PRIORITY = 2 ** 45
 
 /**
@@ -174,7 +172,7 @@ export class JobStore {
     let bytes = 0
     for (const job of jobs) {
       bytes += job.bytes
-      if (bytes > TAKEN_BYTES) break
+      if (bytes > BATCH_BYTES) break
       this.withdraw(job)
       taken.push(job)
     }
@@ -194,13 +192,9 @@ export class JobStore {
     }
   }
 
-  /** The dead letters with their positions, the latest first. */
-  async deadBefore(end: number | undefined, limit: number): Promise<(readonly [number, DeadJob<Uint8Array>])[]> {
-    const dead = (await this.#load(await this.#dead.list({ end, reverse: true, limit }))).map(async (job) => {
-      const { order, id, group, failures, error } = job
-      return [order, { id, group, payload: await this.payloadOf(job), failures, error: error! }] as const
-    })
-    return Promise.all(dead)
+  /** The dead letters before a position, the latest first. */
+  async deadBefore(end: number | undefined, limit: number): Promise<StoredJob[]> {
+    return this.#load(await this.#dead.list({ end, reverse: true, limit }))
   }
 
   /** The first delayed and completed jobs whose time has come. Sets the alarm for the others. */

@@ -13,6 +13,8 @@ export const PARTITION_KEYS: readonly string[] = /* @__PURE__ */ Array.from(
 )
 /** The most jobs that one turn adds, ends or wakes. Even with the longest ids and errors, such a turn is within the entity limits. */
 export const BATCH_JOBS = 100
+/** The payloads in one request or reply. A node exchanges that much with all partitions concurrently, within the time limit of an ask. */
+export const BATCH_BYTES: number = 1024 * 1024
 /** A priority is from `-MAX_PRIORITY` to `MAX_PRIORITY`. */
 export const MAX_PRIORITY = 100
 /** The priority of a partition that has no job for a worker. */
@@ -125,6 +127,8 @@ export interface PartitionMessages {
   next: () => readonly [priority: number, changes: number]
   /** A page of dead letters, the latest first. */
   dead: (before: number | undefined) => readonly (readonly [number: number, job: DeadJob<Uint8Array>])[]
+  /** The last failures of the latest dead letters. */
+  causes: () => QueueTotals['failures']
   retry: (job: JobName) => boolean
   remove: (job: JobName) => boolean
   status: () => QueueTotals
@@ -135,8 +139,8 @@ export interface PartitionMessages {
 export interface QueueMessages extends PartitionMessages {
   /** For the rate limiter. @returns the delay of each start, in ms. A delay above `RESERVED_MS` only says when to ask again */
   reserve: (starts: number) => readonly number[]
-  /** For a schedule. */
-  schedule: (schedule: StoredSchedule) => void
+  /** For a schedule. @returns null, or what its pattern must be */
+  schedule: (schedule: StoredSchedule) => string | null
   unschedule: () => boolean
   due: () => void
 }

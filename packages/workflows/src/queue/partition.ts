@@ -6,6 +6,7 @@ import { JobStore, keyOf, type StoredJob, type Totals } from './job-store.ts'
 import {
   type Added,
   BATCH_JOBS,
+  type DeadJob,
   type Exchange,
   type Exchanged,
   JobQueueFullError,
@@ -19,16 +20,18 @@ import {
   type Settings,
 } from './messages.ts'
 
-interface Lease {
-  readonly token: number
-  readonly key: string
+type Lease = readonly [token: number, key: string]
+
+/** A worker that has jobs. Each turn writes all leases, so they share their other fields. */
+interface Holder {
   readonly worker: string
   readonly leaseMs: number
   untilMs: number
+  leases: Lease[]
 }
 
 interface State extends Totals {
-  leases: Lease[]
+  holders: Holder[]
   /** The answer to `next`. */
   next: readonly [priority: number, changes: number]
   /** The numbers of completed jobs and of failed attempts, ever. */
@@ -40,6 +43,8 @@ interface State extends Totals {
 const MAX_LEASES = 1_000
 /** With the largest payloads, a page of this many dead letters has 12.5 MiB. */
 const PAGE_JOBS = 50
+/** The console shows the errors of this many dead letters of each partition. */
+const CAUSES = 25
 /** The rows of completed jobs expire together, at multiples of this time. */
 const EXPIRY_MS = 1_000
 
@@ -52,7 +57,7 @@ export function partition(ctx: QueueContext, settings: Settings): Handlers<Parti
   const state = ctx.state<State>({
     counts: { blocked: 0, delayed: 0, ready: 0, dead: 0, completed: 0 },
     ...{ bytes: 0, lastNumber: 0, priority: NO_JOB, wakeMs: Number.POSITIVE_INFINITY },
-    ...{ leases: [], next: [NO_JOB, 0], completed: 0, failures: 0 },
+    ...{ holders: [], next: [NO_JOB, 0], completed: 0, failures: 0 },
   })
   const jobs = new JobStore(ctx, state)
   /** The leased jobs by token, so that their end needs no read. A failed turn restarts the entity, and so empties this cache. */
@@ -71,13 +76,26 @@ export function partition(ctx: QueueContext, settings: Settings): Handlers<Parti
     retry: (name) => retry(keyOf(name)).finally(announce),
     remove: (name) => remove(keyOf(name)).finally(announce),
     next: query(() => state.next),
-    dead: query((before) => jobs.deadBefore(before, PAGE_JOBS)),
+    dead: query(async (before) => Promise.all((await jobs.deadBefore(before, PAGE_JOBS)).map(deadLetter))),
+    causes: query(async () =>
+      (await jobs.deadBefore(undefined, CAUSES)).map(({ id, group, error, atMs }) => ({
+        id,
+        group,
+        error: error!,
+        atMs,
+        isDead: true,
+      })),
+    ),
     status: query(status),
+  }
+
+  function activeJobs(): number {
+    return state.holders.reduce((sum, { leases }) => sum + leases.length, 0)
   }
 
   /** Tells the workers if the priority of the next job has changed. */
   function announce(): void {
-    const priority = state.leases.length < MAX_LEASES ? state.priority : NO_JOB
+    const priority = activeJobs() < MAX_LEASES ? state.priority : NO_JOB
     if (priority !== state.next[0]) state.next = [priority, state.next[1] + 1]
   }
 
@@ -103,35 +121,34 @@ export function partition(ctx: QueueContext, settings: Settings): Handlers<Parti
   }
 
   async function exchange({ worker, leaseMs, outcomes, held, wanted, priority }: Exchange): Promise<Exchanged> {
+    const holder = state.holders.find((one) => one.worker === worker) ?? { worker, leaseMs, untilMs: 0, leases: [] }
     const lost = new Set(held)
-    const ended = state.leases.filter((lease) => lease.worker === worker && !lost.delete(lease.token))
-    await end(ended, outcomes)
-    const count = Math.min(wanted, BATCH_JOBS, MAX_LEASES - state.leases.length)
+    const ended = holder.leases.filter(([token]) => !lost.delete(token))
+    await end(holder, ended, outcomes)
+    const count = Math.min(wanted, BATCH_JOBS, MAX_LEASES - activeJobs())
     const taken = count > 0 && state.priority !== NO_JOB ? await jobs.take(count, priority) : []
-    const leased = await Promise.all(taken.map((job) => lease(job, worker, leaseMs)))
-    const untilMs = ctx.clock.wall() + leaseMs
-    for (const lease of state.leases) {
-      if (lease.worker !== worker) continue
-      lease.untilMs = untilMs
-      jobs.wakeAt(untilMs)
-    }
+    if (holder.leases.length === 0 && taken.length > 0) state.holders.push(holder)
+    const leased = await Promise.all(taken.map((job) => lease(job, holder)))
+    holder.untilMs = ctx.clock.wall() + leaseMs
+    if (holder.leases.length > 0) jobs.wakeAt(holder.untilMs)
     announce()
     return { jobs: leased, lost: [...lost], priority: state.next[0] }
   }
 
-  async function lease(job: StoredJob, worker: string, leaseMs: number): Promise<LeasedJob> {
+  async function lease(job: StoredJob, holder: Holder): Promise<LeasedJob> {
     const token = ++state.lastNumber
     leasedJobs.set(token, job)
-    state.leases.push({ token, key: keyOf(job), worker, leaseMs, untilMs: 0 })
+    holder.leases.push([token, keyOf(job)])
     return { token, id: job.id, group: job.group, attempt: job.failures + 1, payload: await jobs.payloadOf(job) }
   }
 
   /** Ends leases. A job without an outcome has not started, and returns to its position. */
-  async function end(leases: readonly Lease[], outcomes: readonly Outcome[]): Promise<void> {
+  async function end(holder: Holder, leases: readonly Lease[], outcomes: readonly Outcome[]): Promise<void> {
     const ended = new Set(leases)
     const byToken = new Map(outcomes.map((outcome) => [outcome[0], outcome]))
-    state.leases = state.leases.filter((lease) => !ended.has(lease))
-    const endings = leases.map(async ({ key, token, leaseMs }) => {
+    holder.leases = holder.leases.filter((lease) => !ended.has(lease))
+    state.holders = state.holders.filter((one) => one.leases.length > 0)
+    const endings = leases.map(async ([token, key]) => {
       const job = leasedJobs.get(token) ?? (await jobs.get(key))!
       leasedJobs.delete(token)
       const outcome = byToken.get(token)
@@ -140,7 +157,7 @@ export function partition(ctx: QueueContext, settings: Settings): Handlers<Parti
         ? complete(job)
         : outcome[1] === 'failed'
           ? fail(job, outcome[2])
-          : stall(job, leaseMs)
+          : stall(job, holder.leaseMs)
     })
     await Promise.all(endings)
   }
@@ -170,7 +187,13 @@ export function partition(ctx: QueueContext, settings: Settings): Handlers<Parti
   async function requeue(job: StoredJob, error: string, delayMs: number | null): Promise<void> {
     const atMs = ctx.clock.wall()
     job.error = error
-    failures.put(state.failures++ % KEPT_FAILURES, { id: job.id, error, atMs, isDead: delayMs === null })
+    failures.put(state.failures++ % KEPT_FAILURES, {
+      id: job.id,
+      group: job.group,
+      error,
+      atMs,
+      isDead: delayMs === null,
+    })
     if (delayMs === null) {
       jobs.move(job, 'dead', atMs)
       await jobs.leaveGroup(job)
@@ -183,13 +206,21 @@ export function partition(ctx: QueueContext, settings: Settings): Handlers<Parti
   async function wake(): Promise<void> {
     const nowMs = ctx.clock.wall()
     state.wakeMs = Number.POSITIVE_INFINITY
-    const expired = state.leases.filter(({ untilMs }) => untilMs <= nowMs).slice(0, BATCH_JOBS)
-    const stalls = expired.map(({ token }): Outcome => [token, 'stalled'])
-    await end(expired, stalls)
+    const silent = state.holders.find(({ untilMs }) => untilMs <= nowMs)
+    if (silent !== undefined) {
+      const expired = silent.leases.slice(0, BATCH_JOBS)
+      const stalls = expired.map(([token]): Outcome => [token, 'stalled'])
+      await end(silent, expired, stalls)
+    }
     for (const job of await jobs.due(BATCH_JOBS))
       if (job.phase === 'completed') jobs.delete(job)
       else jobs.move(job, 'ready', job.atMs)
-    for (const { untilMs } of state.leases) jobs.wakeAt(untilMs)
+    for (const { untilMs } of state.holders) jobs.wakeAt(untilMs)
+  }
+
+  async function deadLetter(job: StoredJob): Promise<readonly [number, DeadJob<Uint8Array>]> {
+    const { order, id, group, failures, error } = job
+    return [order, { id, group, payload: await jobs.payloadOf(job), failures, error: error! }]
   }
 
   async function retry(key: string): Promise<boolean> {
@@ -202,7 +233,7 @@ export function partition(ctx: QueueContext, settings: Settings): Handlers<Parti
 
   async function remove(key: string): Promise<boolean> {
     const job = await jobs.get(key)
-    if (job === undefined || state.leases.some((lease) => lease.key === key)) return false
+    if (job === undefined || state.holders.some(({ leases }) => leases.some((one) => one[1] === key))) return false
     if (job.phase === 'ready') jobs.withdraw(job)
     jobs.delete(job)
     await jobs.leaveGroup(job)
@@ -211,7 +242,7 @@ export function partition(ctx: QueueContext, settings: Settings): Handlers<Parti
 
   async function status(): Promise<QueueTotals> {
     const { blocked, ready, delayed, dead } = state.counts
-    const active = state.leases.length
+    const active = activeJobs()
     const [oldest, latest] = await Promise.all([jobs.oldest(), state.failures === 0 ? [] : failures.list()])
     return {
       counts: { waiting: blocked + ready - active, delayed, active, dead, completed: state.completed },

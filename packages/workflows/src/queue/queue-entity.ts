@@ -1,4 +1,4 @@
-import { type Handlers, protocol } from '@troupe/core'
+import { type Handlers, InvalidOptionError, protocol } from '@troupe/core'
 import { type Entity, entity } from '@troupe/data'
 import {
   LIMITER_KEY,
@@ -60,10 +60,11 @@ function schedule(ctx: QueueContext, { name }: Settings): Partial<Handlers<Queue
         // Programs set their schedules at each start, which must not skip a time that is overdue.
         if (cron !== state.schedule?.cron || timeZone !== state.schedule.timeZone) ctx.alarm('due', { cron, timeZone })
       } catch (error) {
-        return ctx.replyError(error as Error)
+        if (!(error instanceof InvalidOptionError)) throw error
+        return error.message.replace(/^.*? must be (.*), got .*$/s, '$1')
       }
       state.schedule = schedule
-      return undefined
+      return null
     },
     unschedule: () => {
       ctx.forget()

@@ -266,6 +266,23 @@ slowTest('the largest jobs, ids and errors fit in a turn, in bulk', async (t) =>
   t.true(await during(queues.a.retry(together[0])))
 })
 
+slowTest('a burst of large jobs is sent one MiB at a time, and a later remove stays behind it', async (t) => {
+  const { queues, during } = await start()
+  const added = range(12).map((i) => queues.a.add(new Uint8Array(255 * 1024), { id: `${i}`, group: 'one' }))
+  const status = Promise.resolve().then(() => queues.a.status())
+  const removed = queues.a.remove({ id: '11', group: 'one' })
+  t.like(await during(Promise.all([status, removed, ...added])), [{ counts: { waiting: 5 } }, true])
+})
+
+slowTest('the log and the status name the group of a failed job', async (t) => {
+  const { add, work, ran, call, log } = await start()
+  await add([1, { id: 'sync', group: 'ada' }])
+  work(fail)
+  await ran()
+  t.like((await call('status')).failures, [{ id: 'sync', group: 'ada' }])
+  t.regex(log[0], /job "sync" in group "ada" of queue "jobs" failed/)
+})
+
 slowTest('workers on all nodes share the jobs within their concurrency and the rate limit (Q6)', async (t) => {
   const nodes = ['a', 'b', 'c']
   const { add, work, ran, runs, sleep } = await start({ shards: 3, rateLimit: { max: 10, perMs: 1_000 } }, { nodes })
@@ -393,8 +410,14 @@ slowTest('a schedule adds one job at each time, however often it is set, until i
   const options = { cron: '*/10 * * * * *', group: 'reports' }
   work()
   for (const payload of ['old', 'new']) await call('schedule', 'report', payload, options)
-  await t.throwsAsync(call('schedule', 'report', 0, { cron: 'daily' }), { message: /cron pattern/ })
-  await t.throwsAsync(call('schedule', 'other', 0, { cron: '* * * * *', timeZone: 'Nowhere' }))
+  await t.throwsAsync(call('schedule', 'report', 0, { cron: 'daily' }), {
+    instanceOf: InvalidOptionError,
+    message: /^schedule: option "cron" must be a cron pattern/,
+  })
+  await t.throwsAsync(call('schedule', 'other', 0, { cron: '* * * * *', timeZone: 'Nowhere' }), {
+    code: 'INVALID_OPTION',
+    message: /Nowhere/,
+  })
   t.deepEqual(await all('schedules'), [{ id: 'report', cron: options.cron, timeZone: 'UTC' }])
   t.deepEqual(
     [await ran(30_000), gapsOf(runs)],

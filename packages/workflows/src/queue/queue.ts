@@ -1,6 +1,5 @@
 import {
   type ActorSystem,
-  AskError,
   type AskOptions,
   checkOptions,
   hash32,
@@ -14,6 +13,7 @@ import { codec, encodeData } from '../codec.ts'
 import { type Backoff, checkBackoff, isText, MAX_DELAY_MS, STORAGE_OPTIONS } from '../options.ts'
 import {
   type Added,
+  BATCH_BYTES,
   BATCH_JOBS,
   type DeadJob,
   type JobName,
@@ -74,12 +74,21 @@ export interface QueueStatus extends QueueTotals {}
 /** Jobs that are sent to a partition together. */
 interface Batch {
   readonly jobs: NewJob[]
-  bytes: number
   readonly added: Promise<readonly Added[]>
 }
 
+/** The requests of this node to one partition. */
+interface Lane {
+  readonly ref: EntityRef<QueueMessages>
+  /** The batch that accepts more jobs. */
+  open: Batch | null
+  /** Changes wait for it. A burst that was sent whole would time out, and each retry would send it again. */
+  gate: Promise<unknown>
+  /** The payloads that were added behind the gate. */
+  bytes: number
+}
+
 const MAX_PAYLOAD_BYTES = 256 * 1024
-const BATCH_BYTES = 1024 * 1024
 /** Long enough for a failover, or for the other nodes of a new cluster. */
 const PATIENT = { timeoutMs: 60_000 } as const
 
@@ -133,13 +142,11 @@ export function queue<T>(system: ActorSystem, name: string, options: QueueOption
   return new Queue(system, settings, entities(system, queueEntity(settings), { ...storage, shards }))
 }
 
-/** A job queue of a cluster. Its asynchronous methods reject with {@link AskError} if a partition is unreachable. */
+/** A job queue of a cluster. Its asynchronous methods reject with an `AskError` if a partition is unreachable. */
 export class Queue<T> {
   readonly name: string
   readonly #local: LocalQueue
-  readonly #partitions: readonly EntityRef<QueueMessages>[]
-  /** By partition. */
-  readonly #batches = new Map<number, Batch>()
+  readonly #lanes: readonly Lane[]
   /** The partition of the next job without an id or a group. It changes with each batch. */
   #next: number
   #lastId = 0
@@ -151,7 +158,8 @@ export class Queue<T> {
     const attempts = { completed: 0, failed: 0, sumMs: 0 }
     this.name = name
     this.#local = { system, settings, entities, workers, attempts }
-    this.#partitions = PARTITION_KEYS.map((key) => entities.get(key))
+    const gate = Promise.resolve()
+    this.#lanes = PARTITION_KEYS.map((key) => ({ ref: entities.get(key), open: null, gate, bytes: 0 }))
     // Processes that add only a few jobs must not all fill the first partition.
     this.#next = hash32(system.uid) % PARTITIONS
     system.onStop('actors-stopped', `jobs of queue "${name}"`, () => {
@@ -161,7 +169,10 @@ export class Queue<T> {
       kind: 'queue',
       name,
       read: () => ({ workers: workers.size, attempts: { ...attempts } }),
-      inspect: (_, timeoutMs) => this.status({ timeoutMs }),
+      inspect: async ({ show }, timeoutMs) =>
+        show === 'causes'
+          ? (await Promise.all(this.#lanes.map(({ ref }) => ref.ask('causes', undefined, { timeoutMs })))).flat()
+          : this.status({ timeoutMs }),
     })
   }
 
@@ -174,9 +185,12 @@ export class Queue<T> {
   async add(payload: T, options: AddOptions = {}): Promise<JobName & { readonly isNew: boolean }> {
     checkOptions('add', options, ADD)
     const job = this.#jobOf(payload, options)
-    const batch = this.#batchFor(partitionOf(job))
+    const lane = this.#lanes[partitionOf(job)]!
+    const batch = this.#batchFor(lane)
     const index = batch.jobs.push(job) - 1
-    batch.bytes += job.payload.length
+    lane.bytes += job.payload.length
+    if (lane.bytes >= BATCH_BYTES)
+      Object.assign(lane, { open: null, gate: Promise.allSettled([batch.added]), bytes: 0 })
     if (index === BATCH_JOBS - 1) this.#next = (this.#next + 1) % PARTITIONS
     const added = (await batch.added)[index]
     if (added === 'full') throw new JobQueueFullError(this.#local.settings)
@@ -200,18 +214,18 @@ export class Queue<T> {
   }
 
   /** The jobs of one synchronous run of code share a request. Requests to a partition take effect in order. */
-  #batchFor(partition: number): Batch {
-    const open = this.#batches.get(partition)
-    if (open !== undefined && open.jobs.length < BATCH_JOBS && open.bytes < BATCH_BYTES) return open
+  #batchFor(lane: Lane): Batch {
+    if (lane.open !== null && lane.open.jobs.length < BATCH_JOBS) return lane.open
+    const { clock } = this.#local.system
+    const untilMs = clock.now() + PATIENT.timeoutMs
     const jobs: NewJob[] = []
-    const added = Promise.resolve().then(() => {
-      if (this.#batches.get(partition)?.jobs === jobs) this.#batches.delete(partition)
-      if (partition === this.#next) this.#next = (partition + 1) % PARTITIONS
-      return this.#partitions[partition]!.ask('add', jobs, PATIENT)
+    const added = lane.gate.then(() => {
+      if (lane.open?.jobs === jobs) lane.open = null
+      if (lane === this.#lanes[this.#next]) this.#next = (this.#next + 1) % PARTITIONS
+      return lane.ref.ask('add', jobs, { timeoutMs: Math.max(1, Math.ceil(untilMs - clock.now())) })
     })
-    const batch = { jobs, bytes: 0, added }
-    this.#batches.set(partition, batch)
-    return batch
+    lane.open = { jobs, added }
+    return lane.open
   }
 
   /**
@@ -228,12 +242,8 @@ export class Queue<T> {
     requireOptions('schedule', options, { cron: is.string }, { timeZone: is.string, ...PLACE })
     const { cron, timeZone = 'UTC' } = options
     const job = this.#jobOf(payload, { ...options, id })
-    try {
-      await this.#scheduleOf(id).ask('schedule', { cron, timeZone, job }, PATIENT)
-    } catch (error) {
-      // The entity checks the pattern and the time zone.
-      throw error instanceof AskError && error.reason === 'refused' ? (error.cause ?? error) : error
-    }
+    const expected = await this.#scheduleOf(id).ask('schedule', { cron, timeZone, job }, PATIENT)
+    if (expected !== null) throw new InvalidOptionError('schedule', 'cron', expected, cron)
   }
 
   /** Deletes a schedule, but not the jobs that it has added. @returns whether there was one */
@@ -256,7 +266,7 @@ export class Queue<T> {
 
   /** Yields the jobs that have run out of attempts, partition by partition. */
   async *deadLetters(): AsyncGenerator<DeadJob<T>> {
-    for (const partition of this.#partitions)
+    for (const { ref: partition } of this.#lanes)
       for (let page = await partition.ask('dead', undefined); page.length > 0; ) {
         for (const [, job] of page) yield { ...job, payload: codec.decode(job.payload) as T }
         page = await partition.ask('dead', page.at(-1)![0])
@@ -278,13 +288,14 @@ export class Queue<T> {
     const { id, group = null } = job
     requireOptions(message, { id, group: group ?? undefined }, ID, PLACE)
     // The jobs that were just added are sent first.
-    await undefined
-    return this.#partitions[partitionOf({ id, group })]!.ask(message, { id, group })
+    const { ref, gate } = this.#lanes[partitionOf({ id, group })]!
+    await gate
+    return ref.ask(message, { id, group })
   }
 
   /** The counts, the oldest job and the latest failures of the whole queue. */
   async status(options?: AskOptions): Promise<QueueStatus> {
-    const all = await Promise.all(this.#partitions.map((partition) => partition.ask('status', undefined, options)))
+    const all = await Promise.all(this.#lanes.map(({ ref }) => ref.ask('status', undefined, options)))
     const counts = { waiting: 0, delayed: 0, active: 0, dead: 0, completed: 0 }
     for (const status of Object.keys(counts) as (keyof typeof counts)[])
       for (const one of all) counts[status] += one.counts[status]

@@ -366,7 +366,7 @@ export class Worker {
     if (error === null) link.outcomes.push([token, 'completed'])
     else {
       link.outcomes.push([token, 'failed', textsOf(error).message.slice(0, MAX_ERROR_LENGTH)])
-      warnLimited(system, `attempt ${attempt} of job "${id}" of queue "${settings.name}" failed`, error, settings.name)
+      warnLimited(system, `attempt ${attempt} of ${this.#nameOf(job)} failed`, error, settings.name)
     }
     this.#dispatchSoon()
   }
@@ -381,11 +381,15 @@ export class Worker {
   /** @param isStalled whether the lease has ended. The worker reports that, because the partition may not have noticed it yet */
   #abort(run: Run | undefined, why: string, isStalled = true): void {
     if (run === undefined) return
-    const line = `job "${run.job.id}" of queue "${this.#queue.settings.name}" is aborted: ${why}`
+    const line = `${this.#nameOf(run.job)} is aborted: ${why}`
     if (isStalled && !this.#unstarted.has(run)) run.link.outcomes.push([run.job.token, 'stalled'])
     this.#putBack(run)
     warnLimited(this.#queue.system, line, undefined, why)
     run.abort.abort(new DOMException(line, 'AbortError'))
+  }
+
+  #nameOf({ id, group }: JobName): string {
+    return `job "${id}"${group === null ? '' : ` in group "${group}"`} of queue "${this.#queue.settings.name}"`
   }
 
   /** The next exchange returns the job to its partition. */
