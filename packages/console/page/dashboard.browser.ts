@@ -139,9 +139,35 @@ test.serial('the queues page shows the counts, the oldest job and the failures',
   await page.getByRole('link', { name: 'Queues' }).click(PATIENCE)
   await page.getByText(/^welcome, waiting for/).waitFor(PATIENCE)
   mails.work((to) => Promise.reject(new Error(`<b>${to}</b> has no mailbox`)))
-  await page.getByText('<b>ada</b> has no mailbox').waitFor(PATIENCE)
+  for (const name of ['Latest failures', 'Causes of dead letters'])
+    await page.locator('section', { hasText: name }).getByText('<b>ada</b> has no mailbox').waitFor(PATIENCE)
   await page.getByRole('row', { name: /^a 1 0 1 / }).waitFor(PATIENCE)
   t.is(await page.locator('dt:text("Dead letters") + dd').textContent(), '1')
+})
+
+test.serial('a blocked run is announced, and its timeline fits on a phone with the longest texts', async (t) => {
+  const system = await createSystem({ name: 'a', log: false })
+  t.teardown(() => system.stop())
+  const undo = () => Promise.reject(new Error('e'.repeat(5_000)))
+  const checkout = workflow(protocol<{ run: () => void }>('checkout'), async (ctx) => {
+    await ctx.step('s'.repeat(80), () => 'v'.repeat(5_000), { undo, attempts: 1 })
+    throw new Error('declined')
+  })
+  await workflows(system, checkout).start('i'.repeat(512), undefined, PATIENCE_OF_ASKS)
+  const { url } = await serveConsole(system)
+  const page = await open(t, `${url}/#workflows`, 360)
+  const overflowOf = (selector: string) => page.locator(selector).evaluate((one) => one.scrollWidth - one.clientWidth)
+
+  for (const name of ['1 run is blocked', 'iii']) await page.getByRole('link', { name }).click(PATIENCE)
+  await page.getByRole('row', { name: /undo running/ }).waitFor(PATIENCE)
+  t.deepEqual([await overflowOf('html'), await overflowOf('.scroll:has(.timeline)')], [0, 0])
+  t.true((await page.locator('.timeline').boundingBox())!.height < 800)
+
+  await page.setViewportSize({ width: 1_000, height: 800 })
+  await page.goto(`${url}/#entities?name=checkout&key=other`)
+  page.removeAllListeners('console') // No entity has that key.
+  await page.getByRole('row', { name: /^iii/ }).waitFor(PATIENCE)
+  t.is(await overflowOf('.scroll:has(.keys)'), 0)
 })
 
 test.serial('the map keeps the nodes of a large cluster apart', async (t) => {

@@ -1,10 +1,12 @@
-import { count, duration, time } from './format.js'
+import { count, duration } from './format.js'
 import { html } from './html.js'
 import { fetched, typeTabs } from './parts.js'
 import { table } from './signals.js'
 
 /** @import { QueueTotals } from '@troupe/core/internal' */
 /** @import { ClusterView } from '../src/live.ts' */
+
+const SHOWN_CAUSES = 10
 
 /** @param {ClusterView} view @param {URLSearchParams} search @param {() => void} draw */
 export function queuesPage(view, search, draw) {
@@ -24,6 +26,7 @@ export function queuesPage(view, search, draw) {
   return html`
     <section>${tabs}${nodes}<p class="dim">Each node counts from its start.</p></section>
     ${fetched('queue', { kind: 'queue', name }, draw, totals)}
+    ${fetched('causes', { kind: 'queue', name, show: 'causes' }, draw, causes)}
   `
 }
 
@@ -31,12 +34,7 @@ export function queuesPage(view, search, draw) {
 function totals({ counts, oldest, failures }) {
   const { waiting, delayed, active, completed, dead } = counts
   const figures = { Waiting: waiting, Delayed: delayed, Active: active, Completed: completed, 'Dead letters': dead }
-  const rows = failures.map(
-    ({ id, error, atMs, isDead }) => html`<li><div>
-      <b>${id}</b> <span class="dim">${time(atMs)}, ${isDead ? 'became a dead letter' : 'queued for another attempt'}</span>
-      <p class="error">${error}</p>
-    </div></li>`,
-  )
+  const rows = failures.map((one) => failure(one, one.isDead ? 'became a dead letter' : 'queued for another attempt'))
   return html`
     <section>
       <h2>Jobs</h2>
@@ -51,4 +49,34 @@ function totals({ counts, oldest, failures }) {
       ${rows.length === 0 ? html`<p class="dim">No attempt has failed.</p>` : html`<ul class="problems">${rows}</ul>`}
     </section>
   `
+}
+
+/** The latest failures may all be harmless, so dead letters have their own list. @param {QueueTotals['failures']} dead */
+function causes(dead) {
+  if (dead.length === 0) return null
+  /** @type {Map<string, { latest: (typeof dead)[number], jobs: number }>} */
+  const byError = new Map()
+  for (const latest of [...dead].sort((a, b) => a.atMs - b.atMs)) {
+    // Errors that differ only in an id or a port have one cause.
+    const key = latest.error.replace(/\d+/g, '0')
+    byError.set(key, { latest, jobs: (byError.get(key)?.jobs ?? 0) + 1 })
+  }
+  const rows = [...byError.values()]
+    .sort((a, b) => b.jobs - a.jobs)
+    .slice(0, SHOWN_CAUSES)
+    .map(({ latest, jobs }) => failure(latest, jobs === 1 ? 'the only one' : `the latest of ${jobs}`))
+  return html`<section>
+    <h2>Causes of dead letters</h2>
+    <ul class="problems">${rows}</ul>
+    <p class="dim">The most frequent errors in a sample of ${dead.length} recent dead letters.</p>
+  </section>`
+}
+
+/** @param {QueueTotals['failures'][number]} attempt @param {string} note */
+function failure({ id, group, error, atMs }, note) {
+  return html`<li><div>
+    <b>${id}</b> ${group === null ? null : html`in group <b>${group}</b>`}
+    <span class="dim">${new Date(atMs).toLocaleString()}, ${note}</span>
+    <p class="error brief">${error}</p>
+  </div></li>`
 }

@@ -1,15 +1,19 @@
 import { count, duration } from './format.js'
 import { html, svg } from './html.js'
 import { fetched, typeTabs } from './parts.js'
+import { showSoon } from './request.js'
 import { table } from './signals.js'
 
 /** @import { RunRow, RunView } from '@troupe/core/internal' */
 /** @import { ClusterView } from '../src/live.ts' */
 
 const STATUSES = ['running', 'undoing', 'blocked', 'completed', 'failed', 'cancelled']
+const SHOWN_RUNS = 50
 
 /** The list shows the runs whose ids start with it. */
 let prefix = ''
+/** The id of the run whose timeline is shown. @type {string | null} */
+let shown = null
 
 /** @param {ClusterView} view @param {URLSearchParams} search @param {() => void} draw */
 export function workflowsPage(view, search, draw) {
@@ -19,6 +23,8 @@ export function workflowsPage(view, search, draw) {
   const [status, id] = [search.get('status'), search.get('id')]
   const filter = { name, ...(status !== null && { status }) }
   const part = { kind: 'workflows', name }
+  if (id !== null && id !== shown) showSoon('.detail')
+  shown = id
   const counts = table(
     ['Started', 'Completed', 'Failed', 'Cancelled', 'Steps', 'Failed attempts'],
     view.nodes,
@@ -30,11 +36,14 @@ export function workflowsPage(view, search, draw) {
     },
   )
   return html`
-    <section>${tabs}${counts}<p class="dim">Each node counts from its start.</p></section>
+    <section>
+      ${tabs}${counts}<p class="dim">Each node counts from its start.</p>
+      ${fetched('blocked', { ...part, status: 'blocked' }, draw, (/** @type {RunRow[]} */ runs) => blocked(name, runs.length))}
+    </section>
     ${
       id === null
         ? null
-        : html`<section class="detail">
+        : html`<section class="detail" tabindex="-1">
             <h2>${id}</h2>
             <p class="tools"><a class="close" href=${link(filter)}>Close</a></p>
             ${fetched('run', { ...part, id }, draw, timeline)}
@@ -56,6 +65,12 @@ export function workflowsPage(view, search, draw) {
   `
 }
 
+/** A blocked run needs an operator, but is rarely among the first ids. @param {string} name @param {number} runs */
+function blocked(name, runs) {
+  const text = runs === 1 ? '1 run is' : `${runs === SHOWN_RUNS ? 'At least ' : ''}${runs} runs are`
+  return runs === 0 ? null : html`<p><a class="error" href=${link({ name, status: 'blocked' })}>${text} blocked</a></p>`
+}
+
 /** @param {Record<string, string>} search */
 function link(search) {
   return `#workflows?${new URLSearchParams(search)}`
@@ -69,15 +84,15 @@ function runTable(runs, filter, chosen) {
       <th title=${id}><a href=${link({ ...filter, id })}>${id === '' ? '(empty id)' : id}</a></th>
       <td>${status}</td>
       <td>${duration(Math.max(0, Date.now() - startedMs))} ago</td>
-      <td>${count(steps)}</td>
-      <td class="value">${error?.message ?? pending.join(', ')}</td>
+      <td class="more">${count(steps)}</td>
+      <td class="value"><div class="brief">${error?.message ?? pending.join(', ')}</div></td>
     </tr>`,
   )
-  return html`<div class="scroll low" tabindex="0"><table>
-      <thead><tr><th>Id</th><th>Status</th><th>Started</th><th>Steps</th><th class="value">In progress, or error</th></tr></thead>
+  return html`<div class="scroll low" tabindex="0"><table class="runs">
+      <thead><tr><th>Id</th><th>Status</th><th>Started</th><th class="more">Steps</th><th class="value">In progress, or error</th></tr></thead>
       <tbody>${rows}</tbody>
     </table></div>
-    <p class="dim">The first ids, at most 50.</p>`
+    <p class="dim">The first ids, at most ${SHOWN_RUNS}.</p>`
 }
 
 /** @param {RunView} run */
@@ -92,20 +107,20 @@ function timeline({ status, startedMs, endedMs, nowMs, error, entries, omitted }
     const title = kind === 'child' ? html`<a href=${link({ name: target ?? '', id: id ?? '' })}>${name}</a>` : name
     const isShown = entry.status !== 'completed' && entry.error !== null
     return html`<tr>
-      <th>${title} <span class="dim">${kind === 'step' || kind === 'input' ? '' : kind}</span></th>
+      <th title=${name}>${title} <span class="dim">${kind === 'step' || kind === 'input' ? '' : kind}</span></th>
       <td>${entry.status}</td>
-      <td><svg viewBox="0 0 100 10" preserveAspectRatio="none" aria-hidden="true">${svg`<rect class=${entry.status} x=${x} width=${width} height="10"></rect>`}</svg></td>
+      <td class="span"><svg viewBox="0 0 100 10" preserveAspectRatio="none" aria-hidden="true">${svg`<rect class=${entry.status} x=${x} width=${width} height="10"></rect>`}</svg></td>
       <td>${duration(tookMs)}</td>
-      <td title=${entry.error?.message ?? ''}>${failures}</td>
-      <td class="value">${isShown ? entry.error?.message : JSON.stringify(entry.value)}</td>
+      <td class="more" title=${entry.error?.message ?? ''}>${failures}</td>
+      <td class="value"><div class="brief">${isShown ? entry.error?.message : JSON.stringify(entry.value)}</div></td>
     </tr>`
   })
   return html`
     <p><b>${status}</b> <span class="dim">Started ${new Date(startedMs).toLocaleString()}.</span></p>
-    ${error === null ? null : html`<p class="error">${error.message}</p>`}
+    ${error === null ? null : html`<p class="error brief">${error.message}</p>`}
     ${omitted === 0 ? null : html`<p class="dim">The first ${count(omitted)} entries are not shown.</p>`}
     <div class="scroll" tabindex="0"><table class="timeline">
-      <thead><tr><th>Step</th><th>Status</th><th>Timeline of ${duration(spanMs)}</th><th>Took</th><th>Failures</th><th class="value">Result or error</th></tr></thead>
+      <thead><tr><th>Step</th><th>Status</th><th class="span">Timeline of ${duration(spanMs)}</th><th>Took</th><th class="more">Failures</th><th class="value">Result or error</th></tr></thead>
       <tbody>${rows}</tbody>
     </table></div>
   `
