@@ -16,8 +16,7 @@ function handlers(ctx: EntityContext<Conversation>, model: Model) {
   }
   return {
     prompt: (content: string) => {
-      if (state.status === 'answering')
-        return ctx.replyError(new Error('The agent is busy. Wait for the answer, or stop it.'))
+      if (state.status === 'answering') return ctx.replyError(new Error('Wait for the answer, or stop it.'))
       state.title ||= content.slice(0, 80)
       log.append({ role: 'user', content })
       return setStatus('answering')
