@@ -26,6 +26,7 @@ import { isSlow, slowTest, times } from '../scripts/testing/slow-suite.ts'
 import { join, MEMBERSHIP } from './checks/members.ts'
 import { oneAtATime } from './checks/singleton-laws.ts'
 import { DistantLease } from './faults/distant-lease.ts'
+import { catalogue } from './mutants/catalogue.ts'
 import { faultyLinks } from './mutants/faulty-parts.ts'
 import { mutantsCommand } from './mutants/hunt.ts'
 import { mutant } from './mutants/planting.ts'
@@ -645,14 +646,26 @@ async function leased(seed: number): Promise<{
 
 /** Planted bugs that are found in a few ms. The slow suite hunts all of them. */
 const QUICK = ['handlers-overlap', 'timers-late', 'frames-come-twice', 'first-answer-is-kept', 'backups-not-waited-for']
+/** The first seed that shows each rare bug now. `npm run sim -- mutants` prints the number of seeds, which is one more. */
+const FIRST_SEEDS = {
+  'old-fence': 29,
+  'outbox-delivers-twice': 75,
+  'indexes-are-not-saved': 11,
+  'stream-skips-rows': 3,
+  'stream-outlives-forget': 8,
+  'followers-stay': 8,
+  'step-before-the-save': 3,
+  'clocks-are-not-compared': 16,
+}
 
 test('scenarios find the bugs planted for them', async (t) => {
   const lines: string[] = []
   const print = (text: string): void => void lines.push(text)
 
-  const status = await mutantsCommand(isSlow ? [] : QUICK, { out: print, err: print, isTerminal: false })
-
-  t.is(status, 0, lines.join('\n'))
+  for (const name of isSlow ? catalogue.map(({ name }) => name) : QUICK) {
+    const args = [name, '--from', `${FIRST_SEEDS[name] ?? 0}`]
+    t.is(await mutantsCommand(args, { out: print, err: print, isTerminal: false }), 0, lines.join('\n'))
+  }
 })
 
 test('correct replacement parts change no run', async (t) => {

@@ -19,6 +19,7 @@ import { entities, entity, keyspace } from 'troupe/data'
 import { nodeDisk } from 'troupe/node-disk'
 import { memoryNetwork, memoryTransport } from 'troupe/transport-memory'
 import { parse, parseAllDocuments } from 'yaml'
+import { nodeOptions } from '../../../scripts/run-typescript.mjs'
 import { bundlePrograms } from '../../../scripts/testing/bundle-programs.ts'
 import { freePort } from '../../../scripts/testing/free-port.ts'
 import { slowTest } from '../../../scripts/testing/slow-suite.ts'
@@ -448,9 +449,10 @@ async function createdProject(t: ExecutionContext, template: string): Promise<st
   return join(folder, 'My Shop')
 }
 
+/** `npm run check:install` runs such tests with tsx, as users do. */
 function runTestsOf(project: string) {
   const files = ['unit', 'simulation'].map((name) => `test/${name}.test.ts`)
-  const options = ['--conditions=@troupe/source', '--import=tsx', '--test', ...files]
+  const options = [...nodeOptions, '--test', ...files]
   return spawnSync(process.execPath, options, { cwd: project, encoding: 'utf8', env: {} })
 }
 
