@@ -184,7 +184,7 @@ class Run {
     if (refusal !== null) return thrownError(refusal)
     await this.#turn(() => {
       history.add('signal', name, this.#nowMs, { status: 'completed', endedMs: this.#nowMs, value, id })
-      const wait = [...history.open].find(({ kind, target }) => kind === 'wait' && target === name)
+      const wait = [...history.open].find(({ kind, target, isLate }) => kind === 'wait' && target === name && !isLate)
       if (wait !== undefined) this.#takeSignal(wait)
     })
     return null
@@ -308,6 +308,10 @@ class Run {
     const history = this.#history
     const isLate = replay.missing(false) !== undefined
     let canContinue = false
+    // A wait that newer code has added takes a signal only here, because a rollback may have removed its call.
+    for (const entry of history.open)
+      if (entry.isLate && entry.kind === 'wait' && replay.calls.has(entry.name))
+        canContinue = this.#takeSignal(entry) || canContinue
     for (const call of replay.fresh) {
       if (history.open.size >= MAX_OPEN || this.#lacksWorkflow(call)) break
       if (this.#startedBytes > MAX_STARTED_BYTES) {

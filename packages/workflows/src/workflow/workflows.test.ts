@@ -846,6 +846,21 @@ for (const hasUndo of [true, false])
     },
   )
 
+for (const isRolledBack of [true, false])
+  test(`an added wait takes ${isRolledBack ? 'no signal after a rollback' : 'its signal after a restart'} (W5)`, async (t) => {
+    const old: Code = (ctx) => ctx.sleep('pause', 5_000).then(() => ctx.waitFor('go'))
+    const next: Code = async (ctx, input) => [await ctx.waitFor('go', { name: 'added' }), await old(ctx, input)]
+    const stage = await begun(old)
+    await stage.deploy(next)
+    await stage.world.advance(5_000)
+    t.deepEqual(await stage.timeline(), ['sleep pause completed', 'wait added running'])
+    await stage.deploy(isRolledBack ? old : next)
+    await stage.during(stage.run.signal('go', 1))
+    if (!isRolledBack) await stage.during(stage.run.signal('go', 2))
+
+    t.deepEqual(await stage.result(), isRolledBack ? 1 : [1, 2])
+  })
+
 test('a run of a newer version waits for a node with that version (W6)', async (t) => {
   const code: Code = async (ctx) => [await ctx.waitFor('go'), ctx.version]
   const stage = await Stage.start(code)
