@@ -316,11 +316,15 @@ slowTest('ask reaches an entity by its path, and status names the node whose cop
     const state = ctx.state({ teas: [] as string[] })
     return { add: (tea) => state.teas.push(tea) }
   })
-  const start = async (name: string) => {
+  const bare = async (name: string) => {
     const transport = memoryTransport({ network, address: `memory://${name}` })
     const membership = { minMembers: 3, foundAfterMs: 100 }
     const system = await createSystem({ name, transport, seeds: ['memory://a'], membership, log: false })
     t.teardown(() => system.stop())
+    return system
+  }
+  const start = async (name: string) => {
+    const system = await bare(name)
     return { system, carts: entities(system, cart, { disk: nodeDisk(emptyFolder(t)) }) }
   }
   const [a, , c] = await Promise.all([start('a'), start('b'), start('c')])
@@ -333,6 +337,10 @@ slowTest('ask reaches an entity by its path, and status names the node whose cop
   await c.system.stop()
   while ((await a.carts.status()).missing === 0) await sleep(10)
   t.regex((await called(['status'], { env })).out, /^keyspace cart is missing 5 replicas: c is offline$/m)
+
+  const { url } = await serveConsole(await bare('c'))
+  while (JSON.parse((await called(['status', '--json', '--url', url])).out).nodes.length < 2) await sleep(10)
+  t.regex((await called(['status', '--url', url])).out, /5 replicas: c is running, but has not opened the keyspace$/m)
 })
 
 slowTest('status ends with status 0 at each step of an update that adds a keyspace', async (t) => {

@@ -152,7 +152,9 @@ function faultsOf(view: ClusterView): readonly string[] {
   const missing = [...keyspaces(view)].filter(([, { isReady, missing }]) => !isReady || missing > 0)
   return [
     ...lost.map(({ name }) => `${plain(name)} is unreachable`),
-    ...missing.map(([name, status]) => `keyspace ${plain(name)} ${status.isReady ? lackOf(status) : 'is not ready'}`),
+    ...missing.map(
+      ([name, status]) => `keyspace ${plain(name)} ${status.isReady ? lackOf(view, name, status) : 'is not ready'}`,
+    ),
     ...[...keyspaces(view)].flatMap(([name, { engine, isReady, withoutMajority = 0 }]) => {
       if (withoutMajority === 0) return []
       if (engine !== undefined)
@@ -182,16 +184,24 @@ function unreadyOf(view: ClusterView): readonly string[] {
   })
 }
 
-function lackOf({ missing, nodes = [] }: KeyspaceView): string {
+function lackOf(view: ClusterView, keyspace: string, { missing, nodes = [] }: KeyspaceView): string {
   // A node that has come back with an empty folder has its old name. `troupe remove` then needs the old id.
   const isReused = (lastName: string): boolean => nodes.some(({ name }) => name === lastName)
+  const bare = view.nodes
+    .filter(({ parts, silentParts }) => !silentParts?.length && !parts.some(({ name }) => name === keyspace))
+    .map(({ name }) => plain(name))
   const away = nodes
     .filter(({ name }) => name === null)
     .map(({ id, lastName }) =>
       plain(lastName == null ? id : isReused(lastName) ? `${id} (formerly ${lastName})` : lastName),
     )
   const lack = `is missing ${missing} ${missing === 1 ? 'replica' : 'replicas'}`
-  return away.length === 0 ? lack : `${lack}: ${away.join(', ')} ${away.length === 1 ? 'is' : 'are'} offline`
+  const offline = away.filter((name) => !bare.includes(name))
+  const causes = [
+    ...(offline.length === 0 ? [] : [`${offline.join(', ')} ${offline.length === 1 ? 'is' : 'are'} offline`]),
+    ...bare.filter((name) => away.includes(name)).map((name) => `${name} is running, but has not opened the keyspace`),
+  ]
+  return causes.length === 0 ? lack : `${lack}: ${causes.join('; ')}`
 }
 
 /** The problems that keep nodes from their part of a keyspace. The keyspaces of an engine share one line for each problem. */
