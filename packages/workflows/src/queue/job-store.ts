@@ -99,7 +99,8 @@ export class JobStore {
     }
     if (!isInline) this.#payloads.put(keyOf(job), payload)
     this.#totals.bytes += job.bytes
-    this.admit(job, this.#ctx.clock.wall() + delayMs, isBlocked)
+    // Without a delay, a blocked job must not depend on the clock, which may be set back.
+    this.admit(job, delayMs === 0 ? 0 : this.#ctx.clock.wall() + delayMs, isBlocked)
   }
 
   /** Puts a new or dead job at the end of its group. */

@@ -37,6 +37,8 @@ export interface Settings {
   readonly maxPartitionBytes: number
 }
 
+type Limits = Pick<Settings, 'name' | 'maxPartitionJobs' | 'maxPartitionBytes'>
+
 /** A partition of a queue has reached its limit. The job was not added. */
 export class JobQueueFullError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.JobQueueFullError')
@@ -45,7 +47,7 @@ export class JobQueueFullError extends TroupeError {
   override readonly retryable = true
 
   /** @internal */
-  constructor(settings: Pick<Settings, 'name' | 'maxPartitionJobs' | 'maxPartitionBytes'>) {
+  constructor(settings: Limits) {
     super(
       `queue "${settings.name}" is full: a partition holds at most ${settings.maxPartitionJobs} jobs (maxPartitionJobs) and ` +
         `${settings.maxPartitionBytes} bytes (maxPartitionBytes); add workers, remove dead letters, or raise the limit`,
@@ -68,7 +70,8 @@ export interface NewJob extends JobName {
   readonly payload: Uint8Array
 }
 
-export type Added = 'new' | 'duplicate' | 'full'
+/** A full partition answers with its limits, because the caller's node may have other options. */
+export type Added = 'new' | 'duplicate' | Limits
 
 /** A job that has run out of attempts, or has stalled too often. */
 export interface DeadJob<T> extends JobName {

@@ -69,7 +69,7 @@ export function partition(ctx: QueueContext, settings: Settings): Handlers<Parti
     add: (added) => add(added).finally(announce),
     addScheduled: async (job) => {
       const [added] = await add([job]).finally(announce)
-      return added === 'full' ? ctx.replyError(new JobQueueFullError(settings)) : undefined
+      return typeof added === 'object' ? ctx.replyError(new JobQueueFullError(added)) : undefined
     },
     exchange,
     wake: () => wake().finally(announce),
@@ -111,8 +111,8 @@ export function partition(ctx: QueueContext, settings: Settings): Handlers<Parti
     return added.map((job) => {
       const { blocked, delayed, ready, dead } = state.counts
       if (keys.has(keyOf(job))) return 'duplicate'
-      if (blocked + delayed + ready + dead >= maxPartitionJobs) return 'full'
-      if (state.bytes + job.payload.length > maxPartitionBytes) return 'full'
+      if (blocked + delayed + ready + dead >= maxPartitionJobs || state.bytes + job.payload.length > maxPartitionBytes)
+        return { name: settings.name, maxPartitionJobs, maxPartitionBytes }
       jobs.add(job, job.group !== null && groups.has(job.group))
       keys.add(keyOf(job))
       groups.add(job.group)
@@ -246,7 +246,7 @@ export function partition(ctx: QueueContext, settings: Settings): Handlers<Parti
     const [oldest, latest] = await Promise.all([jobs.oldest(), state.failures === 0 ? [] : failures.list()])
     return {
       counts: { waiting: blocked + ready - active, delayed, active, dead, completed: state.completed },
-      oldest: oldest === undefined ? null : { id: oldest.id, waitedMs: ctx.clock.wall() - oldest.atMs },
+      oldest: oldest === undefined ? null : { id: oldest.id, waitedMs: Math.max(0, ctx.clock.wall() - oldest.atMs) },
       failures: latest.map(({ value }) => value),
     }
   }

@@ -33,6 +33,12 @@ function limiter(ctx: QueueContext, { rateLimit }: Settings): Partial<Handlers<Q
     // A rolling update may add or remove the limit.
     if (rateLimit === null) return 0
     const { max, perMs } = rateLimit
+    // No reserved start is this far ahead, unless the clock was set back. The window then moves with the clock.
+    const backMs = state.lastMs - (nowMs + RESERVED_MS)
+    if (backMs > 0) {
+      state.lastMs -= backMs
+      for (const step of state.steps) step.endMs -= backMs
+    }
     state.steps = state.steps.filter(({ endMs }) => endMs + perMs > nowMs)
     let startMs = Math.max(nowMs, state.lastMs)
     let starts = state.steps.reduce((sum, step) => sum + step.starts, 0)

@@ -11,7 +11,7 @@ import { partitionOf } from './messages.ts'
 const DAY_MS = 86_400_000
 
 /** Nodes with the queue `jobs`. `runs` has each start of a handler of `work`. */
-async function start(options = {}, { nodes = ['a'], hasEngine = false } = {}) {
+async function start(options = {}, { nodes = ['a'], hasEngine = false, byNode = {} } = {}) {
   const world = new World({ seed: 1, mode: 'fifo', turnLimitMs: 60_000 })
   const [queues, stores, systems, log, runs] = [{}, {}, {}, [], []]
   for (const name of nodes)
@@ -23,7 +23,7 @@ async function start(options = {}, { nodes = ['a'], hasEngine = false } = {}) {
         log: (level, _, line) => void (['warn', 'error'].includes(level) && log.push(line)),
       })
       stores[name] = store(systems[name], hasEngine ? { engine } : { disk: node.disk })
-      queues[name] = queue(systems[name], 'jobs', { shards: 1, ...options })
+      queues[name] = queue(systems[name], 'jobs', { shards: 1, ...options, ...byNode[name] })
     })
   await world.start()
   await world.advance(nodes.length > 1 ? 4_000 : 1_000)
@@ -245,6 +245,12 @@ slowTest('a full partition refuses a job immediately, and accepts it when there 
   await t.notThrowsAsync(add([large], [3], [4]))
 })
 
+slowTest('the error of a full partition has the limit that applies, even if the caller has another one', async (t) => {
+  const byNode = { a: { runsEntities: false }, b: { maxPartitionJobs: 1 } }
+  const { add } = await start({}, { nodes: ['a', 'b'], byNode })
+  await t.throwsAsync(add([1, { group: 'one' }], [2, { group: 'one' }]), { message: /at most 1 jobs/ })
+})
+
 slowTest('the largest jobs, ids and errors fit in a turn, in bulk', async (t) => {
   const { add, work, ran, counts, all, queues, during, log } = await start({ attempts: 1 })
   const text = (i, length) => `${i}`.padEnd(length, '語')
@@ -389,6 +395,18 @@ slowTest('jobs wait in the queue for a distant start of the rate limit, which no
   await add(['urgent', { priority: -1 }])
   t.deepEqual(await ran(19_500), [1])
   t.deepEqual(await ran(1_000), [1, 'urgent'])
+})
+
+slowTest('a clock that is set back stops neither the rate limit nor a group (Q6)', async (t) => {
+  const { add, work, ran, runs, world, call } = await start({ rateLimit: { max: 1, perMs: 5_000 } })
+  world.setClockError('a', DAY_MS)
+  await add(...range(3).map((i) => [i, { group: 'ada' }]))
+  work()
+  t.deepEqual(await ran(), [0])
+  world.setClockError('a', 0)
+  t.is((await call('status')).oldest.waitedMs, 0)
+  t.deepEqual(await ran(17_000), [0, 1, 2])
+  t.true(gapsOf(runs).every((ms) => ms >= 5_000))
 })
 
 slowTest('an idle worker sends no requests, and starts a new job immediately', async (t) => {

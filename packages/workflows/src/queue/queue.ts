@@ -193,7 +193,7 @@ export class Queue<T> {
       Object.assign(lane, { open: null, gate: Promise.allSettled([batch.added]), bytes: 0 })
     if (index === BATCH_JOBS - 1) this.#next = (this.#next + 1) % PARTITIONS
     const added = (await batch.added)[index]
-    if (added === 'full') throw new JobQueueFullError(this.#local.settings)
+    if (typeof added === 'object') throw new JobQueueFullError(added)
     return { id: job.id, group: job.group, isNew: added === 'new' }
   }
 
