@@ -1,4 +1,4 @@
-import type { ActorSystem } from '@troupe/core'
+import type { ActorSystem, Random } from '@troupe/core'
 import { onAbort, toError, warnLimited } from '@troupe/core/internal'
 import type { JobContext } from '@troupe/data'
 import { backoffMs } from '../options.ts'
@@ -8,6 +8,9 @@ import type { StepContext, StepOptions } from './workflow.ts'
 
 export const ATTEMPTS = 5
 const TIMEOUT_MS = 10 * 60_000
+/** A step that is interrupted more often may be the cause of the crashes. */
+const PROMPT_RESTARTS = 3
+const RESTART_BACKOFF = { minMs: 1_000, maxMs: 600_000 } as const
 
 /** The end of an attempt. `retryMs` is the delay before the next one; null if there is none. */
 export type Attempted = { readonly value: Uint8Array } | { readonly error: RunError; readonly retryMs: number | null }
@@ -70,11 +73,28 @@ export async function attempt(
   try {
     return { value: encode('its result', kind === 'undo' ? undefined : result) }
   } catch (error) {
-    return unsaved(name, error)
+    return unsaved(system, run, name, error)
   }
 }
 
+/** Delays a step that keeps being interrupted. The delay is random, so that the other steps of a crashing node end without it. */
+export async function delayRestart(system: ActorSystem, run: string, entry: Entry, random: Random): Promise<void> {
+  const { name, restarts = 0 } = entry
+  if (restarts <= PROMPT_RESTARTS) return
+  const delayMs = random.below(backoffMs(RESTART_BACKOFF, restarts - PROMPT_RESTARTS))
+  const line = `${run}: step "${name}" was interrupted ${restarts} times in a row, and starts again in ${delayMs} ms`
+  warnLimited(
+    system,
+    `${line}; if it crashes its process, fix the code or cancel the run`,
+    undefined,
+    `restarts of ${name}`,
+  )
+  await new Promise<void>((resolve) => system.after(delayMs, resolve))
+}
+
 /** A result that cannot be saved is never retried: another attempt would repeat the effect, and fail in the same way. */
-export function unsaved(name: string, error: unknown): Attempted {
-  return { error: thrownError(error, `step "${name}" cannot be saved: `, name), retryMs: null }
+export function unsaved(system: ActorSystem, run: string, name: string, thrown: unknown): Attempted {
+  const error = thrownError(thrown, `step "${name}" cannot be saved: `, name)
+  warnLimited(system, `${run}: ${error.message}`, undefined, `result of step "${name}"`)
+  return { error, retryMs: null }
 }

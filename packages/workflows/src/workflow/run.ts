@@ -1,7 +1,7 @@
 import { type Deferred, extension, type Handlers, hash32, protocol } from '@troupe/core'
 import { type WorkflowsView, warnLimited } from '@troupe/core/internal'
 import { type Entity, type EntityContext, type EntityRef, entity, type JobContext, job, query } from '@troupe/data'
-import { ATTEMPTS, type Attempted, attempt, unsaved } from './attempt.ts'
+import { ATTEMPTS, type Attempted, attempt, delayRestart, unsaved } from './attempt.ts'
 import { type RunError, runError, thrownError, WorkflowError } from './errors.ts'
 import { type Entry, History } from './history.ts'
 import { infoOf, type Outcome, POLL_MS, type RunMessages, type RunState } from './messages.ts'
@@ -193,7 +193,7 @@ class Run {
   async #retry(): Promise<boolean> {
     const state = this.#state
     if (state.status === 'blocked') return (await this.#turn()) && this.#turn((history) => this.#unblock(history))
-    if (state.status !== 'failed' && state.status !== 'cancelled') return false
+    if (state.status !== 'failed' && state.status !== 'cancelled') return this.#turn().then(() => false)
     state.rewind = (await this.#load()).rewind(state.error!, state.rewind)
     this.#loaded = null
     this.#ctx.alarm('$sweep', { afterMs: 0 })
@@ -399,17 +399,7 @@ class Run {
   }
 
   async #attempt(number: number, job: JobContext): Promise<(() => unknown) | undefined> {
-    // After a move or an eviction, only a replay can provide the step's function.
-    if (this.#callOf(number) === undefined) {
-      await job.commit(async () => {
-        await this.#turn()
-        const entry = this.#loaded?.entries.get(number)
-        if (entry?.status !== 'running' || this.#callOf(number) !== undefined) return
-        this.#history.update(entry, { phase: 'parked' })
-        this.#ctx.cancel('$attempt', String(number))
-      })
-      job.signal.throwIfAborted()
-    }
+    if (this.#callOf(number) === undefined) await this.#resume(number, job)
     const call = this.#callOf(number)
     if (call === undefined) return undefined
     const history = this.#history
@@ -423,18 +413,35 @@ class Run {
     return () => this.#turn(() => this.#attempted(entry, attempted))
   }
 
+  /** Replays the run, because only the code can provide the function of a step. */
+  async #resume(number: number, job: JobContext): Promise<void> {
+    const entry = await job.commit(async () => {
+      await this.#turn()
+      const entry = this.#loaded?.entries.get(number)
+      if (entry?.status !== 'running') return
+      if (this.#callOf(number) !== undefined) {
+        this.#history.update(entry, { restarts: (entry.restarts ?? 0) + 1 })
+        return entry
+      }
+      this.#history.update(entry, { phase: 'parked' })
+      return void this.#ctx.cancel('$attempt', String(number))
+    })
+    if (entry !== undefined) await delayRestart(this.#host.system, this.#label, entry, this.#ctx.random)
+    job.signal.throwIfAborted()
+  }
+
   #attempted(entry: Entry, attempted: Attempted): void {
     const { number, name, kind } = entry
-    const { counts } = this.#host
+    const { system, counts } = this.#host
     this.#attempts.delete(number)
     if ('value' in attempted) {
       const refusal = kind === 'step' ? this.#history.refusalOf(attempted.value) : null
-      if (refusal !== null) return void this.#attempted(entry, unsaved(name, refusal))
+      if (refusal !== null) return void this.#attempted(entry, unsaved(system, this.#label, name, refusal))
       counts.steps++
       return void this.#end(entry, 'completed', attempted)
     }
     counts.failedAttempts++
-    const changes = { failures: entry.failures + 1, error: attempted.error }
+    const changes = { failures: entry.failures + 1, error: attempted.error, restarts: undefined }
     if (attempted.retryMs === null) return void this.#end(entry, 'failed', changes)
     this.#history.update(entry, changes)
     this.#ctx.alarm('$attempt', { afterMs: attempted.retryMs, id: String(number) }, number)

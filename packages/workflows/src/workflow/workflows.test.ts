@@ -861,6 +861,18 @@ for (const isRolledBack of [true, false])
     t.deepEqual(await stage.result(), isRolledBack ? 1 : [1, 2])
   })
 
+test('retry checks a waiting run against the current code (W6)', async (t) => {
+  const { calls, step } = recorder()
+  const stage = await begun(stepsOf(step, 'charge', 'go'))
+  t.false(await stage.during(stage.run.retry()))
+  t.like(await stage.during(stage.run.status()), { status: 'running' })
+  await stage.deploy(stepsOf(step, 'authorize', 'go'))
+  await stage.during(stage.run.retry())
+
+  t.like(await stage.during(stage.run.status()), { status: 'blocked', error: { step: 'charge' } })
+  t.deepEqual(calls, ['charge'])
+})
+
 test('a run of a newer version waits for a node with that version (W6)', async (t) => {
   const code: Code = async (ctx) => [await ctx.waitFor('go'), ctx.version]
   const stage = await Stage.start(code)
@@ -887,6 +899,38 @@ test('the warnings about a failed attempt and a failed run name the run', async 
   const stage = await begun((ctx) => ctx.step('s', () => fail('no'), ONCE).catch(() => fail('sold out')))
 
   t.deepEqual(stage.log, ['run "r" of flow: step "s" failed in attempt 1: no', 'run "r" of flow failed: sold out'])
+})
+
+test('a run whose result cannot be saved is named in the log', async (t) => {
+  const stage = await begun((ctx) => ctx.step('s', () => 'x'.repeat(600_000)))
+
+  t.regex(stage.log.join('\n'), /^run "r" of flow: step "s" cannot be saved: its result has \d+ bytes/)
+})
+
+slowTest('a step that crashes its node each time is named in the log, and leaves time for other runs', async (t) => {
+  let isCrashing = false
+  const stage = await begun(async (ctx) => {
+    if (ctx.key !== 'r') return ctx.step('slow', () => stage.world.sleep(5_000))
+    return ctx.step('poison', () => {
+      isCrashing = true
+      return never()
+    })
+  })
+  await stage.during(stage.runs.start('other', null))
+  let crashes = 0
+  for (let second = 0; second < 120; second++) {
+    await stage.world.advance(1_000)
+    if (!isCrashing) continue
+    isCrashing = false
+    crashes++
+    await stage.deploy()
+  }
+
+  t.true(crashes > 3 && crashes < 20, `${crashes} crashes`)
+  t.is((await stage.during(stage.runs.get('other').status()))?.status, 'completed')
+  t.true(
+    stage.log.some((line) => /^run "r" of flow: step "poison" was interrupted 4 times .* cancel the run/.test(line)),
+  )
 })
 
 test('a step accepts Infinity for its attempts and its timeout', async (t) => {

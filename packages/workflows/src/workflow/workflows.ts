@@ -193,7 +193,7 @@ export class WorkflowRun<P extends WorkflowShape> {
     return this.#ref.ask('$cancel', reason, options)
   }
 
-  /** Continues a failed, cancelled or blocked run. @returns false for any other run */
+  /** Continues a failed, cancelled or blocked run, and returns true. Any other open run is only checked against the current code. */
   retry(options?: AskOptions): Promise<boolean> {
     return this.#ref.ask('$retry', undefined, options)
   }
