@@ -1,7 +1,7 @@
 // For the other packages of Troupe: these may change with any version.
 
 export { hosted } from './actor/actor.ts'
-export { onAbort } from './actor/ask/abort-signals.ts'
+export { onAbort, withSignal } from './actor/ask/abort-signals.ts'
 export { promiseAnswer } from './actor/ask/answer.ts'
 export { FOR_TELL } from './actor/ask/ask.ts'
 export { failFor, handOn, interruptionOf, refuse } from './actor/ask/ask-failure.ts'
@@ -25,6 +25,7 @@ export { AccessError, type Call, type Relay } from './remoting/clients/access.ts
 export { Channel } from './remoting/clients/channel.ts'
 export { whenSilent } from './remoting/peers/remote-ref.ts'
 export { checkFormat } from './runtime/disk.ts'
+export { renewed } from './runtime/renewed.ts'
 export { warnLimited } from './system/actor-log.ts'
 export { Carrier, spawnedActor } from './system/carrier.ts'
 export { copyState } from './system/inspector.ts'

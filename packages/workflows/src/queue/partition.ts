@@ -1,5 +1,5 @@
 import type { Handlers } from '@troupe/core'
-import type { QueueTotals } from '@troupe/core/internal'
+import { type QueueTotals, renewed } from '@troupe/core/internal'
 import { query } from '@troupe/data'
 import { backoffMs } from '../options.ts'
 import { JobStore, keyOf, type StoredJob, type Totals } from './job-store.ts'
@@ -61,7 +61,7 @@ export function partition(ctx: QueueContext, settings: Settings): Handlers<Parti
   })
   const jobs = new JobStore(ctx, state)
   /** The leased jobs by token, so that their end needs no read. A failed turn restarts the entity, and so empties this cache. */
-  const leasedJobs = new Map<number, StoredJob>()
+  let leasedJobs = new Map<number, StoredJob>()
   /** A ring of the latest failed attempts. */
   const failures = ctx.rows<QueueTotals['failures'][number], number>('failures')
 
@@ -160,6 +160,7 @@ export function partition(ctx: QueueContext, settings: Settings): Handlers<Parti
           : stall(job, holder.leaseMs)
     })
     await Promise.all(endings)
+    leasedJobs = renewed(leasedJobs)
   }
 
   function complete(job: StoredJob): Promise<void> {

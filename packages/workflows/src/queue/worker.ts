@@ -1,5 +1,5 @@
 import { type ActorSystem, type Cancellable, checkOptions, InvalidOptionError, is } from '@troupe/core'
-import { textsOf, toError, warnLimited } from '@troupe/core/internal'
+import { renewed, textsOf, toError, warnLimited, withSignal } from '@troupe/core/internal'
 import type { Entities, EntityRef } from '@troupe/data'
 import { codec } from '../codec.ts'
 import {
@@ -61,7 +61,7 @@ interface Run {
 class Link {
   readonly ref: EntityRef<QueueMessages>
   /** By token. */
-  readonly runs: Map<number, Run> = new Map()
+  runs: Map<number, Run> = new Map()
   readonly outcomes: Outcome[] = []
   /** The priority of the partition's next job. Until the first answer, it keeps the worker from taking less urgent jobs elsewhere. */
   priority: number = Number.NEGATIVE_INFINITY
@@ -104,7 +104,7 @@ export class Worker {
   /** The link that has waited longest for slots is first. */
   readonly #links: Set<Link>
   /** The runs whose handler has not been called. They wait for the rate limit, if there is one. */
-  readonly #unstarted = new Set<Run>()
+  #unstarted = new Set<Run>()
   /** The number of jobs that the exchanges in flight have asked for. */
   #wanted = 0
   /** Set while the rate limit has no start in sight. The worker then takes no job. */
@@ -297,6 +297,8 @@ export class Worker {
       link.isDue = true
       this.#dispatchSoon()
     })
+    link.runs = renewed(link.runs)
+    this.#unstarted = renewed(this.#unstarted)
     const runs = jobs.map((job): Run => ({ link, job, abort: new AbortController(), timer: null }))
     for (const run of runs) {
       link.runs.set(run.job.token, run)
@@ -346,15 +348,7 @@ export class Worker {
         abort.abort(new DOMException(`the job took longer than ${this.#timeoutMs} ms (timeoutMs)`, 'TimeoutError'))
         reject(abort.signal.reason)
       })
-      // Node creates a signal at its first use, and many handlers use none.
-      const context = {
-        id,
-        group,
-        attempt,
-        get signal(): AbortSignal {
-          return abort.signal
-        },
-      }
+      const context = withSignal({ id, group, attempt }, () => abort.signal)
       // Resolving with the handler's promise would ignore the timeout.
       Promise.resolve(this.#handler(codec.decode(job.payload) as never, context)).then(resolve, reject)
     }).then(() => null, toError)

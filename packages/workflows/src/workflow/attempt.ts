@@ -1,5 +1,5 @@
 import type { ActorSystem, Random } from '@troupe/core'
-import { onAbort, toError, warnLimited } from '@troupe/core/internal'
+import { onAbort, toError, warnLimited, withSignal } from '@troupe/core/internal'
 import type { JobContext } from '@troupe/data'
 import { backoffMs } from '../options.ts'
 import { type RunError, thrownError } from './errors.ts'
@@ -43,15 +43,10 @@ export async function attempt(
         reject(reason)
         abort.abort(reason)
       }
-      // Both signals are created at their first use, because they are costly and many steps do not read them.
-      const step = {
-        id: id!,
-        attempt: failures + 1,
-        get signal(): AbortSignal {
-          ignore ??= onAbort(job.signal, () => giveUp(job.signal.reason))
-          return abort.signal
-        },
-      }
+      const step = withSignal({ id: id!, attempt: failures + 1 }, () => {
+        ignore ??= onAbort(job.signal, () => giveUp(job.signal.reason))
+        return abort.signal
+      })
       Promise.resolve(work(step)).then(resolve, reject)
     })
   } catch (thrown) {

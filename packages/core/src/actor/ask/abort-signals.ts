@@ -60,3 +60,30 @@ export function sleep(
   slept.catch(() => {})
   return slept
 }
+
+/**
+ * Returns a copy of `fields` with a `signal` that is created when it is read. Signals are costly, and many handlers read none.
+ *
+ * A getter in an object literal would cost more: V8 stores it in the old generation, where it keeps its whole scope alive.
+ */
+export function withSignal<T extends object>(
+  fields: T,
+  signalOf: () => AbortSignal,
+): T & { readonly signal: AbortSignal } {
+  return Object.assign(new Signalled(signalOf), fields)
+}
+
+class Signalled {
+  /** An own property, so that a spread copies it. */
+  declare readonly signal: AbortSignal
+  readonly #signalOf: () => AbortSignal
+
+  constructor(signalOf: () => AbortSignal) {
+    this.#signalOf = signalOf
+    Object.defineProperty(this, 'signal', { get: this.#signal, enumerable: true })
+  }
+
+  #signal(): AbortSignal {
+    return this.#signalOf()
+  }
+}

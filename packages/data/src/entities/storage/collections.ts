@@ -1,3 +1,4 @@
+import { renewed } from '@troupe/core/internal'
 import type { Change, Listing, Page } from '../../rows/operations.ts'
 import type { Activation } from '../region/activation.ts'
 import type { Write } from './output-gate.ts'
@@ -49,7 +50,7 @@ export class Collections {
   /** Whether rows of other generations may be stored. */
   hasGarbage: boolean
   /** By row key. */
-  readonly unsaved: Map<string, Change> = new Map()
+  unsaved: Map<string, Change> = new Map()
   #isSweeping = false
   #clears = 0
 
@@ -75,6 +76,7 @@ export class Collections {
     }
     write.outputs.push(() => {
       for (const [row, change] of changes) if (this.unsaved.get(row) === change) this.unsaved.delete(row)
+      this.unsaved = renewed(this.unsaved)
     })
   }
 

@@ -1,5 +1,5 @@
 import { type Cancellable, InvalidOptionError } from '@troupe/core'
-import { onAbort, toError } from '@troupe/core/internal'
+import { onAbort, toError, withSignal } from '@troupe/core/internal'
 import type { JobContext } from '../handlers.ts'
 import { type DueAlarm, JobTurn, type Settle } from '../region/inbound.ts'
 import { type Alarm, slotOf } from '../storage/row-format.ts'
@@ -68,14 +68,8 @@ export class Jobs {
       attempt.abort(error)
     }
     if (timeoutMs !== undefined) attempt.limit = types.system.after(timeoutMs, expire)
-    const context: JobContext = {
-      id: alarm.id,
-      attempt: alarm.failures + 1,
-      commit: <T>(work: () => T) => this.#commit(alarm, attempt.signal, work) as Promise<Awaited<T>>,
-      get signal(): AbortSignal {
-        return attempt.signal
-      },
-    }
+    const commit = <T>(work: () => T) => this.#commit(alarm, attempt.signal, work) as Promise<Awaited<T>>
+    const context: JobContext = withSignal({ id: alarm.id, attempt: alarm.failures + 1, commit }, () => attempt.signal)
     try {
       const result = await handler.call(life.handlers, types.decode(alarm.payload), context)
       end(typeof result === 'function' ? (result as () => unknown) : () => {})
