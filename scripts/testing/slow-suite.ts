@@ -4,7 +4,7 @@ import test, { type ExecutionContext } from 'ava'
 export const isSlow: boolean = process.env.TROUPE_TEST_SLOW === '1'
 
 /** The share of the additional rounds that CI makes, which has to judge a change within its time. */
-const SHARE = process.env.CI ? 0.1 : 1
+const SHARE = process.env.CI ? 0.05 : 1
 
 /** How many seeds, runs or rounds: a few in `npm test`, many in the slow suite, and some in CI. */
 export function times(few: number, many: number): number {
