@@ -39,7 +39,7 @@ export function consoleAddress(options: NodeOptions, env: Terminal['env']): Cons
     const problem = `The console address must look like http://127.0.0.1:9001, not ${shown}`
     if (!url?.protocol.startsWith('ws')) throw new CommandError(problem, CALLED_WRONGLY)
     throw new CommandError(
-      `${problem}. A WebSocket address is the address for other nodes, not for this command.`,
+      `${problem}. A ws:// URL is the address for other nodes; pass the HTTP address instead.`,
       UNREACHABLE,
     )
   }

@@ -138,7 +138,7 @@ export class LinkedActorError extends TroupeError {
   readonly reason: TerminationReason
 
   constructor(path: string, linked: string, reason: TerminationReason) {
-    super(`${path} is linked to ${linked}, which has terminated (${reason}); if expected, call ctx.unlink first`)
+    super(`${path} is linked to ${linked}, which has terminated (${reason}); unlink an actor before it stops`)
     this.linked = linked
     this.reason = reason
   }
@@ -151,7 +151,7 @@ export class UnexpectedStopError extends TroupeError {
   readonly code = 'UNEXPECTED_STOP'
 
   constructor(path: string) {
-    super(`${path} is permanent but stopped itself; have its parent stop it, or make it transient`)
+    super(`${path} is permanent but stopped itself; let its parent stop it, or make it transient`)
   }
 }
 

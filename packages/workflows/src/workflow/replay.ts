@@ -323,7 +323,7 @@ function anything(): unknown {
   let reads = 0
   const standIn: unknown = new Proxy(() => {}, {
     get: (_, key) => {
-      if (++reads > MAX_STAND_IN_READS) throw new RangeError('the code loops over the stand-in for an added step')
+      if (++reads > MAX_STAND_IN_READS) throw new RangeError('a loop over the result of an added step does not end')
       if (key === Symbol.toPrimitive) return () => 0
       if (key === Symbol.iterator) return () => [].values()
       return key === 'then' ? undefined : standIn

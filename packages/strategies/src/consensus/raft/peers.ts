@@ -92,7 +92,7 @@ export class Peers {
     if (!this.#replacements.has(storage ?? id)) return false
     this.#ctx.log.error(
       this.#refs.has(id)
-        ? `${ref} is a duplicate of member "${id}" with empty storage: stop the duplicate`
+        ? `${ref} has empty storage, and duplicates the id of member "${id}": stop the duplicate`
         : `"${id}" lost its storage and rejoined under its old id: remove it, and add it under a new id`,
     )
     ref.tell('$forgotten', storage)
