@@ -933,6 +933,17 @@ slowTest('a step that crashes its node each time is named in the log, and leaves
   )
 })
 
+test('a copy of the context of a step or an undo has its signal', async (t) => {
+  const copies: StepContext[] = []
+  const copy = (step: StepContext) => void copies.push({ ...step })
+  await begun((ctx) => ctx.step('s', copy, { undo: copy }).then(() => fail('no')))
+
+  t.deepEqual(
+    copies.map(({ signal }) => signal instanceof AbortSignal),
+    [true, true],
+  )
+})
+
 test('a step accepts Infinity for its attempts and its timeout', async (t) => {
   const options = { attempts: Infinity, timeoutMs: Infinity, backoff: { minMs: 1, maxMs: 1 } }
   const stage: Stage = await Stage.start((ctx) =>
