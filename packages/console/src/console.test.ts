@@ -19,6 +19,7 @@ import { memoryNetwork, memoryTransport } from '@troupe/transport-memory'
 import { queue, workflow, workflows } from '@troupe/workflows'
 import test, { type ExecutionContext } from 'ava'
 import { embedConsole } from '../../../scripts/embed-console.mjs'
+import { anyOf } from '../../../scripts/testing/any-of.ts'
 import { slowTest } from '../../../scripts/testing/slow-suite.ts'
 import { healthOf, silentNodes, together } from '../page/keyspaces.js'
 import { nodeAgent } from './agent.ts'
@@ -261,10 +262,13 @@ test('/statusz shows each node that appears in consoles, and a node that blocks 
     ],
   )
   const [quick, slow] = [b.spawn(worker, { name: 'quick' }), b.spawn(worker, { name: 'slow' })]
-  quick.tell('block', 1)
-  await slow.ask('block', 250, ASK)
-  const [busiest] = (await view()).nodes[1]!.actors.toSorted((one, other) => other.load - one.load)
-  t.is(busiest?.path, '/user/slow')
+  // The rank of the slow actor. A report may be older than its message.
+  await anyOf(t, 1, async () => {
+    quick.tell('block', 1)
+    await slow.ask('block', 250, ASK)
+    const [busiest] = (await view()).nodes[1]!.actors.toSorted((one, other) => other.load - one.load)
+    return busiest?.path === '/user/slow' ? 0 : 1
+  })
   const actorOf = async (path: string) => (await fetch(`${url}/actor?node=${b.uid}&path=${path}`)).json()
   t.like(await actorOf('/user/slow'), { kind: 'worker', status: 'running' })
   t.deepEqual(await actorOf('/user/none'), { error: 'This actor has stopped, or never existed.' })
