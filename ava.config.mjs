@@ -39,6 +39,8 @@ const SLOW_ONLY = [
   'packages/cli/src/{backup,postgres}.test.ts',
   'packages/data/src/engine/postgres/postgres.test.ts',
   'packages/transport-ws/src/processes.test.ts',
+  // It starts NATS servers.
+  'packages/transport-nats/src/nats-transport.test.ts',
 ]
 const isQuickRun =
   process.env.TROUPE_TEST_SLOW !== '1' && !selectsFiles(argv) && !argv.some((one) => /^(--match|-m)/.test(one))

@@ -2,6 +2,7 @@
 import { actor, alwaysResume, bounded, exposed, InvalidOptionError, protocol } from '@troupe/core'
 import { proofs } from '@troupe/core/client'
 import test from 'ava'
+import { slowTest } from '../../../scripts/testing/slow-suite.ts'
 import { cbor, clientOf, Kind } from './testing/raw-peer.ts'
 import { eventsOf, World } from './testing/world.ts'
 
@@ -389,7 +390,7 @@ test('the connections of a caller share a rate limit, which a new connection doe
   t.is(seen.length, 5)
 })
 
-test('a flood reaches no mailbox beyond the default burst, and its sender has to wait', async (t) => {
+slowTest('a flood reaches no mailbox beyond the default burst, and its sender has to wait', async (t) => {
   const { world, server, seen, visit } = await setUp(t)
   const [eve, bob] = [await visit('eve'), await visit('bob')]
   for (let round = 0; round < 8; round++) {

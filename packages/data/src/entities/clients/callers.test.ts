@@ -4,6 +4,7 @@ import { balancer, LeastConnections, node, pool, RoundRobin } from '@troupe/stra
 import test from 'ava'
 import * as v from 'valibot'
 import { z } from 'zod'
+import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { EntityCluster, FRONT } from '../../testing/entity-cluster.ts'
 import { job } from '../handlers.ts'
 import { regionProtocol } from '../messages.ts'
@@ -70,34 +71,37 @@ async function setUp({ nodes, system, ...rules } = {}) {
 const codeOf = (error) => error?.cause?.causeCode
 const THREE = ['a', 'b', 'c']
 
-test('an entity on another node gets the caller of asks, tells and forwards, also when they are repeated after a move', async (t) => {
-  const { cluster, visit } = await setUp({ nodes: THREE })
-  const ada = await visit('ada')
-  await ada.ask('tea', 'say', 'asked')
-  ada.rooms.get('tea').tell('say', 'told')
-  await ada.ask('hall', 'pass', ['tea', 'say', 'forwarded ask'])
-  ada.rooms.get('hall').tell('pass', ['tea', 'say', 'forwarded tell'])
-  ada.rooms.get('hall').tell('pass', ['tea', 'hold', 'stashed'])
-  await cluster.world.advance(1_000)
-  await cluster.ask('tea', 'say', 'of a node')
-  await ada.ask('tea', 'remind', 'due')
-  await cluster.world.advance(1_000)
+slowTest(
+  'an entity on another node gets the caller of asks, tells and forwards, also when they are repeated after a move',
+  async (t) => {
+    const { cluster, visit } = await setUp({ nodes: THREE })
+    const ada = await visit('ada')
+    await ada.ask('tea', 'say', 'asked')
+    ada.rooms.get('tea').tell('say', 'told')
+    await ada.ask('hall', 'pass', ['tea', 'say', 'forwarded ask'])
+    ada.rooms.get('hall').tell('pass', ['tea', 'say', 'forwarded tell'])
+    ada.rooms.get('hall').tell('pass', ['tea', 'hold', 'stashed'])
+    await cluster.world.advance(1_000)
+    await cluster.ask('tea', 'say', 'of a node')
+    await ada.ask('tea', 'remind', 'due')
+    await cluster.world.advance(1_000)
 
-  const { region } = entityTypesOf(cluster.system).joined.get('room').router.claimAt('')
-  const owner = THREE.find((name) => cluster.systems.get(name).address === region.address)
-  cluster.world.crash(owner)
-  await ada.ask('tea', 'say', 'repeated', { timeoutMs: 60_000 })
-  await cluster.ask('tea', 'open')
-  t.deepEqual(await cluster.ask('tea', 'lines'), [
-    ...['asked', 'told', 'forwarded ask', 'forwarded tell'].map((text) => ['ada', text]),
-    ...[
-      [null, 'of a node'],
-      [null, 'alarm'],
-      ['ada', 'repeated'],
-      ['ada', 'stashed'],
-    ],
-  ])
-})
+    const { region } = entityTypesOf(cluster.system).joined.get('room').router.claimAt('')
+    const owner = THREE.find((name) => cluster.systems.get(name).address === region.address)
+    cluster.world.crash(owner)
+    await ada.ask('tea', 'say', 'repeated', { timeoutMs: 60_000 })
+    await cluster.ask('tea', 'open')
+    t.deepEqual(await cluster.ask('tea', 'lines'), [
+      ...['asked', 'told', 'forwarded ask', 'forwarded tell'].map((text) => ['ada', text]),
+      ...[
+        [null, 'of a node'],
+        [null, 'alarm'],
+        ['ada', 'repeated'],
+        ['ada', 'stashed'],
+      ],
+    ])
+  },
+)
 
 test('a request id belongs to its caller', async (t) => {
   const { cluster, visit } = await setUp()
@@ -322,31 +326,34 @@ test('without admit, the rules of exposed hold for the entities of its protocol'
     t.is(await cluster.during(ref.ask('secret').catch(codeOf)), 'ACCESS_DENIED')
 })
 
-test('a refused, revoked or expired session ends followers and fails asks, and a renewed one does not', async (t) => {
-  const expiring = ({ token }) =>
-    token === undefined ? null : { id: token, expiresAtMs: cluster.system.clock.wall() + 15_000 }
-  const { cluster, visit } = await setUp({ nodes: THREE, system: { admit: expiring } })
-  let token = 'expired'
-  const pages = [await visit('renewed'), await visit('revoked'), await visit('expired', () => token)]
-  pages.push(await visit('refused', () => undefined))
-  const followers = pages.map((page) => page.follow('tea', 'lines'))
-  await cluster.world.advance(1_000)
-  token = undefined
-  await cluster.during(cluster.systems.get('b').revoke({ id: 'revoked' }))
-  await cluster.ask('tea', 'say', 'after the revocation')
-  await cluster.world.advance(16_000)
-  await cluster.ask('tea', 'say', 'after the expiry')
-  await cluster.world.advance(1_000)
-  t.deepEqual(
-    followers.map(({ values }) => values.length),
-    [3, 1, 2, 0],
-  )
-  t.deepEqual(
-    followers.map(({ error }) => codeOf(error)),
-    [undefined, ...Array(3).fill('ACCESS_DENIED')],
-  )
-  for (const page of pages.slice(1)) t.is(codeOf(await page.ask('tea', 'say', 'x')), 'ACCESS_DENIED')
-})
+slowTest(
+  'a refused, revoked or expired session ends followers and fails asks, and a renewed one does not',
+  async (t) => {
+    const expiring = ({ token }) =>
+      token === undefined ? null : { id: token, expiresAtMs: cluster.system.clock.wall() + 15_000 }
+    const { cluster, visit } = await setUp({ nodes: THREE, system: { admit: expiring } })
+    let token = 'expired'
+    const pages = [await visit('renewed'), await visit('revoked'), await visit('expired', () => token)]
+    pages.push(await visit('refused', () => undefined))
+    const followers = pages.map((page) => page.follow('tea', 'lines'))
+    await cluster.world.advance(1_000)
+    token = undefined
+    await cluster.during(cluster.systems.get('b').revoke({ id: 'revoked' }))
+    await cluster.ask('tea', 'say', 'after the revocation')
+    await cluster.world.advance(16_000)
+    await cluster.ask('tea', 'say', 'after the expiry')
+    await cluster.world.advance(1_000)
+    t.deepEqual(
+      followers.map(({ values }) => values.length),
+      [3, 1, 2, 0],
+    )
+    t.deepEqual(
+      followers.map(({ error }) => codeOf(error)),
+      [undefined, ...Array(3).fill('ACCESS_DENIED')],
+    )
+    for (const page of pages.slice(1)) t.is(codeOf(await page.ask('tea', 'say', 'x')), 'ACCESS_DENIED')
+  },
+)
 
 test('a repeated request stays unknown if its client is refused before the second attempt', async (t) => {
   const { cluster, visit } = await setUp()
