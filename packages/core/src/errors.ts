@@ -6,6 +6,7 @@ import { isOfClass } from './brand.ts'
  *
  * `code` is stable across versions, so use it in `switch`. `message` is for people and may change.
  */
+// Subclasses `declare` the fields that their constructors set, which makes the browser bundle smaller.
 export abstract class TroupeError extends Error {
   /** The same symbol in each copy of Troupe that a program loads. */
   static readonly brand: symbol = Symbol.for('troupe.TroupeError')
@@ -28,8 +29,8 @@ export class UnknownOptionError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.UnknownOptionError')
   override readonly name = 'UnknownOptionError'
   readonly code = 'UNKNOWN_OPTION'
-  readonly option: string
-  readonly suggestion: string | null
+  declare readonly option: string
+  declare readonly suggestion: string | null
 
   constructor(where: string, option: string, known: readonly string[], suggestion: string | null) {
     const hint = suggestion === null ? `known options: ${known.join(', ')}` : `did you mean "${suggestion}"?`
@@ -44,7 +45,7 @@ export class InvalidOptionError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.InvalidOptionError')
   override readonly name = 'InvalidOptionError'
   readonly code = 'INVALID_OPTION'
-  readonly option: string
+  declare readonly option: string
 
   constructor(where: string, option: string, expected: string, got: unknown) {
     super(`${where}: option "${option}" must be ${expected}, got ${describe(got)}`)
@@ -80,7 +81,7 @@ export class StashFullError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.StashFullError')
   override readonly name = 'StashFullError'
   readonly code = 'STASH_FULL'
-  readonly capacity: number
+  declare readonly capacity: number
 
   constructor(path: string, capacity: number) {
     super(`the stash of ${path} is full (${capacity} messages); call ctx.unstash, or raise stashCapacity`)
@@ -93,7 +94,7 @@ export class HandlerOverdueError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.HandlerOverdueError')
   override readonly name = 'HandlerOverdueError'
   readonly code = 'HANDLER_OVERDUE'
-  readonly messageName: string
+  declare readonly messageName: string
 
   constructor(path: string, message: string, overdueMs: number) {
     super(
@@ -134,8 +135,8 @@ export class LinkedActorError extends TroupeError {
   override readonly name = 'LinkedActorError'
   readonly code = 'LINKED_ACTOR'
   /** Path of the actor that ended; with the address if that is on another node. */
-  readonly linked: string
-  readonly reason: TerminationReason
+  declare readonly linked: string
+  declare readonly reason: TerminationReason
 
   constructor(path: string, linked: string, reason: TerminationReason) {
     super(`${path} is linked to ${linked}, which has terminated (${reason}); unlink an actor before it stops`)
@@ -173,7 +174,7 @@ export class NotReadyError extends TroupeError {
   readonly code = 'NOT_READY'
   override readonly retryable = true
   /** Names of the connected nodes. */
-  readonly members: readonly string[]
+  declare readonly members: readonly string[]
 
   constructor(wanted: number, timeoutMs: number, members: readonly string[]) {
     super(
@@ -215,8 +216,8 @@ export class ActorFailedError extends TroupeError {
   override readonly name = 'ActorFailedError'
   readonly code = 'ACTOR_FAILED'
   /** Name and code of the error that the handler threw. */
-  readonly causeName: string
-  readonly causeCode: string | null
+  declare readonly causeName: string
+  declare readonly causeCode: string | null
 
   constructor(path: string, message: string, causeName: string, causeCode: string | null, options?: ErrorOptions) {
     super(`${path} failed: ${message}`, options)
@@ -233,8 +234,8 @@ export class ReplyError extends TroupeError {
   /** The value of the error that the actor answered with. */
   override readonly retryable: boolean
   /** Name and code of the error that the actor answered with. */
-  readonly causeName: string
-  readonly causeCode: string | null
+  declare readonly causeName: string
+  declare readonly causeCode: string | null
 
   /** @param retryable default: that of the cause */
   constructor(
@@ -256,7 +257,7 @@ export class NotSerializableError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.NotSerializableError')
   override readonly name = 'NotSerializableError'
   readonly code = 'NOT_SERIALIZABLE'
-  readonly path: string
+  declare readonly path: string
 
   constructor(path: string, what: string, message: string) {
     super(`message "${message}" cannot be encoded: ${path} is ${what}; send plain data and refs only`)
@@ -280,8 +281,8 @@ export class FrameTooLargeError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.FrameTooLargeError')
   override readonly name = 'FrameTooLargeError'
   readonly code = 'FRAME_TOO_LARGE'
-  readonly sizeBytes: number
-  readonly limitBytes: number
+  declare readonly sizeBytes: number
+  declare readonly limitBytes: number
 
   constructor(sizeBytes: number, limitBytes: number) {
     super(`a message of ${sizeBytes} bytes exceeds the limit of ${limitBytes}; send it in parts`)

@@ -27,7 +27,7 @@ export class RefusedError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.RefusedError')
   override readonly name = 'RefusedError'
   readonly code = 'REFUSED'
-  readonly reason: string
+  declare readonly reason: string
 
   constructor(peer: string, reason: string, message: string) {
     super(`${peer} refused the connection (${reason}): ${message}`)

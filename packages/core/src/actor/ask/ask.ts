@@ -51,14 +51,14 @@ export type AskFailureReason =
 export class AskError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.AskError')
   override readonly name = 'AskError'
-  readonly code: 'ASK_NOT_SENT' | 'ASK_UNKNOWN' | 'ASK_FAILED'
+  declare readonly code: 'ASK_NOT_SENT' | 'ASK_UNKNOWN' | 'ASK_FAILED'
   override readonly retryable: boolean
-  readonly outcome: AskOutcome
-  readonly reason: AskFailureReason
+  declare readonly outcome: AskOutcome
+  declare readonly reason: AskFailureReason
   /** Path of the actor that was asked; with the address where that is another node. */
-  readonly target: string
+  declare readonly target: string
   /** The name of the message. */
-  readonly messageName: string
+  declare readonly messageName: string
 
   constructor(
     target: string,
@@ -71,10 +71,10 @@ export class AskError extends TroupeError {
     super(`ask "${messageName}" to ${target}: ${detail}`, options)
     this.code = CODES[outcome]
     this.retryable = reason === 'refused' ? isRetryable(options?.cause) : outcome === 'not-sent' && MAY_PASS.has(reason)
-    this.target = target
-    this.messageName = messageName
     this.outcome = outcome
     this.reason = reason
+    this.target = target
+    this.messageName = messageName
   }
 }
 

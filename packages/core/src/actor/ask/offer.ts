@@ -37,9 +37,9 @@ export class OfferError extends TroupeError {
   override readonly name = 'OfferError'
   readonly code = 'OFFER_NOT_QUEUED'
   override readonly retryable: boolean
-  readonly reason: OfferFailureReason
-  readonly target: string
-  readonly messageName: string
+  declare readonly reason: OfferFailureReason
+  declare readonly target: string
+  declare readonly messageName: string
 
   constructor(target: string, messageName: string, reason: OfferFailureReason, detail: string, options?: ErrorOptions) {
     super(`offer "${messageName}" to ${target}: ${detail}`, options)

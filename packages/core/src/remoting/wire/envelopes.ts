@@ -6,7 +6,7 @@ import { FrameTooLargeError, MalformedFrameError } from '../../errors.ts'
 export const PROTOCOL_VERSIONS = { min: 1, max: 1 } as const
 
 /** Maximum size of an encoded message, in bytes. */
-export const MAX_MESSAGE_BYTES: number = 16 * 1024 * 1024
+export const MAX_MESSAGE_BYTES: number = 16_777_216
 
 /** The first element of each envelope. Numbers are never used again for another kind. */
 export const Kind = {
@@ -165,7 +165,7 @@ export function withPayload(envelope: Envelope, payload: Encoded): Envelope {
 }
 
 /** Too few smaller numbers have the same hash to do harm: 128 in a map of 200,000. */
-const MIN_CHOSEN = 2 ** 24
+const MIN_CHOSEN = 16_777_216
 
 /**
  * The key for a number that a peer has chosen, in a map that the peer may fill. The engine's hash of a number is
