@@ -1,6 +1,7 @@
 import '../../packages/transport-memory/src/memory-transport.test.ts'
 import '../../packages/transport-memory/src/remoting-callers.test.ts'
 import '../../packages/transport-memory/src/remoting-clients.test.ts'
+import '../../packages/transport-memory/src/remoting-returns.test.ts'
 import '../../packages/transport-memory/src/remoting-discovery.test.ts'
 import '../../packages/transport-memory/src/remoting-flow.test.ts'
 import '../../packages/transport-memory/src/remoting-hostile.test.ts'

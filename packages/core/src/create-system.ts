@@ -90,6 +90,9 @@ async function connect(system: LocalSystem, transport: Transport, settings: Sett
     isReachable: (uid: string) =>
       (remoting.connectedPeer(uid) !== null || (members instanceof TableMembership && members.canDial(uid))) &&
       members?.misses(uid) !== true,
+    get lastFailure() {
+      return remoting.dialer.lastFailure
+    },
     stats: () => remoting.stats(),
     refTo: remoting.refTo,
     connect: (to: string, timeoutMs: number) => remoting.connect(to, timeoutMs),

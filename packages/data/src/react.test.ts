@@ -199,6 +199,27 @@ test('the hooks render their initial values on a server, subscribe to nothing, a
   t.throws(() => render(() => useFollow(rooms('tea'), 'echo', payload)), { code: 'INVALID_OPTION' })
 })
 
+slowTest('the hooks recover after a sign-out and a sign-in, and a stream continues at its cursor', async (t) => {
+  const { cluster, users, page, rooms, settle } = await setUp()
+  const hook = mount(() => [useFollow(rooms('tea'), 'topic'), useStream(rooms('tea'), 'lines'), useConnection(page)])
+  const shown = () => {
+    const [topic, lines, connection] = hook.last()
+    return [topic.value, lines.items.map(({ value }) => value).join(), topic.error?.code, lines.error?.code, connection]
+  }
+  await cluster.ask('tea', 'say', ['one'])
+  await settle()
+  users.delete('ada')
+  await cluster.during(cluster.system.revoke({ id: 'ada' }))
+  await settle(120_000)
+  t.deepEqual(shown(), ['tea', 'one', 'ASK_FAILED', 'ASK_FAILED', 'denied'])
+
+  await cluster.ask('tea', 'say', ['two'])
+  await cluster.ask('tea', 'rename', 'coffee')
+  users.add('ada')
+  await settle(15_000)
+  t.deepEqual(shown(), ['coffee', 'one,two', undefined, undefined, 'online'])
+})
+
 slowTest(
   'useConnection reports a lost server, a revoked session and a stopped system, also to later components',
   async (t) => {

@@ -9,7 +9,7 @@ import type { FollowedRef, Live, StreamName, StreamRow } from './entities/client
 export interface Followed<T> {
   /** The latest reply; undefined until the first one arrives. */
   readonly value: T | undefined
-  /** The reason why no more replies arrive. A lost connection is not an error. */
+  /** The reason why no replies arrive. The hook tries again at the next connection. A lost connection is not an error. */
   readonly error: Error | undefined
 }
 
@@ -27,8 +27,7 @@ export function useFollow<P, K extends MessageName<P>>(
   name: K,
   ...payload: Payload<P, K>
 ): Followed<Reply<P, K>> {
-  const live = useStable(ref, [name, payload[0]], () => ref?.follow(name, ...payload))
-  const store = useMemo(() => latestOf(live), [live])
+  const store = useStable(ref, [name, payload[0]], () => latestOf(ref?.follow(name, ...payload), ref?.owner))
   return useSyncExternalStore(store.subscribe, store.current, store.initial)
 }
 
@@ -36,7 +35,7 @@ export function useFollow<P, K extends MessageName<P>>(
 export interface Streamed<Row> {
   /** The rows that have arrived, in order. New rows make a new array. */
   readonly items: readonly Row[]
-  /** The reason why no more rows arrive. A lost connection is not an error. */
+  /** The reason why no rows arrive. The hook tries again at the next connection. A lost connection is not an error. */
   readonly error: Error | undefined
 }
 
@@ -57,23 +56,31 @@ export function useStream<P, K extends StreamName<P>>(
 ): Streamed<StreamRow<P, K>> {
   const stream = useStable(ref, [name, after], () => ({
     open: (cursor: number) => ref?.stream(name, cursor),
+    owner: ref?.owner,
     cursor: after,
     rows: [] as StreamRow<P, K>[],
   }))
   // Not `useSyncExternalStore`, which would render after each row. Rows are only appended, so a count is a snapshot.
   const [shown, show] = useState<{ readonly of: object; readonly count: number; readonly error?: Error }>()
   useEffect(() => {
-    const subscribe = (): ReturnType<Live<unknown>['subscribe']> | undefined =>
+    const resume = (): void => {
+      show({ of: stream.rows, count: stream.rows.length })
+      subscription = subscribe()
+    }
+    const subscribe = (): Subscription | undefined =>
       stream.open(stream.cursor)?.subscribe({
         next(row) {
           stream.cursor = (row as { readonly key: number }).key
           show({ of: stream.rows, count: stream.rows.push(row) })
         },
         error(error) {
-          if (!isReset(error)) return show({ of: stream.rows, count: stream.rows.length, error: error as Error })
-          Object.assign(stream, { cursor: 0, rows: [] })
-          show({ of: stream.rows, count: 0 })
-          subscription = subscribe()
+          if (isReset(error)) {
+            Object.assign(stream, { cursor: 0, rows: [] })
+            return resume()
+          }
+          show({ of: stream.rows, count: stream.rows.length, error: error as Error })
+          subscription?.unsubscribe()
+          subscription = atNextConnection(stream.owner, resume)
         },
       })
     let subscription = subscribe()
@@ -89,7 +96,10 @@ export function useStream<P, K extends StreamName<P>>(
  * - `connecting`: no server has answered yet.
  * - `offline`: the connection is lost, and the page is reconnecting.
  * - `denied`: `admit` has refused the page, so the user must sign in.
- * - `ended`: the system has stopped or is quarantined, so the page must reload.
+ * - `ended`: the system has stopped, or the page is out of date and should reload: its servers were redeployed with incompatible
+ *   settings, or another user has signed in.
+ *
+ * A running system returns to `online` from each of these states.
  */
 export type ConnectionState = 'connecting' | 'online' | 'offline' | 'denied' | 'ended'
 
@@ -112,7 +122,7 @@ function useStable<P, T>(ref: FollowedRef<P> | null, args: readonly unknown[], c
   return useMemo(create, [ref?.owner, ref?.path, fingerprintOf(args, 0)])
 }
 
-function latestOf<T>(live: Live<T> | undefined): Store<Followed<T>> {
+function latestOf<T>(live: Live<T> | undefined, owner: object | undefined): Store<Followed<T>> {
   const initial: Followed<T> = { value: undefined, error: undefined }
   let current = initial
   return {
@@ -121,12 +131,35 @@ function latestOf<T>(live: Live<T> | undefined): Store<Followed<T>> {
         current = { value, error }
         changed()
       }
-      const subscription = live?.subscribe({ next: update, error: (error) => update(current.value, error as Error) })
+      let subscription: Subscription | undefined
+      const subscribe = (): void => {
+        subscription = live?.subscribe({
+          next: update,
+          error(error) {
+            subscription?.unsubscribe()
+            subscription = atNextConnection(owner, subscribe)
+            update(current.value, error as Error)
+          },
+        })
+      }
+      subscribe()
       return () => subscription?.unsubscribe()
     },
     current: () => current,
     initial: () => initial,
   }
+}
+
+type Subscription = ReturnType<Live<unknown>['subscribe']>
+
+/** Calls `task` when a system connects to a server again. A sign-in or a deploy may have removed the cause of an error. */
+function atNextConnection(owner: object | undefined, task: () => void): Subscription | undefined {
+  const stop = (owner as Partial<ClientSystem> | undefined)?.events?.subscribe((event) => {
+    if (event.type !== 'peer-up' || event.peer.role === 'client') return
+    stop?.()
+    task()
+  })
+  return stop && { unsubscribe: stop }
 }
 
 function isReset(error: unknown): boolean {

@@ -284,7 +284,8 @@ const lostAfter =
 
     t.like(eventsOf(server, 'peer-down'), [{ reason: 'node-down', peer: { uid: peer.system.uid } }])
     world.network.restore('memory://server', 'memory://peer')
-    await t.throwsAsync(world.connect(peer, server), { message: /quarantined/ })
+    if (role === 'node') await t.throwsAsync(world.connect(peer, server), { message: /quarantined/ })
+    else await t.notThrowsAsync(world.connect(peer, server))
     await world.stop()
   }
 
@@ -899,29 +900,26 @@ const refusals = (client: Node<ClientSystem>): string[] => eventsOf(client, 'lin
 
 for (const kind of KINDS)
   for (const way of WAYS) {
-    slowTest(
-      `${kind}, ${way}: a client that returns works again or is told that it is quarantined, within 2 s`,
-      async (t) => {
-        const minute = 60_000
-        for (const clientGraceMs of [minute, 10 * minute])
-          for (const awayMs of [5_000, 2 * minute, times(12, 60) * minute]) {
-            const world = new World()
-            const server = await world.node('server', { clientGraceMs, expose: [Recorder] })
-            server.system.register(Recorder, recorder(server).ref)
-            const client = await joined(world, kind, way, server.system.address)
+    slowTest(`${kind}, ${way}: a client works again within 2 s after any time offline`, async (t) => {
+      const minute = 60_000
+      for (const clientGraceMs of [minute, 10 * minute])
+        for (const awayMs of [5_000, 2 * minute, times(12, 60) * minute]) {
+          const world = new World()
+          const server = await world.node('server', { clientGraceMs, expose: [Recorder] })
+          server.system.register(Recorder, recorder(server).ref)
+          const client = await joined(world, kind, way, server.system.address)
 
-            world.network.cut('memory://server', 'memory://client')
-            await world.time.advance(awayMs)
-            t.deepEqual(refusals(client), [])
-            world.network.restore('memory://server', 'memory://client')
-            await world.time.advance(2_000)
+          world.network.cut('memory://server', 'memory://client')
+          await world.time.advance(awayMs)
+          t.deepEqual(refusals(client), [])
+          world.network.restore('memory://server', 'memory://client')
+          await world.time.advance(2_000)
 
-            if (awayMs > 5_000) t.is(refusals(client)[0], 'quarantined')
-            else t.is(await world.during((await world.during(client.system.find(Recorder))).ask('echo', 1)), 1)
-            await world.stop()
-          }
-      },
-    )
+          t.deepEqual([refusals(client), client.system.peers.length], [[], 1])
+          t.is(await world.during((await world.during(client.system.find(Recorder))).ask('echo', 1)), 1)
+          await world.stop()
+        }
+    })
 
     test(`${kind}, ${way}: a client behind a proxy redials the address that worked, not that of the server`, async (t) => {
       const world = new World()
@@ -941,7 +939,7 @@ for (const kind of KINDS)
       await world.stop()
     })
 
-    test(`${kind}, ${way}: behind a balancer a refusal ends the server that refused, and no other`, async (t) => {
+    test(`${kind}, ${way}: behind a balancer a client returns to a server that is down for it, and keeps the other`, async (t) => {
       const world = new World()
       for (const name of ['a', 'b']) await world.node(name)
       const route = { to: 'memory://a' }
@@ -961,7 +959,10 @@ for (const kind of KINDS)
       )
       await moveTo('a', 2_000)
 
-      t.is(refusals(client)[0], 'quarantined')
+      t.deepEqual(
+        client.system.peers.map(({ name }) => name),
+        ['a'],
+      )
       t.deepEqual(
         eventsOf(client, 'peer-down').map(({ peer }) => peer.name),
         ['a'],
@@ -1012,7 +1013,7 @@ for (const kind of KINDS) {
     await world.stop()
   })
 
-  test(`${kind}: a client that its server has forgotten is told that it is quarantined`, async (t) => {
+  test(`${kind}: a client that its server has forgotten starts a new session`, async (t) => {
     const world = new World()
     const server = await world.raw('server')
     let links = 0
@@ -1025,7 +1026,7 @@ for (const kind of KINDS) {
     server.links[0]!.close()
     await world.time.advance(2_000)
 
-    t.is(refusals(client)[0], 'quarantined')
+    t.deepEqual([refusals(client), client.system.peers.length], [[], 1])
     t.is(eventsOf(client, 'peer-down').length, 1)
     await world.stop()
   })

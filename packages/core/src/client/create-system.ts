@@ -177,7 +177,7 @@ export async function createSystem(options: ClientOptions): Promise<ClientSystem
       isReachable: (node) => node === uid || (servers?.peers ?? []).some((peer) => peer.uid === node),
       get isolation() {
         if (servers === null) return 'register one on this page, or set `transport`'
-        return servers.peers.length > 0 ? null : 'this page is not connected to a server: check `seeds` and `token`'
+        return servers.peers.length > 0 ? null : `this page is not connected to a server: ${servers.failure()}`
       },
     }),
     known: new Map(),

@@ -16,6 +16,8 @@ export interface Answer {
   readonly epoch: number
   readonly messageBytes?: number
   readonly isNew?: true
+  readonly session?: string
+  readonly callerHash?: string
   readonly code: string
   readonly message: string
   readonly greeting: Uint8Array

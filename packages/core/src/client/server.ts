@@ -27,7 +27,7 @@ import {
   WATCH,
 } from './wire.ts'
 
-/** One run of a server: at most one open link, and what outlives it. */
+/** One session with one run of a server: at most one open link, and what outlives it. */
 export interface Server {
   peer: Peer
   /** Where it has answered last: behind a proxy, not the address that it has itself. */
@@ -36,7 +36,10 @@ export interface Server {
   epoch: number
   /** The largest message that the server accepts. */
   messageBytes: number
-  /** This run counts as down. Whatever it still sends is ignored. */
+  /** From the last welcome. */
+  session?: string | undefined
+  callerHash?: string | undefined
+  /** This session has ended. Whatever it still sends is ignored. */
   isDown: boolean
   readonly isConnected: boolean
   tell(to: number, ref: AnyRef, queued: QueuedMessage): void

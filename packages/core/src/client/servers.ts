@@ -19,7 +19,6 @@ import { type Server, SUPERSEDED, serverOf } from './server.ts'
 
 /** How often a seed is checked, and the longest wait between two attempts of `connect`, in ms. */
 const SEED_MS = 1_000
-const MAX_REFUSED_MS = 60_000
 
 export interface ServersSettings {
   readonly name: string
@@ -38,19 +37,22 @@ export interface ServersSettings {
 /** The servers that a page knows. */
 export interface Servers {
   readonly peers: readonly Peer[]
+  /** Why the last attempt to connect has failed. */
+  failure(): string
   connect(address: string, timeoutMs: number): Promise<Peer>
   close(): Promise<void>
 }
 
 export function serversOf(page: Page, transport: Transport, settings: ServersSettings): Servers {
   const { name, key, cluster, secret, disconnectGraceMs, heartbeatMs, handshakeTimeoutMs, reconnectMinMs } = settings
-  /** By uid. Runs that are down are kept, so that nothing is accepted from them. */
+  /** By uid. A server that is down is kept, and refused until it starts a new session. */
   const servers = new Map<string, Server>()
   /** By address, the uid of the server that answered last. */
   const uids = new Map<string, string>()
   const dials = new Map<string, Promise<Server>>()
   const backoff = new DialBackoff(page.runtime.clock, reconnectMinMs)
   let isClosed = false
+  let failure = 'check `seeds` and `token`'
 
   const at = (address: string): Server | undefined => servers.get(uids.get(address) ?? '')
   const begin = (peer: Peer): Server => {
@@ -65,7 +67,8 @@ export function serversOf(page: Page, transport: Transport, settings: ServersSet
   }
   const refOf = (pieces: unknown): AnyRef => {
     const [address, nodeUid, path, uid] = pieces as [string, string, string, number]
-    if (nodeUid === page.uid) return page.known.get(uid)?.ref ?? goneRef(page, path, uid)
+    // A server adds a suffix to the uid of a page that has returned.
+    if (nodeUid.startsWith(page.uid)) return page.known.get(uid)?.ref ?? goneRef(page, path, uid)
     // A server is dialled only when there is something to send.
     const server = (): Server => servers.get(nodeUid) ?? begin({ uid: nodeUid, name: '', address })
     const ref = new PageRef<never>(
@@ -108,6 +111,7 @@ export function serversOf(page: Page, transport: Transport, settings: ServersSet
     const abort = new AbortController()
     const timer = page.after(handshakeTimeoutMs, () => abort.abort())
     const link = await transport.dial(address, abort.signal).finally(() => timer.cancel())
+    const last = at(address)
     const hello = {
       cluster,
       name,
@@ -116,32 +120,44 @@ export function serversOf(page: Page, transport: Transport, settings: ServersSet
       role: 'client',
       key,
       token,
-      epoch: at(address)?.epoch ?? 0,
+      epoch: last?.epoch ?? 0,
+      down: last?.isDown ? last.peer.uid : '',
+      callerHash: last?.callerHash,
     }
     return introduce(page, link, handshakeTimeoutMs, hello, secret, (answer) => {
       if (isClosed) throw new SystemStoppedError(name, 'connect')
-      return answer.troupe === 'welcome' ? welcomed(answer, address) : refused(answer, address)
+      return answer.troupe === 'welcome' ? welcomed(answer, address, hello.down) : refused(answer, address)
     }).catch((error) => {
       const { reason, message } = error
       if (reason !== 'duplicate') {
-        backoff.ended(address, 0)
+        // The next attempt of a page that has become another caller succeeds, so it does not wait.
+        const isOther = reason === 'quarantined' && last?.callerHash
+        if (isOther) last.callerHash = undefined
+        backoff.ended(address, isOther ? Infinity : 0)
         // Only a page that is loaded anew gets what has changed since this one was let in.
-        const code = at(address)?.epoch && reason !== 'denied' && !mayRetry(error) ? 'quarantined' : reason
+        const code = last?.epoch && reason !== 'denied' && !mayRetry(error) ? 'quarantined' : reason
         if (reason) page.report({ type: 'link-refused', peer: address, code, message })
       }
       throw error
     })
   }
-  const welcomed = ({ uid, name, address, epoch, messageBytes, isNew }: Answer, dialled: string): Server => {
+  /** @param down the server that the hello has named as down */
+  const welcomed = (answer: Answer, dialled: string, down: string): Server => {
+    const { uid, name, address, epoch, messageBytes, isNew, session, callerHash } = answer
     const peer = { uid, name, address: address || dialled }
     const before = at(peer.address)
-    const server = servers.get(uid) ?? begin(peer)
-    if (isNew && server.epoch) server.end('node-down')
-    if (server.isDown) throw new RefusedError(dialled, 'quarantined', `this node has marked ${name} as down`)
+    let server = servers.get(uid) ?? begin(peer)
+    if (server.epoch && (isNew || session !== server.session)) {
+      server.end('node-down')
+      server = begin(peer)
+    }
     for (const address of [dialled, peer.address]) uids.set(address, uid)
+    // Behind a balancer, the hello may have named another server. Otherwise this one runs a release without new sessions.
+    if (server.isDown)
+      throw new RefusedError(dialled, down === uid ? 'quarantined' : 'busy', `${name} is marked as down`)
     if (before !== server) before?.end('node-restarted')
     server.closed(SUPERSEDED)
-    return Object.assign(server, { peer, dialled, epoch, messageBytes })
+    return Object.assign(server, { peer, dialled, epoch, messageBytes, session, callerHash })
   }
   const refused = ({ uid, code, message }: Answer, address: string): never => {
     if (code === 'duplicate') uids.set(address, uid)
@@ -164,8 +180,7 @@ export function serversOf(page: Page, transport: Transport, settings: ServersSet
     firstMs = 0,
     restShare = MAX_REST_SHARE,
   ): Promise<Server | null> => {
-    let limitMs = mostMs
-    for (let waitMs = firstMs; ; waitMs = Math.min(limitMs, 2 * waitMs || reconnectMinMs)) {
+    for (let waitMs = firstMs; ; waitMs = Math.min(mostMs, 2 * waitMs || reconnectMinMs)) {
       const restMs = Math.min(backoff.restMs(address), restShare * disconnectGraceMs)
       const delayMs = Math.max(waitMs, restMs) * jitter(page.runtime.random)
       if (delayMs) await sleep(delayMs)
@@ -176,8 +191,7 @@ export function serversOf(page: Page, transport: Transport, settings: ServersSet
       } catch (thrown) {
         if (isOver()) return null
         const error = toError(thrown)
-        // Only a restart of either side changes a refusal.
-        limitMs = mayRetry(error) ? mostMs : MAX_REFUSED_MS
+        failure = error.message
         onFailure(error)
       }
     }
@@ -236,6 +250,7 @@ export function serversOf(page: Page, transport: Transport, settings: ServersSet
     get peers() {
       return [...servers.values()].filter(({ isConnected }) => isConnected).map(({ peer }) => peer)
     },
+    failure: () => failure,
     connect: (address, timeoutMs) =>
       new Promise((resolve, reject) => {
         let isOver = false

@@ -8,6 +8,7 @@ import type { Access } from './clients/access.ts'
 import { type Admit, isRevoked, type Revoked } from './clients/admission.ts'
 import { type ClientRate, type RateLimits, rateLimits } from './clients/rate-limit.ts'
 import type { Session } from './clients/session.ts'
+import { RevokedClients } from './clients/sign-in.ts'
 import { Acceptor } from './handshake/accept.ts'
 import { Connection } from './handshake/connection.ts'
 import { Dialer } from './handshake/dial.ts'
@@ -63,6 +64,7 @@ export class Remoting {
   readonly screensClients: boolean
   /** The sessions that have a caller. A client that has said goodbye stays here until its connection ends, because it may still tell. */
   readonly sessions: Set<Session> = new Set()
+  readonly revokedClients: RevokedClients = new RevokedClients()
   readonly #transport: Transport
   readonly #acceptor: Acceptor
   readonly #seeds: Seeds

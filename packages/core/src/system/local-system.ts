@@ -50,6 +50,8 @@ interface Remote {
   readonly members: readonly Member[]
   /** Whether the node `uid` is connected or is dialled on demand, and its members do not miss it. */
   isReachable(uid: string): boolean
+  /** Why the last attempt to connect has failed; null after a success. */
+  readonly lastFailure: string | null
   stats(): RemoteStats
   refTo(parts: RefParts): AnyRef
   connect(address: string, timeoutMs: number): Promise<Peer>
@@ -212,6 +214,8 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   get isolation(): string | null {
     if (this.#remote === null) return 'register one on this system, or set `transport`'
     if (this.registry.table !== null || this.#remote.peers.some(({ role }) => role !== 'client')) return null
+    const failure = this.clientKey === null ? null : this.#remote.lastFailure
+    if (failure !== null) return `this system is not connected to any other node: ${failure}`
     return `this system is not connected to any other node: ${this.#hasSeeds ? SEEDS_SILENT : NO_SEEDS}`
   }
 

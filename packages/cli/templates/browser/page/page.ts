@@ -43,6 +43,7 @@ async function save(note: Note): Promise<void> {
 }
 
 addEventListener('pagehide', () => void system.stop())
-// A page from the back/forward cache, or one that the server has declared down, cannot reconnect.
+// A page from the back/forward cache has a stopped system.
 addEventListener('pageshow', ({ persisted }) => persisted && location.reload())
+// The page is out of date: a deploy is incompatible with it, or the visitor is another one.
 system.events.subscribe((event) => event.type === 'link-refused' && event.code === 'quarantined' && location.reload())

@@ -23,7 +23,7 @@ export function App(chat: Chat) {
   const [problem, setProblem] = useState('')
 
   useEffect(() => {
-    // The session has ended, or the server has given up on this page. The outbox survives the reload.
+    // The session has ended, or another user has signed in. The outbox survives the reload.
     if ((connection === 'denied' || connection === 'ended') && !system.stopped) location.reload()
   }, [connection, system])
   useEffect(() => {

@@ -3,8 +3,10 @@ import type { LocalTarget } from '../../actor/cell/cell-host.ts'
 import type { Deadline } from '../../runtime/timer-queue.ts'
 import type { RemoteReply } from '../inbound/answers.ts'
 import type { Association } from '../peers/association.ts'
+import { ownUidOf } from '../peers/peer.ts'
 import type { Remoting } from '../remoting.ts'
 import { AccessError, type Call, type Check, type Relay, type Verdict } from './access.ts'
+import type { SignIn } from './sign-in.ts'
 
 /** The credit for a message above the rate limit is returned after this time, which makes the sender wait. */
 const WITHHELD_MS = 1_000
@@ -29,6 +31,7 @@ export class Session {
   readonly #remoting: Remoting
   readonly #association: Association
   #expiry: Deadline | null = null
+  #signIn: SignIn | null = null
   #isRevoked = false
   #first: Waiting | null = null
   #last: Waiting | null = null
@@ -41,9 +44,10 @@ export class Session {
   }
 
   /** Called for each connection that `admit` has accepted. */
-  renew(caller: Caller, admittedMs: number): void {
+  renew(caller: Caller, signIn: SignIn, admittedMs: number): void {
     const { timers, runtime } = this.#remoting.node
     this.caller = caller
+    this.#signIn = signIn
     this.admittedMs = admittedMs
     this.#remoting.sessions.add(this)
     this.#expiry?.cancel()
@@ -60,13 +64,10 @@ export class Session {
   /** Marks the client as down. Messages that still wait for their verdict are rejected. */
   revoke(): void {
     this.#isRevoked = true
+    this.#remoting.revokedClients.add(ownUidOf(this.#association.peer.uid), this.#signIn!)
     this.#association.end('node-down')
     // A client that has said goodbye is down already, but may have kept its connection.
     this.#disconnect('the session was revoked')
-  }
-
-  get isRevoked(): boolean {
-    return this.#isRevoked
   }
 
   /** Called when the client is down, and has no connection. */
@@ -95,7 +96,7 @@ export class Session {
   }
 
   get #rateKey(): string {
-    return this.caller?.id ?? this.#association.peer.uid
+    return this.caller?.id ?? ownUidOf(this.#association.peer.uid)
   }
 
   /** Delays the credit for a message that has exceeded the rate limit. */

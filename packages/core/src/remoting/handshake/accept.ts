@@ -2,6 +2,9 @@ import type { Caller } from '../../actor/ask/caller.ts'
 import { MalformedFrameError } from '../../errors.ts'
 import type { LinkRequest } from '../../transport/transport.ts'
 import { type Admit, admitted, isRevoked, type Revoked } from '../clients/admission.ts'
+import { callerHashOf, signInOf } from '../clients/sign-in.ts'
+import type { Association } from '../peers/association.ts'
+import { returnedUid } from '../peers/peer.ts'
 import type { Remoting, RemotingSettings } from '../remoting.ts'
 import { commonFeatures, commonVersion, versionRange } from '../wire/dialect.ts'
 import type { Connection, GreetingHandler } from './connection.ts'
@@ -24,7 +27,8 @@ import { type AcceptorProofs, clientUid, type Guard } from './proofs.ts'
 
 const NO_CLIENT = 'a node cannot authenticate with a client secret'
 const ONLY_CLIENTS = "this address accepts only clients; a node must dial the port of the other node's transport"
-const REVOKED = 'the session was revoked; sign in, and create a new client or reload the page'
+const REVOKED = 'the session was revoked; sign in again'
+const OTHER_CALLER = 'the client is now signed in as another caller'
 
 /** An accepted link whose other side has not been introduced yet. */
 class Introduction implements GreetingHandler {
@@ -142,41 +146,53 @@ export class Acceptor {
 
   /** Runs `admit` before all other checks, whose refusals name this node. */
   async #admit(admit: Admit, hello: Hello, by: Introduction): Promise<void> {
-    const { node, runs } = this.#remoting
+    const { node, runs, revokedClients } = this.#remoting
     const { clock } = node.runtime
     const refuse = (code: RefusalCode, why: string): void => {
       if (this.#pending.has(by)) this.#answer(hello, by, this.#anonymous(code, why))
     }
-    if (runs.quarantine.isRevoked(hello.uid)) return refuse('denied', REVOKED)
+    const isProven = isProvenClient(hello)
     const admission = { sinceMs: clock.now(), revoked: [] as Revoked[] }
     by.admission = admission
     const request = by.request ?? { headers: {}, url: '', address: hostOf(by.connection.peer) }
+    const visitor = { ...request, token: hello.token }
     let caller: Caller | null
     try {
-      caller = await admitted(admit, { ...request, token: hello.token })
+      caller = await admitted(admit, visitor)
     } catch (thrown) {
       node.threw('"admit" failed, so a client was refused', thrown)
       return refuse('busy', 'the server could not check the client; see its log')
     }
-    if (caller === null) return refuse('denied', 'the server did not admit this client; sign in, and connect again')
+    if (caller === null) {
+      // An `admit` that began before the revocation says nothing about the time after it.
+      if (isProven && canReturn(hello) && admission.revoked.length === 0) revokedClients.signedOut(hello.uid)
+      return refuse('denied', 'the server did not admit this client; sign in, and connect again')
+    }
     if ((caller.expiresAtMs ?? Number.POSITIVE_INFINITY) <= clock.wall())
       return refuse('denied', 'the session has expired; sign in, and connect again')
-    if (runs.quarantine.isRevoked(hello.uid)) return refuse('denied', REVOKED)
+    if (!this.#pending.has(by)) return
+    const signIn = signInOf(caller, visitor)
+    const staysOut =
+      isProven && canReturn(hello) ? revokedClients.refuses(hello.uid, signIn) : revokedClients.has(hello.uid)
+    if (staysOut) return refuse('denied', REVOKED)
     if (admission.revoked.some((revoked) => isRevoked(caller, revoked))) return refuse('busy', REVOKED)
     if (this.#remoting.rates?.rejections.isEmpty(caller.id))
       return refuse('busy', 'this caller repeatedly exceeded its rate limit')
-    if (!this.#pending.has(by)) return
-    const known = clientUid(hello.key ?? '') === hello.uid ? runs.book.byUid(hello.uid) : null
+    const known = isProven ? runs.book.byClient(hello.uid) : null
     // Another user must not inherit the refs and the queued messages of the client.
     if (known?.session?.caller != null && known.session.caller.id !== caller.id) known.end('node-down')
-    const refused = this.#refusalFor(hello, by.connection)
-    this.#answer(hello, by, refused)
-    if (refused === null) runs.book.byUid(hello.uid)?.session?.renew(caller, admission.sinceMs)
+    const hash = canReturn(hello) ? callerHashOf(hello.key ?? '', caller) : undefined
+    // The page still shows the data of the previous caller. One refusal lets it react, on any server and after any time.
+    const isOther = isProven && hello.callerHash !== undefined && hello.callerHash !== hash
+    const refused =
+      this.#refusalFor(hello, by.connection) ?? (isOther ? this.#anonymous('quarantined', OTHER_CALLER) : null)
+    this.#answer(hello, by, refused, hash)
+    if (refused === null) runs.book.byClient(hello.uid)?.session?.renew(caller, signIn, admission.sinceMs)
   }
 
   /** @param refused null for a welcome */
-  #answer(hello: Hello, by: Introduction, refused: Refusal | null): void {
-    if (refused === null) return void this.#welcome(hello, by)
+  #answer(hello: Hello, by: Introduction, refused: Refusal | null, callerHash?: string): void {
+    if (refused === null) return void this.#welcome(hello, by, callerHash)
     if (refused.code !== 'duplicate') this.#emitRefused(hello.name, refused)
     this.#refuse(by.connection, refused, this.#sealed(by, encodeGreeting(this.#remoting.cbor, refused)))
   }
@@ -193,15 +209,19 @@ export class Acceptor {
     return proofs === null ? answer : encodeGreeting(this.#remoting.cbor, proofs.answer(answer))
   }
 
-  #welcome(said: Hello, by: Introduction): void {
+  #welcome(said: Hello, by: Introduction, callerHash: string | undefined): void {
     const { connection } = by
     const hello = helloOver(connection.sureWire, said)
     const { dialect, rules } = this.#settings
-    const known = this.#remoting.runs.book.byUid(hello.uid)
+    const { runs, introductions } = this.#remoting
+    if (hello.role === 'client' && hello.down === introductions.self.uid) this.#known(hello)?.end('node-down')
+    const known = this.#known(hello)
+    const uid =
+      known?.peer.uid ?? (runs.quarantine.has(hello.uid) ? returnedUid(hello.uid, connection.number) : hello.uid)
     const epoch = Math.max(known?.links.epoch ?? 0, hello.epoch) + 1
     // The address that a client announces is never dialled.
     const isClient = hello.role === 'client'
-    const peer = peerOf(hello, isClient ? '' : hello.address)
+    const peer = peerOf({ ...hello, uid }, isClient ? '' : hello.address)
     const { versions, features } = dialect
     const { messageBytes, frameBytes } = isClient ? this.#remoting.clientLimits : dialect
     const welcome = this.#encoded({
@@ -210,9 +230,11 @@ export class Acceptor {
       features: commonFeatures(hello, features),
       messageBytes,
       frameBytes,
-      ...this.#remoting.introductions.self,
+      ...introductions.self,
       ...(isClient ? {} : { rules: rules ?? '' }),
       ...(isClient && known === null && { isNew: true }),
+      ...(uid !== hello.uid && { session: uid }),
+      ...(callerHash !== undefined && { callerHash }),
       epoch,
     })
     if (!isClient) this.#remoting.checkMembership(peer, hello.rules ?? '')
@@ -220,11 +242,17 @@ export class Acceptor {
     // More frames follow at once: a new peer gets the list of registered actors.
     connection.gather()
     connection.send(this.#sealed(by, welcome))
-    const terms = linkTerms(hello, dialect, { epoch, dialler: hello.uid })
-    connection.open(this.#remoting.runs.open(peer, connection, terms), isClient ? frameBytes : null)
+    const terms = linkTerms(hello, dialect, { epoch, dialler: uid })
+    connection.open(runs.open(peer, connection, terms), isClient ? frameBytes : null)
   }
 
-  /** Encodes a welcome. Most clients get the same one as the client before, and then the same frame. */
+  /** The association with the sender of a hello. */
+  #known({ role, uid }: Hello): Association | null {
+    const { book } = this.#remoting.runs
+    return role === 'client' ? book.byClient(uid) : book.byUid(uid)
+  }
+
+  /** Encodes a welcome. Most clients without a caller get the same one as the client before, and then the same frame. */
   #encoded(welcome: Welcome): Uint8Array {
     const last = this.#lastWelcome
     const isSame =
@@ -235,6 +263,8 @@ export class Acceptor {
       last.version === welcome.version &&
       last.rules === welcome.rules &&
       last.isNew === welcome.isNew &&
+      last.session === welcome.session &&
+      last.callerHash === welcome.callerHash &&
       last.address === welcome.address
     if (!isSame) {
       this.#lastWelcome = welcome
@@ -266,7 +296,7 @@ export class Acceptor {
       const why = `${name} and ${hello.name} both advertise ${address}; give each node its own address`
       return this.#refusal('address', why)
     }
-    if (hello.role === 'client' && clientUid(hello.key ?? '') !== hello.uid) {
+    if (hello.role === 'client' && !isProvenClient(hello)) {
       return this.#refusal('identity', `${hello.name} could not authenticate as client ${hello.uid}`)
     }
     if (hello.role === 'client' && connection.isScarce) {
@@ -279,15 +309,17 @@ export class Acceptor {
       const why = `${name} has different membership options (${rules}) than ${hello.name} (${hello.rules})`
       return this.#refusal('membership', why)
     }
-    if (this.#remoting.runs.quarantine.has(hello.uid)) {
+    if (!canReturn(hello) && this.#remoting.runs.quarantine.has(hello.uid)) {
       return this.#refusal('quarantined', `${name} has marked ${hello.name} as down; restart ${hello.name}`)
     }
     // If the run still exists, it tries again over a younger connection.
     if (hello.role !== 'client' && this.#remoting.runs.isOver(hello, connection)) {
       return this.#refusal('busy', `${hello.name} has restarted`)
     }
-    const known = this.#remoting.runs.book.byUid(hello.uid)
-    if (known?.isUnknownTo(hello)) return this.#refusal('duplicate', 'the nodes are already connected')
+    const known = this.#known(hello)
+    // A client that has marked this node as down has also closed its link, whether or not this node has noticed.
+    const isGivenUp = hello.role === 'client' && hello.down === uid
+    if (!isGivenUp && known?.isUnknownTo(hello)) return this.#refusal('duplicate', 'the nodes are already connected')
     if (!known?.connected && uid < hello.uid && this.#remoting.dialer.isIntroducing(hello.address)) {
       // Both nodes dial at the same time, and the link of the node with the lower uid is kept. A refusal is right only
       // while that link is being introduced: a dial without an answer must not keep the other side away.
@@ -304,6 +336,15 @@ export class Acceptor {
   #anonymous(code: RefusalCode, message: string): Refusal {
     return refusal('', code, message, this.#settings.dialect.versions)
   }
+}
+
+function isProvenClient({ key = '', uid }: Hello): boolean {
+  return clientUid(key) === uid
+}
+
+/** Whether the sender is a client that starts a new session after it was marked as down. */
+function canReturn({ role, down }: Hello): boolean {
+  return role === 'client' && down !== undefined
 }
 
 /** The host that a link comes from. Each link has its own port. */

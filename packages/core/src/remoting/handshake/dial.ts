@@ -1,3 +1,4 @@
+import { toError } from '../../errors.ts'
 import { RefusedError } from '../../transport/link-errors.ts'
 import type { Link, Transport } from '../../transport/transport.ts'
 import { Association } from '../peers/association.ts'
@@ -33,8 +34,12 @@ export class Dialer {
   /** By address. */
   readonly #attempts = new Map<string, Promise<Peer>>()
   readonly #introducing = new Set<string>()
-  /** Addresses where this client has been let in. */
-  readonly #letIn = new Set<string>()
+  /** By address, the server that has let this client in last, and the hash of its caller there. */
+  readonly #letIn = new Map<string, { readonly uid: string; callerHash: string | undefined }>()
+  /** The `session` of the welcomes of each server. */
+  readonly #sessions = new WeakMap<Association, string | undefined>()
+  /** The message of the last failed attempt; null once an attempt has succeeded. */
+  lastFailure: string | null = null
 
   constructor(transport: Transport, remoting: Remoting) {
     this.#transport = transport
@@ -60,6 +65,10 @@ export class Dialer {
     if (underWay !== undefined) return underWay
     const attempt = this.#attempt(address).finally(() => this.#attempts.delete(address))
     this.#attempts.set(address, attempt)
+    attempt.then(
+      () => (this.lastFailure = null),
+      (thrown) => (this.lastFailure = toError(thrown).message),
+    )
     return attempt
   }
 
@@ -68,12 +77,15 @@ export class Dialer {
     const credential = typeof token === 'function' ? await this.#token(token) : token
     const link = await this.#link(address)
     this.#introducing.add(address)
+    const callerHash = this.#letIn.get(address)?.callerHash
     try {
       return await this.#introduce(link, address, credential)
     } catch (error) {
+      // The next attempt of a client that has become another caller succeeds, so it does not wait.
+      const livedMs = callerHash === this.#letIn.get(address)?.callerHash ? 0 : Number.POSITIVE_INFINITY
       // A duplicate is rejected because there is a link.
       if (!(error instanceof RefusedError && error.reason === 'duplicate'))
-        this.#remoting.runs.backoff.ended(address, 0)
+        this.#remoting.runs.backoff.ended(address, livedMs)
       throw error
     } finally {
       this.#introducing.delete(address)
@@ -113,6 +125,10 @@ export class Dialer {
       return Promise.resolve(known.peer)
     }
     const connection = new Connection(link, this.#remoting)
+    const hello = {
+      ...introductions.hello(known?.links.epoch ?? 0, connection.sureWire, token),
+      ...(this.#isClient && this.#lastVisit(address)),
+    }
     return new Promise((resolve, reject) => {
       const onAnswer = (answer: Welcome | Refusal): Association | Error => {
         if (answer.troupe === 'refusal') {
@@ -120,16 +136,21 @@ export class Dialer {
           if (other !== null) resolve(other.peer)
           return this.#refused(answer, address, known)
         }
-        const opened = this.#welcomed(answer, connection, address)
+        const opened = this.#welcomed(answer, hello, connection, address)
         if (opened instanceof Association) resolve(opened.peer)
         return opened
       }
-      const hello = introductions.hello(known?.links.epoch ?? 0, connection.sureWire, token)
       introduce(this.#remoting, connection, hello, onAnswer, reject)
     })
   }
 
-  #welcomed(welcome: Welcome, connection: Connection, address: string): Association | Error {
+  /** The fields of a hello by which a client returns to a server. */
+  #lastVisit(address: string): Pick<Hello, 'down' | 'callerHash'> {
+    const { uid = '', callerHash } = this.#letIn.get(address) ?? {}
+    return { down: this.#remoting.runs.quarantine.has(uid) ? uid : '', ...(callerHash !== undefined && { callerHash }) }
+  }
+
+  #welcomed(welcome: Welcome, hello: Hello, connection: Connection, address: string): Association | Error {
     const { runs, introductions } = this.#remoting
     const own = introductions.self.uid
     const { uid, name, version, epoch } = welcome
@@ -137,11 +158,13 @@ export class Dialer {
     const stopped = this.#remoting.stoppedError(address)
     if (stopped !== null) return stopped
     if (uid === own) return new RefusedError(address, 'self', `${name} has the same uid as this node`)
+    if (this.#isClient) this.#letInAt(address, welcome)
     const known = runs.book.byUid(uid)
-    if (welcome.isNew && known !== null && known.links.epoch > 0) known.end('node-down')
     if (runs.quarantine.has(uid)) {
+      // Behind a balancer, the hello has named another server. The next one makes this server start a new session.
+      if (this.#isClient && hello.down !== uid) return new RefusedError(address, 'busy', `${name} has an old session`)
       const error = new RefusedError(address, 'quarantined', `this node has marked ${name} as down; restart ${name}`)
-      // A client never hears that from a server that waits longer for it.
+      // The server runs a release that cannot start a new session.
       if (this.#isClient) this.#emitRefused(address, error.reason, error.message)
       return error
     }
@@ -149,15 +172,29 @@ export class Dialer {
     const peer = peerOf(welcome, welcome.address || address)
     if (runs.isOver(peer, connection)) return new RefusedError(address, 'busy', `${name} has restarted`)
     runs.book.answersAt(address, uid, peer.address)
-    if (this.#isClient) this.#letIn.add(address)
     const terms = linkTerms(welcome, introductions.dialect, { epoch, dialler: own })
     if (known?.links.prefers(terms)) return new RefusedError(address, 'duplicate', 'the nodes are already connected')
     if (welcome.rules !== undefined) this.#remoting.checkMembership(peer, welcome.rules)
-    return runs.open(peer, connection, terms)
+    const association = runs.open(peer, connection, terms)
+    this.#sessions.set(association, welcome.session)
+    return association
+  }
+
+  /** Records a client's welcome. If that starts a session, the previous one ends, and the server no longer counts as down. */
+  #letInAt(address: string, { uid, isNew, session, callerHash }: Welcome): void {
+    const { book, quarantine } = this.#remoting.runs
+    this.#letIn.set(address, { uid, callerHash })
+    const known = book.byUid(uid)
+    const hasSession = known !== null && this.#sessions.has(known)
+    if (!isNew && !(hasSession && this.#sessions.get(known) !== session)) return
+    if (hasSession) known.end('node-down')
+    quarantine.lift(uid)
   }
 
   #refused(answer: Refusal, address: string, known: Association | null): Error {
     if (answer.code === 'protocol') return this.#mismatch(answer, address)
+    const letIn = this.#letIn.get(address)
+    if (answer.code === 'quarantined' && letIn !== undefined) letIn.callerHash = undefined
     if (answer.code !== 'duplicate') {
       // A node that resumes after a pause gives up the healthy ones, and its advice to restart them is wrong.
       const isMutual =

@@ -54,6 +54,13 @@ export interface Hello {
   readonly key?: string
   /** The credential of a client, for `admit`. */
   readonly token?: string
+  /**
+   * Set for a client that can start a new session: the uid of the server at this address if the client has marked it as down, and
+   * otherwise empty. A client without it is refused once it is down.
+   */
+  readonly down?: string
+  /** The `callerHash` of the last welcome from this address. If `admit` names another one, the client is refused, and omits it. */
+  readonly callerHash?: string
   /** Set for a member: the settings that all members must have in common, as a text. */
   readonly rules?: string
   /** Set if the link needs no checksums: the dialler's name of its wire. */
@@ -80,11 +87,12 @@ export interface Welcome {
    * Sent to nodes: the settings that members must have in common, as a text. Empty without membership. Absent: unknown.
    */
   readonly rules?: string
-  /**
-   * Set for a client that this node does not know. A client that knows this run of the node has been away for so long that it was
-   * forgotten, and has to begin anew.
-   */
+  /** Set for a client that starts a session. It drops what it has from an earlier session with this run of the node. */
   readonly isNew?: true
+  /** Set for a client that was marked as down before: its uid on this node. A change means `isNew`, whose welcome may be lost. */
+  readonly session?: string
+  /** Set for a client with a caller: a hash of the caller's id. */
+  readonly callerHash?: string
   /** Number of this link between the two nodes, one more than either knew. */
   readonly epoch: number
 }
@@ -101,7 +109,7 @@ export type RefusalCode =
   | 'cluster'
   /** The members have different rules. */
   | 'membership'
-  /** This run of the dialler counts as down for good. Restart it. */
+  /** This run of the dialler counts as down for good, or a client has returned as another caller. */
   | 'quarantined'
   /** There is a link already, or one is being made the other way. */
   | 'duplicate'
@@ -200,6 +208,8 @@ const FIELDS: ReadonlyMap<string, Readonly<Record<string, Check>>> = new Map<str
       role: roleOrNone,
       key: textOrNone,
       token: (value) => value === undefined || words(value),
+      down: textOrNone,
+      callerHash: textOrNone,
       rules: textOrNone,
       wire: textOrNone,
       epoch: count,
@@ -218,6 +228,8 @@ const FIELDS: ReadonlyMap<string, Readonly<Record<string, Check>>> = new Map<str
       role: roleOrNone,
       rules: textOrNone,
       isNew: (value) => value === undefined || value === true,
+      session: textOrNone,
+      callerHash: textOrNone,
       epoch: count,
     },
   ],

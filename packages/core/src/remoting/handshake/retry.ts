@@ -267,7 +267,8 @@ export class Seeds {
         }
         if (isRefusal(error)) {
           this.#later(seed, seed.refusedMs)
-          seed.refusedMs = Math.min(MAX_REFUSED_MS, seed.refusedMs * 2)
+          // A sign-in or a deploy may end the refusal of a client at any time. Only `DialBackoff` delays its attempts.
+          if (this.#remoting.settings.role === 'node') seed.refusedMs = Math.min(MAX_REFUSED_MS, seed.refusedMs * 2)
           return
         }
         // A duplicate is connected the other way.

@@ -1,12 +1,28 @@
 /** Another node, as it introduced itself. */
 export interface Peer {
-  /** Identity of the present run. A restarted node is another peer. */
+  /** Identity of the present run. A restarted node is another peer, and so is a client that returns after it was marked as down. */
   readonly uid: string
   readonly name: string
   /** Where it listens. Empty if it only dials. */
   readonly address: string
   /** Set for a client, which reaches only the actors that it was given a ref of. Absent for a node. */
   readonly role?: 'client'
+}
+
+/**
+ * The uid under which a server knows a client that it has marked as down before. Refs with the earlier uid stay dead, so the
+ * client inherits no messages. The client keeps its own uid, and its connections to other servers.
+ *
+ * @param number is never used twice by the server
+ */
+export function returnedUid(ownUid: string, number: number): string {
+  return `${ownUid}~${number}`
+}
+
+/** The `system.uid` of a peer: the inverse of {@link returnedUid}. */
+export function ownUidOf(uid: string): string {
+  const end = uid.indexOf('~')
+  return end < 0 ? uid : uid.slice(0, end)
 }
 
 /** Events of connections with other nodes. */
@@ -17,7 +33,7 @@ export type PeerEvent =
   | { readonly type: 'peer-lost'; readonly peer: Peer; readonly why: string }
   /** Two members of an engine's table have closed their idle connection, without a loss. The next message opens it again. */
   | { readonly type: 'peer-idle'; readonly peer: Peer }
-  /** This run of the peer is permanently down, and its watchers were told. */
+  /** This run of the peer is down, and its watchers were told. Between two nodes that is permanent. */
   | {
       readonly type: 'peer-down'
       readonly peer: Peer

@@ -4,7 +4,7 @@ import type { LinkTerms } from '../handshake/greeting.ts'
 import { DialBackoff, Reconnect } from '../handshake/retry.ts'
 import type { Remoting } from '../remoting.ts'
 import { Association } from './association.ts'
-import type { Peer } from './peer.ts'
+import { ownUidOf, type Peer } from './peer.ts'
 
 /** How long a stopping node waits for the goodbyes of its peers, in ms. */
 const GOODBYE_MS = 500
@@ -110,7 +110,6 @@ export class PeerRuns {
     this.#reconnects.delete(association)
     this.book.remove(association)
     if (isDown) this.quarantine.add(association.peer.uid, association.peer.role === 'client')
-    if (association.session?.isRevoked === true) this.quarantine.addRevoked(association.peer.uid)
   }
 
   #associate(peer: Peer): Association {
@@ -125,6 +124,8 @@ export class PeerBook {
   readonly #byUid = new Map<string, Association>()
   /** Further addresses of peers, with their uids. */
   readonly #aliases = new Map<string, string>()
+  /** Clients that have returned under another uid, by their own. */
+  readonly #returned = new Map<string, Association>()
 
   get all(): Association[] {
     return [...this.#byUid.values()]
@@ -132,6 +133,11 @@ export class PeerBook {
 
   byUid(uid: string): Association | null {
     return this.#byUid.get(uid) ?? null
+  }
+
+  /** @param ownUid the `system.uid` of the client */
+  byClient(ownUid: string): Association | null {
+    return this.#returned.get(ownUid) ?? this.byUid(ownUid)
   }
 
   byAddress(address: string): Association | null {
@@ -150,7 +156,9 @@ export class PeerBook {
   }
 
   add(association: Association): void {
-    this.#byUid.set(association.peer.uid, association)
+    const { uid, role } = association.peer
+    this.#byUid.set(uid, association)
+    if (role === 'client' && ownUidOf(uid) !== uid) this.#returned.set(ownUidOf(uid), association)
   }
 
   /** The peer `uid` has answered at `address`, and says that its own address is `own`. */
@@ -163,6 +171,7 @@ export class PeerBook {
   remove(association: Association): void {
     const { uid } = association.peer
     this.#byUid.delete(uid)
+    if (this.#returned.get(ownUidOf(uid)) === association) this.#returned.delete(ownUidOf(uid))
     for (const [address, other] of this.#aliases) if (other === uid) this.#aliases.delete(address)
   }
 }
@@ -175,8 +184,6 @@ export class Quarantine {
   readonly #nodes = new Set<string>()
   /** Kept apart: clients come and go by the thousand, and would drive out the nodes. */
   readonly #clients = new Set<string>()
-  /** Clients whose session was revoked. */
-  readonly #revoked = new Set<string>()
 
   has(uid: string): boolean {
     return this.#nodes.has(uid) || this.#clients.has(uid)
@@ -186,12 +193,9 @@ export class Quarantine {
     remember(isClient ? this.#clients : this.#nodes, uid)
   }
 
-  addRevoked(uid: string): void {
-    remember(this.#revoked, uid)
-  }
-
-  isRevoked(uid: string): boolean {
-    return this.#revoked.has(uid)
+  /** A client accepts a server again, which has started a new session for it. */
+  lift(uid: string): void {
+    this.#nodes.delete(uid)
   }
 }
 

@@ -9,6 +9,7 @@ import {
   is,
   type Protocol,
   type Ref,
+  RefusedError,
   ReplyError,
   ServiceNotFoundError,
   SystemStoppedError,
@@ -20,6 +21,7 @@ import type { Seen, Shown } from '../region/followers.ts'
 import { copyOf } from '../values.ts'
 import { type EntityGate, gateOf } from './gateway.ts'
 import { deliver, type EntityAskOptions, type FollowedRef, Live, type Next, type Source, wrongId } from './live.ts'
+import { type Refusal, Refusals } from './refusals.ts'
 import type { Inbox } from './subscriptions.ts'
 
 export {
@@ -70,9 +72,8 @@ const FOLLOW_MS = 30_000
 const OPEN_MS = 1e9
 /** A client that waits for a server notices a refusal after this time at the latest. */
 const FIND_MS = 1_000
-
-/** The reason why a server has last refused the caller of a client; empty once a server has admitted it. */
-const denials = /* @__PURE__ */ new WeakMap<ClientSystem, string>()
+/** A subscription ends if servers are incompatible for this time. A deploy may need some of it. */
+const INCOMPATIBLE_MS = 60_000
 
 /** The number of subscriptions that a client has started. */
 const subscriptions = /* @__PURE__ */ new WeakMap<ClientSystem, number>()
@@ -81,16 +82,12 @@ const subscriptions = /* @__PURE__ */ new WeakMap<ClientSystem, number>()
 class Gates {
   readonly system: ClientSystem
   readonly name: string
+  readonly refusals: Refusals
 
   constructor(system: ClientSystem, name: string) {
     this.system = system
     this.name = name
-    if (denials.has(system)) return
-    denials.set(system, '')
-    system.events.subscribe((event) => {
-      if (event.type === 'peer-up') denials.set(system, '')
-      if (event.type === 'link-refused' && event.code === 'denied') denials.set(system, event.message)
-    })
+    this.refusals = Refusals.of(system)
   }
 
   /** Asks a server, and retries while the message cannot have reached an entity. @param isRepeatable retry even if it may have */
@@ -107,21 +104,26 @@ class Gates {
     const untilMs = clock.now() + timeoutMs
     /** The failure of an attempt that may have reached the entity. A later `not-sent` does not undo it. */
     let unknown: AskError | null = null
+    const refused = this.refusals.watch()
     for (;;) {
       const leftMs = Math.max(1, untilMs - clock.now())
-      const denial = denials.get(system)
-      if (denial && system.peers.length === 0) {
-        const cause = new ReplyError(denial, 'AccessError', 'ACCESS_DENIED')
-        throw unknown ?? new AskError(path, name, 'failed', 'refused', denial, { cause })
+      const refusal = refused()
+      if (refusal !== null) throw unknown ?? refusedAsk(path, name, refusal)
+      const { current } = this.refusals
+      if (current !== null) {
+        if (leftMs <= RETRY_MS || options.signal?.aborted) throw unknown ?? refusedAsk(path, name, current)
+        await sleep(system, RETRY_MS)
+        continue
       }
       try {
         const gate = await system.find(gateOf(this.name), { timeoutMs: Math.min(leftMs, FIND_MS) })
+        if (refused() !== null) continue
         return await ask(gate, { ...options, timeoutMs: Math.max(1, untilMs - clock.now()) })
       } catch (thrown) {
         const error = thrown instanceof AskError ? ofEntity(thrown, path, name) : thrown
         if (error instanceof ServiceNotFoundError) {
           if (leftMs > FIND_MS) continue
-          throw unknown ?? new AskError(path, name, 'not-sent', 'unreachable', HINT, { cause: error })
+          throw unknown ?? this.#unreachable(path, name, error)
         }
         if (!(error instanceof AskError)) throw error
         // A server that rejects a repeated request does not know the outcome of the first attempt.
@@ -134,6 +136,23 @@ class Gates {
       await sleep(system, RETRY_MS)
     }
   }
+
+  #unreachable(path: string, name: string, cause: ServiceNotFoundError): AskError {
+    const refusal = this.refusals.current
+    if (refusal !== null) return refusedAsk(path, name, refusal)
+    return new AskError(path, name, 'not-sent', 'unreachable', this.system.peers.length > 0 ? HINT : cause.message, {
+      cause,
+    })
+  }
+}
+
+function refusedAsk(path: string, name: string, { address, code, message }: Refusal): AskError {
+  if (code !== 'denied') {
+    const cause = new RefusedError(address, code, message)
+    return new AskError(path, name, 'not-sent', 'unreachable', cause.message, { cause })
+  }
+  const cause = new ReplyError(message, 'AccessError', 'ACCESS_DENIED')
+  return new AskError(path, name, 'failed', 'refused', message, { cause })
 }
 
 /** Whether a server has rejected a message before it reached the entity. */
@@ -243,7 +262,9 @@ class ClientEntityRef<P> implements FollowedRef<P> {
           return reply
         },
       })
+      const outage = new Outage(system, this.#gates.refusals)
       const ask = async (gate: Ref<EntityGate>): Promise<Shown | null> => {
+        if (system.peers.length > 0) outage.end()
         const inbox = system.spawn<Inbox, void>({ id: 'follower', setup })
         const request = [this.key, name, payload, seen, inbox, number, isStream] as const
         return gate.ask('follow', request, { timeoutMs: OPEN_MS, signal }).finally(() => system.stop(inbox))
@@ -257,12 +278,42 @@ class ClientEntityRef<P> implements FollowedRef<P> {
             continue
           }
         } catch (error) {
-          if (isFinal(error)) throw error
+          if (isFinal(error) || outage.isFinal(error)) throw error
         }
         await sleep(system, RETRY_MS)
       }
     }
     return new Live(system, { source })
+  }
+}
+
+/** Tells whether a subscription without a server waits in vain, because a deploy is incompatible with its client. */
+class Outage {
+  readonly #system: ClientSystem
+  readonly #refusals: Refusals
+  /** The uids of the servers at the last request; null before the first, when servers may still be starting. */
+  #servers: readonly string[] | null = null
+  /** The time since which a later server is connected and does not expose the entity type. */
+  #missingSinceMs: number | null = null
+
+  constructor(system: ClientSystem, refusals: Refusals) {
+    this.#system = system
+    this.#refusals = refusals
+  }
+
+  end(): void {
+    this.#servers = this.#system.peers.map(({ uid }) => uid)
+    this.#missingSinceMs = null
+  }
+
+  /** @param error the failure of the last attempt */
+  isFinal(error: unknown): boolean {
+    const { clock, peers } = this.#system
+    const isMissing = (error as Error).cause instanceof ServiceNotFoundError
+    const hasLaterServer = peers.some(({ uid }) => this.#servers?.includes(uid) === false)
+    this.#missingSinceMs = isMissing && hasLaterServer ? (this.#missingSinceMs ?? clock.now()) : null
+    const sinceMs = this.#refusals.current?.sinceMs ?? this.#missingSinceMs
+    return sinceMs !== null && clock.now() - sinceMs >= INCOMPATIBLE_MS
   }
 }
 

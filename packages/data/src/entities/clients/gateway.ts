@@ -206,7 +206,7 @@ class ClientSubscriptions {
       if (pair !== null) addTo(this.#counts, pair, sign)
     }
     // The long polls of one follower have only their message in common.
-    const id = [client, number ?? `${name} ${digestOf(encoded)}`, origin.caller?.id].join('/')
+    const id = [channel?.ownUid ?? client, number ?? `${name} ${digestOf(encoded)}`, origin.caller?.id].join('/')
     const ended = (subscription: ClientSubscription): void => {
       this.#open.delete(subscription)
       count(-1)

@@ -73,7 +73,7 @@ export type StreamRow<P, K extends keyof P> = Reply<P, K> extends readonly (infe
 export interface LiveObserver<T> {
   /** A stream waits for a promise that this function returns. */
   readonly next?: (value: T) => unknown
-  /** The entity or the server rejected the message, the handler failed, or the client's session has ended. No more values follow. */
+  /** The entity or the server rejected the message, the handler failed, or servers refuse the client. No more values follow. */
   readonly error?: (error: unknown) => void
   /** The system has stopped. */
   readonly complete?: () => void
