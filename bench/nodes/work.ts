@@ -58,6 +58,7 @@ export class Queries {
       name: engine.name,
       leaseMs: engine.leaseMs,
       timeoutMs: engine.timeoutMs,
+      connections: engine.connections,
       get membership() {
         return membershipOf(this)
       },
@@ -66,7 +67,7 @@ export class Queries {
           get:
             (database, name) =>
             (...values: readonly unknown[]) =>
-              Reflect.get(database, name).apply(database, values).then(count),
+              Reflect.get(database, name)?.apply(database, values)?.then(count),
         }),
     }
   }

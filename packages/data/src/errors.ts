@@ -66,6 +66,11 @@ export function overloaded(shard: number): KeyspaceUnavailableError {
   return new KeyspaceUnavailableError('not-sent', `${what}; send fewer writes concurrently, or raise timeoutMs`)
 }
 
+/** Whether an engine has refused work without sending it to its database. */
+export function isOverload(error: unknown): error is EngineError {
+  return error instanceof EngineError && error.reason === 'overloaded'
+}
+
 export function clockNotChecked(): KeyspaceUnavailableError {
   const what = 'this node has not yet checked its clock against another node, which conditional writes and TTLs require'
   return new KeyspaceUnavailableError('not-sent', `${what}; try again after this node has joined the cluster`)
@@ -206,6 +211,7 @@ export class EngineError extends TroupeError {
     | 'schema'
     | 'query'
     | 'restoring'
+    | 'overloaded'
 
   constructor(reason: EngineError['reason'], what: string, cause?: unknown) {
     super(what, { cause })

@@ -8,6 +8,7 @@ import {
 import type { MemberTable } from '@troupe/core/internal'
 import { EngineError } from '../errors.ts'
 import type { Database, Engine } from './engine.ts'
+import { Scheduler } from './scheduler.ts'
 
 const MIN_BACKOFF_MS = 50
 const MAX_BACKOFF_MS = 1_000
@@ -20,7 +21,7 @@ export const connections: Extension<Map<Engine, Breakers>> = /* @__PURE__ */ ext
 /** Connects a node to an engine once, so that its membership and its store report an outage together. */
 export function breakersOf(system: ActorSystem, engine: Engine): Breakers {
   const known = system.extension(connections)
-  if (!known.has(engine)) known.set(engine, new Breakers(system, engine.connect(system)))
+  if (!known.has(engine)) known.set(engine, new Breakers(system, engine))
   return known.get(engine)!
 }
 
@@ -47,14 +48,16 @@ interface Failure {
 export class Breakers {
   readonly #system: ActorSystem
   readonly #database: Database
+  readonly #scheduler: Scheduler
   readonly #failures = new Map<keyof Database, Failure>()
   /** The kinds of failures that were logged since everything last worked. */
   readonly #logged = new Set<string>()
   #refusal: NewerFormatError | null = null
 
-  constructor(system: ActorSystem, database: Database) {
+  constructor(system: ActorSystem, engine: Engine) {
     this.#system = system
-    this.#database = database
+    this.#database = engine.connect(system)
+    this.#scheduler = new Scheduler(system, engine, this.#database)
   }
 
   /** The reason why this node must never use the database again. */
@@ -85,13 +88,27 @@ export class Breakers {
     return Math.max(0, (this.#failures.get(operation)?.retryMs ?? 0) - this.#system.clock.now())
   }
 
-  async call<T>(operation: keyof Database, run: (database: Database) => Promise<T>): Promise<T> {
-    if (this.#refusal !== null) throw this.#refusal
+  /** @param untilMs the time after which a query that had to wait is not sent, in ms of the system's clock */
+  call<T>(
+    operation: keyof Database,
+    run: (database: Database) => Promise<T>,
+    untilMs: number = Number.POSITIVE_INFINITY,
+  ): Promise<T> {
+    const obstacle = this.#obstacleOf(operation)
+    if (obstacle !== null) return Promise.reject(obstacle)
+    return this.#scheduler.run(operation, () => this.#attempt(operation, run), untilMs)
+  }
+
+  #obstacleOf(operation: keyof Database): Error | null {
+    return this.#refusal ?? (this.waitMs(operation) > 0 ? this.#failures.get(operation)!.error : null)
+  }
+
+  async #attempt<T>(operation: keyof Database, run: (database: Database) => Promise<T>): Promise<T> {
+    // Another call may have failed while this one waited.
+    const obstacle = this.#obstacleOf(operation)
+    if (obstacle !== null) throw obstacle
     const failure = this.#failures.get(operation)
-    if (failure !== undefined) {
-      if (this.waitMs(operation) > 0) throw failure.error
-      failure.retryMs = Number.POSITIVE_INFINITY
-    }
+    if (failure !== undefined) failure.retryMs = Number.POSITIVE_INFINITY
     try {
       const result = await run(this.#database)
       if (failure !== undefined) this.#recovered(operation)

@@ -2,7 +2,7 @@ import { type Actor, actor, alwaysResume, type Context, type Protocol, protocol,
 import type { WatchSources } from '../client/watch-sources.ts'
 import { groupName, rangeAt, type ShardMap } from '../control/shard-map.ts'
 import { EngineShards } from '../entities/storage/engine-shards.ts'
-import { assert } from '../errors.ts'
+import { assert, isOverload, KeyspaceUnavailableError } from '../errors.ts'
 import type { RowsClient } from '../replication/replication.ts'
 import type { Changes, ChangesRequest, RowAnswer, RowOperation, RowQuery } from '../rows/operations.ts'
 import type { ShardState } from './engine.ts'
@@ -76,11 +76,15 @@ export class EngineKeyspace {
       const later = <T>(work: (untilMs: number) => Promise<T>) => {
         const reply = ctx.reply<T>()
         const untilMs = ctx.clock.now() + (ctx.remainingMs ?? Number.POSITIVE_INFINITY)
-        work(untilMs).then(reply.resolve, (error) => reply.reject(relayed(error)))
+        work(untilMs).then(reply.resolve, (error) =>
+          reply.reject(
+            relayed(isOverload(error) ? new KeyspaceUnavailableError('not-sent', error.message, error) : error),
+          ),
+        )
         return reply
       }
       const read = (query: RowQuery) =>
-        later((untilMs) => retried(this.#node, untilMs, () => this.#read(number, query)))
+        later((untilMs) => retried(this.#node, untilMs, () => this.#read(number, query, untilMs)))
       const write = (operation: RowOperation) =>
         later(async (untilMs) => {
           assert(operation.kind === 'write', 'a client sends only writes')
@@ -90,9 +94,10 @@ export class EngineKeyspace {
     })
   }
 
-  #read(shard: number, query: RowQuery): Promise<RowAnswer> {
+  #read(shard: number, query: RowQuery, untilMs: number): Promise<RowAnswer> {
     assert(query.kind === 'get' || query.kind === 'list', 'a client only gets and lists rows')
-    return query.kind === 'get' ? this.#reads.get(shard, query.keys, 0) : this.#reads.list(shard, query)
+    if (query.kind === 'get') return this.#reads.get(shard, query.keys, 0, untilMs)
+    return this.#reads.list(shard, query, undefined, untilMs)
   }
 
   #writerOf(shard: number): ShardWriter {

@@ -14,8 +14,9 @@ import { titleOf } from '../errors.ts'
 import { type ClusterClock, clusterClockOf } from '../host/health/cluster-clock.ts'
 import { sleep } from '../sleep.ts'
 import { type Breakers, breakersOf } from './breakers.ts'
-import type { Engine, Leases, Move, NodeLease } from './engine.ts'
+import type { Engine, Heartbeat, Leases, Move, NodeLease } from './engine.ts'
 import { EngineSpace, type SpaceOptions } from './engine-space.ts'
+import { Sweeper } from './sweeper.ts'
 
 /** Makes a node read the table before its next heartbeat is due. A lost message only delays a move. */
 interface Wakeup {
@@ -61,7 +62,7 @@ export function checkNoReplicaOptions(call: string, options: object): void {
 }
 
 /**
- * The lease of one node in an engine. One heartbeat renews the lease for all entity types, and reads the owners of their shards.
+ * The lease of one node in an engine. One heartbeat renews the lease for all entity types, and reads the shards that have changed.
  *
  * Leases only decide when shards move. Fences keep the data safe, whatever the nodes believe.
  */
@@ -99,6 +100,9 @@ export class EngineNode {
   #latest: Promise<void> = Promise.resolve()
   #queued: Promise<void> | null = null
   #hasLeft = false
+  /** The renewals in flight beside a slow round. */
+  readonly #renewals = new Set<Promise<void>>()
+  readonly #sweeper = new Sweeper(this)
 
   constructor(system: ActorSystem, engine: Engine) {
     this.system = system
@@ -226,7 +230,16 @@ export class EngineNode {
     if (this.#hasLeft) return
     this.#timer?.cancel()
     const { breakers, engine } = this
-    let waitMs = engine.leaseMs / HEARTBEATS_PER_LEASE
+    const periodMs = engine.leaseMs / HEARTBEATS_PER_LEASE
+    const renewIfSlow = (): void => {
+      this.#timer = this.system.after(periodMs, () => {
+        if (this.#hasLeft) return
+        this.#renewAside()
+        renewIfSlow()
+      })
+    }
+    renewIfSlow()
+    let waitMs = periodMs
     try {
       await this.#heartbeat()
       // The next heartbeat comes right after the earliest expiry.
@@ -235,6 +248,7 @@ export class EngineNode {
       this.system.log.debug('a heartbeat failed; retrying', error)
       waitMs = Math.min(waitMs, Math.max(POLL_MS, breakers.waitMs('heartbeat'), breakers.waitMs('open')))
     }
+    this.#timer?.cancel()
     const { refusal } = breakers
     for (const type of this.types.values())
       if (refusal !== null) type.refuse(refusal)
@@ -242,26 +256,54 @@ export class EngineNode {
     if (refusal === null) this.#timer = this.system.after(waitMs, () => void this.refresh())
   }
 
+  /** A round may wait for a dead connection, or for queries that open spaces and move shards. The lease must not. */
+  #renewAside(): void {
+    if (this.hasLapsed) return
+    const sentMs = this.clock.now()
+    const heartbeat = this.#describe()
+    const renewal = this.breakers
+      .call('heartbeat', (database) => database.heartbeat(heartbeat, [], this.#version))
+      .then(
+        // After a lapse only a whole heartbeat shows which shards this node still has.
+        () => void (this.hasLapsed || this.#renewed(sentMs)),
+        (error) => this.system.log.debug('a repeated heartbeat failed', error),
+      )
+      .finally(() => this.#renewals.delete(renewal))
+    this.#renewals.add(renewal)
+  }
+
+  #renewed(sentMs: number): void {
+    const { leaseMs } = this.engine
+    const nowMs = this.clock.now()
+    const wasInterrupted = this.#renewedMs !== null && nowMs - this.#renewedMs > leaseMs / 2
+    if (wasInterrupted) this.#graceMs = nowMs + leaseMs
+    this.#renewedMs = Math.max(sentMs, this.#renewedMs ?? sentMs)
+  }
+
+  #describe(): Heartbeat {
+    const { uid, name } = this.system
+    const offers = [...this.types.values()].flatMap(({ space, isOffered }) => (isOffered && space ? space.id : []))
+    return { uid, name, leaseMs: this.engine.leaseMs, offers, problem: this.breakers.problem }
+  }
+
   async #heartbeat(): Promise<void> {
     const { system, breakers, clock } = this
-    const { leaseMs } = this.engine
-    // A type that cannot be opened must not cost the other types their lease.
-    for (const type of this.types.values()) await type.open()
+    // The first space creates the tables. A type that cannot be opened must not cost the other types their lease.
+    const [first, ...others] = [...this.types.values()].filter(({ space }) => space === null)
+    await first?.open()
+    await Promise.all(others.map((type) => type.open()))
     const types = [...this.types.values()].filter(({ space }) => space !== null)
     if (types.length === 0) return
     this.#mismatch = this.#findMismatch()
-    const offers = types.filter(({ isOffered }) => isOffered).map(({ space }) => space!.id)
-    const { uid, name } = system
-    const heartbeat = { uid, name, leaseMs, offers, problem: breakers.problem }
+    const heartbeat = this.#describe()
+    const { uid, offers } = heartbeat
     const before = this.census.live.get(uid) ?? this.nodes.find((node) => node.uid === uid)
     const claims = types.map((type) => type.claims())
-    const ids = types.map(({ space }) => space!.id)
+    const known = types.map(({ id, digest }) => ({ id, digest }))
     const sentMs = clock.now()
-    const leases = await breakers.call('heartbeat', (database) => database.heartbeat(heartbeat, ids, this.#version))
-    const { spaces, nowUs } = leases
-    const wasInterrupted = this.#renewedMs !== null && clock.now() - this.#renewedMs > leaseMs / 2
-    if (wasInterrupted) this.#graceMs = clock.now() + leaseMs
-    this.#renewedMs = sentMs
+    const leases = await breakers.call('heartbeat', (database) => database.heartbeat(heartbeat, known, this.#version))
+    const { nowUs } = leases
+    this.#renewed(sentMs)
     this.#times = { databaseUs: nowUs, ownMs: clock.now() }
     if (this.hasTable) clock.follow(nowUs / 1_000, sentMs)
     this.#applyNodes(leases)
@@ -269,7 +311,10 @@ export class EngineNode {
     const isCutOff = this.hasTable && missed >= MISSED_MEMBERS && system.peers.every(({ role }) => role === 'client')
     if (!missesAll && !isCutOff) this.#connectedMs = clock.now()
     this.#isolatedMs = clock.now() - this.#connectedMs
-    const moved = await Promise.all(types.map((type, i) => type.apply(spaces[i]!, claims[i]!)))
+    const changed = new Map(leases.spaces.map((space) => [space.id, space]))
+    const applied = Promise.all(types.map((type, i) => type.apply(changed.get(type.id), claims[i]!)))
+    void this.#sweeper.check(types.flatMap(({ sweepable }) => sweepable ?? []))
+    const moved = await applied
     // All nodes see the shards of a lost node move, and must not all dial the new owners.
     if (moved.includes(true) || before?.offers.length !== offers.length)
       this.wakeAll(({ from, to }) => from === uid || to === uid)
@@ -325,7 +370,7 @@ export class EngineNode {
     this.#hasLeft = true
     const leave = async (): Promise<void> => {
       // A heartbeat in flight would bring the row back.
-      await this.#latest
+      await Promise.all([this.#latest, ...this.#renewals])
       this.#timer?.cancel()
       if (this.#renewedMs !== null) await this.breakers.call('leave', (database) => database.leave(this.system.uid))
     }

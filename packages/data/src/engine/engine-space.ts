@@ -6,10 +6,11 @@ import type { ShardListener } from '../entities/storage/shards.ts'
 import { EngineError, KeyspaceOptionsError, type Named, titleOf } from '../errors.ts'
 import type { Partition } from '../rows/partition.ts'
 import { movesOf } from './assignment.ts'
-import { CLOSED, type Move, type OwnedShard, type ShardState, type Space } from './engine.ts'
+import { CLOSED, type Leases, type Move, type OwnedShard, type ShardState, type Space } from './engine.ts'
 import type { Census, EngineNode } from './engine-node.ts'
 import { engineStatus } from './engine-status.ts'
 import { compareWithRivals } from './rivals.ts'
+import type { Sweepable } from './sweeper.ts'
 
 /** The number of expired rows that one query deletes. */
 const EXPIRED_ROWS = 1_000
@@ -29,7 +30,7 @@ export type Holder = readonly [uid: string, claim: string]
 export interface SharedListener extends Pick<ShardListener, 'layout' | 'refused'> {
   /** Reports the shards after each heartbeat. */
   polled(shards: readonly ShardState[]): void
-  /** Deletes some expired rows. One node calls it after each heartbeat, and again while it returns true. */
+  /** Deletes some expired rows and old changes. One node calls it, and again while it returns true. */
   sweep(): Promise<boolean>
 }
 
@@ -44,6 +45,8 @@ export class EngineSpace {
   readonly claimed: Map<number, ShardState> = new Map()
   /** The moves that would balance the shards, as of the last heartbeat. */
   moves: readonly Move[] = []
+  /** The digest of the shards at the last heartbeat. */
+  digest = ''
   readonly name: string
   readonly kind: Named['kind']
   readonly partition: Partition
@@ -71,7 +74,6 @@ export class EngineSpace {
   readonly #assigned = new Set<number>()
   /** The owners that this node has no connection to, and since when. */
   #strangers = new Map<string, number>()
-  #isExpiring = false
 
   constructor(node: EngineNode, { name, kind, partition, shards, runsEntities }: SpaceOptions) {
     this.node = node
@@ -170,18 +172,23 @@ export class EngineSpace {
   /**
    * Applies the result of a heartbeat.
    *
+   * @param changed the shards, unless they are as before
    * @param claims the claims of this node from before the heartbeat
    * @returns whether this node has moved shards
    */
-  async apply(shards: readonly OwnedShard[], claims: ReadonlyMap<number, ShardState>): Promise<boolean> {
+  async apply(
+    changed: Leases['spaces'][number] | undefined,
+    claims: ReadonlyMap<number, ShardState>,
+  ): Promise<boolean> {
     const { system, breakers, census } = this.node
     const { live } = census
     const { id } = this.space!
+    const shards = changed?.shards ?? this.#shards!
     this.#shards = shards
+    this.digest = changed?.digest ?? this.digest
     const shared = this.#shared
     if (shared !== null) {
       shared.polled(shards)
-      if (this.#candidates()[0] === system.uid) void this.#expire(() => shared.sweep())
       return false
     }
     this.#checkClaims(shards, claims)
@@ -192,10 +199,6 @@ export class EngineSpace {
     const given = new Set(moves.map(({ shard }) => shard))
     for (const { shard } of this.ranges)
       this.#assign(shard, shards[shard - 1]?.owner === system.uid && !given.has(shard))
-    const expire = async (): Promise<boolean> =>
-      (await breakers.call('expire', (database) => database.expire(id, this.node.clock.wall(), EXPIRED_ROWS))) ===
-      EXPIRED_ROWS
-    if (this.#assigned.has(1)) void this.#expire(expire)
     if (moves.length > 0) await breakers.call('assign', (database) => database.assign(id, moves))
     return moves.length > 0
   }
@@ -287,17 +290,16 @@ export class EngineSpace {
     this.#strangers = new Map(strangers.map((uid) => [uid, this.#strangers.get(uid) ?? clock.now()]))
   }
 
-  /** One node deletes the expired rows of all shards. @param step returns whether there may be more */
-  async #expire(step: () => Promise<boolean>): Promise<void> {
-    if (this.#isExpiring) return
-    this.#isExpiring = true
-    const { system } = this.node
-    try {
-      while ((await step()) && !this.node.isLeaving);
-    } catch (error) {
-      system.log.debug('cannot delete expired rows; retrying after the next heartbeat', error)
-    }
-    this.#isExpiring = false
+  /** One node deletes the expired rows of all shards. Null on the other nodes. */
+  get sweepable(): Sweepable | null {
+    const { system, breakers, clock } = this.node
+    const { id, digest } = this
+    const shared = this.#shared
+    if (shared !== null)
+      return this.#candidates()[0] === system.uid ? { id, digest, hasHistory: true, sweep: () => shared.sweep() } : null
+    const sweep = async (): Promise<boolean> =>
+      (await breakers.call('expire', (database) => database.expire(id, clock.wall(), EXPIRED_ROWS))) === EXPIRED_ROWS
+    return this.#assigned.has(1) ? { id, digest, hasHistory: false, sweep } : null
   }
 
   // Operation

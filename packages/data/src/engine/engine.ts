@@ -10,6 +10,8 @@ export interface Engine {
   readonly leaseMs: number
   /** The deadline of each query. */
   readonly timeoutMs: number
+  /** The number of queries that a node can run concurrently. Default 10. */
+  readonly connections?: number | undefined
   /**
    * For the option `membership` of `createSystem`: the database lists the members and their addresses, and the nodes need no seeds.
    * Each node reads only the changes to that list.
@@ -31,28 +33,33 @@ export interface Database {
   /** Creates the tables and the space, unless they exist. An existing space keeps its number of shards and its partition. */
   open(name: string, shards: number, partition: string): Promise<Space>
   /**
-   * Renews the lease of a node, marks expired leases, and reads the changed nodes and the shards of `spaces`.
+   * Renews the lease of a node, marks expired leases, and reads the changed nodes and the changed ones of `spaces`.
    *
    * @param since the `version` of the last answer. Default 0, which reads all nodes
    */
-  heartbeat(node: Heartbeat, spaces: readonly number[], since?: number): Promise<Leases>
+  heartbeat(node: Heartbeat, spaces: readonly KnownSpace[], since?: number): Promise<Leases>
   /** Ends the lease of a node, which frees its shards. */
   leave(uid: string): Promise<void>
   drain(uid: string, space: number, isDraining: boolean): Promise<void>
   /** Applies each move whose shard still belongs to `from`. */
   assign(space: number, moves: readonly Move[]): Promise<void>
   /**
-   * Sets the fence and the revision of a shard to a number above its revision, and not below the database's time in µs. So fences
+   * Sets the fence and the revision of each shard to a number above its revision, and not below the database's time in µs. So fences
    * also grow after the database has lost its latest writes. Returns {@link CLOSED} for a closed shard, and leaves it so.
    *
-   * @param holder tells other nodes how to reach the claimant
+   * @param claims in ascending order
    */
-  claim(space: number, shard: number, holder?: string): Promise<number>
+  claim(space: number, claims: readonly ShardClaim[]): Promise<readonly number[]>
   commit(space: number, commit: Commit): Promise<Committed>
   /** Reads the states of `shards`, and as many of the first keys as fit in `maxBytes`, but at least one. */
   read(space: number, shards: readonly number[], keys: readonly ShardKey[], maxBytes: number): Promise<Read>
-  /** Reads rows in key order. The page ends after `limit` rows, or once it has `maxBytes`. */
-  list(space: number, shard: number, listing: Listing, maxBytes: number): Promise<Listed>
+  /**
+   * Reads a page for each of the first listings, until the pages have about `maxBytes`. A page has rows in key order, and ends after
+   * `limit` rows, or once it has `maxBytes`.
+   */
+  list(space: number, listings: readonly ShardListing[], maxBytes: number): Promise<readonly Listed[]>
+  /** Reads the time at which the first row of each space expires; null if none does. */
+  expiries(spaces: readonly number[]): Promise<readonly (number | null)[]>
   /** Deletes at most `limit` rows that have expired by `nowMs`, and returns their number. */
   expire(space: number, nowMs: number, limit: number): Promise<number>
 
@@ -84,6 +91,13 @@ export interface Database {
 
   /** Checks the server, its settings and the privileges of the user, for `troupe doctor`. It changes nothing. */
   diagnose(): Promise<readonly Finding[]>
+
+  /**
+   * Closes the connections that have received nothing since a time of the system's clock. Their queries fail, and are cancelled.
+   *
+   * @param which `requests` includes the idle connections, and spares those with a lease query
+   */
+  dropSilent?(sinceMs: number, which: 'idle' | 'requests' | 'all'): void
 }
 
 /** The result of one check. */
@@ -129,8 +143,25 @@ export interface Leases extends Pick<MemberChanges, 'version' | 'isComplete' | '
   readonly nowUs: number
   /** The nodes that have changed after `since`. A renewed lease is not a change. */
   readonly nodes: readonly NodeLease[]
-  /** For each requested space, its shards in order. Empty for a space that does not exist. */
-  readonly spaces: readonly (readonly OwnedShard[])[]
+  /** The requested spaces whose digests differ from the known ones. A space that does not exist has no shards. */
+  readonly spaces: readonly (KnownSpace & { readonly shards: readonly OwnedShard[] })[]
+}
+
+export interface KnownSpace {
+  readonly id: number
+  /** Changes with any field of any shard. Empty before the first read. */
+  readonly digest: string
+}
+
+export interface ShardClaim {
+  readonly shard: number
+  /** Tells other nodes how to reach the claimant. */
+  readonly holder?: string | undefined
+}
+
+export interface ShardListing {
+  readonly shard: number
+  readonly listing: Listing
 }
 
 export interface ShardState {
@@ -207,8 +238,9 @@ export interface Swept {
 }
 
 /** All spaces at one moment. */
-export interface Snapshot extends Pick<Database, 'list'> {
+export interface Snapshot {
   readonly spaces: readonly (Space & { readonly name: string; readonly revision: number; readonly isClosed: boolean })[]
+  list(space: number, shard: number, listing: Listing, maxBytes: number): Promise<Listed>
   release(): void
 }
 

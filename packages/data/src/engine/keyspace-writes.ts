@@ -1,11 +1,13 @@
 import { bytesOfChange } from '../entities/storage/row-keys.ts'
 import { MAX_WRITE_BYTES } from '../entities/storage/shards.ts'
-import { EngineError } from '../errors.ts'
+import { EngineError, isOverload } from '../errors.ts'
 import type { Batch, BatchResult } from '../rows/operations.ts'
 import { sleep } from '../sleep.ts'
+import type { Database } from './engine.ts'
 import type { EngineNode } from './engine-node.ts'
 import type { EngineSpace } from './engine-space.ts'
 import { Queue } from './queue.ts'
+import { overloadOf } from './scheduler.ts'
 
 const RETRY_MS = 50
 
@@ -18,13 +20,13 @@ interface PendingWrite {
   reject(error: unknown): void
 }
 
-/** Retries a query after each `EngineError`, until a time of the system's clock. */
+/** Retries a query after each `EngineError` except an overload, until a time of the system's clock. */
 export async function retried<T>(node: EngineNode, untilMs: number, query: () => Promise<T>): Promise<T> {
   for (;;) {
     try {
       return await query()
     } catch (error) {
-      if (!(error instanceof EngineError)) throw error
+      if (!(error instanceof EngineError) || isOverload(error)) throw error
       await sleep(node.system, RETRY_MS)
       if (node.clock.now() >= untilMs) throw error
     }
@@ -37,7 +39,7 @@ export class ShardWriter {
   readonly #space: EngineSpace
   readonly #shard: number
   readonly #written: (revision: number) => void
-  readonly #queue = new Queue<PendingWrite>((writes) => this.#send(writes))
+  readonly #queue: Queue<PendingWrite>
   #serial = 0
 
   /** @param written called with the shard's revision after each change */
@@ -46,6 +48,7 @@ export class ShardWriter {
     this.#space = space
     this.#shard = shard
     this.#written = written
+    this.#queue = new Queue(space.node, (writes) => this.#send(writes))
   }
 
   write(batches: readonly Batch[], nowMs: number, untilMs: number): Promise<readonly BatchResult[]> {
@@ -60,7 +63,7 @@ export class ShardWriter {
     for (; taken < all.length && bytes < MAX_WRITE_BYTES; taken++) {
       const write = all[taken]!
       if (write.untilMs <= clock.now()) {
-        write.reject(breakers.failure ?? new EngineError('timeout', `${engine.name} is busy with earlier writes`))
+        write.reject(breakers.failure ?? overloadOf(engine))
         continue
       }
       writes.push(write)
@@ -75,9 +78,19 @@ export class ShardWriter {
       nowMs,
       batches: writes.flatMap(({ batches }) => batches),
     }
+    let isSent = false
+    const send = (database: Database): ReturnType<Database['write']> => {
+      isSent = true
+      return database.write(this.#space.id, this.#shard, write)
+    }
     try {
       const results = await retried(this.#node, untilMs, async () => {
-        const results = await breakers.call('write', (database) => database.write(this.#space.id, this.#shard, write))
+        const results = await breakers.call('write', send, untilMs).catch((error) => {
+          // An earlier attempt may have taken effect.
+          throw isSent && isOverload(error)
+            ? new EngineError('timeout', `${engine.name} is too busy to repeat a write`)
+            : error
+        })
         if (results === null) throw this.#space.closed()
         return results
       })

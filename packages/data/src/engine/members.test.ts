@@ -145,7 +145,9 @@ slowTest('above 50 members, the first values of more than 1,000 topics are not l
 test('an outage is logged although an earlier failure with the same message was never retried', async (t) => {
   const logged = []
   let nowMs = 0
-  const breakers = new Breakers({ clock: { now: () => nowMs }, log: { error: (line) => logged.push(line) } }, {})
+  const log = { error: (line) => logged.push(line) }
+  const system = { clock: { now: () => nowMs }, log, after: () => ({ cancel() {} }) }
+  const breakers = new Breakers(system, { leaseMs: 5_000, connect: () => ({}) })
   const fail = (operation) =>
     t.throwsAsync(breakers.call(operation, () => Promise.reject(new EngineError('timeout', 'no answer'))))
   await fail('drain')

@@ -20,11 +20,14 @@ import { MemoryMembers, type Moment } from './memory-members.ts'
  * - `outage`: queries fail without an effect
  * - `lost-answers`: queries take effect, and then fail
  * - `delay`: queries miss their deadline, and take effect later
+ * - `slow`: queries take 200 ms, so that a burst fills the node's connections
  */
-export type EngineFault = 'outage' | 'lost-answers' | 'delay'
+export type EngineFault = 'outage' | 'lost-answers' | 'delay' | 'slow'
 
 /** The time for each way of a query. */
 const LATENCY_MS = 1
+const SLOW_LATENCY_MS = 100
+/** The deadline of a query, and of its wait for a connection. */
 const TIMEOUT_MS = 1_000
 /** A delayed query takes effect after its caller has retried. */
 const DELAY_MS = 1_500
@@ -68,6 +71,8 @@ export class MemoryEngine implements Engine {
   readonly name = 'the engine in memory'
   readonly leaseMs = 5_000
   readonly timeoutMs: number = TIMEOUT_MS
+  /** Further queries of a node wait for a connection, in order. */
+  readonly connections = 10
   readonly membership: TableMembershipOptions = membershipOf(this)
   readonly #clock: Clock
   #tables: Tables = { members: new MemoryMembers(), spaces: new Map(), shards: new Map() }
@@ -99,23 +104,23 @@ export class MemoryEngine implements Engine {
   }
 
   connect(system: ActorSystem): Database {
+    const pool = new MemoryPool(system, this)
     const query =
       <A extends readonly unknown[], R>(run: (...values: A) => R) =>
       (...values: A): Promise<R> =>
-        this.#query(system, () => run(...values))
+        pool.use(() => this.#query(system, () => run(...values)))
     return {
       members: query((renewal) => this.#tables.members.renew(renewal, this.#moment)),
       open: query((name, shards, partition) => this.#open(name, shards, partition)),
       heartbeat: query((node, spaces, since = 0) => ({
         ...this.#tables.members.heartbeat(node, since, this.#moment),
-        spaces: spaces.map((id) =>
-          (this.#tables.shards.get(id) ?? []).map(({ owner, holder, fence, revision }) => ({
-            owner,
-            holder,
-            fence,
-            revision,
-          })),
-        ),
+        spaces: spaces.flatMap(({ id, digest: known }) => {
+          const stored = this.#tables.shards.get(id) ?? []
+          const shards = stored.map(({ owner, holder, fence, revision }) => ({ owner, holder, fence, revision }))
+          // The holder changes only with the fence.
+          const digest = `[${shards.map(({ owner, fence, revision }) => `${owner} ${fence} ${revision}`)}]`
+          return digest === known ? [] : { id, digest, shards }
+        }),
       })),
       leave: query((uid) => this.#tables.members.changeNode(uid, () => ({ state: 'left' }), this.#moment)),
       drain: query((uid, space, isDraining) =>
@@ -131,13 +136,15 @@ export class MemoryEngine implements Engine {
           if (shard?.owner === from) shard.owner = to
         }
       }),
-      claim: query((space, number, holder) => {
-        const shard = this.#existing(space, number)
-        if (shard.fence === CLOSED) return CLOSED
-        const fence = Math.max(shard.revision + 1, this.#nowUs)
-        Object.assign(shard, { fence, revision: fence, serial: 0, holder: holder ?? null })
-        return fence
-      }),
+      claim: query((space, claims) =>
+        claims.map(({ shard: number, holder }) => {
+          const shard = this.#existing(space, number)
+          if (shard.fence === CLOSED) return CLOSED
+          const fence = Math.max(shard.revision + 1, this.#nowUs)
+          Object.assign(shard, { fence, revision: fence, serial: 0, holder: holder ?? null })
+          return fence
+        }),
+      ),
       commit: query((space, commit) => this.#commit(space, commit)),
       read: query((space, shards, keys, maxBytes) => {
         const rows = keys.map(([shard, key]) => this.#shard(space, shard)?.rows.get(key) ?? null)
@@ -150,7 +157,16 @@ export class MemoryEngine implements Engine {
           }),
         }
       }),
-      list: query((space, shard, listing, maxBytes) => pageOf(this.#shard(space, shard), listing, maxBytes)),
+      list: query((space, listings, maxBytes) => {
+        let bytes = 0
+        return listings.flatMap(({ shard, listing }) => {
+          if (bytes >= maxBytes) return []
+          const page = pageOf(this.#shard(space, shard), listing, maxBytes)
+          for (const [, { value }] of page.rows) bytes += value.length
+          return page
+        })
+      }),
+      expiries: query((spaces) => spaces.map((id) => firstExpiry(this.#tables.shards.get(id) ?? []))),
       expire: query((space, nowMs, limit) => {
         let count = 0
         for (const { rows } of this.#tables.shards.get(space) ?? [])
@@ -194,18 +210,20 @@ export class MemoryEngine implements Engine {
   }
 
   #query<T>(system: ActorSystem, run: () => T): Promise<T> {
-    const fault = [...this.#faults].find(({ node = system.name }) => node === system.name)?.fault
+    const faults = [...this.#faults].filter(({ node = system.name }) => node === system.name).map(({ fault }) => fault)
+    const fault = faults.find((one) => one !== 'slow')
+    const latencyMs = faults.includes('slow') ? SLOW_LATENCY_MS : LATENCY_MS
     return new Promise((resolve, reject) => {
       if (fault !== undefined) {
         const reason = fault === 'delay' ? 'timeout' : 'unreachable'
         const fail = (): void => reject(new EngineError(reason, `${this.name} has the injected fault "${fault}"`))
-        system.after(fault === 'delay' ? TIMEOUT_MS : 2 * LATENCY_MS, fail)
+        system.after(fault === 'delay' ? TIMEOUT_MS : 2 * latencyMs, fail)
       }
       if (fault === 'outage') return
-      system.after(fault === 'delay' ? DELAY_MS : LATENCY_MS, () => {
+      system.after(fault === 'delay' ? DELAY_MS : latencyMs, () => {
         try {
           const result = run()
-          if (fault === undefined) system.after(LATENCY_MS, () => resolve(result))
+          if (fault === undefined) system.after(latencyMs, () => resolve(result))
         } catch (error) {
           reject(error)
         }
@@ -314,6 +332,55 @@ export class MemoryEngine implements Engine {
     })
     return { revisions, conflicts }
   }
+}
+
+/** The connections of one node. */
+class MemoryPool {
+  readonly #system: ActorSystem
+  readonly #name: string
+  #free: number
+  readonly #waiting = new Set<() => void>()
+
+  constructor(system: ActorSystem, { name, connections }: MemoryEngine) {
+    this.#system = system
+    this.#name = name
+    this.#free = connections
+  }
+
+  async use<T>(query: () => Promise<T>): Promise<T> {
+    if (this.#free > 0) this.#free--
+    else await this.#wait()
+    try {
+      return await query()
+    } finally {
+      const [next] = this.#waiting
+      if (next === undefined) this.#free++
+      else next()
+    }
+  }
+
+  #wait(): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const timer = this.#system.after(TIMEOUT_MS, () => {
+        this.#waiting.delete(connected)
+        reject(new EngineError('pool', `no connection to ${this.#name} became available in time`))
+      })
+      const connected = (): void => {
+        this.#waiting.delete(connected)
+        timer.cancel()
+        resolve()
+      }
+      this.#waiting.add(connected)
+    })
+  }
+}
+
+function firstExpiry(shards: readonly Shard[]): number | null {
+  let firstMs: number | null = null
+  for (const { rows } of shards)
+    for (const { expiresAtMs } of rows.values())
+      if (expiresAtMs !== undefined) firstMs = Math.min(expiresAtMs, firstMs ?? expiresAtMs)
+  return firstMs
 }
 
 function pageOf(shard: Shard | undefined, { start, end, reverse, limit }: Listing, maxBytes: number): Listed {

@@ -1,5 +1,6 @@
 import type { Finding } from '../engine.ts'
 import { type Queries, WAYS_OUT } from './queries.ts'
+import { FUNCTIONS_OF_SCHEMA } from './statements.ts'
 
 /** The oldest major version on which the tests have run. */
 const TESTED_VERSION = 15
@@ -14,13 +15,17 @@ interface Facts {
   readonly tables: readonly string[]
   /** The privileges that the next start would lack. */
   readonly lacking: readonly string[]
+  /** Whether functions refer to a former name of the schema, and whether the user may update them. */
+  readonly isRenamed: boolean
+  readonly ownsFunctions: boolean
 }
 
 const FACTS = `
   WITH space AS (SELECT oid FROM pg_catalog.pg_namespace WHERE nspname = $1),
   tables AS (
     SELECT c.oid, relname FROM pg_catalog.pg_class c JOIN space ON relnamespace = space.oid
-    WHERE relkind = 'r' AND relname LIKE 'troupe\\_%')
+    WHERE relkind = 'r' AND relname LIKE 'troupe\\_%'),
+  functions AS (${FUNCTIONS_OF_SCHEMA})
   SELECT json_build_object(
     'version', current_setting('server_version_num')::integer / 10000,
     'isReadOnly', current_setting('transaction_read_only')::boolean,
@@ -33,7 +38,11 @@ const FACTS = `
       UNION ALL SELECT 'USAGE on the schema' FROM space WHERE NOT has_schema_privilege(oid, 'USAGE')
       UNION ALL SELECT 'CREATE on the schema' FROM space WHERE NOT EXISTS (SELECT FROM tables) AND NOT has_schema_privilege(oid, 'CREATE')
       UNION ALL SELECT privilege || ' on ' || string_agg(relname, ', ' ORDER BY relname)
-      FROM tables, unnest('{SELECT,INSERT,UPDATE,DELETE}'::text[]) privilege WHERE NOT has_table_privilege(oid, privilege) GROUP BY privilege)
+      FROM tables, unnest('{SELECT,INSERT,UPDATE,DELETE}'::text[]) privilege WHERE NOT has_table_privilege(oid, privilege) GROUP BY privilege
+      UNION ALL SELECT 'EXECUTE on ' || string_agg(proname, ', ' ORDER BY proname)
+      FROM functions WHERE NOT has_function_privilege(oid, 'EXECUTE') HAVING count(*) > 0),
+    'isRenamed', EXISTS (SELECT FROM functions WHERE NOT is_bound),
+    'ownsFunctions', NOT EXISTS (SELECT FROM functions WHERE NOT pg_has_role(proowner, 'USAGE'))
   )::text AS result`
 
 /**
@@ -48,7 +57,7 @@ export async function diagnose(
   formatOf: () => Promise<number>,
 ): Promise<readonly Finding[]> {
   const facts: Facts = JSON.parse(String(await queries.run(FACTS, [schema])))
-  const { version, isReadOnly, syncs, standbys, isSynchronous, tables, lacking } = facts
+  const { version, isReadOnly, syncs, standbys, isSynchronous, tables, lacking, isRenamed, ownsFunctions } = facts
   const findings: Finding[] = [
     {
       name: 'PostgreSQL',
@@ -81,6 +90,13 @@ export async function diagnose(
       advice: sentence(WAYS_OUT.privilege),
     },
   ]
+  if (isRenamed)
+    findings.push({
+      name: 'functions',
+      isGood: ownsFunctions,
+      found: `refer to a former name of the schema${ownsFunctions ? '; the first node updates them' : ''}`,
+      advice: 'Start one node as the owner of the functions, which updates them.',
+    })
   if (lacking.length > 0) return findings
   const format = await formatOf()
   const known = migrations.length

@@ -89,6 +89,8 @@ function poolOf(options = {}) {
   return pool
 }
 
+const claim = async (database, space, shard) => (await database.claim(space, [{ shard }]))[0]
+
 const newSchema = () => `test_${++schemas}`
 
 async function until(what, holds) {
@@ -272,9 +274,9 @@ async function raceTakeovers(t, schema, options) {
   const [old, next] = [await databaseOf(t, schema, poolOf(options)), await databaseOf(t, schema, poolOf(options))]
   const { id } = await old.open('cart', 2, 'entities')
   const outcomes = { saved: 0, refused: 0 }
-  const other = await old.claim(id, 1)
+  const other = await claim(old, id, 1)
   for (let round = 1; round <= 1_000; round++) {
-    const fence = await old.claim(id, 2)
+    const fence = await claim(old, id, 2)
     const changes = [{ key: 'x', value: Uint8Array.of(round >> 8, round & 255) }]
     const shards = [
       { shard: 1, fence: other, revision: 0 },
@@ -291,7 +293,7 @@ async function raceTakeovers(t, schema, options) {
         ],
       })
     const takeOver = async () => {
-      await next.claim(id, 2)
+      await claim(next, id, 2)
       return (await next.read(id, [2], [[2, 'x']], 100)).rows[0]
     }
     // Each side starts first in half of the rounds.
@@ -336,7 +338,7 @@ quickTest('PostgreSQL and the engine in memory give the same answers to random o
     const pick = (...values) => values[random.below(values.length)]
     const keys = ['', '\0', 'a', 'a\0', 'b', '\u00ff', '\u0100', '\ud83d\ude00', '\uff5e']
     const { id } = await database.open('cart', 2, 'entities')
-    const fence = await database.claim(id, 1)
+    const fence = await claim(database, id, 1)
     const answers = []
     for (let step = 1; step <= 60; step++) {
       const { rows } = await database.read(
@@ -374,7 +376,7 @@ quickTest('PostgreSQL and the engine in memory give the same answers to random o
         limit: 1 + random.below(4),
       }
       answers.push(rows, revisions, [...new Set(conflicts.map(({ batch }) => batch))])
-      answers.push(await database.list(id, 1, listing, pick(2, 100)))
+      answers.push(await database.list(id, [{ shard: 1, listing }], pick(2, 100)), await database.expiries([id, 0]))
       answers.push(
         (
           await database.read(

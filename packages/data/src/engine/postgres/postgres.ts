@@ -10,21 +10,26 @@ import type {
   Engine,
   Finding,
   Heartbeat,
+  KnownSpace,
   Leases,
   Listed,
   Move,
   Read,
   Restored,
   RestoreStep,
+  ShardClaim,
   ShardKey,
+  ShardListing,
   Snapshot,
   Space,
   Swept,
   Write,
 } from '../engine.ts'
+import { isLease } from '../scheduler.ts'
 import { diagnose } from './diagnosis.ts'
 import { codeOf, type PostgresPool, Queries, type Runner } from './queries.ts'
 import { migrations } from './schema.ts'
+import { BINDINGS, claimAll, expiriesOf, guarded, heartbeatWithChanges, listAll } from './statements.ts'
 
 export type { PostgresPool }
 
@@ -73,6 +78,7 @@ export function postgres(pool: PostgresPool, options: PostgresOptions = {}): Eng
     name,
     leaseMs,
     timeoutMs,
+    connections: pool.options?.max,
     get membership() {
       return membershipOf(this)
     },
@@ -85,8 +91,10 @@ const DUPLICATE: readonly string[] = ['23505', '42P06', '42P07', '42710', '42723
 /** Sorts after every key, which has at most 1,024 characters. */
 const END = '\uffff'.repeat(1_025)
 
-type Operation = Exclude<keyof Database, 'revisionAt'> | 'revision_at'
+/** The name of a function without its prefix. */
+type Operation = Exclude<keyof Database, 'revisionAt' | 'expiries' | 'dropSilent' | 'diagnose'> | 'revision_at'
 type Row = readonly [value: string, revision: number, expiresAtMs: number | null]
+type Page = readonly [rows: [string, ...Row][], following: string | null, fence: number, revision: number]
 
 class PostgresDatabase implements Database {
   readonly #queries: Queries
@@ -173,13 +181,14 @@ class PostgresDatabase implements Database {
 
   async heartbeat(
     { uid, name, leaseMs, offers, problem }: Heartbeat,
-    spaces: readonly number[],
+    known: readonly KnownSpace[],
     since = 0,
   ): Promise<Leases> {
-    const values = [uid, name, leaseMs, offers, problem, spaces, since]
-    const leases = await this.#call<Leases & { readonly format: number }>('heartbeat', ...values)
+    const values = [uid, name, leaseMs, offers, problem, since, ...columnsOf(known, 'id', 'digest')]
+    type Answer = [Leases & { readonly format: number }, Leases['spaces']]
+    const [leases, spaces] = await this.#select<Answer>('heartbeat', heartbeatWithChanges(this.#quoted), values)
     this.#checkFormat(leases.format)
-    return leases
+    return { ...leases, spaces }
   }
 
   leave(uid: string): Promise<void> {
@@ -194,8 +203,8 @@ class PostgresDatabase implements Database {
     return this.#call('assign', space, ...columnsOf(moves, 'shard', 'from', 'to'))
   }
 
-  claim(space: number, shard: number, holder?: string): Promise<number> {
-    return this.#call('claim', space, shard, holder)
+  claim(space: number, claims: readonly ShardClaim[]): Promise<readonly number[]> {
+    return this.#select('claim', claimAll(this.#quoted), [space, ...columnsOf(claims, 'shard', 'holder')])
   }
 
   async commit(space: number, { serial, nowMs, shards, batches }: Commit): Promise<Committed> {
@@ -223,21 +232,15 @@ class PostgresDatabase implements Database {
     return { shards: states, rows: rows.map((row) => row && rowOf(row)) }
   }
 
-  list(space: number, shard: number, listing: Listing, maxBytes: number): Promise<Listed> {
-    return this.#list(this.#queries, space, shard, listing, maxBytes)
+  async list(space: number, listings: readonly ShardListing[], maxBytes: number): Promise<readonly Listed[]> {
+    const rows = listings.map(({ shard, listing }) => ({ shard, ...boundsOf(listing) }))
+    const values = [space, ...columnsOf(rows, 'shard', 'start', 'end', 'reverse', 'limit'), maxBytes]
+    const pages = await this.#select<readonly Page[]>('list', listAll(this.#quoted), values)
+    return pages.map(listedOf)
   }
 
-  async #list(runner: Runner, space: number, shard: number, listing: Listing, maxBytes: number): Promise<Listed> {
-    const { start, end, reverse, limit } = listing
-    const values = [space, shard, bytesOf(start), bytesOf(end ?? END), reverse, limit, maxBytes]
-    type Page = [rows: [string, ...Row][], following: string | null, fence: number, revision: number]
-    const [rows, following, fence, revision] = await this.#callOn<Page>(runner, 'list', values)
-    return {
-      rows: rows.map(([key, ...row]) => [keyOf(key), rowOf(row)]),
-      following: following === null ? null : keyOf(following),
-      fence,
-      revision,
-    }
+  async expiries(spaces: readonly number[]): Promise<readonly (number | null)[]> {
+    return JSON.parse(String(await this.#queries.run(expiriesOf(this.#quoted), [spaces])))
   }
 
   expire(space: number, nowMs: number, limit: number): Promise<number> {
@@ -289,7 +292,11 @@ class PostgresDatabase implements Database {
     try {
       const [format, spaces] = await this.#callOn<[number, Snapshot['spaces']]>(transaction, 'freeze', [])
       this.#checkFormat(format)
-      return { spaces, list: (...values) => this.#list(transaction, ...values), release: transaction.end }
+      const list: Snapshot['list'] = async (space, shard, listing, maxBytes) => {
+        const { start, end, reverse, limit } = boundsOf(listing)
+        return listedOf(await this.#callOn(transaction, 'list', [space, shard, start, end, reverse, limit, maxBytes]))
+      }
+      return { spaces, list, release: transaction.end }
     } catch (error) {
       transaction.end()
       throw error
@@ -310,15 +317,70 @@ class PostgresDatabase implements Database {
     return diagnose(this.#queries, this.#schema, this.#migrations, () => this.#format())
   }
 
+  dropSilent(sinceMs: number, which: 'idle' | 'requests' | 'all'): void {
+    this.#queries.dropSilent(sinceMs, which)
+  }
+
   #call<T>(operation: Operation, ...values: unknown[]): Promise<T> {
     return this.#callOn(this.#queries, operation, values)
   }
 
-  /** The result comes as text, so that the application's type parsers have no effect on it. */
-  async #callOn<T>(runner: Runner, operation: Operation, values: unknown[]): Promise<T> {
+  #callOn<T>(runner: Runner, operation: Operation, values: unknown[]): Promise<T> {
     const parameters = values.map((_, i) => `$${i + 1}`).join()
-    const text = `SELECT ${this.#quoted}.troupe_${operation}(${parameters})::text AS result`
-    return JSON.parse(String(await runner.run(text, values)))
+    return this.#select(operation, `${this.#quoted}.troupe_${operation}(${parameters})`, values, runner)
+  }
+
+  /** Evaluates a JSON expression that calls the function of `operation`. */
+  async #select<T>(
+    operation: Operation,
+    expression: string,
+    values: unknown[],
+    runner: Runner = this.#queries,
+  ): Promise<T> {
+    const text = guarded(expression, values.length)
+    const all = [...values, `${this.#quoted}.troupe_${operation}`, this.#schema]
+    let result = await runner.run(text, all, isLease(operation))
+    if (result === undefined) {
+      await this.#bindFunctions()
+      result = await runner.run(text, all, isLease(operation))
+    }
+    if (result === undefined) throw this.#renamed()
+    return JSON.parse(String(result))
+  }
+
+  /** Points the functions of a renamed schema at its own tables. */
+  async #bindFunctions(): Promise<void> {
+    const statements = await this.#queries.run(BINDINGS, [this.#schema])
+    if (statements === null) return
+    // Without the lock, one of two concurrent changes to a function would fail.
+    await this.#queries
+      .run(`SELECT FROM ${this.#quoted}.troupe_restores FOR UPDATE; ${statements}`)
+      .catch((error: EngineError) => {
+        throw error.reason === 'privilege' ? this.#renamed(error.cause) : error
+      })
+  }
+
+  #renamed(cause?: unknown): EngineError {
+    const what = `${this.#title} was renamed, and its functions still refer to the former name`
+    return new EngineError('schema', `${what}; start one node as the owner of the functions, which updates them`, cause)
+  }
+}
+
+function boundsOf({ start, end, reverse, limit }: Listing): {
+  start: Uint8Array
+  end: Uint8Array
+  reverse: boolean
+  limit: number
+} {
+  return { start: bytesOf(start), end: bytesOf(end ?? END), reverse, limit }
+}
+
+function listedOf([rows, following, fence, revision]: Page): Listed {
+  return {
+    rows: rows.map(([key, ...row]) => [keyOf(key), rowOf(row)]),
+    following: following === null ? null : keyOf(following),
+    fence,
+    revision,
   }
 }
 

@@ -1,6 +1,7 @@
 import type { ActorSystem } from '@troupe/core'
 import { warnLimited } from '@troupe/core/internal'
 import { EngineError } from '../../errors.ts'
+import { afterSilence } from '../scheduler.ts'
 
 /** The part of `Pool` from the `pg` package that Troupe uses. */
 export interface PostgresPool {
@@ -8,6 +9,7 @@ export interface PostgresPool {
   on(event: 'error', listener: (error: Error) => void): unknown
   readonly totalCount: number
   readonly waitingCount: number
+  readonly idleCount?: number
   readonly ending?: boolean
   readonly options?: { readonly max?: number | undefined }
 }
@@ -26,7 +28,14 @@ interface PostgresClient {
   off(event: 'error', listener: (error: Error) => void): unknown
 }
 
-type Reason = Exclude<EngineError['reason'], 'restoring'>
+type Reason = Exclude<EngineError['reason'], 'restoring' | 'overloaded'>
+
+/** A query that has a connection. */
+interface Running {
+  readonly client: PostgresClient
+  readonly isLease: boolean
+  fail(error: Error): void
+}
 
 /** A pool cannot cancel a request for a connection. Above this number of abandoned requests, queries fail without making another. */
 const MAX_ABANDONED = 16
@@ -34,6 +43,9 @@ const MAX_ABANDONED = 16
 const MAX_ATTEMPTS = 10
 /** SQLSTATE codes, from "PostgreSQL Error Codes". */
 const CONCURRENT: readonly string[] = ['40001', '40P01']
+
+/** The failures that a connection to a former primary has. */
+const FAILOVER: readonly EngineError['reason'][] = ['unreachable', 'read-only', 'timeout']
 
 /** An open snapshot keeps the server from vacuuming, so the server ends one that nobody reads. */
 const BEGIN_SNAPSHOT =
@@ -43,7 +55,19 @@ const BEGIN_SNAPSHOT =
 const LEFT_OPEN =
   'the application released a connection with an open transaction, which is rolled back; run COMMIT or ROLLBACK before release()'
 
+/**
+ * The server continues a query after its connection has closed, so another query cancels it. That one finds it by its label, because a
+ * pooler hides the process id. A commit that waits for a standby is spared: it would become visible without being replicated.
+ */
+const CANCEL = `
+  SELECT count(pg_catalog.pg_cancel_backend(pid))::text AS result FROM pg_catalog.pg_stat_activity
+  WHERE state = 'active' AND wait_event IS DISTINCT FROM 'SyncRep' AND split_part(query, '*/', 1) || '*/' = ANY ($1)`
+/** During an outage only this many of the latest abandoned queries are remembered. */
+const MAX_UNCANCELLED = 256
+
 const guarded = new WeakSet<PostgresPool>()
+/** Numbers the labels of all engines of the process. */
+let labels = 0
 
 /** Runs queries on a pool, each with a deadline, and explains their failures. */
 export class Queries {
@@ -54,6 +78,12 @@ export class Queries {
   #abandoned = 0
   /** Ends each open snapshot. */
   readonly #snapshots = new Set<() => void>()
+  readonly #running = new Set<Running>()
+  /** The time of each connection's latest answer, or of its first use. */
+  readonly #heardMs = new WeakMap<PostgresClient, number>()
+  /** The labels of abandoned queries that the server may still run. */
+  #uncancelled: readonly string[] = []
+  #isCancelling = false
 
   /** @param title names the database in errors */
   constructor(system: ActorSystem, pool: PostgresPool, title: string, timeoutMs: number) {
@@ -71,15 +101,69 @@ export class Queries {
   }
 
   /** @returns the column `result` of the first row, if the query has one statement. Rejects with {@link EngineError} */
-  async run(text: string, values: unknown[] = []): Promise<unknown> {
+  async run(text: string, values: unknown[] = [], isLease = false): Promise<unknown> {
     for (let attempt = 1; ; attempt++) {
+      const sentMs = this.#system.clock.now()
       try {
-        return await this.#attempt(text, values)
-      } catch (error) {
-        if (error instanceof EngineError) throw error
-        if (attempt === MAX_ATTEMPTS || !CONCURRENT.includes(codeOf(error))) throw this.#explained(error as Error)
+        const result = await this.#attempt(text, values, { isLease })
+        void this.#cancelAbandoned()
+        return result
+      } catch (cause) {
+        if (attempt < MAX_ATTEMPTS && CONCURRENT.includes(codeOf(cause))) continue
+        const error = cause instanceof EngineError ? cause : this.#explained(cause as Error)
+        // After a failover the other connections would fail too, one at a time.
+        if (FAILOVER.includes(error.reason)) this.dropSilent(sentMs, 'idle')
+        if (error.reason === 'timeout') void this.#cancelAbandoned()
+        throw error
       }
     }
+  }
+
+  /** Implements `Database.dropSilent`. */
+  dropSilent(sinceMs: number, which: 'idle' | 'requests' | 'all'): void {
+    const isSilent = (client: PostgresClient): boolean => (this.#heardMs.get(client) ?? Infinity) <= sinceMs
+    // A pool has no other way to reach its idle connections.
+    for (let left = this.#pool.idleCount ?? 0; left > 0; left--)
+      this.#pool.connect().then(
+        (client) => (isSilent(client) ? destroy(client) : client.release()),
+        (error) => this.#system.log.debug('cannot check an idle database connection', error),
+      )
+    if (which === 'idle') return
+    const silentMs = Math.round(this.#system.clock.now() - sinceMs)
+    for (const { client, isLease, fail } of this.#running)
+      if (isSilent(client) && (which === 'all' || !isLease))
+        fail(this.#error('timeout', `no answer within ${silentMs} ms, which puts the lease of this node at risk`))
+  }
+
+  /** Gives a query a comment that identifies it on the server. */
+  #nextLabel(): string {
+    return `/* troupe ${this.#system.uid.replace(/\W/g, '')} ${++labels} */`
+  }
+
+  #abandonQuery(label: string): void {
+    this.#uncancelled = [...this.#uncancelled, label].slice(-MAX_UNCANCELLED)
+  }
+
+  /** If the server is unreachable, the next successful query calls this again. */
+  async #cancelAbandoned(): Promise<void> {
+    if (this.#uncancelled.length === 0 || this.#isCancelling) return
+    this.#isCancelling = true
+    try {
+      while (this.#uncancelled.length > 0) {
+        const labels = this.#uncancelled
+        await this.#attempt(CANCEL, [labels]).catch((error) => {
+          if (codeOf(error) !== '42501') throw error
+          warnLimited(
+            this.#system,
+            `${this.#title}: cannot cancel a query; grant the user EXECUTE on pg_cancel_backend`,
+          )
+        })
+        this.#uncancelled = this.#uncancelled.filter((label) => !labels.includes(label))
+      }
+    } catch (error) {
+      this.#system.log.debug('cannot cancel the queries that have timed out; retrying', error)
+    }
+    this.#isCancelling = false
   }
 
   /** Starts a read-only transaction, whose queries see one moment. It holds a connection until `end`, or until a query fails. */
@@ -100,16 +184,22 @@ export class Queries {
     }
     const end = (): void => void fail(new EngineError('unreachable', `${this.#title}: this node is stopping`))
     this.#snapshots.add(end)
-    await this.#attempt(BEGIN_SNAPSHOT, [], (kept) => {
-      if (failure !== null) return kept.release(true)
+    const keep = (kept: PostgresClient): void => {
+      if (failure !== null) return void kept.release(true)
       client = kept
       kept.on('error', fail)
-    }).catch(fail)
+    }
+    await this.#attempt(BEGIN_SNAPSHOT, [], { keep }).catch(fail)
     const run = async (text: string, values: unknown[] = []): Promise<unknown> => {
       if (failure !== null) throw failure
-      const timer = this.#system.after(this.#timeoutMs, () => fail(this.#noAnswer()))
+      const label = this.#nextLabel()
+      const timer = afterSilence(this.#system, this.#timeoutMs, () => {
+        fail(this.#noAnswer())
+        this.#abandonQuery(label)
+        void this.#cancelAbandoned()
+      })
       try {
-        return (await client!.query({ text, values })).rows[0]?.result
+        return (await client!.query({ text: `${label} ${text}`, values })).rows[0]?.result
       } catch (error) {
         throw fail(error as Error)
       } finally {
@@ -120,7 +210,11 @@ export class Queries {
   }
 
   /** @param keep receives the connection after a success, instead of the pool */
-  async #attempt(text: string, values: unknown[], keep?: (client: PostgresClient) => void): Promise<unknown> {
+  async #attempt(
+    text: string,
+    values: unknown[],
+    { isLease = false, keep }: { readonly isLease?: boolean; readonly keep?: (client: PostgresClient) => void } = {},
+  ): Promise<unknown> {
     if (this.#abandoned >= MAX_ABANDONED) throw this.#noConnection()
     let connecting = this.#pool.connect()
     let client: PostgresClient | null = null
@@ -128,11 +222,14 @@ export class Queries {
     const failed = new Promise<never>((_, reject) => {
       fail = reject
     })
-    const timer = this.#system.after(this.#timeoutMs, () => {
+    const timer = afterSilence(this.#system, this.#timeoutMs, () => {
       if (client !== null) return fail(this.#noAnswer())
       this.#abandon(connecting)
       fail(this.#noConnection())
     })
+    const { clock } = this.#system
+    const label = this.#nextLabel()
+    let running: Running | null = null
     let isUsable = false
     try {
       client = await Promise.race([connecting, failed])
@@ -144,16 +241,23 @@ export class Queries {
         client = await Promise.race([connecting, failed])
       }
       client.on('error', fail!)
-      const { rows } = await Promise.race([client.query({ text, values }), failed])
+      if (!this.#heardMs.has(client)) this.#heardMs.set(client, clock.now())
+      running = { client, isLease, fail: fail! }
+      this.#running.add(running)
+      const { rows } = await Promise.race([client.query({ text: `${label} ${text}`, values }), failed])
+      this.#heardMs.set(client, clock.now())
       // The application may have released the connection before its BEGIN was answered.
       if (keep === undefined && isInTransaction(client)) throw new EngineError('pool', `${this.#title}: ${LEFT_OPEN}`)
       isUsable = true
       return rows?.[0]?.result
     } catch (error) {
       isUsable = CONCURRENT.includes(codeOf(error))
+      // Only the server's own error shows that the query has ended. The deadline may also be the pool's `query_timeout`.
+      if (running !== null && !isFromServer(error)) this.#abandonQuery(label)
       throw error
     } finally {
       timer.cancel()
+      if (running !== null) this.#running.delete(running)
       // A connection that has failed may lead to a former primary, or still run the query.
       if (isUsable && keep !== undefined) keep(client!)
       else client?.release(!isUsable)
@@ -190,14 +294,14 @@ export class Queries {
     const code = codeOf(error)
     // A host with several addresses fails with an `AggregateError`, which has no message.
     const what = error.message || code
-    const isFromServer = 'severity' in error
-    if (!isFromServer && /SSL|TLS|certificate/.test(what))
+    if (!isFromServer(error) && /SSL|TLS|certificate/.test(what))
       return new EngineError(
         'unreachable',
         `${this.#title}: ${what}; check the option "ssl" of the pool, or sslmode`,
         error,
       )
-    if (!isFromServer) return this.#error(/password|SASL/.test(what) ? 'credentials' : 'unreachable', what, error)
+    if (!isFromServer(error))
+      return this.#error(/password|SASL/.test(what) ? 'credentials' : 'unreachable', what, error)
     // PgBouncer reports all of its own errors with the code 08P01.
     if (code === '08P01' && /authentication failed/.test(what)) return this.#error('credentials', what, error)
     return this.#error(REASONS[code] ?? REASONS[code.slice(0, 2)] ?? 'query', what, error)
@@ -206,6 +310,17 @@ export class Queries {
   #error(reason: Reason, what: string, cause?: Error): EngineError {
     return new EngineError(reason, `${this.#title}: ${what}; ${WAYS_OUT[reason]}`, cause)
   }
+}
+
+/** `pg` waits for the server's goodbye unless a query is running, and a dead socket would keep the process alive meanwhile. */
+function destroy(client: PostgresClient): void {
+  // The release rejects it.
+  client.query({ text: '', values: [] }).catch(() => {})
+  client.release(true)
+}
+
+function isFromServer(error: unknown): boolean {
+  return error instanceof Error && 'severity' in error
 }
 
 function isInTransaction(client: PostgresClient): boolean {
@@ -243,7 +358,7 @@ export const WAYS_OUT: Readonly<Record<Reason, string>> = {
   unreachable: 'check that the server is running, and check the host, port and database of the pool',
   credentials: 'check the user and password of the pool, and check pg_hba.conf',
   privilege:
-    'grant the user CREATE for the first start, and USAGE on the schema with SELECT, INSERT, UPDATE and DELETE on its tables',
+    'grant the user CREATE for the first start, and USAGE on the schema with SELECT, INSERT, UPDATE and DELETE on its tables and EXECUTE on its functions',
   'read-only': 'connect the pool to the primary, and check default_transaction_read_only',
   full: 'free disk space on the database server',
   pool: 'give Troupe a pool of its own, or check "max" of the pool and max_connections of the server',

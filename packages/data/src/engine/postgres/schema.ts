@@ -1,5 +1,5 @@
 /*
- * The tables and functions in PostgreSQL. Each operation is one call of a function, so it is one round trip and one transaction. The
+ * The tables and functions in PostgreSQL. Each operation is one statement that calls a function, so it is one round trip and one transaction. The
  * server caches the plans of functions, which needs no prepared statements, and so works behind a pooler in transaction mode.
  *
  * Keys are big-endian UTF-16 in `bytea`: `text` rejects NUL, and no collation sorts as JavaScript does. Functions return JSON.
@@ -21,10 +21,17 @@ export function migrations(schema: string): readonly string[] {
     SET search_path = ${schema}, pg_temp SET lock_timeout = '5s'
     SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
     AS $$ ${body} $$;`
-  const functions = Object.entries({ ...NODE_FUNCTIONS, ...FUNCTIONS, ...KEYSPACE_FUNCTIONS, ...BACKUP_FUNCTIONS }).map(
-    ([signature, body]) => define(signature, body),
-  )
+  const functions = Object.entries(allFunctions()).map(([signature, body]) => define(signature, body))
   return [tables(schema) + nodeTables(schema) + functions.join('')]
+}
+
+/** The names of all functions. */
+export function functionNames(): readonly string[] {
+  return Object.keys(allFunctions()).map((signature) => `troupe_${signature.slice(0, signature.indexOf('('))}`)
+}
+
+function allFunctions(): Readonly<Record<string, string>> {
+  return { ...NODE_FUNCTIONS, ...FUNCTIONS, ...KEYSPACE_FUNCTIONS, ...BACKUP_FUNCTIONS }
 }
 
 const tables = (schema: string): string => `

@@ -14,6 +14,7 @@ import { stateRow } from '../storage/row-keys.ts'
 import { commit, recordOutcome } from '../turn/commit.ts'
 import { Runner } from '../turn/runner.ts'
 import { Turn } from '../turn/turn.ts'
+import { refusalAfter } from './backlog.ts'
 import type { ClaimedShard } from './claimed-shard.ts'
 import { type Follower, Followers, Query } from './followers.ts'
 import { Delivery, DueAlarm, type Inbound, JobTurn, Request } from './inbound.ts'
@@ -96,6 +97,7 @@ export class Activation {
   /** @param isRepeated whether it may have been handled before */
   request(request: Request, isRepeated: boolean, id: string | null, refusal: Failure | null = null): void {
     const { row } = this
+    request.isRepeated = isRepeated
     // These requests must be checked against the row first. The mailbox keeps all others in order.
     if (row === null && (isRepeated || id !== null || refusal !== null || (this.#extras?.early.length ?? 0) > 0)) {
       this.#ownExtras.early.push(() => this.request(request, isRepeated, id, refusal))
@@ -230,6 +232,7 @@ export class Activation {
       if (message.id?.isLoaded === false) return 'wait'
       row.requests?.sessionOf(message.sender)?.acknowledge(message.answered)
       if (row.requests?.isFull(message.sender) === true && !this.#makeRoom(row.requests, message.sender)) return 'wait'
+      if (this.#rejectIfOverloaded(message)) return 'skip'
       message.isAdmitted = true
     } else if (message instanceof Delivery) {
       if (message.source !== null && row.inbox?.has(message.source) === true) return this.#skip(message, NO_ANSWER)
@@ -243,6 +246,15 @@ export class Activation {
       if (!message.isWanted) return this.#skip(message, null)
     } else if (message instanceof Query) this.#ownExtras.followers!.begin(message)
     return 'run'
+  }
+
+  /** A handler that lists rows cannot be undone, so an ask is rejected before its turn if a listing would take too long. */
+  #rejectIfOverloaded(request: Request): boolean {
+    const backlogMs = this.shard.region.shards.listBacklogMs?.(this.shard.number) ?? 0
+    if (backlogMs === 0 || request.isTell || request.isRepeated) return false
+    const refusal = refusalAfter(backlogMs, request.remainingMs() ?? Number.POSITIVE_INFINITY)
+    if (refusal !== null) this.fail(request, refusal)
+    return refusal !== null
   }
 
   #skip(message: Inbound, outcome: Outcome | null): 'skip' {

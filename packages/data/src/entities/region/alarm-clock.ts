@@ -4,7 +4,7 @@ import { AT_CLAIM } from '../storage/entity-row.ts'
 import { ALARMS, alarmRow, keyOf } from '../storage/row-keys.ts'
 import type { ClaimedShard } from './claimed-shard.ts'
 
-/** The maximum time between two polls of a shard with alarms, because the wall clock may be adjusted meanwhile. */
+/** The maximum time between two checks of the wall clock, because it may be adjusted meanwhile. */
 const MAX_WAIT_MS = 60_000
 /** The delay before the index is read again while it has due rows. */
 const RETRY_MS = 1_000
@@ -31,6 +31,7 @@ export class AlarmClock {
     const waitMs = Math.min(MAX_WAIT_MS, atMs - this.#wallMs)
     this.#timer = this.#shard.after(Math.max(0, Math.ceil(waitMs)), () => {
       this.#atMs = Number.POSITIVE_INFINITY
+      if (atMs > this.#wallMs) return this.set(atMs)
       this.#fire().catch((error) => {
         this.#shard.region.retries(`read the alarms of shard ${this.#shard.number}`, error)
         this.#readsFromClaim = true

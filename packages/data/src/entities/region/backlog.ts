@@ -59,12 +59,17 @@ export class Backlog {
   refusal(remainingMs: number): Failure | null {
     const [oldest] = this.#operations
     const waitMs = Math.max(this.#cost * this.#msPerCost, oldest === undefined ? 0 : this.#clock.now() - oldest.sinceMs)
-    if (MARGIN * waitMs < remainingMs) return null
-    const what = "the entity's shard is overloaded and cannot commit this request within its timeout"
-    return {
-      outcome: 'not-sent',
-      reason: 'mailbox-full',
-      cause: new Error(`${what}; send fewer requests concurrently, or raise timeoutMs`),
-    }
+    return refusalAfter(waitMs, remainingMs)
+  }
+}
+
+/** @returns null if a request with `remainingMs` left can wait for `waitMs` */
+export function refusalAfter(waitMs: number, remainingMs: number): Failure | null {
+  if (MARGIN * waitMs < remainingMs) return null
+  const what = "the entity's shard is overloaded and cannot commit this request within its timeout"
+  return {
+    outcome: 'not-sent',
+    reason: 'mailbox-full',
+    cause: new Error(`${what}; send fewer requests concurrently, or raise timeoutMs`),
   }
 }

@@ -123,6 +123,8 @@ export class Request extends Routed {
   readonly #payload: unknown
   readonly #caller: Caller | null
   id: RequestId | null = null
+  /** Whether an earlier attempt may have had its turn. */
+  isRepeated = false
   /** With an id, a deferred reply can be settled until this time, even if no caller waits. In ms of the system's clock. */
   idKeptUntilMs = 0
   /** Later requests with the same id. They get the same outcome. */

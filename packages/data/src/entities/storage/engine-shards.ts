@@ -1,7 +1,17 @@
 import type { Operations } from '../../control/status.ts'
-import { CLOSED, type Commit, type Committed, type Read, type ShardKey, type ShardState } from '../../engine/engine.ts'
+import {
+  CLOSED,
+  type Commit,
+  type Committed,
+  type Listed,
+  type Read,
+  type ShardClaim,
+  type ShardKey,
+  type ShardListing,
+  type ShardState,
+} from '../../engine/engine.ts'
 import type { EngineSpace, Holder } from '../../engine/engine-space.ts'
-import { Queue } from '../../engine/queue.ts'
+import { Queue, type Queued } from '../../engine/queue.ts'
 import type { Batch, Change, Found, Listing, Page, StoredRow } from '../../rows/operations.ts'
 import { bytesOfChange } from './row-keys.ts'
 import { MAX_WRITE_BYTES, type ShardListener, type Shards, type WriteResult } from './shards.ts'
@@ -10,12 +20,20 @@ import { MAX_WRITE_BYTES, type ShardListener, type Shards, type WriteResult } fr
 const MAX_READ_BYTES = 2 * 1024 * 1024
 /** Reads share a query up to this number of keys. */
 const MAX_READ_KEYS = 2_048
+/** Listings share a query up to this number, and this many such queries run concurrently. */
+const MAX_LISTINGS = 64
+const LIST_QUEUES = 4
+/** Claims share a query up to this number. */
+const MAX_CLAIMS = 256
 
-interface Pending<T> {
+interface Pending<T> extends Queued {
   readonly shard: number
   resolve(result: T): void
-  reject(error: unknown): void
 }
+
+interface PendingClaim extends Pending<number>, ShardClaim {}
+
+interface PendingList extends Pending<Listed>, ShardListing {}
 
 interface PendingWrite extends Pending<readonly WriteResult[]> {
   readonly fence: number
@@ -28,21 +46,28 @@ interface PendingRead extends Pending<{ readonly state: ShardState | null; reado
   readonly keys: readonly string[]
 }
 
-/** Shards in the database of an engine. Concurrent writes to many shards share one query, and so do reads. */
+/** Shards in the database of an engine. Concurrent writes to many shards share one query, and so do reads, listings and claims. */
 export class EngineShards implements Shards {
   /** The status and the operations of the entity type. */
   readonly keyspace: Operations
   readonly lookUpClaims: (() => void) | undefined
   readonly #type: EngineSpace
   /** Odd and even shards take turns, so that this node runs handlers while the database commits. */
-  readonly #writes = [0, 1].map(() => new Queue<PendingWrite>((writes) => this.#commit(writes)))
-  readonly #reads = new Queue<PendingRead>((reads) => this.#read(reads))
+  readonly #writes: readonly Queue<PendingWrite>[]
+  readonly #reads: Queue<PendingRead>
+  readonly #lists: readonly Queue<PendingList>[]
+  readonly #claims: Queue<PendingClaim>
   #serial = 0
   /** The `next` of the latest commit, by shard. */
   readonly #attempted = new Map<number, number>()
 
   constructor(type: EngineSpace) {
     this.#type = type
+    const { node } = type
+    this.#writes = [0, 1].map(() => new Queue(node, (writes) => this.#commit(writes)))
+    this.#reads = new Queue(node, (reads) => this.#read(reads))
+    this.#lists = Array.from({ length: LIST_QUEUES }, () => new Queue(node, (lists) => this.#list(lists), MAX_LISTINGS))
+    this.#claims = new Queue(node, (claims) => this.#claim(claims), MAX_CLAIMS)
     this.keyspace = type.operations
     this.lookUpClaims = type.node.hasTable ? () => type.node.lookUp() : undefined
   }
@@ -53,13 +78,10 @@ export class EngineShards implements Shards {
 
   async claim(shard: number, description?: string): Promise<number> {
     const { node, claimed } = this.#type
-    // A node that resumes after a pause must not take its former shards from their new owners.
-    if (node.hasLapsed && this.#type.release()) throw this.#type.unavailable()
-    const id = this.#type.id
     const holder = description && JSON.stringify([node.system.uid, description] satisfies Holder)
     const fence = this.#type.isClosed
       ? CLOSED
-      : await node.breakers.call('claim', (database) => database.claim(id, shard, holder))
+      : await new Promise<number>((resolve, reject) => this.#claims.add({ shard, holder, resolve, reject }))
     this.#checkOpen(fence)
     claimed.set(shard, { fence, revision: fence })
     return fence
@@ -82,24 +104,27 @@ export class EngineShards implements Shards {
     )
   }
 
-  async get(shard: number, keys: readonly string[], revision: number): Promise<Found> {
-    const { state, rows } = await this.#get(shard, keys)
+  async get(shard: number, keys: readonly string[], revision: number, untilMs?: number): Promise<Found> {
+    const { state, rows } = await this.#get(shard, keys, untilMs)
     this.#checkOpen(state?.fence)
     if (state !== null && state.revision >= revision) return { rows }
     if (state !== null) this.#type.rewound()
     return { elsewhere: true }
   }
 
-  async list(shard: number, listing: Listing): Promise<Page> {
-    const { node, ranges } = this.#type
-    const id = this.#type.id
-    const { rows, following, fence, revision } = await node.breakers.call('list', (database) =>
-      database.list(id, shard, listing, MAX_READ_BYTES),
+  async list(shard: number, listing: Listing, _revision?: number, untilMs?: number): Promise<Page> {
+    const { rows, following, fence, revision } = await new Promise<Listed>((resolve, reject) =>
+      this.#lists[shard % LIST_QUEUES]!.add({ shard, listing, untilMs, resolve, reject }),
     )
+    const { ranges } = this.#type
     this.#checkOpen(fence)
     const spans = [{ from: ranges[shard - 1]!.from, to: ranges[shard]?.from ?? null }]
     // The smallest string after a key is the key followed by a zero character.
     return { rows, next: following !== null && listing.reverse ? `${following}\0` : following, spans, revision }
+  }
+
+  listBacklogMs(shard: number): number {
+    return this.#lists[shard % LIST_QUEUES]!.backlogMs
   }
 
   #checkOpen(fence: number | undefined): void {
@@ -109,8 +134,31 @@ export class EngineShards implements Shards {
   #get(
     shard: number,
     keys: readonly string[],
+    untilMs?: number,
   ): Promise<{ readonly state: ShardState | null; readonly rows: readonly (StoredRow | null)[] }> {
-    return new Promise((resolve, reject) => this.#reads.add({ shard, keys, resolve, reject }))
+    return new Promise((resolve, reject) => this.#reads.add({ shard, keys, untilMs, resolve, reject }))
+  }
+
+  async #claim(claims: readonly PendingClaim[]): Promise<readonly PendingClaim[]> {
+    const { node, id } = this.#type
+    // A node that resumes after a pause must not take its former shards from their new owners.
+    if (node.hasLapsed && this.#type.release()) throw this.#type.unavailable()
+    const sorted = claims.toSorted((a, b) => a.shard - b.shard)
+    const fences = await node.breakers.call('claim', (database) => database.claim(id, sorted))
+    for (const [i, { resolve }] of sorted.entries()) resolve(fences[i]!)
+    return []
+  }
+
+  /** @returns the listings that have no answer yet */
+  async #list(lists: readonly PendingList[]): Promise<readonly PendingList[]> {
+    const { node, id } = this.#type
+    const pages = await node.breakers.call(
+      'list',
+      (database) => database.list(id, lists, MAX_READ_BYTES),
+      lastDeadline(lists),
+    )
+    for (const [i, page] of pages.entries()) lists[i]!.resolve(page)
+    return lists.slice(pages.length)
   }
 
   /** @returns the reads that have no answer yet */
@@ -119,8 +167,10 @@ export class EngineShards implements Shards {
     const shards = [...new Set(reads.map(({ shard }) => shard))]
     const keys: ShardKey[] = []
     for (const read of reads) if (keys.length < MAX_READ_KEYS) for (const key of read.keys) keys.push([read.shard, key])
-    const found = await this.#type.node.breakers.call('read', (database) =>
-      database.read(id, shards, keys, MAX_READ_BYTES),
+    const found = await this.#type.node.breakers.call(
+      'read',
+      (database) => database.read(id, shards, keys, MAX_READ_BYTES),
+      lastDeadline(reads),
     )
     const states = new Map(shards.map((shard, i) => [shard, found.shards[i]!]))
     const unanswered: PendingRead[] = []
@@ -167,6 +217,10 @@ export class EngineShards implements Shards {
     }
     return writes.filter(({ results, batches }) => results.length < batches.length)
   }
+}
+
+function lastDeadline(requests: readonly Queued[]): number {
+  return requests.reduce((last, { untilMs = Number.POSITIVE_INFINITY }) => Math.max(last, untilMs), 0)
 }
 
 interface Packed {

@@ -3,7 +3,7 @@ import { onAbort, type SavedActor } from '@troupe/core/internal'
 import { withoutPrefix } from '../../client/limits.ts'
 import { ALL_POSITIONS, type MergedPage, pageOfAll } from '../../client/pages.ts'
 import { rangeAt } from '../../control/shard-map.ts'
-import { KeyspaceUnavailableError } from '../../errors.ts'
+import { isOverload, KeyspaceUnavailableError } from '../../errors.ts'
 import type { KeyRange } from '../../keyspace.ts'
 import type { Listing, StoredRow } from '../../rows/operations.ts'
 import { sleep } from '../../sleep.ts'
@@ -96,7 +96,7 @@ export class SavedEntities {
     }
     for (let left = limit; next !== null && left > 0; ) {
       const listing: Listing = next
-      const page: MergedPage = await this.#retry(options, () => this.#page(listing, term !== null))
+      const page: MergedPage = await this.#retry(options, (untilMs) => this.#page(listing, term !== null, untilMs))
       for (const [row, stored] of page.rows) {
         const { exists, terms, state, stateVersion } = new EntityRow(stored, types)
         // The entity may have changed since its index row was read.
@@ -117,12 +117,12 @@ export class SavedEntities {
   }
 
   /** A page of entities' rows. @returns null if positions have moved between shards meanwhile */
-  async #page(listing: Listing, isIndex: boolean): Promise<MergedPage | null> {
+  async #page(listing: Listing, isIndex: boolean, untilMs: number): Promise<MergedPage | null> {
     const { shards, router } = this.#region
     const { layout } = router
     const revisions = new Map<number, number>()
     const page = await pageOfAll(layout, listing, ALL_POSITIONS, async (shard, limit) => {
-      const own = await shards.list(shard, { ...listing, limit })
+      const own = await shards.list(shard, { ...listing, limit }, undefined, untilMs)
       revisions.set(shard, own.revision)
       return own
     })
@@ -132,7 +132,7 @@ export class SavedEntities {
     const read = async ([shard, revision]: readonly [number, number]): Promise<void> => {
       const keys = rows.filter((row) => layout.ranges[rangeAt(layout, positionOf(keyOf(row)))]!.shard === shard)
       while (keys.length > 0) {
-        const some = await shards.get(shard, keys, revision)
+        const some = await shards.get(shard, keys, revision, untilMs)
         if ('elsewhere' in some) return
         for (const [i, key] of keys.splice(0, some.rows.length).entries()) found.set(key, some.rows[i]!)
       }
@@ -180,8 +180,9 @@ export class SavedEntities {
   }
 
   /** Repeats a read until it returns a result. @returns rejects with {@link KeyspaceUnavailableError}, or the reason of the signal */
-  #retry<T>({ timeoutMs = TIMEOUT_MS, signal }: AskOptions, read: () => Promise<T | null>): Promise<T> {
+  #retry<T>({ timeoutMs = TIMEOUT_MS, signal }: AskOptions, read: (untilMs: number) => Promise<T | null>): Promise<T> {
     const { types, type, router } = this.#region
+    const untilMs = types.system.clock.now() + timeoutMs
     let cause: unknown
     let isOver = false
     const cleanUps: ((() => void) | null)[] = []
@@ -197,7 +198,8 @@ export class SavedEntities {
       cleanUps.push(() => timer.cancel())
       const attempts = async (): Promise<void> => {
         for (; !isOver; await sleep(types.system, RETRY_MS)) {
-          const found = await read().catch((error) => {
+          const found = await read(untilMs).catch((error) => {
+            if (isOverload(error)) throw new KeyspaceUnavailableError('not-sent', error.message, error)
             cause = error
             return null
           })

@@ -36,14 +36,17 @@ export interface Shards {
    *
    * @param revision the rows reflect all writes up to this revision or fence. They may lack later ones, which lets a local replica
    * answer
+   * @param untilMs the caller's deadline, in ms of the system's clock. An overloaded storage may reject a read that would miss it
    */
-  get(shard: number, keys: readonly string[], revision: number): Promise<Found>
+  get(shard: number, keys: readonly string[], revision: number, untilMs?: number): Promise<Found>
   /**
    * Reads rows in the order of their keys.
    *
    * @param revision as for `get`. Default: the page reflects all writes that were acknowledged before the call
    */
-  list(shard: number, listing: Listing, revision?: number): Promise<Page>
+  list(shard: number, listing: Listing, revision?: number, untilMs?: number): Promise<Page>
+  /** The expected time for a listing of a shard, if listings queue up; otherwise 0. Infinite if no more are accepted. */
+  listBacklogMs?(shard: number): number
 }
 
 export interface ShardListener {

@@ -1,0 +1,69 @@
+/*
+ * The statements around the functions of `schema.ts`. Batching and filtering happen here, because a new function would need a new
+ * format: older nodes refuse that, and a user without CREATE cannot install it.
+ *
+ * Each `schema` is a quoted identifier.
+ */
+import { functionNames } from './schema.ts'
+
+/** Whether the `search_path` of a row of `pg_proc` starts with a schema, whose name is in a parameter. */
+const isBound = (parameter: string): string =>
+  `strpos(array_to_string(proconfig, ',') || ',', 'search_path=' || quote_ident(${parameter}::text) || ',') > 0`
+
+/**
+ * Selects a JSON expression as text, so that the application's type parsers have no effect on it.
+ *
+ * A function finds its tables by its `search_path`, which ALTER SCHEMA RENAME does not change. So the statement has no effect, and no
+ * row, unless that path names the right schema. The schema may be renamed at any time, so each statement checks.
+ *
+ * @param count the number of parameters in `expression`. Two more follow: the qualified name of its function, and the schema's name
+ */
+export function guarded(expression: string, count: number): string {
+  return `SELECT (${expression})::text AS result
+    WHERE (SELECT ${isBound(`$${count + 2}`)} FROM pg_catalog.pg_proc WHERE oid = $${count + 1}::regproc)`
+}
+
+/** Troupe's functions in the schema `$1`. */
+export const FUNCTIONS_OF_SCHEMA: string = `
+  SELECT p.oid, proname, proowner, coalesce(${isBound('$1')}, false) AS is_bound
+  FROM pg_catalog.pg_proc p JOIN pg_catalog.pg_namespace n ON n.oid = pronamespace
+  WHERE nspname = $1 AND proname = ANY ('{${functionNames()}}')`
+
+/** Selects the statements that point the functions at the schema `$1`; null if they all do. */
+export const BINDINGS: string = `
+  SELECT string_agg(format(
+    'ALTER FUNCTION %1$I.%2$I(%3$s) SET search_path = %1$I, pg_temp;', $1, proname, pg_get_function_identity_arguments(oid)), '') AS result
+  FROM (${FUNCTIONS_OF_SCHEMA}) functions WHERE NOT is_bound`
+
+/** The heartbeat without shards, and the spaces `$7` whose digests differ from `$8`. `OFFSET 0` builds the shards of a space once. */
+export const heartbeatWithChanges = (schema: string): string => `json_build_array(
+  ${schema}.troupe_heartbeat($1, $2, $3, $4, $5, '{}', $6),
+  ARRAY(
+    SELECT json_build_object('id', id, 'digest', digest, 'shards', shards)
+    FROM (
+      SELECT id, known, (
+        SELECT coalesce(json_agg(s ORDER BY shard), '[]')
+        FROM ${schema}.troupe_shards, LATERAL (SELECT owner, holder, fence, revision) s WHERE space = id) AS shards
+      FROM unnest($7::bigint[], $8::text[]) k(id, known) OFFSET 0) spaces,
+    left(encode(sha256(convert_to(shards::text, 'UTF8')), 'base64'), 12) digest
+    WHERE digest <> known))`
+
+export const claimAll = (schema: string): string =>
+  `SELECT json_agg(${schema}.troupe_claim($1, shard, holder)) FROM unnest($2::integer[], $3::text[]) c(shard, holder)`
+
+/** Reads one page after the other, until their JSON has `$7` bytes. */
+export const listAll = (schema: string): string => `
+  WITH RECURSIVE pages(n, page, bytes) AS (
+    SELECT 1, NULL::json, 0
+    UNION ALL
+    SELECT n + 1, next, bytes + octet_length(next::text) FROM pages,
+    LATERAL (
+      SELECT ${schema}.troupe_list(
+        $1, ($2::integer[])[n], ($3::bytea[])[n], ($4::bytea[])[n], ($5::boolean[])[n], ($6::integer[])[n], $7) AS next
+      WHERE n <= cardinality($2::integer[]) AND bytes < $7::integer) listed)
+  SELECT json_agg(page ORDER BY n) FROM pages WHERE n > 1`
+
+/** A whole statement, which calls no function. */
+export const expiriesOf = (schema: string): string => `
+  SELECT json_agg((SELECT min(expires) FROM ${schema}.troupe_rows WHERE space = id AND expires IS NOT NULL) ORDER BY n)::text AS result
+  FROM unnest($1::bigint[]) WITH ORDINALITY s(id, n)`
