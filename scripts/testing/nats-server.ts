@@ -1,9 +1,10 @@
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { freePort } from './free-port.ts'
 
 /** Debian installs the server in a folder that is not on the path of ordinary users. */
@@ -18,6 +19,7 @@ export class NatsServer {
   /** The lines that the server has logged. */
   readonly log: string[] = []
   #process: ChildProcess | null = null
+  #folder = ''
 
   private constructor(port: number) {
     this.port = port
@@ -42,8 +44,12 @@ export class NatsServer {
     const cwd = mkdtempSync(join(tmpdir(), 'troupe-nats-'))
     for (const [name, text] of Object.entries({ ...files, 'nats.conf': `listen: 127.0.0.1:${this.port}\n${config}\n` }))
       writeFileSync(join(cwd, name), text)
-    const child = spawn(PROGRAM ?? 'nats-server', ['-c', 'nats.conf'], { cwd, stdio: ['ignore', 'ignore', 'pipe'] })
+    const child = spawn(PROGRAM ?? 'nats-server', ['-c', join(cwd, 'nats.conf')], {
+      cwd,
+      stdio: ['ignore', 'ignore', 'pipe'],
+    })
     this.#process = child
+    this.#folder = cwd
     await new Promise<void>((resolve, reject) => {
       createInterface(child.stderr).on('line', (line) => {
         this.log.push(line)
@@ -52,6 +58,17 @@ export class NatsServer {
       child.once('error', reject)
       child.once('close', () => reject(new Error(`nats-server has ended:\n${this.log.join('\n')}`)))
     }).finally(() => rmSync(cwd, { recursive: true, force: true }))
+  }
+
+  /** Replaces the configuration of the running server, which keeps its connections. */
+  async reload(config: string): Promise<void> {
+    const reloads = (): number => this.log.filter((line) => line.includes('Reloaded server configuration')).length
+    const before = reloads()
+    mkdirSync(this.#folder)
+    writeFileSync(join(this.#folder, 'nats.conf'), `listen: 127.0.0.1:${this.port}\n${config}\n`)
+    this.#process?.kill('SIGHUP')
+    while (reloads() === before) await sleep(10)
+    rmSync(this.#folder, { recursive: true, force: true })
   }
 
   /** Stops the process with its connections open, like a machine that has lost its network. */

@@ -1,6 +1,12 @@
 import { isIP } from 'node:net'
 import { checkServerIdentity, type PeerCertificate } from 'node:tls'
-import type { Authenticator, ConnectionOptions, Msg, NatsConnection } from '@nats-io/transport-node'
+import type {
+  Authenticator,
+  ConnectionOptions,
+  Msg,
+  NatsConnection,
+  PermissionViolationError,
+} from '@nats-io/transport-node'
 import type { Cancellable, Runtime } from '@troupe/core'
 import { toError } from '@troupe/core/internal'
 import { hostOf, type Server, type Settings } from './options.ts'
@@ -11,8 +17,8 @@ export interface BrokerEvents {
   reconnected(): void
   /** The connection is lost, with any message in flight. */
   disconnected(reason: string): void
-  /** The server has refused a subject. */
-  denied(reason: string): void
+  /** The server has refused a subject, and has ended any subscription to it. */
+  denied(reason: string, subject: string): void
 }
 
 const PING_MS = 1_000
@@ -20,6 +26,8 @@ const PING_MS = 1_000
 const MAX_SILENT_PINGS = 3
 const MIN_RETRY_MS = 100
 const MAX_RETRY_MS = 1_000
+/** The head start of a server over the next one, as in RFC 8305. */
+const STAGGER_MS = 250
 const FLUSH_TIMEOUT_MS = 2_000
 
 /**
@@ -33,20 +41,23 @@ export class Broker {
   readonly #runtime: Runtime
   readonly #events: BrokerEvents
   #connection: NatsConnection | null = null
-  /** The servers to try, in this order. */
-  #servers: readonly Server[]
+  /** The configured servers, from a random one on, which spreads the nodes over them. */
+  readonly #configured: readonly Server[]
+  /** The servers to try after the loss of a connection, in this order. */
+  #servers: readonly Server[] = []
   #outage = 'this transport is not connected to NATS'
-  /** The next ping, or the next attempt to reconnect. */
+  /** The next ping. */
   #timer: Cancellable | null = null
+  /** The next attempt to reconnect, by server; null unless the connection is lost. */
+  #retries: Map<Server, Cancellable> | null = null
   #isClosed = false
 
   constructor(settings: Settings, runtime: Runtime, events: BrokerEvents) {
     this.#settings = settings
     this.#runtime = runtime
     this.#events = events
-    // Spreads the nodes over the servers.
     const first = runtime.random.below(settings.servers.length)
-    this.#servers = [...settings.servers.slice(first), ...settings.servers.slice(0, first)]
+    this.#configured = [...settings.servers.slice(first), ...settings.servers.slice(0, first)]
   }
 
   /** The reason why there is no connection; null while there is one. */
@@ -59,11 +70,11 @@ export class Broker {
     return this.#connection?.info?.max_payload ?? Infinity
   }
 
-  /** Tries each server once. @throws {Error} with the failure of each server, and the way out */
+  /** Tries each configured server once. @throws {Error} with the failure of each server, and the way out */
   async connect(): Promise<void> {
     const { connect } = await loadClient()
     const failures = new Map<string, Error>()
-    for (const server of this.#servers) {
+    for (const server of this.#configured) {
       if (this.#isClosed) break
       try {
         const connection = await connect(clientOptions(server, this.#settings))
@@ -112,6 +123,7 @@ export class Broker {
   async close(): Promise<void> {
     this.#isClosed = true
     this.#timer?.cancel()
+    this.#endRetries()
     await this.flush()
     const connection = this.#connection
     this.#connection = null
@@ -132,7 +144,7 @@ export class Broker {
     for await (const status of connection.status()) {
       if (status.type !== 'error' || status.error.name !== 'PermissionViolationError') continue
       const wayOut = `allow this NATS user to publish and subscribe to "${this.#settings.prefix}.>", or change "prefix"`
-      this.#events.denied(`${status.error.message}; ${wayOut}`)
+      this.#events.denied(`${status.error.message}; ${wayOut}`, (status.error as PermissionViolationError).subject)
     }
   }
 
@@ -156,17 +168,19 @@ export class Broker {
     this.#timer = this.#runtime.scheduler.after(PING_MS, check)
   }
 
-  /** Adds the servers that the current one announces, and puts the current one last. */
+  /** The configured servers come first, because the announced addresses may be private. The current one is the last of its kind. */
   #learnServers(connection: NatsConnection, current: Server): void {
-    if (connection.info === undefined) return
-    const announced = (connection.info.connect_urls ?? []).map((address) => {
+    if (connection.info === undefined && this.#servers.length > 0) return
+    const announced = (connection.info?.connect_urls ?? []).map((address) => {
       // Servers announce IP addresses, and their certificates have the name of the cluster.
       const host = isIP(current.host) === 0 && isIP(hostOf(address)) !== 0 ? current.host : hostOf(address)
       return { ...current, address, host }
     })
-    const known = new Map([...announced, ...this.#settings.servers].map((server) => [server.address, server]))
-    known.delete(current.address)
-    this.#servers = [...known.values(), current]
+    const isConfigured = ({ address }: Server): boolean => this.#configured.some((one) => one.address === address)
+    const rankOf = (server: Server): number =>
+      (isConfigured(server) ? 0 : 2) + Number(server.address === current.address)
+    const known = new Map([current, ...announced, ...this.#configured].map((server) => [server.address, server]))
+    this.#servers = [...known.values()].sort((a, b) => rankOf(a) - rankOf(b))
   }
 
   #lose(connection: NatsConnection | null, why: string): void {
@@ -176,21 +190,42 @@ export class Broker {
     this.#outage = `the connection to NATS was lost (${why})`
     void connection.close()
     this.#events.disconnected(this.#outage)
-    this.#reconnect(MIN_RETRY_MS)
+    if (!this.#isClosed) this.#reconnect()
   }
 
-  #reconnect(waitMs: number): void {
-    if (this.#isClosed) return
+  /** Each server has its own attempts, so that an address that never answers delays no other. The first connection wins. */
+  #reconnect(): void {
     const { scheduler, random } = this.#runtime
-    this.#timer = scheduler.after(waitMs / 2 + random.below(waitMs / 2), () => {
-      this.connect().then(
-        () => this.#events.reconnected(),
-        (error) => {
-          this.#outage = toError(error).message
-          this.#reconnect(Math.min(2 * waitMs, MAX_RETRY_MS))
-        },
+    const retries = new Map<Server, Cancellable>()
+    const failures = new Map<string, Error>()
+    this.#retries = retries
+    const schedule = (server: Server, backoffMs: number, delayMs: number): void => {
+      const waitMs = delayMs + backoffMs / 2 + random.below(backoffMs / 2)
+      const failed = (error: unknown): void => {
+        if (this.#retries !== retries) return
+        failures.set(server.address, toError(error))
+        this.#outage = explain(failures)
+        schedule(server, Math.min(2 * backoffMs, MAX_RETRY_MS), 0)
+      }
+      retries.set(
+        server,
+        scheduler.after(waitMs, () => void attempt(server).catch(failed)),
       )
-    })
+    }
+    const attempt = async (server: Server): Promise<void> => {
+      const { connect } = await loadClient()
+      const connection = await connect(clientOptions(server, this.#settings))
+      if (this.#retries !== retries) return connection.close()
+      this.#endRetries()
+      this.#use(connection, server)
+      this.#events.reconnected()
+    }
+    for (const [i, server] of this.#servers.entries()) schedule(server, MIN_RETRY_MS, i * STAGGER_MS)
+  }
+
+  #endRetries(): void {
+    for (const timer of this.#retries?.values() ?? []) timer.cancel()
+    this.#retries = null
   }
 }
 

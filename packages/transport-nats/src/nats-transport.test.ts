@@ -327,6 +327,67 @@ test('each missing permission fails the start, and names the subjects to allow',
   await node(t, 'a', as(denials.length))
 })
 
+/** Resolves once a dial to `address` succeeds. */
+function untilDial(from: { dial(to: string): Promise<unknown> }, address: string): Promise<void> {
+  return until(async () => (await Promise.allSettled([from.dial(address)]))[0].status === 'fulfilled')
+}
+
+for (const verb of ['subscribe', 'publish'])
+  test(`a running node is reachable again once a withdrawn permission to ${verb} is back`, async (t) => {
+    const config = (permissions: string): string =>
+      `authorization { timeout: 30, users = [{user: u, password: p, permissions: {${permissions}}}] }`
+    const server = await serverFor(t, config(`${verb}: "troupe.>"`))
+    const login = { servers: server.url, user: 'u', password: 'p' }
+    const [a, b] = [await endpoint(t, login), await endpoint(t, login)]
+
+    await server.reload(config(`${verb}: "other.>"`))
+    await t.throwsAsync(a.dial(b.address), { message: /Permissions Violation/ })
+    // The permission stays away for longer than the first repetition.
+    const denials = (): number => server.log.filter((line) => /Subscription Violation.*troupe\.node/.test(line)).length
+    if (verb === 'subscribe') await until(() => denials() >= 2)
+    await server.reload(config(`${verb}: "troupe.>"`))
+
+    await untilDial(a, b.address)
+    await untilDial(b, a.address)
+  })
+
+for (const refusals of [0, 3])
+  slowTest(
+    `a node reconnects through its load balancer, although the announced addresses never answer (${refusals} refusals)`,
+    async (t) => {
+      const sockets: Socket[] = []
+      const listen = async (accept: (socket: Socket) => void): Promise<number> => {
+        const listener = createServer((socket) => {
+          sockets.push(socket.on('error', () => {}))
+          accept(socket)
+        }).listen(0, '127.0.0.1')
+        t.teardown(() => listener.close() && void sockets.map((socket) => socket.destroy()))
+        await once(listener, 'listening')
+        return (listener.address() as AddressInfo).port
+      }
+      const silent = await listen(() => {})
+      const cluster = `cluster { name: c, listen: 127.0.0.1:${await freePort()} }`
+      const server = await serverFor(t, `client_advertise: "127.0.0.1:${silent}"\n${cluster}`)
+      let toRefuse = 0
+      const balancer = await listen((client) => {
+        if (toRefuse-- > 0) return void client.destroy()
+        const upstream = connectSocket(server.port, '127.0.0.1').on('error', () => {})
+        sockets.push(upstream)
+        client.pipe(upstream).pipe(client)
+      })
+      // An attempt on the announced address would outlast the test.
+      const a = await endpoint(t, { servers: `nats://127.0.0.1:${balancer}`, connectTimeoutMs: 3_600_000 })
+      const b = await endpoint(t, { servers: server.url })
+      const link = await a.dial(b.address)
+
+      toRefuse = refusals
+      for (const socket of sockets.splice(0)) socket.destroy()
+
+      t.regex(await link.ended(), /the connection to NATS was lost/)
+      await untilDial(b, a.address)
+    },
+  )
+
 const pems = issue({ server: ['subjectAltName=IP:127.0.0.1'], other: ['subjectAltName=DNS:localhost'] })
 const tlsTest = pems === null ? (title: string, run: Run) => ava.skip(`${title} [needs openssl]`, run) : test
 

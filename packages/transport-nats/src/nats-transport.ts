@@ -83,6 +83,8 @@ const MIN_WINDOW_BYTES = 1024
 const MAX_WINDOW_BYTES = 1024 * 1024
 /** NATS may drop the request for a link, so a dial repeats it. */
 const REDIAL_MS = 500
+/** The server does not report that a permission is back, so a denied subscription is repeated after this time. */
+const RESUBSCRIBE_MS = 500
 /** A subscriber that does not answer a probe in this time is a dead node or a monitoring tool, and the name is free. */
 const PROBE_TIMEOUT_MS = 2_000
 
@@ -101,6 +103,8 @@ class Endpoint {
   /** Null while the node starts or stops. */
   #accept: ((link: Link) => void) | null = null
   #unsubscribe: () => void = () => {}
+  #resubscription: Cancellable | null = null
+  #isClosed = false
   #denial: string | null = null
   #onAllEnded: () => void = () => {}
 
@@ -113,9 +117,10 @@ class Endpoint {
     this.#broker = new Broker(settings, runtime, {
       reconnected: () => this.#subscribe(),
       disconnected: (reason) => this.#abortLinks(reason),
-      denied: (reason) => {
+      denied: (reason, subject) => {
         this.#denial = reason
-        this.#abortLinks(reason)
+        if (subject === nodeSubject(settings.prefix, this.#name)) this.#subscribeLater()
+        else this.#abortLinks(reason)
       },
     })
   }
@@ -171,6 +176,8 @@ class Endpoint {
 
   async close(): Promise<void> {
     this.#accept = null
+    this.#isClosed = true
+    this.#resubscription?.cancel()
     this.#unsubscribe()
     for (const link of this.#links) link.close('normal', 'the transport was closed')
     if (this.#links.size > 0) await new Promise<void>((resolve) => (this.#onAllEnded = resolve))
@@ -179,7 +186,13 @@ class Endpoint {
 
   #subscribe(): void {
     const subject = nodeSubject(this.#settings.prefix, this.#name)
+    this.#unsubscribe()
     this.#unsubscribe = this.#broker.subscribe(subject, (message) => this.#answer(message))
+  }
+
+  #subscribeLater(): void {
+    this.#resubscription?.cancel()
+    if (!this.#isClosed) this.#resubscription = this.#runtime.scheduler.after(RESUBSCRIBE_MS, () => this.#subscribe())
   }
 
   /** Uses both kinds of subject in both directions, so that a missing permission shows now. @returns whether a node answered */
