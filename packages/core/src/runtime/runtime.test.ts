@@ -1,4 +1,3 @@
-import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import { mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises'
 import { hostname, tmpdir } from 'node:os'
@@ -471,14 +470,18 @@ withFlock('without the command flock a folder is used unlocked, with a warning',
   const path = process.env.PATH
   t.teardown(() => rm(folder, { recursive: true }))
   process.env.PATH = folder
-  const warned = once(process, 'warning')
+  // A listener of `warning` would not keep Node from printing it.
+  const { emitWarning } = process
+  const warnings = []
+  process.emitWarning = (message, options) => void warnings.push({ message, ...options })
   try {
     const lock = await nodeDisk(folder).lock!('log')
     await lock.release()
   } finally {
     process.env.PATH = path
+    process.emitWarning = emitWarning
   }
-  const [warning] = await warned
+  const [warning] = warnings
   t.like(warning, { code: 'TROUPE_NO_LOCK' })
   t.regex(warning.message, /\.log\.lock cannot be locked \(.*ENOENT/)
 })
