@@ -27,7 +27,6 @@ export async function serve({ name, port, seeds, folder }: ServerOptions): Promi
     ...(engine === null ? { seeds, membership: { minMembers: 2 } } : { membership: engine.membership }),
     expose: [entitiesOf(Account, { messages: ['transfer', 'statement'] })],
     stopOnSignals: true,
-    exitWhenDown: true,
     log: false,
   })
   store(system, engine === null ? { disk: nodeDisk(folder) } : { engine })

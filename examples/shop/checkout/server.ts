@@ -23,7 +23,6 @@ export async function serveCheckouts({ name, port, seeds, folder }: ServerOption
     transport: webSocketTransport({ port }),
     ...(engine === null ? { seeds, membership: { minMembers: 2 } } : { membership: engine.membership }),
     stopOnSignals: true,
-    exitWhenDown: true,
     log: false,
   })
   const storage = store(system, engine === null ? { disk: nodeDisk(folder) } : { engine })

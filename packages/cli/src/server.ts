@@ -78,7 +78,6 @@ export async function startServer({
     ...(engine !== undefined && { membership: engine.membership }),
     // Only a majority of the seeds may bootstrap, so that there is only one cluster.
     ...(seeds.length > 0 && { seeds, membership: { minMembers: (seeds.length >> 1) + 1 } }),
-    ...(!isAlone && { exitWhenDown: true }),
     ...(secret !== undefined && { secret }),
     supervise: alwaysRestart,
     stopOnSignals: true,

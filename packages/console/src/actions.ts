@@ -11,9 +11,8 @@ import {
   type Ref,
   TroupeError,
 } from '@troupe/core'
-import { actorAt, type StoreActions, stopAsSignalled, storeActions, textsOf } from '@troupe/core/internal'
+import { actorAt, nodeOf, type StoreActions, stopAsSignalled, storeActions, textsOf } from '@troupe/core/internal'
 import { entityAt } from './entities.ts'
-import { nodeOf } from './report.ts'
 import { BACKUP_TYPE, receiveBackup, sendBackup } from './store-routes.ts'
 
 /** The actions that a console may take on a node that allows it. */

@@ -10,7 +10,7 @@ import {
   type Ref,
   TroupeError,
 } from '@troupe/core'
-import { statusParts } from '@troupe/core/internal'
+import { nodeOf, statusParts } from '@troupe/core/internal'
 import type { Registry } from 'prom-client'
 import { Actions } from './actions.ts'
 import { ConsoleAgent, type NodeAgent, nodeAgent } from './agent.ts'
@@ -24,7 +24,6 @@ import { explain } from './manual.ts'
 import { metricsOf } from './metrics.ts'
 import { checkReadiness, type ReadinessCheck } from './readiness.ts'
 import { isEntity } from './recorder.ts'
-import { nodeOf } from './report.ts'
 import { json, streamEvents, streamLatest, text } from './responses.ts'
 import { within } from './time-limit.ts'
 

@@ -1,7 +1,13 @@
 import { type ActorSystem, type AnyRef, type Ref, TroupeError } from '@troupe/core'
-import { copyState, type KeyedActor, type SavedActor, type StatusPart, statusParts } from '@troupe/core/internal'
+import {
+  copyState,
+  type KeyedActor,
+  nodeOf,
+  type SavedActor,
+  type StatusPart,
+  statusParts,
+} from '@troupe/core/internal'
 import type { ConsoleAgent } from './agent.ts'
-import { nodeOf } from './report.ts'
 
 /** Entities in an answer. */
 const MAX_ENTITIES = 50

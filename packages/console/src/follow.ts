@@ -1,8 +1,8 @@
 import { randomUUID } from 'node:crypto'
 import type { ActorSystem, Ref } from '@troupe/core'
+import { nodeOf } from '@troupe/core/internal'
 import { ConsoleAgent, type NodeAgent } from './agent.ts'
 import { isEntity, type Recording, type Step } from './recorder.ts'
-import { nodeOf } from './report.ts'
 
 /** How often the nodes are asked what they have recorded, in ms. */
 const PERIOD_MS = 250

@@ -1,6 +1,7 @@
 import type { ActorSystem } from '@troupe/core'
+import { nodeOf } from '@troupe/core/internal'
 import { ConsoleAgent, type NodeAgent } from './agent.ts'
-import { type NodeReport, nodeOf } from './report.ts'
+import type { NodeReport } from './report.ts'
 
 /** How often viewers get a new snapshot, in ms. */
 const PERIOD_MS = 1_000

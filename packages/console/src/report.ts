@@ -1,4 +1,4 @@
-import type { ActorInfo, AnyRef, MemberState, SystemStats } from '@troupe/core'
+import type { ActorInfo, MemberState, SystemStats } from '@troupe/core'
 import type { PartRow } from '@troupe/core/internal'
 
 /** A node as it describes itself. Times are in ms, `atMs` by the wall clock of the node. The first release leaves out the optional fields. */
@@ -88,9 +88,4 @@ export interface Problem {
   readonly stack?: string
   readonly count: number
   readonly lastMs: number
-}
-
-/** The uid of the node on which an actor lives. */
-export function nodeOf(ref: AnyRef): string {
-  return ref.id.slice(0, ref.id.indexOf('/'))
 }

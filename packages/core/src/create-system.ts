@@ -94,6 +94,7 @@ async function connect(system: LocalSystem, transport: Transport, settings: Sett
       return remoting.dialer.lastFailure
     },
     stats: () => remoting.stats(),
+    stakeChanged: () => (members instanceof MembershipService ? members.stakeChanged() : undefined),
     refTo: remoting.refTo,
     connect: (to: string, timeoutMs: number) => remoting.connect(to, timeoutMs),
     close() {

@@ -14,7 +14,7 @@ export { isInternal, type TracedMessage, type Tracer } from './actor/cell/tracin
 export { ClusterRef, type WireRef } from './actor/cluster-ref.ts'
 export { Forwarded } from './actor/protocol.ts'
 export { isRestarting } from './actor/queued-for.ts'
-export { ActorRef } from './actor/ref.ts'
+export { ActorRef, nodeOf } from './actor/ref.ts'
 export type { Watcher } from './actor/watcher.ts'
 export type { MemberChanges, MemberRow, MemberTable, Registration, Renewal } from './cluster/membership/member-table.ts'
 export { pledges } from './cluster/membership/pledges.ts'
@@ -23,6 +23,7 @@ export { isRetryable, textsOf, toError } from './errors.ts'
 export { defined } from './options.ts'
 export { AccessError, type Call, type Relay } from './remoting/clients/access.ts'
 export { Channel } from './remoting/clients/channel.ts'
+export { firstUidOf } from './remoting/peers/peer.ts'
 export { whenSilent } from './remoting/peers/remote-ref.ts'
 export { checkFormat } from './runtime/disk.ts'
 export { renewed } from './runtime/renewed.ts'
@@ -33,6 +34,7 @@ export {
   type ActorLoad,
   actorAt,
   askTimeoutOf,
+  declareStore,
   hasMemberTable,
   type LoadMeter,
   measureLoad,

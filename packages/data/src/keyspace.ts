@@ -8,7 +8,7 @@ import {
   NameTakenError,
   type Ref,
 } from '@troupe/core'
-import { promiseAnswer, statusParts, storeActions } from '@troupe/core/internal'
+import { declareStore, promiseAnswer, statusParts, storeActions } from '@troupe/core/internal'
 import { backupNode } from './backup/agent.ts'
 import { WritePause } from './backup/write-pause.ts'
 import { keyspaceClient } from './client/client.ts'
@@ -256,6 +256,7 @@ export function joinKeyspace<V>(
   system.extension(nodeWitness).add(disk, name)
   const admit = (): void => watches.open()
   const ref = system.spawn(host(system, settings, { follow, admit, refuse }), { name: `keyspace-host-${name}` })
+  declareStore(system, settings.holdsCopies)
   keyspaces.set(name, { kind, options: settings, host: ref, map: () => latest })
   system.extension(storeActions).store ??= store(system)
   system.extension(statusParts).add({

@@ -49,7 +49,9 @@ export async function node(file: string | undefined, options: NodeCommandOptions
     else terminal.out(`${name} listens on ${address}\ndashboard: ${url}`)
     // A signal, `troupe drain` and its cluster can stop it.
     await new Promise<void>((resolve) => system.onStop('before-stop', 'command', resolve))
-    return DONE
+    // A node without a store stops when it is marked as down. A process manager has to restart it.
+    const isDown = system.members.some(({ uid, state }) => uid === system.uid && state === 'down')
+    return isDown ? FAILED : DONE
   } finally {
     await system.stop()
   }
@@ -81,7 +83,6 @@ function systemOptions(options: NodeCommandOptions, env: Terminal['env']): Param
     ...(env.TROUPE_SECRET && { secret: env.TROUPE_SECRET.split(',') }),
     supervise: alwaysRestart,
     stopOnSignals: true,
-    exitWhenDown: true,
   }
 }
 

@@ -118,6 +118,11 @@ export abstract class ActorRef<P> implements Ref<P> {
   }
 }
 
+/** The uid of the node on which an actor lives. The id of a local ref has the first uid of its node instead. */
+export function nodeOf(ref: AnyRef): string {
+  return (ref as ActorRef<never>).nodeUid
+}
+
 /**
  * Tells many actors the same: `ref.tell` for each in turn, but for those on other nodes the payload is encoded once and
  * not for each.

@@ -18,7 +18,7 @@ import { Connecting, Seeds } from './handshake/retry.ts'
 import { ClientLoad } from './inbound/credit.ts'
 import { OpenFrames } from './outbound/next-frame.ts'
 import { ClientMemory } from './peers/association.ts'
-import { type Peer, type PeerEvent, type RemoteStats, Traffic } from './peers/peer.ts'
+import { firstUidOf, type Peer, type PeerEvent, type RemoteStats, Traffic } from './peers/peer.ts'
 import { RemoteRef } from './peers/remote-ref.ts'
 import { PeerRuns } from './peers/runs.ts'
 import { NOBODY } from './peers/scope.ts'
@@ -105,6 +105,11 @@ export class Remoting {
     this.#seeds.follow(addresses.filter((seed) => seed !== this.node.address))
   }
 
+  /** Also connects to these addresses, until it is called with others. */
+  followFormerMembers(addresses: readonly string[]): void {
+    this.#seeds.followFormer(addresses.filter((address) => address !== '' && address !== this.node.address))
+  }
+
   /** Whether `address` leads to this node. */
   isSelf(address: string): boolean {
     return address === this.node.address || this.#seeds.isSelf(address)
@@ -152,7 +157,7 @@ export class Remoting {
 
   /** Makes a ref that works on this node. A field, so that it can be passed on alone. */
   readonly refTo = ({ address, nodeUid, path, uid }: RefParts): AnyRef => {
-    if (nodeUid !== this.node.uid)
+    if (firstUidOf(nodeUid) !== this.node.firstUid)
       return (
         this.node.clusterRefs.find({ nodeUid, path }) ?? new RemoteRef<never>(this, { address, nodeUid, path, uid })
       )
@@ -179,6 +184,12 @@ export class Remoting {
 
   declareDown(uid: string): void {
     this.runs.declareDown(uid)
+  }
+
+  /** Ends all associations, and forgets which nodes are down, because this node is about to get a new uid. */
+  dropPeers(): void {
+    this.runs.dropAll()
+    this.#seeds.retry()
   }
 
   /** Ends the sessions for which `admit` was called until that time, in ms of the clock. O(sessions). */

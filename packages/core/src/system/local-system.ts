@@ -19,13 +19,14 @@ import { ActorRef, type AnyRef, type Ref } from '../actor/ref.ts'
 import { checkActor, checkSpawnOptions } from '../actor/spawn-options.ts'
 import { bindOnAccess } from '../bind-on-access.ts'
 import type { Member } from '../cluster/membership/member.ts'
+import { PLAIN, type Stake } from '../cluster/membership/stake.ts'
 import { Cbor, type RefParts } from '../codec/cbor.ts'
 import { InvalidOptionError, SystemStoppedError, toError } from '../errors.ts'
 import { delayOf, timeoutOf } from '../options.ts'
 import { Access } from '../remoting/clients/access.ts'
 import type { Revoked } from '../remoting/clients/admission.ts'
 import { clientUid } from '../remoting/handshake/proofs.ts'
-import type { Peer, PeerEvent, RemoteStats } from '../remoting/peers/peer.ts'
+import { firstUidOf, type Peer, type PeerEvent, type RemoteStats, returnedUid } from '../remoting/peers/peer.ts'
 import { Dispatcher, TURN_MESSAGES } from '../runtime/dispatcher.ts'
 import type { Cancellable, Clock, Runtime } from '../runtime/runtime.ts'
 import { TimerQueue } from '../runtime/timer-queue.ts'
@@ -53,6 +54,7 @@ interface Remote {
   /** Why the last attempt to connect has failed; null after a success. */
   readonly lastFailure: string | null
   stats(): RemoteStats
+  stakeChanged(): void
   refTo(parts: RefParts): AnyRef
   connect(address: string, timeoutMs: number): Promise<Peer>
   /** Says goodbye to every peer and closes the transport. */
@@ -62,7 +64,8 @@ interface Remote {
 /** One node: its actors, and what they share. */
 export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   readonly name: string
-  readonly uid: string
+  uid: string
+  readonly firstUid: string
   /** The key that a client's uid is derived from; null for a node. */
   readonly clientKey: string | null
   readonly runtime: Runtime
@@ -105,7 +108,10 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   /** Null unless signals stop the system. */
   #ignoreSignals: (() => void) | null = null
   readonly #hasSeeds: boolean
-  readonly #exitsWhenDown: boolean
+  readonly exitsWhenDown: boolean
+  /** What this node has to do with the store. It only rises. */
+  stake: Stake = PLAIN
+  #rejoins = 0
   #remote: Remote | null = null
   /** Null on a node without `admit`, until it calls `revoke`. */
   #revocations: Revocations | null = null
@@ -118,10 +124,11 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     const id = settings.runtime.ids.next()
     this.clientKey = settings.role === 'client' ? id : null
     this.uid = this.clientKey === null ? id : clientUid(id)
+    this.firstUid = this.uid
     this.askTimeoutMs = settings.askTimeoutMs
     this.stopTimeoutMs = settings.stopTimeoutMs
     this.supervise = settings.supervise
-    this.#exitsWhenDown = settings.exitWhenDown
+    this.exitsWhenDown = settings.exitWhenDown
     this.#reports = new Reports(settings.name, this.runtime.clock, settings.log)
     this.events = this.#reports.events
     this.cbor = new Cbor()
@@ -155,7 +162,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
       this.#reports.stopTaskFailed(event),
     )
     const exposed = new Set(settings.expose.map(({ id }) => id))
-    const sync = receptionistSync(this.registry, this.uid, { role: settings.role, exposed })
+    const sync = receptionistSync(this.registry, this, { role: settings.role, exposed })
     this.receptionist = this.spawnInternal(sync, RECEPTIONIST_NAME)
     this.#inspector = new Inspector((path) => this.cellAt(path), this.clock)
   }
@@ -195,8 +202,23 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   stopAsDown(): void {
     this.#stopPhases.isUrgent = true
     const stop = (): Promise<number> => this.#stopAll().then(() => 1)
-    if (this.#exitsWhenDown) this.runtime.signals?.exit?.(stop)
+    if (this.exitsWhenDown) this.runtime.signals?.exit?.(stop)
     else void stop()
+  }
+
+  get isStopping(): boolean {
+    return this.#stopping !== null
+  }
+
+  /** Gives this node the uid of a new member. It must have no peers. */
+  renewUid(): void {
+    this.uid = returnedUid(this.firstUid, ++this.#rejoins)
+  }
+
+  raiseStake(stake: Stake): void {
+    if (stake <= this.stake) return
+    this.stake = stake
+    this.#remote?.stakeChanged()
   }
 
   get peers(): readonly Peer[] {
@@ -499,7 +521,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
 
   /** Makes a ref that works on this node. Without a transport, actors of other nodes are gone. */
   refTo(parts: RefParts): AnyRef {
-    if (parts.nodeUid === this.uid) return this.ownRef(parts.uid, parts.path)
+    if (firstUidOf(parts.nodeUid) === this.firstUid) return this.ownRef(parts.uid, parts.path)
     const ref = this.clusterRefs.find(parts) ?? this.#remote?.refTo(parts)
     return ref ?? new LocalRef<never>(new GoneTarget(this, parts.uid, parts.path))
   }

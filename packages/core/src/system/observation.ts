@@ -2,6 +2,7 @@ import { Cell } from '../actor/cell/cell.ts'
 import type { ActorInfo } from '../actor/cell/inspect.ts'
 import type { Tracer } from '../actor/cell/tracing.ts'
 import type { AnyRef } from '../actor/ref.ts'
+import { HOLDER, WORKER } from '../cluster/membership/stake.ts'
 import { InvalidOptionError } from '../errors.ts'
 import type { Dispatcher, Runnable } from '../runtime/dispatcher.ts'
 import type { ActorSystem } from './actor-system.ts'
@@ -81,6 +82,11 @@ export function stopAsSignalled(system: ActorSystem): void {
 export function localOf(system: ActorSystem): LocalSystem {
   if (system instanceof LocalSystem) return system
   throw new InvalidOptionError('console', 'system', 'a system returned by createSystem', system)
+}
+
+/** The node has a store, so it rejoins when it is marked as down. Unless it holds data, its vote only breaks ties. */
+export function declareStore(system: ActorSystem, holdsData: boolean): void {
+  localOf(system).raiseStake(holdsData ? HOLDER : WORKER)
 }
 
 /** Whether a database lists the members. Then links open on demand, and a message to every node is expensive. */

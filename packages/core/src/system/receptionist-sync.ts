@@ -86,10 +86,10 @@ const DIGEST_MS = 10_000
  */
 export function receptionistSync(
   receptionist: Receptionist,
-  uid: string,
+  node: { readonly uid: string },
   visibility: Visibility,
 ): Actor<ReceptionistSync> {
-  return actor(ReceptionistSync, (context) => new Syncing(context, receptionist, uid, visibility))
+  return actor(ReceptionistSync, (context) => new Syncing(context, receptionist, node, visibility))
 }
 
 /** A message of a peer. Only `node` and `version` have been checked. */
@@ -105,7 +105,7 @@ interface Said {
 class Syncing {
   readonly #context: Context<ReceptionistSync>
   readonly #receptionist: Receptionist
-  readonly #uid: string
+  readonly #node: { readonly uid: string }
   readonly #visibility: Visibility
   readonly #peers = new Map<string, PeerChange>()
   /** The last version sent to each node, and the last one received. Kept while a connection is lost. */
@@ -115,16 +115,23 @@ class Syncing {
   #greeting: SharedPayload<All> | null = null
   #digests: Cancellable | null = null
 
-  constructor(context: Context<ReceptionistSync>, receptionist: Receptionist, uid: string, visibility: Visibility) {
+  constructor(
+    context: Context<ReceptionistSync>,
+    receptionist: Receptionist,
+    node: { readonly uid: string },
+    visibility: Visibility,
+  ) {
     this.#context = context
     this.#receptionist = receptionist
-    this.#uid = uid
+    this.#node = node
     this.#visibility = visibility
     receptionist.onLocalChange = (protocol, added, removed) => {
       this.#greeting = null
+      // The ids by which other nodes know the refs.
+      const ids = removed.map(({ uid }) => `${node.uid}/${uid}`)
       for (const peer of this.#peers.values()) {
         if (!this.#isTold(peer, protocol)) continue
-        peer.sync?.tell('update', { node: uid, version: this.#next(peer.node), protocol, added, removed: [...removed] })
+        peer.sync?.tell('update', { node: node.uid, version: this.#next(peer.node), protocol, added, removed: ids })
       }
     }
     context.onStop(() => {
@@ -177,7 +184,7 @@ class Syncing {
 
   tick(): void {
     for (const { node, sync, client } of this.#peers.values()) {
-      if (!client) sync?.tell('digest', { node: this.#uid, version: this.#told.get(node) ?? 0 })
+      if (!client) sync?.tell('digest', { node: this.#node.uid, version: this.#told.get(node) ?? 0 })
     }
   }
 
@@ -207,19 +214,19 @@ class Syncing {
 
   /** Encodes the first message once for all clients: ten thousand may connect at a time. */
   #greet(client: PeerChange): void {
-    this.#greeting ??= new SharedPayload(this.#allFor(client, 1))
+    if (this.#greeting?.payload.node !== this.#node.uid) this.#greeting = new SharedPayload(this.#allFor(client, 1))
     const { payload } = this.#greeting
     this.#greeting.during(() => client.sync?.tell('replace', payload))
   }
 
   #allFor(peer: PeerChange, version: number): All {
     const listings = this.#receptionist.listings.filter(({ protocol }) => this.#isTold(peer, protocol))
-    return { node: this.#uid, version, listings }
+    return { node: this.#node.uid, version, listings }
   }
 
   /** Asks a node for all its registrations, once for each gap. */
   #ask(node: string): void {
-    if (this.#heard.get(node) !== ASKED) this.#peers.get(node)?.sync?.tell('again', { node: this.#uid })
+    if (this.#heard.get(node) !== ASKED) this.#peers.get(node)?.sync?.tell('again', { node: this.#node.uid })
     this.#heard.set(node, ASKED)
   }
 

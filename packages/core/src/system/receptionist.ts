@@ -46,8 +46,8 @@ export class Receptionist implements Registry {
   readonly #listeners = new Map<string, Map<Listener, boolean>>()
   /** Rejects each pending `find`. */
   readonly #finding = new Set<(error: Error) => void>()
-  /** Called after each change to the registrations of this node, to tell other nodes. `removed` has ids. */
-  onLocalChange: ((protocol: string, added: Refs, removed: Iterable<unknown>) => void) | null = null
+  /** Called after each change to the registrations of this node, to tell other nodes. */
+  onLocalChange: ((protocol: string, added: Refs, removed: Refs) => void) | null = null
   /** Null without a member table. */
   table: RegistryTable | null = null
   /** The protocols that have changed in the running batch; null outside of one. */
@@ -63,7 +63,7 @@ export class Receptionist implements Registry {
     const protocols = this.#protocolsOf.get(ref) ?? []
     if (protocols.includes(protocol)) return
     this.#protocolsOf.set(ref, [...protocols, protocol])
-    this.#change(HERE, protocol, [ref], [])
+    this.#changeHere(protocol, [ref], [])
   }
 
   /** The protocols under which an actor of this node is registered. */
@@ -74,7 +74,7 @@ export class Receptionist implements Registry {
   unregister(ref: ActorRef<never>): void {
     const protocols = this.#protocolsOf.get(ref) ?? []
     this.#protocolsOf.delete(ref)
-    for (const protocol of protocols) this.#change(HERE, protocol, [], [ref.id])
+    for (const protocol of protocols) this.#changeHere(protocol, [], [ref])
   }
 
   /** All registered under `protocol`, those on this node first. */
@@ -185,7 +185,11 @@ export class Receptionist implements Registry {
     else protocols.set(protocol, refs)
     this.#nodes.set(uid, protocols)
     this.#tell(protocol)
-    if (uid !== HERE) return
+  }
+
+  #changeHere(protocol: string, added: Refs, removed: Refs): void {
+    const ids = removed.map(({ id }) => id)
+    this.#change(HERE, protocol, added, ids)
     this.onLocalChange?.(protocol, added, removed)
     this.table?.changed(protocol)
   }

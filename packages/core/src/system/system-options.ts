@@ -160,9 +160,9 @@ export interface CreateSystemOptions {
    */
   readonly stopOnSignals?: boolean | readonly string[]
   /**
-   * Ends the process once this node has stopped because it counts as down in its cluster. The status is 1, so that a process
+   * Stops this node and ends the process when the node is marked as down in its cluster. The status is 1, so that a process
    * manager starts it again. Other systems of the process with `stopOnSignals` stop first. Used with `membership`. Default false:
-   * then the process ends if nothing else keeps it running.
+   * a node with a store then rejoins as a new member, and any other node stops.
    */
   readonly exitWhenDown?: boolean
 }

@@ -639,7 +639,7 @@ async function two(lose: (name: string, payload: unknown) => boolean) {
   const visibility = { role: 'node', exposed: new Set<string>() } as const
   const names: string[] = []
   // Both say they are the system, as an actor of another node would not be listed for it.
-  const syncs = [here, there].map((one) => system.spawn(receptionistSync(one, system.uid, visibility)))
+  const syncs = [here, there].map((one) => system.spawn(receptionistSync(one, system, visibility)))
   const way = (to: number) =>
     system.spawn({
       id: 'way',

@@ -1,4 +1,5 @@
 import type { Context, Ref } from '@troupe/core'
+import { nodeOf } from '@troupe/core/internal'
 import type { ShardMap } from '../control/shard-map.ts'
 import type { FeedRequest } from '../host/feeds.ts'
 import { type HostMessages, type KnownHost, type Met, Peers } from '../host/peers.ts'
@@ -143,7 +144,7 @@ export class Sources {
   }
 
   #isOwn({ uid }: KnownHost): boolean {
-    return this.#ctx.self.id.startsWith(`${uid}/`)
+    return nodeOf(this.#ctx.self) === uid
   }
 
   async #answerOf<A>({ ref }: KnownHost, ask: (host: Ref<HostMessages>) => Promise<A | null>): Promise<A | null> {

@@ -1,5 +1,5 @@
 import { type ActorSystem, AskError, type Logger, type Member } from '@troupe/core'
-import { pledges } from '@troupe/core/internal'
+import { nodeOf, pledges } from '@troupe/core/internal'
 import { type Named, titleOf } from '../errors.ts'
 import { RIVAL, Witness, type WitnessReport, type WitnessRequest } from '../host/identity/witness.ts'
 import { type HostView, hasEnded, isMajority, liveMembers } from './hosts.ts'
@@ -193,7 +193,7 @@ export class Bootstrap {
     const witnesses = this.#system.findAll(Witness)
     return this.#lacking(hosts).every(({ uid, name, reachable }) => {
       if (this.#reports.has(uid)) return true
-      if (!reachable || witnesses.some(({ id }) => id.startsWith(`${uid}/`))) return false
+      if (!reachable || witnesses.some((witness) => nodeOf(witness) === uid)) return false
       return this.rollout.pending.includes(name) || nowMs - (this.#lackingMs.get(uid) ?? nowMs) >= SILENT_MS
     })
   }

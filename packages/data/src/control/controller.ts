@@ -132,8 +132,11 @@ export class Controller {
     )
     const graceMs = (node: string): number =>
       Math.min(this.#options.replaceAfterMs, successors.has(node) ? EMPTIED_MS : Number.POSITIVE_INFINITY)
+    // A node that rejoins does not know all members yet.
+    const { members, uid } = this.#system
+    const isJoining = members.some((member) => member.uid === uid && member.state === 'joining')
     const isLost = (node: string): boolean =>
-      hasDisks ? nowMs - (away.get(node) ?? nowMs) > graceMs(node) : hasEnded(node, this.#system)
+      hasDisks ? nowMs - (away.get(node) ?? nowMs) > graceMs(node) : !isJoining && hasEnded(node, this.#system)
     return { copies: map.terms.copies, present, lost: new Set(named.filter(isLost)), emptied: [...successors.keys()] }
   }
 

@@ -1,4 +1,5 @@
 import type { Member } from '@troupe/core'
+import { firstUidOf } from '@troupe/core/internal'
 import type { SlowMove } from './moves.ts'
 import type { ShardMap } from './shard-map.ts'
 
@@ -95,7 +96,7 @@ export function isMajority(nodes: number, members: readonly Member[]): boolean {
   return 2 * nodes > liveMembers(members).length
 }
 
-/** Whether the system with this uid has left the cluster. A node without a disk uses its uid as its id. */
+/** Whether the system with this first uid has left the cluster. A node without a disk uses that uid as its id. */
 export function hasEnded(uid: string, system: { readonly uid: string; readonly members: readonly Member[] }): boolean {
-  return uid !== system.uid && liveMembers(system.members).every((member) => member.uid !== uid)
+  return [system, ...liveMembers(system.members)].every((member) => firstUidOf(member.uid) !== uid)
 }

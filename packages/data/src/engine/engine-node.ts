@@ -9,7 +9,7 @@ import {
   type Protocol,
   protocol,
 } from '@troupe/core'
-import { type ActorRef, hasMemberTable, statusParts } from '@troupe/core/internal'
+import { type ActorRef, declareStore, hasMemberTable, statusParts } from '@troupe/core/internal'
 import { titleOf } from '../errors.ts'
 import { type ClusterClock, clusterClockOf } from '../host/health/cluster-clock.ts'
 import { sleep } from '../sleep.ts'
@@ -138,6 +138,7 @@ export class EngineNode {
     if (taken !== undefined) throw new NameTakenError(titleOf(taken))
     const type = new EngineSpace(this, options)
     this.types.set(name, type)
+    declareStore(system, options.runsEntities)
     system.extension(statusParts).add({ kind: 'keyspace', name, read: () => type.view() })
     void this.refresh()
     // The owner of a shard decides when alarms are due, so it needs the time of the cluster.

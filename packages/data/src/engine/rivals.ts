@@ -1,4 +1,5 @@
 import { AskError, actor, alwaysResume, type Protocol, protocol, type Ref } from '@troupe/core'
+import { nodeOf } from '@troupe/core/internal'
 import { hostProtocol } from '../host/host.ts'
 import { type Rival, refusalOf, type Storage } from '../store/storage.ts'
 import type { EngineSpace } from './engine-space.ts'
@@ -44,7 +45,7 @@ export async function compareWithRivals(space: EngineSpace, sinceMs: number): Pr
     }
   }
   const askNew = (): Promise<unknown> => {
-    const others = listed().filter(({ id }) => !id.startsWith(`${system.uid}/`))
+    const others = listed().filter((rival) => nodeOf(rival) !== system.uid)
     asked = new Map(others.map((rival) => [rival.id, asked.get(rival.id) ?? ask(rival)]))
     return Promise.all(asked.values())
   }

@@ -1,4 +1,5 @@
 import { type ActorSystem, type AskOptions, InvalidOptionError } from '@troupe/core'
+import { nodeOf } from '@troupe/core/internal'
 import { type Group, groupsOf, nodesOf } from '../control/shard-map.ts'
 import type { KeyspaceStatus } from '../control/status.ts'
 import type { EngineNode } from '../engine/engine-node.ts'
@@ -119,7 +120,7 @@ function check(name: string, { keyspace, status, node }: Removal, force: boolean
 /** After a rollback a node may have the only replicas of a keyspace that no node has joined. @throws {InvalidOptionError} */
 async function checkUnjoined(system: ActorSystem, name: string, [removal]: readonly Removal[]): Promise<void> {
   const uid = removal?.status.nodes.find(({ id }) => id === removal.node)?.uid
-  const witness = system.findAll(Witness).find(({ id }) => id.startsWith(`${uid}/`))
+  const witness = system.findAll(Witness).find((ref) => nodeOf(ref) === uid)
   const unjoined = (await witness?.ask('unjoined')) ?? []
   if (unjoined.length === 0) return
   const what =

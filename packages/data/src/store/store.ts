@@ -1,5 +1,5 @@
 import { type ActorSystem, type AskOptions, checkOptions, InvalidOptionError, is } from '@troupe/core'
-import { storeActions } from '@troupe/core/internal'
+import { declareStore, storeActions } from '@troupe/core/internal'
 import { backupNode } from '../backup/agent.ts'
 import { type BackupOptions, backup } from '../backup/backup.ts'
 import type { BackupChunks, BackupSummary } from '../backup/format.ts'
@@ -64,6 +64,7 @@ export function store(system: ActorSystem, options?: StoreOptions): Store {
       engine.name,
     )
   data.defaults = { ...options }
+  declareStore(system, false)
   if (engine !== undefined) {
     data.engine = new EngineNode(system, engine)
     system.extension(storeActions).store ??= new Store(system)

@@ -63,7 +63,6 @@ export const answers: Scenario = scenario({
       membership: { minMembers: 2 },
       admit: ({ token }) => (token ? { id: token } : null),
       expose: [rules],
-      exitWhenDown: true,
     })
     entities(system, conversation(modelOf(node)), { disk: node.disk, shards: 2 })
   },

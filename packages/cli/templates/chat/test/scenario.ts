@@ -40,7 +40,6 @@ export const chat: Scenario = scenario({
       membership: { minMembers: 2 },
       admit: ({ token }) => (token ? { id: token } : null),
       expose: rules((caller, key): Promise<boolean> => users.get(caller.id).ask('isIn', key)),
-      exitWhenDown: true,
     })
     const users = entities(system, user, { disk: node.disk, shards: 1 })
     entities(system, room, { disk: node.disk, shards: 1 })

@@ -21,7 +21,6 @@ const system = await createSystem({
   membership: { minMembers: quorum }, // so that only one cluster can bootstrap
   supervise: alwaysRestart,
   stopOnSignals: true,
-  exitWhenDown: true,
 })
 const { url } = await serveConsole(system, {
   port: Number(CONSOLE_PORT),

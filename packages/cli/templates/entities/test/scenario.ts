@@ -47,7 +47,6 @@ export const bank: Scenario = scenario({
       seeds: node.others,
       membership: { minMembers: 2 },
       expose: [entitiesOf(Account, { messages: ['transfer'] })], // not `credit`, which would create money
-      exitWhenDown: true,
     })
     entities(system, account, { disk: node.disk })
   },

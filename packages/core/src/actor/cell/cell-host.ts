@@ -17,6 +17,8 @@ import type { Tracing } from './tracing.ts'
 /** The parts of a system that its cells use. */
 export interface CellHost {
   readonly uid: string
+  /** Its uid before it has rejoined its cluster. */
+  readonly firstUid: string
   /** Where this node listens; an empty string when it does not. */
   readonly address: string
   readonly runtime: Runtime
@@ -88,6 +90,7 @@ export interface PendingHandler {
 
 type LocalTargetHost =
   | 'uid'
+  | 'firstUid'
   | 'address'
   | 'askTimeoutMs'
   | 'timers'

@@ -37,6 +37,11 @@ export class LocalRef<P> extends ActorRef<P> {
     return this.#cell.uid
   }
 
+  /** Programs use it as a key, so it stays the same when this node rejoins its cluster. */
+  override get id(): string {
+    return `${this.#cell.host.firstUid}/${this.uid === 0 ? this.path : this.uid}`
+  }
+
   /** The actor's cell, or its remains after the end. */
   get target(): LocalTarget {
     return this.#cell

@@ -21,7 +21,7 @@ import { MemberList } from './member-list.ts'
 import type { MembershipSettings } from './options.ts'
 
 /**
- * Why this node is down, so that its system stops. Each reason is one call of {@link ClusterView.stopSelf}.
+ * Why this node is down. Each reason is one call of {@link ClusterView.stopSelf}.
  *
  * - `partition`: the split-brain strategy decided against this side
  * - `lease-refused`: the strategy needs a lease, and this side did not get it

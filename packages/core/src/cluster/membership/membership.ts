@@ -13,9 +13,11 @@ import {
   type Member,
   type MemberInfo,
   type MemberRecord,
+  UNREACHABLE,
   UP,
 } from './member.ts'
 import type { MembershipSettings } from './options.ts'
+import { majorityOf, mayHoldData, type Quorum, type Stake, stakeOf, UNDECLARED, WORKER, withStake } from './stake.ts'
 import { Votes } from './votes.ts'
 
 /**
@@ -27,7 +29,7 @@ import { Votes } from './votes.ts'
  * | a member is suspected or unreachable | {@link FailureDetector} |
  * | a side of a partition continues, and the other members are down | {@link Downing} |
  * | a member is down because it said goodbye or was replaced | {@link ended} |
- * | this node itself is down, and stops | the calls of {@link ClusterView.stopSelf}, each with a {@link SelfDownReason} |
+ * | this node itself is down | the calls of {@link ClusterView.stopSelf}, each with a {@link SelfDownReason} |
  * | a joining member is up; a new cluster begins | {@link Promotion} |
  * | a restarted member is up at once; which votes count | {@link Votes} |
  *
@@ -43,13 +45,24 @@ export class Membership {
   #lastMs: number
   /** This node is about to stop. */
   #isLeaving = false
+  #stake: Stake = UNDECLARED
 
-  /** @param isAlone whether there are no other nodes to wait for */
-  constructor(self: MemberInfo, settings: MembershipSettings, random: Random, nowMs: number, isAlone: boolean) {
+  /**
+   * @param isAlone whether there are no other nodes to wait for
+   * @param quorum set if this node rejoins: see {@link quorumToRejoin}
+   */
+  constructor(
+    self: MemberInfo,
+    settings: MembershipSettings,
+    random: Random,
+    nowMs: number,
+    isAlone: boolean,
+    quorum: Quorum | null = null,
+  ) {
     this.#view = new ClusterView(self, settings, random, nowMs)
     this.#votes = new Votes(this.#view)
     this.#downing = new Downing(this.#view, this.#votes, nowMs)
-    this.#promotion = new Promotion(this.#view, this.#votes, isAlone ? nowMs : nowMs + settings.aloneAfterMs)
+    this.#promotion = new Promotion(this.#view, this.#votes, isAlone ? nowMs : nowMs + settings.aloneAfterMs, quorum)
     this.#syncing = new Syncing(this.#view, random, nowMs)
     this.#lastMs = nowMs
   }
@@ -77,6 +90,23 @@ export class Membership {
   /** Why this node is down; null while it is not. */
   get downReason(): SelfDownReason | null {
     return this.#view.downReason
+  }
+
+  /** The condition under which this node may create a cluster after it is down. Its old cluster may run on the other side. */
+  get quorumToRejoin(): Quorum {
+    const { quorum } = this.#promotion
+    return quorum !== null && this.#view.own.upNumber === 0 ? quorum : majorityOf(this.#voters)
+  }
+
+  /** Whether most of the members that hold data are on this side. */
+  get isWithData(): boolean {
+    const holders = this.#voters.filter(mayHoldData)
+    return 2 * holders.filter(({ opinion }) => opinion === UNREACHABLE).length < holders.length
+  }
+
+  get #voters(): readonly MemberRecord[] {
+    const { members } = this.#view
+    return [...members.electorate(), ...members.vacant()]
   }
 
   /** Whether the membership decides when `uid` is down: it is a member, and neither it nor this node is down. */
@@ -202,6 +232,14 @@ export class Membership {
     })
   }
 
+  /** The stake of this node has risen. */
+  declare(stake: Stake, nowMs: number): MembershipEffect[] {
+    return this.#turn(nowMs, () => {
+      this.#stake = stake
+      this.#raiseStake(nowMs)
+    })
+  }
+
   /** This node is about to stop. */
   leave(nowMs: number): MembershipEffect[] {
     return this.#turn(nowMs, () => {
@@ -231,8 +269,19 @@ export class Membership {
     if (own.state === UP) this.#view.change({ ...own, state: LEAVING }, nowMs)
   }
 
+  /** A worker gets its vote back only while no partition is known, because the other side would not count that vote. */
+  #raiseStake(nowMs: number): void {
+    const { own, members, detector, effects } = this.#view
+    if (stakeOf(own) >= this.#stake) return
+    const isSplit = members.counts.unreachable + members.counts.condemned + detector.suspectCount > 0
+    if (isSplit && stakeOf(own) === WORKER && own.upNumber > 0) return
+    this.#view.change(withStake(own, this.#stake), nowMs)
+    for (const uid of detector.order.some(3 * bitLength(members.counts.all))) effects.send('news', uid)
+  }
+
   /** Does what is due. */
   #pass(nowMs: number): void {
+    this.#raiseStake(nowMs)
     this.#detect(nowMs)
     this.#downing.pass(nowMs)
     this.#view.passRemovals(nowMs)
@@ -307,6 +356,8 @@ export class Membership {
  * on the other.
  */
 class Promotion {
+  /** A further condition for a new cluster; null unless this node rejoins. */
+  readonly quorum: Quorum | null
   readonly #view: ClusterView
   readonly #votes: Votes
   readonly #agreement: Agreement
@@ -315,7 +366,8 @@ class Promotion {
   /** Whether this node may begin a cluster; null where the lowest uid begins it. */
   #mayFound: boolean | null = null
 
-  constructor(view: ClusterView, votes: Votes, aloneUntilMs: number) {
+  constructor(view: ClusterView, votes: Votes, aloneUntilMs: number, quorum: Quorum | null) {
+    this.quorum = quorum
     this.#view = view
     this.#votes = votes
     this.#aloneUntilMs = aloneUntilMs
@@ -370,6 +422,7 @@ class Promotion {
 
   /** Whether this node begins a cluster with the `candidates`. */
   #isFounder(candidates: readonly MemberRecord[], nowMs: number): boolean {
+    if (this.quorum?.(candidates) === false) return false
     if (this.#mayFound !== null) return this.#mayFound
     if (candidates.length === 1 && nowMs < this.#aloneUntilMs) return false
     return candidates.reduce((a, b) => (b.info.uid < a.info.uid ? b : a)).info.uid === this.#view.uid

@@ -7,6 +7,7 @@ import type { Remoting } from '../../remoting/remoting.ts'
 import type { Deadline } from '../../runtime/timer-queue.ts'
 import type { LocalSystem } from '../../system/local-system.ts'
 import { LeaseKeeper } from '../split-brain/lease-keeper.ts'
+import { isDefaultStrategy } from '../split-brain/split-brain.ts'
 import type { SelfDownReason } from './cluster-view.ts'
 import type { MembershipEffect } from './dissemination.ts'
 import { type Gossip, isGossip } from './gossip.ts'
@@ -14,6 +15,8 @@ import type { Member, MemberEvent } from './member.ts'
 import { Membership } from './membership.ts'
 import type { MembershipSettings } from './options.ts'
 import { type PledgeRequest, type Pledging, pledges } from './pledges.ts'
+import { Rejoining } from './rejoining.ts'
+import type { Quorum } from './stake.ts'
 
 /** The protocol between the memberships of all nodes. Each is reached by its path. */
 interface MembershipGossip extends Pledging {
@@ -28,7 +31,7 @@ export const MEMBERSHIP_PATH: string = `/system/${NAME}`
 /** How long a node may wait for `minMembers` before its log has a warning, in ms. */
 const WARN_AFTER_MS = 10_000
 
-/** For the log of a node that stops. */
+/** For the log of a node that is down. */
 const SELF_DOWN: Readonly<Record<SelfDownReason, string>> = {
   partition: 'it is on the losing side of a network partition',
   'lease-refused': 'its side of a network partition did not acquire the lease',
@@ -44,10 +47,11 @@ export class MembershipService {
   readonly #system: LocalSystem
   readonly #remoting: Remoting
   readonly #settings: MembershipSettings
-  readonly #machine: Membership
+  readonly #rejoining: Rejoining
+  #machine: Membership
   readonly #log: Logger
   /** Null for a split-brain strategy without a lease. */
-  readonly #lease: LeaseKeeper | null
+  #lease: LeaseKeeper | null
   readonly #effects: MembershipEffect[] = []
   /** Connected nodes that are no members yet, and since when. */
   readonly #strangers = new Map<string, number>()
@@ -55,6 +59,10 @@ export class MembershipService {
   #warnAtMs: number
   /** Runs that were given up before they were known as members. They may be well. */
   readonly #givenUp = new Quarantine()
+  /** The addresses of the members that this node knew when it was marked as down, until it is up again. */
+  readonly #formerAddresses = new Set<string>()
+  /** Whether a search for seeds decides when this node may begin a cluster. */
+  #isSearching = false
   #isApplying = false
   #next: Deadline | null = null
   #nextMs = Number.POSITIVE_INFINITY
@@ -62,25 +70,33 @@ export class MembershipService {
 
   /** @param isAlone whether the node has no seeds to wait for */
   constructor(system: LocalSystem, remoting: Remoting, settings: MembershipSettings, isAlone: boolean) {
-    const { uid, name, address, runtime, timers } = system
-    const { roles, appVersion, splitBrain } = settings
     this.#system = system
     this.#remoting = remoting
     this.#settings = settings
     this.#log = system.logger(MEMBERSHIP_PATH)
     this.#warnAtMs = this.#nowMs + WARN_AFTER_MS
+    this.#rejoining = new Rejoining(system, remoting, this.#log, () => this.#rejoin())
+    this.#machine = this.#newMachine(isAlone, null)
+    this.#lease = this.#newLease(this.#machine)
+  }
+
+  #newMachine(isAlone: boolean, quorum: Quorum | null): Membership {
+    const { uid, name, address, runtime } = this.#system
+    const { roles, appVersion } = this.#settings
     const self = { uid, name, address, roles, appVersion }
-    this.#machine = new Membership(self, settings, runtime.random.stream('membership'), this.#nowMs, isAlone)
-    this.#lease =
-      splitBrain.lease === undefined
-        ? null
-        : new LeaseKeeper(splitBrain.lease, {
-            uid,
-            timers,
-            log: this.#log,
-            claimed: (isGranted) => this.#apply(this.#machine.claimed(isGranted, this.#nowMs)),
-            lost: (wasStalled) => this.#apply(this.#machine.lostLease(wasStalled, this.#nowMs)),
-          })
+    return new Membership(self, this.#settings, runtime.random.stream('membership'), this.#nowMs, isAlone, quorum)
+  }
+
+  #newLease(machine: Membership): LeaseKeeper | null {
+    const { lease } = this.#settings.splitBrain
+    if (lease === undefined) return null
+    return new LeaseKeeper(lease, {
+      uid: this.#system.uid,
+      timers: this.#system.timers,
+      log: this.#log,
+      claimed: (isGranted) => this.#apply(machine.claimed(isGranted, this.#nowMs)),
+      lost: (wasStalled) => this.#apply(machine.lostLease(wasStalled, this.#nowMs)),
+    })
   }
 
   /** Begins to take part in the cluster. Called once, when the node listens. */
@@ -92,15 +108,35 @@ export class MembershipService {
       return peer === null ? null : this.#remoting.serviceOf<Pledging>(peer, MEMBERSHIP_PATH)
     }
     system.onStop('before-stop', NAME, () => this.#apply(this.#machine.leave(this.#nowMs)))
-    this.#apply(this.#machine.tick(this.#nowMs))
+    this.stakeChanged()
     // Some peers connected before this.
     for (const peer of this.#remoting.peers) this.peerChanged({ type: 'peer-up', peer })
+  }
+
+  #rejoin(): void {
+    const former = this.#machine
+    this.#lease?.close()
+    this.#machine = this.#newMachine(false, former.quorumToRejoin)
+    this.#lease = this.#newLease(this.#machine)
+    this.#givenUp.clear()
+    this.#strangers.clear()
+    this.#warnAtMs = this.#nowMs + WARN_AFTER_MS
+    this.#emit({ type: 'member-joined', member: this.#machine.self })
+    if (this.#isSearching) this.mayFound(false)
+    this.stakeChanged()
+    for (const { address } of former.members) this.#formerAddresses.add(address)
+    this.#remoting.followFormerMembers([...this.#formerAddresses])
+  }
+
+  stakeChanged(): void {
+    this.#apply(this.#machine.declare(this.#system.stake, this.#nowMs))
   }
 
   /** The connections are about to close: later messages and timeouts are ignored. */
   close(): void {
     this.#isClosed = true
     this.#next?.cancel()
+    this.#rejoining.close()
     this.#lease?.close()
   }
 
@@ -125,6 +161,7 @@ export class MembershipService {
 
   /** Says whether this node may begin a cluster. Without a call the lowest uid begins it. */
   mayFound(may: boolean): void {
+    this.#isSearching = true
     this.#apply(this.#machine.mayFound(may, this.#nowMs))
   }
 
@@ -136,6 +173,7 @@ export class MembershipService {
    */
   judges({ uid, address }: Peer): boolean {
     if (this.#isClosed) return false
+    if (this.#rejoining.isUnderWay && address !== '') return true
     if (this.#machine.knows(uid) || address === '') {
       this.#strangers.delete(uid)
       return this.#machine.judges(uid)
@@ -217,13 +255,19 @@ export class MembershipService {
 
   #selfChanged(event: MemberEvent): void {
     this.#emit(event)
+    if (event.type === 'member-up') {
+      this.#rejoining.up()
+      this.#formerAddresses.clear()
+      this.#remoting.followFormerMembers([])
+    }
     if (event.type !== 'member-down') return
     const { downReason } = this.#machine
     const why = downReason === null ? '' : `: ${SELF_DOWN[downReason]}`
     const missed = this.members.filter(({ reachable, state }) => !reachable && state !== 'down').map(({ name }) => name)
     const whom = missed.length === 0 ? '' : `; it could not reach ${missed.join(', ')}`
-    this.#log.error(`this node is marked as down in its cluster${why}${whom}. It is stopping; restart it to rejoin`)
-    this.#system.stopAsDown()
+    // Members without a store keep their votes, but their loss must not end the processes that have the data.
+    const isOutvoted = downReason === 'partition' && isDefaultStrategy(this.#settings.splitBrain)
+    this.#rejoining.down(`${why}${whom}`, !(isOutvoted && this.#machine.isWithData))
   }
 
   #memberChanged(event: MemberEvent): void {
@@ -263,7 +307,13 @@ export class MembershipService {
     this.#warnAtMs = Number.POSITIVE_INFINITY
     const { length } = this.members
     const { minMembers } = this.#settings
-    if (length < minMembers && this.members.every(({ state }) => state === 'joining'))
+    if (this.members.some(({ state }) => state !== 'joining')) return
+    if (this.#rejoining.isUnderWay)
+      this.#log.warn(
+        'waiting to rejoin: this node reaches neither its cluster nor enough of the former members to create it again; ' +
+          'check the network, or start those nodes',
+      )
+    else if (length < minMembers)
       this.#log.warn(
         `waiting to form a cluster: ${length} of the ${minMembers} nodes required by minMembers are connected`,
       )

@@ -9,6 +9,7 @@ import type { LocalSystem } from '../../system/local-system.ts'
 import { isOlder, type Member, type MemberEvent, type MemberEventType, type MemberInfo } from './member.ts'
 import type { MemberChanges, MemberRow, MemberTable, Renewal } from './member-table.ts'
 import type { MembershipSettings } from './options.ts'
+import { Rejoining } from './rejoining.ts'
 import { MEMBERSHIP_PATH } from './service.ts'
 import { TableRegistry } from './table-registry.ts'
 import { Renewals } from './table-renewals.ts'
@@ -53,7 +54,8 @@ export class TableMembership {
   readonly #renewals: Renewals
   readonly #registry: TableRegistry
   readonly #log: Logger
-  readonly #self: Entry
+  readonly #rejoining: Rejoining
+  #self: Entry
   /** By uid, including this node. */
   readonly #entries = new Map<string, Entry>()
   /** The members in order, and the neighbours among them; null after a change. */
@@ -89,6 +91,7 @@ export class TableMembership {
       ended: () => this.#checkConnections(),
     })
     this.#registry = new TableRegistry(system.registry, remoting, () => this.#renewals.soon())
+    this.#rejoining = new Rejoining(system, remoting, this.#log, () => this.#rejoin())
     this.#self = this.#add({ uid, name, address, roles, appVersion })
   }
 
@@ -116,11 +119,25 @@ export class TableMembership {
     void this.#renewals.now()
   }
 
+  /** Forgets all members, and reads the table as a new one. */
+  #rejoin(): void {
+    const former = this.#self.member
+    const uids = [...this.#entries.keys()]
+    for (const known of [this.#entries, this.#missing, this.#unlisted, this.#downed, this.#strangers]) known.clear()
+    this.#gone.add(former.uid)
+    this.#self = this.#add({ ...former, uid: this.#system.uid })
+    this.#change(this.#self, 'member-joined', {})
+    for (const uid of uids) this.#system.registry.replace(uid, [])
+    this.#registry.rewrite()
+    this.#readAll()
+  }
+
   /**
    * Closes the links, and marks the row of this node as down. Its actors have stopped by now. The row comes last, because a member that
    * reads it drops the messages of this node that are still in flight.
    */
   async close(): Promise<void> {
+    this.#rejoining.close()
     await this.#openNeededLinks()
     this.#renewals.stop()
     this.#lapse?.cancel()
@@ -167,11 +184,12 @@ export class TableMembership {
   /** Whether the membership decides when that node is down. During an outage of the table, a stranger may be a new member. */
   judges(peer: Peer): boolean {
     const { isStopped, isOverdue } = this.#renewals
+    if (!isStopped && this.#rejoining.isUnderWay && peer.address !== '') return true
     return !isStopped && (this.#isLive(peer.uid) || (isOverdue && this.#strangers.has(peer)))
   }
 
   refusedBy(uid: string): void {
-    if (this.#isLive(uid)) this.#stopSelf('another member refuses its connections')
+    if (this.#isLive(uid)) this.#downSelf('another member refuses its connections')
   }
 
   peerChanged(event: PeerEvent): void {
@@ -207,9 +225,10 @@ export class TableMembership {
   // Answers of the table
 
   #apply(renewal: Renewal, changes: MemberChanges): void {
-    const own = changes.members.find(({ uid }) => uid === this.#system.uid)!
+    // The answer may be for the member that this node was before it rejoined.
+    const own = changes.members.find(({ uid }) => uid === renewal.uid)!
     if (!this.#isLive(own.uid)) return
-    if (own.state === 'down') return void this.#stopSelf('it did not renew its lease in time')
+    if (own.state === 'down') return void this.#downSelf('it did not renew its lease in time')
     const isJoining = this.#self.member.state === 'joining'
     // A node is not up before it has read all the registrations that it follows.
     if (isJoining && this.#registry.resize(changes.members.filter(({ state }) => state !== 'down').length))
@@ -272,6 +291,7 @@ export class TableMembership {
     if (remainingMs <= 0) return
     const { state, reachable } = this.#self.member
     if (state === 'joining') this.#change(this.#self, 'member-up', { state: 'up', upNumber })
+    this.#rejoining.up()
     if (!reachable) this.#change(this.#self, 'member-reachable', { reachable: true })
     this.#lapse?.cancel()
     this.#lapse = this.#system.timers.after(remainingMs, () =>
@@ -349,12 +369,11 @@ export class TableMembership {
     this.#change(entry, 'member-down', {})
   }
 
-  #stopSelf(why: string): void {
+  #downSelf(why: string): void {
     if (this.#renewals.isStopped || !this.#isLive(this.#system.uid)) return
     this.#lapse?.cancel()
     this.#change(this.#self, 'member-down', { state: 'down' })
-    this.#log.error(`this node is marked as down in its cluster: ${why}. It is stopping; restart it to rejoin`)
-    this.#system.stopAsDown()
+    this.#rejoining.down(`: ${why}`)
   }
 
   #change(entry: Entry, type: MemberEventType, change: Partial<Member>): void {

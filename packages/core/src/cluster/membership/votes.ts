@@ -15,6 +15,7 @@ import {
   UNREACHABLE,
   UP,
 } from './member.ts'
+import { workersAmong } from './stake.ts'
 
 /**
  * Counts votes, and keeps their number while members are restarted.
@@ -86,6 +87,7 @@ export class Votes {
       self: memberOf(this.#view.own),
       reachable: [...counted.filter((record) => !isAway(record)).map(asCounted), ...returning.map(asReturned)],
       unreachable: [...unreachable.map(asCounted), ...vacant.map(asVacant)],
+      workers: workersAmong([...counted, ...returning, ...vacant]),
     })
   }
 

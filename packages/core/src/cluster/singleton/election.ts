@@ -10,13 +10,13 @@ const WARN_AFTER = 40
 export class Campaign {
   readonly #context: Context<SingletonManager>
   readonly #singleton: string
-  readonly #uid: string
+  readonly #node: { readonly uid: string }
   readonly #peers: Peers
 
-  constructor(context: Context<SingletonManager>, singleton: string, uid: string, peers: Peers) {
+  constructor(context: Context<SingletonManager>, singleton: string, node: { readonly uid: string }, peers: Peers) {
     this.#context = context
     this.#singleton = singleton
-    this.#uid = uid
+    this.#node = node
     this.#peers = peers
   }
 
@@ -53,7 +53,7 @@ export class Campaign {
   }
 
   #missing(granted: ReadonlySet<string>): readonly Member[] {
-    return this.#peers.candidates.all.filter(({ uid }) => uid !== this.#uid && !granted.has(uid))
+    return this.#peers.candidates.all.filter(({ uid }) => uid !== this.#node.uid && !granted.has(uid))
   }
 }
 
@@ -175,7 +175,9 @@ export class Candidates {
   /** Whether this node is down, or may be because its lease in a member table has run out. Then another one may host it already. */
   get isSelfDown(): boolean {
     const { uid, members } = this.#node
-    return !members.some((member) => member.uid === uid && member.state !== 'down' && member.reachable)
+    const self = members.find((member) => member.uid === uid)
+    // A node that rejoins may still run the singleton of the member that it was.
+    return self === undefined || self.state === 'down' || self.state === 'joining' || !self.reachable
   }
 
   /** Whether `uid` is a member that is not down. */

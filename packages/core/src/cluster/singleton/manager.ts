@@ -106,7 +106,7 @@ class Managing {
     this.#followsPeers = !hasMemberTable(system)
     this.#candidates = new Candidates(system, settings.role)
     this.#peers = new Peers(context.self, this.#candidates)
-    this.#campaign = new Campaign(context, settings.name, system.uid, this.#peers)
+    this.#campaign = new Campaign(context, settings.name, system, this.#peers)
     this.#tracker = new HostTracker(context, route, proxy)
     this.#handOver = new HandOver(context, this.#peers, settings.handOverMs)
     this.#departure = new Departure(context, this.#peers, proxy, settings.handOverMs)

@@ -29,6 +29,8 @@ export interface SplitView {
    * the other side.
    */
   readonly unreachable: readonly Member[]
+  /** The uids of the members that use a store, but hold none of its data. */
+  readonly workers?: ReadonlySet<string>
 }
 
 /**
@@ -49,7 +51,9 @@ export interface LeaseTerms {
  * The side with more members continues; of two halves, the one with the oldest member. Any number of members may be lost
  * one after the other. If more than half are lost at once, the rest stops, too.
  *
- * @param options.role count only members with this role, as long as there are any. Default: all
+ * Workers, which use a store but hold none of its data, only break a tie. So any number of them may be lost at once.
+ *
+ * @param options.role count only members with this role, as long as there are any. Default: all except workers
  * @throws {UnknownOptionError | InvalidOptionError}
  */
 export function keepMajority(options: { readonly role?: string } = {}): SplitBrainStrategy {
@@ -59,7 +63,12 @@ export function keepMajority(options: { readonly role?: string } = {}): SplitBra
   return {
     name: 'keep-majority',
     ...(role === undefined ? {} : { terms: `of ${role}` }),
-    decide({ reachable, unreachable }: SplitView): SplitDecision {
+    decide({ reachable, unreachable, workers }: SplitView): SplitDecision {
+      if (role === undefined && workers !== undefined) {
+        const votes = (side: readonly Member[]): number => side.filter(({ uid }) => !workers.has(uid)).length
+        const lead = votes(reachable) - votes(unreachable)
+        if (lead !== 0) return lead > 0 ? 'down-unreachable' : 'down-reachable'
+      }
       // Without a member of the role all count: otherwise both sides would continue.
       const isRoleThere = [...reachable, ...unreachable].some(isCounted)
       const here = isRoleThere ? reachable.filter(isCounted) : reachable
@@ -68,6 +77,11 @@ export function keepMajority(options: { readonly role?: string } = {}): SplitBra
       return isOlder(here[0]!, there[0]!) ? 'down-unreachable' : 'down-reachable'
     },
   }
+}
+
+/** Whether the program has left the choice of the votes to Troupe. */
+export function isDefaultStrategy({ name, terms }: SplitBrainStrategy): boolean {
+  return name === 'keep-majority' && terms === undefined
 }
 
 /**

@@ -3,7 +3,7 @@ import type { AnyRef } from '../../actor/ref.ts'
 import type { SharedPayload } from '../../codec/encoded.ts'
 import { RemoteReply } from '../inbound/answers.ts'
 import type { Association } from '../peers/association.ts'
-import { ownUidOf } from '../peers/peer.ts'
+import { firstUidOf } from '../peers/peer.ts'
 import { RemoteRef } from '../peers/remote-ref.ts'
 
 /** The way back to a peer whose ask stays open, for values that precede the answer. It ends with the link of that ask. */
@@ -28,7 +28,7 @@ export class Channel {
 
   /** The `system.uid` of the peer, which is the same on all servers. */
   get ownUid(): string {
-    return ownUidOf(this.peerUid)
+    return firstUidOf(this.peerUid)
   }
 
   /** Calls `listener` when the link ends; immediately if it has ended. @returns removes the listener */

@@ -3,7 +3,7 @@ import type { LocalTarget } from '../../actor/cell/cell-host.ts'
 import type { Deadline } from '../../runtime/timer-queue.ts'
 import type { RemoteReply } from '../inbound/answers.ts'
 import type { Association } from '../peers/association.ts'
-import { ownUidOf } from '../peers/peer.ts'
+import { firstUidOf } from '../peers/peer.ts'
 import type { Remoting } from '../remoting.ts'
 import { AccessError, type Call, type Check, type Relay, type Verdict } from './access.ts'
 import type { SignIn } from './sign-in.ts'
@@ -64,7 +64,7 @@ export class Session {
   /** Marks the client as down. Messages that still wait for their verdict are rejected. */
   revoke(): void {
     this.#isRevoked = true
-    this.#remoting.revokedClients.add(ownUidOf(this.#association.peer.uid), this.#signIn!)
+    this.#remoting.revokedClients.add(firstUidOf(this.#association.peer.uid), this.#signIn!)
     this.#association.end('node-down')
     // A client that has said goodbye is down already, but may have kept its connection.
     this.#disconnect('the session was revoked')
@@ -96,7 +96,7 @@ export class Session {
   }
 
   get #rateKey(): string {
-    return this.caller?.id ?? ownUidOf(this.#association.peer.uid)
+    return this.caller?.id ?? firstUidOf(this.#association.peer.uid)
   }
 
   /** Delays the credit for a message that has exceeded the rate limit. */

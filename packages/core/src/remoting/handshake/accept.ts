@@ -257,6 +257,7 @@ export class Acceptor {
     const last = this.#lastWelcome
     const isSame =
       last !== null &&
+      last.uid === welcome.uid &&
       last.epoch === welcome.epoch &&
       last.features === welcome.features &&
       last.frameBytes === welcome.frameBytes &&

@@ -131,6 +131,7 @@ export class Dialer {
     }
     return new Promise((resolve, reject) => {
       const onAnswer = (answer: Welcome | Refusal): Association | Error => {
+        if (runs.isDropped(connection)) return new RefusedError(address, 'busy', 'this node has a new uid')
         if (answer.troupe === 'refusal') {
           const other = answer.code === 'duplicate' ? this.#otherName(address, answer.uid) : null
           if (other !== null) resolve(other.peer)

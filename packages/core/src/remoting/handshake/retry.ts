@@ -198,6 +198,9 @@ export class Seeds {
   readonly #seeds = new Map<string, Seed>()
   /** Where a client has called `connect`. */
   readonly #kept = new Set<string>()
+  #configured: readonly string[] = []
+  /** The members that this node knew before it was marked as down. Its seeds may all be gone. */
+  #former: readonly string[] = []
   readonly #waiting = new Map<Seed, Cancellable>()
   /** Addresses that lead back to this node. */
   readonly #selves = new Set<string>()
@@ -208,8 +211,9 @@ export class Seeds {
   }
 
   /** Sets the seeds. */
-  follow(addresses: Iterable<string>): void {
-    const wanted = new Set([...addresses, ...this.#kept])
+  follow(addresses: readonly string[]): void {
+    this.#configured = addresses
+    const wanted = new Set([...addresses, ...this.#kept, ...this.#former])
     for (const [address, seed] of this.#seeds) {
       if (wanted.has(address)) continue
       this.#seeds.delete(address)
@@ -228,7 +232,21 @@ export class Seeds {
   keep(address: string): void {
     if (this.#seeds.has(address)) return
     this.#kept.add(address)
-    this.follow(this.#seeds.keys())
+    this.follow(this.#configured)
+  }
+
+  followFormer(addresses: readonly string[]): void {
+    this.#former = addresses
+    this.follow(this.#configured)
+  }
+
+  /** Ends the backoff after refusals, which were meant for an earlier uid of this node. */
+  retry(): void {
+    for (const seed of this.#seeds.values()) seed.refusedMs = RETRY_MS
+    for (const [seed, waiting] of [...this.#waiting]) {
+      waiting.cancel()
+      this.#later(seed, 0)
+    }
   }
 
   /** Whether an address leads back to this node. */

@@ -10,17 +10,17 @@ export interface Peer {
 }
 
 /**
- * The uid under which a server knows a client that it has marked as down before. Refs with the earlier uid stay dead, so the
- * client inherits no messages. The client keeps its own uid, and its connections to other servers.
+ * The uid under which a system comes back after it was marked as down. Refs with the earlier uid stay dead, so it inherits no
+ * messages. A node takes this uid itself. A client keeps its own, and only the server that it returns to uses this one.
  *
- * @param number is never used twice by the server
+ * @param number is never used twice for one system
  */
-export function returnedUid(ownUid: string, number: number): string {
-  return `${ownUid}~${number}`
+export function returnedUid(firstUid: string, number: number): string {
+  return `${firstUid}~${number}`
 }
 
-/** The `system.uid` of a peer: the inverse of {@link returnedUid}. */
-export function ownUidOf(uid: string): string {
+/** The uid with which a system started: the inverse of {@link returnedUid}. It identifies the system's actors and memory. */
+export function firstUidOf(uid: string): string {
   const end = uid.indexOf('~')
   return end < 0 ? uid : uid.slice(0, end)
 }

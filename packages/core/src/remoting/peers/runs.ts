@@ -4,7 +4,7 @@ import type { LinkTerms } from '../handshake/greeting.ts'
 import { DialBackoff, Reconnect } from '../handshake/retry.ts'
 import type { Remoting } from '../remoting.ts'
 import { Association } from './association.ts'
-import { ownUidOf, type Peer } from './peer.ts'
+import { firstUidOf, type Peer } from './peer.ts'
 
 /** How long a stopping node waits for the goodbyes of its peers, in ms. */
 const GOODBYE_MS = 500
@@ -19,6 +19,8 @@ export class PeerRuns {
   readonly #remoting: Remoting
   /** Number of connections so far. */
   #connections = 0
+  /** Number of the last connection that began before {@link dropAll}. */
+  #dropped = 0
   #closed = false
 
   constructor(remoting: Remoting) {
@@ -76,6 +78,20 @@ export class PeerRuns {
     const known = this.book.byUid(uid)
     if (known === null) this.quarantine.add(uid)
     else known.end('node-down')
+  }
+
+  /** Ends all associations, and accepts their runs again. */
+  dropAll(): void {
+    this.#dropped = this.#connections
+    // A listener may send to another node, which begins an association.
+    for (let all = this.book.all; all.length > 0; all = this.book.all)
+      for (const association of all) association.end('node-down')
+    this.quarantine.clear()
+  }
+
+  /** Whether this node has introduced itself over that connection with an earlier uid. */
+  isDropped({ number }: Connection): boolean {
+    return number <= this.#dropped
   }
 
   /** Sends a goodbye to all, and waits for theirs; but not for long, as a peer may be out of reach. */
@@ -158,7 +174,7 @@ export class PeerBook {
   add(association: Association): void {
     const { uid, role } = association.peer
     this.#byUid.set(uid, association)
-    if (role === 'client' && ownUidOf(uid) !== uid) this.#returned.set(ownUidOf(uid), association)
+    if (role === 'client' && firstUidOf(uid) !== uid) this.#returned.set(firstUidOf(uid), association)
   }
 
   /** The peer `uid` has answered at `address`, and says that its own address is `own`. */
@@ -171,7 +187,7 @@ export class PeerBook {
   remove(association: Association): void {
     const { uid } = association.peer
     this.#byUid.delete(uid)
-    if (this.#returned.get(ownUidOf(uid)) === association) this.#returned.delete(ownUidOf(uid))
+    if (this.#returned.get(firstUidOf(uid)) === association) this.#returned.delete(firstUidOf(uid))
     for (const [address, other] of this.#aliases) if (other === uid) this.#aliases.delete(address)
   }
 }
@@ -196,6 +212,11 @@ export class Quarantine {
   /** A client accepts a server again, which has started a new session for it. */
   lift(uid: string): void {
     this.#nodes.delete(uid)
+  }
+
+  clear(): void {
+    this.#nodes.clear()
+    this.#clients.clear()
   }
 }
 

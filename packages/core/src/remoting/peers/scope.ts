@@ -4,7 +4,7 @@ import { type NoteRef, piecesLeaving, type RefParts } from '../../codec/cbor.ts'
 import type { RefEncoder } from '../../codec/forms.ts'
 import type { Remoting } from '../remoting.ts'
 import type { To } from '../wire/envelopes.ts'
-import { ownUidOf, type Peer } from './peer.ts'
+import { firstUidOf, type Peer } from './peer.ts'
 
 /** The uid of no actor. Messages to a ref with it are dead letters. */
 export const NOBODY: number = -1
@@ -71,13 +71,13 @@ export class PeerScope implements RefEncoder {
   readonly resolveRef = (parts: RefParts): AnyRef => {
     const { node, refTo } = this.#remoting
     if (this.#given === null) {
-      const isReturned = node.clientKey !== null && ownUidOf(parts.nodeUid) === node.uid
+      const isReturned = node.clientKey !== null && firstUidOf(parts.nodeUid) === node.uid
       return refTo(isReturned ? { ...parts, nodeUid: node.uid } : parts)
     }
     const path = parts.path.length > MAX_PATH ? TOO_LONG : parts.path
     // Refs by path lead to services of the runtime, which clients must not reach.
     const { uid, address } = this.#peer
-    const isOwn = parts.nodeUid === ownUidOf(uid) && Number.isSafeInteger(parts.uid) && parts.uid > 0
+    const isOwn = parts.nodeUid === firstUidOf(uid) && Number.isSafeInteger(parts.uid) && parts.uid > 0
     if (isOwn) return refTo({ ...parts, path, nodeUid: uid, address })
     return refTo(this.#given.get(parts) ?? { ...parts, path, nodeUid: node.uid, uid: NOBODY })
   }

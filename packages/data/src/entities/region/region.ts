@@ -136,6 +136,12 @@ export class RegionNode {
         })
         ctx.onStop(() => quiescence.close())
         ctx.onStop(() => claims.endAll())
+        const { system } = this.types
+        // Other nodes cannot reach this one by the ref in a claim from before it rejoined, and they ignore a claim without a new fence.
+        const unsubscribe = system.events.subscribe((event) => {
+          if (event.type === 'member-joined' && event.member.uid === system.uid) claims.endAll()
+        })
+        ctx.onStop(unsubscribe)
         this.shards.start(claims)
         // These answers outlive the handler, and cost less without a deferred reply.
         const answered =
@@ -221,7 +227,7 @@ export class RegionNode {
       shard.activationOf(key).enqueue(new Delivery({ name, payload: payload as Uint8Array }, mode, trace, address))
     else {
       // The router of this node keeps the payload for another attempt.
-      const own = client === this.types.system.uid ? copyOf(payload) : payload
+      const own = client === this.router.client ? copyOf(payload) : payload
       const message = new Request(name, own, trace, address, answered, mode === TELL, caller)
       shard
         .activationOf(key)

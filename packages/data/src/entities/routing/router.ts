@@ -1,5 +1,12 @@
 import { type Caller, type DeadLetterReason, type Ref, SystemStoppedError } from '@troupe/core'
-import { type AbandonReason, type ActorRef, type PendingAsk, warnLimited } from '@troupe/core/internal'
+import {
+  type AbandonReason,
+  type ActorRef,
+  firstUidOf,
+  nodeOf,
+  type PendingAsk,
+  warnLimited,
+} from '@troupe/core/internal'
 import { type Range, rangeAt } from '../../control/shard-map.ts'
 import { RequestMeter } from '../../host/health/meters.ts'
 import { Fronts } from '../clients/gateway.ts'
@@ -40,6 +47,8 @@ const NO_NODE = 'no node could activate the entity in time'
 export class Router {
   readonly types: EntityTypes
   readonly type: string
+  /** Names this node in requests. It outlasts a rejoin, so that an entity recognizes a request that it has already handled. */
+  readonly client: string
   readonly polls: LongPolls = new LongPolls(this)
   readonly feeds: Feeds = new Feeds(this)
   readonly rosters: Rosters = new Rosters(this)
@@ -69,6 +78,7 @@ export class Router {
   constructor(types: EntityTypes, type: string) {
     this.types = types
     this.type = type
+    this.client = firstUidOf(types.system.uid)
   }
 
   /** The positions of the shards; none before the first shards exist. */
@@ -172,9 +182,9 @@ export class Router {
     return numbers.filter((number) => this.#pending.has(number))
   }
 
-  /** The region of the node with a uid; undefined if it has none. */
+  /** The region of the node with a first uid; undefined if it has none. */
   regionOf(uid: string): Ref<Region> | undefined {
-    return [this.self!, ...this.regions].find(({ id }) => id.startsWith(`${uid}/`))
+    return [this.self!, ...this.regions].find((region) => firstUidOf(nodeOf(region)) === uid)
   }
 
   /** The latest known claim of the shard with a position. */
@@ -217,11 +227,10 @@ export class Router {
     pending.ask?.markSent()
     pending.ask?.explain(this.problem)
     const { stream } = route
-    const { uid } = this.types.system
     const place = route.place++
     // biome-ignore format: one line for each part
     const request: EntityRequest = [
-      shard, fence, uid, stream, place, number, answered, isRepeated,
+      shard, fence, this.client, stream, place, number, answered, isRepeated,
       key, name, payload, trace, settled, mode, caller,
     ]
     ;

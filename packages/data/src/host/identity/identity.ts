@@ -1,4 +1,5 @@
 import type { ActorSystem, Logger } from '@troupe/core'
+import { firstUidOf } from '@troupe/core/internal'
 import { RaftStorageDamagedError } from '@troupe/strategies/consensus'
 import type { HostFacts, HostView, Standing } from '../../control/hosts.ts'
 import { areCompatible, type ShardMap, termsOf } from '../../control/shard-map.ts'
@@ -31,7 +32,7 @@ export class Identity {
   constructor(system: ActorSystem, options: ReplicasOptions) {
     this.#system = system
     this.#options = options
-    this.node = system.uid
+    this.node = firstUidOf(system.uid)
     const { disk, diskMeter, name, kind } = options
     this.folder = disk === null ? null : new Folder(diskMeter?.timed(disk) ?? disk, name, kind)
   }

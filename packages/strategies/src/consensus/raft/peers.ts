@@ -1,5 +1,5 @@
 import type { Context, Logger } from '@troupe/core'
-import { whenSilent } from '@troupe/core/internal'
+import { type ActorRef, firstUidOf, whenSilent } from '@troupe/core/internal'
 import type { RaftMessage } from './core/message.ts'
 import { FoundersDifferError } from './errors.ts'
 import type { Inner, Introduction, MemberRef } from './group.ts'
@@ -14,7 +14,7 @@ export class Peers {
   /** Ids of refs, as a member has another ref after each start. */
   readonly #registered = new Set<string>()
   readonly #refs = new Map<string, MemberRef>()
-  /** By member: the ids of all refs that it ever had. */
+  /** By member: all actors that it ever was. An actor keeps its storage when its node rejoins the cluster. */
   readonly #known = new Map<string, Set<string>>()
   /** Storages that were empty when their member was known already, by name; by the id of the member if they have none. */
   readonly #replacements = new Set<string>()
@@ -85,10 +85,12 @@ export class Peers {
    * lost, and somebody has started a second member under its id.
    */
   #hasForgotten(ref: MemberRef, { id, isNew, storage }: Introduction): boolean {
-    const known = this.#known.get(id) ?? new Set([ref.id])
+    const { nodeUid, uid } = ref as ActorRef<never>
+    const actor = `${firstUidOf(nodeUid)}/${uid}`
+    const known = this.#known.get(id) ?? new Set([actor])
     this.#known.set(id, known)
-    if (isNew && !known.has(ref.id)) this.#replacements.add(storage ?? id)
-    known.add(ref.id)
+    if (isNew && !known.has(actor)) this.#replacements.add(storage ?? id)
+    known.add(actor)
     if (!this.#replacements.has(storage ?? id)) return false
     this.#ctx.log.error(
       this.#refs.has(id)

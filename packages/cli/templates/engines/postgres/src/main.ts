@@ -21,7 +21,6 @@ const system = await createSystem({
   ...(TROUPE_SECRET && { secret: TROUPE_SECRET.split(',') }), // the node uses the first one, and accepts all
   supervise: alwaysRestart,
   stopOnSignals: true,
-  exitWhenDown: true,
 })
 system.onStop('connections-closed', 'pool', () => pool.end())
 store(system, { engine })

@@ -11,7 +11,6 @@ export const bankOnEngine: Scenario = scenario({
     const system = await node.createSystem({
       membership: engine.membership,
       expose: [entitiesOf(Account, { messages: ['transfer'] })],
-      exitWhenDown: true,
     })
     store(system, { engine })
     entities(system, account)
