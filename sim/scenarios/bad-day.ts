@@ -1,0 +1,34 @@
+import { scenario } from '@troupe/testkit'
+import { PAGE_GRACE_MS, startNode } from '../bad-day/application.ts'
+import { audit, brokenLaw, hasRecovered, RECOVERY_MS } from '../bad-day/laws.ts'
+import { usePage } from '../bad-day/pages.ts'
+import { CALM_MS, DURATION_MS, planTroubles } from '../bad-day/troubles.ts'
+import { SITE } from '../faults/network.ts'
+
+/**
+ * An application on the embedded store or an engine: blocked handlers, bursts, poison, vanishing workers, a slow database, pages that
+ * go offline, stops of all nodes, and the usual faults. No process ends unless it was killed, nothing acknowledged is lost, and a
+ * minute after the last fault every request is answered and every page is up to date.
+ */
+export const badDay = scenario({
+  name: 'bad-day',
+  clients: 2,
+  realClients: { disconnectGraceMs: PAGE_GRACE_MS },
+  durationMs: DURATION_MS,
+  convergeMs: RECOVERY_MS + 10_000,
+  thinkMs: 1_000,
+  faults: {
+    kinds: ['crash', 'stop', 'pause', 'partition', 'clog', 'reset', 'slow', 'slow-disk'],
+    meanGapMs: 3_000,
+    afterMs: CALM_MS,
+  },
+  network: SITE,
+  start: (node) => startNode(node),
+  client: usePage,
+  invariant(cluster) {
+    planTroubles(cluster)
+    return brokenLaw(cluster)
+  },
+  converged: hasRecovered,
+  settle: audit,
+})
