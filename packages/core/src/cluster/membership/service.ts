@@ -118,7 +118,7 @@ export class MembershipService {
     this.#lease?.close()
     this.#machine = this.#newMachine(false, former.quorumToRejoin)
     this.#lease = this.#newLease(this.#machine)
-    this.#givenUp.clear()
+    this.#givenUp.clearNodes()
     this.#strangers.clear()
     this.#warnAtMs = this.#nowMs + WARN_AFTER_MS
     this.#emit({ type: 'member-joined', member: this.#machine.self })

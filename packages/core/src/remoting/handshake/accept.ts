@@ -185,7 +185,7 @@ export class Acceptor {
     // The page still shows the data of the previous caller. One refusal lets it react, on any server and after any time.
     const isOther = isProven && hello.callerHash !== undefined && hello.callerHash !== hash
     const refused =
-      this.#refusalFor(hello, by.connection) ?? (isOther ? this.#anonymous('quarantined', OTHER_CALLER) : null)
+      this.#refusalFor(hello, by.connection, caller) ?? (isOther ? this.#anonymous('quarantined', OTHER_CALLER) : null)
     this.#answer(hello, by, refused, hash)
     if (refused === null) runs.book.byClient(hello.uid)?.session?.renew(caller, signIn, admission.sinceMs)
   }
@@ -284,7 +284,7 @@ export class Acceptor {
   }
 
   /** The reason to reject a hello. Null to accept it. */
-  #refusalFor(hello: Hello, connection: Connection): Refusal | null {
+  #refusalFor(hello: Hello, connection: Connection, caller?: Caller): Refusal | null {
     const { cluster, rules, dialect } = this.#settings
     const { uid, name, address } = this.#remoting.introductions.self
     if (commonVersion(hello, dialect.versions) === null) {
@@ -310,6 +310,7 @@ export class Acceptor {
       const why = `${name} has different membership options (${rules}) than ${hello.name} (${hello.rules})`
       return this.#refusal('membership', why)
     }
+    if (hello.role === 'client' && !canReturn(hello)) this.#remoting.runs.pardon(hello.uid, caller?.id)
     if (!canReturn(hello) && this.#remoting.runs.quarantine.has(hello.uid)) {
       return this.#refusal('quarantined', `${name} has marked ${hello.name} as down; restart ${hello.name}`)
     }

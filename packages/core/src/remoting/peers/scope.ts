@@ -70,10 +70,7 @@ export class PeerScope implements RefEncoder {
    */
   readonly resolveRef = (parts: RefParts): AnyRef => {
     const { node, refTo } = this.#remoting
-    if (this.#given === null) {
-      const isReturned = node.clientKey !== null && firstUidOf(parts.nodeUid) === node.uid
-      return refTo(isReturned ? { ...parts, nodeUid: node.uid } : parts)
-    }
+    if (this.#given === null) return refTo(parts)
     const path = parts.path.length > MAX_PATH ? TOO_LONG : parts.path
     // Refs by path lead to services of the runtime, which clients must not reach.
     const { uid, address } = this.#peer
