@@ -1,5 +1,6 @@
 // Tests of clients that return after they, or their server, were marked as down.
 import { actor, protocol } from '@troupe/core'
+import { declareStore } from '@troupe/core/internal'
 import test from 'ava'
 import { slowTest } from '../../../scripts/testing/slow-suite.ts'
 import { clientOf } from './testing/raw-peer.ts'
@@ -185,4 +186,25 @@ test('a client of an earlier release is refused once it is down or revoked, so t
     links.map(({ frames }) => frames[0].code),
     ['quarantined', 'denied', 'denied'],
   )
+})
+
+test('a client of an earlier release returns to a server that has rejoined its cluster, unless it is another caller', async (t) => {
+  const world = new World()
+  t.teardown(() => world.stop())
+  const seeds = ['memory://a', 'memory://b', 'memory://server']
+  const options = { seeds, membership: { minMembers: 2 }, admit: bySession }
+  const [{ system }] = await Promise.all(['server', 'a', 'b'].map((name) => world.node(name, options)))
+  declareStore(system, true)
+  await world.time.advance(3_000)
+  const raw = await world.raw('raw')
+  const join = (token, key) => raw.join(system.address, { ...clientOf(key), token })
+  for (const key of ['same', 'other']) await join('bob', key)
+  const { uid } = system
+
+  for (const other of seeds.slice(0, 2)) world.network.cut(other, system.address)
+  await world.time.advance(20_000)
+
+  t.not(system.uid, uid)
+  t.like((await join('bob', 'same')).frames[0], { troupe: 'welcome', uid: system.uid })
+  t.like((await join('cy', 'other')).frames[0], { code: 'quarantined' })
 })

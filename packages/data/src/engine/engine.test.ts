@@ -456,7 +456,7 @@ test('a node that loses the database and its peers stops its singleton before an
   t.true(next !== undefined && next !== host && most === 1)
   end()
   await world.advance(8_000)
-  t.true(on(host).system.stopped)
+  t.deepEqual([on(host).system.stopped, singletons()], [false, [[next], 1]])
   t.true(log.some((line) => line.startsWith(`${host}: this node is marked as down in its cluster: it did not renew`)))
 })
 
