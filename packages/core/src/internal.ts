@@ -43,6 +43,20 @@ export {
   uptimeOf,
 } from './system/observation.ts'
 export {
+  type Crashes,
+  crashed,
+  holdMs,
+  isPoison,
+  isSuspect,
+  poisonError,
+  quarantine,
+  RESUMED,
+  type Restart,
+  type Resumable,
+  SUSPECT_CRASHES,
+  toleratedBy,
+} from './system/quarantine.ts'
+export {
   type DiskView,
   type Durations,
   type EntitiesView,
@@ -61,6 +75,7 @@ export {
   type SavedActor,
   type ShardLoadView,
   type StatusPart,
+  type SuspectView,
   statusParts,
   type WorkflowsView,
 } from './system/status-parts.ts'

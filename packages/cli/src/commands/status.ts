@@ -2,7 +2,7 @@ import type { ClusterView, KeyspaceView, MemberView, NodeReport } from '@troupe/
 import { ConsoleClient, type NodeOptions } from '../console-client.ts'
 import { coloured, DONE, FAILED, plain, type Terminal, table } from '../terminal.ts'
 
-/** `troupe status`. @returns FAILED if a node cannot be reached, is not ready or has a problem, replicas are missing, or entities cannot start */
+/** `troupe status`. @returns FAILED if a node cannot be reached, is not ready or has a problem, replicas are missing, entities cannot start, or a job keeps crashing */
 export async function status(options: NodeOptions & { readonly json?: boolean }, terminal: Terminal): Promise<number> {
   const view = await new ConsoleClient(options, terminal).measured(MEASURED_MS)
   const faults = faultsOf(view)
@@ -121,6 +121,15 @@ function entityFaultsOf({ name: node, parts }: NodeReport): readonly string[] {
   })
 }
 
+function suspectsOf({ parts }: NodeReport): readonly string[] {
+  return parts
+    .flatMap(({ kind, status }) => (kind === 'entities' || kind === 'queue' ? (status.suspects ?? []) : []))
+    .map(({ name, crashes, isRunning }) => {
+      const state = isRunning ? 'is running again' : 'is held back'
+      return `${plain(name)} ${state} after ${crashes} crashes in a row; if it is their cause, fix or cancel it`
+    })
+}
+
 function summaryOf(status: KeyspaceView): string {
   const { shards, moving, waitingFor = [], engine, withoutMajority = 0 } = status
   if (engine !== undefined)
@@ -164,6 +173,7 @@ function faultsOf(view: ClusterView): readonly string[] {
     ...unreadyOf(view),
     ...problemsOf(view),
     ...view.nodes.flatMap(entityFaultsOf),
+    ...view.nodes.flatMap(suspectsOf),
   ]
 }
 

@@ -131,8 +131,18 @@ export interface EntitiesView {
   readonly undelivered?: number
   /** Entities that cannot start. */
   readonly failing?: number
+  /** At most 10. */
+  readonly suspects?: readonly SuspectView[]
   /** The asks that were made on this node. */
   readonly requests?: Readonly<Record<'ask', RequestCounts>>
+}
+
+/** A job, step, alarm or message that was running in several crashes in a row. */
+export interface SuspectView {
+  readonly name: string
+  readonly crashes: number
+  /** False while it is held back; absent if that is unknown. */
+  readonly isRunning?: boolean
 }
 
 /** The events of one workflow on a node, since its start. A failover may count an event twice. */
@@ -183,6 +193,8 @@ export interface QueueView {
   readonly workers: number
   /** The attempts that have ended since the node's start, and their total duration. */
   readonly attempts: { readonly completed: number; readonly failed: number; readonly sumMs: number }
+  /** Those of the partitions on this node. */
+  readonly suspects?: readonly SuspectView[]
 }
 
 /** The jobs of a queue in the whole cluster: the answer of its part to `inspect`. */

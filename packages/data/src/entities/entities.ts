@@ -129,7 +129,7 @@ export function entities<P>(system: ActorSystem, definition: Entity<P>, options:
   system.extension(statusParts).add({
     kind: 'entities',
     name,
-    read: () => ({ ...region.counts(), requests: { ask: router.asks.view } }),
+    read: () => ({ ...region.counts(), suspects: region.suspects(), requests: { ask: router.asks.view } }),
     keyed: {
       find: async (prefix, limit) => region.find(prefix, limit),
       refOf: (key) => all.get(key),

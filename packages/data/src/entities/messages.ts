@@ -23,6 +23,8 @@ export interface Region {
   $borrow: (shard: number) => void
   /** Whether this node has claimed a shard, or is claiming it. */
   $runs: (shard: number) => boolean
+  /** @returns false if this node does not run the entity */
+  $acquit: (acquittal: Acquittal) => boolean
   $probe: (probe: Probe) => void
   /** Returns the number of the entity's followers in that roster, and in all. */
   $roster: (report: RosterReport) => readonly [own: number, all: number]
@@ -119,6 +121,9 @@ export type RosterReport = readonly [
   roster: string,
   changes: readonly (readonly [id: string, caller: Caller | null] | readonly [id: string])[],
 ]
+
+/** The jobs and messages of an entity that its previous owner has survived, and whether that process was blocked. */
+export type Acquittal = readonly [key: string, slots: readonly string[], wasBlocked: boolean]
 
 /** A router stops retrying a message without a deadline when its shard has been unreachable for this long. */
 export const REPEATED_MS: number = 10 * 60_000

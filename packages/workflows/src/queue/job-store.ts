@@ -17,8 +17,28 @@ export interface StoredJob extends Omit<NewJob, 'delayMs' | 'payload'> {
   turn: number
   failures: number
   stalls: number
+  /** The number of the latest stalls in which it ran alone. */
+  alone: number
   error: string | null
 }
+
+/** The stored form of a job. The names of its fields would be half of the row. */
+type JobRow = readonly [
+  id: string,
+  isNamed: boolean,
+  group: string | null,
+  priority: number,
+  payload: Uint8Array | null,
+  bytes: number,
+  phase: Phase | null,
+  atMs: number,
+  order: number,
+  turn: number,
+  failures: number,
+  stalls: number,
+  error: string | null,
+  alone?: number,
+]
 
 /** The part of a partition's state that describes its rows. */
 export interface Totals {
@@ -47,7 +67,7 @@ const ORDERS_PER_PRIORITY = 2 ** 45
 export class JobStore {
   readonly #ctx: QueueContext
   readonly #totals: Totals
-  readonly #jobs: EntityRows<ReturnType<typeof rowOf>, string>
+  readonly #jobs: EntityRows<JobRow, string>
   readonly #payloads: EntityRows<Uint8Array, string>
   /** The indexes hold keys of `jobs`. */
   readonly #ready: EntityRows<string, number>
@@ -95,6 +115,7 @@ export class JobStore {
       turn: 0,
       failures: 0,
       stalls: 0,
+      alone: 0,
       error: null,
     }
     if (!isInline) this.#payloads.put(keyOf(job), payload)
@@ -235,28 +256,16 @@ export class JobStore {
   }
 }
 
-/** The stored form of a job. The names of its fields would be half of the row. */
-function rowOf({
-  id,
-  isNamed,
-  group,
-  priority,
-  payload,
-  bytes,
-  phase,
-  atMs,
-  order,
-  turn,
-  failures,
-  stalls,
-  error,
-}: StoredJob) {
-  return [id, isNamed, group, priority, payload, bytes, phase, atMs, order, turn, failures, stalls, error] as const
+function rowOf(job: StoredJob): JobRow {
+  const { id, isNamed, group, priority, payload, bytes, phase, atMs, order, turn, failures, stalls, error, alone } = job
+  const row = [id, isNamed, group, priority, payload, bytes, phase, atMs, order, turn, failures, stalls, error] as const
+  return alone === 0 ? row : [...row, alone]
 }
 
-function jobOf(row: ReturnType<typeof rowOf>): StoredJob {
-  const [id, isNamed, group, priority, payload, bytes, phase, atMs, order, turn, failures, stalls, error] = row
-  return { id, isNamed, group, priority, payload, bytes, phase, atMs, order, turn, failures, stalls, error }
+function jobOf(row: JobRow): StoredJob {
+  const [id, isNamed, group, priority, payload, bytes, phase, atMs, order, turn, failures, stalls, error, alone = 0] =
+    row
+  return { id, isNamed, group, priority, payload, bytes, phase, atMs, order, turn, failures, stalls, error, alone }
 }
 
 export function keyOf({ id, group }: JobName): string {

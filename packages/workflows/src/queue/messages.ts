@@ -37,6 +37,13 @@ export interface Settings {
   readonly maxPartitionBytes: number
 }
 
+/** The options that all partitions apply. */
+export interface StoredOptions {
+  /** Counts their changes. */
+  readonly version: number
+  readonly settings: Settings
+}
+
 type Limits = Pick<Settings, 'name' | 'maxPartitionJobs' | 'maxPartitionBytes'>
 
 /** A partition of a queue has reached its limit. The job was not added. */
@@ -87,7 +94,13 @@ export interface LeasedJob extends JobName {
   readonly token: number
   readonly attempt: number
   readonly payload: Uint8Array
+  /** Both absent for a job that has never stalled. */
+  readonly stalls?: number
+  readonly isSuspect?: boolean
 }
+
+/** The tokens of a worker's suspects: the one that runs alone, and those that have not started. */
+export type Trial = readonly [alone: number | null, waiting: readonly number[]]
 
 /** The end of an attempt. */
 export type Outcome =
@@ -97,6 +110,7 @@ export type Outcome =
 /** A worker's only request to a partition. It is idempotent, apart from the new leases, which the next request confirms or returns. */
 export interface Exchange {
   readonly worker: string
+  /** The term of the leases. */
   readonly leaseMs: number
   readonly outcomes: readonly Outcome[]
   /** The leases to renew. The partition takes back all other jobs of this worker. */
@@ -104,6 +118,11 @@ export interface Exchange {
   /** The maximum number of new jobs, and the highest priority number that they may have. */
   readonly wanted: number
   readonly priority: number
+  /** Absent from an older worker, which runs no job alone. */
+  readonly trial?: Trial
+  /** The version of the options that the worker knows, and those options if the partition may lack them. */
+  readonly version?: number
+  readonly options?: StoredOptions
 }
 
 export interface Exchanged {
@@ -112,6 +131,8 @@ export interface Exchanged {
   readonly lost: readonly number[]
   /** The priority of the next job, or `NO_JOB`. */
   readonly priority: number
+  /** Present if they are newer than the worker's. */
+  readonly options?: StoredOptions
 }
 
 export interface StoredSchedule {
@@ -125,6 +146,10 @@ export interface PartitionMessages {
   add: (jobs: readonly NewJob[]) => readonly Added[]
   /** A durable message, which becomes a dead letter if the partition is full. */
   addScheduled: (job: NewJob) => void
+  /** For the first partition. @returns the options from now on, and the different ones that they replace */
+  declare: (settings: Settings) => readonly [stored: StoredOptions, replaced: Settings | null]
+  /** Stores options, unless the partition has newer ones. */
+  adopt: (options: StoredOptions) => void
   exchange: (request: Exchange) => Exchanged
   /** Workers follow it. The count of changes reveals a priority that has changed back. */
   next: () => readonly [priority: number, changes: number]
@@ -142,6 +167,8 @@ export interface PartitionMessages {
 export interface QueueMessages extends PartitionMessages {
   /** For the rate limiter. @returns the delay of each start, in ms. A delay above `RESERVED_MS` only says when to ask again */
   reserve: (starts: number) => readonly number[]
+  /** Like `reserve`, with the stored limit instead of that of the limiter's node. */
+  reserveWithin: (request: readonly [starts: number, rateLimit: Settings['rateLimit']]) => readonly number[]
   /** For a schedule. @returns null, or what its pattern must be */
   schedule: (schedule: StoredSchedule) => string | null
   unschedule: () => boolean
@@ -149,6 +176,11 @@ export interface QueueMessages extends PartitionMessages {
 }
 
 export type QueueContext = EntityContext<QueueMessages>
+
+/** Names a job in reports. */
+export function titleOf({ id, group }: JobName, queue: string): string {
+  return `job "${id}"${group === null ? '' : ` in group "${group}"`} of queue "${queue}"`
+}
 
 /** The jobs of a group share a partition, and so do duplicates. A generated id starts with its partition, so that a batch stays whole. */
 export function partitionOf({ group, id }: JobName): number {

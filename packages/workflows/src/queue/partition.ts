@@ -1,5 +1,14 @@
 import type { Handlers } from '@troupe/core'
-import { type QueueTotals, renewed } from '@troupe/core/internal'
+import {
+  crashed,
+  holdMs,
+  isPoison,
+  isSuspect,
+  type QueueTotals,
+  renewed,
+  SUSPECT_CRASHES,
+  type SuspectView,
+} from '@troupe/core/internal'
 import { query } from '@troupe/data'
 import { backoffMs } from '../options.ts'
 import { JobStore, keyOf, type StoredJob, type Totals } from './job-store.ts'
@@ -18,7 +27,11 @@ import {
   type PartitionMessages,
   type QueueContext,
   type Settings,
+  type StoredOptions,
+  type Trial,
+  titleOf,
 } from './messages.ts'
+import { differencesOf } from './shared-options.ts'
 
 type Lease = readonly [token: number, key: string]
 
@@ -28,7 +41,12 @@ interface Holder {
   readonly leaseMs: number
   untilMs: number
   leases: Lease[]
+  /** Absent for an older worker. */
+  trial?: Trial | undefined
 }
+
+/** Each partition on a node adds the function that lists its suspects. */
+export type SuspectLists = Set<() => readonly SuspectView[]>
 
 interface State extends Totals {
   holders: Holder[]
@@ -37,6 +55,10 @@ interface State extends Totals {
   /** The numbers of completed jobs and of failed attempts, ever. */
   completed: number
   failures: number
+  /** Null until a process has opened the queue with options. Those of the partition's node apply meanwhile. */
+  options: StoredOptions | null
+  /** The latest jobs that keep stalling, for reports. */
+  suspects: { readonly key: string; readonly name: string; readonly crashes: number; readonly atMs: number }[]
 }
 
 /** The leases are part of the state, which has at most 1 MiB. */
@@ -47,18 +69,22 @@ const PAGE_JOBS = 50
 const CAUSES = 25
 /** The rows of completed jobs expire together, at multiples of this time. */
 const EXPIRY_MS = 1_000
+const KEPT_SUSPECTS = 10
+/** An older version may have completed a suspect, so its report expires. */
+const REPORTED_MS = 3_600_000
 
 /**
  * An entity with a share of a queue's jobs, which it leases to workers. Concurrent steps of a turn concern different groups, because
  * only one job of a group is leased or due.
  */
-export function partition(ctx: QueueContext, settings: Settings): Handlers<PartitionMessages> {
-  const { attempts, backoff, maxStalls, keepIdsMs, maxPartitionJobs, maxPartitionBytes } = settings
+export function partition(ctx: QueueContext, local: Settings, lists: SuspectLists): Handlers<PartitionMessages> {
   const state = ctx.state<State>({
     counts: { blocked: 0, delayed: 0, ready: 0, dead: 0, completed: 0 },
     ...{ bytes: 0, lastNumber: 0, priority: NO_JOB, wakeMs: Number.POSITIVE_INFINITY },
-    ...{ holders: [], next: [NO_JOB, 0], completed: 0, failures: 0 },
+    ...{ holders: [], next: [NO_JOB, 0], completed: 0, failures: 0, options: null, suspects: [] },
   })
+  lists.add(suspects)
+  ctx.onStop(() => void lists.delete(suspects))
   const jobs = new JobStore(ctx, state)
   /** The leased jobs by token, so that their end needs no read. A failed turn restarts the entity, and so empties this cache. */
   let leasedJobs = new Map<number, StoredJob>()
@@ -71,6 +97,8 @@ export function partition(ctx: QueueContext, settings: Settings): Handlers<Parti
       const [added] = await add([job]).finally(announce)
       return typeof added === 'object' ? ctx.replyError(new JobQueueFullError(added)) : undefined
     },
+    declare,
+    adopt,
     exchange,
     wake: () => wake().finally(announce),
     retry: (name) => retry(keyOf(name)).finally(announce),
@@ -87,6 +115,32 @@ export function partition(ctx: QueueContext, settings: Settings): Handlers<Parti
       })),
     ),
     status: query(status),
+  }
+
+  function settings(): Settings {
+    return state.options?.settings ?? local
+  }
+
+  function declare(own: Settings): readonly [StoredOptions, Settings | null] {
+    const { options } = state
+    if (options !== null && differencesOf(own, options.settings).length === 0) return [options, null]
+    state.options = { version: (options?.version ?? 0) + 1, settings: own }
+    return [state.options, options?.settings ?? null]
+  }
+
+  function adopt(options: StoredOptions): void {
+    if (options.version > (state.options?.version ?? 0)) state.options = options
+  }
+
+  function suspects(): readonly SuspectView[] {
+    const leased = new Set(state.holders.flatMap(({ leases }) => leases.map(([, key]) => key)))
+    return state.suspects
+      .filter(({ atMs }) => atMs > ctx.clock.wall() - REPORTED_MS)
+      .map(({ key, name, crashes }) => ({ name, crashes, isRunning: leased.has(key) }))
+  }
+
+  function clearSuspect(job: StoredJob): void {
+    if (job.stalls > 0) state.suspects = state.suspects.filter(({ key }) => key !== keyOf(job))
   }
 
   function activeJobs(): number {
@@ -108,11 +162,12 @@ export function partition(ctx: QueueContext, settings: Settings): Handlers<Parti
         job.group !== null && jobs.firstOf(job.group).then((first) => first && groups.add(job.group)),
       ]),
     )
+    const { name, maxPartitionJobs, maxPartitionBytes } = settings()
     return added.map((job) => {
       const { blocked, delayed, ready, dead } = state.counts
       if (keys.has(keyOf(job))) return 'duplicate'
       if (blocked + delayed + ready + dead >= maxPartitionJobs || state.bytes + job.payload.length > maxPartitionBytes)
-        return { name: settings.name, maxPartitionJobs, maxPartitionBytes }
+        return { name, maxPartitionJobs, maxPartitionBytes }
       jobs.add(job, job.group !== null && groups.has(job.group))
       keys.add(keyOf(job))
       groups.add(job.group)
@@ -120,8 +175,15 @@ export function partition(ctx: QueueContext, settings: Settings): Handlers<Parti
     })
   }
 
-  async function exchange({ worker, leaseMs, outcomes, held, wanted, priority }: Exchange): Promise<Exchanged> {
-    const holder = state.holders.find((one) => one.worker === worker) ?? { worker, leaseMs, untilMs: 0, leases: [] }
+  async function exchange(request: Exchange): Promise<Exchanged> {
+    const { worker, leaseMs, outcomes, held, wanted, priority, trial, version = Number.POSITIVE_INFINITY } = request
+    if (request.options !== undefined) adopt(request.options)
+    const holder: Holder = state.holders.find((one) => one.worker === worker) ?? {
+      worker,
+      leaseMs,
+      untilMs: 0,
+      leases: [],
+    }
     const lost = new Set(held)
     const ended = holder.leases.filter(([token]) => !lost.delete(token))
     await end(holder, ended, outcomes)
@@ -129,17 +191,24 @@ export function partition(ctx: QueueContext, settings: Settings): Handlers<Parti
     const taken = count > 0 && state.priority !== NO_JOB ? await jobs.take(count, priority) : []
     if (holder.leases.length === 0 && taken.length > 0) state.holders.push(holder)
     const leased = await Promise.all(taken.map((job) => lease(job, holder)))
+    const suspected = leased.filter(({ isSuspect }) => isSuspect).map(({ token }) => token)
+    holder.trial = trial && [trial[0], [...trial[1], ...suspected]]
     holder.untilMs = ctx.clock.wall() + leaseMs
     if (holder.leases.length > 0) jobs.wakeAt(holder.untilMs)
     announce()
-    return { jobs: leased, lost: [...lost], priority: state.next[0] }
+    const { options } = state
+    const answer = { jobs: leased, lost: [...lost], priority: state.next[0] }
+    return options !== null && options.version > version ? { ...answer, options } : answer
   }
 
   async function lease(job: StoredJob, holder: Holder): Promise<LeasedJob> {
     const token = ++state.lastNumber
     leasedJobs.set(token, job)
     holder.leases.push([token, keyOf(job)])
-    return { token, id: job.id, group: job.group, attempt: job.failures + 1, payload: await jobs.payloadOf(job) }
+    const { id, group, failures, stalls, alone } = job
+    const leased = { token, id, group, attempt: failures + 1, payload: await jobs.payloadOf(job) }
+    if (stalls === 0) return leased
+    return { ...leased, stalls, isSuspect: isSuspect({ count: stalls, alone }, settings().maxStalls) }
   }
 
   /** Ends leases. A job without an outcome has not started, and returns to its position. */
@@ -153,17 +222,17 @@ export function partition(ctx: QueueContext, settings: Settings): Handlers<Parti
       leasedJobs.delete(token)
       const outcome = byToken.get(token)
       if (outcome === undefined) return jobs.offer(job)
-      return outcome[1] === 'completed'
-        ? complete(job)
-        : outcome[1] === 'failed'
-          ? fail(job, outcome[2])
-          : stall(job, holder.leaseMs)
+      clearSuspect(job)
+      if (outcome[1] === 'completed') return complete(job)
+      if (outcome[1] === 'failed') return fail(job, outcome[2])
+      return stall(job, holder.trial === undefined || holder.trial[0] === token)
     })
     await Promise.all(endings)
     leasedJobs = renewed(leasedJobs)
   }
 
   function complete(job: StoredJob): Promise<void> {
+    const { keepIdsMs } = settings()
     state.completed++
     if (!job.isNamed || keepIdsMs === 0) jobs.delete(job)
     else jobs.move(job, 'completed', Math.ceil((ctx.clock.wall() + keepIdsMs) / EXPIRY_MS) * EXPIRY_MS)
@@ -171,17 +240,26 @@ export function partition(ctx: QueueContext, settings: Settings): Handlers<Parti
   }
 
   function fail(job: StoredJob, error: string): Promise<void> {
+    const { attempts, backoff } = settings()
+    job.alone = 0
     const delayMs = backoffMs(backoff, job.failures)
     return requeue(job, error, ++job.failures < attempts ? delayMs : null)
   }
 
-  /** A stall is no failed attempt, because the job is rarely its cause. The limit ends a job that does crash each worker. */
-  function stall(job: StoredJob, leaseMs: number): Promise<void> {
-    const times = ++job.stalls === 1 ? 'once' : `${job.stalls} times`
+  /** A stall is no failed attempt, because the job is rarely its cause. It counts as a crash. */
+  function stall(job: StoredJob, wasAlone: boolean): Promise<void> {
+    const crashes = crashed({ count: job.stalls, alone: job.alone }, wasAlone)
+    const { count, alone } = crashes
+    job.stalls = count
+    job.alone = alone
+    const times = count === 1 ? 'once' : `${count} times`
     const error = `the job has stalled ${times}: its worker crashed, was cut off, or was blocked for longer than leaseMs`
-    // The jobs of a worker stall together. Without a random delay they would follow the one that crashes it to the dead letters.
-    const delayMs = job.stalls === 1 ? 0 : ctx.random.below(Math.ceil(leaseMs))
-    return requeue(job, error, job.stalls <= maxStalls ? delayMs : null)
+    if (isPoison(crashes, settings().maxStalls)) return requeue(job, error, null)
+    if (count >= SUSPECT_CRASHES) {
+      const suspect = { key: keyOf(job), name: titleOf(job, local.name), crashes: count, atMs: ctx.clock.wall() }
+      state.suspects = [suspect, ...state.suspects].sort((a, b) => b.crashes - a.crashes).slice(0, KEPT_SUSPECTS)
+    }
+    return requeue(job, error, holdMs(count))
   }
 
   /** @param delayMs null makes the job a dead letter, and 0 returns it to its position */
@@ -210,7 +288,8 @@ export function partition(ctx: QueueContext, settings: Settings): Handlers<Parti
     const silent = state.holders.find(({ untilMs }) => untilMs <= nowMs)
     if (silent !== undefined) {
       const expired = silent.leases.slice(0, BATCH_JOBS)
-      const stalls = expired.map(([token]): Outcome => [token, 'stalled'])
+      const started = expired.filter(([token]) => silent.trial?.[1].includes(token) !== true)
+      const stalls = started.map(([token]): Outcome => [token, 'stalled'])
       await end(silent, expired, stalls)
     }
     for (const job of await jobs.due(BATCH_JOBS))
@@ -228,7 +307,7 @@ export function partition(ctx: QueueContext, settings: Settings): Handlers<Parti
     const job = await jobs.get(key)
     if (job?.phase !== 'dead') return false
     const isBlocked = job.group !== null && (await jobs.firstOf(job.group)) !== undefined
-    jobs.admit({ ...job, failures: 0, stalls: 0 }, 0, isBlocked)
+    jobs.admit({ ...job, failures: 0, stalls: 0, alone: 0 }, 0, isBlocked)
     return true
   }
 
@@ -236,6 +315,7 @@ export function partition(ctx: QueueContext, settings: Settings): Handlers<Parti
     const job = await jobs.get(key)
     if (job === undefined || state.holders.some(({ leases }) => leases.some((one) => one[1] === key))) return false
     if (job.phase === 'ready') jobs.withdraw(job)
+    clearSuspect(job)
     jobs.delete(job)
     await jobs.leaveGroup(job)
     return true

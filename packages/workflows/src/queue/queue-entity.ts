@@ -11,25 +11,25 @@ import {
   type Settings,
   type StoredSchedule,
 } from './messages.ts'
-import { partition } from './partition.ts'
+import { partition, type SuspectLists } from './partition.ts'
 
 /** The limiter counts starts in this many steps per window, which costs at most 1 % of the rate. */
 const STEPS = 100
 
 /** The entity type of a queue: its partitions, its rate limiter, and one entity for each schedule. */
-export function queueEntity(settings: Settings): Entity<QueueMessages> {
+export function queueEntity(settings: Settings, suspects: SuspectLists): Entity<QueueMessages> {
   const Queue = protocol<QueueMessages>(`queue-${settings.name}`)
   return entity(Queue, (ctx) => {
     const role = ctx.key === LIMITER_KEY ? limiter : ctx.key.startsWith(SCHEDULE_PREFIX) ? schedule : partition
-    return role(ctx, settings) as Handlers<QueueMessages>
+    return role(ctx, settings, suspects) as Handlers<QueueMessages>
   })
 }
 
 /** A sliding window. It gives each start the earliest free time. */
-function limiter(ctx: QueueContext, { rateLimit }: Settings): Partial<Handlers<QueueMessages>> {
+function limiter(ctx: QueueContext, settings: Settings): Partial<Handlers<QueueMessages>> {
   // In the order of time. Each start counts as if it were at the end of its step.
   const state = ctx.state({ lastMs: 0, steps: [] as { endMs: number; starts: number }[] })
-  const reserve = (nowMs: number): number => {
+  const reserve = (nowMs: number, rateLimit: Settings['rateLimit']): number => {
     // A rolling update may add or remove the limit.
     if (rateLimit === null) return 0
     const { max, perMs } = rateLimit
@@ -54,7 +54,9 @@ function limiter(ctx: QueueContext, { rateLimit }: Settings): Partial<Handlers<Q
     else state.steps.push({ endMs: startMs + perMs / STEPS, starts: 1 })
     return startMs - nowMs
   }
-  return { reserve: (starts) => Array.from({ length: starts }, () => reserve(ctx.clock.wall())) }
+  const reserveWithin: QueueMessages['reserveWithin'] = ([starts, rateLimit]) =>
+    Array.from({ length: starts }, () => reserve(ctx.clock.wall(), rateLimit))
+  return { reserveWithin, reserve: (starts) => reserveWithin([starts, settings.rateLimit]) }
 }
 
 function schedule(ctx: QueueContext, { name }: Settings): Partial<Handlers<QueueMessages>> {

@@ -29,10 +29,16 @@ import {
   type Settings,
   type StoredSchedule,
 } from './messages.ts'
+import type { SuspectLists } from './partition.ts'
 import { queueEntity } from './queue-entity.ts'
+import { SharedOptions } from './shared-options.ts'
 import { type LocalQueue, type WorkContext, Worker, type WorkOptions } from './worker.ts'
 
-/** Use the same options on all nodes, except `disk` and `runsEntities`. `shards` defaults to 8, one for each partition. */
+/**
+ * The queue stores its own options: those of the process that last passed any apply everywhere, and a difference is logged.
+ *
+ * Use the same options of `entities` on all nodes, except `disk` and `runsEntities`. `shards` defaults to 8, one for each partition.
+ */
 export interface QueueOptions extends Omit<EntitiesOptions, 'name'> {
   /** A job becomes a dead letter after this many failed attempts. Default 3. */
   readonly attempts?: number | undefined
@@ -139,7 +145,12 @@ export function queue<T>(system: ActorSystem, name: string, options: QueueOption
     requireOptions('rateLimit of queue', rateLimit, { max: is.integer(1), perMs: is.number(1, MAX_DELAY_MS) })
   const limits = { maxStalls, keepIdsMs, rateLimit, maxPartitionJobs, maxPartitionBytes }
   const settings: Settings = { name, attempts, backoff, ...limits }
-  return new Queue(system, settings, entities(system, queueEntity(settings), { ...storage, shards }))
+  const suspects: SuspectLists = new Set()
+  const partitions = entities(system, queueEntity(settings, suspects), { ...storage, shards })
+  const shared = new SharedOptions(system, settings, partitions)
+  if (Object.keys(OWN_OPTIONS).some((option) => options[option as keyof QueueOptions] !== undefined))
+    void shared.declare()
+  return new Queue(system, shared, partitions, suspects)
 }
 
 /** A job queue of a cluster. Its asynchronous methods reject with an `AskError` if a partition is unreachable. */
@@ -152,12 +163,15 @@ export class Queue<T> {
   #lastId = 0
 
   /** @internal */
-  constructor(system: ActorSystem, settings: Settings, entities: Entities<QueueMessages>) {
-    const { name } = settings
+  constructor(system: ActorSystem, options: SharedOptions, entities: Entities<QueueMessages>, suspects: SuspectLists) {
+    const { name } = options.settings
     const workers = new Set<Worker>()
     const attempts = { completed: 0, failed: 0, sumMs: 0 }
     this.name = name
-    this.#local = { system, settings, entities, workers, attempts }
+    this.#local = { system, name, options, entities, workers, attempts }
+    options.onChange = () => {
+      for (const worker of workers) worker.shareOptions()
+    }
     const gate = Promise.resolve()
     this.#lanes = PARTITION_KEYS.map((key) => ({ ref: entities.get(key), open: null, gate, bytes: 0 }))
     // Processes that add only a few jobs must not all fill the first partition.
@@ -168,7 +182,11 @@ export class Queue<T> {
     system.extension(statusParts).add({
       kind: 'queue',
       name,
-      read: () => ({ workers: workers.size, attempts: { ...attempts } }),
+      read: () => ({
+        workers: workers.size,
+        attempts: { ...attempts },
+        suspects: [...suspects].flatMap((list) => list()),
+      }),
       inspect: async ({ show }, timeoutMs) =>
         show === 'causes'
           ? (await Promise.all(this.#lanes.map(({ ref }) => ref.ask('causes', undefined, { timeoutMs })))).flat()

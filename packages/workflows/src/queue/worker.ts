@@ -13,15 +13,17 @@ import {
   PARTITION_KEYS,
   type QueueMessages,
   RESERVED_MS,
-  type Settings,
+  titleOf,
 } from './messages.ts'
+import { Restarts } from './restarts.ts'
+import type { SharedOptions } from './shared-options.ts'
 
 export interface WorkOptions {
   /** The maximum number of jobs that this worker runs concurrently. Default 1. */
   readonly concurrency?: number | undefined
   /** An attempt fails after this time, and its `signal` aborts. Default 10 minutes. */
   readonly timeoutMs?: number | undefined
-  /** If the worker is silent for this time, its jobs go to other workers. It renews its leases itself. Default 30,000. */
+  /** If the worker is silent for longer, its jobs go to other workers. It renews its leases itself. Default 30,000. */
   readonly leaseMs?: number | undefined
   /** `system.stop` waits this long for the running jobs. It then aborts them, and returns them to the queue. Default 25,000. */
   readonly stopTimeoutMs?: number | undefined
@@ -38,7 +40,8 @@ export interface WorkContext extends JobName {
 /** The parts of a queue that its workers on this node share. */
 export interface LocalQueue {
   readonly system: ActorSystem
-  readonly settings: Settings
+  readonly name: string
+  readonly options: SharedOptions
   readonly entities: Entities<QueueMessages>
   /** The workers of this node that have not stopped. */
   readonly workers: Set<Worker>
@@ -63,6 +66,9 @@ class Link {
   /** By token. */
   runs: Map<number, Run> = new Map()
   readonly outcomes: Outcome[] = []
+  readonly restarts: Restarts
+  /** The version of the options that the partition is known to have. */
+  version = 0
   /** The priority of the partition's next job. Until the first answer, it keeps the worker from taking less urgent jobs elsewhere. */
   priority: number = Number.NEGATIVE_INFINITY
   /** The most urgent priority that was announced during the current exchange, whose answer may be older. */
@@ -81,12 +87,22 @@ class Link {
   renewal: Cancellable | null = null
   following: { unsubscribe(): void } | null = null
 
-  constructor(ref: EntityRef<QueueMessages>) {
+  constructor(system: ActorSystem, ref: EntityRef<QueueMessages>, dispatch: () => void) {
     this.ref = ref
+    this.restarts = new Restarts(system, () => {
+      this.isDue = true
+      dispatch()
+    })
   }
 }
 
 const RETRY_MS = 500
+/**
+ * The interval of renewals, and the term of a lease, as fractions of `leaseMs`. A silence of `leaseMs` may begin just before a
+ * renewal, and the worker then needs time to reach the partition again.
+ */
+const RENEWAL = 0.1
+const TERM = 1.2
 /** A node that stops waits this long for the partitions to save its last outcomes. */
 const SAVE_MS = 4_000
 const MAX_ERROR_LENGTH = 1_000
@@ -100,7 +116,8 @@ export class Worker {
   readonly #handler: Handler
   readonly #concurrency: number
   readonly #timeoutMs: number
-  readonly #leaseMs: number
+  readonly #termMs: number
+  readonly #renewalMs: number
   /** The link that has waited longest for slots is first. */
   readonly #links: Set<Link>
   /** The runs whose handler has not been called. They wait for the rate limit, if there is one. */
@@ -126,8 +143,8 @@ export class Worker {
       stopTimeoutMs: is.number(0, Number.POSITIVE_INFINITY),
     })
     // Kubernetes kills a process 30 s after SIGTERM by default.
-    const { stopTimeoutMs = 25_000 } = options
-    const task = `worker of queue "${queue.settings.name}"`
+    const { stopTimeoutMs = 25_000, leaseMs = 30_000 } = options
+    const task = `worker of queue "${queue.name}"`
     const limit = { timeoutMs: stopTimeoutMs + SAVE_MS + RETRY_MS }
     this.#removeStopTask = queue.system.onStop('before-stop', task, () => this.#shutDown(stopTimeoutMs), limit)
     this.#queue = queue
@@ -135,8 +152,11 @@ export class Worker {
     this.#handler = handler
     this.#concurrency = options.concurrency ?? 1
     this.#timeoutMs = options.timeoutMs ?? 600_000
-    this.#leaseMs = options.leaseMs ?? 30_000
-    this.#links = new Set(PARTITION_KEYS.map((key) => new Link(queue.entities.get(key))))
+    this.#termMs = Math.round(TERM * leaseMs)
+    this.#renewalMs = Math.round(RENEWAL * leaseMs)
+    this.#links = new Set(
+      PARTITION_KEYS.map((key) => new Link(queue.system, queue.entities.get(key), () => this.#dispatchSoon())),
+    )
     for (const link of this.#links) this.#follow(link)
     queue.workers.add(this)
     this.#dispatchSoon()
@@ -180,6 +200,13 @@ export class Worker {
     for (const link of this.#links) this.#expire(link, 'its node has stopped')
   }
 
+  /** Sends changed options to the partitions that may lack them. @internal */
+  shareOptions(): void {
+    const version = this.#queue.options.stored?.version ?? 0
+    for (const link of this.#links) link.isDue ||= link.version < version
+    this.#dispatchSoon()
+  }
+
   #follow(link: Link): void {
     if (this.#stopping !== null) return
     link.following = link.ref.follow('next').subscribe({
@@ -193,8 +220,8 @@ export class Worker {
   }
 
   #retry(what: string, error: unknown, next: () => void): void {
-    const { system, settings, workers } = this.#queue
-    if (workers.has(this)) warnLimited(system, `a worker of queue "${settings.name}" cannot ${what}; retrying`, error)
+    const { system, name, workers } = this.#queue
+    if (workers.has(this)) warnLimited(system, `a worker of queue "${name}" cannot ${what}; retrying`, error)
     system.after(RETRY_MS, next)
   }
 
@@ -212,11 +239,11 @@ export class Worker {
   #dispatch(): void {
     const links = [...this.#links]
     if (this.#stopping !== null && links.every(({ expiry }) => expiry === null)) {
-      const { system, settings, workers } = this.#queue
+      const { system, name, workers } = this.#queue
       const unsaved = links.reduce((sum, { outcomes }) => sum + outcomes.length, 0)
       if (workers.delete(this) && unsaved > 0)
         system.log.warn(
-          `a worker of queue "${settings.name}" has stopped with ${unsaved} unsaved outcomes; those jobs may run again`,
+          `a worker of queue "${name}" has stopped with ${unsaved} unsaved outcomes; those jobs may run again`,
         )
       this.#removeStopTask()
       this.#onDrained?.()
@@ -241,7 +268,7 @@ export class Worker {
 
   #freeSlots(): number {
     if (this.#stopping !== null || this.#pause !== null) return 0
-    const { rateLimit } = this.#queue.settings
+    const { rateLimit } = this.#queue.options.settings
     let free = this.#concurrency
     for (const { runs } of this.#links) free -= runs.size
     if (rateLimit !== null)
@@ -250,8 +277,11 @@ export class Worker {
   }
 
   async #exchange(link: Link, wanted: number, priority: number): Promise<void> {
-    const { system } = this.#queue
-    const leaseMs = this.#leaseMs
+    const { system, options } = this.#queue
+    const leaseMs = this.#termMs
+    const { stored } = options
+    const version = stored?.version ?? 0
+    const { trial, saved } = link.restarts.report()
     const outcomes = link.outcomes.slice(0, BATCH_JOBS)
     const held = [...link.runs.keys(), ...link.outcomes.slice(BATCH_JOBS).map(([token]) => token)]
     // The partition counts from a later moment, so the worker gives a job up before another worker can get it.
@@ -267,11 +297,15 @@ export class Worker {
       link.isBusy = false
       this.#dispatchSoon()
     }
-    await link.ref.ask('exchange', { worker: this.#id, leaseMs, outcomes, held, wanted, priority }).then(
+    const request = { worker: this.#id, leaseMs, outcomes, held, wanted, priority, trial, version }
+    await link.ref.ask('exchange', link.version < version ? { ...request, options: stored! } : request).then(
       (answer) => {
+        link.version = answer.options?.version ?? version
+        if (answer.options !== undefined) options.learn(answer.options)
         link.outcomes.splice(0, outcomes.length)
         if (wanted > 0) link.hasBacklog = answer.priority !== NO_JOB
         this.#receive(link, answer, held.length, untilMs)
+        saved()
         resume()
       },
       (error) => {
@@ -285,7 +319,7 @@ export class Worker {
   }
 
   #receive(link: Link, { jobs, lost, priority }: Exchanged, held: number, untilMs: number): void {
-    const { system, settings } = this.#queue
+    const { system } = this.#queue
     const leftMs = untilMs - system.clock.now()
     link.expiry?.cancel()
     link.renewal?.cancel()
@@ -293,7 +327,7 @@ export class Worker {
     for (const token of lost) this.#abort(link.runs.get(token), 'its lease has expired')
     if (held + jobs.length === 0) return
     link.expiry = system.after(leftMs, () => this.#expire(link))
-    link.renewal = system.after(leftMs - (2 / 3) * this.#leaseMs, () => {
+    link.renewal = system.after(leftMs - this.#termMs + this.#renewalMs, () => {
       link.isDue = true
       this.#dispatchSoon()
     })
@@ -304,14 +338,26 @@ export class Worker {
       link.runs.set(run.job.token, run)
       this.#unstarted.add(run)
     }
-    if (settings.rateLimit !== null && this.#stopping === null) this.#reserve(runs)
-    else for (const run of runs) void this.#run(run)
+    const isFresh = ({ job }: Run): boolean => job.stalls === undefined || this.#stopping !== null
+    for (const run of runs) if (!isFresh(run)) link.restarts.enter(run.job, () => this.#start([run]))
+    this.#start(runs.filter(isFresh))
+  }
+
+  #start(runs: readonly Run[]): void {
+    if (this.#queue.options.settings.rateLimit !== null && this.#stopping === null) this.#reserve(runs)
+    else for (const run of runs) if (this.#unstarted.has(run)) void this.#run(run)
   }
 
   #reserve(runs: readonly Run[]): void {
     const waiting = runs.filter((run) => this.#unstarted.has(run))
     if (waiting.length === 0) return
-    const reserved = this.#queue.entities.get(LIMITER_KEY).ask('reserve', waiting.length)
+    const { entities, options } = this.#queue
+    const limiter = entities.get(LIMITER_KEY)
+    // A cluster of older nodes stores no options, and knows only `reserve`.
+    const reserved =
+      options.stored === null
+        ? limiter.ask('reserve', waiting.length)
+        : limiter.ask('reserveWithin', [waiting.length, options.settings.rateLimit])
     reserved.then(
       (delays) => {
         for (const [i, run] of waiting.entries()) if (this.#unstarted.has(run)) this.#startAfter(run, delays[i]!)
@@ -334,7 +380,7 @@ export class Worker {
   }
 
   async #run(run: Run): Promise<void> {
-    const { system, settings, attempts } = this.#queue
+    const { system, name, attempts } = this.#queue
     const { link, job, abort } = run
     const { token, id, group, attempt } = job
     const sinceMs = system.clock.now()
@@ -355,12 +401,13 @@ export class Worker {
     run.timer?.cancel()
     // An attempt whose lease has ended has already counted as a stall.
     if (!link.runs.delete(token)) return
+    link.restarts.leave(token)
     attempts[error === null ? 'completed' : 'failed']++
     attempts.sumMs += system.clock.now() - sinceMs
     if (error === null) link.outcomes.push([token, 'completed'])
     else {
       link.outcomes.push([token, 'failed', textsOf(error).message.slice(0, MAX_ERROR_LENGTH)])
-      warnLimited(system, `attempt ${attempt} of ${this.#nameOf(job)} failed`, error, settings.name)
+      warnLimited(system, `attempt ${attempt} of ${titleOf(job, name)} failed`, error, name)
     }
     this.#dispatchSoon()
   }
@@ -375,21 +422,18 @@ export class Worker {
   /** @param isStalled whether the lease has ended. The worker reports that, because the partition may not have noticed it yet */
   #abort(run: Run | undefined, why: string, isStalled = true): void {
     if (run === undefined) return
-    const line = `${this.#nameOf(run.job)} is aborted: ${why}`
+    const line = `${titleOf(run.job, this.#queue.name)} is aborted: ${why}`
     if (isStalled && !this.#unstarted.has(run)) run.link.outcomes.push([run.job.token, 'stalled'])
     this.#putBack(run)
     warnLimited(this.#queue.system, line, undefined, why)
     run.abort.abort(new DOMException(line, 'AbortError'))
   }
 
-  #nameOf({ id, group }: JobName): string {
-    return `job "${id}"${group === null ? '' : ` in group "${group}"`} of queue "${this.#queue.settings.name}"`
-  }
-
   /** The next exchange returns the job to its partition. */
   #putBack(run: Run): void {
     run.timer?.cancel()
     run.link.runs.delete(run.job.token)
+    run.link.restarts.leave(run.job.token)
     run.link.isDue = true
     this.#unstarted.delete(run)
     this.#dispatchSoon()

@@ -1,5 +1,15 @@
-import type { ActorSystem, Random } from '@troupe/core'
-import { onAbort, toError, warnLimited, withSignal } from '@troupe/core/internal'
+import type { ActorSystem } from '@troupe/core'
+import {
+  isPoison,
+  onAbort,
+  poisonError,
+  RESUMED,
+  type Resumable,
+  toError,
+  toleratedBy,
+  warnLimited,
+  withSignal,
+} from '@troupe/core/internal'
 import type { JobContext } from '@troupe/data'
 import { backoffMs } from '../options.ts'
 import { type RunError, thrownError } from './errors.ts'
@@ -8,9 +18,6 @@ import type { StepContext, StepOptions } from './workflow.ts'
 
 export const ATTEMPTS = 5
 const TIMEOUT_MS = 10 * 60_000
-/** A step that is interrupted more often may be the cause of the crashes. */
-const PROMPT_RESTARTS = 3
-const RESTART_BACKOFF = { minMs: 1_000, maxMs: 600_000 } as const
 
 /** The end of an attempt. `retryMs` is the delay before the next one; null if there is none. */
 export type Attempted = { readonly value: Uint8Array } | { readonly error: RunError; readonly retryMs: number | null }
@@ -50,7 +57,7 @@ export async function attempt(
       Promise.resolve(work(step)).then(resolve, reject)
     })
   } catch (thrown) {
-    const subject = `${kind === 'undo' ? 'the undo of ' : ''}step "${name}"`
+    const subject = subjectOf(kind, name)
     const error = thrownError(thrown, `${subject} failed in attempt ${failures + 1}: `, name)
     if (abort.signal.reason?.name !== 'AbortError' && !job.signal.aborted)
       warnLimited(system, `${run}: ${error.message}`, toError(thrown), subject)
@@ -72,19 +79,24 @@ export async function attempt(
   }
 }
 
-/** Delays a step that keeps being interrupted. The delay is random, so that the other steps of a crashing node end without it. */
-export async function delayRestart(system: ActorSystem, run: string, entry: Entry, random: Random): Promise<void> {
-  const { name, restarts = 0 } = entry
-  if (restarts <= PROMPT_RESTARTS) return
-  const delayMs = random.below(backoffMs(RESTART_BACKOFF, restarts - PROMPT_RESTARTS))
-  const line = `${run}: step "${name}" was interrupted ${restarts} times in a row, and starts again in ${delayMs} ms`
-  warnLimited(
-    system,
-    `${line}; if it crashes its process, fix the code or cancel the run`,
-    undefined,
-    `restarts of ${name}`,
-  )
-  await new Promise<void>((resolve) => system.after(delayMs, resolve))
+/** Names a step that a crash has interrupted. @returns its failure if it keeps crashing its process; null if it may run again */
+export async function poisoned(
+  system: ActorSystem,
+  run: string,
+  { kind, name, failures }: Entry,
+  { attempts = ATTEMPTS }: StepOptions<never>,
+  job: JobContext & Resumable,
+): Promise<Attempted | null> {
+  const crashes = await job[RESUMED]?.(subjectOf(kind, name))
+  // An undo is never given up, so it stays held back.
+  if (crashes === undefined || kind === 'undo' || !isPoison(crashes, toleratedBy(attempts - failures))) return null
+  const error = thrownError(new Error(poisonError(crashes)), `step "${name}" is given up: `, name)
+  system.log.warn(`${run}: ${error.message}`)
+  return { error, retryMs: null }
+}
+
+function subjectOf(kind: Entry['kind'], name: string): string {
+  return `${kind === 'undo' ? 'the undo of ' : ''}step "${name}"`
 }
 
 /** A result that cannot be saved is never retried: another attempt would repeat the effect, and fail in the same way. */

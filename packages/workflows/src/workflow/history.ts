@@ -44,8 +44,6 @@ export type Entry = { -readonly [K in Exclude<keyof HistoryEntry, 'value'>]: His
   signal: number | null
   /** `parked`: a step has no job, because the code has not called it. `stopping`: the code does not get the result. */
   phase: 'parked' | 'stopping' | null
-  /** How often the run was loaded since the last attempt of this step ended. */
-  restarts: number | undefined
 }
 
 /** The effect of the latest retry on the history. It is part of the run's state, because one turn cannot change all rows. */
@@ -56,7 +54,7 @@ export interface Rewind {
   readonly obsolete: number[]
 }
 
-/** A row is an array of these fields, because their names would double its size. Add new fields only at the end. */
+/** A row is an array of these fields, because their names would double its size. Add new fields only at the end, after an unused one that older rows have. */
 const FIELDS = [
   'number',
   'kind',
@@ -75,7 +73,6 @@ const FIELDS = [
   'isLate',
   'signal',
   'phase',
-  'restarts',
 ] satisfies (keyof Entry)[]
 
 /** @throws {NotSerializableError | WorkflowError} */
@@ -184,7 +181,6 @@ export class History {
       isLate: false,
       signal: null,
       phase: null,
-      restarts: undefined,
     }
     this.#index(Object.assign(entry, fields))
     this.#save(entry)
@@ -244,7 +240,7 @@ export class History {
 
   timeline(): HistoryEntry[] {
     return [...this.entries.values()].map(
-      ({ number, order, after, hasUndo, isLate, signal, phase, restarts, value, ...shown }) => ({
+      ({ number, order, after, hasUndo, isLate, signal, phase, value, ...shown }) => ({
         ...shown,
         value: decode(value),
       }),

@@ -1,7 +1,7 @@
 import { type Deferred, extension, type Handlers, hash32, protocol } from '@troupe/core'
-import { type WorkflowsView, warnLimited } from '@troupe/core/internal'
+import { RESUMED, type WorkflowsView, warnLimited } from '@troupe/core/internal'
 import { type Entity, type EntityContext, type EntityRef, entity, type JobContext, job, query } from '@troupe/data'
-import { ATTEMPTS, type Attempted, attempt, delayRestart, unsaved } from './attempt.ts'
+import { ATTEMPTS, type Attempted, attempt, poisoned, unsaved } from './attempt.ts'
 import { type RunError, runError, thrownError, WorkflowError } from './errors.ts'
 import { type Entry, History } from './history.ts'
 import { infoOf, type Outcome, POLL_MS, type RunMessages, type RunState } from './messages.ts'
@@ -400,6 +400,8 @@ class Run {
 
   async #attempt(number: number, job: JobContext): Promise<(() => unknown) | undefined> {
     if (this.#callOf(number) === undefined) await this.#resume(number, job)
+    const failure = RESUMED in job ? await this.#poisoned(number, job) : null
+    if (failure !== null) return () => this.#turn(({ entries }) => this.#attempted(entries.get(number)!, failure))
     const call = this.#callOf(number)
     if (call === undefined) return undefined
     const history = this.#history
@@ -415,19 +417,29 @@ class Run {
 
   /** Replays the run, because only the code can provide the function of a step. */
   async #resume(number: number, job: JobContext): Promise<void> {
-    const entry = await job.commit(async () => {
+    await job.commit(async () => {
       await this.#turn()
       const entry = this.#loaded?.entries.get(number)
-      if (entry?.status !== 'running') return
-      if (this.#callOf(number) !== undefined) {
-        this.#history.update(entry, { restarts: (entry.restarts ?? 0) + 1 })
-        return entry
-      }
+      if (entry?.status !== 'running' || this.#callOf(number) !== undefined) return
       this.#history.update(entry, { phase: 'parked' })
-      return void this.#ctx.cancel('$attempt', String(number))
+      this.#ctx.cancel('$attempt', String(number))
     })
-    if (entry !== undefined) await delayRestart(this.#host.system, this.#label, entry, this.#ctx.random)
     job.signal.throwIfAborted()
+  }
+
+  /** @returns the failure of a step that keeps crashing its process */
+  async #poisoned(number: number, job: JobContext): Promise<Attempted | null> {
+    const call = this.#callOf(number)
+    if (call === undefined) return null
+    const failure = await poisoned(
+      this.#host.system,
+      this.#label,
+      this.#history.entries.get(number)!,
+      call.options,
+      job,
+    )
+    job.signal.throwIfAborted()
+    return failure
   }
 
   #attempted(entry: Entry, attempted: Attempted): void {
@@ -441,7 +453,7 @@ class Run {
       return void this.#end(entry, 'completed', attempted)
     }
     counts.failedAttempts++
-    const changes = { failures: entry.failures + 1, error: attempted.error, restarts: undefined }
+    const changes = { failures: entry.failures + 1, error: attempted.error }
     if (attempted.retryMs === null) return void this.#end(entry, 'failed', changes)
     this.#history.update(entry, changes)
     this.#ctx.alarm('$attempt', { afterMs: attempted.retryMs, id: String(number) }, number)

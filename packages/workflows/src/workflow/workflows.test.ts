@@ -907,32 +907,6 @@ test('a run whose result cannot be saved is named in the log', async (t) => {
   t.regex(stage.log.join('\n'), /^run "r" of flow: step "s" cannot be saved: its result has \d+ bytes/)
 })
 
-slowTest('a step that crashes its node each time is named in the log, and leaves time for other runs', async (t) => {
-  let isCrashing = false
-  const stage = await begun(async (ctx) => {
-    if (ctx.key !== 'r') return ctx.step('slow', () => stage.world.sleep(5_000))
-    return ctx.step('poison', () => {
-      isCrashing = true
-      return never()
-    })
-  })
-  await stage.during(stage.runs.start('other', null))
-  let crashes = 0
-  for (let second = 0; second < 120; second++) {
-    await stage.world.advance(1_000)
-    if (!isCrashing) continue
-    isCrashing = false
-    crashes++
-    await stage.deploy()
-  }
-
-  t.true(crashes > 3 && crashes < 20, `${crashes} crashes`)
-  t.is((await stage.during(stage.runs.get('other').status()))?.status, 'completed')
-  t.true(
-    stage.log.some((line) => /^run "r" of flow: step "poison" was interrupted 4 times .* cancel the run/.test(line)),
-  )
-})
-
 test('a copy of the context of a step or an undo has its signal', async (t) => {
   const copies: StepContext[] = []
   const copy = (step: StepContext) => void copies.push({ ...step })

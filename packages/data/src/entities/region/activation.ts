@@ -16,6 +16,7 @@ import { Runner } from '../turn/runner.ts'
 import { Turn } from '../turn/turn.ts'
 import { refusalAfter } from './backlog.ts'
 import type { ClaimedShard } from './claimed-shard.ts'
+import { CrashGuard } from './crash-guard.ts'
 import { type Follower, Followers, Query } from './followers.ts'
 import { Delivery, DueAlarm, type Inbound, JobTurn, Request } from './inbound.ts'
 import type { Admission } from './mailbox.ts'
@@ -25,6 +26,7 @@ import { Presence } from './presence.ts'
 class Extras {
   followers: Followers | null = null
   presence: Presence | null = null
+  guard: CrashGuard | null = null
   /** Requests and alarm wake-ups that arrived before the row was loaded. */
   early: (() => void)[] = []
   /** Messages to `ctx.self` that arrived before the row was loaded. */
@@ -76,6 +78,22 @@ export class Activation {
     return this.#extras
   }
 
+  /** Use it only once the row is loaded. */
+  get guard(): CrashGuard {
+    this.#ownExtras.guard ??= new CrashGuard(this)
+    return this.#ownExtras.guard
+  }
+
+  /** Null if nothing of this entity was interrupted. */
+  get knownGuard(): CrashGuard | null {
+    return this.#extras?.guard ?? null
+  }
+
+  /** Whether all turns so far are saved. */
+  get isSaved(): boolean {
+    return this.#gate?.isOpen !== false
+  }
+
   #loaded(stored: StoredRow | null): void {
     const { evicted, region, sideRows } = this.shard
     const row = new EntityRow(stored, region.types, sideRows.get(this.key))
@@ -83,6 +101,7 @@ export class Activation {
     row.requests = evicted.get(this.key) ?? row.requests
     evicted.delete(this.key)
     this.row = row
+    if (row.crashes !== null || row.isBusy) this.guard.countInterrupted()
     for (const message of [...(row.inbox?.stashed ?? [])].reverse()) this.enqueue(new Delivery(message, null), true)
     for (const started of this.#extras?.starts.splice(0) ?? []) this.start(started)
     for (const task of this.#extras?.early.splice(0) ?? []) task()
@@ -215,6 +234,12 @@ export class Activation {
     this.#fireDue(Number.NEGATIVE_INFINITY)
   }
 
+  /** Called when the previous owner reports that its process has survived these jobs or messages. */
+  acquit(slots: readonly string[], wasBlocked: boolean): void {
+    if (this.row === null) this.#ownExtras.early.push(() => this.acquit(slots, wasBlocked))
+    else this.knownGuard?.acquit(slots, wasBlocked)
+  }
+
   listedAlarms(): void {
     this.#ownExtras.areAlarmsListed = true
   }
@@ -235,13 +260,16 @@ export class Activation {
       if (this.#rejectIfOverloaded(message)) return 'skip'
       message.isAdmitted = true
     } else if (message instanceof Delivery) {
-      if (message.source !== null && row.inbox?.has(message.source) === true) return this.#skip(message, NO_ANSWER)
+      if (message.source === null || row.inbox?.has(message.source) !== true) return this.#guarded(message)
+      this.knownGuard?.survived(message)
+      return this.#skip(message, NO_ANSWER)
     } else if (message instanceof DueAlarm) {
       // The alarm may have been changed meanwhile.
       const alarm = row.alarms.find((one) => slotOf(one) === message.slot)
       const isDue = alarm !== undefined && (alarm.isRunning || alarm.atMs <= this.shard.region.clock.wall())
       if (!isDue) return this.#skip(message, null)
       message.alarm = alarm
+      return this.#guarded(message)
     } else if (message instanceof JobTurn) {
       if (!message.isWanted) return this.#skip(message, null)
     } else if (message instanceof Query) this.#ownExtras.followers!.begin(message)
@@ -255,6 +283,10 @@ export class Activation {
     const refusal = refusalAfter(backlogMs, request.remainingMs() ?? Number.POSITIVE_INFINITY)
     if (refusal !== null) this.fail(request, refusal)
     return refusal !== null
+  }
+
+  #guarded(message: DueAlarm | Delivery): Admission {
+    return this.knownGuard !== null || CrashGuard.mayBeRepeated(message, this) ? this.guard.admit(message) : 'run'
   }
 
   #skip(message: Inbound, outcome: Outcome | null): 'skip' {
@@ -272,6 +304,7 @@ export class Activation {
     if (isChanged || isListChanged || existed !== row.exists) this.#extras?.followers?.changed('stopped')
     if (turn.isForgotten) void row.collections?.sweep(this)
     if (alarms === row.alarms) return
+    this.knownGuard?.alarmsChanged(alarms, row.alarms)
     this.runner.life?.knownBackground?.jobs?.changed(row.alarms)
     this.startJobs()
   }
@@ -388,7 +421,7 @@ export class Activation {
   evict(): boolean {
     const { row, shard } = this
     const isFollowed = this.#extras?.followers?.isEmpty === false || (this.#extras?.presence?.size ?? 0) > 0
-    const isQuiet = this.#open === 0 && this.#gate?.isOpen !== false && !isFollowed
+    const isQuiet = this.#open === 0 && this.isSaved && !isFollowed
     if (row === null || !isQuiet || row.isBusy || !this.runner.mayStop()) return false
     shard.activations.delete(this.key)
     if (row.requests?.hasUnsaved === true) shard.evicted.set(this.key, row.requests)
@@ -402,6 +435,9 @@ export class Activation {
   end(moved: Error): void {
     this.#extras?.followers?.end(moved)
     for (const started of this.#extras?.starts.splice(0) ?? []) started(null)
+    const jobs = this.runner.life?.knownBackground?.jobs
+    const slots = [...new Set([...(jobs?.slots ?? []), ...(this.knownGuard?.end() ?? [])])]
+    if (slots.length > 0) void this.shard.region.jobs.acquit(this.shard, this.key, slots, jobs?.sinceMs ?? this.usedMs)
     this.runner.stop()
   }
 

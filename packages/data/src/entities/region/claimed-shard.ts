@@ -46,6 +46,8 @@ export class ClaimedShard {
   readonly fence: number
   /** The positions that the shard owns. They change only together with the fencing token. */
   readonly spans: readonly Span[]
+  /** By the wall clock. */
+  readonly claimedAtMs: number
   /** By key. */
   readonly activations: Map<string, Activation> = new Map()
   /** The unsaved deduplication records of evicted entities, by key. */
@@ -92,6 +94,7 @@ export class ClaimedShard {
     this.number = number
     this.fence = fence
     this.spans = spans
+    this.claimedAtMs = region.clock.wall()
     this.#revision = fence
     this.backlog = new Backlog(region.clock)
     for (const [row, { value }] of rows) if (row < OUTBOX) this.sideRows.set(keyOf(row), value)

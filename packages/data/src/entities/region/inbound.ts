@@ -183,6 +183,8 @@ export class Delivery extends Routed {
   source: Source | null
   /** The path of its sender, for reports. Null for a stashed message from the row. */
   readonly from: string | null
+  /** Whether it may have been sent to an earlier owner of the entity. */
+  isRepeated = false
 
   constructor(
     message: StashedMessage,

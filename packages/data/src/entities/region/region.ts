@@ -10,7 +10,14 @@ import {
   type Ref,
   type Supervision,
 } from '@troupe/core'
-import { type ActorRef, type KeyedActor, type Origin, spawnedActor, warnLimited } from '@troupe/core/internal'
+import {
+  type ActorRef,
+  type KeyedActor,
+  type Origin,
+  type SuspectView,
+  spawnedActor,
+  warnLimited,
+} from '@troupe/core/internal'
 import { EngineError } from '../../errors.ts'
 import { type ClusterClock, clusterClockOf } from '../../host/health/cluster-clock.ts'
 import { Quiescence } from '../../host/quiescence.ts'
@@ -19,6 +26,7 @@ import { sleep } from '../../sleep.ts'
 import { scopedId } from '../clients/callers.ts'
 import type { Entity } from '../entity.ts'
 import {
+  type Acquittal,
   type EntityRequest,
   entityAt,
   type FollowRequest,
@@ -40,6 +48,7 @@ import type { Activation } from './activation.ts'
 import type { ClaimedShard } from './claimed-shard.ts'
 import { Claims } from './claims.ts'
 import { Delivery, Request } from './inbound.ts'
+import { RunningJobs } from './running-jobs.ts'
 
 export interface RegionOptions {
   readonly definition: Entity<never>
@@ -78,6 +87,7 @@ const TIDY_MS = 1_000
 /** Entities that cannot be evicted this long after their last message are reported. */
 const HELD_MS = 1_000
 const OVERDUE_MS = 5_000
+const SHOWN_SUSPECTS = 10
 /** The timeout of an ask to another region. */
 const PEER = { timeoutMs: 1_000 } as const
 /** A node that has not answered about its program for this time counts as unable to run a message. */
@@ -93,6 +103,7 @@ export class RegionNode {
   readonly router: Router
   readonly clock: ClusterClock
   readonly claims: Claims = new Claims(this)
+  readonly jobs: RunningJobs = new RunningJobs(this)
   readonly #options: RegionOptions
   readonly #actor: Actor<object, Runner>
   readonly #supervision: Supervision
@@ -164,6 +175,7 @@ export class RegionNode {
           $runs: (shard) => claims.runs(shard),
           $pending: (numbers) => router.pendingOf(numbers),
           $canRun: ([key, need]) => this.#options.runsEntities && canRun(this.definition, this.types, key, need),
+          $acquit: (acquittal) => this.#acquit(acquittal),
           $probe: ([key, paths, messages]) => this.activationOf(key)?.runner.chase(paths, messages),
           $regions: (refs) => claims.setRegions(refs.filter(({ id }) => id !== ctx.self.id)),
           $flush: (shard) => claims.claimed.get(shard)?.flush(),
@@ -223,9 +235,12 @@ export class RegionNode {
     const mayReject = shard.backlog.isFull && !isRepeated && (mode === null || typeof mode === 'string')
     const refusal = mayReject ? shard.backlog.refusal(origin.remainingMs() ?? Number.POSITIVE_INFINITY) : null
     if (held != null) held.origin = origin
-    else if (typeof mode === 'object' && mode !== null)
-      shard.activationOf(key).enqueue(new Delivery({ name, payload: payload as Uint8Array }, mode, trace, address))
-    else {
+    else if (typeof mode === 'object' && mode !== null) {
+      const [, , , , , , isInherited] = mode
+      const delivery = new Delivery({ name, payload: payload as Uint8Array }, mode, trace, address)
+      delivery.isRepeated = isRepeated || isInherited
+      shard.activationOf(key).enqueue(delivery)
+    } else {
       // The router of this node keeps the payload for another attempt.
       const own = client === this.router.client ? copyOf(payload) : payload
       const message = new Request(name, own, trace, address, answered, mode === TELL, caller)
@@ -265,6 +280,12 @@ export class RegionNode {
     const span = shard?.spans.find((one) => isIn(one, position))
     if (span === undefined || shard?.outbox.has(receiver) !== false) origin.settle(null)
     else shard.confirm(() => origin.settle(span))
+  }
+
+  #acquit([key, slots, wasBlocked]: Acquittal): boolean {
+    const shard = [...this.claims.claimed.values()].find((one) => one.owns(key))
+    shard?.activationOf(key).acquit(slots, wasBlocked)
+    return shard !== undefined
   }
 
   // For entities
@@ -354,6 +375,7 @@ export class RegionNode {
   #sweep(): void {
     const { idleMs, maxActive } = this.#options
     const [nowMs, wallMs] = [this.clock.now(), this.clock.wall()]
+    this.jobs.tick()
     // The timer may be a little early.
     const isTidying = nowMs - this.#tidiedMs >= TIDY_MS - 10
     if (isTidying) this.#tidiedMs = nowMs
@@ -391,6 +413,13 @@ export class RegionNode {
       for (const { atMs, isRunning } of row?.alarms ?? []) if (atMs < overdueMs && !isRunning) counts.overdueAlarms++
     }
     return counts
+  }
+
+  /** The jobs, alarms and messages that were running in the most crashes. */
+  suspects(): readonly SuspectView[] {
+    const all: SuspectView[] = []
+    for (const { knownGuard } of this.#activations()) if (knownGuard !== null) all.push(...knownGuard.suspects())
+    return all.sort((a, b) => b.crashes - a.crashes).slice(0, SHOWN_SUSPECTS)
   }
 
   /** The local entities with a key prefix, for consoles. It keeps few at a time, because there may be 100,000. */

@@ -10,6 +10,7 @@ import { loadedFailure, storedFailure } from './outcome.ts'
 import {
   type Alarm,
   bytesOfRow,
+  type CrashRecord,
   type ExtendedAlarm,
   type Extension,
   extensionOf,
@@ -27,6 +28,8 @@ import {
 import { alarmRow, indexRow, sideRow, stateRow } from './row-keys.ts'
 
 const MAX_DEFERRED = 8
+/** With a key and a title of the usual lengths. */
+const CRASH_RECORD_BYTES = 256
 const EMPTY = new Uint8Array()
 /** The index time of an entity with stashed messages, running jobs or rows to sweep, which wakes it at each claim. */
 export const AT_CLAIM = 0
@@ -57,6 +60,8 @@ export class EntityRow {
   collections: Collections | null = null
   requests: Deduplication | null = null
   inbox: Inbox | null = null
+  /** Only the `CrashGuard` changes them. */
+  crashes: Map<string, CrashRecord> | null = null
   /** The side row, encoded; null if there is none. */
   side: Uint8Array | null
   #indexed: readonly number[] = NONE
@@ -92,7 +97,8 @@ export class EntityRow {
     if (lastEvent > 0 || garbage.length > 0) this.log = new EventLog(lastEvent, keptEvents, garbage)
     for (const record of records) this.#load(record)
     for (const record of inbox) this.#load(record)
-    const [collections, , terms = NONE] = extensionOf(row)
+    const [collections, , terms = NONE, crashes] = extensionOf(row)
+    if (crashes !== undefined) this.crashes = new Map(crashes)
     this.terms = terms
     this.#savedTerms = terms
     if (collections !== undefined) this.collections = new Collections(collections)
@@ -169,6 +175,7 @@ export class EntityRow {
       bytesOfRow(this.state, this.alarms, this.declared, this.deleted) +
       bytesOfCollections(this.collections?.lastNumbers) +
       this.bytesOfTerms(this.terms) +
+      CRASH_RECORD_BYTES * (this.crashes?.size ?? 0) +
       (this.inbox?.bytes ?? 0) +
       (this.requests?.bytes ?? 0)
     )
@@ -233,7 +240,8 @@ export class EntityRow {
       const { name, atMs, payload, repetition, id, retry, failures, isRunning } = alarm
       if (!isPlain(alarm)) alarms.push([name, atMs, payload, repetition, id, retry, failures, isRunning])
     }
-    const { terms } = this
+    const { terms, crashes } = this
+    if (crashes !== null && crashes.size > 0) return [collections, alarms, terms, [...crashes]]
     return collections === undefined && alarms.length + terms.length === 0 ? null : [collections, alarms, terms]
   }
 

@@ -1,4 +1,5 @@
 /** The stored form of an entity's row and of its alarms. */
+import type { Crashes } from '@troupe/core/internal'
 import type { Stamp } from '../messages.ts'
 import type { Repetition } from '../turn/alarms.ts'
 import type { EntityTypes } from '../types.ts'
@@ -30,6 +31,18 @@ export type Retry = readonly [
   onGiveUp: string | null,
   timeoutMs?: number,
 ]
+
+/** The interruptions of a job, an alarm or a durable message. A running job without a record has had none. */
+export interface CrashRecord extends Crashes {
+  /** How often its process has lost the shard because it was blocked. */
+  readonly blocks: number
+  /** Whether it may be running, and if so, whether other interrupted work runs in that process. */
+  readonly phase: 'idle' | 'shared' | 'alone'
+  /** The earliest start, by the wall clock. */
+  readonly untilMs: number
+  /** Replaces the name of its handler in reports. */
+  readonly title: string | null
+}
 
 /** Identifies an alarm among those of its entity. */
 export function slotOf({ name, id }: Pick<Alarm, 'name' | 'id'>): string {
@@ -71,6 +84,8 @@ export type Extension = readonly [
   collections?: StoredCollections | undefined,
   alarms?: readonly ExtendedAlarm[],
   terms?: readonly string[],
+  /** Versions without this field drop it, which only restarts the counts. */
+  crashes?: readonly (readonly [key: string, record: CrashRecord])[],
 ]
 
 export type ExtendedAlarm = readonly [

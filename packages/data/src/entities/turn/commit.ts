@@ -129,6 +129,7 @@ function keptForId(outcome: Outcome, write: Write): Outcome | null {
 
 function markDelivered(activation: Activation, row: EntityRow, delivery: Delivery, result: Result): void {
   const { source, message } = delivery
+  activation.knownGuard?.survived(delivery)
   row.inbox ??= new Inbox()
   if (source !== null) row.inbox.add(source)
   delivery.source = null

@@ -1,5 +1,5 @@
 import { type Cancellable, InvalidOptionError } from '@troupe/core'
-import { onAbort, toError, withSignal } from '@troupe/core/internal'
+import { onAbort, RESUMED, toError, withSignal } from '@troupe/core/internal'
 import type { JobContext } from '../handlers.ts'
 import { type DueAlarm, JobTurn, type Settle } from '../region/inbound.ts'
 import { type Alarm, slotOf } from '../storage/row-format.ts'
@@ -29,6 +29,25 @@ export class Jobs {
 
   constructor(life: Life) {
     this.#life = life
+    life.activation.shard.region.jobs.all.add(this)
+  }
+
+  get isRunning(): boolean {
+    return this.#attempts.size > 0
+  }
+
+  get isSaved(): boolean {
+    return this.#life.activation.isSaved
+  }
+
+  /** The jobs that the storage may have as running. */
+  get slots(): readonly string[] {
+    return [...this.#attempts.values(), ...this.#ending].map(({ alarm }) => slotOf(alarm))
+  }
+
+  /** The start of the earliest of them, in ms of the system's clock. */
+  get sinceMs(): number {
+    return Math.min(...[...this.#attempts.values(), ...this.#ending].map(({ sinceMs }) => sinceMs))
   }
 
   runs(alarm: Alarm): boolean {
@@ -38,13 +57,21 @@ export class Jobs {
   /** Starts an attempt for a due alarm. @throws {KeyspaceLimitError} */
   start(due: DueAlarm, handler: JobHandler): void {
     const { activation } = this.#life
+    const { region } = activation.shard
+    if (region.jobs.isClosed) {
+      if (due.alarm!.isRunning) activation.guard.suspend(due.slot, false)
+      else activation.knownGuard?.survived(due)
+      activation.respond(due, null)
+      return
+    }
     const alarm = due.alarm!.isRunning ? due.alarm! : { ...due.alarm!, isRunning: true }
     if (alarm !== due.alarm) {
       const turn = new Turn()
       turn.alarms = new Map([[slotOf(alarm), alarm]])
       activation.commit(turn)
     }
-    const attempt = new Attempt(alarm)
+    region.jobs.tick()
+    const attempt = new Attempt(alarm, region.clock.now())
     this.#attempts.set(alarm, attempt)
     activation.respond(due, null)
     activation.release(() => {
@@ -70,6 +97,8 @@ export class Jobs {
     if (timeoutMs !== undefined) attempt.limit = types.system.after(timeoutMs, expire)
     const commit = <T>(work: () => T) => this.#commit(alarm, attempt.signal, work) as Promise<Awaited<T>>
     const context: JobContext = withSignal({ id: alarm.id, attempt: alarm.failures + 1, commit }, () => attempt.signal)
+    const namer = activation.knownGuard?.namer(slotOf(alarm)) ?? null
+    if (namer !== null) Object.assign(context, { [RESUMED]: namer })
     try {
       const result = await handler.call(life.handlers, types.decode(alarm.payload), context)
       end(typeof result === 'function' ? (result as () => unknown) : () => {})
@@ -108,8 +137,21 @@ export class Jobs {
     }
   }
 
+  /** Aborts the attempts, because the node stops. The next owner starts them again. */
+  interrupt(waitedMs: number): void {
+    const { guard, path, shard } = this.#life.activation
+    const why = `its node is stopping, and has waited ${waitedMs} ms for it (stopTimeoutMs)`
+    for (const [alarm, attempt] of this.#attempts) {
+      this.#attempts.delete(alarm)
+      guard.suspend(slotOf(alarm), true)
+      shard.region.warn(`the job "${alarm.name}" of ${path} is aborted, and will run again: ${why}`, 'stop')
+      attempt.abort(`was interrupted because ${why}`)
+    }
+  }
+
   /** Called when the incarnation has ended. */
   end(): void {
+    this.#life.activation.shard.region.jobs.all.delete(this)
     const attempts = [...this.#attempts.values()]
     this.#attempts.clear()
     // The turns that have ended these attempts are never saved if the entity moves first.
@@ -122,12 +164,14 @@ export class Jobs {
 class Attempt {
   /** The timer of `timeoutMs`. */
   limit: Cancellable | null = null
-  readonly #alarm: Alarm
+  readonly alarm: Alarm
+  readonly sinceMs: number
   #controller: AbortController | null = null
   #reason: Error | string | null = null
 
-  constructor(alarm: Alarm) {
-    this.#alarm = alarm
+  constructor(alarm: Alarm, sinceMs: number) {
+    this.alarm = alarm
+    this.sinceMs = sinceMs
   }
 
   get isAborted(): boolean {
@@ -149,7 +193,7 @@ class Attempt {
     this.limit?.cancel()
     const first = this.#reason
     this.#controller?.abort(
-      typeof first === 'string' ? new DOMException(`the job "${this.#alarm.name}" ${first}`, 'AbortError') : first,
+      typeof first === 'string' ? new DOMException(`the job "${this.alarm.name}" ${first}`, 'AbortError') : first,
     )
   }
 }

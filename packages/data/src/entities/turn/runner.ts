@@ -255,6 +255,7 @@ export class Runner {
 
   /** Retries a message later. The later messages of its sender wait. */
   #retry(message: Inbound, delayMs = Math.min(MAX_DELAY_MS, MIN_DELAY_MS * 2 ** (message.failures - 1))): void {
+    this.activation.knownGuard?.survived(message)
     message.isHeld = true
     this.mailbox.block(message)
     this.activation.shard.after(delayMs, () => {

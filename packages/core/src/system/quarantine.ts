@@ -1,0 +1,174 @@
+/*
+ * The policy for work that may end its process: entity jobs, workflow steps, queue jobs, alarms and durable messages.
+ *
+ * A crash interrupts all work of a process, so one crash proves nothing. Work that keeps being interrupted is a suspect. It is held
+ * back, and then runs apart from other interrupted work. Only crashes of such solitary runs lead to giving up. Work without a crash
+ * never waits. The owner of the work stores the counts.
+ */
+import type { Cancellable } from '../runtime/runtime.ts'
+import type { ActorSystem, Extension } from './actor-system.ts'
+import { extension } from './extensions.ts'
+
+/** The crashes that have interrupted one piece of work in a row. */
+export interface Crashes {
+  readonly count: number
+  /** The number of the latest ones in which it ran alone. */
+  readonly alone: number
+}
+
+/** Work is a suspect from this number of crashes on. */
+export const SUSPECT_CRASHES = 2
+const SOLITARY_CRASHES = 2
+const MIN_HOLD_MS = 2_000
+const MAX_HOLD_MS = 10 * 60_000
+/** Other suspects wait this long for a running one. It doubles with each crash, until it covers the time that the crash needs. */
+const MIN_PROBATION_MS = 15_000
+const MAX_PROBATION_MS = 4 * 60_000
+/** More suspects than this run in groups, so that the last one does not wait for hours. Each crash then narrows the group. */
+const ROUNDS = 8
+/** An unreachable store must not hold up the work of other stores. */
+const SHARE_MS = 5_000
+
+export function crashed({ count, alone }: Crashes, wasAlone: boolean): Crashes {
+  return { count: count + 1, alone: wasAlone ? alone + 1 : 0 }
+}
+
+/** The delay before the next start. */
+export function holdMs(count: number): number {
+  return count < SUSPECT_CRASHES ? 0 : Math.min(MAX_HOLD_MS, MIN_HOLD_MS * 2 ** (count - SUSPECT_CRASHES))
+}
+
+/** Whether to give up. @param tolerated the number of crashes that the work may survive */
+export function isPoison({ count, alone }: Crashes, tolerated: number): boolean {
+  return count > tolerated && alone >= Math.min(SOLITARY_CRASHES, tolerated)
+}
+
+/** Whether the next run must be solitary. With a low limit that begins earlier, so that the limit still applies. */
+export function isSuspect({ count }: Crashes, tolerated: number): boolean {
+  return count >= (tolerated > SUSPECT_CRASHES ? SUSPECT_CRASHES : 1)
+}
+
+/** The crashes that work with a number of remaining attempts may survive. It is never given up before its solitary runs. */
+export function toleratedBy(attempts: number): number {
+  return Math.max(attempts, SUSPECT_CRASHES + SOLITARY_CRASHES) - 1
+}
+
+export function poisonError({ count }: Crashes): string {
+  return `its process crashed ${count} times in a row while it ran`
+}
+
+/** Interrupted work that is ready to start again. */
+export interface Restart {
+  readonly crashes: number
+  readonly isSuspect: boolean
+  /** Saves whether the work runs alone, and then starts it. */
+  start(isAlone: boolean): void
+  /** Saves that the work no longer runs alone, and then calls `saved`. */
+  share(saved: () => void): void
+}
+
+interface Running {
+  readonly sinceMs: number
+  mode: 'alone' | 'sharing' | 'shared'
+}
+
+/**
+ * Decides when the interrupted work of one process starts again.
+ *
+ * Invariant: while work is saved as running alone, no other interrupted work starts.
+ */
+export class Quarantine {
+  readonly #system: ActorSystem
+  /** In the order of arrival. */
+  readonly #waiting = new Set<Restart>()
+  readonly #running = new Map<Restart, Running>()
+  /** The most suspects that have waited together, by their number of crashes. */
+  readonly #peaks = new Map<number, number>()
+  #timer: Cancellable | null = null
+
+  constructor(system: ActorSystem) {
+    this.#system = system
+  }
+
+  /** Calls `restart.start` later. */
+  enter(restart: Restart): void {
+    this.#waiting.add(restart)
+    this.#advanceIn(0)
+  }
+
+  /** Called when the work has ended, or no longer waits. */
+  leave(restart: Restart): void {
+    if (this.#waiting.delete(restart) || this.#running.delete(restart)) this.#advanceIn(0)
+  }
+
+  #advanceIn(delayMs: number): void {
+    this.#timer?.cancel()
+    this.#timer = this.#waiting.size === 0 ? null : this.#system.after(delayMs, () => this.#advance())
+    if (this.#waiting.size === 0) this.#peaks.clear()
+  }
+
+  #advance(): void {
+    const nowMs = this.#system.clock.now()
+    const hasOthers = [...this.#waiting].some(({ isSuspect }) => !isSuspect)
+    for (const [restart, running] of this.#running) {
+      if (running.mode === 'shared') continue
+      if (running.mode === 'sharing') return
+      const leftMs = running.sinceMs + (hasOthers ? MIN_PROBATION_MS : probationMs(restart)) - nowMs
+      if (leftMs > 0) this.#advanceIn(leftMs)
+      else this.#share(restart, running)
+      return
+    }
+    for (const restart of [...this.#waiting]) if (!restart.isSuspect) this.#start(restart, false)
+    let leftMs = 0
+    for (const [restart, { sinceMs }] of this.#running)
+      leftMs = Math.max(leftMs, sinceMs + probationMs(restart) - nowMs)
+    if (leftMs <= 0) this.#startRound()
+    this.#advanceIn(Math.max(0, leftMs))
+  }
+
+  #startRound(): void {
+    const [first] = this.#waiting
+    if (first === undefined) return
+    const alike = [...this.#waiting].filter(({ crashes }) => crashes === first.crashes)
+    const peak = Math.max(alike.length, this.#peaks.get(first.crashes) ?? 0)
+    const group = alike.slice(0, Math.ceil(peak / ROUNDS))
+    if (group.length === alike.length) this.#peaks.delete(first.crashes)
+    else this.#peaks.set(first.crashes, peak)
+    for (const restart of group) this.#start(restart, group.length === 1)
+  }
+
+  #start(restart: Restart, isAlone: boolean): void {
+    this.#waiting.delete(restart)
+    this.#running.set(restart, { sinceMs: this.#system.clock.now(), mode: isAlone ? 'alone' : 'shared' })
+    restart.start(isAlone)
+  }
+
+  #share(restart: Restart, running: Running): void {
+    const saved = (): void => {
+      limit.cancel()
+      running.mode = 'shared'
+      this.#advanceIn(0)
+    }
+    const limit = this.#system.after(SHARE_MS, saved)
+    running.mode = 'sharing'
+    restart.share(saved)
+  }
+}
+
+function probationMs({ crashes }: Restart): number {
+  return Math.min(MAX_PROBATION_MS, MIN_PROBATION_MS * 2 ** (crashes - SUSPECT_CRASHES))
+}
+
+export const quarantine: Extension<Quarantine> = /* @__PURE__ */ extension(
+  'quarantine',
+  (system) => new Quarantine(system),
+)
+
+/** The key of {@link Resumable} in the context of an entity job that a crash has interrupted. */
+export const RESUMED: unique symbol = /* @__PURE__ */ Symbol.for('troupe.resumed')
+
+/** For a job that has its own name and attempts, such as a workflow step. */
+export interface Resumable {
+  /** Saves the name for reports. @returns the crashes that have interrupted the job */
+  readonly [RESUMED]?: (title: string) => Promise<Crashes>
+}

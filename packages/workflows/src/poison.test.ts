@@ -1,0 +1,117 @@
+// The section "Poison" of docs/operations.md, on virtual time.
+import test from 'ava'
+import { slowTest } from '../../../scripts/testing/slow-suite.ts'
+import { Site } from './testing/site.ts'
+
+const MINUTE = 60_000
+const POISON = { name: 'poison', ms: 100, isPoison: true }
+const THREE = ['a', 'b', 'c']
+const NAMES = {
+  job: 'job "work" of /entities/desk/poison',
+  alarm: 'alarm "handle" of /entities/desk/poison',
+  message: `message "handle" of /entities/desk/poison's inbox`,
+  step: 'step "perform" of /entities/flow/poison',
+  'queue job': 'job "poison" of queue "tasks"',
+}
+const deadLetters = async (site) => (await site.during(site.node.tasks.status())).counts.dead
+
+for (const kind of Object.keys(NAMES))
+  slowTest(`a poison ${kind} is held back with a growing delay, and named in the status`, async (t) => {
+    const site = await Site.start({ restarts: true, queue: () => ({ maxStalls: 100 }) })
+    await site.add(kind, POISON)
+    await site.until(() => site.crashes === 7, 10 * MINUTE)
+    await site.world.advance(20_000)
+    const times = site.startsOf('poison').map(({ atMs }) => atMs)
+    t.true(times[6] - times[5] > times[5] - times[4] + 7_000, times.join())
+    // The first run of an alarm or a message leaves no trace.
+    const crashes = ['alarm', 'message'].includes(kind) ? 6 : 7
+    t.deepEqual(await site.suspects(), [{ name: NAMES[kind], crashes, isRunning: false }])
+  })
+
+for (const hasEngine of [false, true])
+  for (const kind of ['job', 'step', 'queue job'])
+    slowTest(`a poison ${kind} is given up, and the work beside it is not, engine: ${hasEngine}`, async (t) => {
+      const site = await Site.start({ names: hasEngine ? THREE : ['a'], hasEngine, restarts: true })
+      const innocents = ['job', 'step', 'queue job'].map((other) => [other, { name: other, ms: 40_000, attempts: 1 }])
+      for (const [other, task] of innocents) await site.add(other, task)
+      await site.add(kind, { ...POISON, attempts: 3 })
+      await site.until(() => false, 5 * MINUTE)
+      t.deepEqual(site.finished.sort(), ['job', 'queue job', 'step'])
+      t.deepEqual([...site.givenUp.keys()], kind === 'queue job' ? [] : ['poison'])
+      t.deepEqual([await deadLetters(site), site.crashes, await site.suspects()], [+(kind === 'queue job'), 4, []])
+    })
+
+slowTest('a poison alarm gets onGiveUp after its attempts, and a poison message becomes a dead letter', async (t) => {
+  const site = await Site.start({ restarts: true })
+  await site.add('alarm', { ...POISON, attempts: 5 })
+  await site.until(() => site.givenUp.size > 0, 5 * MINUTE)
+  t.is(site.givenUp.get('poison'), 'its process crashed 5 times in a row while it ran')
+  await site.add('message', POISON, { name: 'poison', ms: 1 })
+  await site.until(() => site.finished.length > 0, 10 * MINUTE)
+  t.regex(site.log.join('\n'), /"handle" from .* is a dead letter after 8 attempts: its process crashed 8 times/)
+  t.deepEqual(site.finished, ['poison'])
+})
+
+slowTest('poison that crashes late is given up, and its endless neighbours are not', async (t) => {
+  const site = await Site.start({ restarts: true })
+  await site.add('job', { ...POISON, ms: 50_000, attempts: 1 })
+  await site.add('job', ...['x', 'y'].map((name) => ({ name, ms: 1e9, attempts: 1 })))
+  await site.until(() => site.givenUp.size > 0, 30 * MINUTE)
+  t.deepEqual([...site.givenUp.keys()], ['poison'])
+})
+
+slowTest('many suspects run in groups, so that none waits for all the others', async (t) => {
+  const site = await Site.start({ restarts: true })
+  await site.add('job', ...Array.from({ length: 100 }, (_, i) => ({ name: `${i}`, ms: 10_000, attempts: 1 })))
+  await site.add('job', { ...POISON, attempts: 1 })
+  await site.until(() => site.finished.length === 100 && site.givenUp.size > 0, 4 * MINUTE)
+  t.deepEqual([site.finished.length, [...site.givenUp.keys()]], [100, ['poison']])
+  t.true(site.crashes <= 6, `${site.crashes} crashes`)
+})
+
+for (const hasEngine of [false, true])
+  slowTest(`moves of a shard are no crashes, engine: ${hasEngine}`, async (t) => {
+    const site = await Site.start({ names: THREE, hasEngine })
+    await site.add('job', { name: 'long', ms: 1e9, attempts: 1 })
+    for (let move = 0; move < 6; move++) {
+      await site.world.advance(4_000)
+      const { node } = site.starts.at(-1)
+      if (hasEngine) {
+        const { desks } = site.node
+        const { id } = (await site.during(desks.status())).nodes.find(({ name }) => name === node)
+        await site.during(desks.drain(id))
+        await site.world.advance(3_000)
+        await site.during(desks.undrain(id))
+      } else {
+        site.world.network.partition([[node], THREE.filter((other) => other !== node)])
+        await site.until(() => site.starts.at(-1).node !== node, 10_000)
+        site.world.network.heal()
+      }
+    }
+    t.true(site.starts.length > 5)
+    t.deepEqual([site.log.filter((line) => line.includes('held back')), site.givenUp.size], [[], 0])
+  })
+
+slowTest('a job whose process is always blocked is held back, but never given up', async (t) => {
+  const site = await Site.start({ names: THREE })
+  await site.add('job', { name: 'blocking', ms: 1e9, attempts: 1 })
+  for (let starts = 1; starts <= 6; starts++) {
+    await site.until(() => site.starts.length >= starts, MINUTE)
+    const { node } = site.starts.at(-1)
+    site.world.pause(node)
+    await site.world.advance(2_500)
+    site.world.resume(node)
+    await site.world.advance(4_000)
+  }
+  t.regex(site.log.join('\n'), /job "work" of .* is held back for \d+ ms: its process was blocked \d times/)
+  t.deepEqual([site.givenUp.size, await site.suspects()], [0, []])
+})
+
+test('a job restarts without a delay after one crash', async (t) => {
+  const site = await Site.start({ restarts: true })
+  await site.add('job', { name: 'x', ms: 5_000, attempts: 1 })
+  site.world.crash('a')
+  await site.during(site.world.boot('a'))
+  await site.world.advance(1_000)
+  t.is(site.starts.length, 2)
+})

@@ -1,0 +1,93 @@
+import { type ActorSystem, AskError } from '@troupe/core'
+import { warnLimited } from '@troupe/core/internal'
+import type { Entities } from '@troupe/data'
+import { PARTITION_KEYS, type QueueMessages, type Settings, type StoredOptions } from './messages.ts'
+
+const RETRY_MS = 1_000
+
+/**
+ * This process's view of the options that the partitions of a queue store.
+ *
+ * The first partition numbers each change. The process that made it sends it to the others, and so does each worker that sees it. A
+ * partition keeps the highest number, so all partitions agree even if that process stops early.
+ */
+export class SharedOptions {
+  /** The newest options that this process knows of; null for none. */
+  stored: StoredOptions | null = null
+  /** Called when `stored` has changed. */
+  onChange: () => void = () => {}
+  readonly #system: ActorSystem
+  readonly #own: Settings
+  readonly #entities: Entities<QueueMessages>
+  #phase: 'declaring' | 'declared' | 'following' = 'following'
+
+  constructor(system: ActorSystem, own: Settings, entities: Entities<QueueMessages>) {
+    this.#system = system
+    this.#own = own
+    this.#entities = entities
+  }
+
+  get settings(): Settings {
+    return this.#phase === 'declaring' ? this.#own : (this.stored?.settings ?? this.#own)
+  }
+
+  /** Replaces the stored options with those of this process. Never rejects. */
+  async declare(): Promise<void> {
+    const [first, ...others] = PARTITION_KEYS.map((key) => this.#entities.get(key))
+    this.#phase = 'declaring'
+    const declared = await this.#retried(() => first!.ask('declare', this.#own))
+    if (declared === null) return
+    const [stored, replaced] = declared
+    this.#phase = 'declared'
+    if (replaced !== null) this.#report(replaced, 'this process has replaced the stored options with its own')
+    this.learn(stored)
+    await Promise.all(others.map((partition) => this.#retried(() => partition.ask('adopt', stored))))
+  }
+
+  /** Called with the options of a partition. */
+  learn(stored: StoredOptions): void {
+    if (stored.version <= (this.stored?.version ?? 0)) return
+    this.stored = stored
+    if (this.#phase === 'declared')
+      this.#report(stored.settings, 'another process has replaced the options of this one')
+    if (this.#phase === 'following')
+      this.#report(stored.settings, 'this process has opened it without options, so the stored ones apply')
+    this.onChange()
+  }
+
+  #report(other: Settings, effect: string): void {
+    const differences = differencesOf(this.#own, other)
+    if (differences.length === 0) return
+    const what = `queue "${other.name}" has different options (${differences.join('; ')})`
+    this.#system.log.warn(`${what}: ${effect}; pass the same options in all processes`)
+  }
+
+  /** @returns null if the system has stopped */
+  async #retried<T>(ask: () => Promise<T>): Promise<T | null> {
+    const system = this.#system
+    for (;;) {
+      try {
+        return await ask()
+      } catch (error) {
+        if (system.stopped || (error instanceof AskError && error.reason === 'stopped')) return null
+        const line = `cannot save the options of queue "${this.#own.name}"; retrying`
+        if (error instanceof AskError && error.reason === 'timeout') system.log.debug(line, error)
+        else warnLimited(system, line, error)
+      }
+      await new Promise<void>((resolve) => system.after(RETRY_MS, resolve))
+    }
+  }
+}
+
+/** Describes each option in which two settings differ. */
+export function differencesOf(own: Settings, stored: Settings): readonly string[] {
+  return (Object.keys(own) as (keyof Settings)[]).flatMap((name) => {
+    const [here, there] = [textOf(own[name]), textOf(stored[name])]
+    return here === there ? [] : `"${name}" is ${here} here, and ${there} in the store`
+  })
+}
+
+function textOf(value: Settings[keyof Settings]): string {
+  if (typeof value !== 'object') return String(value)
+  return value === null ? 'none' : JSON.stringify(value, Object.keys(value).sort())
+}

@@ -1,0 +1,152 @@
+import { type ActorSystem, protocol } from '@troupe/core'
+import { readPart, type SuspectView, statusParts } from '@troupe/core/internal'
+import { type Entities, entities, entity, type GivenUp, job, memoryEngine, store } from '@troupe/data'
+import { type SimulatedNode, World } from '@troupe/testkit'
+import { type Queue, type QueueOptions, queue, type Workflows, workflow, workflows } from '../index.ts'
+
+export type Kind = 'job' | 'step' | 'queue job' | 'alarm' | 'message'
+
+/** A piece of work. It takes `ms`, and then ends its process if it is poison. */
+export interface Task {
+  readonly name: string
+  readonly ms: number
+  readonly isPoison?: boolean
+  readonly attempts?: number
+}
+
+interface Desk {
+  job: (task: Task) => void
+  alarm: (task: Task) => void
+  message: (task: Task) => void
+  work: (task: Task) => void
+  handle: (task: Task) => void
+  gaveUp: (givenUp: GivenUp<Task>) => void
+}
+
+interface Flow {
+  run: (task: Task) => string
+}
+
+const Desk = protocol<Desk>('desk')
+
+export interface SiteNode {
+  readonly system: ActorSystem
+  readonly desks: Entities<Desk>
+  readonly flows: Workflows<Flow>
+  readonly tasks: Queue<Task>
+}
+
+export interface SiteOptions {
+  readonly names?: readonly string[]
+  readonly hasEngine?: boolean
+  /** The nodes with a worker. Default: all. */
+  readonly workers?: readonly string[]
+  /** The nodes that run no entities. */
+  readonly fronts?: readonly string[]
+  readonly queue?: (node: string) => QueueOptions
+  /** Whether a node that has ended starts again. */
+  readonly restarts?: boolean
+}
+
+/** Nodes on virtual time that run tasks as entity jobs, alarms, durable messages, workflow steps and queue jobs. */
+export class Site {
+  readonly world: World
+  readonly nodes: Map<string, SiteNode> = new Map()
+  readonly log: string[] = []
+  readonly starts: { readonly name: string; readonly node: string; readonly atMs: number }[] = []
+  readonly finished: string[] = []
+  /** The errors of the entity jobs, alarms and steps that were given up, by name. */
+  readonly givenUp: Map<string, string> = new Map()
+  crashes = 0
+
+  private constructor(restarts: boolean) {
+    this.world = new World({ seed: 1, mode: 'fifo', turnLimitMs: 60_000, ...(restarts && { restartMs: 1_000 }) })
+  }
+
+  static async start(options: SiteOptions = {}): Promise<Site> {
+    const { names = ['a'], restarts = false } = options
+    const site = new Site(restarts)
+    for (const name of names) site.world.add(name, (node) => site.#boot(node, options))
+    await site.world.start()
+    await site.world.advance(8_000)
+    return site
+  }
+
+  async #boot(node: SimulatedNode, options: SiteOptions): Promise<void> {
+    const { names = ['a'], hasEngine = false, workers = names, fronts = [] } = options
+    const engine = hasEngine ? node.outside(memoryEngine) : null
+    const system = await node.createSystem({
+      ...(engine === null
+        ? { seeds: node.others, membership: { minMembers: (names.length >> 1) + 1, foundAfterMs: 100 } }
+        : { membership: engine.membership }),
+      log: (level, _, line) => void (['warn', 'error'].includes(level) && this.log.push(line)),
+    })
+    const runsEntities = !fronts.includes(node.name)
+    store(system, engine !== null ? { engine } : runsEntities ? { disk: node.disk } : {})
+    const perform = async ({ name, ms, isPoison }: Task): Promise<void> => {
+      this.starts.push({ name, node: node.name, atMs: this.world.nowMs })
+      await new Promise<void>((resolve) => system.after(ms, resolve))
+      if (isPoison !== true) return void this.finished.push(name)
+      this.crashes++
+      node.exit('out of memory')
+      await new Promise(() => {})
+    }
+    const retries = ({ attempts }: Task) => (attempts === undefined ? {} : { attempts, onGiveUp: 'gaveUp' as const })
+    const desk = entity(Desk, (ctx) => ({
+      job: (task) => ctx.job('work', task, retries(task)),
+      alarm: (task) => ctx.alarm('handle', { afterMs: 10, ...retries(task) }, task),
+      message: (task) => ctx.tell(ctx.entity(Desk, `${ctx.key}'s inbox`), 'handle', task),
+      work: job(perform),
+      handle: perform,
+      gaveUp: ({ payload, error }) => void this.givenUp.set(payload.name, error),
+    }))
+    const flow = workflow(protocol<Flow>('flow'), async (ctx, task) => {
+      const attempts = task.attempts ?? Number.POSITIVE_INFINITY
+      await ctx
+        .step('perform', () => perform(task), { attempts })
+        .catch((error) => void this.givenUp.set(task.name, error.message))
+      return task.name
+    })
+    const storage = { shards: 1, runsEntities }
+    const tasks = queue<Task>(system, 'tasks', { ...storage, ...options.queue?.(node.name) })
+    if (workers.includes(node.name)) tasks.work(perform, { concurrency: 100, leaseMs: 10_000 })
+    const [desks, flows] = [entities(system, desk, storage), workflows(system, flow, storage)]
+    this.nodes.set(node.name, { system, desks, flows, tasks })
+  }
+
+  /** A node that is running. */
+  get node(): SiteNode {
+    return this.nodes.get([...this.world.nodes.keys()][0]!)!
+  }
+
+  async add(kind: Kind, ...tasks: readonly Task[]): Promise<void> {
+    const { desks, flows, tasks: jobs } = this.node
+    const add = (task: Task): Promise<unknown> => {
+      if (kind === 'step') return flows.start(task.name, task)
+      return kind === 'queue job' ? jobs.add(task, { id: task.name }) : desks.get(task.name).ask(kind, task)
+    }
+    await this.during(Promise.all(tasks.map(add)))
+  }
+
+  during<T>(work: Promise<T>): Promise<T> {
+    return this.world.during(work, 300_000)
+  }
+
+  /** Lets time pass until `isDone`, or for `limitMs`. */
+  async until(isDone: () => boolean, limitMs: number): Promise<void> {
+    await this.world.run(this.world.nowMs + limitMs, isDone)
+  }
+
+  startsOf(name: string): Site['starts'] {
+    return this.starts.filter((start) => start.name === name)
+  }
+
+  /** The suspects that the running nodes report to consoles. */
+  async suspects(): Promise<readonly SuspectView[]> {
+    const parts = [...this.world.nodes.keys()].flatMap((name) => [
+      ...this.nodes.get(name)!.system.extension(statusParts),
+    ])
+    const rows = await this.during(Promise.all(parts.filter(({ kind }) => kind !== 'keyspace').map(readPart)))
+    return rows.flatMap(({ kind, status }) => (kind === 'entities' || kind === 'queue' ? (status.suspects ?? []) : []))
+  }
+}
