@@ -15,7 +15,7 @@ const stripsTypes = Boolean(process.features.typescript)
 const ORDER = [
   /\/(suites\/(data|examples)|sim\/laws)\./,
   /\/(bench\/bench|cli\/src\/cli|bank\/bank)\./,
-  /\/(postgres\/postgres|transport-(ws|nats)\/src\/[^/]+)\.test\.ts$/,
+  /\/(postgres\/[^/]+|transport-(ws|nats)\/src\/[^/]+)\.test\.ts$/,
   /\/(sim\/(scenarios|sim)|suites\/strategies|scripts\/docs)\./,
   /\/(examples|cli|console|socket\.io|bench)\//,
   /\/suites\//,
@@ -37,7 +37,7 @@ const SLOW_ONLY = [
   ...['examples/**', pathOf('examples'), 'bench/**', 'sim/**', 'scripts/{docs,test-runner}.test.ts'],
   // Nearly all their tests are slow ones, and start processes or servers.
   'packages/cli/src/{backup,postgres}.test.ts',
-  'packages/data/src/engine/postgres/postgres.test.ts',
+  'packages/data/src/engine/postgres/*.test.ts',
   'packages/transport-ws/src/processes.test.ts',
   // It starts NATS servers.
   'packages/transport-nats/src/nats-transport.test.ts',

@@ -74,8 +74,9 @@ export class EngineKeyspace {
     const { number } = map.shards.find(({ number }) => groupName(this.#space.name, map, number) === group)!
     return actor(protocol<RowsClient>(group), (ctx) => {
       const later = <T>(work: (untilMs: number) => Promise<T>) => {
-        const reply = ctx.reply<T>()
+        // `ctx.reply` takes the request away from the context, and its deadline with it.
         const untilMs = ctx.clock.now() + (ctx.remainingMs ?? Number.POSITIVE_INFINITY)
+        const reply = ctx.reply<T>()
         work(untilMs).then(reply.resolve, (error) =>
           reply.reject(
             relayed(isOverload(error) ? new KeyspaceUnavailableError('not-sent', error.message, error) : error),

@@ -534,6 +534,16 @@ for (const fault of ['outage', 'lost-answers', 'delay'])
     t.deepEqual(seen, ['x=1', 'y=1', 'y=2'])
   })
 
+test('a write to a keyspace is not repeated after its timeout', async (t) => {
+  const { world, engine, a, seen } = await watchedRows()
+  const end = engine.inject('outage', 'a')
+  await t.throwsAsync(world.during(a.put('x', 2, { timeoutMs: 500 })), { code: 'KEYSPACE_UNAVAILABLE' })
+  await world.advance(100)
+  end()
+  await world.advance(3_000)
+  t.deepEqual(seen, ['x=1'])
+})
+
 test('a watch gets a change of another node before the next heartbeat', async (t) => {
   const { world, a, seen } = await watchedRows()
   await world.advance(2_000)

@@ -330,6 +330,37 @@ slowTest('the racing takeovers find a fence that a save only reads', async (t) =
   await t.throwsAsync(raceTakeovers(t, schema), { message: /has missed a save.*seen: false/ })
 })
 
+for (const kind of ['PostgreSQL', 'the engine in memory'])
+  quickTest(`listings share a query up to its size, and a heartbeat reads only changed spaces: ${kind}`, async (t) => {
+    const system = await createSystem({ name: 'a', log: false })
+    t.teardown(() => system.stop())
+    const database =
+      kind === 'PostgreSQL' ? await databaseOf(t, newSchema()) : memoryEngine(system.clock).connect(system)
+    const known = [await database.open('a', 2, 'entities'), await database.open('b', 1, 'entities'), { id: 0 }].map(
+      ({ id }) => ({ id, digest: '' }),
+    )
+    const changes = async () => {
+      const { spaces } = await database.heartbeat({ uid: 'a', name: 'a', leaseMs: 1, offers: [], problem: null }, known)
+      for (const { id, digest } of spaces) known.find((space) => space.id === id).digest = digest
+      return spaces.map(({ shards }) => shards.map(({ owner, holder }) => `${owner} ${holder}`))
+    }
+    const [{ id }] = known
+    t.deepEqual([await changes(), await changes()], [[['null null', 'null null'], ['null null'], []], []])
+    await database.assign(id, [{ shard: 2, from: null, to: 'a' }])
+    t.deepEqual(await changes(), [['null null', 'a null']])
+    const fences = await database.claim(id, [{ shard: 1, holder: 'h' }, { shard: 2 }])
+    t.deepEqual(await changes(), [['null h', 'a null']])
+    const shards = fences.map((fence, i) => ({ shard: i + 1, fence, revision: 0 }))
+    const batches = shards.map(({ shard }) => ({ shard, changes: [{ key: `${shard}`, value: new Uint8Array(1_000) }] }))
+    await database.commit(id, { serial: 1, nowMs: 0, shards, batches })
+    t.deepEqual([(await changes()).length, await changes()], [1, []])
+
+    const listing = { start: '', end: null, reverse: false, limit: 10 }
+    const listings = [2, 1, 2].map((shard) => ({ shard, listing }))
+    const keys = async (maxBytes) => (await database.list(id, listings, maxBytes)).map(({ rows }) => rows[0][0]).join()
+    t.deepEqual([await keys(1), await keys(1_900), await keys(10_000)], ['2', '2,1', '2,1,2'])
+  })
+
 quickTest('PostgreSQL and the engine in memory give the same answers to random operations', async (t) => {
   const system = await createSystem({ name: 'a', log: false })
   t.teardown(() => system.stop())
@@ -768,6 +799,56 @@ slowTest('tables that vanish are reported, and are not created again', async (t)
   await admin.query(`DROP TABLE ${schema}.troupe_rows`)
   t.like((await database.diagnose()).at(-1), { isGood: false, found: 'troupe_rows is missing' })
 })
+
+quickTest('the nodes of a renamed schema use only its own tables, also if it is renamed while they run', async (t) => {
+  const [live, archive] = [newSchema(), 'an "archive", $$']
+  const rename = (from, to) => `ALTER SCHEMA ${pg.escapeIdentifier(from)} RENAME TO ${pg.escapeIdentifier(to)};`
+  const count = async (schema, additions) => {
+    const node = await nodeOf(t, poolOf(), { schema })
+    for (let i = 0; i < additions; i++) await node.ask('x', 'add')
+    return node.ask('x', 'get').finally(() => node.system.stop())
+  }
+  t.is(await count(live, 1), 1)
+  await admin.query(rename(live, archive))
+  t.deepEqual([await count(live, 5), await count(archive, 1), await count(live, 0)], [5, 2, 5])
+
+  const databases = await Promise.all([1, 2, 3, 4].map(() => databaseOf(t, live)))
+  const open = () => Promise.all(databases.map(async (database) => (await database.open('cart', 4, 'entities')).id))
+  await open()
+  const { rows } = await admin.query(`SELECT id::float8 FROM ${pg.escapeIdentifier(archive)}.troupe_spaces`)
+  await admin.query(rename(live, 'swapped') + rename(archive, live) + rename('swapped', archive))
+  t.deepEqual([...new Set(await open())], [rows[0].id])
+})
+
+slowTest(
+  'a user who does not own a renamed schema is refused until the owner has started, and doctor says so',
+  async (t) => {
+    const [former, schema] = [newSchema(), newSchema()]
+    await (await databaseOf(t, former)).open('other', 1, 'entities')
+    await admin.query(`ALTER SCHEMA ${former} RENAME TO ${schema};
+    CREATE ROLE tenant LOGIN PASSWORD 'right'; GRANT USAGE ON SCHEMA ${schema} TO tenant;
+    GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA ${schema} TO tenant;
+    REVOKE EXECUTE ON FUNCTION ${schema}.troupe_commit FROM PUBLIC`)
+    await (await databaseOf(t, former)).open('other', 1, 'entities')
+    const tenant = () => poolOf({ user: 'tenant', password: 'right' })
+    const warnings = async (pool) =>
+      (await (await databaseOf(t, schema, pool)).diagnose()).flatMap(({ isGood, found }) => (isGood ? [] : found))
+    t.deepEqual(await warnings(tenant()), [
+      'the user lacks EXECUTE on troupe_commit',
+      'refer to a former name of the schema',
+    ])
+    t.deepEqual(await warnings(poolOf()), [])
+
+    const node = await nodeOf(t, tenant(), { schema })
+    await node.fails(/was renamed.*start one node as the owner/)
+    await (await databaseOf(t, schema)).open('other', 1, 'entities')
+    const added = node.ask('x', 'add')
+    await node.fails(/permission denied for function troupe_commit.*EXECUTE/)
+    await admin.query(`GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA ${schema} TO tenant`)
+    t.deepEqual([await added, await warnings(tenant())], [1, []])
+    t.is((await admin.query(`SELECT FROM ${former}.troupe_spaces`)).rowCount, 1)
+  },
+)
 
 slowTest('a full database, an exhausted pool and a lock delay a save, which is then made once', async (t) => {
   const [schema, pool] = [newSchema(), poolOf()]
