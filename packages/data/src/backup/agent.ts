@@ -25,7 +25,7 @@ export interface BackupAgent {
   pause: (owner: string) => void
   resume: (owner: string) => void
   /** Freezes the rows of the shards that this node leads. The views last until `release`, or until their owner stops. */
-  freeze: (request: { readonly round: string; readonly owner: AnyRef }) => void
+  freeze: (request: { readonly round: string; readonly owner: AnyRef; readonly omit?: readonly string[] }) => void
   /** Returns the views whose shards have not changed since, verified by a linearizable read. */
   verify: (round: string) => readonly ShardView[]
   /** Returns the next page of a view, or the last one again; null after the end. */
@@ -77,9 +77,9 @@ export class BackupNode {
         traces: () => later(tracesOn(system)),
         pause: (owner) => pause.begin(owner),
         resume: (owner) => pause.end(owner),
-        freeze: ({ round, owner }) => {
+        freeze: ({ round, owner, omit = [] }) => {
           ctx.timer('sweep').after(SWEEP_MS, '$sweep')
-          return later(views.freeze(round, owner))
+          return later(views.freeze(round, owner, omit))
         },
         verify: (round) => later(views.verify(round)),
         page: ({ round, view, page }) => {

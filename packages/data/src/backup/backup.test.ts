@@ -26,6 +26,7 @@ import {
 import { localData } from '../store/local-data.ts'
 import { StoreCluster } from '../testing/store-cluster.ts'
 import { BackupAgent, backupNode } from './agent.ts'
+import { pagesOf, writeBackup } from './format.ts'
 
 const ASK = { timeoutMs: 60_000 }
 
@@ -472,6 +473,39 @@ async function namesInBackup(cluster, node, options = {}) {
   const { keyspaces } = await cluster.during(checkBackup(cluster.store(node).backup({ timeoutMs: 3_000, ...options })))
   return keyspaces.map(({ name }) => name)
 }
+
+slowTest(
+  'a backup has no row of an omitted keyspace that is served, and a restore leaves that keyspace alone',
+  async (t) => {
+    const cluster = await StoreCluster.start('abc', BOTH)
+    await cluster.during(cluster.on('a').put('token', 'a private value'))
+    await cluster.during(cluster.on('a', 'old').put('kept', 1))
+    const chunks = []
+    const read = async () => {
+      for await (const chunk of cluster.store('b').backup({ omit: ['rows'] })) chunks.push(chunk)
+    }
+    await cluster.during(read())
+    t.false(Buffer.concat(chunks).includes('a private value'))
+
+    const fresh = await StoreCluster.start('a', BOTH)
+    await fresh.during(fresh.on('a').put('token', 'a new value'))
+    await fresh.during(fresh.store('a').restore(() => chunks))
+    const rows = await fresh.during(Promise.all([fresh.on('a', 'old').get('kept'), fresh.on('a').get('token')]))
+    t.deepEqual(
+      rows.map(({ value }) => value),
+      [1, 'a new value'],
+    )
+  },
+)
+
+test('a reader skips the rows of omitted keyspaces that an earlier release has written', async (t) => {
+  const row = [['key', { value: Uint8Array.of(1), revision: 1 }]]
+  async function* pages() {
+    yield* [...pagesOf('omitted', row), ...pagesOf('rows', row)]
+  }
+  const head = { atMs: 0, keyspaces: [{ name: 'rows', id: 'id', partition: 'hash', revision: 1 }] }
+  t.deepEqual((await checkBackup(writeBackup(head, pages()))).keyspaces, [{ name: 'rows', rows: 1 }])
+})
 
 for (const hasMarker of [true, false])
   slowTest(

@@ -89,7 +89,7 @@ async function attempt(system: ActorSystem, omit: readonly string[]): Promise<re
       .map(({ name }) => name)
       .filter((name) => !coversAll(views.flatMap((view) => (view.keyspace === name ? view.spans : []))))
   // The first round needs no pause in an idle cluster. It also wakes groups that have quiesced.
-  let cut = await round(system, agents)
+  let cut = await round(system, agents, omit)
   if (missingIn(cut).length > 0) {
     const owner = cut.round
     const untilMs = system.clock.now() + MAX_PAUSE_MS
@@ -98,7 +98,7 @@ async function attempt(system: ActorSystem, omit: readonly string[]): Promise<re
     for (let gapMs = 1; missingIn(cut).length > 0 && system.clock.now() < untilMs; gapMs *= 1.5) {
       release(cut)
       await sleep(system, gapMs)
-      cut = await round(system, agents)
+      cut = await round(system, agents, omit)
     }
     for (const agent of agents) agent.tell('resume', owner)
   }
@@ -111,7 +111,8 @@ async function attempt(system: ActorSystem, omit: readonly string[]): Promise<re
     )
   }
   const atMs = Math.floor(system.clock.wall())
-  if (!(await areEmpty(system, empty))) {
+  const isSurveyed = cut.views.every((view) => keyspaces.some(({ name }) => name === view.keyspace))
+  if (!isSurveyed || !(await areEmpty(system, empty))) {
     release(cut)
     return 'a keyspace was being initialized'
   }
@@ -122,16 +123,18 @@ async function attempt(system: ActorSystem, omit: readonly string[]): Promise<re
   return [{ atMs, keyspaces: keyspaces.map(saved) }, cut]
 }
 
-async function round(system: ActorSystem, agents: readonly Agent[]): Promise<Cut> {
+async function round(system: ActorSystem, agents: readonly Agent[], omit: readonly string[]): Promise<Cut> {
   const node = system.extension(backupNode)
   const round = `${system.uid}/${++node.lastRound}`
-  const frozen = await answersOf(agents, (agent) => agent.ask('freeze', { round, owner: node.agent }, AGENT))
+  const frozen = await answersOf(agents, (agent) => agent.ask('freeze', { round, owner: node.agent, omit }, AGENT))
   const holders = frozen.map(([agent]) => agent)
   const verified = await answersOf(holders, (agent) => agent.ask('verify', round, AGENT))
   // With `multiWriter` each replica has a view. One is enough.
   const views = new Map<string, HeldView>()
+  // A node of an earlier release also freezes the omitted keyspaces.
   for (const [agent, held] of verified.toReversed())
-    for (const view of held) views.set(`${view.keyspace}/${view.shard}`, { ...view, agent })
+    for (const view of held)
+      if (!omit.includes(view.keyspace)) views.set(`${view.keyspace}/${view.shard}`, { ...view, agent })
   return { round, agents, views: [...views.values()] }
 }
 

@@ -137,7 +137,12 @@ test('a cut or damaged backup changes nothing in an engine, and an engine with r
   await during(nodes.b.rows.put('own', 1))
   t.like(await t.throwsAsync(restore(() => chunks)), { reason: 'has-data' })
   t.is((await ask('x', 'get')).cents, 100)
-  t.deepEqual((await checkBackup(await backup({ omit: ['account'] }))).keyspaces, [{ name: 'rows', rows: 1 }])
+  const partial = await backup({ omit: ['account'] })
+  t.deepEqual((await checkBackup(partial)).keyspaces, [{ name: 'rows', rows: 1 }])
+  t.false(Buffer.concat(partial).includes('cents'))
+  const fresh = await cluster('engine', 1)
+  await fresh.restore(() => partial)
+  t.is((await fresh.during(fresh.nodes.a.rows.get('own'))).value, 1)
 })
 
 slowTest('an engine serves nothing of a restore whose node has died, until another restore is complete', async (t) => {

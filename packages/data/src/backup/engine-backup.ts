@@ -10,6 +10,7 @@ import { retried } from '../engine/keyspace-writes.ts'
 import { BackupError, EngineError } from '../errors.ts'
 import { type BackupChunks, type CheckedBackup, pagesOf, writeBackup } from './format.ts'
 import { checkJoined, failureOf, importedRows, STEP_BYTES } from './importing.ts'
+import { warnOfUnknown } from './survey.ts'
 
 /** The limits of one query. */
 const PAGE_ROWS = 2_000
@@ -27,10 +28,15 @@ export async function* backUpEngine(
     throw error instanceof EngineError ? new BackupError('unavailable', `${what}: ${error.message}`, error) : error
   }
   const snapshot = await retried(node, node.clock.now() + timeoutMs, async () => {
-    await opened(node)
+    await opened(node, omit)
     return node.breakers.unguarded.freeze()
   }).catch(failed('no backup was made'))
   try {
+    warnOfUnknown(
+      node.system,
+      omit,
+      snapshot.spaces.map(({ name }) => name),
+    )
     const spaces = snapshot.spaces.filter(({ name }) => !omit.includes(name))
     const closed = spaces.find(({ isClosed }) => isClosed)
     if (closed !== undefined)
@@ -61,8 +67,9 @@ async function* pagesIn({ spaces, list }: Omit<Snapshot, 'release'>): AsyncGener
 }
 
 /** @throws unless this node can use all spaces that it has joined */
-async function opened(node: EngineNode): Promise<void> {
-  for (const type of node.types.values()) {
+async function opened(node: EngineNode, except: readonly string[] = []): Promise<void> {
+  for (const [name, type] of node.types) {
+    if (except.includes(name)) continue
     await type.open()
     if (type.space === null || type.refusal !== null) throw type.unavailable()
   }

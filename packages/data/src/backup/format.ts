@@ -100,6 +100,7 @@ export class BackupReader {
   #rest: Uint8Array = new Uint8Array(0)
   #offset = 0
   #checksum = 0
+  #keyspaces: ReadonlySet<string> = new Set()
 
   constructor(chunks: BackupChunks) {
     this.#source = (async function* () {
@@ -121,7 +122,9 @@ export class BackupReader {
       const format = viewOf(await this.#readAll(4)).getUint32(0)
       if (format > FORMAT) throw new NewerFormatError('the backup', format, FORMAT)
       if (format === 0) throw corruptAt(SIGNATURE.length)
-      return (await this.#record()) as BackupHead
+      const head = (await this.#record()) as BackupHead
+      this.#keyspaces = new Set(head.keyspaces.map(({ name }) => name))
+      return head
     } catch (error) {
       await this.#source.return(undefined)
       throw error
@@ -131,7 +134,9 @@ export class BackupReader {
   /** Call it after `head`. It closes the source. @throws {BackupError} */
   async *pages(): AsyncGenerator<SavedPage, void, undefined> {
     try {
-      for (let page = await this.#record(); page !== END; page = await this.#record()) yield page as SavedPage
+      for (let page = await this.#record(); page !== END; page = await this.#record())
+        // An earlier release also wrote the rows of omitted keyspaces.
+        if (this.#keyspaces.has((page as SavedPage)[0])) yield page as SavedPage
       const end = this.#offset
       if ((await this.#read(1)).length > 0) throw corruptAt(end)
     } finally {

@@ -150,7 +150,8 @@ class Restoration {
     const all = [...this.#destinations.values()].flatMap(({ targets }) => [...targets.values()].flat())
     await each(all, (target) => target.inspect())
     const locked = all.filter(({ isLocked }) => isLocked)
-    const used = all.find(({ hasData }) => hasData)
+    // A keyspace that the backup lacks, such as an omitted one, keeps its rows.
+    const used = all.find(({ hasData, keyspace }) => hasData && this.#destinations.get(keyspace)!.saved)
     if (used !== undefined) {
       if (locked.length === 0 || !locked.every(({ isSealed }) => isSealed)) throw hasData(used)
       this.#hasLocked = true

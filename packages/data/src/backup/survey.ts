@@ -61,8 +61,18 @@ export async function survey(system: ActorSystem, omit: readonly string[]): Prom
   const keyspaces = [...joined.values()].filter(({ id }) => id !== null)
   if (keyspaces.length === 0)
     return `no keyspace or entity type is initialized${omit.length > 0 ? ' except omitted ones' : ''}`
+  const names = answers.flatMap(([, known]) => known.map(({ name }) => name))
+  warnOfUnknown(system, omit, [...names, ...signs.keys()])
   const empty = [...joined.values()].flatMap(({ name, id }) => (id === null ? name : []))
   return { agents: answers.map(([agent]) => agent), keyspaces, empty }
+}
+
+/** A misspelt name would leave rows in a backup that its operator believes to be without them. */
+export function warnOfUnknown(system: ActorSystem, omit: readonly string[], known: readonly string[]): void {
+  const quoted = (names: Iterable<string>): string => Array.from(names, (name) => `"${name}"`).join(', ')
+  const unknown = omit.filter((name) => !known.includes(name))
+  if (unknown.length > 0)
+    system.log.warn(`the backup cannot omit ${quoted(unknown)}, because the store has only ${quoted(new Set(known))}`)
 }
 
 /** Whether these keyspaces have never had shards. */

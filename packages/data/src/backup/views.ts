@@ -44,7 +44,7 @@ export class Views {
   }
 
   /** Makes the leading replicas call `add`. An unresponsive shard gets no view, which the coordinator notices. */
-  async freeze(id: string, owner: AnyRef): Promise<void> {
+  async freeze(id: string, owner: AnyRef, omit: readonly string[]): Promise<void> {
     const round: Round = { views: [], replicas: new Map(), owner, usedMs: this.#system.clock.now() }
     this.#rounds.set(id, round)
     const freezeKeyspace = async ([name, { host }]: readonly [string, JoinedKeyspace]): Promise<void> => {
@@ -54,7 +54,8 @@ export class Views {
         leaders.map(([, replica]) => replica.ask('staleRead', { kind: 'freeze', round: id }, REPLICA)),
       )
     }
-    await Promise.allSettled([...this.#system.extension(localData).keyspaces].map(freezeKeyspace))
+    const joined = [...this.#system.extension(localData).keyspaces]
+    await Promise.allSettled(joined.filter(([name]) => !omit.includes(name)).map(freezeKeyspace))
   }
 
   add(keyspace: string, shard: number, frozen: FrozenRows): void {
