@@ -64,13 +64,13 @@ export class HostReport {
     const known = this.hosts.filter(({ standing, problem }, i) => i === 0 || standing !== 'loading' || problem !== null)
     const isDisconnected = (host: HostView): boolean =>
       !host.isConnected || !host.isReachable || host.standing === 'refused'
-    const present = new Map<string, LiveNode>(
-      // The first host with an id wins. A refused host may have another's id, if its folder is a copy.
-      known
-        .toSorted((a, b) => Number(a.standing === 'refused') - Number(b.standing === 'refused'))
-        .toReversed()
-        .map((host) => [host.node, { ...host, isDisconnected: isDisconnected(host) }]),
-    )
+    const present = new Map<string, LiveNode>()
+    for (const host of known.toSorted((a, b) => Number(a.standing === 'refused') - Number(b.standing === 'refused'))) {
+      const live = { ...host, isDisconnected: isDisconnected(host) }
+      if (!present.has(host.node)) present.set(host.node, live)
+      // Its folder is a copy. It is listed under its uid, so that a `drain` or `remove` cannot hit the original.
+      else if (host.standing === 'refused' && host.isConnected) present.set(host.uid, live)
+    }
     const { pending, isDeferred } = node.bootstrap.rollout
     const waitingFor = node.isBootstrapped || isDeferred ? pending : []
     const map = node.map ?? node.stored

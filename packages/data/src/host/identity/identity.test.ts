@@ -337,6 +337,13 @@ slowTest('a node with a copy of the folder of a running node refuses', async (t)
   await cluster.world.advance(3_000)
   await t.throwsAsync(cluster.count('c'), { instanceOf: KeyspaceFolderError, message: /is a copy of the folder of a/ })
   t.is(await cluster.count('a'), 30)
+
+  for (const node of 'abc') {
+    const { nodes } = await cluster.during(cluster.on(node).status())
+    const [original, copy] = ['a', 'c'].map((name) => nodes.find((one) => one.name === name)!)
+    t.regex(copy!.problem!, /is a copy of the folder of a/)
+    t.deepEqual([original!.problem, copy!.copies, copy!.id === original!.id], [null, 0, false])
+  }
 })
 
 slowTest('a new keyspace that was rolled back is kept by remove, and deployed again in another order', async (t) => {
