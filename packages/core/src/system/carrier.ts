@@ -12,7 +12,7 @@ import type { ClusterRefs } from '../actor/cluster-ref.ts'
 import type { DeadLetter } from '../actor/dead-letter.ts'
 import { wrongName } from '../actor/protocol.ts'
 import type { AnyRef } from '../actor/ref.ts'
-import { ActorTimer } from '../actor/timer.ts'
+import { ActorTimer, TimerKey } from '../actor/timer.ts'
 import { DataCodec, type ResolveRef } from '../codec/cbor.ts'
 import { MalformedFrameError } from '../errors.ts'
 import type { Access } from '../remoting/clients/access.ts'
@@ -182,7 +182,7 @@ export const spawnedActor: SpawnedActor = {
   takeOrigin: (ref) => cellOf(ref).takeOrigin(),
   callerOf: (ref) => callerOf(cellOf(ref).current),
   isOccupied: (ref) => isOccupied(cellOf(ref)),
-  isTimer: (value) => value instanceof ActorTimer,
+  isTimer: (value) => value instanceof ActorTimer || value instanceof TimerKey,
   isAsking: (ref) => cellOf(ref).newestAsk !== null,
   resourcesOf(ref, areLasting = false) {
     const { incarnation, children } = cellOf(ref)

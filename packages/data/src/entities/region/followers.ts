@@ -1,7 +1,7 @@
 import { type Caller, InvalidOptionError, type TerminationReason } from '@troupe/core'
 import type { Origin } from '@troupe/core/internal'
 import { identityOf } from '../clients/callers.ts'
-import { fail, failureOf, type Outcome } from '../storage/outcome.ts'
+import { fail, failureOf, type Outcome, UnencodedAnswer } from '../storage/outcome.ts'
 import type { EntityTypes } from '../types.ts'
 import { digestOf } from '../values.ts'
 import type { Activation } from './activation.ts'
@@ -183,6 +183,8 @@ export class Followers {
       if (isSame) this.add(follower)
       else if (outcome === null) follower.origin.settle(null)
       else if (outcome instanceof Uint8Array) follower.origin.settle([follower.seen, types.decode(outcome)])
+      else if (outcome instanceof UnencodedAnswer && outcome.reaches(follower.origin))
+        follower.origin.settle([follower.seen, outcome.value])
       else fail(follower.origin, outcome)
     }
   }

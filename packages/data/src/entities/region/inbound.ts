@@ -1,10 +1,10 @@
 import type { Caller } from '@troupe/core'
-import type { Origin } from '@troupe/core/internal'
+import { Channel, type Origin } from '@troupe/core/internal'
 import { plainName } from '../clients/callers.ts'
 import { pathOf, REMEMBERED_MS, type Source } from '../messages.ts'
 import type { RequestRecord } from '../storage/deduplication.ts'
 import type { StashedMessage } from '../storage/inbox.ts'
-import { fail, type Outcome } from '../storage/outcome.ts'
+import { fail, type Outcome, UnencodedAnswer } from '../storage/outcome.ts'
 import type { RequestId } from '../storage/request-ids.ts'
 import { type Alarm, slotOf } from '../storage/row-format.ts'
 import type { Jobs } from '../turn/jobs.ts'
@@ -40,6 +40,11 @@ export abstract class Inbound {
   /** Called only when a handler reads `ctx.caller`, or forwards the message. */
   caller(_types: EntityTypes): Caller | null {
     return null
+  }
+
+  /** Whether its answer would have to be sent to another node. */
+  get isRemote(): boolean {
+    return false
   }
 
   /** The time left for the answer in ms; null if the sender does not wait for one. */
@@ -94,6 +99,10 @@ export abstract class Routed extends Inbound {
     super(name, sender, trace)
     this.address = address
     address?.stream.held.set(address.number, this)
+  }
+
+  override get isRemote(): boolean {
+    return this.address !== null && Channel.of(this.address.origin) !== null
   }
 
   respond(outcome: Outcome | null, types: EntityTypes): void {
@@ -304,6 +313,10 @@ export class DirectAsk extends Inbound {
     return this.#origin.caller ?? null
   }
 
+  override get isRemote(): boolean {
+    return Channel.of(this.#origin) !== null
+  }
+
   override remainingMs(): number {
     return this.#origin.remainingMs() ?? 0
   }
@@ -315,5 +328,6 @@ export class DirectAsk extends Inbound {
 
 function answer(origin: Origin, outcome: Outcome, types: EntityTypes): void {
   if (outcome instanceof Uint8Array) origin.settle(types.decode(outcome))
+  else if (outcome instanceof UnencodedAnswer && outcome.reaches(origin)) origin.settle(outcome.value)
   else fail(origin, outcome)
 }

@@ -1,5 +1,14 @@
 import { type DeadLetterReason, ReplyError } from '@troupe/core'
-import { type AbandonReason, failFor, isRetryable, type Origin, refuse, textsOf, toError } from '@troupe/core/internal'
+import {
+  type AbandonReason,
+  Channel,
+  failFor,
+  isRetryable,
+  type Origin,
+  refuse,
+  textsOf,
+  toError,
+} from '@troupe/core/internal'
 
 /** The outcome of a request: its encoded answer, or a failure. */
 export type Outcome = Uint8Array | Failure
@@ -9,6 +18,23 @@ export interface Failure {
   readonly outcome: 'failed' | 'unknown' | 'not-sent'
   readonly reason: string
   readonly cause: Error
+}
+
+/** An answer without an encoding. A caller on this node gets the value itself. It is stored, and sent to other nodes, as this failure. */
+export class UnencodedAnswer implements Failure {
+  readonly outcome = 'unknown'
+  readonly reason = 'not-serializable'
+  readonly cause: Error
+  readonly value: unknown
+
+  constructor(value: unknown, cause: Error) {
+    this.value = value
+    this.cause = cause
+  }
+
+  reaches(origin: Origin): boolean {
+    return Channel.of(origin) === null
+  }
 }
 
 /** The answer `undefined`. */

@@ -7,6 +7,8 @@ import { areEqual, Copier, copyOf, hasSharedObject, lostClassIn } from '../value
 import { encoded } from './limits.ts'
 import type { Turn } from './turn.ts'
 
+type Migrate = (saved: unknown, version: number) => unknown
+
 const NONE: readonly never[] = []
 const CHECKS = { version: is.integer(1), migrate: is.function } as const
 
@@ -26,19 +28,12 @@ export class EntityState {
     if (state !== null && stateVersion > version) throw newerState(activation, stateVersion, version)
     const saved = state === null ? null : (activation.shard.region.types.decode(state) as object)
     const isOld = saved !== null && stateVersion < version && migrate !== undefined
-    const current: unknown = isOld ? migrated(activation, () => migrate(saved, stateVersion), version) : saved
-    if (isOld && !isFields(current))
-      throw new InvalidOptionError(
-        `ctx.state of ${activation.path}`,
-        'migrate',
-        'a function that returns the new state',
-        current,
-      )
+    const current = isOld ? migrated(activation, saved, migrate, version) : saved
     const { deleted } = activation.row!
     const defaults = defaultsOf(initial, deleted)
-    const isWhole = current !== null && Object.keys(defaults).every((name) => Object.hasOwn(current as object, name))
+    const isWhole = current !== null && Object.keys(defaults).every((name) => Object.hasOwn(current, name))
     // Fields keep their saved order, unless there are new ones.
-    this.value = { ...(isWhole ? null : defaults), ...(current as object | null) }
+    this.value = { ...(isWhole ? null : defaults), ...current }
     this.#fields = activation.shard.region.fieldsOf([...Object.keys(defaults), ...deleted])
     this.#restore(activation)
     this.#version = version
@@ -180,29 +175,52 @@ function defaultsOf(initial: object, without: readonly string[]): Record<string,
   return new Copier(true).copy(fields)
 }
 
-function migrated(activation: Activation, migrate: () => unknown, version: number): unknown {
+/** @returns the fields of the new state @throws {InvalidOptionError} and what `migrate` throws */
+function migrated(activation: Activation, saved: object, migrate: Migrate, version: number): object {
+  const { path, row, shard } = activation
+  const { region } = shard
+  const which = `${path} (version ${row!.stateVersion} to ${version})`
+  let result: unknown
   try {
-    return copyOf(migrate())
+    result = copyOf(migrate(saved, row!.stateVersion))
   } catch (error) {
-    const { path, row, shard } = activation
-    const what = `migrate threw an error for ${path} (version ${row!.stateVersion} to ${version})`
-    shard.region.warn(
-      `${what}: the state is unchanged, and requests to this key will fail until you fix the migration`,
-      'migrate',
-    )
+    const consequence = 'the state is unchanged, and requests to this key will fail until you fix the migration'
+    region.warn(`migrate threw an error for ${which}: ${consequence}`, 'migrate')
     throw error
   }
+  // The fields of a promise would replace the saved state with the initial one.
+  if (result instanceof Promise) {
+    result.catch(() => {})
+    throw new InvalidOptionError(
+      `ctx.state of ${path}`,
+      'migrate',
+      'a synchronous function that returns the new state',
+      result,
+    )
+  }
+  if (isFields(result)) return result
+  const { types } = region
+  const isChanged =
+    result === undefined && !areEqual(types.encodeStored(saved), types.encodeStored(types.decode(row!.state!)))
+  const consequence = isChanged ? 'its changes to the saved state are used' : 'the saved state is discarded'
+  region.warn(
+    `migrate returned no object for ${which}, so ${consequence}; return the new state, or {} to discard it`,
+    'migrated',
+  )
+  return isChanged ? saved : { ...(result as object) }
 }
 
 function check(activation: Activation, initial: object, options: StateOptions<object>): StateOptions<object> {
   checkOptions('ctx.state', options, CHECKS)
-  if (!isFields(initial))
-    throw new InvalidOptionError(
-      `ctx.state of ${activation.path}`,
+  if (!isFields(initial)) {
+    const what =
+      'keeps only the own fields of its initial value, such as the indexes of an array, and none of its methods'
+    activation.shard.region.warn(
+      `ctx.state of ${activation.path} ${what}; pass an object, such as { items: [] }`,
       'initial',
-      'an object with fields, such as { items: [] }',
-      initial,
     )
+    return options
+  }
   const name = lostClassIn(initial)
   if (name !== null && Object.getPrototypeOf(initial) !== Object.prototype)
     activation.shard.region.warn(

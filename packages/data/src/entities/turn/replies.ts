@@ -2,7 +2,8 @@ import type { Deferred } from '@troupe/core'
 import { spawnedActor, toError } from '@troupe/core/internal'
 import type { Activation } from '../region/activation.ts'
 import { type Inbound, Request } from '../region/inbound.ts'
-import { type Failure, failureOf, NO_ANSWER, type Outcome } from '../storage/outcome.ts'
+import { type Failure, failureOf, NO_ANSWER, type Outcome, UnencodedAnswer } from '../storage/outcome.ts'
+import { copyOf } from '../values.ts'
 import type { Life } from './life.ts'
 import { checkAnswer, encoded } from './limits.ts'
 import type { Turn } from './turn.ts'
@@ -58,13 +59,25 @@ export class Replies {
   }
 }
 
-/** @throws {NotSerializableError | KeyspaceLimitError} */
-export function encodeAnswer(activation: Activation, message: Inbound, answer: unknown): Uint8Array {
-  // `() => ctx.after(...)` returns a timer unintentionally.
+/** @throws {NotSerializableError | KeyspaceLimitError} unless the caller is on this node, and can get the value itself */
+export function encodeAnswer(activation: Activation, message: Inbound, answer: unknown): Outcome {
+  // `() => ctx.after(...)` and `() => ctx.timer(...)` return a timer unintentionally.
   if (answer === undefined || !isAwaited(message) || spawnedActor.isTimer(answer)) return NO_ANSWER
-  const bytes = encoded(activation, 'the answer', () => activation.shard.region.types.encode(answer, message.name))
-  checkAnswer(activation, bytes)
-  return bytes
+  const { region } = activation.shard
+  try {
+    const bytes = encoded(activation, 'the answer', () => region.types.encode(answer, message.name))
+    checkAnswer(activation, bytes)
+    return bytes
+  } catch (thrown) {
+    // A message with a caller comes from a client.
+    if (message.isRemote || message.caller(region.types) !== null) throw thrown
+    const error = toError(thrown)
+    region.warn(
+      `"${message.name}" works only for callers on the entity's node: ${error.message}`,
+      `answer ${message.name}`,
+    )
+    return new UnencodedAnswer(copyOf(answer), error)
+  }
 }
 
 export function isAwaited(message: Inbound): boolean {

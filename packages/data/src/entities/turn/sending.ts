@@ -1,9 +1,10 @@
 /** The messages that a turn sends. None leaves before the turns that it depends on are saved. */
-import { type AskError, type Caller, InvalidOptionError, relayed } from '@troupe/core'
+import { type AskError, type Caller, InvalidOptionError, NotSerializableError, relayed } from '@troupe/core'
 import { ActorRef, Forwarded, type PendingAsk, spawnedActor, tellBy } from '@troupe/core/internal'
 import { storedName } from '../clients/callers.ts'
 import type { EntityAskOptions } from '../clients/live.ts'
 import { EntityRef } from '../entity-ref.ts'
+import type { Outcome } from '../storage/outcome.ts'
 import { copyOf } from '../values.ts'
 import type { Life } from './life.ts'
 import { encoded } from './limits.ts'
@@ -26,16 +27,17 @@ export function tell(life: Life, ref: Target, name: string, payload: unknown, ca
   // Each restart runs the setup, so its durable messages to itself would multiply with each one that fails.
   const isOwn = isSelf(life, ref) && life.phase !== 'set-up' && hasEncoding(encode)
   const to = ref instanceof EntityRef ? ref : isOwn ? { type, key: activation.key } : null
-  if (to !== null) {
+  const stored =
+    to === null ? null : storedPayload(life, name, () => encode(caller === null ? payload : [caller, payload]))
+  if (to !== null && stored !== null) {
     const trace = types.carrier.traceOf(name, 'tell', ref as ActorRef<never>)
-    const stored = encode(caller === null ? payload : [caller, payload])
     const message = { type: to.type, key: to.key, name: storedName(name, caller), payload: stored, trace }
     const turn = life.turnFor('ctx.tell')
     turn.messages ??= []
     turn.messages.push(message)
     return
   }
-  const isRemote = ref instanceof ActorRef && ref.nodeUid !== types.system.uid
+  const isRemote = to === null && ref instanceof ActorRef && ref.nodeUid !== types.system.uid
   const copy = isRemote ? types.decode(encode()) : copyOf(payload)
   const deliver = (): void => {
     try {
@@ -48,6 +50,19 @@ export function tell(life: Life, ref: Target, name: string, payload: unknown, ca
   const turn = life.turnFor('ctx.tell')
   turn.tells ??= []
   turn.tells.push(types.carrier.bound(deliver))
+}
+
+/** @returns null if the payload has no encoding, and this node is alone, so that it can pass the payload by reference */
+function storedPayload({ activation }: Life, name: string, encode: () => Uint8Array): Uint8Array | null {
+  const { region } = activation.shard
+  try {
+    return encode()
+  } catch (error) {
+    if (!(error instanceof NotSerializableError) || region.types.system.members.length > 1) throw error
+    const consequence = 'is not saved, may overtake other messages, and would fail its turn in a cluster'
+    region.warn(`"${name}" ${consequence}: ${error.message}`, `tell ${name}`)
+    return null
+  }
 }
 
 /** Whether a ref is `ctx.self`, or the current actor as others see it. */
@@ -111,7 +126,7 @@ export function forward(
   const copy = copyOf(payload)
   const { carrier } = activation.shard.region.types
   // The answer does not depend on the state, so it needs no turn of the actor, and outlives the actor.
-  const pass = async (): Promise<Uint8Array> => {
+  const pass = async (): Promise<Outcome> => {
     const options = { timeoutMs: inbound.remainingMs()! }
     const start = (pending: PendingAsk): void => send(life, to as ActorRef<never>, name, copy, pending.actFor(caller))
     const answer = to instanceof ActorRef ? carrier.ask(to, name, options, start, false) : to.ask(name, copy, options)

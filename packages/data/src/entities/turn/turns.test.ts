@@ -258,7 +258,7 @@ slowTest('a handler that a failover interrupts gets no warning for its effects, 
   t.notRegex(cluster.log.join(), /has no effect/)
 })
 
-test('a second ctx.state and an object of a class are warnings, and an array is an error (E8)', async (t) => {
+test('a second ctx.state and an object of a class are warnings (E8)', async (t) => {
   class Money {
     cents = 0
   }
@@ -271,7 +271,6 @@ test('a second ctx.state and an object of a class are warnings, and an array is 
       const state = ctx.state({ all: [] })
       return { add: () => state.all.push(new Money()) }
     },
-    list: (ctx) => ({ state: () => ctx.state([]) }),
   })
   await cluster.ask('twice/x', 'add')
   await cluster.restart()
@@ -279,7 +278,6 @@ test('a second ctx.state and an object of a class are warnings, and an array is 
   t.regex(cluster.log.join(), /\/entities\/twice\/x calls ctx.state or ctx.events twice/)
   t.is(await cluster.ask('money/x', 'add'), 1)
   t.regex(cluster.log.join(), /\/entities\/money\/x contains an instance of Money/)
-  t.regex((await cluster.ask('list/x', 'state')).message, /ctx.state of \/entities\/list\/x.*\{ items: \[\] \}/)
 })
 
 test('a program that does not take the state leaves it as it is (E8)', async (t) => {
@@ -302,25 +300,28 @@ test('a program that does not take the state leaves it as it is (E8)', async (t)
 slowTest(
   'a value that is too large or has no encoding fails its own turn, with the key and the limit (E9)',
   async (t) => {
-    const cluster = await EntityCluster.start({
-      cell: (ctx) => {
-        const { state, add } = ctx.events({ n: 0, value: null }, () => {})
-        const uses = {
-          state: (value) => Object.assign(state, { value }) && null,
-          event: add,
-          alarm: (value) => ctx.alarm('add', { afterMs: 1 }, value),
-          message: (value) => ctx.tell(ctx.entity(protocol('cell'), 'other'), 'add', value),
-          answer: (value) => value,
-        }
-        return {
-          add: () => ++state.n,
-          use: ([where, bytes]) => {
-            state.n = 1_000
-            return uses[where](bytes === null ? { deep: [() => {}] } : new Uint8Array(bytes))
-          },
-        }
+    const cluster = await EntityCluster.start(
+      {
+        cell: (ctx) => {
+          const { state, add } = ctx.events({ n: 0, value: null }, () => {})
+          const uses = {
+            state: (value) => Object.assign(state, { value }) && null,
+            event: add,
+            alarm: (value) => ctx.alarm('add', { afterMs: 1 }, value),
+            message: (value) => ctx.tell(ctx.entity(protocol('cell'), 'other'), 'add', value),
+            answer: (value) => value,
+          }
+          return {
+            add: () => ++state.n,
+            use: ([where, bytes]) => {
+              state.n = 1_000
+              return uses[where](bytes === null ? { deep: [() => {}] } : new Uint8Array(bytes))
+            },
+          }
+        },
       },
-    })
+      { nodes: ['a', 'b'] },
+    )
     const limits = { state: 1, event: 3, alarm: 3, message: 3, answer: 15 }
     let n = 0
     for (const [where, limit] of Object.entries(limits))
