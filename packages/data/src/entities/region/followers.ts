@@ -167,7 +167,9 @@ export class Followers {
     if (!this.#open.delete(query)) return
     if (this.#queued.get(query.id) === query) this.#queued.delete(query.id)
     if (query.suspicion > 0 || this.#suspicions.size > 0) this.#suspect(query)
-    const digest = outcome instanceof Uint8Array ? digestOf(outcome) : null
+    // Answers without an encoding cannot be compared, so each version of the entity counts as a change.
+    const unencoded = outcome instanceof UnencodedAnswer ? `0.${query.version}` : null
+    const digest = outcome instanceof Uint8Array ? digestOf(outcome) : unencoded
     const identity = query.isPersonal ? identityOf(query.followers[0]!.caller, types) : null
     for (const follower of query.followers) {
       const own = identity === null ? null : identityOf(follower.caller, types)
