@@ -51,7 +51,7 @@ export type AskFailureReason =
 export class AskError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.AskError')
   override readonly name = 'AskError'
-  declare readonly code: 'ASK_NOT_SENT' | 'ASK_UNKNOWN' | 'ASK_FAILED'
+  readonly code: 'ASK_NOT_SENT' | 'ASK_UNKNOWN' | 'ASK_FAILED'
   override readonly retryable: boolean
   declare readonly outcome: AskOutcome
   declare readonly reason: AskFailureReason
