@@ -1,6 +1,7 @@
 import { SeedSearch } from './cluster/discovery/seed-search.ts'
 import { type MembershipSettings, membershipRules } from './cluster/membership/options.ts'
 import { MEMBERSHIP_PATH, MembershipService } from './cluster/membership/service.ts'
+import { PLAIN } from './cluster/membership/stake.ts'
 import { TableMembership } from './cluster/membership/table-membership.ts'
 import { InvalidOptionError } from './errors.ts'
 import { Guard } from './remoting/handshake/proofs.ts'
@@ -146,10 +147,12 @@ function peerChange(event: PeerEvent, remoting: Remoting): PeerChange | null {
 }
 
 /** Logs that a connection was refused, so that this shows without a listener for events. */
-function warnOfRefusal(event: PeerEvent, system: LocalSystem, { discovery, role }: Settings): void {
+function warnOfRefusal(event: PeerEvent, system: LocalSystem, { discovery, role, membership }: Settings): void {
   if (event.type !== 'link-refused' || event.code === 'busy') return
   // Visitors who have not signed in are normal for a server.
   if (event.code === 'denied' && role === 'node') return
+  // A node with a store needs no restart, and logs by itself that it is down.
+  if (event.code === 'quarantined' && membership !== null && system.stake !== PLAIN) return
   // A lookup of seeds finds the node itself too.
   if (event.code === 'self' && discovery !== null) return
   system.logger('/').warn(`connection with ${event.peer} refused (${event.code}): ${event.message}`)

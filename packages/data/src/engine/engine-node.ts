@@ -138,7 +138,7 @@ export class EngineNode {
     if (taken !== undefined) throw new NameTakenError(titleOf(taken))
     const type = new EngineSpace(this, options)
     this.types.set(name, type)
-    declareStore(system, options.runsEntities)
+    declareStore(system, kind === 'entities' && options.runsEntities)
     system.extension(statusParts).add({ kind: 'keyspace', name, read: () => type.view() })
     void this.refresh()
     // The owner of a shard decides when alarms are due, so it needs the time of the cluster.

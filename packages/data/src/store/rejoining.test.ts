@@ -12,7 +12,7 @@ const counter = entity(protocol('counter'), (ctx) => {
   return { add: () => ++state.count, count: query(() => state.count) }
 })
 
-/** The letters `a` to `e` are nodes with data, `p` to `s` have no store, and `w` to `z` are workers. */
+/** The letters `a` to `g` are nodes with data, `p` to `s` have no store, and `w` to `z` are workers. */
 async function start(names, { storage = 'disks', options = {}, membership = {}, more = () => {} } = {}) {
   const world = new World({ seed: 1, restartMs: 1_000 })
   const cluster = { world, counters: {}, log: [], starts: [], system: (name) => world.nodes.get(name).system }
@@ -132,6 +132,22 @@ for (const storage of ['disks', 'memory', 'engine with gossip'])
     t.is(cluster.starts.length, 3)
     t.regex(cluster.log.join('\n'), /a: waiting to rejoin/)
   })
+
+slowTest(
+  'the survivors of a lost majority create their cluster again, also if they rejoin one after the other',
+  async (t) => {
+    const cluster = await start('abcdefg', { storage: 'engine with gossip' })
+
+    for (const name of 'defg') cluster.world.crash(name)
+    await cluster.world.advance(4_000)
+    await block(cluster, 'a', 8_000)
+    const sinceMs = cluster.world.nowMs
+    await whole(cluster, 'abc')
+
+    t.true(cluster.world.nowMs - sinceMs < 25_000)
+    t.is(await addFromAll(cluster), 24)
+  },
+)
 
 slowTest('nodes with a discovery source create their cluster again', async (t) => {
   const cluster = await start('abc', { options: (node) => ({ seeds: staticSeeds([node.address, ...node.others]) }) })

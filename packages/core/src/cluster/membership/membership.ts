@@ -95,7 +95,9 @@ export class Membership {
   /** The condition under which this node may create a cluster after it is down. Its old cluster may run on the other side. */
   get quorumToRejoin(): Quorum {
     const { quorum } = this.#promotion
-    return quorum !== null && this.#view.own.upNumber === 0 ? quorum : majorityOf(this.#voters)
+    return quorum !== null && this.#view.own.upNumber === 0
+      ? quorum
+      : majorityOf(this.#voters, this.#view.settings.minMembers)
   }
 
   /** Whether most of the members that hold data are on this side. */
@@ -160,10 +162,21 @@ export class Membership {
       }
       for (const wire of gossip.records) {
         const record = fromWire(wire)
-        if (record !== null) this.#view.learn(record, gossip.kind !== 'page', nowMs)
+        if (record !== null && !this.#isHearsay(record, gossip.from))
+          this.#view.learn(record, gossip.kind !== 'page', nowMs)
       }
       this.#answer(gossip, nowMs)
     })
+  }
+
+  /**
+   * Nodes that rejoin one after the other would keep telling each other of members that are long gone, and none of them would be
+   * admitted. So such a node learns of an unreachable member only from a node that is up.
+   */
+  #isHearsay({ info, opinion }: MemberRecord, from: string): boolean {
+    const { members, own } = this.#view
+    if (this.#promotion.quorum === null || own.upNumber > 0 || opinion !== UNREACHABLE) return false
+    return members.get(info.uid) === undefined && (members.get(from)?.upNumber ?? 0) === 0
   }
 
   /** There is a connection to `uid`, for the first time or again. */

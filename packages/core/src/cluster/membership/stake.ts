@@ -44,9 +44,12 @@ export function workersAmong(records: readonly MemberRecord[]): ReadonlySet<stri
 export type Quorum = (candidates: readonly MemberRecord[]) => boolean
 
 /** Requires as many members as a majority of `voters`. Only members with data count, if there were any. */
-export function majorityOf(voters: readonly MemberRecord[]): Quorum {
+export function majorityOf(voters: readonly MemberRecord[], minMembers: number): Quorum {
   const isCounted = voters.some(mayHoldData) ? mayHoldData : (): boolean => true
   // A restarted member may be listed beside its earlier run.
   const all = new Set(voters.filter(isCounted).map(({ info }) => info.address || info.uid)).size
-  return (candidates) => 2 * candidates.filter(isCounted).length > all
+  const majority = (all >> 1) + 1
+  // A program that sets `minMembers` has said how many nodes may create a cluster, however many there once were.
+  const needed = minMembers > 1 ? Math.min(majority, minMembers) : majority
+  return (candidates) => candidates.filter(isCounted).length >= needed
 }
