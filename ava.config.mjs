@@ -13,10 +13,10 @@ const stripsTypes = Boolean(process.features.typescript)
  * files come last, so that no core is idle at the end.
  */
 const ORDER = [
-  /\/(suites\/(data|examples)|sim\/laws)\./,
+  /\/(suites\/(data|examples)|sim\/(laws|scenarios))\./,
   /\/(bench\/bench|cli\/src\/cli|bank\/bank)\./,
   /\/(postgres\/[^/]+|transport-(ws|nats)\/src\/[^/]+)\.test\.ts$/,
-  /\/(sim\/(scenarios|sim)|suites\/strategies|scripts\/docs)\./,
+  /\/(sim\/sim|suites\/strategies|scripts\/docs)\./,
   /\/(examples|cli|console|socket\.io|bench)\//,
   /\/suites\//,
 ]
@@ -62,8 +62,8 @@ export default {
   ],
   extensions: { ts: 'module', mjs: true },
   sortTestFiles: (a, b) => rankOf(a) - rankOf(b) || a.localeCompare(b),
-  // More than cores, because files on real time wait much. In CI the quick run shares the cores with the compiler.
-  concurrency: availableParallelism() + (isQuickRun && process.env.CI ? 1 : 2),
+  // More than cores, because files on real time wait much.
+  concurrency: availableParallelism() + 2,
   // Packages resolve to their sources, so tests need no build.
   nodeArguments: ['--conditions=@troupe/source', ...(stripsTypes ? ['--disable-warning=ExperimentalWarning'] : [])],
   // Read by scripts/run-typescript.mjs.

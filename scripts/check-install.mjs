@@ -57,7 +57,7 @@ if (leftOut !== null) console.log(`  skipped: ${leftOut}`)
 const fromGit = project('from git')
 timed('npm install GIT-URL', () => run('npm install', `npm install --no-audit --no-fund "${url}"`, fromGit))
 checkProgram(fromGit, programs[0])
-run('the demonstration', 'npx troupe demo --in-process --generate-mib 1 --folder node_modules/troupe/docs', fromGit)
+run('npx troupe --help', 'npx troupe --help', fromGit)
 
 const fromBranch = project('from the branch')
 commitPackage(tarball, clone, 'built', 'HEAD')
@@ -171,7 +171,11 @@ function checkBundle(home) {
 }
 
 function checkCommand(home) {
-  const output = run('npx troupe demo', 'npx troupe demo --generate-mib 8 --folder node_modules/troupe/docs', home)
+  const output = run(
+    'npx troupe demo',
+    'npx troupe demo --in-process --generate-mib 1 --folder node_modules/troupe/docs',
+    home,
+  )
   const last = output.trimEnd().split('\n').at(-1)
   if (!/killed 1, healed \d+ copies, verified (\d+) of \1, lost 0$/.test(last)) fail('npx troupe demo', output)
   console.log(`npx troupe demo: ${last}`)

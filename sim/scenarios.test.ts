@@ -2,16 +2,19 @@ import { SeededRandom } from '@troupe/core'
 import { assertNoViolations, explore, type Scenario } from '@troupe/testkit'
 import test, { type ExecutionContext } from 'ava'
 import { constantName } from '../packages/cli/src/simulation/scenario-file.ts'
-import { slowTest, times } from '../scripts/testing/slow-suite.ts'
+import { isSlow, slowTest, times } from '../scripts/testing/slow-suite.ts'
 import { drawProgram } from './entity-programs/generator.ts'
 import { ADDED, MEMBERS, partsOf } from './entity-programs/program.ts'
 import { scenarioNames } from './scenario-files.ts'
 
-/**
- * Seeds for each test. Five of them, in the slow suite, find most planted bugs. `npm run sim -- pair-order --seeds 1000`
- * runs more.
- */
-const SEEDS = times(1, 5)
+/** The scenarios of data, workflows and queues. */
+const WITH_STORE = /^(bad-day|entit|keyspace|operator-mistakes|queues|rewind-engine|workflows)/
+
+/** Seeds for each test, also in CI. `npm run sim -- pair-order --seeds 1000` runs more. */
+function seedsOf(name: string): number {
+  if (!isSlow) return 1
+  return WITH_STORE.test(name) ? 20 : 3
+}
 
 /** Promises, each with the scenario that checks it. A scenario needs no line here: the slow suite runs all files. */
 const laws: readonly (readonly [promise: string, scenario: string])[] = [
@@ -70,6 +73,7 @@ const laws: readonly (readonly [promise: string, scenario: string])[] = [
   ['generated programs of entities agree with a reference model (laws E1 to E15)', 'entity-programs'],
   ['workflows keep their laws through crashes in their steps, and changes of their code (laws W1 to W6)', 'workflows'],
   ['a queue loses no job, and keeps its order and its limits (laws Q1 to Q7)', 'queues'],
+  ['small trouble ends no process, loses nothing, and is over a minute later', 'bad-day'],
   ['each handler sees the true caller, and no client reaches what it is not allowed to (law 18)', 'callers'],
   ['a store loses nothing by the mistakes of an operator, and serves once they are undone', 'operator-mistakes'],
   ['a stranger breaks nothing and changes no prototype (law 18)', 'hostile-frames'],
@@ -86,6 +90,7 @@ const slowOnly = new Set([
   ...['entities', 'keyspace', 'keyspace-asynchronous', 'keyspace-memory', 'keyspace-multi-writer', 'queues'],
   ...['operator-mistakes', 'entity-programs', 'fairness', 'delivery', 'balancers', 'hostile-frames', 'mixed-versions'],
   ...['split-by-hearsay', 'rolling-restarts', 'singleton-handover', 'saturated-link', 'callers', 'workflows'],
+  'bad-day',
 ])
 
 for (const [i, [promise, name]] of laws.entries()) {
@@ -119,7 +124,7 @@ async function passes(t: ExecutionContext, name: string, from: string, recheckOn
   const scenario: Scenario | undefined = (await import(`./scenarios/${name}.ts`))[constantName(name)]
   if (scenario === undefined) return t.fail(`sim/scenarios/${name}.ts must export a scenario as ${constantName(name)}`)
 
-  const exploration = await explore(scenario, { seeds: SEEDS, from, recheckOneIn })
+  const exploration = await explore(scenario, { seeds: seedsOf(name), from, recheckOneIn })
 
   t.notThrows(() => assertNoViolations(exploration))
 }

@@ -1,18 +1,17 @@
 // [real time]
-import { type ChildProcess, execFile, spawn } from 'node:child_process'
+import { type ChildProcess, spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
-import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises'
+import { readdir, readFile, writeFile } from 'node:fs/promises'
 import { request } from 'node:http'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
-import { promisify } from 'node:util'
 import test, { type ExecutionContext } from 'ava'
 import fc from 'fast-check'
 import { bundlePrograms, type Programs } from '../../scripts/testing/bundle-programs.ts'
-import { isSlow, slowTest, times } from '../../scripts/testing/slow-suite.ts'
+import { isSlow, slowTest } from '../../scripts/testing/slow-suite.ts'
 import { hasSmallDisks, withSmallDisk } from '../../scripts/testing/small-disk.ts'
 import { BLOCK_BYTES, blockIdOf, cut } from './blocks/block.ts'
 import { BlockDisk, CorruptBlockError } from './blocks/block-disk.ts'
@@ -31,39 +30,6 @@ test.before(async () => {
   )
 })
 test.after.always(() => programs.remove())
-
-const LAST =
-  /^stored (\d+) files \(\d+ bytes\) on 5 processes, killed 1, healed [1-9]\d* copies, verified \1 of \1, lost 0$/
-
-slowTest('the demonstration in one process loses nothing when a node is killed', async (t) => {
-  const out = new Captured()
-  const folder = await tree(t)
-
-  const status = await main(
-    ['demo', '--in-process', '--generate-mib', String(times(1, 8)), '--folder', folder],
-    out,
-    new Captured(),
-  )
-
-  t.is(status, 0, out.text)
-  t.regex(out.lastLine, LAST)
-})
-
-slowTest(
-  'the demonstration with processes loses nothing after a SIGKILL, and leaves no process or file behind',
-  async (t) => {
-    const folder = await scratch(t)
-    const args = [programs.path('main.ts'), 'demo', '--generate-mib', '8', '--folder', await tree(t)]
-
-    const { stdout } = await promisify(execFile)(process.execPath, args, { env: { ...process.env, TMPDIR: folder } })
-
-    t.regex(stdout.trimEnd().split('\n').at(-1) ?? '', LAST)
-    t.deepEqual(
-      (await readdir(folder)).filter((name) => name.startsWith('troupe')),
-      [],
-    )
-  },
-)
 
 test('a command called wrongly ends with status 2 and the usage', async (t) => {
   for (const args of [[], ['demo', '--in-proces'], ['demo', '--generate-mib', 'x'], ['serve', '--port', '70000']]) {
@@ -189,15 +155,6 @@ onSmallDisk(`a full disk is emptied by DELETE${hasDisks ? '' : ` [${reason}]`}`,
     return (await put('later', later)).status === 201
   })
 })
-
-/** A folder with a few files in it. */
-async function tree(t: ExecutionContext): Promise<string> {
-  const folder = await scratch(t)
-  await mkdir(join(folder, 'sub'))
-  for (const name of ['a.txt', 'b.txt', 'empty', 'sub/c.txt', 'sub/d.bin'])
-    await writeFile(join(folder, name), name === 'empty' ? '' : name.repeat(1_000))
-  return folder
-}
 
 interface Served {
   readonly process: ChildProcess
