@@ -628,9 +628,15 @@ importers:
         specifier: workspace:^
         version: link:../packages/workflows
     devDependencies:
+      '@types/pg':
+        specifier: 8.15.6
+        version: 8.15.6
       esbuild:
         specifier: 0.28.2
         version: 0.28.2
+      pg:
+        specifier: 8.23.1
+        version: 8.23.1
 
 packages:
 

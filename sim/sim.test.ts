@@ -10,6 +10,7 @@ import { type HistoryEvent, parseRepro, type Violation, writeHistory } from '@tr
 import test, { type ExecutionContext } from 'ava'
 import { exitStatus } from '../packages/cli/src/simulation/printer.ts'
 import { WorkerErrors } from '../packages/cli/src/simulation/worker-errors.ts'
+import { noPostgres } from '../scripts/testing/postgres-server.ts'
 import { slowTest, times } from '../scripts/testing/slow-suite.ts'
 import { simFrom } from './called-from.ts'
 import { check } from './check-command.ts'
@@ -509,6 +510,24 @@ slowTest('chaos ends with all nodes answering, and with a linearizable history',
   const status = check([file, '--model', 'kv'], { log: (text) => out.push(text), error: (text) => out.push(text) }, '/')
   t.is(status, 0, out.join('\n'))
 })
+
+for (const [store, flags] of [
+  ['disks', []],
+  ['PostgreSQL', ['--postgres']],
+] as const) {
+  const title = `three real servers on ${store} outlive a blocked job, a burst and a pause, with exact sums [real time]`
+  const missing = flags.length > 0 ? noPostgres : null
+  if (missing !== null) test.skip(`${title} [${missing}]`, () => {})
+  else
+    slowTest(title, async (t) => {
+      const program = fileURLToPath(new URL('bad-day/processes/main.ts', import.meta.url))
+      const run = fileURLToPath(new URL('../scripts/run.mjs', import.meta.url))
+
+      const { stdout } = await promisify(execFile)(process.execPath, [run, program, '--seconds', '25', ...flags])
+
+      t.regex(stdout, /^the sums of [1-9]\d* deposits are exact$/m)
+    })
+}
 
 test('check prints unknown if the search takes too long, with status 2', (t) => {
   const { status, out } = checked(t, writeHistory(BAD), '--model', 'register', '--max-steps=3')
