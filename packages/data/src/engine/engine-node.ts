@@ -90,6 +90,8 @@ export class EngineNode {
   /** The last time at which this node reached another node with a lease or found none, and the time since then at the last heartbeat. */
   #connectedMs: number
   #isolatedMs = 0
+  /** Another node that has offered to run shards. It may have withdrawn its offer only because it is isolated too. */
+  #successor: string | null = null
   /** The members that have refused a connection of this node because of their options: the reason, by uid. */
   readonly #mismatched = new Map<string, string>()
   #mismatch: string | null = null
@@ -310,7 +312,7 @@ export class EngineNode {
     this.#applyNodes(leases)
     const { missesAll, missed } = this.census
     const isCutOff = this.hasTable && missed >= MISSED_MEMBERS && system.peers.every(({ role }) => role === 'client')
-    if (!missesAll && !isCutOff) this.#connectedMs = clock.now()
+    if (!this.#hasSuccessor() || (!missesAll && !isCutOff)) this.#connectedMs = clock.now()
     this.#isolatedMs = clock.now() - this.#connectedMs
     const changed = new Map(leases.spaces.map((space) => [space.id, space]))
     const applied = Promise.all(types.map((type, i) => type.apply(changed.get(type.id), claims[i]!)))
@@ -319,6 +321,15 @@ export class EngineNode {
     // All nodes see the shards of a lost node move, and must not all dial the new owners.
     if (moved.includes(true) || before?.offers.length !== offers.length)
       this.wakeAll(({ from, to }) => from === uid || to === uid)
+  }
+
+  /** Whether another node could take the shards of this one. Workers cannot, so their loss does not isolate this node. */
+  #hasSuccessor(): boolean {
+    const { live } = this.census
+    if (this.#successor !== null && live.has(this.#successor)) return true
+    const next = [...live.values()].find(({ uid, offers }) => uid !== this.system.uid && offers.length > 0)
+    this.#successor = next?.uid ?? null
+    return next !== undefined
   }
 
   #refusedAt(address: string, reason: string): void {

@@ -311,6 +311,16 @@ slowTest('workers that are cut off yield to the nodes with data, and rejoin', as
   t.is(await addFromAll(cluster, 'awc'), 24)
 })
 
+slowTest('the only node with data keeps its shards while all workers are cut off (engine)', async (t) => {
+  const cluster = await start('awxyz', { storage: 'engine' })
+  await addFromAll(cluster, 'wxyz')
+
+  cluster.world.network.partition([['a'], [...'wxyz']])
+  await cluster.world.advance(30_000)
+
+  t.is(await cluster.world.during(cluster.counters.a.get('k0').ask('add')), 5)
+})
+
 slowTest('a worker breaks a tie between two nodes with data', async (t) => {
   const cluster = await start('abw', { storage: 'engine with gossip' })
   const [oldest, other] = cluster.system('a').members.flatMap(({ name }) => (name === 'w' ? [] : [name]))
