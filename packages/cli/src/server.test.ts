@@ -1,8 +1,8 @@
 // [real time]
-import { once } from 'node:events'
+import { EventEmitter, once } from 'node:events'
 import { readdirSync } from 'node:fs'
 import { createServer } from 'node:http'
-import { protocol } from '@troupe/core'
+import { actor, protocol } from '@troupe/core'
 import { createSystem as createPage } from '@troupe/core/client'
 import { entities, entitiesOf, entity, memoryEngine } from '@troupe/data'
 import { entities as clientEntities } from '@troupe/data/client'
@@ -40,6 +40,50 @@ slowTest('startServer serves the application and its pages on one port, and igno
   t.notDeepEqual(readdirSync(folder), [])
   for (const one of [page, system]) await one.stop()
   t.false(options.server.listening)
+})
+
+slowTest('a stop finishes the HTTP requests in progress, which can still use entities and spawn actors', async (t) => {
+  const port = await freePort()
+  const [begun, released] = [new EventEmitter(), new EventEmitter()]
+  const server = createServer(async ({ url }, response) => {
+    if (url === '/quick') return void response.end()
+    begun.emit(url)
+    if (url === '/events') return void response.flushHeaders()
+    await once(released, 'go')
+    system.spawn(actor(Echo, () => ({})))
+    response.end(await echoes.get('a').ask('me', undefined, { timeoutMs: 60_000 }))
+  })
+  t.teardown(() => server.closeAllConnections())
+  const env = { PORT: `${port}`, DATA_FOLDER: emptyFolder(t) }
+  const system = await startServer({ ...optionsWith(env), server, drainTimeoutMs: Number.POSITIVE_INFINITY })
+  const echoes = entities(
+    system,
+    entity(Echo, () => ({ me: () => 'paid' })),
+  )
+  const get = (path, headers) => fetch(`http://127.0.0.1:${port}${path}`, { headers })
+  await get('/events', { accept: 'text/event-stream' })
+  const [answer] = [get('/pay'), await once(begun, '/pay')]
+  await (await get('/quick')).text()
+
+  const stopped = system.stop()
+  await new Promise((resolve) => system.after(100, resolve))
+  await t.throwsAsync(get('/quick'))
+  released.emit('go')
+  const response = await answer
+  t.deepEqual([await response.text(), response.headers.get('connection')], ['paid', 'close'])
+  await stopped
+})
+
+slowTest('a stop continues after drainTimeoutMs, and reports the unfinished requests', async (t) => {
+  const [port, log] = [await freePort(), []]
+  const server = createServer((_, response) => response.flushHeaders())
+  t.teardown(() => server.closeAllConnections())
+  const options = { ...optionsWith({ PORT: `${port}`, DATA_FOLDER: emptyFolder(t) }), server, drainTimeoutMs: 50 }
+  const system = await startServer(options)
+  system.log.warn = (line) => void log.push(line)
+  await fetch(`http://127.0.0.1:${port}`)
+  await system.stop()
+  t.regex(log.join(), /stopping with 1 unfinished HTTP requests/)
 })
 
 test('startServer says how to get a server from an application', async (t) => {

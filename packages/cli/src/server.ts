@@ -10,13 +10,16 @@ import {
   AddressInUseError,
   alwaysRestart,
   type CreateSystemOptions,
+  checkOptions,
   createSystem,
   InvalidOptionError,
+  is,
   ListenError,
 } from '@troupe/core'
 import { nodeDisk } from '@troupe/core/node-disk'
 import { type Engine, store } from '@troupe/data'
 import { webSocketTransport } from '@troupe/transport-ws'
+import { drainOnStop } from './http-drain.ts'
 
 const MIN_SECRET_BYTES = 16
 const GENERATE = '"openssl rand -hex 32" generates one'
@@ -32,6 +35,8 @@ export interface ServerOptions extends Partial<Omit<CreateSystemOptions, 'transp
   readonly admit: NonNullable<CreateSystemOptions['admit']>
   /** Stores the data in a database, such as `postgres(pool)`, instead of `DATA_FOLDER`. The nodes then need no `SEEDS`. */
   readonly engine?: Engine | undefined
+  /** A stop waits this long for the HTTP requests in progress. Default 15,000. */
+  readonly drainTimeoutMs?: number | undefined
   /** The settings. Default: `process.env`. */
   readonly env?: Readonly<Record<string, string | undefined>>
 }
@@ -54,6 +59,7 @@ export async function startServer({
   server,
   engine,
   env = process.env,
+  drainTimeoutMs = 15_000,
   ...options
 }: ServerOptions): Promise<ActorSystem> {
   if (server?.listening !== false) {
@@ -64,6 +70,7 @@ export async function startServer({
     throw new InvalidOptionError('startServer', 'admit', 'a function that authenticates each client', options.admit)
   if (engine !== undefined && engine?.membership === undefined)
     throw new InvalidOptionError('startServer', 'engine', 'an engine, such as postgres(pool)', typeof engine)
+  checkOptions('startServer', { drainTimeoutMs }, { drainTimeoutMs: is.number(0, Number.POSITIVE_INFINITY) })
   const { host, port, origins, name, folder, seeds, nodes, secret, dashboard } = settingsOf(env)
   const isAlone = seeds.length === 0 && engine === undefined
   if (!isAlone && nodes.port === port) throw invalid('NODE_PORT', 'different from PORT', port)
@@ -88,8 +95,8 @@ export async function startServer({
     const { url } = await serveConsole(system, dashboard).catch(
       notListening('CONSOLE_PORT', dashboard.host, dashboard.port),
     )
+    drainOnStop(system, server, drainTimeoutMs)
     await once(server.listen(port, host), 'listening').catch(notListening('PORT', host, port))
-    system.onStop('before-stop', 'HTTP server', () => void server.close())
     if (options.log !== false)
       console.log(`page: ${origins[0]}\ndata: ${engine?.name ?? resolve(folder)}\ndashboard: ${url}`)
     return system

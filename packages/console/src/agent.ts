@@ -24,6 +24,7 @@ import {
   readPart,
   type StatusPart,
   statusParts,
+  stopPhasesOf,
   textsOf,
   uptimeOf,
 } from '@troupe/core/internal'
@@ -75,16 +76,12 @@ export class NodeAgent {
   readonly recorder: Recorder
   readonly #system: ActorSystem
   #measurement: Measurement | null = null
-  #isStopping = false
 
   constructor(system: ActorSystem) {
     this.#system = system
     this.history = new History(() => system.clock.wall())
     this.recorder = new Recorder(system)
     system.events.subscribe((event) => this.history.add(event))
-    system.onStop('before-stop', 'console agent', () => {
-      this.#isStopping = true
-    })
     system.onStop('connections-closed', 'console agent', () => this.#endMeasurement())
     // Consoles may ask for anything, and must not end it.
     system.register(ConsoleAgent, system.spawn(agentActor(this), { name: 'troupe-console', supervise: alwaysResume }))
@@ -92,7 +89,7 @@ export class NodeAgent {
 
   /** Whether the system is about to stop. */
   get isStopping(): boolean {
-    return this.#isStopping
+    return stopPhasesOf(this.#system).passed !== null
   }
 
   /** @param partMs how long each keyspace may take for its status */
@@ -115,7 +112,7 @@ export class NodeAgent {
       version: VERSION,
       runtime: RUNTIME,
       uptimeMs: uptimeOf(system),
-      isStopping: this.#isStopping,
+      isStopping: this.isStopping,
       process,
       messagesPerSecond: (1_000 * messages) / tookMs,
       stats,
@@ -143,7 +140,7 @@ export class NodeAgent {
     }
     const read = readPart(part).then((row) => [row])
     return within(this.#system, timeoutMs, read, () => missing('no answer in time')).catch((error: unknown) =>
-      this.#isStopping ? [] : missing(textsOf(error).message),
+      this.isStopping ? [] : missing(textsOf(error).message),
     )
   }
 

@@ -36,9 +36,12 @@ export {
   askTimeoutOf,
   declareStore,
   hasMemberTable,
+  holdsData,
+  isOutsider,
   type LoadMeter,
   measureLoad,
   stopAsSignalled,
+  stopPhasesOf,
   traceMessages,
   uptimeOf,
 } from './system/observation.ts'
@@ -79,4 +82,4 @@ export {
   statusParts,
   type WorkflowsView,
 } from './system/status-parts.ts'
-export { type StoreActions, storeActions } from './system/store-actions.ts'
+export { privateData, type StoreActions, storeActions } from './system/store-actions.ts'

@@ -8,7 +8,15 @@ import {
   NameTakenError,
   type Ref,
 } from '@troupe/core'
-import { declareStore, promiseAnswer, statusParts, storeActions } from '@troupe/core/internal'
+import {
+  declareStore,
+  isOutsider,
+  privateData,
+  promiseAnswer,
+  statusParts,
+  stopPhasesOf,
+  storeActions,
+} from '@troupe/core/internal'
 import { backupNode } from './backup/agent.ts'
 import { WritePause } from './backup/write-pause.ts'
 import { keyspaceClient } from './client/client.ts'
@@ -53,6 +61,7 @@ import type { FrozenRows } from './rows/operations.ts'
 import { byHash, type Partition } from './rows/partition.ts'
 import type { RowStore } from './rows/table.ts'
 import { type JoinedKeyspace, localData } from './store/local-data.ts'
+import { stopWithCluster } from './store/stop-barrier.ts'
 import { store } from './store/store.ts'
 
 /** `disk`, `rows`, `replaceAfterMs` and the number of replicas default to those of the node's `store`. */
@@ -257,6 +266,13 @@ export function joinKeyspace<V>(
   const admit = (): void => watches.open()
   const ref = system.spawn(host(system, settings, { follow, admit, refuse }), { name: `keyspace-host-${name}` })
   declareStore(system, settings.holdsCopies)
+  stopWithCluster(system)
+  if (isOutsider(system) && disk === null) system.extension(privateData).add(name)
+  if (isOutsider(system))
+    system.log.warn(
+      `${titleOf({ name, kind })} is private to this process, because its system is not a member of a cluster; to share the data, ` +
+        `create a node with "membership", or use the entities of a server through troupe/data/client`,
+    )
   keyspaces.set(name, { kind, options: settings, host: ref, map: () => latest })
   system.extension(storeActions).store ??= store(system)
   system.extension(statusParts).add({
@@ -274,7 +290,7 @@ export function joinKeyspace<V>(
       disk: (await settings.diskMeter?.view()) ?? null,
     }),
   })
-  system.onStop('before-stop', `keyspace ${name}`, () =>
+  stopPhasesOf(system).addOwn('shards', `keyspace ${name}`, () =>
     ref.ask('leave', undefined, { timeoutMs: LEAVE_MS }).catch(() => {
       system.log.warn(
         `this node is stopping before other nodes have taken over its replicas of "${name}"; check "troupe status"`,

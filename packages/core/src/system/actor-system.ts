@@ -97,9 +97,9 @@ export interface ActorSystem {
   /** Stops an actor of this node below `/user`. Resolves when it has ended. @throws {InvalidOptionError} for any other */
   stop(ref: AnyRef, options?: StopOptions): Promise<void>
   /**
-   * Stops the system in this order: tasks `before-stop`; all actors below `/user`, the last one started first; tasks
-   * `actors-stopped`; the connections; tasks `connections-closed`; the extensions. Never rejects: a step that fails or exceeds
-   * its time limit is reported, and the stop continues. Later calls join the same stop.
+   * Stops the system in this order: the HTTP requests of `startServer`; tasks `before-stop`; workers, jobs and shards; all actors
+   * below `/user`, the last one started first; tasks `actors-stopped`; the connections; tasks `connections-closed`; the
+   * extensions. Never rejects: a step that fails or exceeds its time limit is reported, and the stop continues. Later calls join the same stop.
    */
   stop(): Promise<void>
   /**

@@ -102,7 +102,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   readonly receptionist: Ref<ReceptionistSync>
   readonly #extensions: Extensions
   readonly #inspector: Inspector
-  readonly #stopPhases: StopPhases
+  readonly stopPhases: StopPhases
   /** Resolves with whether all ended in order; null until the stop begins. */
   #stopping: Promise<boolean> | null = null
   /** Null unless signals stop the system. */
@@ -158,7 +158,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     this.log = this.logger('/')
     this.#hasSeeds = settings.seeds.length > 0 || settings.discovery !== null
     this.#extensions = new Extensions(this)
-    this.#stopPhases = new StopPhases(this.name, this.timers, settings.stopPhaseTimeoutMs, (event) =>
+    this.stopPhases = new StopPhases(this.name, this.timers, settings.stopPhaseTimeoutMs, (event) =>
       this.#reports.stopTaskFailed(event),
     )
     const exposed = new Set(settings.expose.map(({ id }) => id))
@@ -200,7 +200,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
 
   /** Stops the system because this node counts as down, and ends the process with `exitWhenDown`. */
   stopAsDown(): void {
-    this.#stopPhases.isUrgent = true
+    this.stopPhases.isUrgent = true
     const stop = (): Promise<number> => this.#stopAll().then(() => 1)
     if (this.exitsWhenDown) this.runtime.signals?.exit?.(stop)
     else void stop()
@@ -208,6 +208,15 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
 
   get isStopping(): boolean {
     return this.#stopping !== null
+  }
+
+  get #refusesWork(): boolean {
+    return this.isStopping && !this.stopPhases.isServing
+  }
+
+  /** Whether it was meant to join other nodes, but is no member. Data that it keeps is then invisible to them. */
+  get isOutsider(): boolean {
+    return (this.#hasSeeds || this.clientKey !== null) && this.members.length === 0 && this.#address === ''
   }
 
   /** Gives this node the uid of a new member. It must have no peers. */
@@ -250,7 +259,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     const checked = checkSpawnOptions('system.spawn', options, definition, this)
     if (checked.significant === true)
       throw new InvalidOptionError('system.spawn', 'significant', 'false for a top-level actor', true)
-    if (this.#stopping !== null) throw new SystemStoppedError(this.name, `spawn "${checked.name ?? definition.id}"`)
+    if (this.#refusesWork) throw new SystemStoppedError(this.name, `spawn "${checked.name ?? definition.id}"`)
     return this.#user.spawn(definition, checked).ref as ActorRef<P>
   }
 
@@ -278,7 +287,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   connect(address: string, options?: ConnectOptions): Promise<Peer> {
     return this.unawaited.work('system.connect', String(address), async () => {
       const timeoutMs = timeoutOf('system.connect', options, this.askTimeoutMs)
-      if (this.#stopping !== null) throw new SystemStoppedError(this.name, `connect to ${address}`)
+      if (this.#refusesWork) throw new SystemStoppedError(this.name, `connect to ${address}`)
       if (this.#remote === null)
         throw new InvalidOptionError('createSystem', 'transport', 'set to connect to other nodes', undefined)
       return this.#remote.connect(address, timeoutMs)
@@ -287,7 +296,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
 
   ready(options?: ReadyOptions): Promise<void> {
     return this.unawaited.work('system.ready', this.name, async () => {
-      if (this.#stopping !== null) throw new SystemStoppedError(this.name, 'wait for other nodes')
+      if (this.#refusesWork) throw new SystemStoppedError(this.name, 'wait for other nodes')
       return ready(this, options)
     })
   }
@@ -346,9 +355,9 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     await undefined
     const { counters } = this.#reports
     const before = counters.givenUp
-    const phases = this.#stopPhases
+    const phases = this.stopPhases
     const remote = this.#remote
-    await phases.run('before-stop')
+    await phases.runBeforeActors()
     await ended(this.#user)
     await phases.run('actors-stopped')
     if (remote !== null) await phases.attempt('connections', 'transport', () => remote.close())
@@ -372,7 +381,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     task: () => void | Promise<void>,
     options?: { readonly timeoutMs?: number },
   ): () => void {
-    return this.#stopPhases.add(phase, name, task, options)
+    return this.stopPhases.add(phase, name, task, options)
   }
 
   extension<T>(extension: Extension<T>): T {

@@ -7,6 +7,7 @@ import { InvalidOptionError } from '../errors.ts'
 import type { Dispatcher, Runnable } from '../runtime/dispatcher.ts'
 import type { ActorSystem } from './actor-system.ts'
 import { LocalSystem } from './local-system.ts'
+import type { StopPhases } from './stop-phases.ts'
 
 /** The share of an actor in the work of its node, estimated from samples. */
 export interface ActorLoad {
@@ -87,6 +88,19 @@ export function localOf(system: ActorSystem): LocalSystem {
 /** The node has a store, so it rejoins when it is marked as down. Unless it holds data, its vote only breaks ties. */
 export function declareStore(system: ActorSystem, holdsData: boolean): void {
   localOf(system).raiseStake(holdsData ? HOLDER : WORKER)
+}
+
+export function holdsData(system: ActorSystem): boolean {
+  return localOf(system).stake === HOLDER
+}
+
+/** Whether a system has seeds or is a client, and is no member of a cluster. */
+export function isOutsider(system: ActorSystem): boolean {
+  return localOf(system).isOutsider
+}
+
+export function stopPhasesOf(system: ActorSystem): StopPhases {
+  return localOf(system).stopPhases
 }
 
 /** Whether a database lists the members. Then links open on demand, and a message to every node is expensive. */

@@ -18,3 +18,6 @@ export const storeActions: Extension<{ store: StoreActions | null }> = /* @__PUR
   'store-actions',
   (): { store: StoreActions | null } => ({ store: null }),
 )
+
+/** The keyspaces and entity types that exist only in the memory of a process that has seeds or is a client. */
+export const privateData: Extension<Set<string>> = /* @__PURE__ */ extension('private-data', () => new Set<string>())

@@ -1,4 +1,5 @@
 import { type ActorSystem, type Extension, extension } from '@troupe/core'
+import { stopPhasesOf } from '@troupe/core/internal'
 import type { Replication } from '../replication/replication.ts'
 import type { Replica, ShardMap } from './shard-map.ts'
 import { groupName } from './shard-map.ts'
@@ -89,7 +90,9 @@ export class LeaderPlacement {
   }
 
   /** Makes the next moves. It runs on the controller. */
-  rebalance(map: ShardMap, loads: readonly LedShard[]): Promise<void> {
+  async rebalance(map: ShardMap, loads: readonly LedShard[]): Promise<void> {
+    // All nodes may be stopping, and a move would interrupt the jobs that they wait for.
+    if (stopPhasesOf(this.#system).isFinishing) return
     return this.#move(map, this.#moves(map, loads))
   }
 

@@ -9,10 +9,11 @@ import {
   type Protocol,
   protocol,
 } from '@troupe/core'
-import { type ActorRef, declareStore, hasMemberTable, statusParts } from '@troupe/core/internal'
+import { type ActorRef, declareStore, hasMemberTable, statusParts, stopPhasesOf } from '@troupe/core/internal'
 import { titleOf } from '../errors.ts'
 import { type ClusterClock, clusterClockOf } from '../host/health/cluster-clock.ts'
 import { sleep } from '../sleep.ts'
+import { stopWithCluster } from '../store/stop-barrier.ts'
 import { type Breakers, breakersOf } from './breakers.ts'
 import type { Engine, Heartbeat, Leases, Move, NodeLease } from './engine.ts'
 import { EngineSpace, type SpaceOptions } from './engine-space.ts'
@@ -124,7 +125,7 @@ export class EngineNode {
       if (event.type === 'link-refused' && this.hasTable && MISMATCHES.includes(event.code))
         this.#refusedAt(event.peer, event.message)
     })
-    system.onStop('before-stop', 'hand-over of shards', () => this.#handOver())
+    stopPhasesOf(system).addOwn('shards', 'hand-over of shards', () => this.#handOver())
     system.onStop('actors-stopped', 'lease of shards', () => this.#leave())
   }
 
@@ -141,6 +142,7 @@ export class EngineNode {
     const type = new EngineSpace(this, options)
     this.types.set(name, type)
     declareStore(system, kind === 'entities' && options.runsEntities)
+    stopWithCluster(system)
     system.extension(statusParts).add({ kind: 'keyspace', name, read: () => type.view() })
     void this.refresh()
     // The owner of a shard decides when alarms are due, so it needs the time of the cluster.

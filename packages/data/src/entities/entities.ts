@@ -7,7 +7,7 @@ import {
   is,
   SystemStoppedError,
 } from '@troupe/core'
-import { defined, statusParts } from '@troupe/core/internal'
+import { defined, statusParts, stopPhasesOf } from '@troupe/core/internal'
 import { checkKey } from '../client/limits.ts'
 import type { KeyspaceStatus, Operations } from '../control/status.ts'
 import { checkNoReplicaOptions, type EngineNode } from '../engine/engine-node.ts'
@@ -17,6 +17,7 @@ import { gateway } from './clients/gateway.ts'
 import type { Entity } from './entity.ts'
 import type { EntityRef } from './entity-ref.ts'
 import { RegionNode } from './region/region.ts'
+import { SAVE_MS } from './region/running-jobs.ts'
 import { Router } from './routing/router.ts'
 import { EngineShards } from './storage/engine-shards.ts'
 import { ReplicatedShards } from './storage/replicated-shards.ts'
@@ -53,6 +54,8 @@ export interface EntitiesOptions extends Pick<KeyspaceOptions, 'rows' | 'replace
   readonly idleMs?: number
   /** Above this number, the least recently used entities are evicted. Default 100,000. */
   readonly maxActive?: number
+  /** `system.stop` waits this long for the running jobs. It then aborts them, and their next owner starts them again. Default 10,000. */
+  readonly stopTimeoutMs?: number
 }
 
 /**
@@ -81,6 +84,7 @@ export function entities<P>(system: ActorSystem, definition: Entity<P>, options:
     spread: is.boolean,
     idleMs: is.number(1, Number.POSITIVE_INFINITY),
     maxActive: is.integer(1),
+    stopTimeoutMs: is.number(0, Number.POSITIVE_INFINITY),
   })
   const {
     name = definition.id,
@@ -95,6 +99,7 @@ export function entities<P>(system: ActorSystem, definition: Entity<P>, options:
     spread = true,
     idleMs = 60_000,
     maxActive = 100_000,
+    stopTimeoutMs = 10_000,
   } = options
   if (!/^[\w-]{1,32}$/.test(name))
     throw new InvalidOptionError('entities', 'name', '1 to 32 characters of A-Z, a-z, 0-9, _ and -', name)
@@ -118,7 +123,9 @@ export function entities<P>(system: ActorSystem, definition: Entity<P>, options:
   const region = new RegionNode({ ...settings, definition: definition as unknown as Entity<never> })
   router.self = system.spawn(region.actor(), { name: `entities-${name}` })
   system.spawn(gateway(router), { name: `entities-${name}-gate` })
-  system.onStop('before-stop', `tells to ${name}`, () => router.tells.drain(system))
+  const phases = stopPhasesOf(system)
+  phases.addOwn('jobs', `jobs of ${name}`, () => region.jobs.stop(stopTimeoutMs), stopTimeoutMs + 2 * SAVE_MS)
+  phases.addOwn('tells', `tells to ${name}`, () => router.tells.drain(system))
   system.onStop('actors-stopped', `asks to ${name}`, () => router.stop())
   types.joined.set(name, { protocol: definition.id, router, region })
   const saved = new SavedEntities(region)
@@ -142,7 +149,7 @@ export function entities<P>(system: ActorSystem, definition: Entity<P>, options:
 }
 
 function joinEngine(engine: EngineNode, router: Router, options: EntitiesOptions): EngineShards {
-  const { name, idleMs, maxActive, shards = 16, runsEntities = true, ...replicaOptions } = options
+  const { name, idleMs, maxActive, stopTimeoutMs, shards = 16, runsEntities = true, ...replicaOptions } = options
   checkNoReplicaOptions('entities', replicaOptions)
   const type = engine.join({ kind: 'entities', name: router.type, partition: byEntity, shards, runsEntities })
   router.problem = () => type.problem

@@ -133,6 +133,8 @@ export interface Exchanged {
   readonly priority: number
   /** Present if they are newer than the worker's. */
   readonly options?: StoredOptions
+  /** Present if the partition's are older, because its store was lost or restored. */
+  readonly version?: number
 }
 
 export interface StoredSchedule {

@@ -176,7 +176,7 @@ export function partition(ctx: QueueContext, local: Settings, lists: SuspectList
   }
 
   async function exchange(request: Exchange): Promise<Exchanged> {
-    const { worker, leaseMs, outcomes, held, wanted, priority, trial, version = Number.POSITIVE_INFINITY } = request
+    const { worker, leaseMs, outcomes, held, wanted, priority, trial, version } = request
     if (request.options !== undefined) adopt(request.options)
     const holder: Holder = state.holders.find((one) => one.worker === worker) ?? {
       worker,
@@ -198,7 +198,9 @@ export function partition(ctx: QueueContext, local: Settings, lists: SuspectList
     announce()
     const { options } = state
     const answer = { jobs: leased, lost: [...lost], priority: state.next[0] }
-    return options !== null && options.version > version ? { ...answer, options } : answer
+    const own = options?.version ?? 0
+    if (version === undefined || own === version) return answer
+    return own > version ? { ...answer, options: options! } : { ...answer, version: own }
   }
 
   async function lease(job: StoredJob, holder: Holder): Promise<LeasedJob> {

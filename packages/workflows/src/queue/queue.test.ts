@@ -1,8 +1,8 @@
 // docs/queues.md, on virtual time.
-import { InvalidOptionError } from '@troupe/core'
+import { createSystem, InvalidOptionError } from '@troupe/core'
 import { statusParts } from '@troupe/core/internal'
 import { memoryEngine, store } from '@troupe/data'
-import { World } from '@troupe/testkit'
+import { manualRuntime, World, within } from '@troupe/testkit'
 import test from 'ava'
 import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { JobQueueFullError, queue } from '../index.ts'
@@ -448,6 +448,48 @@ slowTest('a schedule adds one job at each time, however often it is set, until i
   t.deepEqual([await call('unschedule', 'report'), await call('unschedule', 'report')], [true, false])
   t.deepEqual([(await ran(30_000)).length, await all('schedules')], [3, []])
 })
+
+slowTest('the options of one process apply in all partitions, if the others pass none', async (t) => {
+  const byNode = { b: { attempts: 5, backoff: { minMs: 10, maxMs: 10 }, rateLimit: { max: 20, perMs: 1_000 } } }
+  const { add, work, ran, runs, log, world } = await start({ shards: 8 }, { nodes: ['a', 'b', 'c'], byNode })
+  await world.advance(5_000)
+  await add(...range(16).map((i) => [i, { id: `${i}` }]))
+  work(fail, { concurrency: 16 })
+  t.is((await ran(10_000)).length, 80)
+  t.true(runs.slice(20).every(({ atMs }, i) => atMs - runs[i].atMs > 900))
+  t.regex(log.join('\n'), /"attempts" is 3 here, and 5 in the store.*opened it without options/)
+})
+
+slowTest('different options replace the stored ones everywhere, and both processes report that', async (t) => {
+  const byNode = { a: { attempts: 1 }, b: { attempts: 1 }, c: { attempts: 1 } }
+  const { add, work, ran, log, world, during } = await start({ shards: 8 }, { nodes: ['a', 'b', 'c'], byNode })
+  work(fail, { concurrency: 16 })
+  await ran(5_000)
+  const reports = () => log.filter((line) => line.includes('different options'))
+  t.deepEqual(reports(), [])
+  byNode.c = { attempts: 2 }
+  await during(world.stop('c').then(() => world.boot('c')))
+  await ran(10_000)
+  await add(...range(16).map((i) => [i, { id: `${i}` }]))
+  t.is((await ran(10_000)).length, 32)
+  t.regex(reports()[0], /"attempts" is 2 here, and 1 in the store\): this process has replaced/)
+  t.regex(reports()[1], /"attempts" is 1 here, and 2 in the store\): another process has replaced/)
+})
+
+for (const role of ['client', 'node'])
+  test(`a ${role} that is no member warns of its private queue, and adds jobs only for its own worker`, async (t) => {
+    const runtime = manualRuntime()
+    const log = []
+    const transport = { listen: async () => '', dial: never, close: async () => {} }
+    const more = { runtime, transport, role, seeds: ['server'], log: (_, __, line) => void log.push(line) }
+    const jobs = queue(await createSystem({ name: 'script', ...more }), 'jobs')
+    t.regex(log.join('\n'), /"queue-jobs" is private to this process/)
+    await t.throwsAsync(jobs.add(1), { message: /"system" must be a member of the cluster/ })
+    await t.throwsAsync(jobs.schedule('x', 1, { cron: '* * * * *' }), { instanceOf: InvalidOptionError })
+    const added = jobs.add(2)
+    t.is(await within(runtime, new Promise((resolve) => jobs.work(resolve))), 2)
+    t.true((await added).isNew)
+  })
 
 slowTest('a job that always blocks its process for longer than the lease becomes a dead letter', async (t) => {
   const { add, work, ran, world, counts } = await start({ maxStalls: 1 })

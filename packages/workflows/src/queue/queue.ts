@@ -7,7 +7,7 @@ import {
   is,
   requireOptions,
 } from '@troupe/core'
-import { type QueueTotals, statusParts } from '@troupe/core/internal'
+import { privateData, type QueueTotals, statusParts } from '@troupe/core/internal'
 import { type Entities, type EntitiesOptions, type EntityRef, entities, KeyspaceLimitError } from '@troupe/data'
 import { codec, encodeData } from '../codec.ts'
 import { type Backoff, checkBackoff, isText, MAX_DELAY_MS, STORAGE_OPTIONS } from '../options.ts'
@@ -161,6 +161,8 @@ export class Queue<T> {
   /** The partition of the next job without an id or a group. It changes with each batch. */
   #next: number
   #lastId = 0
+  /** Whether no worker could ever get a job: the queue is in the private memory of this process, which has started none. */
+  #isUnreachable: boolean
 
   /** @internal */
   constructor(system: ActorSystem, options: SharedOptions, entities: Entities<QueueMessages>, suspects: SuspectLists) {
@@ -168,6 +170,7 @@ export class Queue<T> {
     const workers = new Set<Worker>()
     const attempts = { completed: 0, failed: 0, sumMs: 0 }
     this.name = name
+    this.#isUnreachable = system.extension(privateData).has(entities.name)
     this.#local = { system, name, options, entities, workers, attempts }
     options.onChange = () => {
       for (const worker of workers) worker.shareOptions()
@@ -203,6 +206,7 @@ export class Queue<T> {
   async add(payload: T, options: AddOptions = {}): Promise<JobName & { readonly isNew: boolean }> {
     checkOptions('add', options, ADD)
     const job = this.#jobOf(payload, options)
+    if (this.#isUnreachable) await this.#requireWorker('add')
     const lane = this.#lanes[partitionOf(job)]!
     const batch = this.#batchFor(lane)
     const index = batch.jobs.push(job) - 1
@@ -213,6 +217,16 @@ export class Queue<T> {
     const added = (await batch.added)[index]
     if (typeof added === 'object') throw new JobQueueFullError(added)
     return { id: job.id, group: job.group, isNew: added === 'new' }
+  }
+
+  /** @throws {InvalidOptionError} unless the current synchronous run of code starts a worker */
+  async #requireWorker(call: string): Promise<void> {
+    await undefined
+    if (!this.#isUnreachable) return
+    const expected =
+      `a member of the cluster, because no other process sees this queue "${this.name}" (create a node with "membership", ` +
+      'send the job to an actor of a server, or call work() first to run the jobs here)'
+    throw new InvalidOptionError(call, 'system', expected, this.#local.system.name)
   }
 
   #jobOf(value: T, options: AddOptions): NewJob {
@@ -252,6 +266,7 @@ export class Queue<T> {
    * @throws {InvalidOptionError | UnknownOptionError | SystemStoppedError}
    */
   work(handler: (payload: T, context: WorkContext) => unknown, options: WorkOptions = {}): Worker {
+    this.#isUnreachable = false
     return new Worker(this.#local, this.#newId(), handler, options)
   }
 
@@ -260,6 +275,7 @@ export class Queue<T> {
     requireOptions('schedule', options, { cron: is.string }, { timeZone: is.string, ...PLACE })
     const { cron, timeZone = 'UTC' } = options
     const job = this.#jobOf(payload, { ...options, id })
+    if (this.#isUnreachable) await this.#requireWorker('schedule')
     const expected = await this.#scheduleOf(id).ask('schedule', { cron, timeZone, job }, PATIENT)
     if (expected !== null) throw new InvalidOptionError('schedule', 'cron', expected, cron)
   }

@@ -1,5 +1,5 @@
 import { type ActorSystem, type Cancellable, checkOptions, InvalidOptionError, is } from '@troupe/core'
-import { renewed, textsOf, toError, warnLimited, withSignal } from '@troupe/core/internal'
+import { renewed, stopPhasesOf, textsOf, toError, warnLimited, withSignal } from '@troupe/core/internal'
 import type { Entities, EntityRef } from '@troupe/data'
 import { codec } from '../codec.ts'
 import {
@@ -145,8 +145,13 @@ export class Worker {
     // Kubernetes kills a process 30 s after SIGTERM by default.
     const { stopTimeoutMs = 25_000, leaseMs = 30_000 } = options
     const task = `worker of queue "${queue.name}"`
-    const limit = { timeoutMs: stopTimeoutMs + SAVE_MS + RETRY_MS }
-    this.#removeStopTask = queue.system.onStop('before-stop', task, () => this.#shutDown(stopTimeoutMs), limit)
+    const limitMs = stopTimeoutMs + SAVE_MS + RETRY_MS
+    this.#removeStopTask = stopPhasesOf(queue.system).addOwn(
+      'workers',
+      task,
+      () => this.#shutDown(stopTimeoutMs),
+      limitMs,
+    )
     this.#queue = queue
     this.#id = id
     this.#handler = handler
@@ -300,7 +305,8 @@ export class Worker {
     const request = { worker: this.#id, leaseMs, outcomes, held, wanted, priority, trial, version }
     await link.ref.ask('exchange', link.version < version ? { ...request, options: stored! } : request).then(
       (answer) => {
-        link.version = answer.options?.version ?? version
+        link.version = answer.options?.version ?? answer.version ?? version
+        link.isDue ||= link.version < version
         if (answer.options !== undefined) options.learn(answer.options)
         link.outcomes.splice(0, outcomes.length)
         if (wanted > 0) link.hasBacklog = answer.priority !== NO_JOB

@@ -43,6 +43,7 @@ export interface SiteOptions {
   readonly workers?: readonly string[]
   /** The nodes that run no entities. */
   readonly fronts?: readonly string[]
+  readonly leaseMs?: number
   readonly queue?: (node: string) => QueueOptions
   /** Whether a node that has ended starts again. */
   readonly restarts?: boolean
@@ -73,7 +74,7 @@ export class Site {
   }
 
   async #boot(node: SimulatedNode, options: SiteOptions): Promise<void> {
-    const { names = ['a'], hasEngine = false, workers = names, fronts = [] } = options
+    const { names = ['a'], hasEngine = false, workers = names, fronts = [], leaseMs = 10_000 } = options
     const engine = hasEngine ? node.outside(memoryEngine) : null
     const system = await node.createSystem({
       ...(engine === null
@@ -109,7 +110,7 @@ export class Site {
     })
     const storage = { shards: 1, runsEntities }
     const tasks = queue<Task>(system, 'tasks', { ...storage, ...options.queue?.(node.name) })
-    if (workers.includes(node.name)) tasks.work(perform, { concurrency: 100, leaseMs: 10_000 })
+    if (workers.includes(node.name)) tasks.work(perform, { concurrency: 100, leaseMs })
     const [desks, flows] = [entities(system, desk, storage), workflows(system, flow, storage)]
     this.nodes.set(node.name, { system, desks, flows, tasks })
   }

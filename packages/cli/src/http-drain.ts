@@ -1,0 +1,63 @@
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { Server } from 'node:net'
+import type { ActorSystem } from '@troupe/core'
+import { stopPhasesOf } from '@troupe/core/internal'
+
+/**
+ * Makes the stop of a system begin with an HTTP server: it accepts no more connections, and finishes its requests while the
+ * system still works. Call it before the server listens.
+ */
+export function drainOnStop(system: ActorSystem, server: Server, timeoutMs: number): void {
+  const open = new Set<ServerResponse>()
+  const sessions = new Set<{ close(): void }>()
+  let onEnd: (() => void) | null = null
+  const track = (request: IncomingMessage, response: ServerResponse): void => {
+    if (isEventSource(request) || open.has(response)) return
+    open.add(response)
+    if (onEnd !== null) endKeepAlive(response)
+    response.once('close', () => {
+      open.delete(response)
+      onEnd?.()
+    })
+  }
+  // Not a listener: libraries such as Socket.IO replace the listeners, and Node behaves differently once there is one.
+  const { emit } = server
+  server.emit = (event: string, ...args: unknown[]): boolean => {
+    if (event === 'request' || event === 'checkContinue') track(...(args as Parameters<typeof track>))
+    return Reflect.apply(emit, server, [event, ...args])
+  }
+  server.on('session', (session) => {
+    sessions.add(session)
+    session.once('close', () => sessions.delete(session))
+  })
+  const drain = (): Promise<void> =>
+    new Promise((resolve) => {
+      const limit = system.after(timeoutMs, () => {
+        system.log.warn(
+          `this node is stopping with ${open.size} unfinished HTTP requests; raise drainTimeoutMs (${timeoutMs})`,
+        )
+        resolve()
+      })
+      onEnd = () => {
+        ;(server as { closeIdleConnections?(): void }).closeIdleConnections?.()
+        if (open.size > 0) return
+        limit.cancel()
+        resolve()
+      }
+      server.close()
+      for (const session of sessions) session.close()
+      for (const response of open) endKeepAlive(response)
+      onEnd()
+    })
+  stopPhasesOf(system).addOwn('requests', 'HTTP server', drain, timeoutMs + 1_000)
+}
+
+/** Its response never ends, and the browser reconnects by itself. */
+function isEventSource({ method, headers }: IncomingMessage): boolean {
+  return method === 'GET' && headers.accept === 'text/event-stream'
+}
+
+/** The client then sends its next request to another node. HTTP/2 forbids the header, and has GOAWAY instead. */
+function endKeepAlive(response: ServerResponse): void {
+  if (!response.headersSent && response.req.httpVersionMajor === 1) response.setHeader('connection', 'close')
+}

@@ -1,0 +1,85 @@
+// The section "Graceful stop" of docs/operations.md, and the leases of docs/queues.md, on virtual time.
+import { stopPhasesOf } from '@troupe/core/internal'
+import { slowTest } from '../../../scripts/testing/slow-suite.ts'
+import { Site } from './testing/site.ts'
+
+const THREE = ['a', 'b', 'c']
+const KINDS = ['job', 'queue job', 'step']
+const stopAll = (site, names) => site.during(Promise.all(names.map((name) => site.world.stop(name))))
+
+for (const hasEngine of [false, true]) {
+  for (const names of [['a'], [...THREE, 'worker']])
+    slowTest(`${names.length} nodes that stop finish and save their work, engine: ${hasEngine}`, async (t) => {
+      const site = await Site.start({ names, hasEngine, workers: names.slice(-1), fronts: ['worker'] })
+      for (const kind of KINDS) await site.add(kind, { name: kind, ms: kind === 'queue job' ? 7_000 : 9_000 })
+      await site.world.advance(200)
+      await stopAll(site, names)
+      t.deepEqual(site.finished.sort(), KINDS)
+      await site.world.start()
+      await site.world.advance(30_000)
+      t.is(site.starts.length, 3)
+      t.is((await site.during(site.node.tasks.status())).counts.completed, 1)
+    })
+
+  slowTest(`a request can run a workflow while all nodes stop, engine: ${hasEngine}`, async (t) => {
+    const names = [...THREE, 'web']
+    const site = await Site.start({ names, hasEngine, workers: THREE, fronts: ['web'] })
+    const { system, flows, tasks } = site.nodes.get('web')
+    const request = async () => {
+      await new Promise((resolve) => system.after(3_000, resolve))
+      await tasks.add({ name: 'mail', ms: 5_000 })
+      await flows.run('x', { name: 'payment', ms: 500 })
+    }
+    stopPhasesOf(system).addOwn('requests', 'HTTP server', request, 15_000)
+    await stopAll(site, names)
+    t.deepEqual(site.finished, ['payment', 'mail'])
+  })
+
+  slowTest(`a node that stops alone finishes its steps before its shards move, engine: ${hasEngine}`, async (t) => {
+    const site = await Site.start({ names: THREE, hasEngine })
+    await site.world.advance(5_000)
+    await site.add('step', { name: 'step', ms: 5_000 })
+    await site.world.advance(200)
+    await stopAll(site, [site.starts[0].node])
+    t.is(await site.during(site.node.flows.get('step').result()), 'step')
+    t.is(site.starts.length, 1)
+  })
+
+  slowTest(`a node that stops alone does not wait for the work of others, engine: ${hasEngine}`, async (t) => {
+    const site = await Site.start({ names: THREE, hasEngine, workers: ['a'] })
+    await site.add('queue job', { name: 'long', ms: 1e9 })
+    const sinceMs = site.world.nowMs
+    await stopAll(site, ['b'])
+    t.true(site.world.nowMs - sinceMs < 2_000)
+  })
+
+  slowTest(`a job whose process pauses for less than leaseMs is completed once, engine: ${hasEngine}`, async (t) => {
+    const site = await Site.start({ names: THREE, hasEngine, leaseMs: 30_000 })
+    // Each pause begins at another point between two renewals.
+    for (const [i, afterMs] of [100, 2_900, 9_900].entries()) {
+      await site.add('queue job', { name: `${i}`, ms: 12_000 })
+      await site.until(() => site.starts.length > i, 10_000)
+      const { node } = site.starts.at(-1)
+      await site.world.advance(afterMs)
+      site.world.pause(node)
+      await site.world.advance(29_000)
+      site.world.resume(node)
+      await site.world.advance(20_000)
+    }
+    t.deepEqual([site.starts.length, (await site.during(site.node.tasks.status())).counts.completed], [3, 3])
+  })
+}
+
+slowTest('a stop aborts a job after stopTimeoutMs, and no number of stops makes it a suspect', async (t) => {
+  const site = await Site.start()
+  for (const kind of ['job', 'step']) await site.add(kind, { name: kind, ms: 1e9, attempts: 1 })
+  for (let stops = 1; stops <= 5; stops++) {
+    const sinceMs = site.world.nowMs
+    await stopAll(site, ['a'])
+    t.is(Math.round((site.world.nowMs - sinceMs) / 1_000), 10)
+    await site.world.start()
+    await site.world.advance(1_500)
+    t.is(site.starts.length, 2 + 2 * stops)
+  }
+  t.regex(site.log[0], /is aborted, and will run again: .*stopTimeoutMs/)
+})
