@@ -80,6 +80,16 @@ slowTest('status ends with 0 for a single node with entities, and with 1 while a
   t.regex(shown.out, /^entities carts on ada \[31m: 1 key cannot start/m)
 })
 
+test('status names the work that keeps crashing its process', async (t) => {
+  const { system, env } = await served(t)
+  const suspects = [{ name: 'job "\u001b[31mhuge" of queue "videos"', crashes: 3, isRunning: false }]
+  const attempts = { completed: 0, failed: 0, sumMs: 0 }
+  system.extension(statusParts).add({ kind: 'queue', name: 'videos', read: () => ({ workers: 0, attempts, suspects }) })
+  const { status, out } = await called(['status'], { env })
+  t.is(status, 1)
+  t.regex(out, /^job " \[31mhuge" of queue "videos" is held back after 3 crashes in a row/m)
+})
+
 test('status ends with 1 if a keyspace gives no status', async (t) => {
   const system = await createSystem({ name: 'a', log: false })
   t.teardown(() => system.stop())

@@ -40,6 +40,7 @@ export {
   isOutsider,
   type LoadMeter,
   measureLoad,
+  missesSeeds,
   stopAsSignalled,
   stopPhasesOf,
   traceMessages,

@@ -108,6 +108,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   /** Null unless signals stop the system. */
   #ignoreSignals: (() => void) | null = null
   readonly #hasSeeds: boolean
+  readonly #seeds: readonly string[]
   readonly exitsWhenDown: boolean
   /** What this node has to do with the store. It only rises. */
   stake: Stake = PLAIN
@@ -156,6 +157,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     this.#internal = this.#root.spawn(guardian, { name: 'system', stopTimeoutMs })
     this.#user = this.#root.spawn(guardian, { name: 'user', stopTimeoutMs })
     this.log = this.logger('/')
+    this.#seeds = settings.seeds
     this.#hasSeeds = settings.seeds.length > 0 || settings.discovery !== null
     this.#extensions = new Extensions(this)
     this.stopPhases = new StopPhases(this.name, this.timers, settings.stopPhaseTimeoutMs, (event) =>
@@ -217,6 +219,11 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   /** Whether it was meant to join other nodes, but is no member. Data that it keeps is then invisible to them. */
   get isOutsider(): boolean {
     return (this.#hasSeeds || this.clientKey !== null) && this.members.length === 0 && this.#address === ''
+  }
+
+  /** Whether it is the only member of its cluster, although its seeds list other nodes. */
+  get missesSeeds(): boolean {
+    return this.members.length === 1 && this.#seeds.some((seed) => seed !== this.#address)
   }
 
   /** Gives this node the uid of a new member. It must have no peers. */

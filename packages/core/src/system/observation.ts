@@ -99,6 +99,11 @@ export function isOutsider(system: ActorSystem): boolean {
   return localOf(system).isOutsider
 }
 
+/** Whether a node has formed a cluster alone, because none of its seeds has responded. */
+export function missesSeeds(system: ActorSystem): boolean {
+  return localOf(system).missesSeeds
+}
+
 export function stopPhasesOf(system: ActorSystem): StopPhases {
   return localOf(system).stopPhases
 }

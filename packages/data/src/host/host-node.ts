@@ -7,6 +7,7 @@ import {
   type Ref,
   relayed,
 } from '@troupe/core'
+import { missesSeeds } from '@troupe/core/internal'
 import { Bootstrap, replaces } from '../control/bootstrap.ts'
 import { ControlledViews, changeMap, MapEditor } from '../control/control-group.ts'
 import { type ClusterView, Controller } from '../control/controller.ts'
@@ -21,7 +22,7 @@ import {
   withDraining,
   withLeaving,
 } from '../control/shard-map.ts'
-import { KeyspaceFolderError, KeyspaceOptionsError, notInitialized } from '../errors.ts'
+import { KeyspaceFolderError, KeyspaceOptionsError, notInitialized, titleOf } from '../errors.ts'
 import { refusalOf, type Storage } from '../store/storage.ts'
 import { Feeds } from './feeds.ts'
 import { Problems } from './health/problems.ts'
@@ -299,7 +300,13 @@ export class HostNode {
       return
     }
     const first = this.bootstrap.propose(hosts, termsOf(this.#options.partition, this.#options.replicate))
-    if (first !== null) this.adopt(first)
+    if (first === null) return
+    if (missesSeeds(this.#system))
+      this.#system.log.warn(
+        `${titleOf(this.#options)} is created on this node alone, because none of its seeds has responded; ` +
+          'if the cluster already exists, this is a separate copy, so set membership.minMembers',
+      )
+    this.adopt(first)
   }
 
   poll(): void {

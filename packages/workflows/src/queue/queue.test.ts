@@ -491,6 +491,19 @@ for (const role of ['client', 'node'])
     t.true((await added).isNew)
   })
 
+slowTest('a member warns if it creates a queue alone because its seeds do not respond', async (t) => {
+  const world = new World({ seed: 1, mode: 'fifo', turnLimitMs: 60_000 })
+  const log = []
+  world.add('server', async () => {})
+  world.add('script', async (node) => {
+    const options = { seeds: node.others, membership: true, log: (_, __, line) => void log.push(line) }
+    queue(await node.createSystem(options), 'jobs')
+  })
+  await world.start()
+  await world.advance(10_000)
+  t.is(log.filter((line) => /"queue-jobs" is created on this node alone/.test(line)).length, 1)
+})
+
 slowTest('a job that always blocks its process for longer than the lease becomes a dead letter', async (t) => {
   const { add, work, ran, world, counts } = await start({ maxStalls: 1 })
   await add(['blocks'])

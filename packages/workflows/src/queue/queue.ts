@@ -44,7 +44,7 @@ export interface QueueOptions extends Omit<EntitiesOptions, 'name'> {
   readonly attempts?: number | undefined
   /** The delay after a failure doubles from `minMs` (default 1,000) up to `maxMs` (default one hour). */
   readonly backoff?: Backoff | undefined
-  /** A job becomes a dead letter if it loses its worker more often. Default 3. */
+  /** A job becomes a dead letter if it loses its worker more often, the last times while it ran alone. Default 3. */
   readonly maxStalls?: number | undefined
   /** How long the `id` of a completed job still prevents a duplicate. Default 24 hours. */
   readonly keepIdsMs?: number | undefined
