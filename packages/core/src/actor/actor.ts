@@ -126,3 +126,12 @@ export function hosted<A extends AnyActor>(service: A): A {
   const { overdueHandlerMs = HOSTED_OVERDUE_MS } = options
   return { ...service, options: { ...options, overdueHandlerMs } }
 }
+
+/**
+ * Marks an actor that handles heartbeats. On a busy node it gets a turn in each time slice, however many other actors are ready.
+ *
+ * @internal
+ */
+export function urgent<A extends AnyActor>(definition: A): A {
+  return { ...definition, isUrgent: true }
+}

@@ -43,6 +43,8 @@ export interface AnyActor {
   readonly options?: AnyActorOptions
   /** The path of an actor that users know by another name than its place, such as an entity. For the packages of Troupe. */
   pathOf?(args: never): string
+  /** Set by `urgent`. For the packages of Troupe. */
+  readonly isUrgent?: boolean
 }
 
 /** How a child is started. */

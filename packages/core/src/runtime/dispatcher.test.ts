@@ -4,7 +4,7 @@ import test from 'ava'
 import fc from 'fast-check'
 import { anyOf } from '../../../../scripts/testing/any-of.ts'
 import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
-import { actor } from '../actor/actor.ts'
+import { actor, urgent } from '../actor/actor.ts'
 import { type Protocol, protocol } from '../actor/protocol.ts'
 import type { Ref } from '../actor/ref.ts'
 import { createSystem } from '../create-system.ts'
@@ -650,4 +650,50 @@ test('a chosen actor runs next, and the others keep their order', async (t) => {
   await runtime.settle()
 
   t.deepEqual(taken, ['d', 'b', 'a', 'e', 'c'])
+})
+
+// Urgent actors
+
+/** A node whose clock advances by 1 ms in each handler that calls `work`. */
+async function busyNode(t) {
+  const real = realRuntime()
+  let nowMs = 0
+  const runtime = { ...real, clock: { now: () => nowMs, wall: () => nowMs } }
+  const system = await createSystem({ name: 'a', runtime, log: false })
+  t.teardown(() => system.stop())
+  const workers = Array.from({ length: 200 }, () => system.spawn(actor('worker', () => ({ work: () => ++nowMs }))))
+  await Promise.all(workers.map((worker) => worker.ask('work')))
+  return {
+    system,
+    work: () => ++nowMs,
+    burst: () => Promise.all(workers.map((worker) => worker.ask('work'))),
+    nowMs: () => nowMs,
+  }
+}
+
+test('an urgent actor does not wait behind a burst to many actors, and keeps its order (liveness)', async (t) => {
+  const { system, burst, nowMs } = await busyNode(t)
+  const beats = []
+  const heart = system.spawn(
+    urgent(actor('heart', () => ({ beat: (n) => void beats.push([n, nowMs() - startMs <= 12]) }))),
+  )
+  const startMs = nowMs()
+  await heart.ask('beat', 0)
+  const done = burst()
+  for (const n of [1, 2, 3]) heart.tell('beat', n)
+  await done
+  t.deepEqual(
+    beats,
+    [0, 1, 2, 3].map((n) => [n, true]),
+  )
+})
+
+test('an urgent actor that is always busy leaves other actors half of the time', async (t) => {
+  const { system, burst, work, nowMs } = await busyNode(t)
+  const spin = (ctx) => ({ spin: () => void (work() && ctx.self.tell('spin')) })
+  const ref = system.spawn(urgent(actor('spinner', spin)))
+  for (let i = 0; i < 50; i++) ref.tell('spin')
+  const startMs = nowMs()
+  await burst()
+  t.true(nowMs() - startMs <= 2 * 200, `${nowMs() - startMs} ms`)
 })

@@ -18,6 +18,9 @@ const STRETCH_MS = 0.1
 /** Messages are slow if a full turn of them takes longer than `VISIT_MS`. Then there is a look after each. */
 const SLOW_MESSAGE_MS = VISIT_MS / TURN_MESSAGES
 
+/** The entry of a turn that an urgent actor gets ahead of its place in the ring. */
+export const EARLY_VISIT: unknown = Object.freeze({ entry: 'early visit' })
+
 /** An actor's cell. */
 export interface Runnable {
   /** Handles one entry that was posted for it. It must not throw. */
@@ -49,9 +52,16 @@ interface DispatcherOptions {
  * waits for more than that. Entries are handled in the order they were posted. The host's event loop has a turn after at most
  * 5 ms. The first drain after an idle time starts at the end of the current JavaScript turn. The system lane goes first.
  *
+ * Thousands of ready actors take many slices, which heartbeats must not wait for. So once a slice has ended with work left, the urgent
+ * actors get up to half of the next one.
+ *
  * It looks at the clock as rarely as possible, and counts messages in between.
  */
 export class Dispatcher {
+  /** The urgent actors that have an entry in the ring, in the order of their next early turns. */
+  readonly urgent: Set<Runnable> = new Set()
+  /** Whether the last slice has ended with work left, after other actors than urgent ones had a turn. */
+  #isBehind = false
   readonly #clock: Clock
   readonly #scheduler: Scheduler
   readonly #timers: TimerQueue
@@ -209,13 +219,19 @@ export class Dispatcher {
     const { strategy } = this.#options
     const first = !this.#inSlice
     if (first) this.beginSlice()
+    let earlyTurns = this.#isBehind ? this.urgent.size : 0
+    let isRingServed = false
+    this.#isBehind = false
     for (;;) {
       if (this.#signalled > 0) this.#obey()
+      else if (earlyTurns > 0) earlyTurns = this.#visitEarly() ? earlyTurns - 1 : 0
       else if (this.#length > 0) {
+        isRingServed = true
         if (strategy !== undefined && this.#length > 1) this.#bringForward(strategy.choose(this.#length))
         this.#next()
       } else break
       if (++this.sinceLook >= this.stretch && (this.#over || this.sliceOver())) {
+        this.#isBehind = isRingServed
         this.#forget()
         this.#scheduler.yield(this.#resume)
         return
@@ -263,6 +279,17 @@ export class Dispatcher {
       this.switches++
     }
     cell.receive(head, payload)
+  }
+
+  /** Gives the next urgent actor a turn. @returns whether there is time for another */
+  #visitEarly(): boolean {
+    const [cell] = this.urgent
+    this.urgent.delete(cell!)
+    this.urgent.add(cell!)
+    this.running = cell!
+    this.switches++
+    cell!.receive(EARLY_VISIT, undefined)
+    return this.#clock.now() - this.#sliceStartMs < SLICE_MS / 2
   }
 
   #obey(): void {

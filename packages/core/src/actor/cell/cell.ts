@@ -1,7 +1,7 @@
 import { NameTakenError, NoHandlersError, SystemStoppedError, toError } from '../../errors.ts'
 import { Fifo, UnboundedMailbox } from '../../mailbox/fifo.ts'
 import type { Mailbox } from '../../mailbox/mailbox.ts'
-import { type Dispatcher, type Runnable, TURN_MESSAGES } from '../../runtime/dispatcher.ts'
+import { type Dispatcher, EARLY_VISIT, type Runnable, TURN_MESSAGES } from '../../runtime/dispatcher.ts'
 import type { Deadline } from '../../runtime/timer-queue.ts'
 import { BY_A_REQUEST, type Circumstances, IN_A_TURN, MIN_SETUP_BACKOFF_MS } from '../../supervision/judge.ts'
 import { DEFAULT_ACTOR_OPTIONS } from '../actor.ts'
@@ -126,7 +126,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     this.ref = new LocalRef<never>(this)
     this.older = null
     this.younger = null
-    if (options.mailbox !== undefined || host.queuesOnly) this.makeMailbox()
+    if (options.mailbox !== undefined || host.queuesOnly || actor.isUrgent === true) this.makeMailbox()
     this.postStart()
   }
 
@@ -294,7 +294,8 @@ export class Cell extends Asker implements Runnable, LocalTarget {
   }
 
   private receiveQueued(head: unknown, payload: unknown): void {
-    if (head === VISIT) return void this.visit()
+    if (head === VISIT) return void this.visitInTurn()
+    if (head === EARLY_VISIT) return void this.visitEarly()
     if (head === START) return void this.startInTurn()
     if (head === interleaving.VISIT_INTERLEAVED) return void interleaving.visit(this)
     this.inRing--
@@ -313,10 +314,21 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     this.schedule()
   }
 
+  private visitInTurn(): void {
+    this.ownWaiting.visitPosted = false
+    if (this.actor.isUrgent === true) this.dispatcher.urgent.delete(this)
+    this.visit()
+  }
+
+  /** The posted visit stays in the ring, and may find nothing. */
+  private visitEarly(): void {
+    if (waitingIn(this.ownWaiting) > 0) this.visit()
+    else this.dispatcher.putAside()
+  }
+
   /** Handles what was queued when it began: an actor that sends to itself must not run ahead of the others. */
   private visit(): void {
     const waiting = this.ownWaiting
-    waiting.visitPosted = false
     if (!this.canHandle) {
       this.dispatcher.putAside()
       return void this.schedule()
@@ -368,6 +380,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     if (queued > 0) {
       waiting.visitPosted = true
       this.dispatcher.post(this, VISIT, undefined)
+      if (this.actor.isUrgent === true) this.dispatcher.urgent.add(this)
       return
     }
     waiting.unstashed = null
@@ -376,7 +389,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
     waiting.unsorted = false
     // An idle actor must not keep the last payload.
     waiting.mailbox?.forget()
-    if (this.host.queuesOnly) return
+    if (this.host.queuesOnly || this.actor.isUrgent === true) return
     if (waiting.mailbox === null || waiting.mailbox instanceof UnboundedMailbox) this.mode &= ~(QUEUED | DISTURBED)
   }
 

@@ -1,4 +1,4 @@
-import { actor } from '../../actor/actor.ts'
+import { actor, urgent } from '../../actor/actor.ts'
 import type { Logger } from '../../actor/logger.ts'
 import { type Protocol, protocol } from '../../actor/protocol.ts'
 import { FromPeer, type Peer, type PeerEvent } from '../../remoting/peers/peer.ts'
@@ -102,7 +102,7 @@ export class MembershipService {
   /** Begins to take part in the cluster. Called once, when the node listens. */
   start(): void {
     const system = this.#system
-    system.spawnInternal(this.#receiver(), NAME)
+    system.spawnInternal(urgent(this.#receiver()), NAME)
     system.extension(pledges).serviceOf = (uid) => {
       const peer = this.#remoting.connectedPeer(uid)
       return peer === null ? null : this.#remoting.serviceOf<Pledging>(peer, MEMBERSHIP_PATH)

@@ -11,7 +11,7 @@ import {
   requireOptions,
   TroupeError,
 } from '@troupe/core'
-import { defined } from '@troupe/core/internal'
+import { defined, urgent } from '@troupe/core/internal'
 import type { Guarantee } from '../../replication/guarantee.ts'
 import type { StateMachine } from '../../replication/state-machine.ts'
 import { RaftCore } from './core/raft-core.ts'
@@ -183,7 +183,7 @@ export function raft(
   const storage = options.storage ?? memoryRaftStorage()
   const clients = new Map<string, Ref<LeaderListener>>()
   const token: Protocol<Inner> = { id: group.id }
-  return actor(
+  const member = actor(
     token,
     (ctx) => {
       const partsOf = ({ stored, machine, stateBytes }: Loaded): MemberParts => {
@@ -206,6 +206,7 @@ export function raft(
     },
     { stashCapacity: 10_000, supervise: unlessStorageIsWrong },
   )
+  return urgent(member)
 }
 
 /**
