@@ -101,25 +101,27 @@ test.serial('two tabs share a board; when the server of one is killed it goes on
   t.deepEqual([ada.errors, grace.errors], [[], []])
 })
 
-test.serial('a note written without a connection is kept, also over a reload, and saved later', async (t) => {
+test.serial('a note written without a connection is saved later, and the tab returns without a reload', async (t) => {
   const stage = await Stage.start(t)
   const ada = await stage.open('Ada', 0)
   const grace = await stage.open('Grace', 1)
   await write(ada, 'before')
   await showsNote(grace, 'Ada', 'before')
 
+  let loads = 0
+  ada.page.on('load', () => loads++)
   await ada.page.context().setOffline(true)
   await shows(ada.page, '#status.offline')
   await write(ada, 'in a tunnel')
   await shows(ada.page, '#notes li[data-saved="false"] p:text-is("in a tunnel")')
-  // Longer than the servers wait: they let this page in no more, so it loads itself anew.
+  // Longer than the servers wait: they mark this page as down.
   await showsGuests(grace, 'Grace')
   await ada.page.context().setOffline(false)
 
   await showsNote(grace, 'Ada', 'in a tunnel')
   await showsNote(ada, 'Ada', 'in a tunnel')
   await showsGuests(grace, 'Ada', 'Grace')
-  t.deepEqual(ada.errors, [])
+  t.deepEqual([ada.errors, loads], [[], 0])
 })
 
 test.serial('a guest edits a note, removes it, and takes that back; long words wrap on a phone', async (t) => {

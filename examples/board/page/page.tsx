@@ -23,8 +23,8 @@ const { servers, graceMs } = (await (await fetch('/settings.json')).json()) as S
 const system = await createSystem({ name, transport: browserTransport(), disconnectGraceMs: graceMs })
 // Says goodbye: the others hear of it at once.
 addEventListener('pagehide', () => void system.stop())
-// The browser may show a page again as it was left, with a stopped system. And a server lets nobody in who was away for too
-// long. Both begin anew. What is not saved yet is in the storage of the tab.
+// A page from the back/forward cache has a stopped system, and a quarantined page is incompatible with its servers. Both reload.
+// Unsaved notes are in the storage of the tab.
 addEventListener('pageshow', ({ persisted }) => persisted && location.reload())
 system.events.subscribe((event) => event.type === 'link-refused' && event.code === 'quarantined' && location.reload())
 
