@@ -9,7 +9,6 @@ import {
   is,
   type Protocol,
   type Ref,
-  RefusedError,
   ReplyError,
   ServiceNotFoundError,
   SystemStoppedError,
@@ -146,10 +145,10 @@ class Gates {
   }
 }
 
-function refusedAsk(path: string, name: string, { address, code, message }: Refusal): AskError {
+function refusedAsk(path: string, name: string, { code, message }: Refusal): AskError {
   if (code !== 'denied') {
-    const cause = new RefusedError(address, code, message)
-    return new AskError(path, name, 'not-sent', 'unreachable', cause.message, { cause })
+    const cause = new ReplyError(message, 'RefusedError', 'REFUSED')
+    return new AskError(path, name, 'not-sent', 'unreachable', message, { cause })
   }
   const cause = new ReplyError(message, 'AccessError', 'ACCESS_DENIED')
   return new AskError(path, name, 'failed', 'refused', message, { cause })
