@@ -232,7 +232,7 @@ export class ReplyError extends TroupeError {
   override readonly name = 'ReplyError'
   readonly code = 'REPLY_ERROR'
   /** The value of the error that the actor answered with. */
-  override readonly retryable: boolean
+  declare readonly retryable: boolean
   /** Name and code of the error that the actor answered with. */
   declare readonly causeName: string
   declare readonly causeCode: string | null

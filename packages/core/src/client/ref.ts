@@ -30,10 +30,10 @@ export class PageRef<P> extends ActorRef<P> {
   // Private, so that a printed ref does not show it.
   readonly #page: Page
   readonly #target: Target
-  readonly path: string
-  readonly uid: number
-  readonly nodeUid: string
-  readonly address: string
+  declare readonly path: string
+  declare readonly uid: number
+  declare readonly nodeUid: string
+  declare readonly address: string
 
   constructor(page: Page, target: Target, path: string, uid: number, nodeUid: string = page.uid, address = '') {
     super()

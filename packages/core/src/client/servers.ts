@@ -19,6 +19,7 @@ import { type Server, SUPERSEDED, serverOf } from './server.ts'
 
 /** How often a seed is checked, and the longest wait between two attempts of `connect`, in ms. */
 const SEED_MS = 1_000
+const MAX_REFUSED_MS = 30_000
 
 export interface ServersSettings {
   readonly name: string
@@ -180,7 +181,8 @@ export function serversOf(page: Page, transport: Transport, settings: ServersSet
     firstMs = 0,
     restShare = MAX_REST_SHARE,
   ): Promise<Server | null> => {
-    for (let waitMs = firstMs; ; waitMs = Math.min(mostMs, 2 * waitMs || reconnectMinMs)) {
+    let limitMs = mostMs
+    for (let waitMs = firstMs; ; waitMs = Math.min(limitMs, 2 * waitMs || reconnectMinMs)) {
       const restMs = Math.min(backoff.restMs(address), restShare * disconnectGraceMs)
       const delayMs = Math.max(waitMs, restMs) * jitter(page.runtime.random)
       if (delayMs) await sleep(delayMs)
@@ -192,6 +194,8 @@ export function serversOf(page: Page, transport: Transport, settings: ServersSet
         if (isOver()) return null
         const error = toError(thrown)
         failure = error.message
+        // A sign-in may end a denial at any time. Only a deploy ends other refusals.
+        limitMs = mayRetry(error) || (error as RefusedError).reason === 'denied' ? mostMs : MAX_REFUSED_MS
         onFailure(error)
       }
     }

@@ -78,7 +78,7 @@ export class DialError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.DialError')
   override readonly name = 'DialError'
   readonly code = 'DIAL_FAILED'
-  override readonly retryable: boolean
+  declare readonly retryable: boolean
 
   /** @param options `retryable: false` for an invalid address. Default true */
   constructor(address: string, why: string, options?: ErrorOptions & { readonly retryable?: boolean }) {

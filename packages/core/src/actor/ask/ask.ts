@@ -52,7 +52,7 @@ export class AskError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.AskError')
   override readonly name = 'AskError'
   readonly code: 'ASK_NOT_SENT' | 'ASK_UNKNOWN' | 'ASK_FAILED'
-  override readonly retryable: boolean
+  declare readonly retryable: boolean
   declare readonly outcome: AskOutcome
   declare readonly reason: AskFailureReason
   /** Path of the actor that was asked; with the address where that is another node. */

@@ -36,7 +36,7 @@ export class OfferError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.OfferError')
   override readonly name = 'OfferError'
   readonly code = 'OFFER_NOT_QUEUED'
-  override readonly retryable: boolean
+  declare readonly retryable: boolean
   declare readonly reason: OfferFailureReason
   declare readonly target: string
   declare readonly messageName: string

@@ -285,8 +285,9 @@ export class Seeds {
         }
         if (isRefusal(error)) {
           this.#later(seed, seed.refusedMs)
-          // A sign-in or a deploy may end the refusal of a client at any time. Only `DialBackoff` delays its attempts.
-          if (this.#remoting.settings.role === 'node') seed.refusedMs = Math.min(MAX_REFUSED_MS, seed.refusedMs * 2)
+          // A sign-in may end a denial at any time, so only `DialBackoff` delays the next attempt.
+          const isDenied = error instanceof RefusedError && error.reason === 'denied'
+          seed.refusedMs = isDenied ? RETRY_MS : Math.min(MAX_REFUSED_MS, seed.refusedMs * 2)
           return
         }
         // A duplicate is connected the other way.

@@ -59,7 +59,7 @@ export class Refusals {
   watch(): () => Refusal | null {
     const { current } = this
     const known = this.#latest
-    if (current?.code === 'denied') void this.#retry(current)
+    if (current !== null) void this.#retry(current)
     return () => {
       const latest = this.#latest
       if (latest === known) return null
@@ -68,8 +68,8 @@ export class Refusals {
     }
   }
 
-  /** Connects without waiting for the backoff, because the user may have signed in since the last denial. */
-  async #retry({ address, atMs }: Refusal): Promise<void> {
+  /** Connects without waiting for the backoff, because a sign-in or a deploy may have happened since the last refusal. */
+  async #retry({ address, code, atMs }: Refusal): Promise<void> {
     if (this.#isRetrying) return
     const system = this.#system
     this.#isRetrying = true
@@ -79,7 +79,7 @@ export class Refusals {
     const connect = (): Promise<unknown> => system.connect(address, { timeoutMs: RETRY_MS }).catch(() => {})
     await connect()
     // A client that has become another caller is refused once.
-    if (this.current?.code === 'quarantined') await connect()
+    if (code === 'denied' && this.current?.code === 'quarantined') await connect()
     this.#isRetrying = false
   }
 
