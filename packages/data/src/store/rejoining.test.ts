@@ -311,7 +311,7 @@ slowTest('workers that are cut off yield to the nodes with data, and rejoin', as
   t.is(await addFromAll(cluster, 'awc'), 24)
 })
 
-slowTest('the only node with data keeps its shards while all workers are cut off (engine)', async (t) => {
+slowTest('the only node with data stays ready while all workers are cut off (engine)', async (t) => {
   const cluster = await start('awxyz', { storage: 'engine' })
   await addFromAll(cluster, 'wxyz')
 
@@ -319,6 +319,8 @@ slowTest('the only node with data keeps its shards while all workers are cut off
   await cluster.world.advance(30_000)
 
   t.is(await cluster.world.during(cluster.counters.a.get('k0').ask('add')), 5)
+  const { isReady, nodes } = await cluster.world.during(store(cluster.system('a')).status())
+  t.like({ isReady, ...nodes.find(({ name }) => name === 'a') }, { isReady: true, holdsCopies: true, problem: null })
 })
 
 slowTest('a worker breaks a tie between two nodes with data', async (t) => {
