@@ -15,13 +15,17 @@ const TIMEOUT_MS = 5_000
 async function cluster(names, options = {}) {
   const world = new World({ seed: 1, mode: 'fifo' })
   const errors = []
-  const network = { drops: () => false }
+  const network = { drops: () => false, delayMs: 0 }
   const program = (node) => {
     const engine = node.outside(memoryEngine)
     const connect = (system) => {
       const database = engine.connect(system)
       const timeOut = (_, reject) => system.after(TIMEOUT_MS, () => reject(new EngineError('timeout', 'no answer')))
-      return { members: (renewal) => (network.drops(node.name) ? new Promise(timeOut) : database.members(renewal)) }
+      const renew = async (renewal) => {
+        if (network.delayMs > 0) await new Promise((resolve) => system.after(network.delayMs, resolve))
+        return database.members(renewal)
+      }
+      return { members: (renewal) => (network.drops(node.name) ? new Promise(timeOut) : renew(renewal)) }
     }
     const membership = membershipOf({ ...engine, timeoutMs: TIMEOUT_MS, connect })
     const log = (level, _, line) => void (level === 'error' && errors.push(line))
@@ -140,6 +144,15 @@ slowTest('above 50 members, the first values of more than 1,000 topics are not l
   for (let n = 0; n <= 1_100; n++) topics(on('n0')).publish(topic(`${n}`), n)
   await world.advance(100)
   t.deepEqual(taken, [0, 1_099, 1_100])
+})
+
+test('a member keeps its lease while each renewal takes almost half of it (liveness)', async (t) => {
+  const { world, network, on } = await cluster(['a'])
+  const events = []
+  on('a').events.subscribe(({ type }) => events.push(type))
+  network.delayMs = 2_300
+  await world.advance(30_000)
+  t.deepEqual(events, [])
 })
 
 test('an outage is logged although an earlier failure with the same message was never retried', async (t) => {

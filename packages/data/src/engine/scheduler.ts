@@ -106,14 +106,15 @@ export class Scheduler {
     const { clock } = this.#system
     const sentMs = clock.now()
     const lateMs = this.#lateMs
-    const isUnhindered = this.#running <= 1
+    // One other query is the minimum, and it makes no queue unless it has the only connection.
+    const isUnhindered = this.#running < Math.min(2, this.#connections)
     let isLate = false
     let timer = afterSilence(this.#system, lateMs, () => {
       isLate = true
       this.#limit = Math.ceil(this.#limit / 2)
       // The next attempt must not get another connection that a failover has left behind.
       this.#database.dropSilent?.(sentMs, 'idle')
-      timer = afterSilence(this.#system, (AT_RISK - 1) * lateMs, () => this.#makeRoom(sentMs))
+      timer = afterSilence(this.#system, (AT_RISK - 1) * lateMs, () => this.#makeRoom(sentMs, isUnhindered))
     })
     try {
       const result = await query()
@@ -127,11 +128,11 @@ export class Scheduler {
   }
 
   /** Interrupts the queries that may hold up a lease. Their callers retry. */
-  #makeRoom(sentMs: number): void {
+  #makeRoom(sentMs: number, isUnhindered: boolean): void {
     this.#limit = 1
     // In so small a pool the unanswered lease queries leave no connection for the next attempt. That attempt gets more time.
     const isFull = this.#connections <= RESERVED_CONNECTIONS
-    if (isFull) this.#baselineMs = this.#system.clock.now() - sentMs
+    if (isFull && isUnhindered) this.#baselineMs = this.#system.clock.now() - sentMs
     this.#database.dropSilent?.(sentMs, isFull ? 'all' : 'requests')
   }
 }

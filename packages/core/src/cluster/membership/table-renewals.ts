@@ -102,6 +102,8 @@ export class Renewals {
       this.renewedMs = sentMs
       this.#answeredSerial = renewal.serial
       if (!this.#isStopped) this.#report(renewal, changes)
+      // The lease counts from the sending, so a slow renewal has used up the period.
+      if (clock.now() - sentMs > this.periodMs) waitMs = Math.min(waitMs, GATHER_MS)
       if (changes.nextExpiryMs !== null) waitMs = Math.min(waitMs, Math.max(GATHER_MS, changes.nextExpiryMs + 1))
     } catch (error) {
       this.#log.debug('cannot renew the membership lease of this node; retrying', error)

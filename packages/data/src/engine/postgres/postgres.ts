@@ -233,10 +233,18 @@ class PostgresDatabase implements Database {
   }
 
   async list(space: number, listings: readonly ShardListing[], maxBytes: number): Promise<readonly Listed[]> {
+    // Planning the statement for many listings takes as long as reading a page.
+    const [first] = listings
+    if (listings.length === 1) return [await this.#listOn(this.#queries, space, first!.shard, first!.listing, maxBytes)]
     const rows = listings.map(({ shard, listing }) => ({ shard, ...boundsOf(listing) }))
     const values = [space, ...columnsOf(rows, 'shard', 'start', 'end', 'reverse', 'limit'), maxBytes]
     const pages = await this.#select<readonly Page[]>('list', listAll(this.#quoted), values)
     return pages.map(listedOf)
+  }
+
+  async #listOn(runner: Runner, space: number, shard: number, listing: Listing, maxBytes: number): Promise<Listed> {
+    const { start, end, reverse, limit } = boundsOf(listing)
+    return listedOf(await this.#callOn(runner, 'list', [space, shard, start, end, reverse, limit, maxBytes]))
   }
 
   async expiries(spaces: readonly number[]): Promise<readonly (number | null)[]> {
@@ -292,11 +300,7 @@ class PostgresDatabase implements Database {
     try {
       const [format, spaces] = await this.#callOn<[number, Snapshot['spaces']]>(transaction, 'freeze', [])
       this.#checkFormat(format)
-      const list: Snapshot['list'] = async (space, shard, listing, maxBytes) => {
-        const { start, end, reverse, limit } = boundsOf(listing)
-        return listedOf(await this.#callOn(transaction, 'list', [space, shard, start, end, reverse, limit, maxBytes]))
-      }
-      return { spaces, list, release: transaction.end }
+      return { spaces, list: (...values) => this.#listOn(transaction, ...values), release: transaction.end }
     } catch (error) {
       transaction.end()
       throw error
