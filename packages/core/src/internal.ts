@@ -53,6 +53,7 @@ export {
   isPoison,
   isSuspect,
   poisonError,
+  type Quarantine,
   quarantine,
   RESUMED,
   type Restart,

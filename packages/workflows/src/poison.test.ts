@@ -60,6 +60,18 @@ slowTest('poison that crashes late is given up, and its endless neighbours are n
   t.deepEqual([...site.givenUp.keys()], ['poison'])
 })
 
+for (const hasEngine of [false, true])
+  slowTest(`poison of all kinds together spares its neighbours, engine: ${hasEngine}`, async (t) => {
+    const site = await Site.start({ names: THREE, hasEngine, restarts: true })
+    const kinds = ['job', 'queue job', 'step']
+    for (const kind of kinds) await site.add(kind, { name: kind, ms: 45_000, attempts: 1 })
+    for (const [i, kind] of ['job', 'step', 'queue job'].entries())
+      await site.add(kind, { ...POISON, name: `poison ${kind}`, ms: 1_000 + i * 3_000, attempts: 3 })
+    await site.until(() => new Set(site.finished).size === 3 && site.givenUp.size === 2, 10 * MINUTE)
+    t.deepEqual([...new Set(site.finished)].sort(), kinds)
+    t.deepEqual([...site.givenUp.keys()].sort(), ['poison job', 'poison step'])
+  })
+
 slowTest('many suspects run in groups, so that none waits for all the others', async (t) => {
   const site = await Site.start({ restarts: true })
   await site.add('job', ...Array.from({ length: 100 }, (_, i) => ({ name: `${i}`, ms: 10_000, attempts: 1 })))

@@ -101,6 +101,16 @@ export class Quarantine {
     if (this.#waiting.delete(restart) || this.#running.delete(restart)) this.#advanceIn(0)
   }
 
+  /** Called when the owner has lost the work. Its code may ignore the abort, so suspects still wait for the rest of its probation. */
+  abandon(restart: Restart): void {
+    const running = this.#running.get(restart)
+    if (running === undefined) return void this.leave(restart)
+    const leftMs = running.sinceMs + probationMs(restart) - this.#system.clock.now()
+    running.mode = 'shared'
+    this.#system.after(Math.max(0, leftMs), () => this.leave(restart))
+    this.#advanceIn(0)
+  }
+
   #advanceIn(delayMs: number): void {
     this.#timer?.cancel()
     this.#timer = this.#waiting.size === 0 ? null : this.#system.after(delayMs, () => this.#advance())

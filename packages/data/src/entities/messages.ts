@@ -122,8 +122,10 @@ export type RosterReport = readonly [
   changes: readonly (readonly [id: string, caller: Caller | null] | readonly [id: string])[],
 ]
 
-/** The jobs and messages of an entity that its previous owner has survived, and whether that process was blocked. */
-export type Acquittal = readonly [key: string, slots: readonly string[], wasBlocked: boolean]
+/** A job or message that the previous owner of its entity has survived, with its crashes before that attempt. */
+export type Survivor = readonly [slot: string, count: number, alone: number]
+
+export type Acquittal = readonly [key: string, survivors: readonly Survivor[], wasBlocked: boolean]
 
 /** A router stops retrying a message without a deadline when its shard has been unreachable for this long. */
 export const REPEATED_MS: number = 10 * 60_000

@@ -2,7 +2,7 @@ import { type AnyRef, type DeadLetterReason, InvalidOptionError } from '@troupe/
 import type { KeyedActor } from '@troupe/core/internal'
 import type { StoredRow } from '../../rows/operations.ts'
 import { plainId } from '../clients/callers.ts'
-import { pathOf, REMEMBERED_MS, type RosterReport } from '../messages.ts'
+import { pathOf, REMEMBERED_MS, type RosterReport, type Survivor } from '../messages.ts'
 import { type Deduplication, pollSender } from '../storage/deduplication.ts'
 import { EntityRow } from '../storage/entity-row.ts'
 import { releaseMarks } from '../storage/inbox.ts'
@@ -235,9 +235,9 @@ export class Activation {
   }
 
   /** Called when the previous owner reports that its process has survived these jobs or messages. */
-  acquit(slots: readonly string[], wasBlocked: boolean): void {
-    if (this.row === null) this.#ownExtras.early.push(() => this.acquit(slots, wasBlocked))
-    else this.knownGuard?.acquit(slots, wasBlocked)
+  acquit(survivors: readonly Survivor[], wasBlocked: boolean): void {
+    if (this.row === null) this.#ownExtras.early.push(() => this.acquit(survivors, wasBlocked))
+    else this.knownGuard?.acquit(survivors, wasBlocked)
   }
 
   listedAlarms(): void {
@@ -436,8 +436,10 @@ export class Activation {
     this.#extras?.followers?.end(moved)
     for (const started of this.#extras?.starts.splice(0) ?? []) started(null)
     const jobs = this.runner.life?.knownBackground?.jobs
-    const slots = [...new Set([...(jobs?.slots ?? []), ...(this.knownGuard?.end() ?? [])])]
-    if (slots.length > 0) void this.shard.region.jobs.acquit(this.shard, this.key, slots, jobs?.sinceMs ?? this.usedMs)
+    const survivors = new Map<string, Survivor>(jobs?.slots.map((slot) => [slot, [slot, 0, 0]]))
+    for (const survivor of this.knownGuard?.end() ?? []) survivors.set(survivor[0], survivor)
+    if (survivors.size > 0)
+      void this.shard.region.jobs.acquit(this.shard, this.key, [...survivors.values()], jobs?.sinceMs ?? this.usedMs)
     this.runner.stop()
   }
 

@@ -6,13 +6,14 @@ import {
   isPoison,
   isSuspect,
   poisonError,
+  type Quarantine,
   quarantine,
   type Restart,
   SUSPECT_CRASHES,
   type SuspectView,
   toleratedBy,
 } from '@troupe/core/internal'
-import type { Source } from '../messages.ts'
+import type { Source, Survivor } from '../messages.ts'
 import { thrown } from '../storage/outcome.ts'
 import { type Alarm, type CrashRecord, slotOf } from '../storage/row-format.ts'
 import { commitFailure } from '../turn/alarms.ts'
@@ -37,7 +38,8 @@ const MESSAGE = '\0'
 /** An alarm, job or message that has been due on this node. */
 interface Watch {
   readonly title: string
-  phase: 'held' | 'saving' | 'started'
+  /** `judging`: the delay is over, and the next `admit` decides whether to give up. An acquittal has had time to arrive by then. */
+  phase: 'held' | 'judging' | 'saving' | 'started'
   timer: Cancellable | null
   restart: Restart | null
 }
@@ -93,20 +95,22 @@ export class CrashGuard {
     const key = keyOf(message)
     if (key === null) return 'run'
     const watch = this.#watches.get(key)
+    if (watch?.phase === 'judging') {
+      if (this.#givesUp(message, this.#records.get(key)!)) return 'skip'
+      this.#enter(key, watch)
+    }
     if (watch !== undefined) return watch.phase === 'started' ? 'run' : 'wait'
-    const record = this.#records.get(key)
-    if (record === undefined) {
+    if (!this.#records.has(key)) {
       if (!CrashGuard.mayBeRepeated(message, activation)) return 'run'
       if (message instanceof Delivery && ++this.#redeliveries > REDELIVERIES) return 'run'
       this.#records.set(key, { ...NO_CRASHES, untilMs: Math.ceil(activation.shard.region.clock.wall()) })
-    } else if (this.#givesUp(message, record)) return 'skip'
+    }
     if (message instanceof DueAlarm && message.alarm!.isRunning && activation.shard.region.jobs.isClosed) return 'wait'
     this.#hold(key, titleOf(message), true)
     return 'wait'
   }
 
   #givesUp(message: DueAlarm | Delivery, record: CrashRecord): boolean {
-    if (record.alone === 0) return false
     const activation = this.#activation
     const error = new Error(poisonError(record))
     if (message instanceof Delivery) {
@@ -129,23 +133,34 @@ export class CrashGuard {
     const record = this.#records.get(key)!
     const watch: Watch = { title, phase: 'held', timer: null, restart: null }
     this.#watches.set(key, watch)
-    const enter = (): void => {
-      if (record.count === 0) return void this.#start(key, watch, false)
-      watch.restart = {
-        crashes: record.count,
-        isSuspect: isSuspect(record, Number.POSITIVE_INFINITY),
-        start: (isAlone) => this.#start(key, watch, isAlone),
-        share: (saved) => this.#save(key, { phase: 'shared' }, saved),
-      }
-      region.types.system.extension(quarantine).enter(watch.restart)
+    const judge = (): void => {
+      watch.phase = 'judging'
+      this.#activation.runner.resume()
     }
     // The clock may have been set back.
     const delayMs = Math.ceil(Math.min(delayOf(record), record.untilMs - region.clock.wall()))
-    watch.timer = shard.after(Math.max(0, delayMs), enter)
+    watch.timer = shard.after(Math.max(0, delayMs), judge)
     if (delayMs <= 0 || !warns) return
     const cause =
       record.count >= SUSPECT_CRASHES ? poisonError(record) : `its process was blocked ${record.blocks} times`
     region.warn(`${record.title ?? title} of ${path} is held back for ${delayMs} ms: ${cause}`, `held ${title}`)
+  }
+
+  #enter(key: string, watch: Watch): void {
+    const record = this.#records.get(key)!
+    if (record.count === 0) return void this.#start(key, watch, false)
+    watch.phase = 'held'
+    watch.restart = {
+      crashes: record.count,
+      isSuspect: isSuspect(record, Number.POSITIVE_INFINITY),
+      start: (isAlone) => this.#start(key, watch, isAlone),
+      share: (saved) => this.#save(key, { phase: 'shared' }, saved),
+    }
+    this.#quarantine.enter(watch.restart)
+  }
+
+  get #quarantine(): Quarantine {
+    return this.#activation.shard.region.types.system.extension(quarantine)
   }
 
   #start(key: string, watch: Watch, isAlone: boolean): void {
@@ -180,17 +195,15 @@ export class CrashGuard {
       })
   }
 
-  /** The process that ran these jobs or messages has survived. @param wasBlocked whether it has lost the shard because it was blocked */
-  acquit(keys: readonly string[], wasBlocked: boolean): void {
-    for (const key of keys) {
+  /** Takes back the crash that the load has counted. @param wasBlocked whether the process lost the shard because it was blocked */
+  acquit(survivors: readonly Survivor[], wasBlocked: boolean): void {
+    for (const [key, count, alone] of survivors) {
       const record = this.#records.get(key)
-      if (record === undefined) continue
-      const phase = record.phase === 'idle' ? 'idle' : 'shared'
-      this.#save(key, { count: 0, alone: 0, blocks: record.blocks + (wasBlocked ? 1 : 0), phase })
+      if (record === undefined || record.count <= count) continue
+      const blocks = record.blocks + (wasBlocked ? 1 : 0)
+      this.#save(key, { count, alone: Math.min(alone, record.alone), blocks })
       const watch = this.#watches.get(key)
-      if (watch === undefined) continue
-      this.#leave(watch)
-      if (watch.phase !== 'held') continue
+      if (watch?.phase !== 'held') continue
       this.#unwatch(key)
       this.#hold(key, watch.title, false)
     }
@@ -235,15 +248,21 @@ export class CrashGuard {
   }
 
   #leave(watch: Watch): void {
-    if (watch.restart !== null) this.#activation.shard.region.types.system.extension(quarantine).leave(watch.restart)
+    if (watch.restart !== null) this.#quarantine.leave(watch.restart)
     watch.restart = null
   }
 
-  /** Called when the claim has ended. @returns the keys that may be saved as running */
-  end(): readonly string[] {
-    const started = [...this.#watches].filter(([, { phase }]) => phase !== 'held').map(([key]) => key)
-    for (const key of this.#watches.keys()) this.#unwatch(key)
-    return started
+  /** Called when the claim has ended. @returns the work that may be saved as running */
+  end(): readonly Survivor[] {
+    const survivors: Survivor[] = []
+    for (const [key, watch] of this.#watches) {
+      const { count, alone, phase } = this.#records.get(key)!
+      if (phase !== 'idle') survivors.push([key, count, alone])
+      if (watch.restart !== null) this.#quarantine.abandon(watch.restart)
+      watch.timer?.cancel()
+    }
+    this.#watches.clear()
+    return survivors
   }
 
   *suspects(): Generator<SuspectView> {

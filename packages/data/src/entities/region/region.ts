@@ -282,9 +282,9 @@ export class RegionNode {
     else shard.confirm(() => origin.settle(span))
   }
 
-  #acquit([key, slots, wasBlocked]: Acquittal): boolean {
+  #acquit([key, survivors, wasBlocked]: Acquittal): boolean {
     const shard = [...this.claims.claimed.values()].find((one) => one.owns(key))
-    shard?.activationOf(key).acquit(slots, wasBlocked)
+    shard?.activationOf(key).acquit(survivors, wasBlocked)
     return shard !== undefined
   }
 

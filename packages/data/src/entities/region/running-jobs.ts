@@ -1,5 +1,5 @@
 import { sleep } from '../../sleep.ts'
-import type { Acquittal } from '../messages.ts'
+import type { Acquittal, Survivor } from '../messages.ts'
 import { positionOf } from '../storage/row-keys.ts'
 import type { Jobs } from '../turn/jobs.ts'
 import type { ClaimedShard } from './claimed-shard.ts'
@@ -55,11 +55,11 @@ export class RunningJobs {
    *
    * @param sinceMs the start of the earliest of these jobs
    */
-  async acquit({ fence }: ClaimedShard, key: string, slots: readonly string[], sinceMs: number): Promise<void> {
+  async acquit({ fence }: ClaimedShard, key: string, survivors: readonly Survivor[], sinceMs: number): Promise<void> {
     const region = this.#region
     const { router, types, clock } = region
     this.tick()
-    const acquittal: Acquittal = [key, slots, this.#blockedMs > sinceMs]
+    const acquittal: Acquittal = [key, survivors, this.#blockedMs > sinceMs]
     const untilMs = clock.now() + ACQUIT_MS
     // After an await, asks are no longer attributed to the running actor.
     await undefined
