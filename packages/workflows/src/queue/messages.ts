@@ -148,8 +148,10 @@ export interface PartitionMessages {
   add: (jobs: readonly NewJob[]) => readonly Added[]
   /** A durable message, which becomes a dead letter if the partition is full. */
   addScheduled: (job: NewJob) => void
-  /** For the first partition. @returns the options from now on, and the different ones that they replace */
-  declare: (settings: Settings) => readonly [stored: StoredOptions, replaced: Settings | null]
+  /** For the first partition. @returns the options from now on, and the different ones that they replace; null if there are none */
+  declare: (
+    request: readonly [settings: Settings, mayCreate: boolean],
+  ) => readonly [stored: StoredOptions, replaced: Settings | null] | null
   /** Stores options, unless the partition has newer ones. */
   adopt: (options: StoredOptions) => void
   exchange: (request: Exchange) => Exchanged

@@ -45,8 +45,12 @@ interface Holder {
   trial?: Trial | undefined
 }
 
-/** Each partition on a node adds the function that lists its suspects. */
-export type SuspectLists = Set<() => readonly SuspectView[]>
+/** The parts of a queue that its partitions on one node share. */
+export interface PartitionHost {
+  /** Each partition adds the function that lists its suspects. */
+  readonly suspects: Set<() => readonly SuspectView[]>
+  onAdd(): void
+}
 
 interface State extends Totals {
   holders: Holder[]
@@ -77,14 +81,14 @@ const REPORTED_MS = 3_600_000
  * An entity with a share of a queue's jobs, which it leases to workers. Concurrent steps of a turn concern different groups, because
  * only one job of a group is leased or due.
  */
-export function partition(ctx: QueueContext, local: Settings, lists: SuspectLists): Handlers<PartitionMessages> {
+export function partition(ctx: QueueContext, local: Settings, host: PartitionHost): Handlers<PartitionMessages> {
   const state = ctx.state<State>({
     counts: { blocked: 0, delayed: 0, ready: 0, dead: 0, completed: 0 },
     ...{ bytes: 0, lastNumber: 0, priority: NO_JOB, wakeMs: Number.POSITIVE_INFINITY },
     ...{ holders: [], next: [NO_JOB, 0], completed: 0, failures: 0, options: null, suspects: [] },
   })
-  lists.add(suspects)
-  ctx.onStop(() => void lists.delete(suspects))
+  host.suspects.add(suspects)
+  ctx.onStop(() => void host.suspects.delete(suspects))
   const jobs = new JobStore(ctx, state)
   /** The leased jobs by token, so that their end needs no read. A failed turn restarts the entity, and so empties this cache. */
   let leasedJobs = new Map<number, StoredJob>()
@@ -121,8 +125,9 @@ export function partition(ctx: QueueContext, local: Settings, lists: SuspectList
     return state.options?.settings ?? local
   }
 
-  function declare(own: Settings): readonly [StoredOptions, Settings | null] {
+  function declare([own, mayCreate]: readonly [Settings, boolean]): ReturnType<PartitionMessages['declare']> {
     const { options } = state
+    if (options === null && !mayCreate) return null
     if (options !== null && differencesOf(own, options.settings).length === 0) return [options, null]
     state.options = { version: (options?.version ?? 0) + 1, settings: own }
     return [state.options, options?.settings ?? null]
@@ -154,6 +159,7 @@ export function partition(ctx: QueueContext, local: Settings, lists: SuspectList
   }
 
   async function add(added: readonly NewJob[]): Promise<readonly Added[]> {
+    host.onAdd()
     const keys = new Set<string>()
     const groups = new Set<string | null>()
     await Promise.all(

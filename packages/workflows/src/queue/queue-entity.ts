@@ -11,17 +11,17 @@ import {
   type Settings,
   type StoredSchedule,
 } from './messages.ts'
-import { partition, type SuspectLists } from './partition.ts'
+import { type PartitionHost, partition } from './partition.ts'
 
 /** The limiter counts starts in this many steps per window, which costs at most 1 % of the rate. */
 const STEPS = 100
 
 /** The entity type of a queue: its partitions, its rate limiter, and one entity for each schedule. */
-export function queueEntity(settings: Settings, suspects: SuspectLists): Entity<QueueMessages> {
+export function queueEntity(settings: Settings, host: PartitionHost): Entity<QueueMessages> {
   const Queue = protocol<QueueMessages>(`queue-${settings.name}`)
   return entity(Queue, (ctx) => {
     const role = ctx.key === LIMITER_KEY ? limiter : ctx.key.startsWith(SCHEDULE_PREFIX) ? schedule : partition
-    return role(ctx, settings, suspects) as Handlers<QueueMessages>
+    return role(ctx, settings, host) as Handlers<QueueMessages>
   })
 }
 

@@ -464,6 +464,7 @@ slowTest('different options replace the stored ones everywhere, and both process
   const byNode = { a: { attempts: 1 }, b: { attempts: 1 }, c: { attempts: 1 } }
   const { add, work, ran, log, world, during } = await start({ shards: 8 }, { nodes: ['a', 'b', 'c'], byNode })
   work(fail, { concurrency: 16 })
+  await add(['first'])
   await ran(5_000)
   const reports = () => log.filter((line) => line.includes('different options'))
   t.deepEqual(reports(), [])
@@ -471,7 +472,7 @@ slowTest('different options replace the stored ones everywhere, and both process
   await during(world.stop('c').then(() => world.boot('c')))
   await ran(10_000)
   await add(...range(16).map((i) => [i, { id: `${i}` }]))
-  t.is((await ran(10_000)).length, 32)
+  t.is((await ran(10_000)).length, 33)
   t.regex(reports()[0], /"attempts" is 2 here, and 1 in the store\): this process has replaced/)
   t.regex(reports()[1], /"attempts" is 1 here, and 2 in the store\): another process has replaced/)
 })
@@ -490,6 +491,24 @@ for (const role of ['client', 'node'])
     t.is(await within(runtime, new Promise((resolve) => jobs.work(resolve))), 2)
     t.true((await added).isNew)
   })
+
+slowTest(
+  'a queue with options and a worker stays empty until its first job, so a backup can be restored',
+  async (t) => {
+    const source = await start({ attempts: 5 })
+    await source.add(['saved'])
+    const chunks = []
+    const collect = async () => {
+      for await (const chunk of source.stores.a.backup()) chunks.push(chunk)
+    }
+    await source.during(collect())
+    const { work, ran, during, stores } = await start({ attempts: 5 })
+    work()
+    await ran(1_000)
+    await during(stores.a.restore(() => chunks))
+    t.deepEqual(await ran(15_000), ['saved'])
+  },
+)
 
 slowTest('a member warns if it creates a queue alone because its seeds do not respond', async (t) => {
   const world = new World({ seed: 1, mode: 'fifo', turnLimitMs: 60_000 })

@@ -29,7 +29,7 @@ import {
   type Settings,
   type StoredSchedule,
 } from './messages.ts'
-import type { SuspectLists } from './partition.ts'
+import type { PartitionHost } from './partition.ts'
 import { queueEntity } from './queue-entity.ts'
 import { SharedOptions } from './shared-options.ts'
 import { type LocalQueue, type WorkContext, Worker, type WorkOptions } from './worker.ts'
@@ -145,12 +145,11 @@ export function queue<T>(system: ActorSystem, name: string, options: QueueOption
     requireOptions('rateLimit of queue', rateLimit, { max: is.integer(1), perMs: is.number(1, MAX_DELAY_MS) })
   const limits = { maxStalls, keepIdsMs, rateLimit, maxPartitionJobs, maxPartitionBytes }
   const settings: Settings = { name, attempts, backoff, ...limits }
-  const suspects: SuspectLists = new Set()
-  const partitions = entities(system, queueEntity(settings, suspects), { ...storage, shards })
+  const host: PartitionHost = { suspects: new Set(), onAdd: () => shared.use() }
+  const partitions = entities(system, queueEntity(settings, host), { ...storage, shards })
   const shared = new SharedOptions(system, settings, partitions)
-  if (Object.keys(OWN_OPTIONS).some((option) => options[option as keyof QueueOptions] !== undefined))
-    void shared.declare()
-  return new Queue(system, shared, partitions, suspects)
+  if (Object.keys(OWN_OPTIONS).some((option) => options[option as keyof QueueOptions] !== undefined)) shared.open()
+  return new Queue(system, shared, partitions, host)
 }
 
 /** A job queue of a cluster. Its asynchronous methods reject with an `AskError` if a partition is unreachable. */
@@ -165,7 +164,12 @@ export class Queue<T> {
   #isUnreachable: boolean
 
   /** @internal */
-  constructor(system: ActorSystem, options: SharedOptions, entities: Entities<QueueMessages>, suspects: SuspectLists) {
+  constructor(
+    system: ActorSystem,
+    options: SharedOptions,
+    entities: Entities<QueueMessages>,
+    { suspects }: PartitionHost,
+  ) {
     const { name } = options.settings
     const workers = new Set<Worker>()
     const attempts = { completed: 0, failed: 0, sumMs: 0 }
@@ -207,6 +211,7 @@ export class Queue<T> {
     checkOptions('add', options, ADD)
     const job = this.#jobOf(payload, options)
     if (this.#isUnreachable) await this.#requireWorker('add')
+    this.#local.options.use()
     const lane = this.#lanes[partitionOf(job)]!
     const batch = this.#batchFor(lane)
     const index = batch.jobs.push(job) - 1

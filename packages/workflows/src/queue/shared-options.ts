@@ -14,12 +14,17 @@ const RETRY_MS = 1_000
 export class SharedOptions {
   /** The newest options that this process knows of; null for none. */
   stored: StoredOptions | null = null
-  /** Called when `stored` has changed. */
+  /** Called when `stored` or `isUnsaved` may have changed. */
   onChange: () => void = () => {}
   readonly #system: ActorSystem
   readonly #own: Settings
   readonly #entities: Entities<QueueMessages>
-  #phase: 'declaring' | 'declared' | 'following' = 'following'
+  /**
+   * - `following`: the process has passed no options.
+   * - `pending`: its options wait for the first job, because a backup is restored only into an empty queue.
+   * - `declaring`, `retrying`: it is saving them. Workers wait for the first try.
+   */
+  #phase: 'following' | 'pending' | 'declaring' | 'retrying' | 'declared' = 'following'
 
   constructor(system: ActorSystem, own: Settings, entities: Entities<QueueMessages>) {
     this.#system = system
@@ -28,19 +33,38 @@ export class SharedOptions {
   }
 
   get settings(): Settings {
-    return this.#phase === 'declaring' ? this.#own : (this.stored?.settings ?? this.#own)
+    const isSettled = this.#phase === 'following' || this.#phase === 'declared'
+    return isSettled ? (this.stored?.settings ?? this.#own) : this.#own
   }
 
-  /** Replaces the stored options with those of this process. Never rejects. */
-  async declare(): Promise<void> {
-    const [first, ...others] = PARTITION_KEYS.map((key) => this.#entities.get(key))
+  /** Whether a partition might apply other options to a job that a worker takes now. */
+  get isUnsaved(): boolean {
+    return this.#phase === 'pending' || this.#phase === 'declaring'
+  }
+
+  /** Called if the process has passed options. They replace any stored ones immediately. */
+  open(): void {
+    this.#phase = 'pending'
+    void this.#declare(false)
+  }
+
+  /** Called when the queue has a job, or is about to get one. */
+  use(): void {
+    if (this.#phase !== 'pending') return
     this.#phase = 'declaring'
-    const declared = await this.#retried(() => first!.ask('declare', this.#own))
+    // A timer, so that the request does not count as an ask of the running actor.
+    this.#system.after(0, () => void this.#declare(true))
+  }
+
+  async #declare(mayCreate: boolean): Promise<void> {
+    const [first, ...others] = PARTITION_KEYS.map((key) => this.#entities.get(key))
+    const declared = await this.#retried(() => first!.ask('declare', [this.#own, mayCreate]))
     if (declared === null) return
     const [stored, replaced] = declared
     this.#phase = 'declared'
     if (replaced !== null) this.#report(replaced, 'this process has replaced the stored options with its own')
     this.learn(stored)
+    this.onChange()
     await Promise.all(others.map((partition) => this.#retried(() => partition.ask('adopt', stored))))
   }
 
@@ -70,6 +94,8 @@ export class SharedOptions {
         return await ask()
       } catch (error) {
         if (system.stopped || (error instanceof AskError && error.reason === 'stopped')) return null
+        if (this.#phase === 'declaring') this.#phase = 'retrying'
+        this.onChange()
         const line = `cannot save the options of queue "${this.#own.name}"; retrying`
         if (error instanceof AskError && error.reason === 'timeout') system.log.debug(line, error)
         else warnLimited(system, line, error)

@@ -256,6 +256,7 @@ export class Worker {
     }
     if (this.#onIdle !== null && links.every(({ runs }) => runs.size === 0)) this.#onIdle()
     const priority = Math.min(NO_JOB, ...links.map((link) => (link.isDown ? NO_JOB : link.priority)))
+    if (Number.isFinite(priority) && priority !== NO_JOB) this.#queue.options.use()
     const idle = links.filter(({ isBusy }) => !isBusy)
     // With no job in sight, an outcome may still unblock the next job of its group.
     const canGive = (link: Link): boolean =>
@@ -272,7 +273,7 @@ export class Worker {
   }
 
   #freeSlots(): number {
-    if (this.#stopping !== null || this.#pause !== null) return 0
+    if (this.#stopping !== null || this.#pause !== null || this.#queue.options.isUnsaved) return 0
     const { rateLimit } = this.#queue.options.settings
     let free = this.#concurrency
     for (const { runs } of this.#links) free -= runs.size
