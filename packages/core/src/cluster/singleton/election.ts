@@ -124,7 +124,10 @@ export class Candidates {
   isLeaving = false
   readonly #node: { readonly uid: string; readonly members: readonly Member[] }
   readonly #role: string | null
+  /** The uids of the other members that have given up. */
   readonly #gaveUp = new Set<string>()
+  /** Whether this node has given up. That outlasts its uid. */
+  hasGivenUp = false
   /** This node never hosts it again, also when no other member is left. */
   #isOver = false
 
@@ -151,7 +154,8 @@ export class Candidates {
   }
 
   #isWilling(member: Member): boolean {
-    return this.#isStaying(member) && !this.#gaveUp.has(member.uid)
+    const hasGivenUp = member.uid === this.#node.uid ? this.hasGivenUp : this.#gaveUp.has(member.uid)
+    return this.#isStaying(member) && !hasGivenUp
   }
 
   #isStaying(member: Member): boolean {
@@ -187,17 +191,13 @@ export class Candidates {
 
   /** Uids of the members that have given up. */
   get gaveUp(): string[] {
-    return [...this.#gaveUp].filter((uid) => uid === this.#node.uid || this.isThere(uid))
-  }
-
-  /** Whether this node has given up. */
-  get hasGivenUp(): boolean {
-    return this.#gaveUp.has(this.#node.uid)
+    const others = [...this.#gaveUp].filter((uid) => this.isThere(uid))
+    return this.hasGivenUp ? [...others, this.#node.uid] : others
   }
 
   /** @param mayTryAgain the singleton could not start here, and may try again when no other member is left */
   giveUp(mayTryAgain: boolean): void {
-    this.#gaveUp.add(this.#node.uid)
+    this.hasGivenUp = true
     this.#isOver = !mayTryAgain
   }
 

@@ -216,10 +216,10 @@ class Managing {
     this.#proceedDeparture()
   }
 
-  ended({ ref }: Terminated): void {
-    this.#tracker.lost(ref)
+  ended(notice: Terminated): void {
+    this.#tracker.lost(notice)
     const tenure = this.#tenure
-    if (tenure?.ref?.id !== ref.id) return
+    if (tenure?.ref?.id !== notice.ref.id) return
     const isHandedOver = tenure.moveUntilMs !== null
     const { name } = this.#settings
     this.#tenure = null

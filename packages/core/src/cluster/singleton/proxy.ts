@@ -3,6 +3,7 @@ import type { Actor, Context } from '../../actor/context.ts'
 import type { DeadLetterReason } from '../../actor/dead-letter.ts'
 import { type Forwarded, type Protocol, protocol } from '../../actor/protocol.ts'
 import type { ActorRef, AnyRef, Ref } from '../../actor/ref.ts'
+import type { Terminated } from '../../actor/watcher.ts'
 import type { Cbor } from '../../codec/cbor.ts'
 import { encodePayload } from '../../remoting/wire/envelopes.ts'
 import type { SingletonManager } from './messages.ts'
@@ -118,6 +119,8 @@ export class HostTracker {
   #tenure = 0
   /** The latest tenure that accepts no more messages. */
   #held = 0
+  /** Whether the host's node was lost. Its tenure continues if this node was the one that was marked as down. */
+  #isCutOff = false
 
   constructor(context: Context<SingletonManager>, route: SingletonRoute, proxy: Ref<SingletonProxy>) {
     this.#context = context
@@ -140,13 +143,14 @@ export class HostTracker {
   }
 
   isNew(tenure: number): boolean {
-    return tenure > this.#tenure
+    return tenure > this.#tenure || (tenure === this.#tenure && this.#isCutOff)
   }
 
   /** @param host the manager of the node where `service` runs; null for this node */
   found(service: AnyRef, tenure: number, host: ActorRef<SingletonManager> | null): void {
     this.#host = host
     this.#tenure = tenure
+    this.#isCutOff = false
     this.#route.target = service
     this.#context.watch(service, 'ended')
     this.#proxy.tell('$flushed')
@@ -165,7 +169,9 @@ export class HostTracker {
   }
 
   /** The service has ended. */
-  lost(service: AnyRef): void {
-    if (this.#route.target?.id === service.id) this.#route.target = null
+  lost({ ref, reason }: Terminated): void {
+    if (this.#route.target?.id !== ref.id) return
+    this.#route.target = null
+    this.#isCutOff = reason === 'node-down'
   }
 }
