@@ -1,5 +1,6 @@
 // Tests of clients that return after they, or their server, were marked as down.
 import { actor, protocol } from '@troupe/core'
+import { consumer, producer } from '@troupe/core/cluster'
 import { declareStore } from '@troupe/core/internal'
 import test from 'ava'
 import { slowTest } from '../../../scripts/testing/slow-suite.ts'
@@ -207,4 +208,15 @@ test('a client of an earlier release returns to a server that has rejoined its c
   t.not(system.uid, uid)
   t.like((await join('bob', 'same')).frames[0], { troupe: 'welcome', uid: system.uid })
   t.like((await join('cy', 'other')).frames[0], { code: 'quarantined' })
+})
+
+test('a producer delivers to the consumer of a client that has returned', async (t) => {
+  const { world, server, client, kept, ask, offline } = await setUp(t, 'client')
+  const target = recorder(client)
+  await offline(5_000)
+  await ask('keep', client.system.spawn(consumer({ target: target.ref, message: 'note' })))
+
+  await world.during(server.system.spawn(producer({ id: 'server', consumer: kept[0] })).ask('send', 1))
+
+  t.deepEqual(target.noted, [1])
 })

@@ -14,7 +14,10 @@ export interface AnyRef {
   readonly path: string
   /** Where the actor's node listens; an empty string when it does not. */
   readonly address: string
-  /** Names this very actor, on every node and after any restart, never another one. */
+  /**
+   * Names this very actor, on every node and after any restart, never another one. After its node has rejoined, the actor keeps its
+   * id on that node, and has a new one on the others.
+   */
   readonly id: string
 }
 
@@ -121,6 +124,12 @@ export abstract class ActorRef<P> implements Ref<P> {
 /** The uid of the node on which an actor lives. The id of a local ref has the first uid of its node instead. */
 export function nodeOf(ref: AnyRef): string {
   return (ref as ActorRef<never>).nodeUid
+}
+
+/** The id by which other nodes know an actor. */
+export function remoteIdOf(ref: AnyRef): string {
+  const { nodeUid, uid, path } = ref as ActorRef<never>
+  return `${nodeUid}/${uid === 0 ? path : uid}`
 }
 
 /**

@@ -1,7 +1,7 @@
 import { actor } from '../actor/actor.ts'
 import type { Actor, Context } from '../actor/context.ts'
 import { type Protocol, protocol } from '../actor/protocol.ts'
-import type { AnyRef, Ref } from '../actor/ref.ts'
+import { type AnyRef, type Ref, remoteIdOf } from '../actor/ref.ts'
 import { SharedPayload } from '../codec/encoded.ts'
 import { FromPeer } from '../remoting/peers/peer.ts'
 import type { Cancellable } from '../runtime/runtime.ts'
@@ -127,8 +127,7 @@ class Syncing {
     this.#visibility = visibility
     receptionist.onLocalChange = (protocol, added, removed) => {
       this.#greeting = null
-      // The ids by which other nodes know the refs.
-      const ids = removed.map(({ uid }) => `${node.uid}/${uid}`)
+      const ids = removed.map(remoteIdOf)
       for (const peer of this.#peers.values()) {
         if (!this.#isTold(peer, protocol)) continue
         peer.sync?.tell('update', { node: node.uid, version: this.#next(peer.node), protocol, added, removed: ids })

@@ -2,7 +2,7 @@ import { actor } from '../../actor/actor.ts'
 import { AskError } from '../../actor/ask/ask.ts'
 import type { Actor, Context } from '../../actor/context.ts'
 import { type MessageName, protocol } from '../../actor/protocol.ts'
-import { ActorRef, type Ref } from '../../actor/ref.ts'
+import { ActorRef, type Ref, remoteIdOf } from '../../actor/ref.ts'
 import type { Terminated } from '../../actor/watcher.ts'
 import { toError } from '../../errors.ts'
 import { defined, is, requireOptions } from '../../options.ts'
@@ -280,7 +280,7 @@ class Consuming {
    */
   #confirm({ producer, session, handled }: KnownProducer, missing = 0, more = this.#settings.window): void {
     producer.tell('$confirmed', {
-      consumer: this.#context.self.id,
+      consumer: remoteIdOf(this.#context.self),
       session,
       seq: handled,
       upTo: handled + more,

@@ -3,10 +3,11 @@ import { LocalRef } from '../../actor/cell/local-ref.ts'
 import type { Actor, Context } from '../../actor/context.ts'
 import type { DeadLetterReason } from '../../actor/dead-letter.ts'
 import { type Deferred, type Forwarded, type Handlers, type Protocol, protocol } from '../../actor/protocol.ts'
-import { ActorRef, type Ref } from '../../actor/ref.ts'
+import { ActorRef, type Ref, remoteIdOf } from '../../actor/ref.ts'
 import { Cbor } from '../../codec/cbor.ts'
 import { TroupeError, toError } from '../../errors.ts'
 import { defined, is, requireOptions } from '../../options.ts'
+import { firstUidOf } from '../../remoting/peers/peer.ts'
 import { encodePayload } from '../../remoting/wire/envelopes.ts'
 import { NewerFormatError } from '../../runtime/disk.ts'
 import { oneForOne } from '../../supervision/strategies.ts'
@@ -204,7 +205,7 @@ class Producing {
   // Messages of the consumer
 
   $confirmed(message: Confirmed): void {
-    if (!isConfirmed(message) || message.session !== this.#session || message.consumer !== this.#consumer?.id) return
+    if (!isConfirmed(message) || message.session !== this.#session || !this.#isConsumer(message.consumer)) return
     const { seq, upTo, missing } = message
     if (seq > this.#known) return void this.#beginAnew(seq)
     this.#confirm(Math.min(seq, this.#sent))
@@ -212,6 +213,13 @@ class Producing {
     // The consumer has dropped all messages after the gap.
     if (missing > this.#confirmed && missing <= this.#sent) this.#sent = missing - 1
     this.#flow()
+  }
+
+  /** A client that has returned to its server does not know the uid that it has there. */
+  #isConsumer(id: string): boolean {
+    if (this.#consumer === null) return false
+    const { nodeUid, uid } = this.#consumer as ActorRef<never>
+    return id === remoteIdOf(this.#consumer) || id === `${firstUidOf(nodeUid)}/${uid}`
   }
 
   /**

@@ -41,7 +41,7 @@ export interface Delivery<T> {
 }
 
 export interface Confirmed {
-  /** Id of the consumer. */
+  /** The id by which other nodes know the consumer. */
   readonly consumer: string
   readonly session: string
   /** Number of the last message that is handled. */
