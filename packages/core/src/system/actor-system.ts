@@ -80,8 +80,8 @@ export interface ActorSystem {
    * Disconnects the clients of a caller, or of one of its sessions, on all nodes, and marks them as down. Invalidate their
    * credentials first, because `admit` alone decides on new clients. Nodes that join within 10 minutes also apply the revocation.
    *
-   * @returns resolves when each known node has confirmed it or is down; rejects with {@link SystemStoppedError} if this node stops
-   *   first
+   * @returns resolves when each known node has confirmed it or is down, and not while this node rejoins; rejects with
+   *   {@link SystemStoppedError} if this node stops first
    */
   revoke(caller: Revoked): Promise<void>
   /**

@@ -60,12 +60,31 @@ export class Revocations {
     const revocation = { revoked: checked(who), atMs: system.clock.now() }
     this.#recent.add(revocation)
     this.#prune()
-    // A member of a large table may not have read the registrations yet.
-    while (!system.stopped && system.registry.table?.whenRead(Sessions.id, () => {}) === true) await this.#pause()
-    const confirmed = await Promise.all(system.findAll(Sessions).map((ref) => this.#send(ref, [revocation])))
+    let confirmed: readonly boolean[]
+    let isComplete: boolean
+    do {
+      // A node that is marked as down forgets the others, and repeats the revocation when it has rejoined.
+      const uid = this.#isRejoining ? null : system.uid
+      confirmed = await this.#sendToAll(revocation)
+      isComplete = uid === system.uid && !this.#isRejoining
+      while (!system.stopped && this.#isRejoining) await this.#pause()
+    } while (!isComplete && !system.stopped)
     // A node that stops forgets the others, which have not confirmed anything by that.
     const stopped = system.whyStopped('revoke')
-    if (stopped !== undefined && (confirmed.length === 0 || confirmed.includes(false))) throw stopped
+    if (stopped !== undefined && (!isComplete || confirmed.length === 0 || confirmed.includes(false))) throw stopped
+  }
+
+  get #isRejoining(): boolean {
+    const { members, uid, firstUid } = this.#system
+    const state = members.find((member) => member.uid === uid)?.state
+    return state === 'down' || (state === 'joining' && uid !== firstUid)
+  }
+
+  async #sendToAll(revocation: Revocation): Promise<readonly boolean[]> {
+    const system = this.#system
+    // A member of a large table may not have read the registrations yet.
+    while (!system.stopped && system.registry.table?.whenRead(Sessions.id, () => {}) === true) await this.#pause()
+    return Promise.all(system.findAll(Sessions).map((ref) => this.#send(ref, [revocation])))
   }
 
   /** Called when the system has stopped. */
