@@ -17,7 +17,7 @@ import {
   UP,
 } from './member.ts'
 import type { MembershipSettings } from './options.ts'
-import { majorityOf, mayHoldData, type Quorum, type Stake, stakeOf, UNDECLARED, WORKER, withStake } from './stake.ts'
+import { majorityOf, mayHoldData, OwnStake, type Quorum, type Stake } from './stake.ts'
 import { Votes } from './votes.ts'
 
 /**
@@ -38,6 +38,7 @@ import { Votes } from './votes.ts'
 export class Membership {
   readonly #view: ClusterView
   readonly #votes: Votes
+  readonly #stake: OwnStake
   readonly #downing: Downing
   readonly #promotion: Promotion
   readonly #syncing: Syncing
@@ -45,7 +46,6 @@ export class Membership {
   #lastMs: number
   /** This node is about to stop. */
   #isLeaving = false
-  #stake: Stake = UNDECLARED
 
   /**
    * @param isAlone whether there are no other nodes to wait for
@@ -61,6 +61,7 @@ export class Membership {
   ) {
     this.#view = new ClusterView(self, settings, random, nowMs)
     this.#votes = new Votes(this.#view)
+    this.#stake = new OwnStake(this.#view)
     this.#downing = new Downing(this.#view, this.#votes, nowMs)
     this.#promotion = new Promotion(this.#view, this.#votes, isAlone ? nowMs : nowMs + settings.aloneAfterMs, quorum)
     this.#syncing = new Syncing(this.#view, random, nowMs)
@@ -136,6 +137,7 @@ export class Membership {
       this.#view.nextMs,
       this.#downing.nextMs,
       this.#promotion.nextMs,
+      this.#stake.nextMs,
       // Also when nothing is due: a late tick shows that this node was stalled.
       this.#lastMs + this.#view.settings.probeTimeoutMs,
     )
@@ -248,8 +250,7 @@ export class Membership {
   /** The stake of this node has risen. */
   declare(stake: Stake, nowMs: number): MembershipEffect[] {
     return this.#turn(nowMs, () => {
-      this.#stake = stake
-      this.#raiseStake(nowMs)
+      this.#stake.wanted = stake
     })
   }
 
@@ -282,19 +283,9 @@ export class Membership {
     if (own.state === UP) this.#view.change({ ...own, state: LEAVING }, nowMs)
   }
 
-  /** A worker gets its vote back only while no partition is known, because the other side would not count that vote. */
-  #raiseStake(nowMs: number): void {
-    const { own, members, detector, effects } = this.#view
-    if (stakeOf(own) >= this.#stake) return
-    const isSplit = members.counts.unreachable + members.counts.condemned + detector.suspectCount > 0
-    if (isSplit && stakeOf(own) === WORKER && own.upNumber > 0) return
-    this.#view.change(withStake(own, this.#stake), nowMs)
-    for (const uid of detector.order.some(3 * bitLength(members.counts.all))) effects.send('news', uid)
-  }
-
   /** Does what is due. */
   #pass(nowMs: number): void {
-    this.#raiseStake(nowMs)
+    this.#stake.pass(nowMs)
     this.#detect(nowMs)
     this.#downing.pass(nowMs)
     this.#view.passRemovals(nowMs)
@@ -352,6 +343,7 @@ export class Membership {
         this.#promotion.answered(from, number)
         this.#downing.answered(from, number)
         this.#votes.answered(from, number)
+        this.#stake.answered(from, number)
         break
       case 'heard':
         return void this.#votes.learnHeard(gossip, nowMs)
