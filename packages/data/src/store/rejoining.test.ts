@@ -1,5 +1,5 @@
 import { actor, keepMajority, protocol, staticSeeds } from '@troupe/core'
-import { singleton, topic, topics } from '@troupe/core/cluster'
+import { consumer, producer, singleton, topic, topics } from '@troupe/core/cluster'
 import { World } from '@troupe/testkit'
 import test from 'ava'
 import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
@@ -243,6 +243,88 @@ for (const storage of ['disks', 'engine']) {
     t.is(await namesAt(other), 'abc'.replace(first, ''))
   })
 
+  slowTest(
+    `a node that rejoins reaches the singleton that has kept running on another node (${storage})`,
+    async (t) => {
+      const hosts = {}
+      const more = (system, name) => {
+        hosts[name] = singleton(system, { name: 'host', service: () => actor('host', () => ({ name: () => name })) })
+      }
+      const cluster = await start('abc', { storage, more })
+      const host = await cluster.world.during(hosts.a.ask('name'))
+      const other = host === 'a' ? 'b' : 'a'
+
+      await block(cluster, other)
+      await whole(cluster, 'abc')
+
+      t.is(await cluster.world.during(hosts[other].ask('name')), host)
+    },
+  )
+
+  slowTest(`a singleton passes over a node that has given it up before it rejoined (${storage})`, async (t) => {
+    const hosts = {}
+    const more = (system, name) => {
+      const service = () => actor('host', (ctx) => ({ name: () => name, quit: () => ctx.stop() }))
+      hosts[name] = singleton(system, { name: 'host', service })
+    }
+    const cluster = await start('abc', { storage, more })
+    const { world, system } = cluster
+    const names = system('a').members.map(({ name }) => name)
+    hosts.a.tell('quit')
+    await world.advance(3_000)
+
+    // Afterwards the first host is the oldest member again.
+    for (const name of names) {
+      await block(cluster, name)
+      await whole(cluster, 'abc')
+    }
+
+    t.is(await world.during(hosts[names[2]].ask('name')), names[1])
+  })
+
+  slowTest(`reliable delivery continues after either node has rejoined (${storage})`, async (t) => {
+    const Orders = protocol('orders')
+    const [producers, handled] = [{}, []]
+    const more = (system, name) => {
+      producers[name] = system.spawn(producer({ id: name, consumer: Orders }))
+      if (name !== 'b') return
+      const target = system.spawn(actor('shop', () => ({ order: (order) => void handled.push(order) })))
+      system.register(Orders, system.spawn(consumer({ target, message: 'order' })))
+    }
+    const cluster = await start('abc', { storage, more })
+
+    for (const name of 'ab') {
+      await block(cluster, name)
+      await whole(cluster, 'abc')
+      for (const from of 'ab')
+        await cluster.world.during(producers[from].ask('send', from + name, { timeoutMs: 20_000 }))
+    }
+
+    t.deepEqual(handled, ['aa', 'ba', 'ab', 'bb'])
+  })
+
+  slowTest(`a revocation on a node that is cut off resolves only after it has rejoined (${storage})`, async (t) => {
+    const cluster = await start('abc', { storage, options: { admit: () => null } })
+    const { world, system } = cluster
+    const { uid } = system('a')
+    const resolved = []
+    const revoke = (id) =>
+      system('a')
+        .revoke({ id })
+        .then(() => resolved.push(id))
+
+    world.network.partition([['a'], ['b', 'c']])
+    const before = revoke('before')
+    await block(cluster, 'a')
+    await world.until('a is not rejoining', () => system('a').uid !== uid)
+    const during = revoke('during')
+    await world.advance(20_000)
+    t.deepEqual(resolved, [])
+    world.network.heal()
+
+    await world.during(Promise.all([before, during]))
+  })
+
   test(`a blocked node exits with exitWhenDown, and one without a store stops (${storage})`, async (t) => {
     const cluster = await start('abcp', { storage, options: ({ name }) => ({ exitWhenDown: name === 'a' }) })
 
@@ -321,6 +403,33 @@ slowTest('the only node with data stays ready while all workers are cut off (eng
   t.is(await cluster.world.during(cluster.counters.a.get('k0').ask('add')), 5)
   const { isReady, nodes } = await cluster.world.during(store(cluster.system('a')).status())
   t.like({ isReady, ...nodes.find(({ name }) => name === 'a') }, { isReady: true, holdsCopies: true, problem: null })
+})
+
+slowTest('workers that open an entity type as a partition begins do not let both sides win', async (t) => {
+  const cluster = await start('abcwx', { storage: 'engine with gossip' })
+  const { world, system } = cluster
+  const { uid } = system('c')
+
+  world.network.partition([[...'ab'], [...'cwx']])
+  for (const name of 'wx') entities(system(name), counter, { name: 'late', shards: 1 })
+  await world.advance(20_000)
+  t.not(system('c').uid, uid)
+  world.network.heal()
+
+  await whole(cluster, 'abcwx')
+})
+
+slowTest('workers that have opened an entity type have votes', async (t) => {
+  const cluster = await start('abcwx', { storage: 'engine with gossip' })
+  const { world, system } = cluster
+  const { uid } = system('c')
+
+  for (const name of 'wx') entities(system(name), counter, { name: 'late', shards: 1 })
+  await world.advance(200)
+  for (const name of 'ab') world.crash(name)
+  await whole(cluster, 'cwx')
+
+  t.is(system('c').uid, uid)
 })
 
 slowTest('a worker breaks a tie between two nodes with data', async (t) => {
