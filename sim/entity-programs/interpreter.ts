@@ -481,8 +481,10 @@ class Life {
     const id = turn.message!.id
     turn.end = 'failure'
     this.#isOver = true
-    // After `forget` there is nothing to save, and an answer without an asker is not encoded.
-    const isHarmless = op.endsWith('answer') ? ctx.remainingMs === null : has(turn.message!.part.body!, 'forget')
+    // After `forget` there is nothing to save. An answer needs no encoding without an asker, or for one on this node.
+    const { from, part } = turn.message!
+    const isRemote = ctx.remainingMs !== null && typeof from === 'string' && from !== this.#node.system.uid
+    const isHarmless = op.endsWith('answer') ? !isRemote : has(part.body!, 'forget')
     if (op === 'throw' || isHarmless) throw new Error(`thrown in turn ${turn.id}`)
     if (op.endsWith('answer')) return { turn: turn.id, bad }
     if (op.endsWith('state')) this.#change({ turn: turn.id, pad: bad })
