@@ -119,6 +119,17 @@ slowTest('a job whose process is always blocked is held back, but never given up
   t.deepEqual([site.givenUp.size, await site.suspects()], [0, []])
 })
 
+for (const hasEngine of [false, true])
+  for (const ms of [2_000, 8_000, 20_000])
+    slowTest(`a step that always blocks for ${ms} ms is saved (${hasEngine ? 'engine' : 'disks'})`, async (t) => {
+      const site = await Site.start({ names: THREE, hasEngine })
+      await site.add('step', { name: 'blocking', ms, blocks: true })
+      await site.world.advance(3 * ms + 10_000)
+      t.like(await site.during(site.node.flows.get('blocking').status()), { status: 'completed' })
+      t.log(site.starts.length)
+      t.true(site.starts.length <= 3, `${site.starts.length} starts`)
+    })
+
 test('a job restarts without a delay after one crash', async (t) => {
   const site = await Site.start({ restarts: true })
   await site.add('job', { name: 'x', ms: 5_000, attempts: 1 })

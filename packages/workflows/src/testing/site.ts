@@ -11,6 +11,8 @@ export interface Task {
   readonly name: string
   readonly ms: number
   readonly isPoison?: boolean
+  /** Whether nothing else runs in its process meanwhile. */
+  readonly blocks?: boolean
   readonly attempts?: number
 }
 
@@ -84,8 +86,12 @@ export class Site {
     })
     const runsEntities = !fronts.includes(node.name)
     store(system, engine !== null ? { engine } : runsEntities ? { disk: node.disk } : {})
-    const perform = async ({ name, ms, isPoison }: Task): Promise<void> => {
+    const perform = async ({ name, ms, isPoison, blocks }: Task): Promise<void> => {
       this.starts.push({ name, node: node.name, atMs: this.world.nowMs })
+      if (blocks === true) {
+        this.world.pause(node.name)
+        this.world.at(this.world.nowMs + ms, () => this.world.resume(node.name))
+      }
       await new Promise<void>((resolve) => system.after(ms, resolve))
       if (isPoison !== true) return void this.finished.push(name)
       this.crashes++

@@ -20,6 +20,9 @@ const CALL_BYTES = 4 * 1024
 /** The number of rows that one turn deletes. Each has less than 2 KiB of key. */
 const SWEPT_ROWS = 1_000
 const MAX_PENDING = 10
+/** A step that takes this long may have blocked its process until the shard moved. */
+const SLOW_STEP_MS = 250
+const HAND_IN_MS = 60_000
 /** Maps each byte to a distinct character, so that an input can be hashed as a string. */
 const latin1 = /* @__PURE__ */ new TextDecoder('latin1')
 
@@ -31,6 +34,8 @@ export interface RunHost extends Pick<Program, 'system' | 'version' | 'code'> {
   /** The id of the protocol. */
   readonly id: string
   readonly keepMs: number
+  /** A ref that outlives the activation of the run. */
+  runOf(key: string): EntityRef<RunMessages>
   readonly counts: { -readonly [K in keyof WorkflowsView]: number }
 }
 
@@ -97,6 +102,7 @@ class Run {
       $retry: () => this.#retry(),
       $advance: async () => void (await this.#turn()),
       $attempt: job((number, context) => this.#attempt(number, context)),
+      $stepEnded: ({ id, value }) => this.#stepEnded(id, value),
       $due: async (number) => {
         await this.#turn(({ entries }) => {
           const entry = entries.get(number)!
@@ -411,8 +417,34 @@ class Run {
       call.options.undo?.({ ...step, result: history.valueIn(history.calls.get(call.name)!) as never })
     const work = entry.kind === 'undo' ? undo : call.work!
     this.#attempts.set(number, abort)
-    const attempted = await attempt(this.#host.system, this.#label, entry, call.options, work, abort, job)
+    const { system } = this.#host
+    const startedMs = system.clock.now()
+    const attempted = await attempt(system, this.#label, entry, call.options, work, abort, job)
+    if (entry.kind === 'step' && 'value' in attempted && system.clock.now() - startedMs >= SLOW_STEP_MS)
+      this.#handIn(entry.id!, attempted.value)
     return () => this.#turn(() => this.#attempted(entry, attempted))
+  }
+
+  /** Also sends a result to the current owner of the run. Otherwise a step that always blocks would never be saved on a cluster. */
+  #handIn(id: string, value: Uint8Array): void {
+    const { system, runOf } = this.#host
+    const { key } = this.#ctx
+    system.after(0, () =>
+      runOf(key)
+        .ask('$stepEnded', { id, value }, { timeoutMs: HAND_IN_MS })
+        .catch((error) => system.log.debug('cannot hand in the result of a step, which may run again', error)),
+    )
+  }
+
+  /** An attempt that is running here saves its own result, because an undo must wait for it. */
+  async #stepEnded(id: string, value: Uint8Array): Promise<void> {
+    if (!this.#isActive || this.#state.error !== null) return
+    const entry = [...(await this.#load()).open].find((one) => one.kind === 'step' && one.id === id)
+    if (entry === undefined || entry.phase !== null || this.#attempts.has(entry.number)) return
+    await this.#turn(() => {
+      this.#ctx.cancel('$attempt', String(entry.number))
+      this.#attempted(entry, { value })
+    })
   }
 
   /** Replays the run, because only the code can provide the function of a step. */

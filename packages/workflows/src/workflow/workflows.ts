@@ -62,7 +62,11 @@ export function workflows<P extends WorkflowShape>(
   checkOptions('workflows', options, { keepMs: is.number(1_000, Infinity), name: is.string, ...STORAGE_OPTIONS })
   const { keepMs = KEEP_MS, idleMs = IDLE_MS, ...storage } = options
   const counts = { started: 0, completed: 0, failed: 0, cancelled: 0, blocked: 0, steps: 0, failedAttempts: 0 }
-  const runs = entities(system, runEntity({ ...definition, system, keepMs, counts }), { ...storage, idleMs })
+  const runOf = (key: string): EntityRef<RunMessages> => runs.get(key)
+  const runs: Entities<RunMessages> = entities(system, runEntity({ ...definition, system, keepMs, counts, runOf }), {
+    ...storage,
+    idleMs,
+  })
   const all = new Workflows<P>(system, runs)
   system.extension(statusParts).add({
     kind: 'workflows',
