@@ -160,6 +160,18 @@ test('leases never wait in the scheduler, claims overtake requests, and the wait
   t.is(running(), 'members,heartbeat,claim,list')
 })
 
+test('the scheduler does not send a request whose deadline has passed behind a query that fails', async (t) => {
+  const { world, system } = await oneNode()
+  const scheduler = new Scheduler(system, { name: 'the database', leaseMs: 5_000, connections: 3 }, {})
+  const hang = () => new Promise((_, reject) => system.after(2_000, () => reject(new Error('timeout'))))
+  const hanging = scheduler.run('list', hang, Number.POSITIVE_INFINITY)
+  const write = scheduler.run('write', async () => 'sent', system.clock.now() + 1_000)
+
+  const [, outcome] = await world.during(Promise.allSettled([hanging, write]))
+
+  t.like(outcome, { status: 'rejected', reason: { reason: 'overloaded' } })
+})
+
 test('a late lease drops idle connections and halves the requests, and one at risk interrupts them', async (t) => {
   const { world, run, endAll, running, drops } = await scheduled(10)
   for (let i = 0; i < 100; i++) void run('list')

@@ -85,7 +85,9 @@ export class Scheduler {
     while (this.#running < this.#limit) {
       const next = this.#placements.shift() ?? this.#requests.shift()
       if (next === undefined) return
-      next.start()
+      // A failed query has not rejected the requests behind it.
+      if (next.untilMs <= this.#system.clock.now()) next.reject(overloadOf(this.#engine))
+      else next.start()
     }
   }
 
