@@ -53,14 +53,14 @@ export {
   isPoison,
   isSuspect,
   poisonError,
-  type Quarantine,
-  quarantine,
   RESUMED,
   type Restart,
+  type RestartScheduler,
   type Resumable,
+  restartScheduler,
   SUSPECT_CRASHES,
   toleratedBy,
-} from './system/quarantine.ts'
+} from './system/poison.ts'
 export {
   type DiskView,
   type Durations,

@@ -1,9 +1,9 @@
 import type { ActorSystem } from '@troupe/core'
-import { quarantine, type Restart } from '@troupe/core/internal'
+import { type Restart, restartScheduler } from '@troupe/core/internal'
 import type { LeasedJob, Trial } from './messages.ts'
 
 /**
- * The jobs that a worker has from one partition, and that have stalled before. They start when the `Quarantine` admits them. A
+ * The jobs that a worker has from one partition, and that have stalled before. They start when the `RestartScheduler` admits them. A
  * suspect starts only after the partition has saved that, and whether it runs alone.
  */
 export class Restarts {
@@ -38,7 +38,7 @@ export class Restarts {
     }
     if (isSuspect) this.#waiting.add(token)
     this.#restarts.set(token, restart)
-    this.#system.extension(quarantine).enter(restart)
+    this.#system.extension(restartScheduler).enter(restart)
   }
 
   leave(token: number): void {
@@ -46,7 +46,7 @@ export class Restarts {
     if (restart === undefined) return
     this.#restarts.delete(token)
     this.#waiting.delete(token)
-    this.#system.extension(quarantine).leave(restart)
+    this.#system.extension(restartScheduler).leave(restart)
   }
 
   /** The field of an exchange, and the function to call when that exchange has succeeded. */

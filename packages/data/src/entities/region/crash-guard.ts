@@ -6,9 +6,9 @@ import {
   isPoison,
   isSuspect,
   poisonError,
-  type Quarantine,
-  quarantine,
   type Restart,
+  type RestartScheduler,
+  restartScheduler,
   SUSPECT_CRASHES,
   type SuspectView,
   toleratedBy,
@@ -45,7 +45,7 @@ interface Watch {
 }
 
 /**
- * Counts the crashes that interrupt the jobs, alarms and durable messages of one entity, and applies the policy of the `Quarantine`.
+ * Counts the crashes that interrupt the jobs, alarms and durable messages of one entity, and applies the policy of the `RestartScheduler`.
  *
  * A first attempt costs no write. The row shows that a job is running, and an alarm or a message gets a record only if an earlier claim
  * may have tried it. A load counts all that was running as crashed. If the process has survived, it then acquits its jobs.
@@ -156,11 +156,11 @@ export class CrashGuard {
       start: (isAlone) => this.#start(key, watch, isAlone),
       share: (saved) => this.#save(key, { phase: 'shared' }, saved),
     }
-    this.#quarantine.enter(watch.restart)
+    this.#scheduler.enter(watch.restart)
   }
 
-  get #quarantine(): Quarantine {
-    return this.#activation.shard.region.types.system.extension(quarantine)
+  get #scheduler(): RestartScheduler {
+    return this.#activation.shard.region.types.system.extension(restartScheduler)
   }
 
   #start(key: string, watch: Watch, isAlone: boolean): void {
@@ -248,7 +248,7 @@ export class CrashGuard {
   }
 
   #leave(watch: Watch): void {
-    if (watch.restart !== null) this.#quarantine.leave(watch.restart)
+    if (watch.restart !== null) this.#scheduler.leave(watch.restart)
     watch.restart = null
   }
 
@@ -258,7 +258,7 @@ export class CrashGuard {
     for (const [key, watch] of this.#watches) {
       const { count, alone, phase } = this.#records.get(key)!
       if (phase !== 'idle') survivors.push([key, count, alone])
-      if (watch.restart !== null) this.#quarantine.abandon(watch.restart)
+      if (watch.restart !== null) this.#scheduler.abandon(watch.restart)
       watch.timer?.cancel()
     }
     this.#watches.clear()

@@ -77,7 +77,7 @@ interface Running {
  *
  * Invariant: while work is saved as running alone, no other interrupted work starts.
  */
-export class Quarantine {
+export class RestartScheduler {
   readonly #system: ActorSystem
   /** In the order of arrival. */
   readonly #waiting = new Set<Restart>()
@@ -169,9 +169,9 @@ function probationMs({ crashes }: Restart): number {
   return Math.min(MAX_PROBATION_MS, MIN_PROBATION_MS * 2 ** (crashes - SUSPECT_CRASHES))
 }
 
-export const quarantine: Extension<Quarantine> = /* @__PURE__ */ extension(
-  'quarantine',
-  (system) => new Quarantine(system),
+export const restartScheduler: Extension<RestartScheduler> = /* @__PURE__ */ extension(
+  'restart-scheduler',
+  (system) => new RestartScheduler(system),
 )
 
 /** The key of {@link Resumable} in the context of an entity job that a crash has interrupted. */
