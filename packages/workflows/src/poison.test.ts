@@ -126,7 +126,6 @@ for (const hasEngine of [false, true])
       await site.add('step', { name: 'blocking', ms, blocks: true })
       await site.world.advance(3 * ms + 10_000)
       t.like(await site.during(site.node.flows.get('blocking').status()), { status: 'completed' })
-      t.log(site.starts.length)
       t.true(site.starts.length <= 3, `${site.starts.length} starts`)
     })
 
