@@ -46,6 +46,27 @@ test('a node that only dials is reached over its own link', async (t) => {
   await world.stop()
 })
 
+test('a member without an address warns of another one, which it cannot reach', async (t) => {
+  const world = new World()
+  const warnings: string[] = []
+  const log: LogSink = (level, _, line) => void (level === 'warn' && warnings.push(line))
+  const joinDialing = async (name: string): Promise<void> => {
+    const transport = world.network.transport(`memory://${name}`)
+    const listen = transport.listen.bind(transport)
+    transport.listen = (accept, runtime) => listen(accept, runtime).then(() => null)
+    const { system } = await world.node(name, { transport, seeds: ['memory://a'], membership: true, log })
+    await world.until(`${name} does not join`, () => system.members.length > 1)
+  }
+  const a = await world.node('a', { membership: true })
+  await world.during(a.system.ready())
+
+  await joinDialing('worker')
+  t.deepEqual(warnings, [])
+  await joinDialing('script')
+  t.regex(warnings.join('\n'), /neither this node nor the member "\w+" has an address.*; give the transport a `port`/)
+  await world.stop()
+})
+
 test('connect returns the peer of a connected node, and dials nothing', async (t) => {
   const world = new World()
   const [a, b] = await world.pair()
@@ -314,10 +335,8 @@ test('a member with other rules is rejected, and a node without membership is ac
 
   const error = await t.throwsAsync(world.connect(other, a), { instanceOf: RefusedError })
   t.is(error.reason, 'membership')
-  t.regex(
-    error.message,
-    /a has different membership options \(splitBrain static-quorum 2, .* than b \(splitBrain static-quorum 3, /,
-  )
+  t.regex(error.message, /a has different membership options \(splitBrain static-quorum 2\) than b/)
+  t.regex(error.message, /than b \(splitBrain static-quorum 3\); set the same values in `membership` on both/)
   for (const node of [same, none]) await world.connect(node, a)
   t.is(a.system.peers.length, 2)
   await world.stop()

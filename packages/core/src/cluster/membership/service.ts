@@ -278,6 +278,11 @@ export class MembershipService {
     if (type !== 'member-joined' || member.state === 'down') return
     // Connects at once: probes need a connection. A former run at the address of this node is over.
     if (address !== this.#system.address && this.#remoting.wantPeer(uid, address)) return
+    if (address === '' && this.#system.address === '')
+      this.#log.warn(
+        `neither this node nor the member "${member.name}" has an address, so they cannot connect, and this node marks ` +
+          'that member as down; give the transport a `port` (0 picks a free one)',
+      )
     const isGivenUp = this.#givenUp.has(uid)
     this.#apply(isGivenUp ? this.#machine.givenUp(uid, this.#nowMs) : this.#machine.ended(uid, this.#nowMs))
   }

@@ -307,8 +307,10 @@ export class Acceptor {
       return this.#refusal('cluster', `${name} belongs to cluster "${cluster}", not "${hello.cluster}"`)
     }
     if (rules !== null && hello.rules !== undefined && hello.rules !== rules) {
-      const why = `${name} has different membership options (${rules}) than ${hello.name} (${hello.rules})`
-      return this.#refusal('membership', why)
+      const own = differingRules(rules, hello.rules)
+      const other = differingRules(hello.rules, rules)
+      const why = `${name} has different membership options (${own}) than ${hello.name} (${other})`
+      return this.#refusal('membership', `${why}; set the same values in \`membership\` on both`)
     }
     if (hello.role === 'client' && !canReturn(hello)) this.#remoting.runs.pardon(hello.uid, caller?.id)
     if (!canReturn(hello) && this.#remoting.runs.quarantine.has(hello.uid)) {
@@ -352,4 +354,11 @@ function canReturn({ role, down }: Hello): boolean {
 /** The host that a link comes from. Each link has its own port. */
 function hostOf(peer: string): string {
   return peer.replace(/:\d+$/, '')
+}
+
+/** The entries of a list of membership rules that `others` lacks, or the whole list if there are none. */
+function differingRules(rules: string, others: string): string {
+  const shared = new Set(others.split(', '))
+  const differing = rules.split(', ').filter((rule) => !shared.has(rule))
+  return differing.length === 0 ? rules : differing.join(', ')
 }
