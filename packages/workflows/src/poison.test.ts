@@ -116,6 +116,8 @@ slowTest('a job whose process is always blocked is held back, but never given up
     await site.world.advance(4_000)
   }
   t.regex(site.log.join('\n'), /job "work" of .* is held back for \d+ ms: its process was blocked \d times/)
+  t.regex(site.log.join('\n'), /was blocked \d times; move blocking code to a queue/)
+  t.notRegex(site.log.join('\n'), /its process crashed \d/)
   t.deepEqual([site.givenUp.size, await site.suspects()], [0, []])
 })
 

@@ -141,8 +141,11 @@ export class CrashGuard {
     const delayMs = Math.ceil(Math.min(delayOf(record), record.untilMs - region.clock.wall()))
     watch.timer = shard.after(Math.max(0, delayMs), judge)
     if (delayMs <= 0 || !warns) return
+    // A blocked process acquits its jobs only later, so the latest crashes may still turn out to be blocks.
     const cause =
-      record.count >= SUSPECT_CRASHES ? poisonError(record) : `its process was blocked ${record.blocks} times`
+      record.count >= SUSPECT_CRASHES
+        ? `its process crashed or was blocked in its last ${record.count} runs; fix or cancel it`
+        : `its process was blocked ${record.blocks} times; move blocking code to a queue or a worker thread`
     region.warn(`${record.title ?? title} of ${path} is held back for ${delayMs} ms: ${cause}`, `held ${title}`)
   }
 
