@@ -153,8 +153,8 @@ function warnOfRefusal(event: PeerEvent, system: LocalSystem, { discovery, role,
   if (event.code === 'denied' && role === 'node') return
   // A node with a store needs no restart, and logs by itself that it is down.
   if (event.code === 'quarantined' && membership !== null && system.stake !== PLAIN) return
-  // A lookup of seeds finds the node itself too.
-  if (event.code === 'self' && discovery !== null) return
+  // A lookup of seeds finds the node itself too. A member table lists its earlier run until that lease expires.
+  if (event.code === 'self' && (discovery !== null || membership?.table !== undefined)) return
   system.logger('/').warn(`connection with ${event.peer} refused (${event.code}): ${event.message}`)
 }
 

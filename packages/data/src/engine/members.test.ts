@@ -15,6 +15,7 @@ const TIMEOUT_MS = 5_000
 async function cluster(names, options = {}) {
   const world = new World({ seed: 1, mode: 'fifo' })
   const errors = []
+  const warnings = []
   const network = { drops: () => false, delayMs: 0 }
   const program = (node) => {
     const engine = node.outside(memoryEngine)
@@ -28,7 +29,10 @@ async function cluster(names, options = {}) {
       return { members: (renewal) => (network.drops(node.name) ? new Promise(timeOut) : renew(renewal)) }
     }
     const membership = membershipOf({ ...engine, timeoutMs: TIMEOUT_MS, connect })
-    const log = (level, _, line) => void (level === 'error' && errors.push(line))
+    const log = (level, _, line) => {
+      if (level === 'error') errors.push(line)
+      if (level === 'warn') warnings.push(line)
+    }
     return node.createSystem({ membership: { ...membership, ...options }, log })
   }
   for (const name of names) world.add(name, program)
@@ -41,7 +45,7 @@ async function cluster(names, options = {}) {
     await world.advance(100)
   }
   const states = (name) => on(name).members.map(({ state, reachable }) => (reachable ? state : 'unreachable'))
-  return { world, network, on, join, states, errors }
+  return { world, network, on, join, states, errors, warnings }
 }
 
 function sinkOn(system, taken = []) {
@@ -192,4 +196,36 @@ test('asks that wait for a singleton are answered at its start, also when local 
     })
   await world.start()
   t.deepEqual(await world.during(Promise.all(refs.map((ref) => ref.ask('ping')))), ['pong', 'pong'])
+})
+
+test('a node that restarts after a crash logs no refusal when it sends to its former run', async (t) => {
+  const { world, on, warnings } = await cluster('ab')
+  sinkOn(on('a'))
+  await world.advance(3_000)
+  world.crash('a')
+  await world.during(world.boot('a'))
+  await world.advance(100)
+  on('a').findAll(Sink)[0].tell('take', 1)
+  await world.advance(30_000)
+  t.deepEqual(warnings, [])
+})
+
+test('a node warns of a running member that announces the same address', async (t) => {
+  const { world, on, warnings } = await cluster('a')
+  world.add('b', (node) => {
+    const { transport } = node
+    const announcesA = {
+      name: transport.name,
+      listen: (...parts) => transport.listen(...parts).then(() => on('a').address),
+      dial: (address, signal) => transport.dial(address === on('a').address ? node.address : address, signal),
+      close: () => transport.close(),
+    }
+    return node.createSystem({ transport: announcesA, membership: node.outside(memoryEngine).membership, log: false })
+  })
+  await world.during(world.boot('b'))
+  sinkOn(on('b'))
+  await world.advance(3_000)
+  sinkOf(on('a'), on('b')).tell('take', 1)
+  await world.advance(30_000)
+  t.regex(warnings.join('\n'), /^member "b" is running, but cannot be reached at sim:\/\/a.*check that address/)
 })
