@@ -154,7 +154,7 @@ export function shardsOf(count: number): string {
 }
 
 const REGAIN_QUORUM =
-  'start the offline nodes with their folders; if the folders are lost, use "troupe recover" or "troupe restore"'
+  'start the offline nodes with their folders, or check the network if they are running; if the folders are lost, use "troupe recover" or "troupe restore"'
 
 function faultsOf(view: ClusterView): readonly string[] {
   const lost = nodesOf(view).filter(({ state }) => state === 'unreachable')
