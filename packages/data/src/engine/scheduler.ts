@@ -9,7 +9,7 @@ const PLACEMENTS: readonly (keyof Database)[] = ['open', 'assign', 'claim', 'dra
 
 const DEFAULT_CONNECTIONS = 10
 /** One for the membership, and one for the heartbeat. */
-const RESERVED_CONNECTIONS = 2
+export const RESERVED_CONNECTIONS = 2
 const MAX_WAITING = 4_096
 /** A lease query is late after this part of the lease: shortly before it is sent again, after a fifth. */
 const LATE = 0.16

@@ -895,6 +895,28 @@ slowTest('a save is committed although the application has left transactions ope
   t.not(await stored(), before)
 })
 
+slowTest('a node warns once of a pool that is too small for its lease', async (t) => {
+  const warningsWith = async (max) => {
+    const warnings = []
+    const log = (level, _, line) => void (level === 'warn' && warnings.push(line))
+    const system = await createSystem({ name: 'a', log })
+    store(system, { engine: postgres(poolOf({ max }), { schema: newSchema() }) })
+    await entities(system, cart, { shards: 1 }).get('x').ask('add', undefined, PATIENT)
+    await system.stop()
+    return warnings.filter((line) => /raise "max" to at least 3/.test(line)).length
+  }
+  t.deepEqual([await warningsWith(1), await warningsWith(2), await warningsWith(3)], [1, 1, 0])
+})
+
+slowTest('a silent server is named as a possible cause when queries wait for the pool', async (t) => {
+  const sockets = []
+  const silent = createServer((socket) => sockets.push(socket)).listen(0, '127.0.0.1')
+  await once(silent, 'listening')
+  t.teardown(() => silent.close() && sockets.map((socket) => socket.destroy()))
+  const node = await nodeOf(t, poolOf({ port: silent.address().port, max: 3 }), { timeoutMs: 100 })
+  await node.fails(/none of the pool's 3 connections.*check that the server responds/)
+})
+
 slowTest('a pool that the application has ended is named as the cause', async (t) => {
   const pool = new pg.Pool({ connectionString: server.url })
   const node = await nodeOf(t, pool, { schema: newSchema() })

@@ -1,7 +1,7 @@
 import type { ActorSystem } from '@troupe/core'
 import { warnLimited } from '@troupe/core/internal'
 import { EngineError } from '../../errors.ts'
-import { afterSilence } from '../scheduler.ts'
+import { afterSilence, RESERVED_CONNECTIONS } from '../scheduler.ts'
 
 /** The part of `Pool` from the `pg` package that Troupe uses. */
 export interface PostgresPool {
@@ -37,6 +37,8 @@ interface Running {
   fail(error: Error): void
 }
 
+/** One for requests, and those that the scheduler leaves to leases. */
+const MIN_CONNECTIONS = RESERVED_CONNECTIONS + 1
 /** A pool cannot cancel a request for a connection. Above this number of abandoned requests, queries fail without making another. */
 const MAX_ABANDONED = 16
 /** The attempts of a query that fails because of a concurrent transaction, which happens above the isolation level READ COMMITTED. */
@@ -94,6 +96,11 @@ export class Queries {
     // Without a listener, an idle connection that the server closes would end the process. The next query reports a lasting failure.
     if (!guarded.has(pool)) pool.on('error', (error) => system.log.debug('an idle database connection was lost', error))
     guarded.add(pool)
+    const max = pool.options?.max ?? MIN_CONNECTIONS
+    if (max < MIN_CONNECTIONS)
+      system.log.warn(
+        `${title}: the pool has a "max" of ${max}, so the lease of this node can wait behind other queries; raise "max" to at least ${MIN_CONNECTIONS}`,
+      )
     // `pool.end()` would wait for their connections.
     system.onStop('actors-stopped', 'snapshots of the database', () => {
       for (const end of this.#snapshots) end()
@@ -279,9 +286,11 @@ export class Queries {
 
   #noConnection(cause?: Error): EngineError {
     const { waitingCount, totalCount } = this.#pool
-    if (waitingCount > 0 || cause !== undefined)
-      return this.#error('pool', `none of the pool's ${totalCount} connections became available in time`, cause)
-    return this.#error('unreachable', `no connection within ${this.#timeoutMs} ms`)
+    if (waitingCount === 0 && cause === undefined)
+      return this.#error('unreachable', `no connection within ${this.#timeoutMs} ms`)
+    // A frozen server fills the pool too, with connections that never open.
+    const what = `none of the pool's ${totalCount} connections became available in time; check that the server responds`
+    return this.#error('pool', what, cause)
   }
 
   #explained(error: Error): EngineError {
