@@ -917,6 +917,22 @@ slowTest('a silent server is named as a possible cause when queries wait for the
   await node.fails(/none of the pool's 3 connections.*check that the server responds/)
 })
 
+slowTest('a query that outlasts the stop of its node does not blame the end of the pool', async (t) => {
+  const sockets = []
+  const silent = createServer((socket) => sockets.push(socket)).listen(0, '127.0.0.1')
+  await once(silent, 'listening')
+  t.teardown(() => silent.close())
+  const pool = new pg.Pool({ host: '127.0.0.1', port: silent.address().port })
+  const system = await createSystem({ name: 'a', log: false })
+  const leaving = postgres(pool).connect(system).leave(system.uid)
+  await once(silent, 'connection')
+  await system.stop()
+  const ended = pool.end()
+  for (const socket of sockets) socket.destroy()
+  await t.throwsAsync(leaving, { message: /check that the server is running/ })
+  await ended
+})
+
 slowTest('a pool that the application has ended is named as the cause', async (t) => {
   const pool = new pg.Pool({ connectionString: server.url })
   const node = await nodeOf(t, pool, { schema: newSchema() })

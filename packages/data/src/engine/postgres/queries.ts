@@ -222,6 +222,10 @@ export class Queries {
     values: unknown[],
     { isLease = false, keep }: { readonly isLease?: boolean; readonly keep?: (client: PostgresClient) => void } = {},
   ): Promise<unknown> {
+    if (this.#pool.ending) {
+      const wayOut = 'call pool.end() only after the system has stopped, and restart this node'
+      throw new EngineError('pool', `${this.#title}: the pool was ended; ${wayOut}`)
+    }
     if (this.#abandoned >= MAX_ABANDONED) throw this.#noConnection()
     let connecting = this.#pool.connect()
     let client: PostgresClient | null = null
@@ -294,10 +298,6 @@ export class Queries {
   }
 
   #explained(error: Error): EngineError {
-    if (this.#pool.ending) {
-      const wayOut = 'call pool.end() only after the system has stopped, and restart this node'
-      return new EngineError('pool', `${this.#title}: the pool was ended; ${wayOut}`, error)
-    }
     // The message of `pg-pool` after `connectionTimeoutMillis` in its queue.
     if (error.message === 'timeout exceeded when trying to connect') return this.#noConnection(error)
     const code = codeOf(error)
