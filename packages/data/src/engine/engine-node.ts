@@ -103,6 +103,8 @@ export class EngineNode {
   #latest: Promise<void> = Promise.resolve()
   #queued: Promise<void> | null = null
   #hasLeft = false
+  /** The uid whose row lists the spaces from which this process is drained. After a rejoin it is the former uid, until they are copied. */
+  #drainedUid: string
   /** The renewals in flight beside a slow round. */
   readonly #renewals = new Set<Promise<void>>()
   readonly #sweeper = new Sweeper(this)
@@ -110,6 +112,7 @@ export class EngineNode {
   constructor(system: ActorSystem, engine: Engine) {
     this.system = system
     this.engine = engine
+    this.#drainedUid = system.uid
     this.hasTable = hasMemberTable(system)
     this.clock = clusterClockOf(system)
     this.#connectedMs = system.clock.now()
@@ -287,7 +290,10 @@ export class EngineNode {
 
   #describe(): Heartbeat {
     const { uid, name } = this.system
-    const offers = [...this.types.values()].flatMap(({ space, isOffered }) => (isOffered && space ? space.id : []))
+    const withheld = this.#formerDrains(uid)
+    const offers = [...this.types.values()]
+      .flatMap(({ space, isOffered }) => (isOffered && space ? space.id : []))
+      .filter((id) => !withheld.includes(id))
     return { uid, name, leaseMs: this.engine.leaseMs, offers, problem: this.breakers.problem }
   }
 
@@ -323,6 +329,20 @@ export class EngineNode {
     // All nodes see the shards of a lost node move, and must not all dial the new owners.
     if (moved.includes(true) || before?.offers.length !== offers.length)
       this.wakeAll(({ from, to }) => from === uid || to === uid)
+    await this.#copyDrains(uid)
+  }
+
+  /** The spaces from which this node was drained before it rejoined as `uid`, unless its new row has them. */
+  #formerDrains(uid: string): readonly number[] {
+    if (uid === this.#drainedUid) return []
+    return this.nodes.find((node) => node.uid === this.#drainedUid)?.drained ?? []
+  }
+
+  async #copyDrains(uid: string): Promise<void> {
+    const spaces = this.#formerDrains(uid)
+    for (const space of spaces) await this.breakers.call('drain', (database) => database.drain(uid, space, true))
+    this.#drainedUid = uid
+    if (spaces.length > 0) void this.refresh()
   }
 
   /** Whether another node could take the shards of this one. Workers cannot, so their loss does not isolate this node. */

@@ -286,6 +286,29 @@ slowTest('drain, undrain and remove move the shards of an engine, and the last n
   )
 })
 
+for (const hasTable of [false, true])
+  slowTest(`a drained node takes no shard after it rejoins, until it is undrained, table: ${hasTable}`, async (t) => {
+    const { world, answers, on, status } = await counters({ hasTable })
+    const { data } = on('a')
+    await answers('a', 'add')
+    await world.during(data.drain('b'))
+    for (let round = 0; round < 2; round++) {
+      const { uid } = on('b').system
+      world.pause('b')
+      await world.advance(20_000)
+      world.resume('b')
+      for (let look = 0; look < 100; look++) {
+        await world.advance(50)
+        t.falsy(shardsByName(await status('a')).b)
+      }
+      t.not(on('b').system.uid, uid)
+      t.true((await status('a')).nodes.find(({ id }) => id === on('b').system.uid).isDraining)
+    }
+    await world.during(data.undrain('b'))
+    await world.advance(5_000)
+    t.deepEqual(await answers('a', 'where'), ['a', 'b', 'c'])
+  })
+
 test('separate clusters on one database are not ready, and say why', async (t) => {
   const { world, ask, status } = await counters({ hasSeeds: false })
   await world.advance(12_000)
