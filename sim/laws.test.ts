@@ -649,7 +649,7 @@ const QUICK = ['handlers-overlap', 'timers-late', 'frames-come-twice', 'first-an
 /** The first seed that shows each rare bug now. `npm run sim -- mutants` prints the number of seeds, which is one more. */
 const FIRST_SEEDS = {
   'old-fence': 29,
-  'outbox-delivers-twice': 75,
+  'outbox-delivers-twice': 88,
   'indexes-are-not-saved': 11,
   'stream-skips-rows': 3,
   'stream-outlives-forget': 8,

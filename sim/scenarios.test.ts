@@ -2,7 +2,7 @@ import { SeededRandom } from '@troupe/core'
 import { assertNoViolations, explore, type Scenario } from '@troupe/testkit'
 import test, { type ExecutionContext } from 'ava'
 import { constantName } from '../packages/cli/src/simulation/scenario-file.ts'
-import { isSlow, slowTest, times } from '../scripts/testing/slow-suite.ts'
+import { isSlow, slowTest } from '../scripts/testing/slow-suite.ts'
 import { drawProgram } from './entity-programs/generator.ts'
 import { ADDED, MEMBERS, partsOf } from './entity-programs/program.ts'
 import { scenarioNames } from './scenario-files.ts'
@@ -96,14 +96,14 @@ const slowOnly = new Set([
 for (const [i, [promise, name]] of laws.entries()) {
   const declare = slowOnly.has(name) ? slowTest : test
   slowOnly.add(name)
-  // The quick suite checks the determinism of every eighth law.
-  const recheckOneIn = times(i % 8 === 0 ? 1 : 0, 4)
+  // The slow suite checks the determinism of one seed of each law, and the quick suite that of every eighth law.
+  const recheckOneIn = isSlow ? seedsOf(name) : Number(i % 8 === 0)
   declare(`under simulated faults, ${promise}`, (t: ExecutionContext) => passes(t, name, promise, recheckOneIn))
 }
 
 for (const name of scenarioNames()) {
   if (laws.some(([, scenario]) => scenario === name)) continue
-  slowTest(`the scenario ${name} has no violation`, (t) => passes(t, name, name, times(0, 4)))
+  slowTest(`the scenario ${name} has no violation`, (t) => passes(t, name, name, seedsOf(name)))
 }
 
 test('generated programs use each member of ctx, hanging handlers, the page and a new type', (t) => {

@@ -35,8 +35,8 @@ export const swallowedFailures: FaultyParts = faultyRequests<Exchange>('exchange
   outcomes: exchange.outcomes.map((outcome) => (outcome[1] === 'failed' ? [outcome[0], 'completed'] : outcome)),
 }))
 
-/** Partitions end a lease long before its worker expects it. */
+/** Partitions end a lease before its worker renews it, which it does every tenth of `leaseMs`. */
 export const shortLeases: FaultyParts = faultyRequests<Exchange>('exchange', (exchange) => ({
   ...exchange,
-  leaseMs: exchange.leaseMs / 10,
+  leaseMs: exchange.leaseMs / 40,
 }))
