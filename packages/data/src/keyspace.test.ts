@@ -271,6 +271,8 @@ slowTest(
     const second = await start('second')
     t.is((await second.rows.get('k'))?.value, 1)
     await second.rows.put('k', 2)
+    // The requests may be answered before the node has tried to lock its folder.
+    while (second.errors.length === 0) await second.rows.put('k', 2)
     const { nodes } = await second.rows.status()
     t.deepEqual(nodes.map(({ name, copies, problem }) => [name, copies, /use .* for/.test(problem ?? '')]).sort(), [
       ['first', 2, false],
