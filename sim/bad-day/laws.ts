@@ -34,7 +34,8 @@ export function hasRecovered(cluster: SimulatedCluster): boolean {
 export async function audit(cluster: SimulatedCluster): Promise<void> {
   const { world } = cluster
   const day = dayIn(cluster)!
-  const all = [...cluster.nodes.keys()].map((name) => day.services.get(name)!)
+  // A stop or poison may still end a process, so each attempt uses the processes that run at that time.
+  const running = (): Services[] => [...cluster.nodes.keys()].map((name) => day.services.get(name)!)
   const eventually = async (law: string, problem: () => Promise<string | null>): Promise<boolean> => {
     for (;;) {
       const message = await problem().catch(String)
@@ -51,10 +52,10 @@ export async function audit(cluster: SimulatedCluster): Promise<void> {
       await cluster.sleep(POLL_MS)
     }
   }
-  if (!(await eventually('every request is answered', () => useEverything(day, all)))) return
+  if (!(await eventually('every request is answered', () => useEverything(day, running())))) return
   if (!(await eventually('nothing acknowledged is lost', async () => unfinishedWork(day)))) return
-  if (!(await eventually('every client is up to date', () => stalePage(day, all[0]!)))) return
-  await checkCounters(day, all[0]!)
+  if (!(await eventually('every client is up to date', () => stalePage(day, running()[0]!)))) return
+  await checkCounters(day, running()[0]!)
   for (const [name, message] of day.complaints)
     world.violations.push({ kind: 'safety', name, message, atMs: world.nowMs })
 }
