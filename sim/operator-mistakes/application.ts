@@ -15,7 +15,7 @@ import {
 } from '@troupe/data'
 import type { SimulatedNode } from '@troupe/testkit'
 import { checkReadiness } from '../../packages/console/src/readiness.ts'
-import { Consensus } from '../../packages/data/src/replication/consensus.ts'
+import { Consensus } from '../../packages/data/src/embedded/replication/consensus.ts'
 import { HALF_DEFAULTS } from '../checks/members.ts'
 import { ACCOUNTS, type Account, account, type Statement } from './bank.ts'
 import type { Ledger, Write } from './ledger.ts'

@@ -2,22 +2,27 @@ export type { BackupOptions } from './backup/backup.ts'
 export { exportBackup } from './backup/export.ts'
 export { type BackupChunks, type BackupSummary, checkBackup } from './backup/format.ts'
 export { type RecoveredKeyspace, type Recovery, type RecoveryOptions, readFolders } from './backup/recovery.ts'
+export type { SlowMove } from './embedded/control/moves.ts'
+export type { KeyspaceStatus, NodeStatus } from './embedded/control/status.ts'
+export { type ConsensusOptions, consensus } from './embedded/replication/consensus.ts'
+export type { MergeConflict } from './embedded/replication/multi-writer/machine.ts'
+export { counters, lastWriter, type MergeRule, sets, type Written } from './embedded/replication/multi-writer/merge.ts'
+export { type MultiWriterOptions, multiWriter } from './embedded/replication/multi-writer.ts'
+export {
+  asynchronous,
+  type PrimaryBackupOptions,
+  primaryBackup,
+  synchronous,
+} from './embedded/replication/primary-backup.ts'
 export type {
-  ColumnValue,
-  DeleteRequest,
-  GetRequest,
-  KeyspaceMessages,
-  KeyspacePage,
-  PageRequest,
-  PutRequest,
-  Row,
-  Versioned,
-} from './client/protocol.ts'
-export type { KeyChange, Watch } from './client/watch.ts'
-export { byColumn } from './columns/by-column.ts'
-export { columnGroups } from './columns/column-groups.ts'
-export type { SlowMove } from './control/moves.ts'
-export type { KeyspaceStatus, NodeStatus } from './control/status.ts'
+  CopyOptions,
+  GroupClient,
+  Replication,
+  RowsClient,
+  RowsCopyOptions,
+} from './embedded/replication/replication.ts'
+export type { Ballot, Validator } from './embedded/replication/voting/replica.ts'
+export { type VotingReplicationOptions, voting } from './embedded/replication/voting.ts'
 export type { Engine } from './engine/engine.ts'
 export { type EngineFault, type MemoryEngine, memoryEngine } from './engine/memory-engine.ts'
 export { type EntityGate, entitiesOf } from './entities/clients/gateway.ts'
@@ -51,16 +56,20 @@ export {
 export { EntityRef } from './entities/entity-ref.ts'
 export { type JobContext, job, query } from './entities/handlers.ts'
 export type { EntityListOptions, ListedEntity } from './entities/storage/saved-entities.ts'
-export {
-  BackupError,
-  EngineError,
-  KeyspaceFolderError,
-  KeyspaceLimitError,
-  KeyspaceOptionsError,
-  KeyspaceUnavailableError,
-  RevisionConflictError,
-  WriteRejectedError,
-} from './errors.ts'
+export type {
+  ColumnValue,
+  DeleteRequest,
+  GetRequest,
+  KeyspaceMessages,
+  KeyspacePage,
+  PageRequest,
+  PutRequest,
+  Row,
+  Versioned,
+} from './keyspace/client/protocol.ts'
+export type { KeyChange, Watch } from './keyspace/client/watch.ts'
+export { byColumn } from './keyspace/columns/by-column.ts'
+export { columnGroups } from './keyspace/columns/column-groups.ts'
 export {
   type GetOptions,
   type KeyRange,
@@ -70,15 +79,17 @@ export {
   type ListOptions,
   type PutOptions,
   type WatchOptions,
-} from './keyspace.ts'
-export { type ConsensusOptions, consensus } from './replication/consensus.ts'
-export type { MergeConflict } from './replication/multi-writer/machine.ts'
-export { counters, lastWriter, type MergeRule, sets, type Written } from './replication/multi-writer/merge.ts'
-export { type MultiWriterOptions, multiWriter } from './replication/multi-writer.ts'
-export { asynchronous, type PrimaryBackupOptions, primaryBackup, synchronous } from './replication/primary-backup.ts'
-export type { CopyOptions, GroupClient, Replication, RowsClient, RowsCopyOptions } from './replication/replication.ts'
-export type { Ballot, Validator } from './replication/voting/replica.ts'
-export { type VotingReplicationOptions, voting } from './replication/voting.ts'
+} from './keyspace/keyspace.ts'
+export {
+  BackupError,
+  EngineError,
+  KeyspaceFolderError,
+  KeyspaceLimitError,
+  KeyspaceOptionsError,
+  KeyspaceUnavailableError,
+  RevisionConflictError,
+  WriteRejectedError,
+} from './rows/errors.ts'
 export type { Listing, Span } from './rows/operations.ts'
 export { byHash, byRange, type Partition } from './rows/partition.ts'
 export type { RowStore, RowTables, Table } from './rows/table.ts'

@@ -1,5 +1,5 @@
 import { InvalidOptionError } from '@troupe/core'
-import type { Keyspace } from './keyspace.ts'
+import type { Keyspace } from './keyspace/keyspace.ts'
 
 /** The number of concurrent requests of `clear`. */
 const CLEAR_CONCURRENCY = 100

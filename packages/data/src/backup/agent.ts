@@ -11,8 +11,8 @@ import {
   type Ref,
   relayed,
 } from '@troupe/core'
-import type { Trace } from '../host/identity/folder.ts'
-import { nodeWitness } from '../host/identity/witness.ts'
+import type { Trace } from '../embedded/host/identity/folder.ts'
+import { nodeWitness } from '../embedded/host/identity/witness.ts'
 import { type JoinedKeyspace, localData } from '../store/local-data.ts'
 import { type ShardView, Views } from './views.ts'
 import { WritePause } from './write-pause.ts'

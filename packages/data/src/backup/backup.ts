@@ -4,10 +4,10 @@
  */
 
 import { type ActorSystem, AskError, checkOptions, is } from '@troupe/core'
-import { BackupError, reasonOf } from '../errors.ts'
+import { BackupError, reasonOf } from '../rows/errors.ts'
 import type { Span } from '../rows/operations.ts'
-import { sleep } from '../sleep.ts'
 import { localData } from '../store/local-data.ts'
+import { sleep } from '../time/sleep.ts'
 import { BackupAgent, backupNode, type KnownKeyspace } from './agent.ts'
 import { backUpEngine } from './engine-backup.ts'
 import { type BackupHead, type SavedKeyspace, writeBackup } from './format.ts'

@@ -3,11 +3,11 @@
  * short transactions, and opens all shards in one. The database records that they are closed, so they stay closed whichever node dies.
  */
 import { extension } from '@troupe/core'
-import { rangeAt } from '../control/shard-map.ts'
 import type { Restored, RestoredRow, RestoreStep, Snapshot } from '../engine/engine.ts'
 import type { EngineNode } from '../engine/engine-node.ts'
 import { retried } from '../engine/keyspace-writes.ts'
-import { BackupError, EngineError } from '../errors.ts'
+import { BackupError, EngineError } from '../rows/errors.ts'
+import { rangeAt } from '../shards/shard-map.ts'
 import { type BackupChunks, type CheckedBackup, pagesOf, writeBackup } from './format.ts'
 import { checkJoined, failureOf, importedRows, STEP_BYTES } from './importing.ts'
 import { warnOfUnknown } from './survey.ts'

@@ -1,9 +1,9 @@
 import { DataCodec } from '@troupe/core'
-import { type Cell, cellKey, isCellKey, type Place, rowKeyOf } from '../columns/cells.ts'
-import { partsOf } from '../columns/column-groups.ts'
 import { entityAt } from '../entities/messages.ts'
 import { savedGeneration, savedState, savedStateVersion } from '../entities/storage/row-format.ts'
 import { byEntity, keyOf, partsOfRow, type RowKey, stateRow } from '../entities/storage/row-keys.ts'
+import { type Cell, cellKey, isCellKey, type Place, rowKeyOf } from '../keyspace/columns/cells.ts'
+import { partsOf } from '../keyspace/columns/column-groups.ts'
 import { type BackupChunks, BackupReader, type SavedKeyspace, type SavedRow } from './format.ts'
 
 /** A line of the export, before it is encoded as JSON. */

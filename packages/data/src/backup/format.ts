@@ -9,7 +9,7 @@
  * | 14..   | the content, in CBOR |
  */
 import { checksum, DataCodec, InvalidOptionError, NewerFormatError } from '@troupe/core'
-import { BackupError } from '../errors.ts'
+import { BackupError } from '../rows/errors.ts'
 import type { StoredRow } from '../rows/operations.ts'
 
 /** The bytes of a backup, in chunks of any size, such as a Node stream or an array. */

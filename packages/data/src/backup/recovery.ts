@@ -1,10 +1,10 @@
 import { checkOptions, type Disk, InvalidOptionError, is } from '@troupe/core'
-import type { Shard, ShardMap } from '../control/shard-map.ts'
-import { BackupError } from '../errors.ts'
-import { keyspacesIn, MARKER } from '../host/identity/folder.ts'
+import { keyspacesIn, MARKER } from '../embedded/host/identity/folder.ts'
+import { BackupError } from '../rows/errors.ts'
 import type { Holdings, Load, Span, StoredRow } from '../rows/operations.ts'
 import { isIn } from '../rows/ownership.ts'
 import type { Partition } from '../rows/partition.ts'
+import type { Shard, ShardMap } from '../shards/shard-map.ts'
 import { pagesOf, type SavedKeyspace, writeBackup } from './format.ts'
 import { partitionNamed, StoppedKeyspace, type StoppedShard } from './stopped-keyspace.ts'
 

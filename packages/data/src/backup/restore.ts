@@ -10,14 +10,14 @@
  */
 
 import { type ActorSystem, checkOptions, InvalidOptionError, is, type Ref } from '@troupe/core'
-import { groupName, rangeAt, type ShardMap } from '../control/shard-map.ts'
-import { BackupError } from '../errors.ts'
-import type { Replication, RowsClient } from '../replication/replication.ts'
+import type { Replication, RowsClient } from '../embedded/replication/replication.ts'
+import { BackupError } from '../rows/errors.ts'
 import type { ExportedRow, Holdings, RowResult, Span, TransferOperation } from '../rows/operations.ts'
 import type { Partition } from '../rows/partition.ts'
 import { isRestore, RESTORE_STEP } from '../rows/transfers.ts'
-import { sleep } from '../sleep.ts'
+import { groupName, rangeAt, type ShardMap } from '../shards/shard-map.ts'
 import { type JoinedKeyspace, localData } from '../store/local-data.ts'
+import { sleep } from '../time/sleep.ts'
 import { BackupAgent } from './agent.ts'
 import type { BackupOptions } from './backup.ts'
 import { restoreEngine } from './engine-backup.ts'

@@ -1,7 +1,7 @@
 import type { ActorSystem, Ref } from '@troupe/core'
-import { BackupError } from '../errors.ts'
-import { hostProtocol } from '../host/host.ts'
-import type { Trace } from '../host/identity/folder.ts'
+import { hostProtocol } from '../embedded/host/host.ts'
+import type { Trace } from '../embedded/host/identity/folder.ts'
+import { BackupError } from '../rows/errors.ts'
 import { BackupAgent, backupNode, type KnownKeyspace } from './agent.ts'
 
 export type Agent = Ref<BackupAgent>

@@ -1,5 +1,5 @@
 import type { ActorSystem, AnyRef, Ref } from '@troupe/core'
-import type { RowsClient } from '../replication/replication.ts'
+import type { RowsClient } from '../embedded/replication/replication.ts'
 import type { FrozenRows, Load, Span } from '../rows/operations.ts'
 import { type JoinedKeyspace, localData } from '../store/local-data.ts'
 import { pagesOf } from './format.ts'

@@ -6,7 +6,7 @@ import {
   type TableMembershipOptions,
 } from '@troupe/core'
 import type { MemberTable } from '@troupe/core/internal'
-import { EngineError } from '../errors.ts'
+import { EngineError } from '../rows/errors.ts'
 import type { Database, Engine } from './engine.ts'
 import { Scheduler } from './scheduler.ts'
 

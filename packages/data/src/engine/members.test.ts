@@ -3,8 +3,8 @@ import { singleton, topic, topics, watchServices } from '@troupe/core/cluster'
 import { World } from '@troupe/testkit'
 import test from 'ava'
 import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
-import { EngineError } from '../errors.ts'
 import { memoryEngine } from '../index.ts'
+import { EngineError } from '../rows/errors.ts'
 import { Breakers, membershipOf } from './breakers.ts'
 
 const Sink = protocol('sink')

@@ -1,5 +1,5 @@
 import type { ActorSystem, Clock, TableMembershipOptions } from '@troupe/core'
-import { EngineError } from '../errors.ts'
+import { EngineError } from '../rows/errors.ts'
 import type { Batch, BatchResult, Change, Changes, ChangesRequest, Listing, StoredRow } from '../rows/operations.ts'
 import { membershipOf } from './breakers.ts'
 import {

@@ -1,6 +1,6 @@
 import { AskError, actor, alwaysResume, type Protocol, protocol, type Ref } from '@troupe/core'
 import { nodeOf } from '@troupe/core/internal'
-import { hostProtocol } from '../host/host.ts'
+import { hostProtocol } from '../embedded/host/host.ts'
 import { type Rival, refusalOf, type Storage } from '../store/storage.ts'
 import type { EngineSpace } from './engine-space.ts'
 

@@ -1,5 +1,5 @@
 import type { ActorSystem, Cancellable } from '@troupe/core'
-import { EngineError } from '../errors.ts'
+import { EngineError } from '../rows/errors.ts'
 import type { Database, Engine } from './engine.ts'
 
 /** The operations that keep a node alive. They never wait in the scheduler. */

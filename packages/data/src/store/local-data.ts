@@ -1,9 +1,9 @@
 import { type Disk, type Extension, extension, type Ref } from '@troupe/core'
-import type { ShardMap } from '../control/shard-map.ts'
+import type { Host, HostOptions } from '../embedded/host/host.ts'
 import type { Engine } from '../engine/engine.ts'
 import type { EngineNode } from '../engine/engine-node.ts'
-import type { Host, HostOptions } from '../host/host.ts'
 import type { RowStore } from '../rows/table.ts'
+import type { ShardMap } from '../shards/shard-map.ts'
 
 /** The defaults of all keyspaces and entity types of a node. Their own options take precedence. */
 export interface StoreOptions {

@@ -1,11 +1,11 @@
 import { type ActorSystem, type AskOptions, InvalidOptionError } from '@troupe/core'
 import { nodeOf } from '@troupe/core/internal'
-import { type Group, groupsOf, nodesOf } from '../control/shard-map.ts'
-import type { KeyspaceStatus } from '../control/status.ts'
+import type { KeyspaceStatus } from '../embedded/control/status.ts'
+import { Witness } from '../embedded/host/identity/witness.ts'
 import type { EngineNode } from '../engine/engine-node.ts'
-import { KeyspaceUnavailableError, mapChanged, notInitialized } from '../errors.ts'
-import { Witness } from '../host/identity/witness.ts'
-import { sleep } from '../sleep.ts'
+import { KeyspaceUnavailableError, mapChanged, notInitialized } from '../rows/errors.ts'
+import { type Group, groupsOf, nodesOf } from '../shards/shard-map.ts'
+import { sleep } from '../time/sleep.ts'
 import type { JoinedKeyspace } from './local-data.ts'
 
 export interface RemoveOptions extends AskOptions {

@@ -9,7 +9,7 @@ import {
   type Ref,
 } from '@troupe/core'
 import { type ActorRef, holdsData, stopPhasesOf } from '@troupe/core/internal'
-import { sleep } from '../sleep.ts'
+import { sleep } from '../time/sleep.ts'
 
 interface Stopping {
   /** @returns `passed` is the number of stop phases that the node has completed; null unless it is stopping */

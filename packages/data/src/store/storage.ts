@@ -2,7 +2,7 @@
  * Nodes that keep one entity type or keyspace in different stores would each run their own copy of it. So a node with an engine
  * compares its storage with that of the nodes that it meets, and the one that has joined later refuses the name until it restarts.
  */
-import { KeyspaceOptionsError, type Named } from '../errors.ts'
+import { KeyspaceOptionsError, type Named } from '../rows/errors.ts'
 
 /** The place in which a node keeps an entity type or keyspace. */
 export interface Storage {

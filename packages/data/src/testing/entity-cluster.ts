@@ -2,6 +2,7 @@ import { type ActorSystem, type CreateSystemOptions, protocol, type Ref, type Sy
 import type { ClientOptions, ClientSystem } from '@troupe/core/client'
 import { actorAt } from '@troupe/core/internal'
 import { type SimulatedNode, World } from '@troupe/testkit'
+import type { RowsClient } from '../embedded/replication/replication.ts'
 import type { RegionNode } from '../entities/region/region.ts'
 import { entityTypesOf } from '../entities/types.ts'
 import {
@@ -12,7 +13,6 @@ import {
   entities,
   entity,
 } from '../index.ts'
-import type { RowsClient } from '../replication/replication.ts'
 import type { Load } from '../rows/operations.ts'
 
 type AnyProtocol = Record<string, (payload?: unknown) => unknown>

@@ -11,9 +11,7 @@ import { freePort } from '../../../../../scripts/testing/free-port.ts'
 import { noPgBouncer, noPostgres, PostgresServer } from '../../../../../scripts/testing/postgres-server.ts'
 import { isSlow } from '../../../../../scripts/testing/slow-suite.ts'
 import { entities as clientEntities } from '../../entities/clients/client.ts'
-import { EngineShards } from '../../entities/storage/engine-shards.ts'
 import { byEntity } from '../../entities/storage/row-keys.ts'
-import { Notices, shardsContract } from '../../entities/storage/shards.contract.ts'
 import {
   checkBackup,
   entities,
@@ -26,7 +24,9 @@ import {
   query,
   store,
 } from '../../index.ts'
+import { Notices, shardsContract } from '../../shards/shards.contract.ts'
 import { EngineNode } from '../engine-node.ts'
+import { EngineShards } from '../engine-shards.ts'
 import { keyspaceContract } from '../keyspace.contract.ts'
 import { postgres } from './postgres.ts'
 

@@ -1,6 +1,6 @@
 import { checkOptions, InvalidOptionError, is, NewerFormatError } from '@troupe/core'
 import type { MemberChanges, MemberRow, Renewal } from '@troupe/core/internal'
-import { EngineError } from '../../errors.ts'
+import { EngineError } from '../../rows/errors.ts'
 import type { BatchResult, Changes, ChangesRequest, Listing, StoredRow } from '../../rows/operations.ts'
 import { membershipOf } from '../breakers.ts'
 import type {

@@ -1,6 +1,6 @@
 import type { ActorSystem } from '@troupe/core'
 import { warnLimited } from '@troupe/core/internal'
-import { EngineError } from '../../errors.ts'
+import { EngineError } from '../../rows/errors.ts'
 import { afterSilence, RESERVED_CONNECTIONS } from '../scheduler.ts'
 
 /** The part of `Pool` from the `pg` package that Troupe uses. */

@@ -14,8 +14,8 @@ import {
   SystemStoppedError,
 } from '@troupe/core'
 import type { ClientSystem } from '@troupe/core/client'
-import { checkKey } from '../../client/limits.ts'
-import { sleep } from '../../sleep.ts'
+import { checkKey } from '../../rows/limits.ts'
+import { sleep } from '../../time/sleep.ts'
 import type { Seen, Shown } from '../region/followers.ts'
 import { copyOf } from '../values.ts'
 import { type EntityGate, gateOf } from './gateway.ts'

@@ -22,7 +22,7 @@ import {
   type Relay,
   spawnedActor,
 } from '@troupe/core/internal'
-import { checkKey } from '../../client/limits.ts'
+import { checkKey } from '../../rows/limits.ts'
 import type { EntityRef } from '../entity-ref.ts'
 import { entityAt } from '../messages.ts'
 import type { Seen, Shown } from '../region/followers.ts'

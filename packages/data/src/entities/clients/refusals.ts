@@ -1,5 +1,5 @@
 import type { ClientSystem } from '@troupe/core/client'
-import { sleep } from '../../sleep.ts'
+import { sleep } from '../../time/sleep.ts'
 
 /** A server's refusal of a client, which only a sign-in or a deploy changes. */
 export interface Refusal {

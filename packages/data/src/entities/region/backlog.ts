@@ -1,6 +1,6 @@
 import type { Clock } from '@troupe/core'
-import { WINDOW, WRITE_BYTES } from '../../client/write-window.ts'
 import type { Batch } from '../../rows/operations.ts'
+import { WINDOW, WRITE_BYTES } from '../../shards/write-window.ts'
 import type { Failure } from '../storage/outcome.ts'
 import { bytesOfChange } from '../storage/row-keys.ts'
 

@@ -1,8 +1,8 @@
 import type { Ref } from '@troupe/core'
-import type { Range } from '../../control/shard-map.ts'
 import type { Span } from '../../rows/operations.ts'
+import type { Range } from '../../shards/shard-map.ts'
+import type { ShardListener } from '../../shards/shards.ts'
 import { type Claim, type Region, regionProtocol, updatedProtocol } from '../messages.ts'
-import type { ShardListener } from '../storage/shards.ts'
 import { ClaimedShard } from './claimed-shard.ts'
 import type { RegionNode } from './region.ts'
 

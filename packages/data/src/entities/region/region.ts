@@ -18,11 +18,12 @@ import {
   spawnedActor,
   warnLimited,
 } from '@troupe/core/internal'
-import { EngineError } from '../../errors.ts'
-import { type ClusterClock, clusterClockOf } from '../../host/health/cluster-clock.ts'
-import { Quiescence } from '../../host/quiescence.ts'
+import { Quiescence } from '../../embedded/host/quiescence.ts'
+import { EngineError } from '../../rows/errors.ts'
 import { isIn } from '../../rows/ownership.ts'
-import { sleep } from '../../sleep.ts'
+import type { Shards } from '../../shards/shards.ts'
+import { type ClusterClock, clusterClockOf } from '../../time/cluster-clock.ts'
+import { sleep } from '../../time/sleep.ts'
 import { scopedId } from '../clients/callers.ts'
 import type { Entity } from '../entity.ts'
 import {
@@ -38,7 +39,6 @@ import {
   updatedProtocol,
 } from '../messages.ts'
 import type { Router } from '../routing/router.ts'
-import type { Shards } from '../storage/shards.ts'
 import { entityActor, supervisionOf } from '../turn/entity-actor.ts'
 import type { Runner } from '../turn/runner.ts'
 import type { EntityTypes } from '../types.ts'

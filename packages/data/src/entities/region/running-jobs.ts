@@ -1,4 +1,4 @@
-import { sleep } from '../../sleep.ts'
+import { sleep } from '../../time/sleep.ts'
 import type { Acquittal, Survivor } from '../messages.ts'
 import { positionOf } from '../storage/row-keys.ts'
 import type { Jobs } from '../turn/jobs.ts'

@@ -1,6 +1,6 @@
 import { AskError, type Caller, InvalidOptionError, ReplyError } from '@troupe/core'
 import { SharedPayload } from '@troupe/core/internal'
-import { StreamError } from '../../errors.ts'
+import { StreamError } from '../../rows/errors.ts'
 import { identityOf } from '../clients/callers.ts'
 import { pathOf } from '../messages.ts'
 import { PERSONAL, type Seen, type Shown } from '../region/followers.ts'

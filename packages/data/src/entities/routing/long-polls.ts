@@ -1,6 +1,6 @@
 import { AskError, type Caller } from '@troupe/core'
 import type { Watcher } from '@troupe/core/internal'
-import { sleep } from '../../sleep.ts'
+import { sleep } from '../../time/sleep.ts'
 import { type FollowRequest, isFinal, pathOf } from '../messages.ts'
 import type { Seen, Shown } from '../region/followers.ts'
 import { positionOf } from '../storage/row-keys.ts'

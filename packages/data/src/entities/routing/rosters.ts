@@ -1,5 +1,5 @@
 import type { Caller, Cancellable } from '@troupe/core'
-import { sleep } from '../../sleep.ts'
+import { sleep } from '../../time/sleep.ts'
 import type { Claim, RosterReport } from '../messages.ts'
 import { ROSTER_LEASE_MS } from '../region/presence.ts'
 import { positionOf } from '../storage/row-keys.ts'

@@ -7,8 +7,8 @@ import {
   type PendingAsk,
   warnLimited,
 } from '@troupe/core/internal'
-import { type Range, rangeAt } from '../../control/shard-map.ts'
-import { RequestMeter } from '../../host/health/meters.ts'
+import { RequestMeter } from '../../shards/meters.ts'
+import { type Range, rangeAt } from '../../shards/shard-map.ts'
 import { Fronts } from '../clients/gateway.ts'
 import {
   type AttemptFailure,

@@ -1,5 +1,5 @@
 import type { ActorSystem } from '@troupe/core'
-import { sleep } from '../../sleep.ts'
+import { sleep } from '../../time/sleep.ts'
 
 /** The memory limit of unhandled tells. Further tells are dead letters. */
 const MAX_BYTES = 64 * 1024 * 1024

@@ -1,4 +1,4 @@
-import { assert } from '../../errors.ts'
+import { assert } from '../../rows/errors.ts'
 import type { Activation } from '../region/activation.ts'
 import type { ClaimedShard } from '../region/claimed-shard.ts'
 import { bytesOfOutcome, type Outcome } from './outcome.ts'

@@ -1,5 +1,5 @@
-import { clusterClockOf } from '../../host/health/cluster-clock.ts'
 import type { Change, StoredRow } from '../../rows/operations.ts'
+import { clusterClockOf } from '../../time/cluster-clock.ts'
 import type { EntityTypes } from '../types.ts'
 import { bytesOfCollections, Collections } from './collections.ts'
 import { Deduplication } from './deduplication.ts'

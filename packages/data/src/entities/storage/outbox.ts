@@ -1,5 +1,5 @@
 import { DataCodec } from '@troupe/core'
-import { assert } from '../../errors.ts'
+import { assert } from '../../rows/errors.ts'
 import type { Change, Span, StoredRow } from '../../rows/operations.ts'
 import { isIn } from '../../rows/ownership.ts'
 import { pathOf, type Source, type Stamp } from '../messages.ts'

@@ -1,9 +1,9 @@
-import { assert } from '../../errors.ts'
+import { assert } from '../../rows/errors.ts'
 import type { Batch, Change } from '../../rows/operations.ts'
+import { MAX_WRITE_BYTES } from '../../shards/shards.ts'
 import type { ClaimedShard } from '../region/claimed-shard.ts'
 import type { EntityRow } from './entity-row.ts'
 import type { DurableMessage, OutboxEntry } from './outbox.ts'
-import { MAX_WRITE_BYTES } from './shards.ts'
 
 /** One atomic write of an entity: one or more turns, and the outputs that wait for them. */
 export class Write {

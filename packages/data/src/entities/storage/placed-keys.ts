@@ -6,7 +6,7 @@
  * shard in a split. So each such key ends with three characters that make the two hashes equal. `hash32` is FNV-1a followed by a
  * bijection, which allows computing those characters.
  */
-import { assert, KeyspaceLimitError } from '../../errors.ts'
+import { assert, KeyspaceLimitError } from '../../rows/errors.ts'
 
 const OFFSET = 0x811c9dc5
 const PRIME = 0x01000193

@@ -2,14 +2,14 @@ import { type ActorSystem, actor, alwaysResume, type Context, type Ref } from '@
 import { raftClient, raftGroup } from '@troupe/strategies/consensus'
 import { backupNode } from '../../backup/agent.ts'
 import type { WritePause } from '../../backup/write-pause.ts'
-import { groupName, type ShardMap } from '../../control/shard-map.ts'
-import { type ClusterClock, clusterClockOf } from '../../host/health/cluster-clock.ts'
-import { joinKeyspace, type Keyspace, type KeyspaceOptions } from '../../keyspace.ts'
-import { type ConsensusOptions, consensus } from '../../replication/consensus.ts'
-import type { RowsClient } from '../../replication/replication.ts'
+import { type ConsensusOptions, consensus } from '../../embedded/replication/consensus.ts'
+import type { RowsClient } from '../../embedded/replication/replication.ts'
+import { joinKeyspace, type Keyspace, type KeyspaceOptions } from '../../keyspace/keyspace.ts'
 import type { Batch, BatchResult, Found, Listing, Page } from '../../rows/operations.ts'
+import { groupName, type ShardMap } from '../../shards/shard-map.ts'
+import type { ShardListener, Shards } from '../../shards/shards.ts'
+import { type ClusterClock, clusterClockOf } from '../../time/cluster-clock.ts'
 import { byEntity } from './row-keys.ts'
-import type { ShardListener, Shards } from './shards.ts'
 
 export interface ReplicatedShardsOptions extends ConsensusOptions {
   readonly keyspace: Omit<KeyspaceOptions, 'partition' | 'replicate'>

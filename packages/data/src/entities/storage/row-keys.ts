@@ -6,7 +6,7 @@
  * other row must be `placed`.
  */
 import { hash32 } from '@troupe/core'
-import { rangeOf } from '../../client/limits.ts'
+import { rangeOf } from '../../rows/limits.ts'
 import { evenStarts, hashOf, type Partition } from '../../rows/partition.ts'
 import { numberAt, ordered } from '../../rows/table.ts'
 import { placed, SUFFIX_LENGTH } from './placed-keys.ts'

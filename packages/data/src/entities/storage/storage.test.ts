@@ -1,6 +1,7 @@
 import { World } from '@troupe/testkit'
 import test from 'ava'
 import fc from 'fast-check'
+import { Notices, shardsContract } from '../../shards/shards.contract.ts'
 import { EventLog } from './event-log.ts'
 import { Inbox } from './inbox.ts'
 import { ReplicatedShards } from './replicated-shards.ts'
@@ -15,7 +16,6 @@ import {
   sideRow,
   stateRow,
 } from './row-keys.ts'
-import { Notices, shardsContract } from './shards.contract.ts'
 
 shardsContract(test, 'replicated shards', async (maxShardBytes) => {
   const world = new World({ seed: 1, mode: 'fifo' })

@@ -1,7 +1,7 @@
 import { checkOptions, InvalidOptionError, is, requireOptions } from '@troupe/core'
 import { textsOf, toError } from '@troupe/core/internal'
 import { Cron } from 'croner'
-import type { ClusterClock } from '../../host/health/cluster-clock.ts'
+import type { ClusterClock } from '../../time/cluster-clock.ts'
 import { exposureOf } from '../clients/gateway.ts'
 import type { AlarmOptions, AlarmTime, GivenUp, PendingAlarm } from '../entity.ts'
 import { handlerOf, roleOf } from '../handlers.ts'

@@ -9,7 +9,7 @@ import {
   type SubscribeOptions,
 } from '@troupe/core'
 import { Forwarded } from '@troupe/core/internal'
-import { checkKey } from '../../client/limits.ts'
+import { checkKey } from '../../rows/limits.ts'
 import { numberAt } from '../../rows/table.ts'
 import type { EntityAskOptions } from '../clients/live.ts'
 import type {

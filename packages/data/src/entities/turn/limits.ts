@@ -1,5 +1,6 @@
 import { NotSerializableError } from '@troupe/core'
-import { KeyspaceLimitError } from '../../errors.ts'
+import { KeyspaceLimitError } from '../../rows/errors.ts'
+import { MAX_WRITE_BYTES } from '../../shards/shards.ts'
 import type { Activation } from '../region/activation.ts'
 import { Delivery, Request } from '../region/inbound.ts'
 import { bytesOfCollections } from '../storage/collections.ts'
@@ -10,7 +11,6 @@ import { bytesOfOutcome } from '../storage/outcome.ts'
 import { RESERVED_BYTES } from '../storage/output-gate.ts'
 import { type Alarm, bytesOfRow, isPlain, storedAlarms } from '../storage/row-format.ts'
 import { bytesOfChange, eventRow } from '../storage/row-keys.ts'
-import { MAX_WRITE_BYTES } from '../storage/shards.ts'
 import type { Turn } from './turn.ts'
 
 const MIB = 1024 * 1024

@@ -1,6 +1,6 @@
 import { checkOptions, InvalidOptionError, is } from '@troupe/core'
-import { withoutPrefix } from '../../client/limits.ts'
-import { KeyspaceLimitError } from '../../errors.ts'
+import { KeyspaceLimitError } from '../../rows/errors.ts'
+import { withoutPrefix } from '../../rows/limits.ts'
 import type { Listing } from '../../rows/operations.ts'
 import type { EntityRows, RowRange } from '../entity.ts'
 import { overlaid, RowChanges } from '../storage/collections.ts'

@@ -1,0 +1,246 @@
+import { type ActorSystem, AskError, type Logger, type Member } from '@troupe/core'
+import { nodeOf, pledges } from '@troupe/core/internal'
+import { type Named, titleOf } from '../../rows/errors.ts'
+import { firstMap, nodesOf, type ShardMap, type Terms } from '../../shards/shard-map.ts'
+import { RIVAL, Witness, type WitnessReport, type WitnessRequest } from '../host/identity/witness.ts'
+import { type HostView, hasEnded, isMajority, liveMembers } from './hosts.ts'
+import { controlReplicas } from './placement.ts'
+import { Rollout } from './rollout.ts'
+
+/*
+ * A keyspace is bootstrapped exactly once, even if messages are lost and nodes crash:
+ *
+ * 1. The oldest member proposes a map without shards. Each node without a map adopts it, and keeps it.
+ * 2. The first shards are created when a majority of the members has the same map, so no second map gets that far. In a rolling
+ *    update, members that lack the keyspace count if they have promised that map: through their witness, or through a pledge for an
+ *    in-memory keyspace.
+ * 3. A map with shards replaces one without, in which nothing can have been stored.
+ *
+ * Steps 1 and 2 wait while a member may hold data of the keyspace.
+ */
+
+/** How long to wait for members that have not joined the keyspace yet. */
+const JOIN_WAIT_MS = 2_000
+/** How long to wait for a member without a witness, which cannot be asked about its folders. */
+const SILENT_MS = 12_000
+/** After this time the log names the members that the bootstrap is waiting for. */
+const LATE_MS = 15_000
+const WITNESS_TIMEOUT = { timeoutMs: 2_000 } as const
+
+/** Decides when a keyspace gets its first map and its first shards. */
+export class Bootstrap {
+  readonly rollout: Rollout
+  readonly #system: ActorSystem
+  readonly #keyspace: Named
+  readonly #isDurable: boolean
+  readonly #log: Logger
+  readonly #startedMs: number
+  /** The last time at which the bootstrap was not waiting for any member. */
+  #completeMs: number
+  /** The latest testimony of each member, by uid, and the id of the map that it has promised. */
+  readonly #reports = new Map<string, { readonly objection: string | null; readonly promised: string | null }>()
+  /** The time since which each member has lacked the keyspace, by uid. */
+  #lackingMs = new Map<string, number>()
+  /** The uids of members whose version of Troupe does not support pledges. */
+  readonly #withoutPledges = new Set<string>()
+  /** The members that may hold the data, by name, each with the time until which it blocks the bootstrap after it has left. */
+  readonly #suspects = new Map<string, number>()
+  /** The uids of the members at the last tick, including those that are down. */
+  #known = new Set<string>()
+  #isAsking = false
+
+  constructor(system: ActorSystem, keyspace: Named, isDurable: boolean, log: Logger) {
+    this.#system = system
+    this.#keyspace = keyspace
+    this.#isDurable = isDurable
+    this.#log = log
+    this.rollout = new Rollout(system)
+    this.#startedMs = system.clock.now()
+    this.#completeMs = this.#startedMs
+  }
+
+  /** Call it on each tick. @returns the reason why the bootstrap is overdue; null if it is not */
+  observe(hosts: readonly HostView[], map: ShardMap | null): string | null {
+    const { rollout } = this
+    const isDone = map !== null && map.shards.length > 0
+    const wasDeferred = rollout.isDeferred
+    const isHeldUp = !isDone && this.#lacking(hosts).some(({ uid }) => this.#reports.get(uid)?.objection != null)
+    rollout.observe(hosts, isDone, isHeldUp || (!isDone && this.#offlineCreators(map, hosts) !== null))
+    if (rollout.isDeferred !== wasDeferred)
+      this.#log.info(
+        `${titleOf(this.#keyspace)} is new: continue the rolling update with ${rollout.pending.join(', ')}`,
+      )
+    if (isDone) return null
+    const nowMs = this.#system.clock.now()
+    const lacking = this.#lacking(hosts)
+    this.#lackingMs = new Map(lacking.map(({ uid }) => [uid, this.#lackingMs.get(uid) ?? nowMs]))
+    if (this.#isDurable) this.#noteSuspects(hosts, nowMs)
+    if (lacking.length > 0) this.#askMembers(lacking, map)
+    const overdue = this.#offlineCreators(map, hosts) ?? this.#existingData(hosts) ?? this.#lateMembers(lacking)
+    if (overdue === null) this.#completeMs = nowMs
+    return nowMs - this.#completeMs > LATE_MS ? overdue : null
+  }
+
+  /** A member must not clear the way for an empty keyspace by stopping. */
+  #noteSuspects(hosts: readonly HostView[], nowMs: number): void {
+    const { members } = this.#system
+    // A member may join and leave between two ticks.
+    for (const { uid, name } of members)
+      if (!this.#known.has(uid) && !this.#suspects.has(name)) this.#suspects.set(name, nowMs + SILENT_MS)
+    this.#known = new Set(members.map(({ uid }) => uid))
+    for (const { uid, name } of liveMembers(members)) {
+      const host = hosts.find((one) => one.uid === uid)
+      const isAsked = this.#reports.get(uid)?.objection === null || this.rollout.pending.includes(name)
+      if (host?.keyspace != null) this.#suspects.set(name, Number.POSITIVE_INFINITY)
+      else if (host === undefined ? isAsked : host.standing !== 'loading') this.#suspects.delete(name)
+      else this.#suspects.set(name, Math.max(this.#suspects.get(name) ?? 0, nowMs + SILENT_MS))
+    }
+  }
+
+  #lacking(hosts: readonly HostView[]): readonly Member[] {
+    return liveMembers(this.#system.members).filter(({ uid }) => hosts.every((host) => host.uid !== uid))
+  }
+
+  /** A witness stores only the first map. Its node cannot use the keyspace until it meets one of the initial members. */
+  #offlineCreators(map: ShardMap | null, hosts: readonly HostView[]): string | null {
+    if (map === null || hosts.some(({ node }) => nodesOf(map).has(node))) return null
+    return `${titleOf(this.#keyspace)} was created on nodes that are offline: start those nodes with a program that uses this data. ${this.#advice}`
+  }
+
+  get #advice(): string {
+    return `If the data is lost, stop all nodes and delete keyspace-${this.#keyspace.name}.node in each folder to start without data`
+  }
+
+  #lateMembers(lacking: readonly Member[]): string | null {
+    const names = lacking.filter(({ state }) => state === 'up').map(({ name }) => name)
+    if (names.length === 0 || this.rollout.isDeferred) return null
+    return `${titleOf(this.#keyspace)} is not initialized: also call ${this.#keyspace.kind}(...) on ${names.sort().join(', ')}`
+  }
+
+  /** Describes a member that has data of the keyspace, or cannot tell yet. @returns null if there is none */
+  #existingData(hosts: readonly HostView[]): string | null {
+    const described = (name: string, why: string, advice: string): string =>
+      `${titleOf(this.#keyspace)} cannot be created yet, because ${name} ${why}: ${advice}`
+    for (const { name, standing, keyspace, elsewhere } of hosts) {
+      if (standing === 'loading')
+        return described(name, 'has not yet read its disk, which may contain existing data', 'see the log of that node')
+      if (keyspace != null) return described(name, 'already has data under that name', 'see the log of that node')
+      if (elsewhere != null)
+        return described(
+          name,
+          `has ${elsewhere} in another folder`,
+          'start that node with that folder, or delete the file to start without data',
+        )
+    }
+    for (const { name, uid } of this.#lacking(hosts)) {
+      const objection = this.#reports.get(uid)?.objection ?? null
+      if (objection !== null)
+        return described(
+          name,
+          `has ${objection}`,
+          `start the nodes that stored the data, with a program that uses that data. ${this.#advice}`,
+        )
+    }
+    const live = liveMembers(this.#system.members)
+    for (const [name, untilMs] of this.#suspects)
+      if (untilMs > this.#system.clock.now() && live.every((member) => member.name !== name))
+        return described(name, 'has stopped, and may hold existing data', 'start that node, or restart this one')
+    return null
+  }
+
+  #askMembers(lacking: readonly Member[], map: ShardMap | null): void {
+    const isPromise = this.rollout.isDeferred
+    if (this.#isAsking || !(isPromise || this.#isDurable)) return
+    this.#isAsking = true
+    const request: WitnessRequest = { keyspace: this.#keyspace.name, map, isPromise }
+    const reports = this.#isDurable
+      ? this.#system.findAll(Witness).map((witness) => witness.ask('testify', request, WITNESS_TIMEOUT))
+      : lacking.map(({ uid }) => this.#pledgeOf(uid, map))
+    const answers = reports.map(async (answer) => {
+      const report = await answer
+      if (report === null) return
+      const { uid, objection } = report
+      this.#reports.set(uid, { objection, promised: isPromise && objection === null ? (map?.id ?? null) : null })
+    })
+    // A member that does not answer is asked again.
+    void Promise.allSettled(answers).then(() => {
+      this.#isAsking = false
+    })
+  }
+
+  /** An in-memory keyspace has no files to check, so any member can promise. The id of a map is the uid of its proposer. */
+  async #pledgeOf(uid: string, map: ShardMap | null): Promise<WitnessReport | null> {
+    const service = this.#withoutPledges.has(uid) ? null : this.#system.extension(pledges).serviceOf(uid)
+    if (service === null) return null
+    try {
+      const isGranted = await service.ask(
+        'pledge',
+        { topic: this.#keyspace.name, uid: map?.id ?? null },
+        WITNESS_TIMEOUT,
+      )
+      return { uid, objection: isGranted ? null : RIVAL }
+    } catch (error) {
+      if (error instanceof AskError && error.reason === 'unhandled') this.#withoutPledges.add(uid)
+      throw error
+    }
+  }
+
+  /** Whether it is certain that no member holds data of the keyspace. */
+  #isNew(hosts: readonly HostView[]): boolean {
+    if (this.#existingData(hosts) !== null) return false
+    if (!this.#isDurable) return true
+    const nowMs = this.#system.clock.now()
+    const witnesses = this.#system.findAll(Witness)
+    return this.#lacking(hosts).every(({ uid, name, reachable }) => {
+      if (this.#reports.has(uid)) return true
+      if (!reachable || witnesses.some((witness) => nodeOf(witness) === uid)) return false
+      return this.rollout.pending.includes(name) || nowMs - (this.#lackingMs.get(uid) ?? nowMs) >= SILENT_MS
+    })
+  }
+
+  /**
+   * Step 1, on a node without a map.
+   *
+   * @returns null if another node must propose the map, or members are missing
+   */
+  propose(hosts: readonly HostView[], terms: Terms): ShardMap | null {
+    const { uid, members } = this.#system
+    const counted = members.filter(({ state }) => state === 'up' || state === 'leaving')
+    const joined = members.length === 0 ? hosts : counted.flatMap((one) => hosts.filter((host) => host.uid === one.uid))
+    const holders = joined.filter(({ holdsCopies }) => holdsCopies)
+    if (holders[0]?.uid !== uid || !this.#isNew(hosts)) return null
+    const witnesses = this.rollout.isDeferred ? this.#lacking(hosts).filter(({ uid }) => this.#reports.has(uid)) : []
+    if (!this.#areEnough(joined.length + witnesses.length, counted.length)) return null
+    return firstMap(
+      uid,
+      terms,
+      holders.slice(0, controlReplicas(holders.length)).map(({ node }) => node),
+    )
+  }
+
+  /** Step 2: whether a map without shards may get its first shards. */
+  isAccepted({ id, shards }: ShardMap, hosts: readonly HostView[]): boolean {
+    if (shards.length > 0 || !this.#isNew(hosts)) return false
+    const following = hosts.filter(({ version }) => version?.id === id)
+    const witnesses = this.#lacking(hosts).filter(({ uid }) => this.#reports.get(uid)?.promised === id)
+    return this.#areEnough(following.length + witnesses.length, liveMembers(this.#system.members).length)
+  }
+
+  #areEnough(nodes: number, all: number): boolean {
+    const { members, clock } = this.#system
+    return nodes >= all || (clock.now() - this.#startedMs > JOIN_WAIT_MS && isMajority(nodes, members))
+  }
+
+  /** Whether most initial members of an in-memory keyspace stopped before they created its first shards. */
+  isAbandoned({ shards, control }: ShardMap): boolean {
+    if (this.#isDurable || shards.length > 0) return false
+    return 2 * control.copies.filter(({ node }) => hasEnded(node, this.#system)).length >= control.copies.length
+  }
+}
+
+/** Whether a node that has the map `old` adopts `next`. */
+export function replaces(next: ShardMap, old: ShardMap | null): boolean {
+  if (old === null) return true
+  if (next.id === old.id) return next.epoch > old.epoch
+  return old.shards.length === 0 && next.shards.length > 0
+}

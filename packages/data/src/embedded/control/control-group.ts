@@ -1,0 +1,88 @@
+import type { Context, Ref } from '@troupe/core'
+import type { GroupView, ViewStore } from '@troupe/strategies/consensus'
+import type { MapOperation, MapResult, ShardMap, ViewOperation } from '../../shards/shard-map.ts'
+import { Consensus } from '../replication/consensus.ts'
+import type { GroupClient } from '../replication/replication.ts'
+
+/** A client of the control group, which stores the shard map and the views of other groups. See `MapMachine` for its answers. */
+export type ControlClient = Ref<
+  GroupClient<MapOperation | ViewOperation, MapResult | GroupView | null, null | number, ShardMap | GroupView | null>
+>
+
+/** Updates the shard map by compare-and-swap. @param change returns the same map to leave it unchanged */
+export async function changeMap(control: ControlClient, change: (map: ShardMap) => ShardMap): Promise<void> {
+  for (let isDone = false; !isDone; ) {
+    const present = (await control.ask('read', null)) as ShardMap
+    const next = change(present)
+    isDone = next === present || ((await control.ask('write', { epoch: present.epoch, map: next })) as MapResult).isDone
+  }
+}
+
+/** The control group is replicated like any shard with `consensus`. */
+export const CONTROL: Consensus = /* @__PURE__ */ new Consensus()
+
+/** Changes the shard map from any node, through a client of the control group. */
+export class MapEditor {
+  readonly #ctx: Context<object>
+  #group = ''
+  #client: ControlClient | null = null
+  /** The purposes of the proposals in progress. */
+  readonly #proposed = new Set<string>()
+
+  constructor(ctx: Context<object>) {
+    this.#ctx = ctx
+  }
+
+  /** Null until this node knows the control group. */
+  get client(): ControlClient | null {
+    return this.#client
+  }
+
+  /** @param group the name of the control group */
+  connect(group: string): void {
+    if (group === this.#group) return
+    if (this.#client !== null) this.#ctx.stop(this.#client)
+    this.#group = group
+    this.#client = this.#ctx.spawn(CONTROL.client(group))
+  }
+
+  /** Starts a change unless one with that purpose is in progress. The caller retries until the map shows the change. */
+  propose(purpose: string, change: (map: ShardMap) => ShardMap): void {
+    if (this.#client === null || this.#proposed.has(purpose)) return
+    this.#proposed.add(purpose)
+    changeMap(this.#client, change)
+      .catch((error) => this.#ctx.log.debug(`retrying a change of the shard map (${purpose})`, error))
+      .finally(() => this.#proposed.delete(purpose))
+  }
+}
+
+/** Longer than the control group takes to elect a new leader. */
+const TIMEOUT_MS = 1_500
+
+/** The view of one group, stored in the control group. */
+export class ControlledViews implements ViewStore {
+  readonly #group: number
+  readonly #client: () => ControlClient | null
+
+  /** @param client null until this node knows the control group */
+  constructor(group: number, client: () => ControlClient | null) {
+    this.#group = group
+    this.#client = client
+  }
+
+  async read(): Promise<GroupView | null> {
+    return (await this.#control.ask('read', this.#group, { timeoutMs: TIMEOUT_MS })) as GroupView | null
+  }
+
+  async replace(view: GroupView): Promise<GroupView> {
+    const valid = await this.#control.ask('write', { group: this.#group, view }, { timeoutMs: TIMEOUT_MS })
+    if (valid === null) throw new Error(`group ${this.#group} has stopped`)
+    return valid as GroupView
+  }
+
+  get #control(): ControlClient {
+    const client = this.#client()
+    if (client === null) throw new Error('the control group is not known yet')
+    return client
+  }
+}

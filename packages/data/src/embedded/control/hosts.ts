@@ -1,0 +1,102 @@
+import type { Member } from '@troupe/core'
+import { firstUidOf } from '@troupe/core/internal'
+import type { ShardMap } from '../../shards/shard-map.ts'
+import type { SlowMove } from './moves.ts'
+
+export interface MapVersion {
+  readonly id: string
+  readonly epoch: number
+}
+
+/**
+ * `loading`: the node has not read its disk yet. `waiting`: it is comparing the keyspace in its folder with that of the other
+ * nodes. `refused`: it is excluded until it is restarted. Only an `admitted` node runs replicas.
+ */
+export type Standing = 'loading' | 'waiting' | 'admitted' | 'refused'
+
+/** The facts about its node that the host of a keyspace shares with its peers. Optional fields are absent in the first release. */
+export interface HostFacts {
+  /** The id of the node in shard maps. */
+  readonly node: string
+  /** The uid of its system. */
+  readonly uid: string
+  /** The name of its system. */
+  readonly name: string
+  /** A host of the first release counts as admitted. */
+  readonly standing?: Standing
+  /** The id of the keyspace whose shards it has or knows; null for none. */
+  readonly keyspace?: string | null
+  /** Describes a file of the keyspace in another folder of the node, if the configured folder was empty. */
+  readonly elsewhere?: string | null
+  readonly holdsCopies: boolean
+  readonly hasDisk?: boolean
+  /** The number of replicas that its program requests. */
+  readonly copies?: number
+  /** See `LeaderOptions`. */
+  readonly priority?: number
+  /** Whether its replicas are still reading their rows from the disk. */
+  readonly isStarting: boolean
+  /** Whether the node is about to stop. */
+  readonly isStopping?: boolean
+  /** The numbers of the groups whose replica on that node has not caught up since the restart. */
+  readonly behind?: readonly number[]
+  /** Whether a write to its disk has been pending for 5 s. Its replicas then count as missing. */
+  readonly isStalled?: boolean
+  /** The revisions of its replicas. */
+  readonly revisions?: readonly (readonly [shard: number, revision: number])[]
+  /** See `NodeStatus`. */
+  readonly problem: string | null
+  /** Empty unless it is the controller. */
+  readonly moves?: readonly SlowMove[]
+  /** The map that its replicas have applied; null without one. */
+  readonly version: MapVersion | null
+}
+
+/** A host as this node sees it, which may be the local one. */
+export interface HostView extends HostFacts {
+  /** A killed node stays a member for some seconds, until it is down or has restarted. Its connection is lost immediately. */
+  readonly isConnected: boolean
+  /** Whether the cluster's failure detector considers it reachable. */
+  readonly isReachable: boolean
+  /** Whether it may get replicas: it has `holdsCopies`, and is not about to stop. */
+  readonly isAvailable: boolean
+}
+
+export function versionOf(map: MapVersion | null): MapVersion | null {
+  return map === null ? null : { id: map.id, epoch: map.epoch }
+}
+
+/**
+ * Finds the nodes that have restarted with an empty folder, and therefore under a new id. Names need not be unique, so a name counts
+ * only if it has always belonged to a single running node.
+ *
+ * @param running the nodes that are connected
+ * @returns the new id by the old one
+ */
+export function successorsOf(
+  { names = [], sharedNames = [] }: Pick<ShardMap, 'names' | 'sharedNames'>,
+  running: readonly Pick<HostFacts, 'node' | 'name' | 'holdsCopies'>[],
+): ReadonlyMap<string, string> {
+  const successors = new Map<string, string>()
+  for (const [node, name] of names) {
+    if (sharedNames.includes(name) || running.some((host) => host.node === node)) continue
+    const [host, namesake] = running.filter((host) => host.name === name)
+    if (host?.holdsCopies === true && namesake === undefined) successors.set(node, host.node)
+  }
+  return successors
+}
+
+/** The members that are neither down nor removed. */
+export function liveMembers(members: readonly Member[]): readonly Member[] {
+  return members.filter(({ state }) => state !== 'down' && state !== 'removed')
+}
+
+/** Whether this many nodes are a majority of the cluster. */
+export function isMajority(nodes: number, members: readonly Member[]): boolean {
+  return 2 * nodes > liveMembers(members).length
+}
+
+/** Whether the system with this first uid has left the cluster. A node without a disk uses that uid as its id. */
+export function hasEnded(uid: string, system: { readonly uid: string; readonly members: readonly Member[] }): boolean {
+  return [system, ...liveMembers(system.members)].every((member) => firstUidOf(member.uid) !== uid)
+}

@@ -1,0 +1,274 @@
+import { type ActorSystem, type Extension, extension } from '@troupe/core'
+import { stopPhasesOf } from '@troupe/core/internal'
+import type { Replica, ShardMap } from '../../shards/shard-map.ts'
+import { groupName } from '../../shards/shard-map.ts'
+import type { Replication } from '../replication/replication.ts'
+import type { ShardLoad } from './split-merge.ts'
+
+export interface LeaderOptions {
+  /** `spread`: each node leads the same number of shards. `together`: one node leads them, which batches better. */
+  readonly leaders: 'spread' | 'together'
+  /**
+   * A node takes leadership from nodes with a lower priority, and never transfers it to them. So a rolling update can prefer the
+   * updated nodes. Hosts of the first release have priority 0.
+   */
+  readonly priority: number
+}
+
+interface PlacementOptions extends LeaderOptions {
+  readonly name: string
+  readonly replicate: Replication
+  /** The initial number of shards. */
+  readonly shards: number
+}
+
+/** A node that holds replicas, as this node sees it. */
+export interface Holder {
+  readonly node: string
+  /** The name of its system, which is the same in all keyspaces. */
+  readonly name: string
+  readonly priority: number
+  /** Whether it is reachable, has caught up, has no problem and is not about to stop. */
+  readonly isHealthy: boolean
+}
+
+/** A node gets no leadership for this long after it was unhealthy, so that a flapping node does not take shards down with it. */
+const RECOVERY_MS = 5_000
+
+/** The number of shards of each keyspace with spread leaders, by name. */
+const spreadShards: Extension<Map<string, number>> = /* @__PURE__ */ extension('spread-shards', () => new Map())
+
+/** Moves the leadership of shards between their replicas. */
+export class LeaderPlacement {
+  readonly #system: ActorSystem
+  readonly #options: PlacementOptions
+  /** This node. */
+  #own = ''
+  #holders: readonly Holder[] = []
+  /** The times at which nodes were last seen unhealthy, within `RECOVERY_MS`. */
+  readonly #unhealthyMs = new Map<string, number>()
+
+  constructor(system: ActorSystem, options: PlacementOptions) {
+    this.#system = system
+    this.#options = options
+    this.#count(options.shards)
+  }
+
+  /** Call it before the other methods, and every second on every node, because any node may become the controller. */
+  observe(map: ShardMap, own: string, holders: readonly Holder[]): void {
+    const gone = this.#holders.filter(({ node }) => holders.every((holder) => holder.node !== node))
+    this.#own = own
+    this.#holders = holders
+    if (map.shards.length === 0) return
+    this.#count(map.shards.length)
+    const nowMs = this.#system.clock.now()
+    for (const { node } of [...gone, ...holders.filter(({ isHealthy }) => !isHealthy)])
+      this.#unhealthyMs.set(node, nowMs)
+    for (const [node, atMs] of this.#unhealthyMs) if (nowMs - atMs >= RECOVERY_MS) this.#unhealthyMs.delete(node)
+  }
+
+  /** Whether a node is unhealthy, or has been so recently. */
+  get isWaiting(): boolean {
+    return this.#unhealthyMs.size > 0
+  }
+
+  /** Orders the initial members of the first shards so that their first leaders need no moves, which would restart entities. */
+  withFirstLeaders(map: ShardMap): ShardMap {
+    if (this.#options.replicate.lead === undefined) return map
+    for (let shards = map.shards; ; ) {
+      const loads = shards.map(({ number, copies, founders }): LedShard => {
+        const leader = copies.find(({ id }) => id === founders[0])?.node ?? ''
+        return { shard: number, leader, rows: 0, bytes: 0, writesPerSecond: 0, readsPerSecond: 0 }
+      })
+      const leaders = new Map(this.#moves(map, loads).map(({ shard, copy: replica }) => [shard, replica]))
+      if (leaders.size === 0) return { ...map, shards }
+      shards = shards.map((shard) => {
+        const first = leaders.get(shard.number)
+        return first === undefined ? shard : { ...shard, founders: [...new Set([first, ...shard.founders])] }
+      })
+    }
+  }
+
+  /** Makes the next moves. It runs on the controller. */
+  async rebalance(map: ShardMap, loads: readonly LedShard[]): Promise<void> {
+    // All nodes may be stopping, and a move would interrupt the jobs that they wait for.
+    if (stopPhasesOf(this.#system).isFinishing) return
+    return this.#move(map, this.#moves(map, loads))
+  }
+
+  /**
+   * Takes leadership from nodes with a lower priority. It runs on every node, because the controller may be on such a node.
+   *
+   * @param leaderOf the leader known to a shard's local replica; null without one, or until the replica has caught up
+   */
+  takeOver(map: ShardMap, leaderOf: (shard: number) => string | null): Promise<void> {
+    const own = this.#own
+    const lower = this.#holders.filter(({ priority }) => priority < this.#options.priority).map(({ node }) => node)
+    const isHealthy = this.#holders.some(({ node, isHealthy }) => node === own && isHealthy)
+    const shards = lower.length > 0 && isHealthy && !map.draining.includes(own) ? map.shards : []
+    const moves = shards.flatMap(({ number, copies }): readonly LeadMove[] => {
+      const replica = copies.find(({ node, isJoining, isLeaving }) => node === own && !isJoining && !isLeaving)
+      const isLedByLower = copies.some(({ id, node }) => id === leaderOf(number) && lower.includes(node))
+      return replica !== undefined && isLedByLower ? [{ shard: number, copy: replica.id }] : []
+    })
+    return this.#move(map, moves)
+  }
+
+  #count(shards: number): void {
+    const { name, leaders } = this.#options
+    if (leaders === 'spread') this.#system.extension(spreadShards).set(name, shards)
+  }
+
+  #moves(map: ShardMap, loads: readonly LedShard[]): readonly LeadMove[] {
+    const targets = this.#targets(map)
+    if (this.#options.leaders === 'spread') return spreadMoves(map, loads, targets)
+    return togetherMoves(map, loads, targets, this.#own)
+  }
+
+  /**
+   * The nodes that may become leaders. Their order continues from the previous keyspace by name, so that the remainders of an
+   * uneven division go to different nodes.
+   */
+  #targets({ draining }: ShardMap): readonly string[] {
+    const highest = Math.max(...this.#holders.map(({ priority }) => priority))
+    const nodes = this.#holders
+      .filter(({ node, priority }) => priority === highest && !draining.includes(node) && !this.#unhealthyMs.has(node))
+      .sort((a, b) => (`${a.name} ${a.node}` < `${b.name} ${b.node}` ? -1 : 1))
+      .map(({ node }) => node)
+    let first = 0
+    for (const [name, shards] of this.#system.extension(spreadShards)) if (name < this.#options.name) first += shards
+    return nodes.map((_, i) => nodes[(first + i) % nodes.length]!)
+  }
+
+  async #move(map: ShardMap, moves: readonly LeadMove[]): Promise<void> {
+    const { name, replicate } = this.#options
+    await Promise.all(
+      moves.map(({ shard, copy: replica }) => replicate.lead?.(this.#system, groupName(name, map, shard), replica)),
+    )
+  }
+}
+
+/** A shard, and the node that leads it. */
+export interface LedShard extends ShardLoad {
+  readonly leader: string
+}
+
+/** A leadership transfer to another replica of a shard. */
+export interface LeadMove {
+  readonly shard: number
+  readonly copy: string
+}
+
+/** The load of one node, in writes per second, above which other nodes take some of its shards. It is below a node's capacity. */
+const MAX_WORK = 10_000
+/** The cost of a read, relative to a write. */
+const READ_WORK = 0.25
+/** Each move delays some requests of its shard. */
+const MAX_MOVES = 8
+
+/**
+ * Keeps the leaders together. Under low load one node leads all shards that it has replicas of. Their messages and disk writes are
+ * then batched, which takes a third less CPU time and half as many syncs.
+ *
+ * @param targets the nodes that may become leaders
+ * @param home the node that leads the control group
+ */
+export function togetherMoves(
+  map: ShardMap,
+  loads: readonly LedShard[],
+  targets: readonly string[],
+  home: string,
+): readonly LeadMove[] {
+  if (!targets.includes(home)) return []
+  const workOf = new Map<string, number>()
+  for (const load of loads) workOf.set(load.leader, (workOf.get(load.leader) ?? 0) + work(load))
+  const candidates = candidatesOf(map, targets)
+  const copiesOf = ({ shard }: LedShard): readonly Replica[] => candidates.get(shard) ?? []
+  const sorted = [...loads].sort((a, b) => work(a) - work(b))
+  let homeWork = workOf.get(home) ?? 0
+  if (homeWork > MAX_WORK) {
+    const led = sorted.filter(({ leader }) => leader === home)
+    const busiest = led.length > 1 ? led.at(-1)! : undefined
+    const others = busiest === undefined ? [] : copiesOf(busiest).filter(({ node }) => node !== home)
+    const [least] = [...others].sort((a, b) => (workOf.get(a.node) ?? 0) - (workOf.get(b.node) ?? 0))
+    return busiest === undefined || least === undefined ? [] : [{ shard: busiest.shard, copy: least.id }]
+  }
+  const moves: LeadMove[] = []
+  for (const load of sorted) {
+    const replica = load.leader === home ? undefined : copiesOf(load).find(({ node }) => node === home)
+    if (replica === undefined) continue
+    homeWork += work(load)
+    // Stay far below the maximum, so that the shard does not move back.
+    if (homeWork > MAX_WORK / 2 || moves.length === MAX_MOVES) break
+    moves.push({ shard: load.shard, copy: replica.id })
+  }
+  return moves
+}
+
+/**
+ * Spreads the leaders evenly by count. Each move goes to a node with fewer shards, or breaks a tie in favour of an earlier target,
+ * so the moves terminate. Shards led by nodes other than the targets stay there.
+ *
+ * @param targets the nodes that may become leaders; the first ones get the remainder of an uneven division
+ */
+export function spreadMoves(
+  map: ShardMap,
+  loads: readonly LedShard[],
+  targets: readonly string[],
+): readonly LeadMove[] {
+  const leaders = new Map(loads.map(({ shard, leader }) => [shard, leader]))
+  // Counts that miss an election or a split would cause moves that have to be undone.
+  const isComplete = loads.length === map.shards.length && map.shards.every(({ number }) => leaders.has(number))
+  if (!isComplete || map.transfers.length > 0) return []
+  const candidates = candidatesOf(map, targets)
+  const led = new Map(targets.map((node): [string, number[]] => [node, []]))
+  for (const { shard, leader } of [...loads].sort((a, b) => work(a) - work(b))) led.get(leader)?.push(shard)
+  const weight = (node: string): number => led.get(node)!.length * targets.length + targets.indexOf(node)
+
+  /** Finds the least loaded node that can take a shard from `source`, directly or by a chain of moves. @returns the last move */
+  const relief = (source: string): Handover | undefined => {
+    const reached = new Map<string, Handover | undefined>([[source, undefined]])
+    for (const from of reached.keys())
+      for (const shard of led.get(from)!)
+        for (const to of candidates.get(shard)!) if (!reached.has(to.node)) reached.set(to.node, { shard, from, to })
+    const [lightest] = [...reached.keys()].sort((a, b) => weight(a) - weight(b))
+    return weight(lightest!) + targets.length < weight(source) ? reached.get(lightest!) : undefined
+  }
+
+  const moves: LeadMove[] = []
+  while (moves.length < MAX_MOVES) {
+    const heaviestFirst = [...targets].sort((a, b) => weight(b) - weight(a))
+    const source = heaviestFirst.find((node) => relief(node) !== undefined)
+    if (source === undefined) break
+    const { shard, from, to } = relief(source)!
+    // A chain must not depend on earlier moves of this round, which may fail.
+    if (moves.some((move) => move.shard === shard || from !== source)) break
+    moves.push({ shard, copy: to.id })
+    // The rest of a chain waits until this move has succeeded, or a failing move would make the others oscillate.
+    if (from !== source) break
+    led.get(from)!.splice(led.get(from)!.indexOf(shard), 1)
+    led.get(to.node)!.push(shard)
+  }
+  return moves
+}
+
+interface Handover {
+  readonly shard: number
+  readonly from: string
+  readonly to: Replica
+}
+
+/** The replicas on `targets`, by shard; none for a shard that is rebalancing. */
+function candidatesOf({ shards }: ShardMap, targets: readonly string[]): ReadonlyMap<number, readonly Replica[]> {
+  const isRebalancing = ({ isJoining, isLeaving }: Replica): boolean => isJoining === true || isLeaving === true
+  return new Map(
+    shards.map(({ number, copies }) => [
+      number,
+      copies.some(isRebalancing) ? [] : copies.filter(({ node }) => targets.includes(node)),
+    ]),
+  )
+}
+
+function work({ writesPerSecond, readsPerSecond }: ShardLoad): number {
+  return writesPerSecond + READ_WORK * readsPerSecond
+}

@@ -1,0 +1,81 @@
+import type { ExportPage, RowOperation, RowQuery, SourceState, TargetState, Transfer } from '../../rows/operations.ts'
+
+/** Requests to a shard. Writes and reads must be linearizable. A rejection leaves the transfer where it is. */
+export interface ShardClient {
+  write(operation: RowOperation): Promise<unknown>
+  read(query: RowQuery): Promise<unknown>
+}
+
+export interface TransferOptions {
+  /**
+   * Called when the target owns the span, before the source deletes its rows. Requests for the span wait until the map names the
+   * target.
+   */
+  readonly onOwned?: () => Promise<void>
+  /** Default 200, which keeps each shard busy for about 2 ms per page. */
+  readonly pageRows?: number
+}
+
+/**
+ * Moves a span from one shard to another while both are in use. When the source stops serving the span, only a few milliseconds of
+ * changes are left to move. Call it again if it rejects or its node fails: it resumes, even while another node runs the same
+ * transfer.
+ *
+ * @returns whether the source has given the span to the target; false if the transfer was cancelled, the source did not own the
+ * whole span, or another transfer of the span is newer or in progress
+ */
+export async function transferSpan(
+  transfer: Transfer,
+  source: ShardClient,
+  target: ShardClient,
+  { onOwned, pageRows = 200 }: TransferOptions = {},
+): Promise<boolean> {
+  const begin = async (): Promise<SourceState> => (await source.write({ kind: 'begin', ...transfer })) as SourceState
+  const id = { transfer: transfer.transfer }
+  let from = await begin()
+  let to: TargetState = 'clearing'
+  let isAnnounced = false
+  while (from === 'copying' || from === 'fenced' || from === 'forgetting') {
+    if (to === 'refused' && from === 'copying') {
+      // Another node may be further ahead.
+      from = await begin()
+      if (from === 'copying') return false
+    } else if (from === 'forgetting' || to === 'owned' || to === 'refused') {
+      // After the fence, the target refuses a transfer only if it has owned the span and already passed it to a third shard.
+      if (!isAnnounced) await onOwned?.()
+      isAnnounced = true
+      from = (await source.write({ kind: 'forget', ...id })) as SourceState
+    } else if (to === 'clearing') to = (await target.write({ kind: 'receive', ...transfer })) as TargetState
+    else {
+      const { after } = to
+      const page = (await source.read({ kind: 'export', ...id, after, limit: pageRows })) as ExportPage | null
+      if (page === null) {
+        // Another node is further ahead.
+        from = await begin()
+        continue
+      }
+      const { rows, next, revision, isLast } = page
+      if (revision !== null)
+        to = (await target.write({ kind: 'own', ...id, after, next, rows, revision })) as TargetState
+      else if (next !== after) to = (await target.write({ kind: 'import', ...id, after, next, rows })) as TargetState
+      if (isLast && revision === null) from = (await source.write({ kind: 'fence', ...id })) as SourceState
+    }
+  }
+  return from === 'moved'
+}
+
+/**
+ * Cancels a transfer, and deletes its rows on the target. Call it again if it rejects.
+ *
+ * @returns false if the source has already given up the span. The transfer must then be completed
+ */
+export async function cancelTransfer(transfer: Transfer, source: ShardClient, target: ShardClient): Promise<boolean> {
+  let from: SourceState
+  do from = (await source.write({ kind: 'cancel', ...transfer })) as SourceState
+  while (from === 'cancelling')
+  if (from !== 'refused') return false
+  let to: TargetState
+  do to = (await target.write({ kind: 'discard', ...transfer })) as TargetState
+  while (to === 'clearing')
+  return true
+}

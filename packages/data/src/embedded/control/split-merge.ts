@@ -1,0 +1,203 @@
+import type { ActorSystem, Ref } from '@troupe/core'
+import type { Span } from '../../rows/operations.ts'
+import { groupName, type Range, replicaId, type ShardMap, type SpanTransfer } from '../../shards/shard-map.ts'
+import { sleep } from '../../time/sleep.ts'
+import type { Replication, RowsClient } from '../replication/replication.ts'
+import { type ControlClient, changeMap } from './control-group.ts'
+import { cancelTransfer, type ShardClient, transferSpan } from './span-transfer.ts'
+
+export interface SplitMergeOptions extends ResizeLimits {
+  readonly name: string
+  readonly replicate: Replication
+}
+
+type ShardRef = Ref<RowsClient>
+
+/** A merged shard is removed after this time, in which watchers read its last changes. */
+const LAST_CHANGES_MS = 2_000
+/** A shard that could not be split is tried again when its number of rows has changed by this fraction. */
+const RETRY_CHANGE = 0.25
+
+/**
+ * Splits large or busy shards, and merges small ones, one at a time. It runs on the leader of the control group. The next leader
+ * completes an interrupted transfer.
+ */
+export class SplitMerge {
+  readonly #system: ActorSystem
+  readonly #options: SplitMergeOptions
+  /** The number of rows of each shard that had no middle, because most of its rows share one position. */
+  readonly #indivisible = new Map<number, number>()
+
+  constructor(system: ActorSystem, options: SplitMergeOptions) {
+    this.#system = system
+    this.#options = options
+  }
+
+  /** Takes the next step. Call it repeatedly. */
+  async step(control: ControlClient, map: ShardMap, loads: readonly ShardLoad[]): Promise<void> {
+    if (this.#options.replicate.hasFixedShards === true) return
+    const [transfer] = map.transfers
+    if (transfer !== undefined) return this.#complete(control, map, transfer)
+    // The rows of a rebalancing replica would be copied twice.
+    const isCalm = map.shards.every(({ copies }) => copies.every(({ isLeaving }) => isLeaving !== true))
+    const known = loads.filter(({ shard }) => map.shards.some(({ number }) => number === shard))
+    if (!isCalm) return
+    // Such a shard must not keep others from being split, and each search for its middle reads all of its rows.
+    const mayDivide = ({ shard, rows }: ShardLoad): boolean => {
+      const before = this.#indivisible.get(shard) ?? 0
+      return Math.abs(rows - before) >= before * RETRY_CHANGE
+    }
+    const large = toSplit(known.filter(mayDivide), this.#options)
+    if (large !== null) return this.#split(control, map, known.find(({ shard }) => shard === large)!)
+    const merge = toMerge(map, known, this.#options)
+    if (merge !== null) await changeMap(control, (latest) => mergeStarted(latest, ...merge))
+  }
+
+  async #split(control: ControlClient, map: ShardMap, { shard, rows }: ShardLoad): Promise<void> {
+    const middle = await this.#with(map, [shard], ([client]) => client!.read({ kind: 'middle' }))
+    this.#indivisible.set(shard, middle === null ? rows : 0)
+    if (typeof middle === 'string') await changeMap(control, (latest) => splitStarted(latest, shard, middle))
+  }
+
+  async #complete(control: ControlClient, map: ShardMap, transfer: SpanTransfer): Promise<void> {
+    const onOwned = (): Promise<void> => changeMap(control, (latest) => spanMoved(latest, transfer))
+    const isMoved = await this.#with(map, [transfer.source, transfer.target], async ([source, target]) => {
+      if (await transferSpan(transfer, source!, target!, { onOwned })) return true
+      return !(await cancelTransfer(transfer, source!, target!))
+    })
+    const isEmptied = isMoved && !spanMoved(map, transfer).ranges.some(({ shard }) => shard === transfer.source)
+    if (isEmptied) await sleep(this.#system, LAST_CHANGES_MS)
+    await changeMap(control, (latest) => transferEnded(latest, transfer, isMoved))
+  }
+
+  /** Runs work with temporary clients of some shards. */
+  async #with<T>(
+    map: ShardMap,
+    shards: readonly number[],
+    work: (clients: readonly ShardClient[]) => Promise<T>,
+  ): Promise<T> {
+    const { name, replicate } = this.#options
+    const refs = shards.map((shard): ShardRef => this.#system.spawn(replicate.client(groupName(name, map, shard))))
+    try {
+      return await work(
+        refs.map((ref) => ({
+          write: (operation) => ref.ask('write', operation),
+          read: (query) => ref.ask('read', query),
+        })),
+      )
+    } finally {
+      await Promise.all(refs.map((ref) => this.#system.stop(ref)))
+    }
+  }
+}
+
+/** Measured by the leader of a shard. */
+export interface ShardLoad {
+  readonly shard: number
+  readonly rows: number
+  readonly bytes: number
+  readonly writesPerSecond: number
+  readonly readsPerSecond: number
+  /** Whether a restore has locked the shard. Nodes of the first release omit it. */
+  readonly isRestoring?: boolean
+}
+
+export interface ResizeLimits {
+  /** A shard is split when it exceeds this size, or this write rate. */
+  readonly bytes: number
+  readonly writesPerSecond: number
+  /** Merges never reduce the number of shards below this. */
+  readonly shards: number
+}
+
+/** Neighbours are merged if together they stay below this fraction of each limit. It is far below 1, so that no split follows. */
+const SMALL = 0.25
+
+/** The shard that most needs to be split; null if none does. A shard with a single row cannot be split. */
+export function toSplit(loads: readonly ShardLoad[], limits: ResizeLimits): number | null {
+  const excess = ({ bytes, writesPerSecond, rows }: ShardLoad): number =>
+    rows < 2 ? 0 : Math.max(bytes / limits.bytes, writesPerSecond / limits.writesPerSecond)
+  const [first] = [...loads].sort((a, b) => excess(b) - excess(a))
+  return first !== undefined && excess(first) > 1 ? first.shard : null
+}
+
+/** Two small shards with neighbouring ranges; null if there are none. */
+export function toMerge(
+  { ranges, shards }: ShardMap,
+  loads: readonly ShardLoad[],
+  limits: ResizeLimits,
+): readonly [source: number, target: number] | null {
+  if (shards.length <= limits.shards) return null
+  const loadOf = new Map(loads.map((load) => [load.shard, load]))
+  for (const [i, { shard }] of ranges.entries()) {
+    const next = ranges[i + 1]?.shard
+    const [a, b] = [loadOf.get(shard), loadOf.get(next ?? -1)]
+    if (next === undefined || next === shard || a === undefined || b === undefined) continue
+    const isSmall =
+      a.bytes + b.bytes < SMALL * limits.bytes && a.writesPerSecond + b.writesPerSecond < SMALL * limits.writesPerSecond
+    if (isSmall) return [next, shard]
+  }
+  return null
+}
+
+/** Starts splitting a shard at a position. The new shard has its replicas on the same nodes. */
+export function splitStarted(map: ShardMap, number: number, at: string): ShardMap {
+  const span = spanOf(map, number, at)
+  const shard = map.shards.find((one) => one.number === number)
+  if (span === null || shard === undefined) return map
+  const target = map.lastNumber + 1
+  const copies = shard.copies
+    .filter(({ isLeaving }) => isLeaving !== true)
+    .map(({ node }, i) => ({ node, id: replicaId(node, target + 1 + i) }))
+  const lastNumber = target + copies.length + 1
+  const created = { number: target, founders: copies.map(({ id }) => id), copies, first: null }
+  const transfer: SpanTransfer = { transfer: lastNumber, span, source: number, target }
+  return { ...map, lastNumber, shards: [...map.shards, created], transfers: [...map.transfers, transfer] }
+}
+
+/** Starts transferring one whole range of a shard to its neighbour. */
+export function mergeStarted(map: ShardMap, source: number, target: number): ShardMap {
+  const range = map.ranges.find(({ shard }) => shard === source)
+  const span = range === undefined ? null : spanOf(map, source, range.from)
+  if (span === null) return map
+  const lastNumber = map.lastNumber + 1
+  return { ...map, lastNumber, transfers: [...map.transfers, { transfer: lastNumber, span, source, target }] }
+}
+
+/** The part of a shard's range from `at` on. */
+function spanOf({ ranges }: ShardMap, shard: number, at: string): Span | null {
+  const i = ranges.findIndex(
+    (range, i) => range.shard === shard && range.from <= at && at < (ranges[i + 1]?.from ?? END),
+  )
+  return i === -1 ? null : { from: at, to: ranges[i + 1]?.from ?? null }
+}
+
+/** Sorts after every position that a key can have. */
+const END = '\uffff'.repeat(600)
+
+/** Routes requests for the span of a transfer to its target, while the source still deletes its rows. */
+export function spanMoved(map: ShardMap, moved: SpanTransfer): ShardMap {
+  if (!map.transfers.some(({ transfer }) => transfer === moved.transfer)) return map
+  return { ...map, ranges: reassigned(map.ranges, moved.span, moved.target) }
+}
+
+/** Ends a transfer, and removes shards that then own nothing. @param isMoved whether the target owns the span */
+export function transferEnded(map: ShardMap, ended: SpanTransfer, isMoved: boolean): ShardMap {
+  if (!map.transfers.some(({ transfer }) => transfer === ended.transfer)) return map
+  const ranges = isMoved ? reassigned(map.ranges, ended.span, ended.target) : map.ranges
+  const transfers = map.transfers.filter(({ transfer }) => transfer !== ended.transfer)
+  const isUsed = (number: number): boolean =>
+    ranges.some(({ shard }) => shard === number) || transfers.some(({ target }) => target === number)
+  return { ...map, ranges, transfers, shards: map.shards.filter(({ number }) => isUsed(number)) }
+}
+
+function reassigned(ranges: readonly Range[], { from, to }: Span, shard: number): readonly Range[] {
+  const behind = to === null ? undefined : ranges.findLast((range) => range.from <= to)
+  const next = [
+    ...ranges.filter((range) => range.from < from),
+    { from, shard },
+    ...(to === null || behind === undefined ? [] : [{ from: to, shard: behind.shard }]),
+    ...ranges.filter((range) => to !== null && range.from > to),
+  ]
+  return next.filter((range, i) => range.shard !== next[i - 1]?.shard)
+}

@@ -1,0 +1,513 @@
+import type { AskError, Ref } from '@troupe/core'
+import { actorAt, type KeyspaceView, statusParts } from '@troupe/core/internal'
+import type { RaftGroup } from '@troupe/strategies/consensus'
+import type { World } from '@troupe/testkit'
+import test from 'ava'
+import { slowTest } from '../../../../../../scripts/testing/slow-suite.ts'
+import { backupNode } from '../../../backup/agent.ts'
+import { consensus, primaryBackup } from '../../../index.ts'
+import { EntityCluster, FRONT } from '../../../testing/entity-cluster.ts'
+import { ASK, simulated } from '../../../testing/simulated.ts'
+import { type Program, StoreCluster } from '../../../testing/store-cluster.ts'
+
+const HOUR = 3_600_000
+const ABC = ['a', 'b', 'c']
+const syncsOf = (ms: number) => ({ minSyncMs: ms, meanSyncMs: ms })
+
+// Clocks
+
+for (const names of [ABC, ['a', 'b']])
+  for (const stepMs of [2 * HOUR, -2 * HOUR])
+    slowTest(
+      `a time to live holds when the clock of any one of ${names.length} nodes jumps by ${stepMs} ms`,
+      async (t) => {
+        const { world, on, during, log } = await simulated<string>(names, () => ({}))
+        await during(on('a').put('lock', 'first', { ttlMs: HOUR }))
+        for (const wrong of names) {
+          world.setClock(wrong, { stepMs })
+          const taken = on(wrong).put('lock', wrong, { revision: 0 })
+          await t.throwsAsync(during(taken), { code: 'REVISION_CONFLICT' })
+          await during(on(wrong).put('brief', wrong, { ttlMs: 6_000 }))
+          await world.advance(5_000)
+          for (const name of names) t.is((await during(on(name).get('brief')))?.value, wrong)
+          await world.advance(1_500)
+          for (const name of names) t.is(await during(on(name).get('brief')), undefined)
+          t.is((await during(on(wrong).get('lock')))?.value, 'first')
+          world.setClock(wrong, { stepMs: -stepMs })
+          await world.advance(2_500)
+        }
+        const way = stepMs > 0 ? 'ahead of' : 'behind'
+        t.deepEqual(
+          log.map((line) => line.split(';')[0]),
+          names.map((name) => `${name}: the wall clock of this node is 7200 s ${way} the other nodes`),
+        )
+      },
+    )
+
+for (const names of [ABC, ['a', 'b']])
+  test(`one of ${names.length} nodes that starts with a wrong clock takes no lock with its first request`, async (t) => {
+    const { world, on, during } = await simulated<string>(names, () => ({}))
+    await during(on('a').put('lock', 'first', { ttlMs: HOUR }))
+    world.crash('b')
+    const booted = world.boot('b')
+    world.setClock('b', { stepMs: 2 * HOUR })
+    await during(booted)
+
+    await t.throwsAsync(during(on('b').put('lock', 'b', { revision: 0, ...ASK })), { code: 'REVISION_CONFLICT' })
+  })
+
+slowTest('rows expire without a warning when all clocks are set forward together', async (t) => {
+  const { world, on, during, log } = await simulated<string>(ABC, () => ({}))
+  await during(on('a').put('lock', 'first', { ttlMs: HOUR }))
+  for (const name of ABC) world.setClock(name, { stepMs: 2 * HOUR })
+  await world.advance(5_000)
+
+  t.is(await during(on('b').get('lock')), undefined)
+  t.deepEqual(log, [])
+})
+
+slowTest('a row does not expire early when one clock jumps right after another one was corrected', async (t) => {
+  const { world, on, during } = await simulated<string>(ABC, () => ({}))
+  await during(on('a').put('lock', 'first', { ttlMs: HOUR }))
+  world.setClock('a', { stepMs: 2 * HOUR })
+  await world.advance(5_000)
+  world.setClock('a', { stepMs: -2 * HOUR })
+  world.setClock('b', { stepMs: 48 * HOUR })
+  t.is((await during(on('b').get('lock')))?.value, 'first')
+})
+
+test('a single node logs a jump of its clock', async (t) => {
+  const { world, on, during, log } = await simulated<string>(['a'], () => ({}))
+  await during(on('a').put('key', 'value'))
+  world.setClock('a', { stepMs: HOUR })
+  await world.advance(5_000)
+  t.regex(log.join('\n'), /^a: the wall clock jumped by 3600 s[^\n]*$/)
+})
+
+slowTest('an entity on a node whose clock is ahead gets no alarm early, and keeps the ids of requests', async (t) => {
+  let rings = 0
+  const cluster = await EntityCluster.start(
+    {
+      timer: (ctx, node) => {
+        const state = ctx.state({ count: 0 })
+        return {
+          set: () => {
+            ctx.alarm('ring', { afterMs: 70_000 })
+            return [node, ++state.count]
+          },
+          ring: () => void rings++,
+        }
+      },
+    },
+    { nodes: ABC, idleMs: 1_000 },
+  )
+  const first = (await cluster.ask('k', 'set', undefined, { id: 'once' })) as [string, number]
+  cluster.world.setClock(first[0], { stepMs: 48 * HOUR })
+  await cluster.world.advance(65_000)
+
+  t.is(rings, 0)
+  t.deepEqual(await cluster.ask('k', 'set', undefined, { id: 'once' }), first)
+  await cluster.world.advance(6_000)
+  t.is(rings, 1)
+})
+
+// Overload
+
+slowTest(
+  'writes that a slow disk cannot commit in time fail early as not-sent, and the others succeed in order',
+  async (t) => {
+    const { world, on, during } = await simulated<Uint8Array>(['a'], () => ({}))
+    await during(on('a').put('first', new Uint8Array(0)))
+    world.setDisk('a', syncsOf(400))
+    const startMs = world.nowMs
+    const put = (i: number) =>
+      on('a')
+        .put(`k${i}`, new Uint8Array(500_000))
+        .then(
+          (revision) => ({ revision, outcome: 'done', ms: world.nowMs - startMs }),
+          ({ outcome }) => ({ revision: 0, outcome, ms: world.nowMs - startMs }),
+        )
+    const results = await during(Promise.all(Array.from({ length: 200 }, (_, i) => put(i))))
+
+    const done = results.filter(({ outcome }) => outcome === 'done')
+    t.deepEqual(new Set(results.map(({ outcome }) => outcome)), new Set(['done', 'not-sent']))
+    t.true(done.length >= 30, `${done.length} done`)
+    t.true(done.every(({ revision }, i) => revision === i + 2))
+    t.true(results.at(-1)!.ms < 1_000)
+    t.is(await during(on('a').put('last', new Uint8Array(0))), done.length + 2)
+  },
+)
+
+slowTest('asks that a slow disk cannot commit in time fail as not-sent before their turn', async (t) => {
+  const handled = new Set<unknown>()
+  const cluster = await EntityCluster.start({
+    blob: (ctx) => {
+      const state = ctx.state({ text: '' })
+      return {
+        fill: (i) => {
+          handled.add(i)
+          state.text = 'x'.repeat(200_000)
+        },
+      }
+    },
+  })
+  // The disk takes 2 MB a second, and is offered 8.
+  cluster.world.setDisk('a', { bytesPerMs: 2_000 })
+  const ask = (i: number) =>
+    cluster.world.sleep(25 * i).then(() => cluster.send(`k${i}`, 'fill', i, { timeoutMs: 5_000 }))
+  const results = (await cluster.during(Promise.all(Array.from({ length: 300 }, (_, i) => ask(i))))) as (
+    | AskError
+    | undefined
+  )[]
+
+  const count = (outcome?: string): number => results.filter((result) => result?.outcome === outcome).length
+  t.true(count() >= 80 && count('unknown') === 0)
+  t.true(results.every((result, i) => handled.has(i) === (result?.outcome !== 'not-sent')))
+})
+
+// Disks
+
+slowTest(
+  'entities answer when all syncs take longer than the default timeout, and when the disk of their node hangs',
+  async (t) => {
+    const cluster = await EntityCluster.start(
+      {
+        counter: (ctx, node) => {
+          const state = ctx.state({ count: 0 })
+          return { add: () => [++state.count, node] }
+        },
+      },
+      { nodes: ABC },
+    )
+    const add = async () => (await cluster.ask('k', 'add')) as [number, string]
+    const [, home] = await add()
+    for (const name of ABC) cluster.world.setDisk(name, syncsOf(6_000))
+    t.deepEqual(await add(), [2, home])
+    for (const name of ABC) cluster.world.setDisk(name, syncsOf(1))
+    await cluster.world.advance(20_000)
+
+    cluster.world.setDisk(home, syncsOf(1_000_000))
+    const sinceMs = cluster.world.nowMs
+    const [count] = await add()
+    // The old owner may answer until the new leader has claimed the shard.
+    await cluster.world.advance(500)
+    const [next, node] = await add()
+    t.deepEqual([count, next, node === home], [3, 4, false])
+    t.true(cluster.world.nowMs - sinceMs < 3_000)
+  },
+)
+
+/** The report of a node about its keyspace, as consoles read it. */
+async function viewOf({ world }: { readonly world: World }, name: string): Promise<KeyspaceView> {
+  const [part] = world.nodes.get(name)!.system.extension(statusParts)
+  return (await world.during(Promise.resolve(part!.read()))) as KeyspaceView
+}
+
+/** The leader of each group with its term, the control group first. */
+async function leadersOf({ world }: { readonly world: World }): Promise<readonly string[]> {
+  const leaders: string[] = []
+  for (const [name, { system }] of world.nodes)
+    for (const { path } of system.inspect({ below: '/user/keyspace-host-rows', depth: 1 }).actors) {
+      if (!path.includes('/copy-')) continue
+      const { role, term } = await world.during((actorAt(system, path) as Ref<RaftGroup<0, 0, 0, 0>>).ask('status'))
+      if (role === 'leader') leaders.push(`${path.split('/').at(-1)} ${name} ${term}`)
+    }
+  return leaders.sort()
+}
+
+slowTest('a node whose disk hangs gives up all its groups, shows in every status, and logs that once', async (t) => {
+  const cluster = await simulated<number>(ABC, () => ({ shards: 3 }))
+  const { world, on, during, log } = cluster
+  await during(on('a').put('k', 0))
+  await world.advance(5_000)
+  const hanging = (await leadersOf(cluster))[0]!.split(' ')[1]!
+  const other = ABC.find((name) => name !== hanging)!
+  world.setDisk(hanging, syncsOf(30_000))
+
+  await world.during(on(other).put('k', 1), 2_000)
+  await world.advance(8_000)
+  const leaders = await leadersOf(cluster)
+  t.deepEqual([leaders.length, leaders.filter((leader) => leader.includes(` ${hanging} `))], [4, []])
+  for (const name of ABC) {
+    const { missing, atRisk, nodes, isReady, lag } = await viewOf(cluster, name)
+    t.deepEqual([missing, atRisk, isReady, lag], [4, 3, true, name === hanging ? 1 : 0])
+    t.regex(nodes!.find((node) => node.name === hanging)!.problem!, /^this node's disk is not responding/)
+  }
+
+  world.setDisk(hanging, syncsOf(1))
+  await world.advance(35_000)
+  const { missing, nodes } = await during(on(other).status())
+  t.deepEqual([missing, ...nodes.map(({ problem }) => problem)], [0, null, null, null])
+  t.is(log.filter((line) => line.includes('disk')).length, 1)
+})
+
+slowTest('a disk that hangs at any moment of the first start shows in the status of another node', async (t) => {
+  const unnoticed: number[] = []
+  for (let atMs = 0, isWhole = false; !isWhole; atMs += 25) {
+    const { world, on, during } = await simulated<number>(ABC, () => ({}))
+    world.setDisk('c', syncsOf(20))
+    await world.advance(atMs)
+    isWhole = (await viewOf({ world }, 'c')).isReady
+    world.setDisk('c', syncsOf(1_000_000))
+    // The keyspace is not created while a member has not read its folder.
+    await during(Promise.allSettled([on('a').put('k', 0), world.sleep(12_000)]))
+    const { nodes } = await during(on('a').status())
+    if (!nodes.find(({ name }) => name === 'c')?.problem) unnoticed.push(atMs)
+  }
+  t.deepEqual(unnoticed, [])
+})
+
+for (const syncMs of [1_200, 6_000])
+  slowTest(`the leaders stay, and writes are acknowledged, when all syncs take ${syncMs} ms`, async (t) => {
+    const cluster = await simulated<number>(ABC, () => ({ shards: 2 }))
+    const { world, on, during, log } = cluster
+    await during(on('a').put('k', 0))
+    await world.advance(5_000)
+    const before = await leadersOf(cluster)
+    for (const name of ABC) world.setDisk(name, syncsOf(syncMs))
+
+    const put = (i: number) => world.sleep(700 * i).then(() => on(ABC[i % 3]!).put(`k${i}`, i, ASK))
+    await during(Promise.all(Array.from({ length: 30 }, (_, i) => put(i))))
+    t.deepEqual(await leadersOf(cluster), before)
+    t.is(log.filter((line) => line.includes('disk')).length, 3)
+  })
+
+test('a pause of the process is not blamed on its disk', async (t) => {
+  const { world, on, during, log } = await simulated<number>(['a'], () => ({}))
+  await during(on('a').put('k', 0))
+  world.setDisk('a', syncsOf(50))
+  const put = on('a').put('k', 1, ASK)
+  await world.advance(20)
+  world.pause('a')
+  await world.advance(8_000)
+  world.resume('a')
+  await during(put)
+  t.deepEqual(log, [])
+})
+
+slowTest(
+  'deleted rows free their room on every node without further writes, and the others survive a restart',
+  async (t) => {
+    const { world, on, during } = await simulated<Uint8Array>(['a', 'b'], () => ({}))
+    const bytesOf = async (name: string): Promise<number> => {
+      const { disk } = world.nodes.get(name)!
+      let bytes = 0
+      for (const name of await disk.list()) {
+        const file = await disk.open(name)
+        bytes += file.sizeBytes
+        await file.close()
+      }
+      return bytes
+    }
+    const keys = Array.from({ length: 40 }, (_, i) => `k${i}`)
+    for (const key of keys) await during(on('a').put(key, new Uint8Array(1_000_000), ASK))
+    await during(Promise.all(keys.slice(1).map((key) => on('a').delete(key))))
+    await world.advance(15_000)
+
+    for (const name of ['a', 'b']) await during(world.nodes.get(name)!.system.stop())
+    // The last changes stay, for watchers.
+    for (const name of ['a', 'b']) t.true((await during(bytesOf(name))) < 11_000_000)
+    for (const name of ['a', 'b']) world.crash(name)
+    await world.start()
+    t.is((await during(on('b').get('k0', ASK)))?.value.length, 1_000_000)
+  },
+)
+
+// Readiness and status
+
+for (const hasDisk of [true, false])
+  slowTest(
+    `a restarted node ${hasDisk ? 'with' : 'without'} a disk is ready only when no replica is missing`,
+    async (t) => {
+      const cluster = await simulated<Uint8Array>(ABC, () => ({ shards: 2 }), hasDisk)
+      const { world, on, during } = cluster
+      await during(on('a').put('k', new Uint8Array(0)))
+      await world.advance(5_000)
+      await during(world.nodes.get('c')!.system.stop())
+      world.crash('c')
+      for (let i = 0; i < 5; i++) await during(on('a').put(`k${i}`, new Uint8Array(100_000), ASK))
+      for (const name of ['a', 'b']) t.true((await viewOf(cluster, name)).isReady)
+      world.setDisk('c', { bytesPerMs: 400 })
+      await during(world.boot('c'))
+
+      const reasons = new Set<unknown>()
+      let view = await viewOf(cluster, 'c')
+      for (; !view.isReady; view = await viewOf(cluster, 'c')) {
+        reasons.add(view.waiting)
+        await world.advance(20)
+      }
+      t.deepEqual([view.missing, view.atRisk], [0, 0])
+      t.regex([...reasons].join(), /replicas on this node are catching up/)
+    },
+  )
+
+slowTest(
+  'a node of a cluster that restarts one node after the other is ready before its groups have a majority',
+  async (t) => {
+    const cluster = await simulated<number>(ABC, () => ({}), true, { minMembers: 1 })
+    const { world, on, during } = cluster
+    await during(on('a').put('k', 1, ASK))
+    await world.advance(10_000)
+    for (const name of ABC) world.crash(name)
+    for (const name of ABC) {
+      await during(world.boot(name))
+      await world.advance(12_000)
+      t.like(await viewOf(cluster, name), { isReady: true, waiting: null })
+    }
+    t.is((await during(on('c').get('k')))?.value, 1)
+  },
+)
+
+/** Starts a node with an empty disk, and waits until it is ready. */
+async function replaceDisk(cluster: StoreCluster, node: string, program: Program): Promise<void> {
+  cluster.world.wipe(node)
+  await cluster.start(node, program)
+  for (const untilMs = cluster.world.nowMs + 30_000; !(await cluster.health(node)).isReady; ) {
+    if (cluster.world.nowMs > untilMs) throw new Error(`${node} is not ready`)
+    await cluster.world.advance(200)
+  }
+}
+
+for (const [names, replicate] of [
+  ['abc', consensus],
+  ['abcd', consensus],
+  ['abc', primaryBackup],
+] as const)
+  slowTest(
+    `${names.length} nodes with ${replicate.name} lose no row when each gets an empty disk as soon as the last one is ready`,
+    async (t) => {
+      const program = { keyspaces: { rows: { shards: 2, replicate: replicate() } } }
+      const cluster = await StoreCluster.start(names, program)
+      await cluster.fill('a', 20)
+      for (const node of 'abc') {
+        await replaceDisk(cluster, node, program)
+        t.like(await cluster.during(cluster.store(node).status()), { missing: 0, atRisk: 0 })
+      }
+      t.is(await cluster.count('a'), 20)
+    },
+  )
+
+for (const [names, emptied] of [
+  ['ab', 'b'],
+  ['abc', 'bc'],
+])
+  slowTest(
+    `${emptied.length} of ${names.length} nodes with empty disks count once as missing, and hold up no start`,
+    async (t) => {
+      const cluster = await StoreCluster.start(names)
+      for (const node of emptied) cluster.world.wipe(node)
+      await cluster.start(emptied)
+      await cluster.world.advance(20_000)
+      // One replica of the shard and one of the shard map for each.
+      for (const node of names) t.is((await cluster.during(cluster.store(node).status())).missing, 2 * emptied.length)
+      for (const node of names) t.true((await cluster.health(node)).isReady)
+    },
+  )
+
+slowTest('a node that is offline keeps its replicas, although another node has the same name', async (t) => {
+  const cluster = new StoreCluster()
+  await cluster.start('ab', { systemName: 'one' })
+  await cluster.start('cd', { systemName: 'two' })
+  await cluster.settle()
+  const { nodes } = await cluster.during(cluster.on('a').status())
+  const { id, uid } = nodes.find(({ uid, copies }) => uid !== cluster.system('a').uid && copies > 0)!
+  await cluster.stop([...'bcd'].find((node) => cluster.system(node).uid === uid)!)
+  await cluster.world.advance(60_000)
+  t.is((await cluster.during(cluster.on('a').status())).nodes.find((node) => node.id === id)?.copies, 1)
+})
+
+for (const names of [['a'], ['a', 'b']])
+  test(`a cluster of ${names.length} nodes has no replica missing`, async (t) => {
+    const { world, on, during } = await simulated<number>(names, () => ({}))
+    await world.advance(5_000)
+    t.like(await during(on('a').status()), { isReady: true, missing: 0, atRisk: 1 })
+  })
+
+slowTest('a lost node that no other one can replace stays missing until it is drained', async (t) => {
+  const { world, on, during } = await simulated<number>(ABC, () => ({ replaceAfterMs: 2_000 }))
+  await world.advance(5_000)
+  world.crash('c')
+  await world.advance(30_000)
+  const { missing, nodes } = await during(on('a').status())
+  const lost = nodes.find(({ name }) => name === null)!
+  t.deepEqual([missing, lost.copies], [2, 0])
+
+  await during(on('a').drain(lost.id))
+  await world.advance(5_000)
+  const after = await during(on('a').status())
+  t.deepEqual([after.missing, after.nodes.length], [0, 2])
+})
+
+for (const names of [ABC, ['a', 'b']])
+  slowTest(
+    `one of ${names.length} nodes without disks that has stopped is missing until another one joins`,
+    async (t) => {
+      const { world, on, during, add } = await simulated<number>(names, () => ({}), false)
+      await world.advance(5_000)
+      await during(world.nodes.get('b')!.system.stop())
+      for (const waitMs of [0, 20_000]) {
+        await world.advance(waitMs)
+        t.is((await during(on('a').status())).missing, 2)
+      }
+
+      await add('d')
+      await world.advance(10_000)
+      const { missing, nodes } = await during(on('a').status())
+      t.deepEqual([missing, nodes.length], [0, names.length])
+    },
+  )
+
+test('shards have no majority in the status while two of three nodes are paused', async (t) => {
+  const { world, on, during } = await simulated<number>(ABC, () => ({}), true, { stableAfterMs: 60_000 })
+  await world.advance(5_000)
+  for (const name of ['b', 'c']) world.pause(name)
+  await world.advance(15_000)
+  t.like(await during(on('a').status()), { withoutMajority: 1, missing: 4 })
+})
+
+slowTest('a wrong clock expires nothing while the only other node restarts', async (t) => {
+  const cluster = await StoreCluster.start('ab')
+  await cluster.during(cluster.on('a').put('lock', 1, { ttlMs: 3_600_000 }))
+  cluster.world.setClock('b', { stepMs: 7_200_000 })
+  await cluster.world.advance(10_000)
+  await cluster.stop('a')
+  await cluster.world.advance(2_000)
+  await cluster.start('a')
+  await cluster.world.advance(15_000)
+  t.is(await cluster.count('a'), 1)
+})
+
+slowTest(
+  'a request that overload has refused does not run after a later one when the refusal is lost (E4)',
+  async (t) => {
+    const cell = (ctx) => {
+      const state = ctx.state({ all: [] })
+      return { add: (text) => state.all.push(text), read: () => state.all }
+    }
+    const cluster = await EntityCluster.start({ cell }, { nodes: ['a', 'b'], copies: 1 })
+    const { world } = cluster
+    // A pause of the writes stands for a slow disk.
+    let resume = () => {}
+    const ended = new Promise((resolve) => {
+      resume = resolve
+    })
+    const pauses = [...'ab'].map((node) => cluster.systems.get(node).extension(backupNode).pause)
+    for (const pause of pauses) pause.ended = ended
+    for (let i = 0; i < 6; i++) void cluster.send(`large ${i}`, 'add', 'x'.repeat(900_000))
+    await world.advance(4_000)
+    for (const node of 'ab') world.network.hold(node, FRONT)
+    const first = cluster.send('x', 'add', 'first', { timeoutMs: 5_000 })
+    await world.advance(20)
+    for (const pause of pauses) pause.ended = null
+    resume()
+    await world.advance(200)
+    const second = cluster.send('x', 'add', 'second', { timeoutMs: 5_000 })
+    await world.advance(100)
+    for (const node of 'ab') {
+      world.network.reset(node, FRONT)
+      world.network.release(node, FRONT)
+    }
+    t.like(await cluster.during(Promise.all([first, second])), [{ outcome: 'not-sent', reason: 'mailbox-full' }, 1])
+    t.deepEqual(await cluster.ask('x', 'read'), ['second'])
+  },
+)

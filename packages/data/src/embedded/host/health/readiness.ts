@@ -1,0 +1,82 @@
+import type { ActorSystem } from '@troupe/core'
+import { type Group, groupsOf, type ShardMap } from '../../../shards/shard-map.ts'
+import { type HostView, liveMembers, successorsOf } from '../../control/hosts.ts'
+import { controlReplicas } from '../../control/placement.ts'
+import { hasTooFew } from '../../control/status.ts'
+
+/** A member that has the keyspace introduces itself within this time. */
+const INTRODUCTION_MS = 3_000
+
+/**
+ * Decides when a started node can cover for another one, so that a rolling update may continue. The node then stays ready, whatever
+ * happens to other nodes.
+ *
+ * A group without a quorum blocks no node: its replicas cannot catch up, and their peers may start only once this node is ready.
+ */
+export class Readiness {
+  readonly #system: ActorSystem
+  readonly #hasDisk: boolean
+  #hasCaughtUp = false
+  /** The time since which this node has been up in its cluster; null until then. */
+  #upMs: number | null = null
+
+  constructor(system: ActorSystem, hasDisk: boolean) {
+    this.#system = system
+    this.#hasDisk = hasDisk
+  }
+
+  get hasCaughtUp(): boolean {
+    return this.#hasCaughtUp
+  }
+
+  /** @param hosts this node first @returns the reason why the node is not ready; null if it is */
+  waiting(map: ShardMap, hosts: readonly HostView[]): string | null {
+    if (this.#hasCaughtUp) return null
+    const { members, uid, clock } = this.#system
+    if (members.every((member) => member.uid !== uid || member.state !== 'joining')) this.#upMs ??= clock.now()
+    const hasWaited = clock.now() - (this.#upMs ?? Number.POSITIVE_INFINITY) >= INTRODUCTION_MS
+    const isPresent = (node: string): boolean =>
+      hosts.some(
+        (host) => host.node === node && host.isConnected && host.isStalled !== true && host.standing !== 'refused',
+      )
+    const successors = successorsOf(
+      map,
+      hosts.filter(({ isConnected }) => isConnected),
+    )
+    const isEarlierSelf = (node: string): boolean => successors.get(node) === hosts[0]!.node
+    const lacking = groupsOf(map).filter((group) => this.#lacksReplica(map, group, hosts[0]!, isPresent, isEarlierSelf))
+    const knowsAll = hasWaited || liveMembers(members).every((member) => hosts.some(({ uid }) => uid === member.uid))
+    this.#hasCaughtUp = lacking.length === 0 && knowsAll
+    const lacksQuorum = (group: Group): boolean => hasWaited && hasTooFew(group, undefined, isPresent)
+    // New replicas, and the leaders of some strategies, depend on the control group.
+    const count = lacksQuorum(map.control) ? 0 : lacking.filter((group) => !lacksQuorum(group)).length
+    if (count > 0)
+      return `${count} ${count === 1 ? 'replica on this node is' : 'replicas on this node are'} catching up`
+    return knowsAll ? null : 'this node has not heard from all members yet'
+  }
+
+  /**
+   * Whether a group waits for a replica on this node: a restarted one, or a new one that it needs to be complete.
+   *
+   * @param isEarlierSelf whether this node had that id before its folder was emptied. Those replicas may be rebuilt on any node
+   */
+  #lacksReplica(
+    map: ShardMap,
+    group: Group,
+    own: HostView,
+    isPresent: (node: string) => boolean,
+    isEarlierSelf: (node: string) => boolean,
+  ): boolean {
+    const mine = group.copies.find(({ node }) => node === own.node)
+    if (mine !== undefined && mine.isJoining !== true)
+      return mine.isLeaving !== true && own.behind?.includes(group.number) === true
+    if (!own.isAvailable || map.draining.includes(own.node)) return false
+    // A replica on a disk is kept while its node is offline, and the group may be unable to change meanwhile.
+    const away = group.copies.filter(({ node }) => !isPresent(node))
+    if (this.#hasDisk && away.some(({ node, isLeaving }) => isLeaving !== true && !isEarlierSelf(node))) return false
+    if (this.#hasDisk && away.some(({ node }) => isEarlierSelf(node))) return true
+    const others = group.copies.filter(({ node }) => node !== own.node && isPresent(node))
+    const enough = mine === undefined ? others : others.filter(({ isJoining }) => isJoining !== true)
+    return enough.length < (group === map.control ? controlReplicas(0) : map.terms.copies)
+  }
+}

@@ -1,0 +1,140 @@
+import {
+  type Actor,
+  type ActorSystem,
+  actor,
+  alwaysResume,
+  type Protocol,
+  protocol,
+  type Ref,
+  relayed,
+} from '@troupe/core'
+import type { Digest } from '../../rows/digest.ts'
+import type { ShardMap } from '../../shards/shard-map.ts'
+import type { Rival } from '../../store/storage.ts'
+import type { ControllerOptions } from '../control/controller.ts'
+import type { KeyspaceStatus } from '../control/status.ts'
+import type { HostHealth } from './health/report.ts'
+import { HostNode } from './host-node.ts'
+import type { Refusal } from './identity/identity.ts'
+import type { HostMessages, Met } from './peers.ts'
+import { Quiescence } from './quiescence.ts'
+import type { EndedReplica, Replicas, ReplicasOptions } from './replicas.ts'
+
+/** The messages of the actor that holds the replicas of one node. */
+export interface Host extends HostMessages {
+  /** Records whether the replicas of a node must move to other nodes. */
+  drain: (request: DrainRequest) => void
+  /** Moves the replicas of this node to other nodes, before it stops. */
+  leave: () => void
+  status: () => KeyspaceStatus
+  /** The health of this node itself. */
+  health: () => HostHealth
+  /** The replicas on this node that lead their shards. */
+  leaders: () => Replicas['leaders']
+}
+
+export interface DrainRequest {
+  readonly node: string
+  readonly isDraining: boolean
+}
+
+export interface Inner extends Host, Rival {
+  $load: () => void
+  $loaded: (map: ShardMap | null) => void
+  $notLoaded: (error: Error) => void
+  $hosts: (refs: readonly Ref<Host>[]) => void
+  $connected: (refs: readonly Ref<Host>[]) => void
+  $met: (host: Met) => void
+  $saved: (map: ShardMap) => void
+  $notSaved: (error: Error) => void
+  $ended: (replica: EndedReplica) => void
+  $tick: () => void
+  $poll: () => void
+}
+
+export interface HostOptions extends ControllerOptions, ReplicasOptions {
+  readonly holdsCopies: boolean
+}
+
+/** Notifies the other actors of this node about the keyspace. */
+export interface HostListener {
+  /** Called with each new map. */
+  readonly follow: (map: ShardMap) => void
+  /** Called when this node's folder is accepted, or has been unreadable for a long time. A refusal may follow. May be called again. */
+  readonly admit: () => void
+  /** Called when this node is excluded from the keyspace. */
+  readonly refuse: (refusal: Refusal) => void
+}
+
+const TICK_MS = 200
+/** How often expired rows are deleted, and shards are measured. */
+const POLL_MS = 1_000
+
+export function hostProtocol(name: string): Protocol<Host> {
+  return protocol<Host>(`keyspace-host/${name}`)
+}
+
+/** Starts and stops the replicas of a node according to the shard map. On the leader of the control group it also changes that map. */
+export function host(system: ActorSystem, options: HostOptions, listener: HostListener): Actor<Host> {
+  const token: Protocol<Inner> = { id: hostProtocol(options.name).id }
+  return actor(
+    token,
+    (ctx) => {
+      const node = new HostNode(ctx, system, options, listener)
+      ctx.subscribe<Host>(token, '$hosts')
+      ctx.subscribe<Host>(token, '$connected', { reachable: true })
+      const quiescence = new Quiescence(system, {
+        start: () => (ctx.signal.aborted ? [] : [ctx.every(TICK_MS, '$tick'), ctx.every(POLL_MS, '$poll')]),
+        isBusy: () => node.isBusy(),
+        poll: () => ctx.self.tell('$tick') && ctx.self.tell('$poll'),
+      })
+      const waking =
+        <T, R>(handle: (payload: T) => R) =>
+        (payload: T): R => {
+          quiescence.wake()
+          return handle(payload)
+        }
+      ctx.onStop(() => quiescence.close())
+      ctx.register(token)
+      ctx.self.tell('$load')
+      ctx.onStop(() => node.close())
+      return {
+        $load: () => node.load(),
+        $loaded: (map) => node.loaded(map),
+        $notLoaded: (error) => node.notLoaded(error),
+        drain: (request) => node.drain(request),
+        leave: () => {
+          quiescence.wake()
+          return node.leave()
+        },
+        status: () => node.report.status(),
+        health: () => node.report.health,
+        leaders: () => node.replicas.leaders,
+        $introduce: (known) => node.introduce(known),
+        $storage: (other) => node.compareStorage(other),
+        $map: waking((map: ShardMap) => node.adopt(map)),
+        $hosts: waking((refs: readonly Ref<Host>[]) => node.update(refs)),
+        $connected: waking((refs: readonly Ref<Host>[]) => node.peers.setConnected(refs)),
+        $met: (host) => node.meet(host),
+        $saved: (map) => node.wasSaved(map),
+        $notSaved: (error) => node.notSaved(error),
+        $ended: (replica) => node.ended(replica),
+        $tick: () => node.tick(),
+        $poll: () => node.poll(),
+        $wake: () => quiescence.wake(),
+        $loads: () => node.replicas.loads,
+        $digest: ({ shard, round }) => {
+          const reply = ctx.reply<Digest | null>()
+          node.replicas.digest(shard, round).then(reply.resolve, (error) => reply.reject(relayed(error)))
+          return reply
+        },
+        $changes: (request) => node.feeds.changes(request),
+        $rows: (request) => node.feeds.rows(request),
+        $marks: ({ shard, ageMs }) => (node.replicas.isStarting ? null : options.revisions.marks(shard, ageMs)),
+        $sourceOf: (transfer) => options.revisions.sourceOf(transfer),
+      }
+    },
+    // A restart would lose the in-memory replicas.
+    { supervise: alwaysResume },
+  )
+}

@@ -1,0 +1,157 @@
+import type { ActorSystem, Logger } from '@troupe/core'
+import { firstUidOf } from '@troupe/core/internal'
+import { RaftStorageDamagedError } from '@troupe/strategies/consensus'
+import { KeyspaceFolderError, KeyspaceOptionsError, titleOf } from '../../../rows/errors.ts'
+import { areCompatible, type ShardMap, termsOf } from '../../../shards/shard-map.ts'
+import type { HostFacts, HostView, Standing } from '../../control/hosts.ts'
+import type { Replicas, ReplicasOptions } from '../replicas.ts'
+import { Admission, rivalsOf } from './admission.ts'
+import { Folder } from './folder.ts'
+import { nodeWitness } from './witness.ts'
+
+/** The reason why a node is excluded from a keyspace until it is restarted. */
+export type Refusal = KeyspaceFolderError | KeyspaceOptionsError
+
+/** The id of a keyspace whose files exist without a usable record. */
+const UNKNOWN = '?'
+
+/** Determines which node and keyspace the local folder belongs to, and whether they match the program and the cluster. */
+export class Identity {
+  /** Null without a disk. */
+  readonly folder: Folder | null
+  /** The id of this node. It is permanent with a disk, and otherwise lasts for this run, because a restart loses the replicas. */
+  node: string
+  standing: Standing = 'loading'
+  readonly #system: ActorSystem
+  readonly #options: ReplicasOptions
+  #admission: Admission | null = null
+  /** The id of the keyspace that has shards in the folder, or in the map in use. */
+  #keyspace: string | null = null
+  #elsewhere: string | null = null
+
+  constructor(system: ActorSystem, options: ReplicasOptions) {
+    this.#system = system
+    this.#options = options
+    this.node = firstUidOf(system.uid)
+    const { disk, diskMeter, name, kind } = options
+    this.folder = disk === null ? null : new Folder(diskMeter?.timed(disk) ?? disk, name, kind)
+  }
+
+  get facts(): Pick<HostFacts, 'node' | 'standing' | 'keyspace' | 'elsewhere'> {
+    return { node: this.node, standing: this.standing, keyspace: this.#keyspace, elsewhere: this.#elsewhere }
+  }
+
+  /**
+   * Reads and checks the folder. Call it again after any error other than a refusal.
+   *
+   * @returns the map in the folder; null if it has none
+   * @throws {Refusal | Error}
+   */
+  async load(replicas: Replicas, log: Logger): Promise<ShardMap | null> {
+    const { folder } = this
+    const { name, disk } = this.#options
+    if (folder === null || disk === null) return null
+    try {
+      const { node, map } = await folder.open(this.node)
+      this.node = node
+      if (map === null) {
+        this.#elsewhere = await this.#system.extension(nodeWitness).find(name, { disk })
+        return null
+      }
+      this.accept(map)
+      const { absent, unknownLogs } = await replicas.inventory(map, node)
+      folder.checkAbsent(absent, unknownLogs.length > 0)
+      if (unknownLogs.length > 0)
+        log.warn(
+          `${titleOf(this.#options)}: ignoring logs that are not listed in the file keyspace-${name}.node: ${unknownLogs.join(', ')}`,
+        )
+      this.#warnIfCutOff(map, log)
+      await replicas.sweep(map, node)
+      return map
+    } catch (error) {
+      const isCorrupt = error instanceof RaftStorageDamagedError
+      if (isCorrupt || error instanceof KeyspaceFolderError) this.#keyspace ??= UNKNOWN
+      if (!isCorrupt) throw error
+      throw new KeyspaceFolderError(
+        'incomplete',
+        `the file ${error.file} of ${titleOf(this.#options)} is missing or corrupt`,
+        error,
+      )
+    }
+  }
+
+  /** A node without a membership never meets the other replicas, so its requests would time out without a cause. */
+  #warnIfCutOff({ shards, names }: ShardMap, log: Logger): void {
+    if (this.#system.members.length > 0) return
+    const others = new Set(shards.flatMap(({ copies }) => copies.map(({ node }) => node)))
+    others.delete(this.node)
+    if (others.size === 0) return
+    const listed = Array.from(others, (node) => new Map(names).get(node) ?? node).join(', ')
+    const wayOut = 'restart it with "seeds" and "membership" (SEEDS for startServer), or use "troupe recover"'
+    log.warn(`${titleOf(this.#options)} has replicas on ${listed}, but this node runs alone; ${wayOut}`)
+  }
+
+  /** Call it before this node uses a map. @throws {Refusal} */
+  accept(map: ShardMap): void {
+    const { name, kind, partition, replicate } = this.#options
+    if (map.shards.length > 0) {
+      // The folder was read after the map of the cluster had arrived.
+      if (this.#keyspace !== null && this.#keyspace !== map.id) throw this.#foreign('the other nodes')
+      this.#keyspace = map.id
+    }
+    const terms = termsOf(partition, replicate)
+    if (!areCompatible(map.terms, terms, replicate)) throw new KeyspaceOptionsError(name, terms, map.terms, kind)
+  }
+
+  /**
+   * Compares this node's keyspace with that of the other nodes. Call it after `load`, whenever the hosts may have changed.
+   *
+   * @returns whether this node may use its keyspace
+   * @throws {KeyspaceFolderError} if the cluster has a different one
+   */
+  isAdmitted(hosts: readonly HostView[], map: ShardMap | null): boolean {
+    if (this.#keyspace === null) return true
+    this.#checkDuplicateId(hosts, map)
+    this.#admission ??= new Admission(this.#system)
+    const decision = this.#admission.decide(hosts)
+    if (decision === 'foreign') throw this.#foreign(namesOf(rivalsOf(hosts)) || 'nodes that have since stopped')
+    return decision === 'admitted'
+  }
+
+  /** Refuses this node if another node has the same id. The node that the map names wins, or else the older member. */
+  #checkDuplicateId([own, ...others]: readonly HostView[], map: ShardMap | null): void {
+    const duplicate = others.find(
+      ({ node, isConnected, standing }) => node === this.node && isConnected && standing !== 'refused',
+    )
+    if (duplicate === undefined) return
+    const named = [own!, duplicate].filter(({ name }) =>
+      map?.names?.some((pair) => pair[0] === this.node && pair[1] === name),
+    )
+    const older = this.#system.members.find(({ uid }) => uid === own!.uid || uid === duplicate.uid)
+    if ((named.length === 1 ? named[0]! : older)?.uid !== duplicate.uid) return
+    throw new KeyspaceFolderError(
+      'foreign',
+      `the data folder of ${titleOf(this.#options)} is a copy of the folder of ${duplicate.name}`,
+    )
+  }
+
+  /** The reason why a node that is not admitted keeps waiting; null while it only waits for the others to start. */
+  obstacle(hosts: readonly HostView[]): string | null {
+    const rivals = rivalsOf(hosts)
+    return rivals.length === 0 ? null : this.#foreign(namesOf(rivals)).message
+  }
+
+  #foreign(others: string): KeyspaceFolderError {
+    return new KeyspaceFolderError(
+      'foreign',
+      `this node's data for ${titleOf(this.#options)} belongs to a different cluster than the data of ${others}`,
+    )
+  }
+}
+
+function namesOf(hosts: readonly HostView[]): string {
+  return hosts
+    .map(({ name }) => name)
+    .sort()
+    .join(', ')
+}

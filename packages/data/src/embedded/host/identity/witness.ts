@@ -1,0 +1,145 @@
+import {
+  type ActorSystem,
+  actor,
+  alwaysResume,
+  type Disk,
+  type Extension,
+  extension,
+  type Protocol,
+  protocol,
+  Serial,
+} from '@troupe/core'
+import type { ShardMap } from '../../../shards/shard-map.ts'
+import { Folder, keyspacesIn, MARKER, type Trace } from './folder.ts'
+
+/** Answers for a node about the durable keyspaces that its program has not joined, so that other nodes can bootstrap them safely. */
+export interface Witness {
+  /** Null while the program may still be joining its keyspaces, and once it has joined this one. */
+  testify: (request: WitnessRequest) => WitnessReport | null
+  /** The keyspaces that have data in its folders, and that its program has not joined. */
+  unjoined: () => readonly string[]
+}
+
+export interface WitnessRequest {
+  readonly keyspace: string
+  /** The proposed map; null before the proposal. */
+  readonly map: ShardMap | null
+  /** Whether the witness must promise to accept no other map, as a node that has the keyspace would. */
+  readonly isPromise: boolean
+}
+
+export interface WitnessReport {
+  /** The uid of its system. */
+  readonly uid: string
+  /** Evidence that the keyspace exists or was proposed with another map; null if this node has none. */
+  readonly objection: string | null
+}
+
+export const Witness: Protocol<Witness> = /* @__PURE__ */ protocol<Witness>('troupe/store-witness')
+
+/** A program is assumed to have joined all its keyspaces when it has joined none for this long. */
+const JOINING_MS = 2_000
+export const RIVAL = 'promised another proposal'
+
+/** Knows the folders of a node, and answers for the keyspaces that the node has not joined. */
+export class NodeWitness {
+  readonly #system: ActorSystem
+  /** The disk of the store comes first. */
+  readonly #disks = new Set<Disk>()
+  readonly #joined = new Set<string>()
+  /** The ids of the maps that this node has promised, by keyspace, unless the promise is on a disk. */
+  readonly #promised = new Map<string, string>()
+  readonly #serial = new Serial()
+  #joinedMs = 0
+
+  constructor(system: ActorSystem) {
+    this.#system = system
+    if (system.members.length === 0) return
+    const behaviour = actor(Witness, (ctx) => {
+      ctx.register(Witness)
+      return {
+        unjoined: () => {
+          const reply = ctx.reply<readonly string[]>()
+          this.unjoined().then(reply.resolve, reply.reject)
+          return reply
+        },
+        testify: (request) => {
+          if (this.#joined.has(request.keyspace) || ctx.clock.now() - this.#joinedMs < JOINING_MS) return null
+          const reply = ctx.reply<WitnessReport>()
+          void this.#serial
+            .run(() => this.#objectionTo(request))
+            .catch((error: Error) => `a folder that cannot be used (${error.message})`)
+            .then((objection) => reply.resolve({ uid: system.uid, objection }))
+          return reply
+        },
+      }
+    })
+    system.spawn(behaviour, { name: 'troupe-store-witness', supervise: alwaysResume })
+  }
+
+  /** Call it for the store of the node, and for each keyspace that the node joins. */
+  add(disk: Disk | null, keyspace?: string): void {
+    this.#joinedMs = this.#system.clock.now()
+    if (disk !== null) this.#disks.add(disk)
+    if (keyspace !== undefined) this.#joined.add(keyspace)
+  }
+
+  /**
+   * Checks for evidence that a keyspace exists or was proposed.
+   *
+   * @param except a disk and the id of a map to ignore
+   * @returns a description of the file; null if no disk has one
+   */
+  async find(
+    keyspace: string,
+    except: { readonly disk?: Disk; readonly id?: string | undefined },
+  ): Promise<string | null> {
+    for (const disk of this.#disks) {
+      const file = disk === except.disk ? null : await new Folder(disk, keyspace).evidence(except.id)
+      if (file !== null) return `the file ${file}`
+    }
+    return null
+  }
+
+  async unjoined(): Promise<readonly string[]> {
+    const files = (await Promise.all([...this.#disks].map((disk) => disk.list()))).flat()
+    const names = files.filter((file) => file.startsWith(MARKER)).map((file) => file.slice(MARKER.length))
+    return [...new Set(names)].filter((name) => !this.#joined.has(name))
+  }
+
+  /** Describes the files of the keyspaces that this node has not joined. */
+  async traces(): Promise<readonly Trace[]> {
+    const traces: Trace[] = []
+    for (const disk of this.#disks)
+      for (const name of keyspacesIn(await disk.list()))
+        if (!this.#joined.has(name)) traces.push(await this.#serial.run(() => new Folder(disk, name).trace()))
+    return traces
+  }
+
+  async #objectionTo({ keyspace, map, isPromise }: WitnessRequest): Promise<string | null> {
+    const earlier = this.#promised.get(keyspace)
+    if (earlier !== undefined && earlier !== map?.id) return RIVAL
+    const file = await this.find(keyspace, { id: map?.id })
+    if (file !== null || map === null || !isPromise) return file
+    const [disk] = this.#disks
+    if (disk !== undefined) return this.#promise(new Folder(disk, keyspace), map)
+    this.#promised.set(keyspace, map.id)
+    return null
+  }
+
+  /** Saves the map as a host would, so that the node finds it when an update adds the keyspace. @returns an objection */
+  async #promise(folder: Folder, map: ShardMap): Promise<string | null> {
+    try {
+      const record = await folder.open(this.#system.uid)
+      if (record.map === null) await folder.save(map)
+      return record.map === null || record.map.id === map.id ? null : RIVAL
+    } finally {
+      await folder.close(this.#system.log)
+    }
+  }
+}
+
+export const nodeWitness: Extension<NodeWitness> = /* @__PURE__ */ extension(
+  'store-witness',
+  (system) => new NodeWitness(system),
+)

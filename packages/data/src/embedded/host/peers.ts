@@ -1,0 +1,156 @@
+import type { Context, Member, Ref } from '@troupe/core'
+import type { Digest } from '../../rows/digest.ts'
+import type { ShardMap } from '../../shards/shard-map.ts'
+import type { HostFacts, HostView, MapVersion } from '../control/hosts.ts'
+import type { LedShard } from '../control/leader-placement.ts'
+import type { ShardLoad } from '../control/split-merge.ts'
+import type { FeedMessages } from './feeds.ts'
+
+/** Requests between hosts. They are retried, because messages may be lost, and nodes may start at any time. */
+export interface HostMessages extends FeedMessages {
+  /** @param known the map that the caller has; null without one */
+  $introduce: (known: MapVersion | null) => Introduction
+  $map: (map: ShardMap) => void
+  /** The load of the shards that the receiver leads. */
+  $loads: () => readonly ShardLoad[]
+  /** The sender has work or a problem: see `Quiescence`. Hosts of the first release do not support it. */
+  $wake: () => void
+  /** See `ReadDigest`. Hosts of the first release do not support it. */
+  $digest: (request: { readonly shard: number; readonly round: string }) => Digest | null
+}
+
+export interface Introduction extends HostFacts {
+  /** Its newest map, if the caller has a different one. */
+  readonly map: ShardMap | null
+}
+
+export interface KnownHost extends HostFacts {
+  readonly ref: Ref<HostMessages>
+}
+
+export interface Met extends Introduction {
+  readonly ref: Ref<HostMessages>
+}
+
+/** The hosts of a keyspace on other nodes, as far as this node knows them. */
+export class Peers {
+  readonly #ctx: Context<{ $met: (host: Met) => void }>
+  #refs: readonly Ref<HostMessages>[] = []
+  /** By ref id. */
+  readonly #known = new Map<string, KnownHost>()
+  /** The ids of the refs whose nodes are connected to this node. */
+  #connected: ReadonlySet<string> = new Set()
+  readonly #asked = new Set<string>()
+  #next = 0
+
+  constructor(ctx: Context<{ $met: (host: Met) => void }>) {
+    this.#ctx = ctx
+  }
+
+  get known(): readonly KnownHost[] {
+    return [...this.#known.values()]
+  }
+
+  /** All hosts, `own` first. @param members the members of the cluster; none if this node is standalone */
+  views(own: HostFacts, members: readonly Member[]): readonly HostView[] {
+    const viewOf = (host: HostFacts, isConnected: boolean): HostView => {
+      const member = members.find(({ uid }) => uid === host.uid)
+      const isStaying = host === own || member?.state === 'joining' || member?.state === 'up'
+      const isAvailable = host.holdsCopies && host.isStopping !== true && isStaying
+      return { ...host, isConnected, isReachable: host === own || member?.reachable === true, isAvailable }
+    }
+    return [viewOf(own, true), ...this.known.map((host) => viewOf(host, this.#connected.has(host.ref.id)))]
+  }
+
+  setConnected(refs: readonly Ref<HostMessages>[]): void {
+    this.#connected = new Set(refs.map(({ id }) => id))
+  }
+
+  update(refs: readonly Ref<HostMessages>[]): void {
+    this.#refs = refs.filter(({ id }) => id !== this.#ctx.self.id)
+    const present = new Set(this.#refs.map(({ id }) => id))
+    for (const id of this.#known.keys()) if (!present.has(id)) this.#known.delete(id)
+  }
+
+  /**
+   * Polls the hosts that have not answered yet, are starting or catching up, or have a problem or an older map, plus one in
+   * rotation.
+   */
+  ask(known: MapVersion | null): void {
+    const next = this.#refs[this.#next++ % Math.max(1, this.#refs.length)]
+    for (const ref of this.#refs) {
+      const {
+        version = null,
+        isStarting = false,
+        behind = [],
+        problem = null,
+        moves = [],
+      } = this.#known.get(ref.id) ?? {}
+      const isSteady = !isStarting && behind.length + moves.length === 0 && problem === null
+      const isCurrent = isSteady && version !== null && version.id === known?.id && version.epoch >= known.epoch
+      if (this.#asked.has(ref.id) || (isCurrent && ref !== next)) continue
+      this.#asked.add(ref.id)
+      this.#ctx
+        .ask(ref, '$introduce', known, { timeoutMs: ANSWER_MS })
+        .then(
+          (host) => this.#ctx.self.tell('$met', { ...host, ref }),
+          () => {},
+        )
+        .finally(() => this.#asked.delete(ref.id))
+    }
+  }
+
+  /** Asks all hosts now. A host that does not answer keeps its last facts. @returns the nodes that have answered */
+  async refresh(known: MapVersion | null): Promise<ReadonlySet<string>> {
+    const answered = new Set<string>()
+    const ask = async (ref: Ref<HostMessages>): Promise<void> => {
+      const host = await ref.ask('$introduce', known, { timeoutMs: ANSWER_MS })
+      this.meet({ ...host, ref })
+      answered.add(host.node)
+    }
+    await Promise.allSettled(this.#refs.filter(({ id }) => this.#connected.has(id)).map(ask))
+    return answered
+  }
+
+  /** The loads of the shards that other nodes lead. Unresponsive hosts are omitted. */
+  async loads(): Promise<readonly LedShard[]> {
+    const ask = async ({ node, ref }: KnownHost): Promise<readonly LedShard[]> =>
+      (await ref.ask('$loads').catch(() => [])).map((load) => ({ ...load, leader: node }))
+    return (await Promise.all(this.known.map(ask))).flat()
+  }
+
+  async digest(node: string, shard: number, round: string): Promise<Digest | null> {
+    return (await this.known.find((host) => host.node === node)?.ref.ask('$digest', { shard, round })) ?? null
+  }
+
+  /** Whether a host is about to decide on its folder, which changes its facts. */
+  get isAnyDeciding(): boolean {
+    return this.known.some(
+      ({ standing, problem }) => (standing === 'loading' || standing === 'waiting') && problem === null,
+    )
+  }
+
+  meet({ map, ...host }: Met): void {
+    // A host of the first release does not report its keyspace id. It sends its map unless the caller already has it.
+    const { keyspace = map?.shards.length === 0 ? null : (map?.id ?? null) } = host
+    const earlier = this.#known.get(host.ref.id)?.keyspace ?? null
+    if (this.#refs.some(({ id }) => id === host.ref.id))
+      this.#known.set(host.ref.id, { ...host, keyspace: keyspace ?? earlier })
+  }
+
+  /** Whether any host is of the first release, which does not wake other hosts. */
+  get hasOldHosts(): boolean {
+    return this.known.some(({ standing }) => standing === undefined)
+  }
+
+  wake(): void {
+    for (const { ref, standing } of this.#known.values())
+      if (standing !== undefined && this.#connected.has(ref.id)) ref.tell('$wake')
+  }
+
+  tell(map: ShardMap): void {
+    for (const ref of this.#refs) ref.tell('$map', map)
+  }
+}
+
+const ANSWER_MS = 1_000

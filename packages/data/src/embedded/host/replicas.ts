@@ -1,0 +1,458 @@
+import { type ActorSystem, type Context, type Disk, hash32, type Ref } from '@troupe/core'
+import { type SharedRaftLog, sharedRaftLog, type ViewStore } from '@troupe/strategies/consensus'
+import type { Digest } from '../../rows/digest.ts'
+import type { Named } from '../../rows/errors.ts'
+import { RowsMachine } from '../../rows/machine.ts'
+import type { FrozenRows, Load } from '../../rows/operations.ts'
+import type { Partition } from '../../rows/partition.ts'
+import type { RowStore } from '../../rows/table.ts'
+import type { DiskMeter } from '../../shards/meters.ts'
+import { type Group, groupName, groupsOf, MapMachine, type Replica, type ShardMap } from '../../shards/shard-map.ts'
+import type { ClusterClock } from '../../time/cluster-clock.ts'
+import { CONTROL } from '../control/control-group.ts'
+import type { ShardLoad } from '../control/split-merge.ts'
+import type { Replication, RowsClient, RowsCopyOptions } from '../replication/replication.ts'
+import type { Revisions } from './revisions.ts'
+
+export interface ReplicasOptions extends Named {
+  readonly partition: Partition
+  readonly replicate: Replication
+  readonly clock: ClusterClock
+  /** Null to keep all replicas in memory. */
+  readonly disk: Disk | null
+  /** Times every call to `disk`; null without a disk. */
+  readonly diskMeter: DiskMeter | null
+  readonly revisions: Revisions
+  /** Null to keep rows in memory. */
+  readonly rows: RowStore | null
+  /** Called when this node gains or loses the leadership of a shard. */
+  readonly lead: (shard: number, isLeading: boolean) => void
+  /** Receives the rows that a replica has frozen for a backup. */
+  readonly frozen: (shard: number, rows: FrozenRows) => void
+}
+
+/** A replica that was started on this node, until it has stopped and is no longer in the map. */
+interface Running extends EndedReplica {
+  /** The map at its start. */
+  readonly map: ShardMap
+  readonly id: string
+  readonly ref: Ref<unknown>
+  /** Whether it has restarted, and may not have caught up yet. */
+  isBehind: boolean
+  leads: boolean
+  /** The id of the replica that leads its group; null without one. */
+  leader: string | null
+  /** Null unless the replica leads its shard. */
+  meter: Meter | null
+  /** `ending`: it was told to stop. `broken`: it stopped itself, for example because its storage is corrupt. */
+  state: 'running' | 'ending' | 'broken'
+}
+
+/** The messages that the replicas send to the host actor. */
+export interface ReplicaMessages {
+  $map: (map: ShardMap) => void
+  $ended: (replica: EndedReplica) => void
+  /** This node may lead the control group now, or have caught up. */
+  $tick: () => void
+}
+
+export interface EndedReplica {
+  /** The number of its group. */
+  readonly number: number
+  /** The name of its data on the disk, which no other replica ever uses. */
+  readonly file: string
+}
+
+/** The replicas on one node, by group number. */
+export class Replicas {
+  /** Whether replicas are still loading their rows from the disk. Meanwhile they vote late, and answer no requests. */
+  isStarting = false
+  readonly #ctx: Context<ReplicaMessages>
+  readonly #options: ReplicasOptions
+  readonly #viewsOf: (group: number) => ViewStore
+  readonly #changed: (shard: number) => void
+  /** Null to keep all replicas in memory. */
+  readonly #log: SharedRaftLog | null
+  readonly #running = new Map<number, Running>()
+  /** The files of removed replicas, from the start of their handover until they are deleted. */
+  readonly #handing = new Set<string>()
+  #handOvers = 0
+  /** Whether rows or leaders have changed since the last call of `hasWork`. */
+  #hasChanged = false
+  /** The files that the log had at the start. */
+  #stored: readonly string[] = []
+  #isChecking = false
+
+  /** @param viewsOf the views of a group, stored with the shard map @param changed called after changes of a shard */
+  constructor(
+    ctx: Context<ReplicaMessages>,
+    options: ReplicasOptions,
+    viewsOf: (group: number) => ViewStore,
+    changed: (shard: number) => void,
+  ) {
+    this.#changed = (shard) => {
+      this.#hasChanged = true
+      changed(shard)
+    }
+    this.#ctx = ctx
+    this.#options = options
+    this.#viewsOf = viewsOf
+    const { disk, name } = options
+    this.#log = disk === null ? null : sharedRaftLog(disk, { name: `keyspace-${name}` })
+  }
+
+  get size(): number {
+    return this.#running.size
+  }
+
+  /** The number of local replicas that a map no longer has, and that may still have to hand over their writes. */
+  leftBy(map: ShardMap | null): number {
+    if (map === null || this.#options.replicate.handOver === undefined) return 0
+    const kept = filesOf(map)
+    return this.#handing.size + [...this.#running.values()].filter(({ file }) => !kept.has(file)).length
+  }
+
+  /** Whether the local replica of a group is its leader. */
+  leads(number: number): boolean {
+    return this.#running.get(number)?.leads === true
+  }
+
+  /** The id of the leader known to a group's local replica; null without one, or until the replica has caught up. */
+  leaderOf(number: number): string | null {
+    const running = this.#running.get(number)
+    return running?.state === 'running' && !running.isBehind ? running.leader : null
+  }
+
+  /** The numbers of the groups whose replica has stopped itself. */
+  get broken(): readonly number[] {
+    return [...this.#running.values()].filter(({ state }) => state === 'broken').map(({ number }) => number)
+  }
+
+  /** Starts the replicas that a map assigns to a node, and stops all others. Without a map it stops all. */
+  follow(map: ShardMap | null, node: string): void {
+    const groups = map === null ? [] : groupsOf(map)
+    const wanted = new Set<string>()
+    for (const group of groups) {
+      const replica = group.copies.find((one) => one.node === node)
+      if (replica === undefined || map === null) continue
+      wanted.add(fileOf(map, group.number, replica.id))
+      if (!this.#running.has(group.number)) this.#start(map, group, replica)
+    }
+    for (const running of this.#running.values()) {
+      if (running.state === 'ending' || wanted.has(running.file)) continue
+      const { state, number, file } = running
+      running.state = 'ending'
+      if (state === 'broken') this.#ctx.self.tell('$ended', { number, file })
+      else this.#ctx.stop(running.ref)
+    }
+  }
+
+  #start(map: ShardMap, { number, founders }: Group, { id }: Replica): void {
+    const file = fileOf(map, number, id)
+    if (number !== 0) this.#options.revisions.started(number)
+    const common = {
+      ...this.#common(map, number, id),
+      founders: founders.includes(id) ? founders : [],
+      onLeader: (leader: string | null): void => {
+        const running = this.#running.get(number)
+        if (running === undefined) return
+        this.#hasChanged = true
+        running.leader = leader
+        running.leads = leader === id
+        if (number !== 0) this.#options.lead(number, running.leads)
+        if (running.leads && (number === 0 || running.isBehind)) this.#ctx.self.tell('$tick')
+      },
+    }
+    const options = { name: `copy-${number}` }
+    // The first operation applies to the first epoch, and replaces the whole map.
+    const machine = (): MapMachine => new MapMachine({ ...map, epoch: 1 }, (next) => this.#ctx.self.tell('$map', next))
+    const ref =
+      number === 0
+        ? this.#ctx.spawn(CONTROL.copy({ ...common, machine }), options)
+        : this.#ctx.spawn(this.#options.replicate.copy(common), options)
+    this.#ctx.watch(ref, '$ended', { number, file })
+    this.#running.set(number, {
+      number,
+      file,
+      map,
+      id,
+      ref,
+      isBehind: false,
+      leads: false,
+      leader: null,
+      meter: null,
+      state: 'running',
+    })
+  }
+
+  /** The options of a shard's replica, whether it is a member of its group or was removed. */
+  #common(map: ShardMap, number: number, id: string): RowsCopyOptions {
+    const { name, partition, rows, frozen, revisions } = this.#options
+    const file = fileOf(map, number, id)
+    const first = map.shards.find((shard) => shard.number === number)?.first ?? null
+    const spans = first === null ? [] : [first]
+    return {
+      group: groupName(name, map, number),
+      id,
+      founders: [],
+      storage: this.#log?.storage(file) ?? null,
+      views: this.#viewsOf(number),
+      machine: () => {
+        const changed = (): void => {
+          if (this.#running.get(number)?.id === id)
+            revisions.changed(number, machine, this.#revisionOf(id, machine.revision))
+          this.#changed(number)
+        }
+        const machine = new RowsMachine(partition, spans, changed, rows?.tables(`${name}/${file}`), (view) =>
+          frozen(number, view),
+        )
+        return machine
+      },
+    }
+  }
+
+  #revisionOf(id: string, revision: number): number {
+    return this.#options.replicate.revisionOf?.(id, revision) ?? revision
+  }
+
+  /** Called when a replica or its handover has stopped. Deletes its data if it has moved to another node. */
+  async ended(replica: EndedReplica): Promise<void> {
+    const { number, file } = replica
+    const running = this.#running.get(number)
+    if (running?.file === file) {
+      running.leads = false
+      if (running.state !== 'ending') {
+        running.state = 'broken'
+        return
+      }
+      this.#running.delete(number)
+      this.#options.revisions.ended(number)
+      if (this.#handOver(running.map, file)) return
+    }
+    try {
+      await this.#log?.drop(file)
+      this.#options.rows?.drop(`${this.#options.name}/${file}`)
+      this.#handing.delete(file)
+    } catch (error) {
+      this.#ctx.log.warn(
+        `cannot delete the data of a replica that has moved to another node, retrying: ${String(error)}`,
+      )
+      this.#ctx.after(RETRY_MS, '$ended', replica)
+    }
+  }
+
+  /**
+   * Compares the log with a map.
+   *
+   * @returns the groups whose replica on this node has no log, and the logs of shards that the map does not account for
+   */
+  async inventory(
+    map: ShardMap,
+    node: string,
+  ): Promise<{ readonly absent: readonly number[]; readonly unknownLogs: readonly string[] }> {
+    this.#stored = (await this.#log?.groups()) ?? []
+    const isAbsent = ({ number, copies }: Group): boolean =>
+      copies.some(
+        (replica) =>
+          replica.node === node && !replica.isJoining && !this.#stored.includes(fileOf(map, number, replica.id)),
+      )
+    const absent = groupsOf(map)
+      .filter(isAbsent)
+      .map(({ number }) => number)
+    // An abandoned proposal leaves the log of a control group, which has no rows.
+    return { absent, unknownLogs: this.#stored.filter((file) => !isKnown(map, node, file) && !/^\w+-0-/.test(file)) }
+  }
+
+  /** Call it after `inventory`. Deletes the replicas that the map has removed, if the node crashed before it could. */
+  async sweep(map: ShardMap, node: string): Promise<void> {
+    const kept = filesOf(map)
+    for (const file of this.#stored)
+      if (!kept.has(file) && isKnown(map, node, file) && !this.#handOver(map, file)) await this.#log?.drop(file)
+  }
+
+  /** Stops all replicas, and keeps their data. */
+  halt(): void {
+    for (const { number, ref, state } of this.#running.values()) {
+      if (state === 'running') this.#ctx.stop(ref)
+      if (number !== 0) this.#options.lead(number, false)
+    }
+  }
+
+  /** Starts the strategy's `handOver` for a removed replica. @returns whether `$ended` follows */
+  #handOver(map: ShardMap, file: string): boolean {
+    const { replicate } = this.#options
+    if (this.#log === null || replicate.handOver === undefined) return false
+    if (this.#handing.has(file)) return true
+    const number = map.shards.find((shard) => file.startsWith(fileOf(map, shard.number, '')))?.number
+    if (number === undefined) return false
+    const id = file.slice(fileOf(map, number, '').length)
+    this.#handing.add(file)
+    const options = { name: `copy-${number}-removed-${++this.#handOvers}` }
+    const ref = this.#ctx.spawn(replicate.handOver(this.#common(map, number, id)), options)
+    this.#ctx.watch(ref, '$ended', { number, file })
+    return true
+  }
+
+  /** The running replicas were loaded from the disk: they must replay their logs, and may have missed writes. */
+  restarted(): void {
+    for (const running of this.#running.values()) running.isBehind = true
+    this.isStarting = true
+    const shards = [...this.#running.values()].filter(({ number }) => number !== 0)
+    const load = async ({ ref, number, id }: Running): Promise<void> => {
+      const { revision } = (await (ref as ShardRef).ask('staleRead', { kind: 'load' }, { timeoutMs: LOAD_MS })) as Load
+      this.#options.revisions.loaded(number, this.#revisionOf(id, revision))
+    }
+    // A replica that stops meanwhile counts as broken.
+    void Promise.allSettled(shards.map(load)).then(() => {
+      this.isStarting = false
+    })
+  }
+
+  /** The numbers of the groups whose replica has not caught up since the restart. */
+  get behind(): readonly number[] {
+    return [...this.#running.values()].filter(({ isBehind }) => isBehind).map(({ number }) => number)
+  }
+
+  isBehind(number: number): boolean {
+    return this.#running.get(number)?.isBehind === true
+  }
+
+  /** Asks the groups of the lagging replicas whether they have caught up. */
+  async checkBehind(system: ActorSystem): Promise<void> {
+    if (this.#isChecking) return
+    this.#isChecking = true
+    const check = async (running: Running): Promise<void> => {
+      const { map, number, id } = running
+      const strategy = number === 0 ? CONTROL : this.#options.replicate
+      const group = groupName(this.#options.name, map, number)
+      if ((await strategy.hasCaughtUp?.(system, group, id)) ?? true) running.isBehind = false
+    }
+    await Promise.allSettled([...this.#running.values()].filter(({ isBehind }) => isBehind).map(check))
+    this.#isChecking = false
+  }
+
+  /** Transfers leadership to replicas on other nodes. A group does that automatically only when it has a write. */
+  async resign(system: ActorSystem, map: ShardMap, nodes: readonly string[]): Promise<void> {
+    const transfers = groupsOf(map).map(async ({ number, copies }) => {
+      const fit = copies.filter(({ node, isJoining, isLeaving }) => nodes.includes(node) && !isJoining && !isLeaving)
+      if (!this.leads(number) || fit.length === 0) return
+      const strategy = number === 0 ? CONTROL : this.#options.replicate
+      await strategy.lead?.(system, groupName(this.#options.name, map, number), fit[number % fit.length]!.id)
+    })
+    await Promise.all(transfers)
+  }
+
+  /** The local replica of a shard. */
+  get(shard: number): ShardRef | undefined {
+    const running = this.#running.get(shard)
+    return running?.state === 'running' ? (running.ref as ShardRef) : undefined
+  }
+
+  /** The replicas that lead their shards. */
+  get leaders(): readonly (readonly [shard: number, replica: ShardRef])[] {
+    const leaders = [...this.#running.values()].filter(({ leads, number }) => leads && number !== 0)
+    return leaders.map(({ number, ref }) => [number, ref as ShardRef])
+  }
+
+  async digest(shard: number, round: string): Promise<Digest | null> {
+    return ((await this.get(shard)?.ask('staleRead', { kind: 'digest', round })) ?? null) as Digest | null
+  }
+
+  /** Whether a replica is in use, is unhealthy, or has rows that expire within a time. */
+  hasWork(withinMs: number): boolean {
+    const hasChanged = this.#hasChanged
+    this.#hasChanged = false
+    if (hasChanged || this.#handing.size > 0) return true
+    for (const { state, isBehind, meter } of this.#running.values()) {
+      if (state !== 'running' || isBehind || meter?.isRead === true) return true
+      if (meter?.nextExpiryMs != null && meter.nextExpiryMs - this.#options.clock.wall() < withinMs) return true
+    }
+    return false
+  }
+
+  /** The load of the shards that this node leads. */
+  get loads(): readonly ShardLoad[] {
+    return [...this.#running.values()].flatMap(({ leads, meter }) => (leads && meter !== null ? [meter.load] : []))
+  }
+
+  /** Deletes the expired rows of the shards that this node leads, and measures those shards. */
+  poll(): void {
+    for (const running of this.#running.values()) {
+      if (running.leads && running.number !== 0)
+        this.#ctx.task(() =>
+          this.#pollShard(running).catch((error) =>
+            this.#ctx.log.debug('cannot measure the size of a shard; retrying', error),
+          ),
+        )
+      else running.meter = null
+    }
+  }
+
+  /** A shard that does not answer now is measured later. */
+  async #pollShard(running: Running): Promise<void> {
+    const shard = running.ref as ShardRef
+    const { clock } = this.#options
+    const load = (await shard.ask('staleRead', { kind: 'load' })) as Load
+    running.meter ??= new Meter(running.number)
+    running.meter.add(load, clock.now())
+    if (!clock.isCompared) return
+    for (let nextMs = load.nextExpiryMs; nextMs !== null && nextMs <= clock.wall(); )
+      nextMs = (await shard.ask('write', { kind: 'expire', nowMs: clock.wall() })) as number | null
+  }
+}
+
+/** Measures a shard over some seconds. */
+class Meter {
+  load: ShardLoad
+  /** Whether rows were read between the last two measurements. */
+  isRead = false
+  #last: Load | null = null
+  #atMs = 0
+
+  constructor(shard: number) {
+    this.load = { shard, rows: 0, bytes: 0, writesPerSecond: 0, readsPerSecond: 0 }
+  }
+
+  get nextExpiryMs(): number | null {
+    return this.#last?.nextExpiryMs ?? null
+  }
+
+  add(load: Load, nowMs: number): void {
+    const last = this.#last ?? load
+    const tookMs = Math.max(1, nowMs - this.#atMs)
+    const weight = 1 - (1 - SMOOTHING) ** (tookMs / 1_000)
+    const smooth = (before: number, count: number): number => before + weight * ((1_000 * count) / tookMs - before)
+    const { rows, bytes, writes, reads } = load
+    const writesPerSecond = smooth(this.load.writesPerSecond, Math.max(0, writes - last.writes))
+    const readsPerSecond = smooth(this.load.readsPerSecond, reads - last.reads)
+    this.load = { ...this.load, rows, bytes, writesPerSecond, readsPerSecond, isRestoring: load.isRestoring }
+    this.isRead = reads !== last.reads
+    this.#last = load
+    this.#atMs = nowMs
+  }
+}
+
+/** The weight of one second in the moving average, so that a short burst changes little. */
+const SMOOTHING = 0.1
+
+/** The name of a replica on its node's disk, short enough for every disk. */
+export function fileOf({ id: keyspace }: ShardMap, number: number, id: string): string {
+  return `${hash32(keyspace).toString(36)}-${number}-${id}`
+}
+
+/** Whether the map, or an earlier one, has had the replica with that file on a node. */
+function isKnown(map: ShardMap, node: string, file: string): boolean {
+  const [, group, owner, number] = /^\w+-(\d+)-(.+)\.(\d+)$/.exec(file) ?? []
+  return owner === node && Number(number) <= map.lastNumber && file === fileOf(map, Number(group), `${owner}.${number}`)
+}
+
+function filesOf(map: ShardMap): ReadonlySet<string> {
+  return new Set(groupsOf(map).flatMap(({ number, copies }) => copies.map(({ id }) => fileOf(map, number, id))))
+}
+
+/** Longer than the largest replicas take to start. */
+const LOAD_MS = 3_600_000
+/** The interval for retrying a failed disk. */
+const RETRY_MS = 1_000
+
+type ShardRef = Ref<RowsClient>

@@ -1,0 +1,168 @@
+import { type Actor, type ActorSystem, checkOptions, is, type Ref } from '@troupe/core'
+import {
+  type ConfigurationChange,
+  type MemberChange,
+  type RaftGroup,
+  type RaftStatus,
+  raft,
+  raftClient,
+  raftGroup,
+  raftGuarantee,
+} from '@troupe/strategies/consensus'
+import type { Guarantee } from '@troupe/strategies/replication'
+import { sleep } from '../../time/sleep.ts'
+import type { CopyOptions, GroupClient, Replication } from './replication.ts'
+
+/** The number of committed entries that a replica may lack when it becomes a voter. It gets them within one round trip. */
+const MAX_LAG = 1_000
+const STATUS_MS = 1_000
+const CATCH_UP_TRIES = 20
+
+type AnyMember = RaftGroup<unknown, unknown, unknown, unknown>
+
+/**
+ * Each shard is a Raft group: writes go to its leader, and are acknowledged when a quorum of replicas has them on disk.
+ *
+ * @throws {InvalidOptionError | UnknownOptionError}
+ */
+export function consensus(options: ConsensusOptions = {}): Replication {
+  checkOptions('consensus', options, { copies: is.integer(1, 9), reads: is.oneOf('index', 'lease') })
+  return new Consensus(options.copies, options.reads)
+}
+
+export interface ConsensusOptions {
+  /** The number of replicas of each row. Default 3, which survives the loss of any one. */
+  readonly copies?: number
+  /**
+   * `index`: a quorum of replicas confirms each read. `lease`: the leader reads under a lease. That is faster, but reads may be
+   * stale if the clock rates of two nodes differ by more than 10 %. Default `index`.
+   */
+  readonly reads?: 'index' | 'lease'
+}
+
+/** Replicates any state machine, including the shard map and rows with votes. */
+export class Consensus implements Replication {
+  readonly name: string
+  readonly guarantee: Guarantee = raftGuarantee
+  readonly copies: number
+  readonly #reads: 'index' | 'lease'
+  readonly #snapshotEvery: number | undefined
+
+  /** @param snapshotEvery see `raft`. Short simulations need a low number */
+  constructor(copies = 3, reads: 'index' | 'lease' = 'index', snapshotEvery?: number) {
+    // All replicas of a group must use the same read mode, so it is part of the name.
+    this.name = reads === 'lease' ? 'consensus with leases' : 'consensus'
+    this.copies = copies
+    this.#reads = reads
+    this.#snapshotEvery = snapshotEvery
+  }
+
+  copy<O, R, Q, A>({
+    group,
+    id,
+    founders,
+    machine,
+    storage,
+    onLeader,
+  }: CopyOptions<O, R, Q, A>): Actor<GroupClient<O, R, Q, A>> {
+    return raft(raftGroup<O, R, Q, A>(group), machine, {
+      id,
+      members: founders,
+      isNewId: true,
+      ...(founders[0] !== undefined && { firstLeader: founders[0] }),
+      reads: this.#reads,
+      ...(this.#snapshotEvery !== undefined && { snapshotEvery: this.#snapshotEvery }),
+      ...(storage !== null && { storage }),
+      onEvent: (event) => {
+        if (event.type === 'leader-changed') onLeader?.(event.leader)
+      },
+    })
+  }
+
+  client<O, R, Q, A>(group: string): Actor<GroupClient<O, R, Q, A>> {
+    return raftClient(raftGroup<O, R, Q, A>(group))
+  }
+
+  async settle(system: ActorSystem, group: string, wanted: readonly string[]): Promise<boolean> {
+    const { members, answers } = await statuses(system, group)
+    const known = answers.filter((answer) => answer !== null)
+    const term = Math.max(0, ...known.map((answer) => answer.term))
+    const at = answers.findIndex((answer) => answer?.role === 'leader' && answer.term === term)
+    const leader = answers[at]
+    if (leader === undefined || leader === null || leader.configuration.outgoing.length > 0) return false
+    const isCurrent = (id: string): boolean =>
+      known.some((answer) => answer.id === id && leader.commit - answer.applied < MAX_LAG)
+    const { voters } = leader.configuration
+    // A replica becomes a voter when it has caught up. A voter that is offline now does not block the others.
+    if (voters.length === wanted.length && wanted.every((id) => voters.includes(id))) return true
+    const step = nextStep(leader, wanted, isCurrent)
+    const ref = members[at]!
+    if (typeof step === 'string') await ref.ask('transfer', step)
+    else if (step !== null) await ref.ask('change', step)
+    return false
+  }
+
+  hasCaughtUp(system: ActorSystem, group: string, replica: string): Promise<boolean> {
+    return isCurrentVoter(system, group, replica)
+  }
+
+  async lead(system: ActorSystem, group: string, replica: string): Promise<void> {
+    const { members, answers } = await statuses(system, group)
+    const leader = answers.findIndex((answer) => answer?.role === 'leader')
+    const next = answers.find((answer) => answer?.id === replica)
+    // The group accepts no writes until the next leader has caught up.
+    if (next && (answers[leader]?.commit ?? Infinity) - next.applied < MAX_LAG)
+      await members[leader]!.ask('transfer', replica)
+  }
+}
+
+/** Whether the leader of a Raft group counts a member among its voters, and that member has applied all committed entries. */
+export async function isCurrentVoter(system: ActorSystem, group: string, id: string): Promise<boolean> {
+  const { members, answers } = await statuses(system, group)
+  const term = Math.max(0, ...answers.map((answer) => answer?.term ?? 0))
+  const leader = answers.find((answer) => answer?.role === 'leader' && answer.term === term)
+  const member = members[answers.findIndex((answer) => answer?.id === id)]
+  if (!leader || member === undefined) return false
+  const { voters, outgoing } = leader.configuration
+  if (!voters.includes(id) || outgoing.length > 0) return false
+  // A member applies only entries that it has stored. A busy member catches up with the first answer shortly afterwards.
+  for (let tries = 0; tries < CATCH_UP_TRIES; tries++) {
+    const { log, applied } = await member.ask('status', undefined, { timeoutMs: STATUS_MS })
+    if (log.last.term !== term || log.last.index < leader.commit) return false
+    if (applied >= leader.commit) return true
+    await sleep(system, STATUS_MS / CATCH_UP_TRIES)
+  }
+  return false
+}
+
+/** The members of a group and their statuses; null for a member that does not answer. */
+async function statuses(
+  system: ActorSystem,
+  group: string,
+): Promise<{ readonly members: readonly Ref<AnyMember>[]; readonly answers: readonly (RaftStatus | null)[] }> {
+  const members = system.findAll(raftGroup(group))
+  const answers = members.map((member) => member.ask('status', undefined, { timeoutMs: STATUS_MS }).catch(() => null))
+  return { members, answers: await Promise.all(answers) }
+}
+
+/** The next membership change, or the name of the member that should take over leadership; null to wait. */
+function nextStep(
+  { id, configuration: { voters, learners } }: RaftStatus,
+  wanted: readonly string[],
+  isCurrent: (id: string) => boolean,
+): ConfigurationChange | string | null {
+  const absent = wanted.filter((one) => !voters.includes(one) && !learners.includes(one))
+  const asLearners = absent.map((one): MemberChange => ({ to: 'learner', id: one }))
+  if (asLearners.length > 0) return { steps: asLearners, transition: 'auto' }
+  const added = wanted.filter((one) => !voters.includes(one))
+  if (!added.every(isCurrent)) return null
+  // Remove the leader last, or the others would have to wait for an election.
+  const heir = wanted.includes(id) ? undefined : wanted.find((one) => voters.includes(one) && isCurrent(one))
+  if (heir !== undefined) return heir
+  const removed = [...voters, ...learners].filter((one) => !wanted.includes(one))
+  const steps = [
+    ...added.map((one): MemberChange => ({ to: 'voter', id: one })),
+    ...removed.map((one): MemberChange => ({ to: 'removed', id: one })),
+  ]
+  return { steps, transition: 'auto' }
+}

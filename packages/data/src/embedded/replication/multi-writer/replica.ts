@@ -1,0 +1,272 @@
+import { type Actor, actor, alwaysResume, type Context, type Protocol, protocol, type Ref, relayed } from '@troupe/core'
+import { type RaftGroup, raft, raftGroup } from '@troupe/strategies/consensus'
+import type { RowAnswer, RowOperation, RowQuery, RowResult } from '../../../rows/operations.ts'
+import type { GroupClient, RowsCopyOptions } from '../replication.ts'
+import { type MergeConflict, type MergeOperation, MultiWriterRows, type SentPage } from './machine.ts'
+import type { MergeRule } from './merge.ts'
+
+/** The messages between replicas. */
+export interface Writer extends GroupClient<RowOperation, RowResult, RowQuery, RowAnswer> {
+  /** Returns the name of this replica, and the position up to which it has the caller's changes. */
+  $meet: (replica: string) => Meeting
+  /** Merges changes. Returns when they are stored. */
+  $merge: (page: SentPage & { readonly from: string }) => void
+  $status: () => WriterStatus
+}
+
+export interface Meeting {
+  readonly copy: string
+  readonly received: number
+}
+
+export interface WriterStatus {
+  readonly copy: string
+  /** The number of this replica's changes that each reachable replica lacks, by name. */
+  readonly lags: Readonly<Record<string, number>>
+}
+
+interface Inner extends Writer {
+  $load: () => void
+  $loaded: () => void
+  $ended: () => void
+  $introduce: (ref: Ref<Writer>) => void
+  $writers: (refs: readonly Ref<Writer>[]) => void
+  $met: (met: { readonly ref: Ref<Writer>; readonly meeting: Meeting }) => void
+  $push: () => void
+}
+
+type Store = RaftGroup<RowOperation | MergeOperation, RowResult | readonly MergeConflict[], RowQuery, RowAnswer>
+
+/** Another replica. */
+interface Receiver {
+  readonly ref: Ref<Writer>
+  readonly copy: string
+  /** The position of the last local change that the receiver has. */
+  sent: number
+}
+
+interface Peer extends Receiver {
+  isBusy: boolean
+}
+
+const RETRY_MS = 200
+/** Long enough for a slow disk. */
+const MERGE_MS = 10_000
+/** The timeout for the last changes of a replica that is being removed. */
+const FLUSH_MS = 3_000
+
+export function writerProtocol(group: string): Protocol<Writer> {
+  return protocol<Writer>(`keyspace-writer/${group}`)
+}
+
+/** A replica that accepts writes independently, and exchanges them with the others. */
+export function writer(
+  options: RowsCopyOptions,
+  rule: MergeRule,
+  report: ((conflict: MergeConflict) => void) | null,
+): Actor<Writer> {
+  const { group, id, machine, onLeader } = options
+  const token: Protocol<Inner> = { id: writerProtocol(group).id }
+  return actor(
+    token,
+    (ctx) => {
+      let rows!: MultiWriterRows
+      const make = (): MultiWriterRows => {
+        rows = new MultiWriterRows(machine(), id, rule, () => exchange.wake())
+        return rows
+      }
+      const store = ctx.spawn(storeOf(options, make), { name: 'store' })
+      const exchange = new Exchange(ctx, id, () => rows)
+      ctx.watch(store, '$ended')
+      ctx.self.tell('$load')
+      ctx.onStop(() => exchange.flush())
+      return {
+        write: () => ctx.forward(store),
+        read: () => ctx.forward(store),
+        staleRead: () => ctx.forward(store),
+        $load: () =>
+          void store.ask('read', { kind: 'load' }).then(
+            () => ctx.self.tell('$loaded'),
+            () => !ctx.signal.aborted && ctx.after(RETRY_MS, '$load'),
+          ),
+        // The storage is corrupt: the keyspace rebuilds the replica.
+        $ended: () => ctx.stop(),
+        $introduce: (ref) => exchange.introduce(ref),
+        $loaded: () => {
+          ctx.register(token)
+          ctx.subscribe<Writer>(writerProtocol(group), '$writers')
+          // Each replica deletes its own expired rows.
+          onLeader?.(id)
+        },
+        $writers: (refs) => exchange.update(refs),
+        $met: ({ ref, meeting }) => exchange.meet(ref, meeting),
+        $meet: (replica) => ({ copy: id, received: rows.receivedFrom(replica) }),
+        $merge: (page) => {
+          const reply = ctx.reply<void>()
+          const operation: MergeOperation = { kind: 'merge', ...page, nowMs: ctx.clock.wall() }
+          store.ask('write', operation, { timeoutMs: MERGE_MS }).then(
+            (conflicts) => {
+              if (report !== null) for (const conflict of conflicts as readonly MergeConflict[]) report(conflict)
+              reply.resolve()
+            },
+            (error) => reply.reject(relayed(error)),
+          )
+          return reply
+        },
+        $push: () => exchange.push(),
+        $status: () => exchange.status(),
+      }
+    },
+    { supervise: alwaysResume },
+  )
+}
+
+interface HandOver {
+  $attempt: () => Promise<void>
+  $writers: (refs: readonly Ref<Writer>[]) => void
+  $ended: () => void
+}
+
+/**
+ * Sends the stored changes of a removed replica to any live replica, and stops. The receiver does the same if it is removed later.
+ * This actor accepts no changes, so two removed replicas never rely on each other.
+ */
+export function handOver(options: RowsCopyOptions, rule: MergeRule): Actor<HandOver> {
+  const { group, id, machine } = options
+  return actor(
+    protocol<HandOver>('keyspace-hand-over'),
+    (ctx) => {
+      let rows!: MultiWriterRows
+      let writers: readonly Ref<Writer>[] = []
+      const make = (): MultiWriterRows => (rows = new MultiWriterRows(machine(), id, rule, () => {}))
+      const store = ctx.spawn(storeOf(options, make), { name: 'store' })
+      const sendAll = async (ref: Ref<Writer>): Promise<boolean> => {
+        const before = rows
+        await ctx.ask(store, 'read', { kind: 'load' })
+        const { copy: replica, received } = await ctx.ask(ref, '$meet', id)
+        const heir: Receiver = { ref, copy: replica, sent: received }
+        while (!ctx.signal.aborted && (await sendPage(rows, id, heir, MERGE_MS)));
+        // A store that has restarted meanwhile may not have applied its whole log.
+        return rows === before
+      }
+      ctx.watch(store, '$ended')
+      ctx.subscribe(writerProtocol(group), '$writers', { reachable: true })
+      ctx.self.tell('$attempt')
+      return {
+        $attempt: async () => {
+          const ref = writers[ctx.random.below(Math.max(1, writers.length))]
+          const failed = (error: unknown): boolean => {
+            ctx.log.debug('retrying the handover of a removed replica', error)
+            return false
+          }
+          const isDone = ref !== undefined && (await sendAll(ref).catch(failed))
+          if (ctx.signal.aborted) return
+          if (isDone) ctx.stop()
+          else ctx.after(RETRY_MS, '$attempt')
+        },
+        $writers: (refs) => {
+          writers = refs
+        },
+        // The storage is corrupt.
+        $ended: () => ctx.stop(),
+      }
+    },
+    { supervise: alwaysResume },
+  )
+}
+
+/** Each replica stores its rows in a single-member Raft group, which provides a log, snapshots and sessions. */
+function storeOf({ group, id, storage }: RowsCopyOptions, make: () => MultiWriterRows): Actor<Store> {
+  const store: Protocol<Store> = raftGroup(`${group}/${id}`)
+  return raft(store, make, { id, members: [id], isNewId: true, ...(storage !== null && { storage }) })
+}
+
+/** @returns false if there was nothing to send */
+async function sendPage(rows: MultiWriterRows, from: string, peer: Receiver, timeoutMs: number): Promise<boolean> {
+  const page = rows.changesFor(peer.copy, peer.sent)
+  if (page.next === peer.sent) return false
+  if (page.entries.length > 0) await peer.ref.ask('$merge', { from, ...page }, { timeoutMs })
+  peer.sent = page.next
+  return true
+}
+
+/** Sends the changes of a replica to each peer, at that peer's pace. */
+class Exchange {
+  readonly #ctx: Context<Inner>
+  readonly #replica: string
+  readonly #rows: () => MultiWriterRows
+  /** By ref id. */
+  readonly #peers = new Map<string, Peer>()
+  #known = new Set<string>()
+  #isAwake = false
+
+  constructor(ctx: Context<Inner>, replica: string, rows: () => MultiWriterRows) {
+    this.#ctx = ctx
+    this.#replica = replica
+    this.#rows = rows
+  }
+
+  update(refs: readonly Ref<Writer>[]): void {
+    const present = new Set(refs.map(({ id }) => id))
+    for (const id of this.#peers.keys()) if (!present.has(id)) this.#peers.delete(id)
+    const before = this.#known
+    this.#known = present
+    for (const ref of refs) if (ref.id !== this.#ctx.self.id && !before.has(ref.id)) this.introduce(ref)
+  }
+
+  introduce(ref: Ref<Writer>): void {
+    if (!this.#known.has(ref.id)) return
+    ref.ask('$meet', this.#replica).then(
+      (meeting) => this.#ctx.self.tell('$met', { ref, meeting }),
+      () => {
+        if (!this.#ctx.signal.aborted) this.#ctx.after(RETRY_MS, '$introduce', ref)
+      },
+    )
+  }
+
+  meet(ref: Ref<Writer>, { copy: replica, received }: Meeting): void {
+    if (!this.#known.has(ref.id)) return
+    this.#peers.set(ref.id, { ref, copy: replica, sent: received, isBusy: false })
+    this.push()
+  }
+
+  /** Schedules a send, so that the changes queued until then go together. */
+  wake(): void {
+    if (this.#isAwake || this.#ctx.signal.aborted) return
+    this.#isAwake = true
+    this.#ctx.self.tell('$push')
+  }
+
+  push(): void {
+    this.#isAwake = false
+    for (const peer of this.#peers.values()) if (!peer.isBusy) void this.#send(peer)
+  }
+
+  async #send(peer: Peer): Promise<void> {
+    peer.isBusy = true
+    try {
+      while (await sendPage(this.#rows(), this.#replica, peer, MERGE_MS));
+    } catch {
+      if (!this.#ctx.signal.aborted) this.#ctx.after(RETRY_MS, '$push')
+    } finally {
+      peer.isBusy = false
+    }
+  }
+
+  status(): WriterStatus {
+    const { place } = this.#rows()
+    return {
+      copy: this.#replica,
+      lags: Object.fromEntries([...this.#peers.values()].map(({ copy: replica, sent }) => [replica, place - sent])),
+    }
+  }
+
+  /** Sends the last changes before this replica stops. Without a disk they would be lost. */
+  async flush(): Promise<void> {
+    await Promise.all([...this.#peers.values()].map((peer) => this.#finish(peer).catch(() => {})))
+  }
+
+  async #finish(peer: Peer): Promise<void> {
+    while (await sendPage(this.#rows(), this.#replica, peer, FLUSH_MS));
+  }
+}

@@ -1,0 +1,75 @@
+import type { Actor, ActorSystem, Ref } from '@troupe/core'
+import type { RaftMachine, RaftStorage, ViewStore } from '@troupe/strategies/consensus'
+import type { Guarantee } from '@troupe/strategies/replication'
+import type { RowAnswer, RowOperation, RowQuery, RowResult } from '../../rows/operations.ts'
+
+/** The messages that reach a replicated state machine from any node. Requests are retried until their deadline. */
+export interface GroupClient<O, R, Q, A> {
+  /** Applies an operation exactly once. */
+  write: (operation: O) => R
+  /** Reads with the consistency that the strategy guarantees. */
+  read: (query: Q) => A
+  /** Reads from any replica, immediately. */
+  staleRead: (query: Q) => A
+}
+
+/** Options of one replica of a group. */
+export interface CopyOptions<O, R, Q, A> {
+  /** The name of the group, unique in the cluster. */
+  readonly group: string
+  /** The name of the replica, which is never reused within the group. */
+  readonly id: string
+  /** The initial members of the group. With `consensus` the first one is the initial leader. */
+  readonly founders: readonly string[]
+  readonly machine: () => RaftMachine<O, R, Q, A>
+  /** Null to keep the state in memory. */
+  readonly storage: RaftStorage | null
+  /** Stored in the control group, for strategies that let it choose the leader and the members. */
+  readonly views: ViewStore
+  /** Called on this node when the group gets a new leader, or has none. */
+  readonly onLeader?: (leader: string | null) => void
+}
+
+/** The messages of a shard. */
+export type RowsClient = GroupClient<RowOperation, RowResult, RowQuery, RowAnswer>
+/** Options of a replica of a shard. */
+export type RowsCopyOptions = CopyOptions<RowOperation, RowResult, RowQuery, RowAnswer>
+
+/** Decides how the replicas of a shard agree, and what an acknowledged write guarantees. */
+export interface Replication {
+  readonly name: string
+  readonly guarantee: Guarantee
+  /** The target number of replicas of each shard. */
+  readonly copies: number
+  /** Whether shards are never split or merged. Both need replicas that apply all operations in the same order. Default false. */
+  readonly hasFixedShards?: boolean
+  /** Whether `copies` can never change, because the replicas' decisions depend on that number. Default false. */
+  readonly hasFixedCopies?: boolean
+  /** Whether replicas validate each written value, so that updates must not share a write. Default false. */
+  readonly validatesWrites?: boolean
+  /** The number of live replicas that a shard needs to stay available. Default: a majority. */
+  readonly neededCopies?: number
+  /** An actor that runs one replica, and also accepts requests. */
+  copy(options: RowsCopyOptions): Actor<RowsClient>
+  /**
+   * An actor that hands the stored writes of a removed replica to a live one, and then stops. The storage is deleted afterwards.
+   * Absent if a removed replica has no writes of its own.
+   */
+  handOver?(options: RowsCopyOptions): Actor<object>
+  /** Maps a replica's revision to the one that clients see, if replicas count independently. Absent: they are the same. */
+  revisionOf?(replica: string, revision: number): number
+  /** An actor that reaches a group from any node. */
+  client(group: string): Actor<RowsClient>
+  /** The running replicas of a group, if each accepts writes independently. Absent if all apply one log. */
+  writers?(system: ActorSystem, group: string): readonly Ref<RowsClient>[]
+  /**
+   * Reconfigures a group by one step towards the wanted replicas. New replicas get the state before old ones are removed.
+   *
+   * @returns whether the group now has exactly these replicas, and all are up to date
+   */
+  settle(system: ActorSystem, group: string, wanted: readonly string[]): Promise<boolean>
+  /** Whether a restarted replica has caught up, so that its group can tolerate another failure. Absent: always. */
+  hasCaughtUp?(system: ActorSystem, group: string, replica: string): Promise<boolean>
+  /** Transfers leadership to a replica, if possible. Absent if the leader does not matter, or is chosen elsewhere. */
+  lead?(system: ActorSystem, group: string, replica: string): Promise<void>
+}

@@ -1,0 +1,142 @@
+import {
+  type Actor,
+  type ActorSystem,
+  actor,
+  alwaysResume,
+  type Deferred,
+  InvalidOptionError,
+  is,
+  type Protocol,
+  protocol,
+  type Ref,
+  relayed,
+  requireOptions,
+} from '@troupe/core'
+import type { Guarantee } from '@troupe/strategies/replication'
+import type { BatchResult, RowOperation, RowResult } from '../../rows/operations.ts'
+import { Consensus } from './consensus.ts'
+import type { Replication, RowsClient, RowsCopyOptions } from './replication.ts'
+import type { Proposed, VotingOptions } from './voting/machine.ts'
+import { type Validator, type Voter, type VotingClient, voter, voterProtocol } from './voting/replica.ts'
+
+export interface VotingReplicationOptions<V> {
+  /** The number of replicas of each row. Default 3. */
+  readonly copies?: number
+  /** The number of replicas that must vote for a write. Default: a majority. */
+  readonly threshold?: number
+  /** Casts the vote of this node's replica. Nodes may have different validators. */
+  readonly validate: Validator<V>
+}
+
+/**
+ * Every replica votes on each write, and a write is applied only with enough votes. Other writes fail with
+ * {@link WriteRejectedError}. Otherwise it works like `consensus`, with two more round trips per write.
+ *
+ * @throws {InvalidOptionError | UnknownOptionError}
+ */
+export function voting<V = unknown>(options: VotingReplicationOptions<V>): Replication {
+  const check = { copies: is.integer(1, 9), threshold: is.integer(1) }
+  requireOptions('voting', options, { validate: is.function }, check)
+  const { copies = 3, validate } = options
+  const { threshold = Math.floor(copies / 2) + 1 } = options
+  if (threshold > copies) throw new InvalidOptionError('voting', 'threshold', `at most "copies" (${copies})`, threshold)
+  return new Voting({ copies, threshold }, validate as Validator)
+}
+
+class Voting implements Replication {
+  readonly name = 'voting'
+  readonly hasFixedCopies = true
+  readonly validatesWrites = true
+  readonly guarantee: Guarantee
+  readonly copies: number
+  readonly #options: VotingOptions
+  readonly #validate: Validator
+  readonly #consensus: Consensus
+
+  constructor(options: VotingOptions, validate: Validator) {
+    this.copies = options.copies
+    this.#options = options
+    this.#validate = validate
+    this.#consensus = new Consensus(options.copies)
+    const { acknowledged, reads, losesWhen } = this.#consensus.guarantee
+    const agreed = `${options.threshold} of ${options.copies} replicas have accepted the write after checking it against the values that it replaces.`
+    this.guarantee = { acknowledged: `${agreed} ${acknowledged}`, reads, losesWhen }
+  }
+
+  copy(options: RowsCopyOptions): Actor<RowsClient> {
+    return voter(this.#consensus, options, this.#options, this.#validate)
+  }
+
+  client(group: string): Actor<RowsClient> {
+    return proposer(this.#consensus, group)
+  }
+
+  settle(system: ActorSystem, group: string, wanted: readonly string[]): Promise<boolean> {
+    return this.#consensus.settle(system, group, wanted)
+  }
+
+  hasCaughtUp(system: ActorSystem, group: string, replica: string): Promise<boolean> {
+    return this.#consensus.hasCaughtUp(system, group, replica)
+  }
+}
+
+interface Proposer extends RowsClient {
+  $voters: (refs: readonly Ref<Voter>[]) => void
+}
+
+/** The default timeout of an ask. */
+const DEFAULT_MS = 5_000
+/** After this time another replica is asked for the outcome. */
+const OUTCOME_MS = 500
+const RETRY_MS = 20
+
+/** Proposes writes, and waits for their outcomes. */
+function proposer(consensus: Consensus, group: string): Actor<RowsClient> {
+  const token: Protocol<Proposer> = protocol<Proposer>('keyspace-proposer')
+  return actor(
+    token,
+    (ctx) => {
+      const client: VotingClient = ctx.spawn(consensus.client(group), { name: 'client' })
+      let voters: readonly Ref<Voter>[] = []
+      let next = 0
+      ctx.subscribe(voterProtocol(group), '$voters', { reachable: true })
+      const outcomesOf = async (ids: readonly number[], untilMs: number): Promise<readonly BatchResult[]> => {
+        for (;;) {
+          const leftMs = Math.max(1, untilMs - ctx.clock.now())
+          const one = voters[next % Math.max(1, voters.length)]
+          const answer = one?.ask('$outcomes', ids, { timeoutMs: Math.min(leftMs, OUTCOME_MS) }).catch(() => null)
+          const outcomes = (await answer) ?? null
+          if (outcomes !== null) return outcomes
+          next++
+          if (ctx.clock.now() >= untilMs) throw new Error('the replicas did not finish voting in time')
+          await ctx.sleep(RETRY_MS)
+        }
+      }
+      const write = async (operation: RowOperation, timeoutMs: number): Promise<RowResult> => {
+        const untilMs = ctx.clock.now() + timeoutMs
+        const result = await client.ask('write', operation, { timeoutMs })
+        if (result === null || typeof result !== 'object' || !('proposals' in result)) return result as RowResult
+        return outcomesOf((result as Proposed).proposals, untilMs)
+      }
+      const answer = <T>(work: Promise<T>): Deferred<T> => {
+        const reply = ctx.reply<T>()
+        work.then(reply.resolve, (error) => reply.reject(relayed(error)))
+        return reply
+      }
+      return {
+        write: (operation) => answer(write(operation, ctx.remainingMs ?? DEFAULT_MS)),
+        read: () => ctx.forward(client),
+        staleRead: () => ctx.forward(client),
+        $voters: (refs) => {
+          voters = refs
+          // Start with the local replica.
+          next = Math.max(
+            0,
+            refs.findIndex(({ address }) => address === ctx.self.address),
+          )
+        },
+      }
+    },
+    { supervise: alwaysResume },
+  )
+}

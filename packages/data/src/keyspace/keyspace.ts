@@ -1,0 +1,547 @@
+import {
+  type ActorSystem,
+  type AskOptions,
+  checkOptions,
+  type Disk,
+  InvalidOptionError,
+  is,
+  NameTakenError,
+  type Ref,
+} from '@troupe/core'
+import {
+  declareStore,
+  isOutsider,
+  privateData,
+  promiseAnswer,
+  statusParts,
+  stopPhasesOf,
+  storeActions,
+} from '@troupe/core/internal'
+import { backupNode } from '../backup/agent.ts'
+import { WritePause } from '../backup/write-pause.ts'
+import type { LeaderOptions } from '../embedded/control/leader-placement.ts'
+import type { ShardLoad } from '../embedded/control/split-merge.ts'
+import type { KeyspaceStatus, Operations } from '../embedded/control/status.ts'
+import { type HostListener, host } from '../embedded/host/host.ts'
+import type { Refusal } from '../embedded/host/identity/identity.ts'
+import { nodeWitness } from '../embedded/host/identity/witness.ts'
+import { Revisions } from '../embedded/host/revisions.ts'
+import { consensus } from '../embedded/replication/consensus.ts'
+import type { Replication } from '../embedded/replication/replication.ts'
+import { connections } from '../engine/breakers.ts'
+import { EngineKeyspace } from '../engine/engine-keyspace.ts'
+import { checkNoReplicaOptions, type EngineNode } from '../engine/engine-node.ts'
+import {
+  type KeyspaceFolderError,
+  KeyspaceOptionsError,
+  mapChanged,
+  RevisionConflictError,
+  reasonOf,
+  titleOf,
+  unwrapped,
+} from '../rows/errors.ts'
+import { withoutPrefix } from '../rows/limits.ts'
+import type { FrozenRows } from '../rows/operations.ts'
+import { byHash, type Partition } from '../rows/partition.ts'
+import type { RowStore } from '../rows/table.ts'
+import { diskMeterOf, RequestMeter } from '../shards/meters.ts'
+import type { ShardMap } from '../shards/shard-map.ts'
+import { type JoinedKeyspace, localData } from '../store/local-data.ts'
+import { stopWithCluster } from '../store/stop-barrier.ts'
+import { store } from '../store/store.ts'
+import { clusterClockOf } from '../time/cluster-clock.ts'
+import { keyspaceClient } from './client/client.ts'
+import type {
+  ColumnValue,
+  DeleteRequest,
+  KeyspaceMessages,
+  KeyspacePage,
+  PageRequest,
+  PutRequest,
+  Row,
+  Versioned,
+} from './client/protocol.ts'
+import { Updates } from './client/updates.ts'
+import { type KeyChange, type Watch, Watches, type WatchRequest } from './client/watch.ts'
+
+/** `disk`, `rows`, `replaceAfterMs` and the number of replicas default to those of the node's `store`. */
+export interface KeyspaceOptions {
+  /** Assigns keys to shards. Default `byHash()`. */
+  readonly partition?: Partition
+  /**
+   * The replication strategy of each shard. Default `consensus({ copies: 3 })`: on five nodes, the data then survives one node
+   * failure, and another one a few seconds later.
+   */
+  readonly replicate?: Replication
+  /**
+   * `nodeDisk(folder)` of `troupe/node-disk`. Default: replicas are in memory, and a restarted node gets them from other nodes.
+   *
+   * Never start a node with an old copy of its data folder. Unless a running node remembers the newer state of that folder, the
+   * outdated node can form a quorum with a lagging replica. Acknowledged writes are then lost, and any replica that stored them
+   * logs an error.
+   */
+  readonly disk?: Disk
+  /** `await lmdbRows({ path })` of `troupe/data/lmdb`, for more rows than memory. Needs `disk`. Default: rows are in memory. */
+  readonly rows?: RowStore
+  /** Whether this node holds replicas. Default true; false for a node that only uses the keyspace. */
+  readonly holdsCopies?: boolean
+  /** The initial number of shards. Default 4, and 16 with an engine, which never changes it. */
+  readonly shards?: number
+  /** A shard is split when its keys and values exceed this size. Default 64 MiB. */
+  readonly maxShardBytes?: number
+  /**
+   * How long a node with a disk may be offline before its replicas are rebuilt on other nodes. Default 5 min. If a node with a
+   * unique name restarts with an empty data folder, the wait is at most 10 s.
+   */
+  readonly replaceAfterMs?: number
+}
+
+/** Options of a write. */
+export interface PutOptions extends AskOptions {
+  /** The revision that the key must have now; 0 if it must not exist. Default: any. */
+  readonly revision?: number
+  /** The key is deleted after this time. Default: never. */
+  readonly ttlMs?: number
+}
+
+export interface KeyRange {
+  /** Only keys that start with this prefix. Cannot be combined with `start` or `end`. Default: all keys. */
+  readonly prefix?: string | undefined
+  /** The first key, inclusive. Default: unbounded. */
+  readonly start?: string | undefined
+  /** The end key, exclusive. Default: unbounded. */
+  readonly end?: string | undefined
+}
+
+export interface ListOptions extends KeyRange, AskOptions {
+  /** The maximum number of rows. Default: all. */
+  readonly limit?: number
+  /** Lists the last key first. Default false. */
+  readonly reverse?: boolean
+  /** Only rows with this value in the `byColumn` column. Default: all. */
+  readonly column?: ColumnValue
+  /** Only these columns of `columnGroups`. Default: all. */
+  readonly columns?: readonly string[]
+}
+
+export interface WatchOptions extends KeyRange {
+  /** Whether the current rows are delivered first, as changes. Default false. */
+  readonly initial?: boolean
+  /** Continues after a `position()` of an earlier watch of the same keys, on any node. Then `initial` has no effect. */
+  readonly after?: string | undefined
+  /**
+   * Called when changes were lost, usually because this node was unreachable or `after` is too old. All current rows follow:
+   * discard the rows that are not delivered again. Default: a warning in the log.
+   *
+   * A shard retains its last 10,000 changes, up to 8 MiB. After a merge, the old shard's changes stay in memory for 10 minutes.
+   * The rows are also resent if the `after` position predates a restore, or was taken during the initial listing. A `multiWriter`
+   * watch resends the rows whenever it switches replicas.
+   */
+  readonly onLost?: () => void
+  /** Called when the watch has ended, because this node has a wrong folder or wrong options. Default: an error in the log. */
+  readonly onError?: (error: KeyspaceFolderError | KeyspaceOptionsError) => void
+}
+
+export interface GetOptions extends AskOptions {
+  /** Only these columns of `columnGroups`. Default: all. */
+  readonly columns?: readonly string[]
+}
+
+/** The number of rows in a page. */
+const PAGE_ROWS = 1_000
+
+/**
+ * Joins a keyspace: typed rows that all nodes of a cluster share. Call it on every node, with the same options. Each node holds
+ * some of the replicas, which are rebalanced automatically when nodes join and leave.
+ *
+ * ```ts
+ * const seats = keyspace<Seat>(system, 'seats')
+ * await seats.put('row1/a', { guest: 'ada' }, { revision: 0 }) // only if the key does not exist
+ * ```
+ * @param system a system with the option `membership`, or a standalone one
+ * @param name 1 to 32 characters of A-Z, a-z, 0-9, `_` and `-`
+ * @throws {InvalidOptionError | UnknownOptionError}
+ * @throws {NameTakenError} when this node has already joined the keyspace
+ */
+export function keyspace<V>(system: ActorSystem, name: string, options: KeyspaceOptions = {}): Keyspace<V> {
+  return joinKeyspace(system, name, options, {
+    kind: 'keyspace',
+    follow: noop,
+    refuse: noop,
+    lead: noop,
+    leaders: 'together',
+    priority: 0,
+  })
+}
+
+/** Notifies local actors of this node's role in a keyspace, and says where they need the leaders. */
+export interface KeyspaceListener extends LeaderOptions, Pick<HostListener, 'follow' | 'refuse'> {
+  readonly kind: JoinedKeyspace['kind']
+  /** Called when this node gains or loses the leadership of a shard. */
+  readonly lead: (shard: number, isLeading: boolean) => void
+}
+
+/** Joins a keyspace for a feature that is built on one, such as entities. */
+export function joinKeyspace<V>(
+  system: ActorSystem,
+  name: string,
+  options: KeyspaceOptions,
+  listener: KeyspaceListener,
+): Keyspace<V> {
+  const { kind } = listener
+  if (!/^[\w-]{1,32}$/.test(name))
+    throw new InvalidOptionError(kind, 'name', '1 to 32 characters of A-Z, a-z, 0-9, _ and -', name)
+  checkOptions('keyspace', options, {
+    partition: is.object,
+    replicate: is.object,
+    disk: is.object,
+    rows: is.object,
+    holdsCopies: is.boolean,
+    shards: is.integer(1, 4_096),
+    maxShardBytes: is.integer(1),
+    replaceAfterMs: is.number(0),
+  })
+  if (system.members.length === 0 && system.address !== '')
+    throw new InvalidOptionError(
+      kind,
+      'system',
+      'a system with the "membership" option if it listens for connections',
+      system.name,
+    )
+  const { defaults, keyspaces, engine } = system.extension(localData)
+  if (engine !== null) return joinEngine(engine, name, options)
+  // The first shards of the embedded store are created by a majority of the members, which a member table does not ensure.
+  if (system.extension(connections).size > 0) {
+    const expected =
+      'configured with store(system, { engine }), because the embedded store does not work with engine.membership'
+    throw new InvalidOptionError(kind, 'system', expected, system.name)
+  }
+  const owner = keyspaces.get(name)?.kind
+  if (owner !== undefined) throw new NameTakenError(titleOf({ name, kind: owner }))
+  const disk = options.disk ?? defaults?.disk ?? null
+  if (options.rows !== undefined && disk === null)
+    throw new InvalidOptionError(kind, 'rows', 'used together with "disk", which stores the snapshots', options.rows)
+  const partition = options.partition ?? byHash()
+  const replicate = options.replicate ?? consensus({ copies: defaults?.copies ?? 3 })
+  const common = { name, kind, partition, replicate, clock: clusterClockOf(system) }
+  const { pause, views } = system.extension(backupNode)
+  const requests = { read: new RequestMeter(), write: new RequestMeter() }
+  let refusal: Refusal | null = null
+  const client = system.spawn(keyspaceClient({ ...common, pause, requests, refusal: () => refusal }), {
+    name: `keyspace-${name}`,
+  })
+  const settings = {
+    ...common,
+    disk,
+    diskMeter: disk === null ? null : diskMeterOf(system, disk),
+    revisions: new Revisions(system.clock),
+    rows: options.rows ?? defaults?.rows ?? null,
+    holdsCopies: options.holdsCopies ?? true,
+    shards: options.shards ?? 4,
+    bytes: options.maxShardBytes ?? 64 * 1024 * 1024,
+    writesPerSecond: MAX_SHARD_WRITES,
+    replaceAfterMs: options.replaceAfterMs ?? defaults?.replaceAfterMs ?? 300_000,
+    lead: listener.lead,
+    frozen: (shard: number, rows: FrozenRows) => views.add(name, shard, rows),
+    leaders: listener.leaders,
+    priority: listener.priority,
+  }
+  const watches = new Watches(system, name, settings.revisions)
+  let isReady = false
+  let latest: ShardMap | null = null
+  const follow = (map: ShardMap): void => {
+    latest = map
+    isReady ||= map.shards.length > 0
+    client.tell('$map', map)
+    watches.apply(map)
+    listener.follow(map)
+  }
+  const refuse = (error: Refusal): void => {
+    latest = null
+    refusal = error
+    watches.refuse(error)
+    listener.refuse(error)
+  }
+  system.extension(nodeWitness).add(disk, name)
+  const admit = (): void => watches.open()
+  const ref = system.spawn(host(system, settings, { follow, admit, refuse }), { name: `keyspace-host-${name}` })
+  declareStore(system, settings.holdsCopies)
+  stopWithCluster(system)
+  if (isOutsider(system) && disk === null) system.extension(privateData).add(name)
+  if (isOutsider(system))
+    system.log.warn(
+      `${titleOf({ name, kind })} is private to this process, because its system is not a member of a cluster; to share the data, ` +
+        `create a node with "membership", or use the entities of a server through troupe/data/client`,
+    )
+  keyspaces.set(name, { kind, options: settings, host: ref, map: () => latest })
+  system.extension(storeActions).store ??= store(system)
+  system.extension(statusParts).add({
+    kind: 'keyspace',
+    name,
+    read: async () => ({
+      ...(await ref.ask('status', undefined)),
+      // The status describes the cluster, the health this node: a node that cannot read its disk is not ready.
+      ...(await ref.ask('health', undefined)),
+      shards: latest?.shards.map(({ number, copies }) => ({ number, copies })) ?? [],
+      mapCopies: latest?.control.copies ?? [],
+      transfers: latest?.transfers.map(({ source, target }) => ({ source, target })) ?? [],
+      ...reportOf(await ref.ask('$loads')),
+      requests: { read: requests.read.view, write: requests.write.view },
+      disk: (await settings.diskMeter?.view()) ?? null,
+    }),
+  })
+  stopPhasesOf(system).addOwn('shards', `keyspace ${name}`, () =>
+    ref.ask('leave', undefined, { timeoutMs: LEAVE_MS }).catch(() => {
+      system.log.warn(
+        `this node is stopping before other nodes have taken over its replicas of "${name}"; check "troupe status"`,
+      )
+    }),
+  )
+  const operations: Operations = {
+    status: (options) => ref.ask('status', undefined, options),
+    drain: (node, options) => mapChanged(ref.ask('drain', { node, isDraining: true }, options)),
+    undrain: (node, options) => mapChanged(ref.ask('drain', { node, isDraining: false }, options)),
+  }
+  const sharesUpdates = replicate.validatesWrites !== true
+  return assembled(name, partition, client, watches, { system, operations, isReady: () => isReady, sharesUpdates })
+}
+
+/** Joins a keyspace whose rows are in the database of an engine. */
+function joinEngine<V>(engine: EngineNode, name: string, options: KeyspaceOptions): Keyspace<V> {
+  const { partition = byHash(), shards = 16, holdsCopies, ...replicaOptions } = options
+  checkNoReplicaOptions('keyspace', replicaOptions)
+  const { system, clock } = engine
+  const space = engine.join({ kind: 'keyspace', name, partition, shards, runsEntities: true })
+  const rows = new EngineKeyspace(space)
+  let refusal: Error | null = null
+  const definition = keyspaceClient({
+    ...{ name, kind: 'keyspace', partition, clock, replicate: rows, pause: new WritePause(system) },
+    requests: { read: new RequestMeter(), write: new RequestMeter() },
+    refusal: () => refusal,
+    whyUnavailable: () => space.problem ?? `${engine.engine.name} did not answer in time; check its load`,
+  })
+  const client = system.spawn(definition, { name: `keyspace-${name}` })
+  const watches = new Watches(system, name, new Revisions(system.clock), (ctx) => rows.sourcesOf(ctx))
+  watches.open()
+  const follow = (map: ShardMap): void => {
+    client.tell('$map', map)
+    watches.apply(map)
+  }
+  rows.start(follow, (error) => {
+    refusal = error
+    if (error instanceof KeyspaceOptionsError) watches.refuse(error)
+  })
+  const isReady = (): boolean => space.space !== null
+  return assembled(name, partition, client, watches, {
+    system,
+    operations: space.operations,
+    isReady,
+    sharesUpdates: true,
+  })
+}
+
+/** Puts the front of the partition, if it has one, before the client. */
+function assembled<V>(
+  name: string,
+  partition: Partition,
+  client: Ref<KeyspaceMessages<unknown>>,
+  watches: Watches,
+  parts: Omit<Parts<V>, 'watch'>,
+): Keyspace<V> {
+  const { system } = parts
+  const front =
+    partition.front === undefined
+      ? client
+      : system.spawn(partition.front(client, clusterClockOf(system)), { name: `keyspace-rows-${name}` })
+  const watch = (request: WatchRequest<V>): Watch => {
+    if (partition.front !== undefined)
+      throw new InvalidOptionError('watch', 'partition', 'byHash() or byRange()', partition.name)
+    return watches.start(request)
+  }
+  const rows = front as unknown as Ref<KeyspaceMessages<V>>
+  return new Keyspace<V>(name, rows, { ...parts, watch, sharesUpdates: parts.sharesUpdates && front === client })
+}
+
+/** @param loads the loads of the shards that this node leads */
+function reportOf(loads: readonly ShardLoad[]): { readonly loads: readonly ShardLoad[]; readonly problem?: string } {
+  if (!loads.some(({ isRestoring }) => isRestoring)) return { loads }
+  return {
+    loads,
+    problem: 'requests are waiting for a restore to finish; if it was interrupted, run `troupe restore` again',
+  }
+}
+
+/** A shard with more writes per second is split, so that several nodes share the load. */
+const MAX_SHARD_WRITES = 5_000
+
+const LEAVE_MS = 4_500
+/** The time for the nodes to discover each other and place the first replicas. */
+const FIRST_MS = 60_000
+
+/** The parts of a keyspace on this node. */
+interface Parts<V> {
+  readonly system: ActorSystem
+  readonly operations: Operations
+  readonly watch: (request: WatchRequest<V>) => Watch
+  /** Whether the first shards exist. */
+  readonly isReady: () => boolean
+  /** Whether queued updates may share a write. */
+  readonly sharesUpdates: boolean
+}
+
+/** Typed rows that all nodes of a cluster share. */
+export class Keyspace<V> {
+  readonly name: string
+  /** Accepts the same requests as messages, for a balancer, a cache or another actor in front of the keyspace. */
+  readonly ref: Ref<KeyspaceMessages<V>>
+  readonly #parts: Parts<V>
+  readonly #updates: Updates<V>
+
+  constructor(name: string, ref: Ref<KeyspaceMessages<V>>, parts: Parts<V>) {
+    this.name = name
+    this.ref = ref
+    this.#parts = parts
+    this.#updates = new Updates(parts.system, this, parts.sharesUpdates)
+  }
+
+  /** The first requests wait longer: the other nodes may still be starting. */
+  #withStartTimeout(options: AskOptions): AskOptions {
+    return this.#parts.isReady() ? options : { timeoutMs: FIRST_MS, ...options }
+  }
+
+  /** Rejects with the keyspace's own error. As with an ask, a failure that is not awaited logs a warning. */
+  #answer<T>(name: string, request: () => Promise<T>): Promise<T> {
+    return promiseAnswer(this.ref, this.#parts.system, name, (resolve, reject) => {
+      request().then(resolve, (error) => reject(reasonOf(error)))
+    }) as Promise<T>
+  }
+
+  /**
+   * Stores a value.
+   *
+   * @returns its revision. Rejects with {@link RevisionConflictError}, {@link KeyspaceLimitError} or {@link AskError}
+   */
+  put(key: string, value: V, options: PutOptions = {}): Promise<number> {
+    const { revision, ttlMs, ...ask } = options
+    const change = { key, value, ...(revision !== undefined && { revision }), ...(ttlMs !== undefined && { ttlMs }) }
+    return this.#answer('put', () => this.ref.ask('put', change, this.#withStartTimeout(ask)))
+  }
+
+  /** @returns undefined if the key does not exist */
+  get(key: string, { columns, ...options }: GetOptions = {}): Promise<Versioned<V> | undefined> {
+    const request = columns === undefined ? key : { key, columns }
+    return this.#answer('get', () => this.ref.ask('get', request, this.#withStartTimeout(options)))
+  }
+
+  /** @returns whether the key existed */
+  delete(key: string, options: Omit<PutOptions, 'ttlMs'> = {}): Promise<boolean> {
+    const { revision, ...ask } = options
+    const change = { key, ...(revision !== undefined && { revision }) }
+    return this.#answer('delete', () => this.ref.ask('delete', change, this.#withStartTimeout(ask)))
+  }
+
+  /**
+   * Reads a value, transforms it and writes it back. After a concurrent write to the key, `change` is called again. Updates of one
+   * key on this node run in order, and queued updates share one write. `timeoutMs` limits each step: the wait in the queue, the
+   * read and the write.
+   *
+   * Queued updates share a read and a write only if they have the same `timeoutMs`, and never with `byColumn`, `columnGroups` or
+   * `voting`. An update that times out in the queue is an exception to the order.
+   *
+   * @param change returns the new value; undefined deletes the key
+   * @returns the new value
+   */
+  update(
+    key: string,
+    change: (value: V | undefined) => V | undefined,
+    options: GetOptions = {},
+  ): Promise<V | undefined> {
+    return this.#answer('update', () => this.#updates.run(key, change, options))
+  }
+
+  /** Applies several changes atomically. All keys must be in one shard. @returns the new revision */
+  batch(changes: readonly (PutRequest<V> | DeleteRequest)[], options: AskOptions = {}): Promise<number> {
+    return this.#answer('batch', () => this.ref.ask('batch', changes, this.#withStartTimeout(options)))
+  }
+
+  /**
+   * Watches a range of keys. Each change is delivered once, and the changes of a key in order. The watch gets every change made
+   * after the call, and may get some of the latest earlier ones.
+   *
+   * @param range a key prefix, or a start and an end
+   * @param onChange called on this node for each change
+   * @returns a handle that ends the watch and reports its position
+   * @throws {InvalidOptionError} for a keyspace with `byColumn` or `columnGroups`, and for a position of other keys
+   */
+  watch(range: string | WatchOptions, onChange: (change: KeyChange<V>) => void): Watch {
+    const options: WatchOptions = withoutPrefix('watch', range)
+    checkOptions('watch', options, {
+      prefix: is.anything,
+      start: is.anything,
+      end: is.anything,
+      initial: is.boolean,
+      after: is.string,
+      onLost: is.function,
+      onError: is.function,
+    })
+    const { start = '', end = null, initial = false, after = null, onLost = null, onError = null } = options
+    return this.#parts.watch({ start, end, initial, after, onLost, onError, onChange })
+  }
+
+  /** The nodes, and how many replicas are missing or rebalancing, as seen by this node. */
+  status(options: AskOptions = {}): Promise<KeyspaceStatus> {
+    return this.#parts.operations.status(options)
+  }
+
+  /**
+   * Moves all replicas of a node to other nodes. Resolves when the decision is committed; `status` shows the progress.
+   *
+   * A node with a disk stays drained if it restarts within `replaceAfterMs`. A drained node's last log file may still contain
+   * rows. While another node is absent, a drain can finish only with `consensus` or `voting`.
+   *
+   * @param node the node's `id` in `status`
+   * @returns rejects with {@link InvalidOptionError} for an unknown id, and with {@link KeyspaceUnavailableError}
+   */
+  drain(node: string, options: AskOptions = {}): Promise<void> {
+    return this.#parts.operations.drain(node, options)
+  }
+
+  /** Reverts `drain`: the node gets its share of the replicas again. */
+  undrain(node: string, options: AskOptions = {}): Promise<void> {
+    return this.#parts.operations.undrain(node, options)
+  }
+
+  /**
+   * Lists rows in key order, by UTF-16 code units. A key that exists throughout the listing is listed once. A key that changes
+   * meanwhile may have its old or its new value.
+   *
+   * @param range a key prefix, or a start and an end
+   */
+  async *list(range: string | ListOptions = {}): AsyncGenerator<Row<V>, void, undefined> {
+    const {
+      start = '',
+      end,
+      limit = Infinity,
+      reverse = false,
+      column,
+      columns,
+      ...ask
+    }: Omit<ListOptions, 'prefix'> = withoutPrefix('list', range)
+    const first = { start, end: end ?? null, reverse, limit: PAGE_ROWS }
+    let next: PageRequest | null = {
+      ...first,
+      ...(column !== undefined && { column }),
+      ...(columns !== undefined && { columns }),
+    }
+    for (let left = limit; next !== null && left > 0; ) {
+      const page: KeyspacePage<V> = await unwrapped(
+        this.ref.ask('page', { ...next, limit: Math.min(left, PAGE_ROWS) }, this.#withStartTimeout(ask)),
+      )
+      for (const row of page.rows) yield row
+      left -= page.rows.length
+      next = page.next
+    }
+  }
+}
+
+const noop = (): void => {}

@@ -1,0 +1,67 @@
+import type { Batch, BatchResult, Found, Listing, Page } from '../rows/operations.ts'
+import type { Range } from './shard-map.ts'
+
+/** The maximum size of a write, measured by `bytesOfChange`. A Raft operation has at most 4 MiB. */
+export const MAX_WRITE_BYTES: number = 4 * 1024 * 1024 - 16 * 1024
+
+/** A `BatchResult` without the number of deleted rows. Batches with different rows may share a revision. */
+export type WriteResult = { readonly revision: number } | Exclude<BatchResult, { readonly revision: number }>
+
+/**
+ * The storage of one entity type: rows in shards, each shard with one fenced writer. `shardsContract` tests an implementation.
+ *
+ * A method rejects when the storage is unreachable. A claim or a write may then have taken effect, or may still do so.
+ */
+export interface Shards {
+  /** Reads the claims of other nodes again soon. Only a storage that publishes claims has it; otherwise nodes announce their own. */
+  readonly lookUpClaims?: (() => void) | undefined
+  /** Starts sending this node's notifications to `listener`. Call it once. */
+  start(listener: ShardListener): void
+  /**
+   * Makes the caller the only writer of a shard, until the next claim, or until the shard gains or loses positions.
+   *
+   * @param description for `claimedElsewhere` on other nodes, if the storage publishes claims
+   * @returns the fencing token. It exceeds every earlier token and revision of the shard's rows, including those from other shards
+   */
+  claim(shard: number, description?: string): Promise<number>
+  /** Returns a fencing token that was valid at some moment after the call. */
+  fence(shard: number): Promise<number>
+  /**
+   * Applies each batch atomically and durably, if its revisions match. With a stale fencing token each result is `elsewhere`, and
+   * nothing changes. A row counts as absent from its `expiresAtMs` on, though reads may return it a while longer.
+   */
+  write(shard: number, fence: number, batches: readonly Batch[]): Promise<readonly WriteResult[]>
+  /**
+   * Reads rows by key: as many of the first keys as fit in one answer, and at least one.
+   *
+   * @param revision the rows reflect all writes up to this revision or fence. They may lack later ones, which lets a local replica
+   * answer
+   * @param untilMs the caller's deadline, in ms of the system's clock. An overloaded storage may reject a read that would miss it
+   */
+  get(shard: number, keys: readonly string[], revision: number, untilMs?: number): Promise<Found>
+  /**
+   * Reads rows in the order of their keys.
+   *
+   * @param revision as for `get`. Default: the page reflects all writes that were acknowledged before the call
+   */
+  list(shard: number, listing: Listing, revision?: number, untilMs?: number): Promise<Page>
+  /** The expected time for a listing of a shard, if listings queue up; otherwise 0. Infinite if no more are accepted. */
+  listBacklogMs?(shard: number): number
+}
+
+export interface ShardListener {
+  /**
+   * Reports the shards, and the positions that each owns or is about to own.
+   *
+   * @param storage identifies the storage. Fencing tokens may restart only under another name
+   */
+  layout(storage: string, shards: readonly number[], ranges: readonly Range[]): void
+  /** Tells this node to claim a shard, or to release it. A shard is usually assigned to one node; safety relies on fencing. */
+  assigned(shard: number, isAssigned: boolean): void
+  /** A claim of this node may have ended. A storage calls this where an idle node would not notice otherwise. */
+  fenced(shard: number): void
+  /** Reports a claim that the storage has published. */
+  claimedElsewhere?(shard: number, fence: number, description: string): void
+  /** This node cannot use the storage until it is restarted. */
+  refused(error: Error): void
+}

@@ -1,0 +1,228 @@
+import {
+  type ActorSystem,
+  actor,
+  alwaysResume,
+  type Clock,
+  type Context,
+  type Extension,
+  extension,
+  type Protocol,
+  protocol,
+  type Ref,
+} from '@troupe/core'
+import { hasMemberTable } from '@troupe/core/internal'
+import { sleep } from './sleep.ts'
+
+/** Wall clocks that differ by less count as equal. */
+const TOLERANCE_MS = 1_000
+/** A smaller change of the wall clock against the monotonic clock does not count as a step. */
+const STEP_MS = 100
+const COMPARE_MS = 2_000
+/** The number of nodes asked in one round, in rotation. */
+const ASKED_NODES = 4
+
+interface WallClock {
+  $wall: () => number
+}
+
+interface Inner extends WallClock {
+  $clocks: (refs: readonly Ref<WallClock>[]) => void
+  $compare: () => void
+}
+
+/** A wall clock minus this node's monotonic clock. Another node's offset is known only to within a round trip. */
+type Offset = readonly [least: number, most: number]
+
+const clocks: Extension<ClusterClock> = /* @__PURE__ */ extension('cluster-clock', (system) => new ClusterClock(system))
+
+export function clusterClockOf(system: ActorSystem): ClusterClock {
+  return system.extension(clocks)
+}
+
+/**
+ * The wall clock for expiry and alarms: this node's while it agrees with the others, and otherwise the median of all. The other
+ * nodes' clocks are stored relative to the monotonic clock, so a step of the local wall clock never has an effect.
+ *
+ * If no majority agrees, as between two nodes, the clock that continues the last agreed time wins. Without such a clock, `wall` is
+ * the earlier of the middle clocks and `latestWall` the later one, so that data expires late, never early.
+ *
+ * If a database lists the members, its clock takes the place of the other nodes, and needs no majority.
+ *
+ * A single node uses its own clock, and logs clock jumps.
+ */
+export class ClusterClock implements Clock {
+  readonly #system: ActorSystem
+  readonly #clock: Clock
+  readonly #hasTable: boolean
+  /** The offset of the database; null without a member table, and before its first answer. */
+  #database: Offset | null = null
+  #refs: readonly Ref<WallClock>[] = []
+  #next = 0
+  /** The offsets of the other nodes, by ref id. */
+  readonly #others = new Map<string, Offset>()
+  /** The local offset from which the corrections were computed. */
+  #own: number
+  /** The local offset in the last round. */
+  #ownBefore: number
+  /** The last offset on which the nodes agreed; null until they have. */
+  #agreed: number | null = null
+  /** Corrections of the local wall clock, in ms. `#early <= #late`, and both are 0 while the clock is right. */
+  #early = 0
+  #late = 0
+  #isCompared = false
+  #joinedMs: number | null = null
+  #wasWrong = false
+  #problem: string | null = null
+
+  constructor(system: ActorSystem) {
+    this.#system = system
+    this.#clock = system.clock
+    this.#hasTable = hasMemberTable(system)
+    this.#own = this.#clock.wall() - this.#clock.now()
+    this.#ownBefore = this.#own
+    const token: Protocol<Inner> = protocol<Inner>('troupe.cluster-clock')
+    const comparer = actor(token, (ctx) => {
+      if (!this.#hasTable) {
+        ctx.register(token)
+        ctx.subscribe<WallClock>(token, '$clocks')
+      }
+      ctx.every(COMPARE_MS, '$compare')
+      return {
+        $wall: () => this.#clock.wall(),
+        $clocks: (refs) => this.#update(ctx, refs),
+        $compare: () => this.#compare(ctx),
+      }
+    })
+    system.spawn(comparer, { name: 'keyspace:clock', supervise: alwaysResume })
+  }
+
+  now(): number {
+    return this.#clock.now()
+  }
+
+  /** The time by which to judge whether something has expired, or is due. */
+  wall(): number {
+    return this.#ownWall() + this.#early
+  }
+
+  /** The time from which to count a TTL or a delay. */
+  latestWall(): number {
+    return this.#ownWall() + this.#late
+  }
+
+  /** Describes the error of this node's clock; null if it agrees with the others. */
+  get problem(): string | null {
+    return this.#problem
+  }
+
+  /**
+   * False while a newly started node may have a wrong clock without knowing it. Nodes of the first release do not report their
+   * time.
+   */
+  get isCompared(): boolean {
+    if (this.#isCompared || this.#hasTable) return this.#isCompared
+    const { members, uid } = this.#system
+    if (members.some((member) => member.uid === uid && member.state === 'joining')) return false
+    this.#joinedMs ??= this.now()
+    const isAlone = members.every((member) => member.uid === uid || member.state === 'removed')
+    this.#isCompared = isAlone || this.now() - this.#joinedMs >= COMPARE_MS
+    return this.#isCompared
+  }
+
+  /** Resolves when `isCompared` is true. */
+  async compared(): Promise<void> {
+    while (!this.isCompared) await sleep(this.#system, STEP_MS / 5)
+  }
+
+  /** Compares this node's clock with a time that the database has reported, in answer to a query sent at `sentMs`. */
+  follow(wallMs: number, sentMs: number): void {
+    this.#database = [wallMs - this.now(), wallMs - sentMs]
+    this.#correct(this.#clock.wall() - this.now())
+    this.#isCompared = true
+  }
+
+  #ownWall(): number {
+    const wallMs = this.#clock.wall()
+    const own = wallMs - this.#clock.now()
+    if (Math.abs(own - this.#own) > STEP_MS) this.#correct(own)
+    return wallMs
+  }
+
+  #correct(own: number): void {
+    this.#own = own
+    const nearest = ([least, most]: Offset): number => Math.min(most, Math.max(least, own))
+    const others = [...this.#others.values()].map(nearest)
+    const all = this.#database === null ? [own, ...others].sort((a, b) => a - b) : [nearest(this.#database)]
+    let middle = [all[(all.length - 1) >> 1]!, all[all.length >> 1]!] as const
+    const continued = all.find((offset) => this.#agreed !== null && isNear(offset, this.#agreed))
+    const hasMajority = 2 * all.filter((offset) => isNear(offset, middle[0])).length > all.length
+    if (hasMajority && isNear(...middle)) this.#agreed = all.length > 1 ? middle[0] : this.#agreed
+    else if (continued !== undefined) middle = [continued, continued]
+    const correction = (offset: number): number => (isNear(offset, own) ? 0 : Math.round(offset - own))
+    this.#early = correction(middle[0])
+    this.#late = correction(middle[1])
+  }
+
+  #update(ctx: Context<Inner>, refs: readonly Ref<WallClock>[]): void {
+    this.#refs = refs.filter(({ id }) => id !== ctx.self.id)
+    // A node with a wrong clock keeps the time of its last peer until another peer has answered.
+    const hasOthers = this.#refs.some(({ id }) => this.#others.has(id))
+    if (hasOthers || (this.#early === 0 && this.#late === 0)) this.#dropEnded()
+    this.#correct(this.#own)
+    for (const ref of this.#refs) if (!this.#others.has(ref.id)) this.#ask(ctx, ref)
+  }
+
+  #dropEnded(): void {
+    for (const id of this.#others.keys()) if (this.#refs.every((ref) => ref.id !== id)) this.#others.delete(id)
+  }
+
+  #compare(ctx: Context<Inner>): void {
+    this.#ownWall()
+    const stepMs = this.#own - this.#ownBefore
+    this.#ownBefore = this.#own
+    if (this.#others.size === 0 && !this.#hasTable && Math.abs(stepMs) > TOLERANCE_MS)
+      ctx.log.warn(`the wall clock jumped by ${seconds(stepMs)}; on a single node this shifts TTLs and alarms`)
+    const isWrong = this.#early !== 0 || this.#late !== 0
+    if (!isWrong) this.#dropEnded()
+    // The other clocks may have been adjusted at the same moment, so a first difference is checked against all of them.
+    const problem = isWrong && this.#wasWrong ? this.#described() : null
+    if (problem !== null && this.#problem === null) ctx.log.warn(problem)
+    this.#problem = problem
+    this.#wasWrong = isWrong
+    const { length } = this.#refs
+    const count = isWrong ? length : Math.min(length, ASKED_NODES)
+    for (let i = 0; i < count; i++) this.#ask(ctx, this.#refs[this.#next++ % length]!)
+  }
+
+  #described(): string {
+    const behindMs = this.#early === 0 ? this.#late : this.#early
+    const way = `${seconds(Math.abs(behindMs))} ${behindMs > 0 ? 'behind' : 'ahead of'}`
+    const [reference, time] = this.#hasTable
+      ? ['the database', 'its time']
+      : ['the other nodes', "the other nodes' time"]
+    const effect = this.#early === this.#late ? `TTLs and alarms use ${time}` : 'TTLs and alarms may fire late'
+    return `the wall clock of this node is ${way} ${reference}; synchronize the clocks with NTP. ${effect}`
+  }
+
+  #ask(ctx: Context<Inner>, ref: Ref<WallClock>): void {
+    const sentMs = this.now()
+    ctx.ask(ref, '$wall', undefined, { timeoutMs: COMPARE_MS }).then(
+      (wallMs) => {
+        if (!Number.isFinite(wallMs) || !this.#refs.some(({ id }) => id === ref.id)) return
+        this.#others.set(ref.id, [wallMs - this.now(), wallMs - sentMs])
+        this.#dropEnded()
+        this.#correct(this.#clock.wall() - this.now())
+        this.#isCompared = true
+      },
+      (error) => ctx.log.debug('a node did not report its time; retrying later', error),
+    )
+  }
+}
+
+function isNear(a: number, b: number): boolean {
+  return Math.abs(a - b) <= TOLERANCE_MS
+}
+
+function seconds(ms: number): string {
+  return `${Math.round(ms / 1_000)} s`
+}
