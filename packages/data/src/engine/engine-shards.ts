@@ -1,7 +1,6 @@
 import type { Operations } from '../embedded/control/status.ts'
-import { bytesOfChange } from '../entities/storage/row-keys.ts'
 import type { Batch, Change, Found, Listing, Page, StoredRow } from '../rows/operations.ts'
-import { MAX_WRITE_BYTES, type ShardListener, type Shards, type WriteResult } from '../shards/shards.ts'
+import { bytesOfChange, MAX_WRITE_BYTES, type ShardListener, type Shards, type WriteResult } from '../shards/shards.ts'
 import {
   CLOSED,
   type Commit,

@@ -1,7 +1,6 @@
-import { bytesOfChange } from '../entities/storage/row-keys.ts'
 import { EngineError, isOverload } from '../rows/errors.ts'
 import type { Batch, BatchResult } from '../rows/operations.ts'
-import { MAX_WRITE_BYTES } from '../shards/shards.ts'
+import { bytesOfChange, MAX_WRITE_BYTES } from '../shards/shards.ts'
 import { sleep } from '../time/sleep.ts'
 import type { Database } from './engine.ts'
 import type { EngineNode } from './engine-node.ts'

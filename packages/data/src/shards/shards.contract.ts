@@ -1,10 +1,10 @@
 import type { World } from '@troupe/testkit'
 import type { TestFn } from 'ava'
-import { alarmRow, bytesOfChange, eventRow, positionOf, stateRow } from '../entities/storage/row-keys.ts'
+import { alarmRow, eventRow, positionOf, stateRow } from '../entities/storage/row-keys.ts'
 import type { Change, Listing, StoredRow } from '../rows/operations.ts'
 import { isIn } from '../rows/ownership.ts'
 import { type Range, rangeAt } from './shard-map.ts'
-import { MAX_WRITE_BYTES, type ShardListener, type Shards, type WriteResult } from './shards.ts'
+import { bytesOfChange, MAX_WRITE_BYTES, type ShardListener, type Shards, type WriteResult } from './shards.ts'
 
 /** Records the notifications of a node. */
 export class Notices implements ShardListener {

@@ -4,6 +4,11 @@ import type { Range } from './shard-map.ts'
 /** The maximum size of a write, measured by `bytesOfChange`. A Raft operation has at most 4 MiB. */
 export const MAX_WRITE_BYTES: number = 4 * 1024 * 1024 - 16 * 1024
 
+/** The maximum size of a change in a write, without a revision and an expiry. A character takes up to 3 bytes. */
+export function bytesOfChange(row: string, valueBytes: number): number {
+  return 3 * row.length + valueBytes + 24
+}
+
 /** A `BatchResult` without the number of deleted rows. Batches with different rows may share a revision. */
 export type WriteResult = { readonly revision: number } | Exclude<BatchResult, { readonly revision: number }>
 

@@ -1,8 +1,8 @@
 import type { Clock } from '@troupe/core'
 import type { Batch } from '../../rows/operations.ts'
+import { bytesOfChange } from '../../shards/shards.ts'
 import { WINDOW, WRITE_BYTES } from '../../shards/write-window.ts'
 import type { Failure } from '../storage/outcome.ts'
-import { bytesOfChange } from '../storage/row-keys.ts'
 
 /** A request is admitted if its remaining time is at least this multiple of the expected wait. */
 const MARGIN = 1.5

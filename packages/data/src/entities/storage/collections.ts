@@ -1,8 +1,9 @@
 import { renewed } from '@troupe/core/internal'
 import type { Change, Listing, Page } from '../../rows/operations.ts'
+import { bytesOfChange } from '../../shards/shards.ts'
 import type { Activation } from '../region/activation.ts'
 import type { Write } from './output-gate.ts'
-import { after, bytesOfChange, generationRows, rowsOfEntity } from './row-keys.ts'
+import { after, generationRows, rowsOfEntity } from './row-keys.ts'
 
 /** The stored form of `Collections`. */
 export type StoredCollections = readonly [

@@ -1,5 +1,6 @@
 import type { Change } from '../../rows/operations.ts'
-import { bytesOfChange, eventRow } from './row-keys.ts'
+import { bytesOfChange } from '../../shards/shards.ts'
+import { eventRow } from './row-keys.ts'
 
 /** An inclusive range of event numbers. */
 export type EventRange = readonly [first: number, last: number]

@@ -2,11 +2,12 @@ import { DataCodec } from '@troupe/core'
 import { assert } from '../../rows/errors.ts'
 import type { Change, Span, StoredRow } from '../../rows/operations.ts'
 import { isIn } from '../../rows/ownership.ts'
+import { bytesOfChange } from '../../shards/shards.ts'
 import { pathOf, type Source, type Stamp } from '../messages.ts'
 import type { ClaimedShard } from '../region/claimed-shard.ts'
 import type { DeliveryListener } from '../routing/route.ts'
 import { compareStamps } from './inbox.ts'
-import { bytesOfChange, keyOf, OUTBOX, outboxRow, positionOf } from './row-keys.ts'
+import { keyOf, OUTBOX, outboxRow, positionOf } from './row-keys.ts'
 
 /** A message from `ctx.tell` to an entity. */
 export interface DurableMessage {

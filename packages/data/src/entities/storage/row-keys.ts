@@ -135,8 +135,3 @@ export function indexRow(term: string, key: string): string {
 export function after(prefix: string): string {
   return rangeOf(prefix).end!
 }
-
-/** The maximum size of a change in a write, without a revision and an expiry. A character takes up to 3 bytes. */
-export function bytesOfChange(row: string, valueBytes: number): number {
-  return 3 * row.length + valueBytes + 24
-}

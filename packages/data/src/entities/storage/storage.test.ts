@@ -2,20 +2,11 @@ import { World } from '@troupe/testkit'
 import test from 'ava'
 import fc from 'fast-check'
 import { Notices, shardsContract } from '../../shards/shards.contract.ts'
+import { bytesOfChange } from '../../shards/shards.ts'
 import { EventLog } from './event-log.ts'
 import { Inbox } from './inbox.ts'
 import { ReplicatedShards } from './replicated-shards.ts'
-import {
-  alarmRow,
-  byEntity,
-  bytesOfChange,
-  eventRow,
-  idRow,
-  outboxRow,
-  positionOf,
-  sideRow,
-  stateRow,
-} from './row-keys.ts'
+import { alarmRow, byEntity, eventRow, idRow, outboxRow, positionOf, sideRow, stateRow } from './row-keys.ts'
 
 shardsContract(test, 'replicated shards', async (maxShardBytes) => {
   const world = new World({ seed: 1, mode: 'fifo' })

@@ -1,6 +1,6 @@
 import { NotSerializableError } from '@troupe/core'
 import { KeyspaceLimitError } from '../../rows/errors.ts'
-import { MAX_WRITE_BYTES } from '../../shards/shards.ts'
+import { bytesOfChange, MAX_WRITE_BYTES } from '../../shards/shards.ts'
 import type { Activation } from '../region/activation.ts'
 import { Delivery, Request } from '../region/inbound.ts'
 import { bytesOfCollections } from '../storage/collections.ts'
@@ -10,7 +10,7 @@ import { bytesOfMessage } from '../storage/outbox.ts'
 import { bytesOfOutcome } from '../storage/outcome.ts'
 import { RESERVED_BYTES } from '../storage/output-gate.ts'
 import { type Alarm, bytesOfRow, isPlain, storedAlarms } from '../storage/row-format.ts'
-import { bytesOfChange, eventRow } from '../storage/row-keys.ts'
+import { eventRow } from '../storage/row-keys.ts'
 import type { Turn } from './turn.ts'
 
 const MIB = 1024 * 1024
