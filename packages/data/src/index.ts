@@ -7,7 +7,7 @@ export type { KeyspaceStatus, NodeStatus } from './embedded/control/status.ts'
 export { type ConsensusOptions, consensus } from './embedded/replication/consensus.ts'
 export type { MergeConflict } from './embedded/replication/multi-writer/machine.ts'
 export { counters, lastWriter, type MergeRule, sets, type Written } from './embedded/replication/multi-writer/merge.ts'
-export { type MultiWriterOptions, multiWriter } from './embedded/replication/multi-writer.ts'
+export { type MultiWriterOptions, multiWriter } from './embedded/replication/multi-writer/multi-writer.ts'
 export {
   asynchronous,
   type PrimaryBackupOptions,
@@ -22,9 +22,9 @@ export type {
   RowsCopyOptions,
 } from './embedded/replication/replication.ts'
 export type { Ballot, Validator } from './embedded/replication/voting/replica.ts'
-export { type VotingReplicationOptions, voting } from './embedded/replication/voting.ts'
+export { type VotingReplicationOptions, voting } from './embedded/replication/voting/voting.ts'
 export type { Engine } from './engine/engine.ts'
-export { type EngineFault, type MemoryEngine, memoryEngine } from './engine/memory-engine.ts'
+export { type EngineFault, type MemoryEngine, memoryEngine } from './engine/memory/memory-engine.ts'
 export { type EntityGate, entitiesOf } from './entities/clients/gateway.ts'
 export {
   type EntityAskOptions,
@@ -66,8 +66,8 @@ export type {
   PutRequest,
   Row,
   Versioned,
-} from './keyspace/client/protocol.ts'
-export type { KeyChange, Watch } from './keyspace/client/watch.ts'
+} from './rows/keyspace-messages.ts'
+export type { KeyChange, Watch } from './keyspace/watch/watch.ts'
 export { byColumn } from './keyspace/columns/by-column.ts'
 export { columnGroups } from './keyspace/columns/column-groups.ts'
 export {
@@ -93,6 +93,6 @@ export {
 export type { Listing, Span } from './rows/operations.ts'
 export { byHash, byRange, type Partition } from './rows/partition.ts'
 export type { RowStore, RowTables, Table } from './rows/table.ts'
-export type { StoreOptions } from './store/local-data.ts'
+export type { StoreOptions } from './local/local-data.ts'
 export type { RemoveOptions } from './store/removal.ts'
 export { Store, type StoreStatus, store } from './store/store.ts'

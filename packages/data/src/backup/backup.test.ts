@@ -23,9 +23,9 @@ import {
   synchronous,
   voting,
 } from '../index.ts'
-import { localData } from '../store/local-data.ts'
+import { localData } from '../local/local-data.ts'
 import { StoreCluster } from '../testing/store-cluster.ts'
-import { BackupAgent, backupNode } from './agent.ts'
+import { BackupAgent, backupNode } from '../local/backup-agent.ts'
 import { pagesOf, writeBackup } from './format.ts'
 
 const ASK = { timeoutMs: 60_000 }

@@ -5,7 +5,7 @@
 import { extension } from '@troupe/core'
 import type { Restored, RestoredRow, RestoreStep, Snapshot } from '../engine/engine.ts'
 import type { EngineNode } from '../engine/engine-node.ts'
-import { retried } from '../engine/keyspace-writes.ts'
+import { retried } from '../keyspace/engine/keyspace-writes.ts'
 import { BackupError, EngineError } from '../rows/errors.ts'
 import { rangeAt } from '../shards/shard-map.ts'
 import { type BackupChunks, type CheckedBackup, pagesOf, writeBackup } from './format.ts'

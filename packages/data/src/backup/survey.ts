@@ -1,8 +1,8 @@
 import type { ActorSystem, Ref } from '@troupe/core'
 import { hostProtocol } from '../embedded/host/host.ts'
-import type { Trace } from '../embedded/host/identity/folder.ts'
+import type { Trace } from '../embedded/folder/folder.ts'
 import { BackupError } from '../rows/errors.ts'
-import { BackupAgent, backupNode, type KnownKeyspace } from './agent.ts'
+import { BackupAgent, backupNode, type KnownKeyspace } from '../local/backup-agent.ts'
 
 export type Agent = Ref<BackupAgent>
 

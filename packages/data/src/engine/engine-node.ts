@@ -11,7 +11,7 @@ import {
 } from '@troupe/core'
 import { type ActorRef, declareStore, hasMemberTable, statusParts, stopPhasesOf } from '@troupe/core/internal'
 import { titleOf } from '../rows/errors.ts'
-import { stopWithCluster } from '../store/stop-barrier.ts'
+import { stopWithCluster } from '../shards/stop-barrier.ts'
 import { type ClusterClock, clusterClockOf } from '../time/cluster-clock.ts'
 import { sleep } from '../time/sleep.ts'
 import { type Breakers, breakersOf } from './breakers.ts'

@@ -1,7 +1,7 @@
 import { AskError, actor, alwaysResume, type Protocol, protocol, type Ref } from '@troupe/core'
 import { nodeOf } from '@troupe/core/internal'
 import { hostProtocol } from '../embedded/host/host.ts'
-import { type Rival, refusalOf, type Storage } from '../store/storage.ts'
+import { type Rival, refusalOf, type Storage } from '../shards/storage.ts'
 import type { EngineSpace } from './engine-space.ts'
 
 interface Inner extends Rival {

@@ -13,7 +13,7 @@ import { checkNoReplicaOptions, type EngineNode } from '../engine/engine-node.ts
 import { EngineShards } from '../engine/engine-shards.ts'
 import type { KeyspaceOptions } from '../keyspace/keyspace.ts'
 import { checkKey } from '../rows/limits.ts'
-import { localData } from '../store/local-data.ts'
+import { localData } from '../local/local-data.ts'
 import { gateway } from './clients/gateway.ts'
 import type { Entity } from './entity.ts'
 import type { EntityRef } from './entity-ref.ts'

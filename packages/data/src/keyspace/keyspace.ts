@@ -17,19 +17,19 @@ import {
   stopPhasesOf,
   storeActions,
 } from '@troupe/core/internal'
-import { backupNode } from '../backup/agent.ts'
-import { WritePause } from '../backup/write-pause.ts'
+import { backupNode } from '../local/backup-agent.ts'
+import { WritePause } from '../shards/write-pause.ts'
 import type { LeaderOptions } from '../embedded/control/leader-placement.ts'
 import type { ShardLoad } from '../embedded/control/split-merge.ts'
 import type { KeyspaceStatus, Operations } from '../embedded/control/status.ts'
 import { type HostListener, host } from '../embedded/host/host.ts'
 import type { Refusal } from '../embedded/host/identity/identity.ts'
-import { nodeWitness } from '../embedded/host/identity/witness.ts'
-import { Revisions } from '../embedded/host/revisions.ts'
+import { nodeWitness } from '../embedded/folder/witness.ts'
+import { Revisions } from '../embedded/replicas/revisions.ts'
 import { consensus } from '../embedded/replication/consensus.ts'
 import type { Replication } from '../embedded/replication/replication.ts'
 import { connections } from '../engine/breakers.ts'
-import { EngineKeyspace } from '../engine/engine-keyspace.ts'
+import { EngineKeyspace } from './engine/engine-keyspace.ts'
 import { checkNoReplicaOptions, type EngineNode } from '../engine/engine-node.ts'
 import {
   type KeyspaceFolderError,
@@ -46,8 +46,8 @@ import { byHash, type Partition } from '../rows/partition.ts'
 import type { RowStore } from '../rows/table.ts'
 import { diskMeterOf, RequestMeter } from '../shards/meters.ts'
 import type { ShardMap } from '../shards/shard-map.ts'
-import { type JoinedKeyspace, localData } from '../store/local-data.ts'
-import { stopWithCluster } from '../store/stop-barrier.ts'
+import { type JoinedKeyspace, localData } from '../local/local-data.ts'
+import { stopWithCluster } from '../shards/stop-barrier.ts'
 import { store } from '../store/store.ts'
 import { clusterClockOf } from '../time/cluster-clock.ts'
 import { keyspaceClient } from './client/client.ts'
@@ -60,9 +60,9 @@ import type {
   PutRequest,
   Row,
   Versioned,
-} from './client/protocol.ts'
+} from '../rows/keyspace-messages.ts'
 import { Updates } from './client/updates.ts'
-import { type KeyChange, type Watch, Watches, type WatchRequest } from './client/watch.ts'
+import { type KeyChange, type Watch, Watches, type WatchRequest } from './watch/watch.ts'
 
 /** `disk`, `rows`, `replaceAfterMs` and the number of replicas default to those of the node's `store`. */
 export interface KeyspaceOptions {

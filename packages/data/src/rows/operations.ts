@@ -1,7 +1,7 @@
 // The messages of a shard. All are plain data, because operations go through a replicated log.
-import type { Digest, DigestRequest } from './digest.ts'
+import type { Digest, DigestRequest } from './machine/digest.ts'
 import type { Piece } from './ownership.ts'
-import type { Incoming, Outgoing } from './transfers.ts'
+import type { Incoming, Outgoing } from './machine/transfers.ts'
 
 /** A half-open interval of positions, `from <= position < to`. A partition assigns each key its position. */
 export interface Span {

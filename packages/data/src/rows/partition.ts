@@ -1,5 +1,5 @@
 import { type Actor, type Clock, hash32, type Ref } from '@troupe/core'
-import type { KeyspaceMessages } from '../keyspace/client/protocol.ts'
+import type { KeyspaceMessages } from './keyspace-messages.ts'
 import type { Listing, Span } from './operations.ts'
 
 /** Assigns keys to shards by their position. Positions are compared as strings, by UTF-16 code units. */

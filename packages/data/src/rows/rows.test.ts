@@ -13,7 +13,7 @@ import { cancelTransfer, type ShardClient, transferSpan } from '../embedded/cont
 import { MultiWriterRows } from '../embedded/replication/multi-writer/machine.ts'
 import { lastWriter } from '../embedded/replication/multi-writer/merge.ts'
 import { lmdbRows } from './lmdb.ts'
-import { RowsMachine } from './machine.ts'
+import { RowsMachine } from './machine/machine.ts'
 import type {
   Batch,
   BatchResult,

@@ -1,12 +1,12 @@
 import { type ActorSystem, type AskOptions, InvalidOptionError } from '@troupe/core'
 import { nodeOf } from '@troupe/core/internal'
 import type { KeyspaceStatus } from '../embedded/control/status.ts'
-import { Witness } from '../embedded/host/identity/witness.ts'
+import { Witness } from '../embedded/folder/witness.ts'
 import type { EngineNode } from '../engine/engine-node.ts'
 import { KeyspaceUnavailableError, mapChanged, notInitialized } from '../rows/errors.ts'
 import { type Group, groupsOf, nodesOf } from '../shards/shard-map.ts'
 import { sleep } from '../time/sleep.ts'
-import type { JoinedKeyspace } from './local-data.ts'
+import type { JoinedKeyspace } from '../local/local-data.ts'
 
 export interface RemoveOptions extends AskOptions {
   /** Removes the node even if fewer nodes than `copies` remain, or if it has data that its program does not use. Default false. */

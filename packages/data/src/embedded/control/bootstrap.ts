@@ -2,7 +2,7 @@ import { type ActorSystem, AskError, type Logger, type Member } from '@troupe/co
 import { nodeOf, pledges } from '@troupe/core/internal'
 import { type Named, titleOf } from '../../rows/errors.ts'
 import { firstMap, nodesOf, type ShardMap, type Terms } from '../../shards/shard-map.ts'
-import { RIVAL, Witness, type WitnessReport, type WitnessRequest } from '../host/identity/witness.ts'
+import { RIVAL, Witness, type WitnessReport, type WitnessRequest } from '../folder/witness.ts'
 import { type HostView, hasEnded, isMajority, liveMembers } from './hosts.ts'
 import { controlReplicas } from './placement.ts'
 import { Rollout } from './rollout.ts'

@@ -4,7 +4,7 @@ import { World } from '@troupe/testkit'
 import test from 'ava'
 import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { type Keyspace, type KeyspaceOptions, KeyspaceUnavailableError, keyspace } from '../../index.ts'
-import type { HostHealth } from '../host/health/report.ts'
+import type { HostHealth } from '../host/report.ts'
 import type { KeyspaceStatus } from './status.ts'
 
 /** The program of a node. */

@@ -18,20 +18,20 @@ import {
   withDraining,
   withLeaving,
 } from '../../shards/shard-map.ts'
-import { refusalOf, type Storage } from '../../store/storage.ts'
+import { refusalOf, type Storage } from '../../shards/storage.ts'
 import { Bootstrap, replaces } from '../control/bootstrap.ts'
 import { ControlledViews, changeMap, MapEditor } from '../control/control-group.ts'
 import { type ClusterView, Controller } from '../control/controller.ts'
 import { type HostView, type MapVersion, versionOf } from '../control/hosts.ts'
 import type { LedShard } from '../control/leader-placement.ts'
-import { Feeds } from './feeds.ts'
-import { Problems } from './health/problems.ts'
-import { HostReport } from './health/report.ts'
+import { Feeds } from '../replicas/feeds.ts'
+import { Problems } from './problems.ts'
+import { HostReport } from './report.ts'
 import type { DrainRequest, Host, HostListener, HostOptions, Inner } from './host.ts'
 import { Identity, type Refusal } from './identity/identity.ts'
 import { type Introduction, type Met, Peers } from './peers.ts'
-import { POLL_MS } from './quiescence.ts'
-import { type EndedReplica, Replicas } from './replicas.ts'
+import { POLL_MS } from '../../time/quiescence.ts'
+import { type EndedReplica, Replicas } from '../replicas/replicas.ts'
 import { Shutdown } from './shutdown.ts'
 
 /** The interval for retrying a failed disk, and for asking another host for its map. */

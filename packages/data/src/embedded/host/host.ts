@@ -8,17 +8,17 @@ import {
   type Ref,
   relayed,
 } from '@troupe/core'
-import type { Digest } from '../../rows/digest.ts'
+import type { Digest } from '../../rows/machine/digest.ts'
 import type { ShardMap } from '../../shards/shard-map.ts'
-import type { Rival } from '../../store/storage.ts'
+import type { Rival } from '../../shards/storage.ts'
 import type { ControllerOptions } from '../control/controller.ts'
 import type { KeyspaceStatus } from '../control/status.ts'
-import type { HostHealth } from './health/report.ts'
+import type { HostHealth } from './report.ts'
 import { HostNode } from './host-node.ts'
 import type { Refusal } from './identity/identity.ts'
 import type { HostMessages, Met } from './peers.ts'
-import { Quiescence } from './quiescence.ts'
-import type { EndedReplica, Replicas, ReplicasOptions } from './replicas.ts'
+import { Quiescence } from '../../time/quiescence.ts'
+import type { EndedReplica, Replicas, ReplicasOptions } from '../replicas/replicas.ts'
 
 /** The messages of the actor that holds the replicas of one node. */
 export interface Host extends HostMessages {

@@ -1,10 +1,10 @@
 import type { Context, Member, Ref } from '@troupe/core'
-import type { Digest } from '../../rows/digest.ts'
+import type { Digest } from '../../rows/machine/digest.ts'
 import type { ShardMap } from '../../shards/shard-map.ts'
 import type { HostFacts, HostView, MapVersion } from '../control/hosts.ts'
 import type { LedShard } from '../control/leader-placement.ts'
 import type { ShardLoad } from '../control/split-merge.ts'
-import type { FeedMessages } from './feeds.ts'
+import type { FeedMessages } from '../replicas/feeds.ts'
 
 /** Requests between hosts. They are retried, because messages may be lost, and nodes may start at any time. */
 export interface HostMessages extends FeedMessages {

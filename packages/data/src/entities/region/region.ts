@@ -18,7 +18,7 @@ import {
   spawnedActor,
   warnLimited,
 } from '@troupe/core/internal'
-import { Quiescence } from '../../embedded/host/quiescence.ts'
+import { Quiescence } from '../../time/quiescence.ts'
 import { EngineError } from '../../rows/errors.ts'
 import { isIn } from '../../rows/ownership.ts'
 import type { Shards } from '../../shards/shards.ts'

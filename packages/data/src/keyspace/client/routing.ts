@@ -1,5 +1,5 @@
 import { type Context, type Deferred, type Ref, relayed } from '@troupe/core'
-import type { WritePause } from '../../backup/write-pause.ts'
+import type { WritePause } from '../../shards/write-pause.ts'
 import type { GroupClient, Replication } from '../../embedded/replication/replication.ts'
 import {
   isTimeout,

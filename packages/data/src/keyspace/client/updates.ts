@@ -2,7 +2,7 @@ import { type ActorSystem, AskError, type AskOptions, DataCodec } from '@troupe/
 import { askTimeoutOf, onAbort } from '@troupe/core/internal'
 import { RevisionConflictError } from '../../rows/errors.ts'
 import { encodedValue } from '../../rows/limits.ts'
-import type { Versioned } from './protocol.ts'
+import type { Versioned } from '../../rows/keyspace-messages.ts'
 
 type GetOptions = AskOptions & { readonly columns?: readonly string[] }
 type WriteOptions = AskOptions & { readonly revision: number }

@@ -13,7 +13,7 @@ import type {
   PutRequest,
   Row,
   Versioned,
-} from '../client/protocol.ts'
+} from '../../rows/keyspace-messages.ts'
 import { type Cell, cellKey, cellPosition, isCellKey, type Place, placeKey, rowKeyOf } from './cells.ts'
 import { type Front, frontActor } from './front.ts'
 import { type BatchedChange, isSettled, MovingRows, type NewRow, rowOf } from './moving-rows.ts'

@@ -11,7 +11,7 @@ import type {
   PutRequest,
   Row,
   Versioned,
-} from '../client/protocol.ts'
+} from '../../rows/keyspace-messages.ts'
 import { type Front, frontActor } from './front.ts'
 import { prefixEnd, restOf, StoredValues, storedListing } from './stored-values.ts'
 

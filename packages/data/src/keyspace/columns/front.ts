@@ -16,7 +16,7 @@ import type {
   PageRequest,
   PutRequest,
   Versioned,
-} from '../client/protocol.ts'
+} from '../../rows/keyspace-messages.ts'
 
 /** The default timeout of an ask. */
 const DEFAULT_MS = 5_000

@@ -1,6 +1,6 @@
 import type { Clock, Ref } from '@troupe/core'
 import { KeyspaceLimitError, RevisionConflictError } from '../../rows/errors.ts'
-import type { KeyspaceMessages, Versioned } from '../client/protocol.ts'
+import type { KeyspaceMessages, Versioned } from '../../rows/keyspace-messages.ts'
 import { type Cell, cellKey, type Place, placeKey, type RowCell } from './cells.ts'
 import { StoredValues, unlessConflict } from './stored-values.ts'
 

@@ -4,10 +4,10 @@ import { RaftStorageDamagedError } from '@troupe/strategies/consensus'
 import { KeyspaceFolderError, KeyspaceOptionsError, titleOf } from '../../../rows/errors.ts'
 import { areCompatible, type ShardMap, termsOf } from '../../../shards/shard-map.ts'
 import type { HostFacts, HostView, Standing } from '../../control/hosts.ts'
-import type { Replicas, ReplicasOptions } from '../replicas.ts'
+import type { Replicas, ReplicasOptions } from '../../replicas/replicas.ts'
 import { Admission, rivalsOf } from './admission.ts'
-import { Folder } from './folder.ts'
-import { nodeWitness } from './witness.ts'
+import { Folder } from '../../folder/folder.ts'
+import { nodeWitness } from '../../folder/witness.ts'
 
 /** The reason why a node is excluded from a keyspace until it is restarted. */
 export type Refusal = KeyspaceFolderError | KeyspaceOptionsError

@@ -9,7 +9,7 @@ import {
   protocol,
   Serial,
 } from '@troupe/core'
-import type { ShardMap } from '../../../shards/shard-map.ts'
+import type { ShardMap } from '../../shards/shard-map.ts'
 import { Folder, keyspacesIn, MARKER, type Trace } from './folder.ts'
 
 /** Answers for a node about the durable keyspaces that its program has not joined, so that other nodes can bootstrap them safely. */

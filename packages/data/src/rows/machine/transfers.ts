@@ -9,11 +9,11 @@ import type {
   TargetState,
   Transfer,
   TransferOperation,
-} from './operations.ts'
-import { isIn, type Ownership, overlap, type Piece } from './ownership.ts'
-import type { Partition } from './partition.ts'
+} from '../operations.ts'
+import { isIn, type Ownership, overlap, type Piece } from '../ownership.ts'
+import type { Partition } from '../partition.ts'
 import type { StoredRows } from './stored-rows.ts'
-import { numberAt, ordered, type Table } from './table.ts'
+import { numberAt, ordered, type Table } from '../table.ts'
 
 /** A span that is leaving this shard. */
 export interface Outgoing {

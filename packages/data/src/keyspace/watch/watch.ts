@@ -11,7 +11,7 @@ import {
 import { type Host, hostProtocol } from '../../embedded/host/host.ts'
 import type { Refusal } from '../../embedded/host/identity/identity.ts'
 import type { HostMessages, Met } from '../../embedded/host/peers.ts'
-import type { Revisions } from '../../embedded/host/revisions.ts'
+import type { Revisions } from '../../embedded/replicas/revisions.ts'
 import type { ChangeRecord, Listing, Page, StoredRow } from '../../rows/operations.ts'
 import type { ShardMap } from '../../shards/shard-map.ts'
 import { type Cursor, decodePosition, encodePosition, type Position, type Watched } from './watch-position.ts'

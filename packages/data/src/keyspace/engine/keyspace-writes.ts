@@ -1,12 +1,12 @@
-import { EngineError, isOverload } from '../rows/errors.ts'
-import type { Batch, BatchResult } from '../rows/operations.ts'
-import { bytesOfChange, MAX_WRITE_BYTES } from '../shards/shards.ts'
-import { sleep } from '../time/sleep.ts'
-import type { Database } from './engine.ts'
-import type { EngineNode } from './engine-node.ts'
-import type { EngineSpace } from './engine-space.ts'
-import { Queue } from './queue.ts'
-import { overloadOf } from './scheduler.ts'
+import { EngineError, isOverload } from '../../rows/errors.ts'
+import type { Batch, BatchResult } from '../../rows/operations.ts'
+import { bytesOfChange, MAX_WRITE_BYTES } from '../../shards/shards.ts'
+import { sleep } from '../../time/sleep.ts'
+import type { Database } from '../../engine/engine.ts'
+import type { EngineNode } from '../../engine/engine-node.ts'
+import type { EngineSpace } from '../../engine/engine-space.ts'
+import { Queue } from '../../engine/queue.ts'
+import { overloadOf } from '../../engine/scheduler.ts'
 
 const RETRY_MS = 50
 

@@ -1,7 +1,7 @@
 import type { ActorSystem, Clock, TableMembershipOptions } from '@troupe/core'
-import { EngineError } from '../rows/errors.ts'
-import type { Batch, BatchResult, Change, Changes, ChangesRequest, Listing, StoredRow } from '../rows/operations.ts'
-import { membershipOf } from './breakers.ts'
+import { EngineError } from '../../rows/errors.ts'
+import type { Batch, BatchResult, Change, Changes, ChangesRequest, Listing, StoredRow } from '../../rows/operations.ts'
+import { membershipOf } from '../breakers.ts'
 import {
   CLOSED,
   type Commit,
@@ -13,7 +13,7 @@ import {
   type RestoreStep,
   type Space,
   type Write,
-} from './engine.ts'
+} from '../engine.ts'
 import { MemoryMembers, type Moment } from './memory-members.ts'
 
 /**

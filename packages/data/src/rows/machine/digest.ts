@@ -1,5 +1,5 @@
 import { hash32 } from '@troupe/core'
-import type { StoredRow } from './operations.ts'
+import type { StoredRow } from '../operations.ts'
 
 /** Asks the replicas of a shard for a checksum of the same rows, at the same position of the log. */
 export interface DigestRequest {

@@ -1,5 +1,5 @@
 import type { MemberChanges, MemberRow, Registration, Renewal } from '@troupe/core/internal'
-import type { Heartbeat, Leases, NodeLease } from './engine.ts'
+import type { Heartbeat, Leases, NodeLease } from '../engine.ts'
 
 /** A lease that has ended this recently is still reported as the next expiry. */
 const RECENT_MS = 100

@@ -1,7 +1,7 @@
-import type { Span, StoredRow } from './operations.ts'
-import { isIn, type Ownership } from './ownership.ts'
-import type { Partition } from './partition.ts'
-import { numberAt, ordered, type RowTables, type Table } from './table.ts'
+import type { Span, StoredRow } from '../operations.ts'
+import { isIn, type Ownership } from '../ownership.ts'
+import type { Partition } from '../partition.ts'
+import { numberAt, ordered, type RowTables, type Table } from '../table.ts'
 
 /** The rows of a shard, with their expiry times and total size. Some rows may belong to another shard. */
 export class StoredRows {

@@ -3,12 +3,12 @@ import { actorAt, type KeyspaceView, statusParts } from '@troupe/core/internal'
 import type { RaftGroup } from '@troupe/strategies/consensus'
 import type { World } from '@troupe/testkit'
 import test from 'ava'
-import { slowTest } from '../../../../../../scripts/testing/slow-suite.ts'
-import { backupNode } from '../../../backup/agent.ts'
-import { consensus, primaryBackup } from '../../../index.ts'
-import { EntityCluster, FRONT } from '../../../testing/entity-cluster.ts'
-import { ASK, simulated } from '../../../testing/simulated.ts'
-import { type Program, StoreCluster } from '../../../testing/store-cluster.ts'
+import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
+import { backupNode } from '../../local/backup-agent.ts'
+import { consensus, primaryBackup } from '../../index.ts'
+import { EntityCluster, FRONT } from '../../testing/entity-cluster.ts'
+import { ASK, simulated } from '../../testing/simulated.ts'
+import { type Program, StoreCluster } from '../../testing/store-cluster.ts'
 
 const HOUR = 3_600_000
 const ABC = ['a', 'b', 'c']

@@ -1,6 +1,6 @@
 import { checksum, DataCodec, type Disk, type DiskLock, NewerFormatError } from '@troupe/core'
-import { KeyspaceFolderError } from '../../../rows/errors.ts'
-import type { ShardMap } from '../../../shards/shard-map.ts'
+import { KeyspaceFolderError } from '../../rows/errors.ts'
+import type { ShardMap } from '../../shards/shard-map.ts'
 
 /** The facts that a node needs at a restart, before it has reached any other node. */
 export interface NodeRecord {

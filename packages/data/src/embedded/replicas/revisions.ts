@@ -1,5 +1,5 @@
 import type { Clock } from '@troupe/core'
-import type { RowsMachine } from '../../rows/machine.ts'
+import type { RowsMachine } from '../../rows/machine/machine.ts'
 
 /** The revision that a replica had this long ago. Every later change has a higher revision. */
 export type Mark = readonly [ageMs: number, revision: number]

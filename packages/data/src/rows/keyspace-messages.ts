@@ -1,4 +1,4 @@
-import type { Listing } from '../../rows/operations.ts'
+import type { Listing } from './operations.ts'
 
 /** The messages of a keyspace, for balancers, caches and actors in front of it. `V` is plain data. */
 export interface KeyspaceMessages<V> {

@@ -1,4 +1,4 @@
-import type { ChangeRecord, Changes, ChangesRequest } from './operations.ts'
+import type { ChangeRecord, Changes, ChangesRequest } from '../operations.ts'
 
 /** The limits of the history, in changes and in bytes of rows. The oldest changes are dropped first. */
 const MAX_CHANGES = 10_000

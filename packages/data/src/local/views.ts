@@ -1,8 +1,8 @@
 import type { ActorSystem, AnyRef, Ref } from '@troupe/core'
 import type { RowsClient } from '../embedded/replication/replication.ts'
 import type { FrozenRows, Load, Span } from '../rows/operations.ts'
-import { type JoinedKeyspace, localData } from '../store/local-data.ts'
-import { pagesOf } from './format.ts'
+import { type JoinedKeyspace, localData } from './local-data.ts'
+import { pagesOf } from '../backup/format.ts'
 
 export interface ShardView {
   /** Identifies the view within its round on its node. */

@@ -1,6 +1,6 @@
 import { type Disk, type DiskFile, type Logger, Serial } from '@troupe/core'
-import { KeyspaceFolderError, type Named, titleOf } from '../../../rows/errors.ts'
-import type { ShardMap } from '../../../shards/shard-map.ts'
+import { KeyspaceFolderError, type Named, titleOf } from '../../rows/errors.ts'
+import type { ShardMap } from '../../shards/shard-map.ts'
 import { type LogRange, type NodeRecord, NodeRecordFile } from './node-record.ts'
 
 /** The prefix of a keyspace's marker file. The keyspace's name follows. */

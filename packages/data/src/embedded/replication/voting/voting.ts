@@ -13,11 +13,11 @@ import {
   requireOptions,
 } from '@troupe/core'
 import type { Guarantee } from '@troupe/strategies/replication'
-import type { BatchResult, RowOperation, RowResult } from '../../rows/operations.ts'
-import { Consensus } from './consensus.ts'
-import type { Replication, RowsClient, RowsCopyOptions } from './replication.ts'
-import type { Proposed, VotingOptions } from './voting/machine.ts'
-import { type Validator, type Voter, type VotingClient, voter, voterProtocol } from './voting/replica.ts'
+import type { BatchResult, RowOperation, RowResult } from '../../../rows/operations.ts'
+import { Consensus } from '../consensus.ts'
+import type { Replication, RowsClient, RowsCopyOptions } from '../replication.ts'
+import type { Proposed, VotingOptions } from './machine.ts'
+import { type Validator, type Voter, type VotingClient, voter, voterProtocol } from './replica.ts'
 
 export interface VotingReplicationOptions<V> {
   /** The number of replicas of each row. Default 3. */

@@ -16,11 +16,11 @@ import type {
   RowResult,
   Span,
   StoredRow,
-} from './operations.ts'
-import { isIn, Ownership, type Piece } from './ownership.ts'
-import type { Partition } from './partition.ts'
+} from '../operations.ts'
+import { isIn, Ownership, type Piece } from '../ownership.ts'
+import type { Partition } from '../partition.ts'
 import { StoredRows } from './stored-rows.ts'
-import { memoryTables, type RowTables } from './table.ts'
+import { memoryTables, type RowTables } from '../table.ts'
 import { type Incoming, isRestore, type Outgoing, Transfers } from './transfers.ts'
 
 /** Larger values get their own buffer. */
