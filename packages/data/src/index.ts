@@ -2,8 +2,8 @@ export type { BackupOptions } from './backup/backup.ts'
 export { exportBackup } from './backup/export.ts'
 export { type BackupChunks, type BackupSummary, checkBackup } from './backup/format.ts'
 export { type RecoveredKeyspace, type Recovery, type RecoveryOptions, readFolders } from './backup/recovery.ts'
-export type { SlowMove } from './embedded/control/moves.ts'
-export type { KeyspaceStatus, NodeStatus } from './embedded/control/status.ts'
+export type { SlowMove } from './shards/status.ts'
+export type { KeyspaceStatus, NodeStatus } from './shards/status.ts'
 export { type ConsensusOptions, consensus } from './embedded/replication/consensus.ts'
 export type { MergeConflict } from './embedded/replication/multi-writer/machine.ts'
 export { counters, lastWriter, type MergeRule, sets, type Written } from './embedded/replication/multi-writer/merge.ts'
@@ -14,13 +14,8 @@ export {
   primaryBackup,
   synchronous,
 } from './embedded/replication/primary-backup.ts'
-export type {
-  CopyOptions,
-  GroupClient,
-  Replication,
-  RowsClient,
-  RowsCopyOptions,
-} from './embedded/replication/replication.ts'
+export type { CopyOptions, Replication, RowsCopyOptions } from './embedded/replication/replication.ts'
+export type { GroupClient, RowsClient } from './shards/group-client.ts'
 export type { Ballot, Validator } from './embedded/replication/voting/replica.ts'
 export { type VotingReplicationOptions, voting } from './embedded/replication/voting/voting.ts'
 export type { Engine } from './engine/engine.ts'
@@ -34,7 +29,7 @@ export {
   type StreamName,
   type StreamRow,
 } from './entities/clients/live.ts'
-export { Entities, type EntitiesOptions, entities } from './entities/entities.ts'
+export { Entities, type EntitiesOptions } from './entities/entities.ts'
 export {
   type AlarmOptions,
   type AlarmTime,
@@ -70,16 +65,8 @@ export type {
 export type { KeyChange, Watch } from './keyspace/watch/watch.ts'
 export { byColumn } from './keyspace/columns/by-column.ts'
 export { columnGroups } from './keyspace/columns/column-groups.ts'
-export {
-  type GetOptions,
-  type KeyRange,
-  Keyspace,
-  type KeyspaceOptions,
-  keyspace,
-  type ListOptions,
-  type PutOptions,
-  type WatchOptions,
-} from './keyspace/keyspace.ts'
+export { type GetOptions, type KeyRange, Keyspace, type KeyspaceOptions, type ListOptions, type PutOptions, type WatchOptions } from './keyspace/keyspace.ts'
+export { entities, keyspace } from './join.ts'
 export {
   BackupError,
   EngineError,

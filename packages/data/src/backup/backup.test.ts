@@ -26,7 +26,8 @@ import {
 import { localData } from '../local/local-data.ts'
 import { StoreCluster } from '../testing/store-cluster.ts'
 import { BackupAgent, backupNode } from '../local/backup-agent.ts'
-import { pagesOf, writeBackup } from './format.ts'
+import { writeBackup } from './format.ts'
+import { pagesOf } from '../local/backup-pages.ts'
 
 const ASK = { timeoutMs: 60_000 }
 

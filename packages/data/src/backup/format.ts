@@ -8,6 +8,7 @@
  * | 10..13 | the checksum of the record before, so that none can be missing or out of order |
  * | 14..   | the content, in CBOR |
  */
+import { type SavedPage } from '../local/backup-pages.ts'
 import { checksum, DataCodec, InvalidOptionError, NewerFormatError } from '@troupe/core'
 import { BackupError } from '../rows/errors.ts'
 import type { StoredRow } from '../rows/operations.ts'
@@ -40,36 +41,14 @@ export interface SavedKeyspace {
   readonly isTimed?: true
 }
 
-export type SavedRow = readonly [key: string, value: Uint8Array, revision: number, expiresAtMs?: number]
-
-/** Rows of one keyspace, in no particular order. */
-export type SavedPage = readonly [keyspace: string, rows: readonly SavedRow[]]
-
 const SIGNATURE: Uint8Array = /* @__PURE__ */ new TextEncoder().encode('TROUPE BACKUP\r\n\0')
 const FORMAT = 1
 const RECORD_HEAD_BYTES = 14
 /** More than a page plus the largest row. The limit bounds the memory that a corrupt length can allocate. */
 const MAX_CONTENT_BYTES = 16 * 1024 * 1024
-/** Encoding a page takes about 2 ms. */
-const PAGE_BYTES = 128 * 1024
 const END = 'end'
 
 const codec = /* @__PURE__ */ new DataCodec()
-
-/** Encodes rows as the contents of records. */
-export function* pagesOf(keyspace: string, rows: Iterable<readonly [string, StoredRow]>): Generator<Uint8Array, void> {
-  let page: SavedRow[] = []
-  let bytes = 0
-  for (const [key, { value, revision, expiresAtMs }] of rows) {
-    page.push(expiresAtMs === undefined ? [key, value, revision] : [key, value, revision, expiresAtMs])
-    bytes += key.length + value.length + 16
-    if (bytes < PAGE_BYTES) continue
-    yield codec.encode([keyspace, page]).slice()
-    page = []
-    bytes = 0
-  }
-  if (page.length > 0) yield codec.encode([keyspace, page]).slice()
-}
 
 /** The end marker follows only if `pages`, which `pagesOf` has encoded, ends without an error. */
 export async function* writeBackup(

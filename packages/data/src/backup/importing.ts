@@ -6,7 +6,8 @@ import { entityTypesOf } from '../entities/types.ts'
 import { BackupError, reasonOf } from '../rows/errors.ts'
 import type { StoredRow } from '../rows/operations.ts'
 import type { Partition } from '../rows/partition.ts'
-import { type BackupChunks, type BackupHead, BackupReader, type CheckedBackup, type SavedRow } from './format.ts'
+import { type BackupChunks, type BackupHead, BackupReader, type CheckedBackup } from './format.ts'
+import { type SavedRow } from '../local/backup-pages.ts'
 
 /** The size of the rows that all shards import in one step. */
 export const STEP_BYTES: number = 1024 * 1024

@@ -5,7 +5,8 @@ import type { Holdings, Load, Span, StoredRow } from '../rows/operations.ts'
 import { isIn } from '../rows/ownership.ts'
 import type { Partition } from '../rows/partition.ts'
 import type { Shard, ShardMap } from '../shards/shard-map.ts'
-import { pagesOf, type SavedKeyspace, writeBackup } from './format.ts'
+import { type SavedKeyspace, writeBackup } from './format.ts'
+import { pagesOf } from '../local/backup-pages.ts'
 import { partitionNamed, StoppedKeyspace, type StoppedShard } from './stopped-keyspace.ts'
 
 /** The data in the folders of stopped nodes. */

@@ -10,7 +10,8 @@
  */
 
 import { type ActorSystem, checkOptions, InvalidOptionError, is, type Ref } from '@troupe/core'
-import type { Replication, RowsClient } from '../embedded/replication/replication.ts'
+import type { Replication } from '../embedded/replication/replication.ts'
+import type { RowsClient } from '../shards/group-client.ts'
 import { BackupError } from '../rows/errors.ts'
 import type { ExportedRow, Holdings, RowResult, Span, TransferOperation } from '../rows/operations.ts'
 import type { Partition } from '../rows/partition.ts'

@@ -20,7 +20,8 @@ import { columnGroups } from '../keyspace/columns/column-groups.ts'
 import { BackupError } from '../rows/errors.ts'
 import { RowsMachine } from '../rows/machine/machine.ts'
 import { byHash, byRange, type Partition } from '../rows/partition.ts'
-import { MapMachine, type ShardMap, type Terms } from '../shards/shard-map.ts'
+import { MapMachine, type ShardMap } from '../shards/shard-map.ts'
+import { type Terms } from '../rows/partition.ts'
 import { ScratchDisk } from './scratch-disk.ts'
 
 /** A replica in the folder of a stopped node. */

@@ -1,4 +1,4 @@
-import type { Operations } from '../embedded/control/status.ts'
+import type { Operations } from '../shards/status.ts'
 import type { Batch, Change, Found, Listing, Page, StoredRow } from '../rows/operations.ts'
 import { bytesOfChange, MAX_WRITE_BYTES, type ShardListener, type Shards, type WriteResult } from '../shards/shards.ts'
 import {

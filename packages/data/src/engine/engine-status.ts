@@ -1,4 +1,4 @@
-import type { KeyspaceStatus, NodeStatus } from '../embedded/control/status.ts'
+import type { KeyspaceStatus, NodeStatus } from '../shards/status.ts'
 import type { NodeLease, OwnedShard } from './engine.ts'
 import type { EngineSpace } from './engine-space.ts'
 

@@ -1,3 +1,4 @@
+import { hostProtocolId } from '../shards/storage.ts'
 import { AskError, actor, alwaysResume, type Protocol, protocol, type Ref } from '@troupe/core'
 import { nodeOf } from '@troupe/core/internal'
 import { hostProtocol } from '../embedded/host/host.ts'
@@ -23,7 +24,7 @@ export async function compareWithRivals(space: EngineSpace, sinceMs: number): Pr
   if (hasTable) return
   const own: Storage = { node: system.name, uid: system.uid, sinceMs, engine: { name: engine.name, space: space.id } }
   const token: Protocol<Inner> = protocol<Inner>(`troupe/storage/${space.name}`)
-  const kinds = [hostProtocol(space.name), token].map(({ id }) => protocol<Rival>(id))
+  const kinds = [hostProtocolId(space.name), token.id].map((id) => protocol<Rival>(id))
   const listed = (): readonly Ref<Rival>[] => kinds.flatMap((kind) => system.findAll(kind))
   let asked = new Map<string, Promise<void>>()
 

@@ -8,7 +8,7 @@ import {
   SystemStoppedError,
 } from '@troupe/core'
 import { defined, statusParts, stopPhasesOf } from '@troupe/core/internal'
-import type { KeyspaceStatus, Operations } from '../embedded/control/status.ts'
+import type { KeyspaceStatus, Operations } from '../shards/status.ts'
 import { checkNoReplicaOptions, type EngineNode } from '../engine/engine-node.ts'
 import { EngineShards } from '../engine/engine-shards.ts'
 import type { KeyspaceOptions } from '../keyspace/keyspace.ts'

@@ -15,7 +15,8 @@ import { hasSmallDisks, withSmallDisk } from '../../../../scripts/testing/small-
 import { type LedShard, togetherMoves } from '../embedded/control/leader-placement.ts'
 import { type PlanOptions, placed } from '../embedded/control/placement.ts'
 import { statusOf } from '../embedded/control/status.ts'
-import type { Replication, RowsClient } from '../embedded/replication/replication.ts'
+import type { Replication } from '../embedded/replication/replication.ts'
+import type { RowsClient } from '../shards/group-client.ts'
 import {
   byRange,
   consensus,

@@ -1,8 +1,8 @@
 import type { ActorSystem, AnyRef, Ref } from '@troupe/core'
-import type { RowsClient } from '../embedded/replication/replication.ts'
+import type { RowsClient } from '../shards/group-client.ts'
 import type { FrozenRows, Load, Span } from '../rows/operations.ts'
 import { type JoinedKeyspace, localData } from './local-data.ts'
-import { pagesOf } from '../backup/format.ts'
+import { pagesOf } from './backup-pages.ts'
 
 export interface ShardView {
   /** Identifies the view within its round on its node. */

@@ -1,5 +1,5 @@
 import { AskError, ReplyError, TroupeError } from '@troupe/core'
-import type { Terms } from '../shards/shard-map.ts'
+import type { Terms } from './partition.ts'
 
 /** The revision of a key differs from the required one. Nothing was changed. */
 export class RevisionConflictError extends TroupeError {

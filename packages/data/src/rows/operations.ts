@@ -1,7 +1,4 @@
 // The messages of a shard. All are plain data, because operations go through a replicated log.
-import type { Digest, DigestRequest } from './machine/digest.ts'
-import type { Piece } from './ownership.ts'
-import type { Incoming, Outgoing } from './machine/transfers.ts'
 
 /** A half-open interval of positions, `from <= position < to`. A partition assigns each key its position. */
 export interface Span {
@@ -122,6 +119,49 @@ export interface Holdings {
   readonly incoming: readonly Incoming[]
   /** Whether a restore has locked the shard. */
   readonly isRestoring: boolean
+}
+
+/** Positions with the same ownership history. */
+export interface Piece extends Span {
+  readonly isOwned: boolean
+  /** The latest transfer of these positions; 0 for none. Operations of earlier transfers are stale. */
+  readonly transfer: number
+}
+
+/** A span that is leaving this shard. */
+export interface Outgoing {
+  readonly transfer: number
+  readonly span: Span
+  readonly state: 'copying' | 'fenced' | 'forgetting' | 'cancelling'
+  /** The revision of the fence; null before it. */
+  readonly revision: number | null
+  /** Rows before this key are deleted. */
+  readonly cleared: string
+}
+
+/** A span that this shard is receiving. */
+export interface Incoming {
+  readonly transfer: number
+  readonly span: Span
+  /** The cursor of the next page. */
+  readonly after: string
+  readonly isCancelled: boolean
+  /** Rows before this key are deleted. */
+  readonly cleared: string
+}
+
+/** Asks the replicas of a shard for a checksum of the same rows, at the same position of the log. */
+export interface DigestRequest {
+  /** Unique for each comparison. */
+  readonly round: string
+  /** The first key. */
+  readonly start: string
+}
+
+export interface Digest {
+  readonly checksum: number
+  /** The first key of the next page; null after the last one. */
+  readonly next: string | null
 }
 
 /** The rows that a shard owned at one revision. Later changes do not affect them. */

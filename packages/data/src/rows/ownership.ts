@@ -1,11 +1,5 @@
+import { type Piece } from './operations.ts'
 import type { Span } from './operations.ts'
-
-/** Positions with the same ownership history. */
-export interface Piece extends Span {
-  readonly isOwned: boolean
-  /** The latest transfer of these positions; 0 for none. Operations of earlier transfers are stale. */
-  readonly transfer: number
-}
 
 /** The positions that a shard owns. */
 export class Ownership {

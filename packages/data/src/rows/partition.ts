@@ -22,6 +22,13 @@ export interface Partition {
   front?(rows: Ref<KeyspaceMessages<unknown>>, clock?: Clock): Actor<KeyspaceMessages<unknown>>
 }
 
+/** The options that decide where rows are and how replicas agree. Nodes with different ones would undo each other's work. */
+export interface Terms {
+  readonly partition: string
+  readonly replicate: string
+  readonly copies: number
+}
+
 /** Spreads keys evenly. A listing queries all shards. */
 export function byHash(): Partition {
   return { name: 'hash', isOrdered: false, positionOf: hashOf, starts: evenStarts }

@@ -1,3 +1,4 @@
+import { type Terms } from '../rows/partition.ts'
 import type { GroupView, RaftMachine } from '@troupe/strategies/consensus'
 import type { Replication } from '../embedded/replication/replication.ts'
 import type { Span } from '../rows/operations.ts'
@@ -28,13 +29,6 @@ export interface ShardMap {
   readonly sharedNames?: readonly string[]
   /** Lost or stopped nodes whose replicas no other node could take. They count as missing until a node joins, or they are drained. */
   readonly unreplaced?: readonly string[]
-}
-
-/** The options that decide where rows are and how replicas agree. Nodes with different ones would undo each other's work. */
-export interface Terms {
-  readonly partition: string
-  readonly replicate: string
-  readonly copies: number
 }
 
 /** The replicas of one state on several nodes. */
@@ -150,16 +144,6 @@ export function firstMap(id: string, terms: Terms, nodes: readonly string[]): Sh
   const copies = nodes.map((node, i): Replica => ({ node, id: replicaId(node, i + 1) }))
   const control: Group = { number: 0, founders: copies.map((replica) => replica.id), copies }
   return { id, epoch: 1, terms, control, shards: [], ranges: [], transfers: [], lastNumber: nodes.length, draining: [] }
-}
-
-export function termsOf(partition: Partition, replicate: Replication): Terms {
-  return { partition: partition.name, replicate: replicate.name, copies: replicate.copies }
-}
-
-/** Whether a node with the terms `own` may join. The number of replicas may differ, so that a rolling update can change it. */
-export function areCompatible(terms: Terms, own: Terms, { hasFixedCopies = false }: Replication): boolean {
-  const isSame = terms.partition === own.partition && terms.replicate === own.replicate
-  return isSame && (!hasFixedCopies || terms.copies === own.copies)
 }
 
 export function replicaId(node: string, number: number): string {

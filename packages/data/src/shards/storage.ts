@@ -20,6 +20,11 @@ export interface Rival {
   $storage: (other: Storage) => Storage | null
 }
 
+/** The id of the protocol under which a node with the embedded store offers a keyspace. It includes {@link Rival}. */
+export function hostProtocolId(name: string): string {
+  return `keyspace-host/${name}`
+}
+
 /** @returns the refusal of the node with the storage `own`; null if it may continue */
 export function refusalOf({ name, kind }: Named, own: Storage, other: Storage): KeyspaceOptionsError | null {
   const isSame = own.engine?.space === other.engine?.space && own.engine?.name === other.engine?.name

@@ -1,6 +1,6 @@
 import { type ActorSystem, type AskOptions, InvalidOptionError } from '@troupe/core'
 import { nodeOf } from '@troupe/core/internal'
-import type { KeyspaceStatus } from '../embedded/control/status.ts'
+import type { KeyspaceStatus } from '../shards/status.ts'
 import { Witness } from '../embedded/folder/witness.ts'
 import type { EngineNode } from '../engine/engine-node.ts'
 import { KeyspaceUnavailableError, mapChanged, notInitialized } from '../rows/errors.ts'

@@ -4,7 +4,7 @@ import { backupNode } from '../local/backup-agent.ts'
 import { type BackupOptions, backup } from '../backup/backup.ts'
 import type { BackupChunks, BackupSummary } from '../backup/format.ts'
 import { restore } from '../backup/restore.ts'
-import type { KeyspaceStatus, NodeStatus } from '../embedded/control/status.ts'
+import type { KeyspaceStatus, NodeStatus } from '../shards/status.ts'
 import { nodeWitness } from '../embedded/folder/witness.ts'
 import { connections } from '../engine/breakers.ts'
 import type { Engine } from '../engine/engine.ts'
@@ -67,13 +67,18 @@ export function store(system: ActorSystem, options?: StoreOptions): Store {
   declareStore(system, false)
   if (engine !== undefined) {
     data.engine = new EngineNode(system, engine)
-    system.extension(storeActions).store ??= new Store(system)
+    offerStore(system)
     return new Store(system)
   }
   system.extension(nodeWitness).add(options.disk ?? null)
   // A backup also asks about the folders of a node that joins no keyspace.
   system.extension(backupNode)
   return new Store(system)
+}
+
+/** Lets the console drain and remove nodes, and make and restore backups, through this node. */
+export function offerStore(system: ActorSystem): void {
+  system.extension(storeActions).store ??= new Store(system)
 }
 
 /** All keyspaces and entity types of a node. */

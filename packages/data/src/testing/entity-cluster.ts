@@ -2,7 +2,7 @@ import { type ActorSystem, type CreateSystemOptions, protocol, type Ref, type Sy
 import type { ClientOptions, ClientSystem } from '@troupe/core/client'
 import { actorAt } from '@troupe/core/internal'
 import { type SimulatedNode, World } from '@troupe/testkit'
-import type { RowsClient } from '../embedded/replication/replication.ts'
+import type { RowsClient } from '../shards/group-client.ts'
 import type { RegionNode } from '../entities/region/region.ts'
 import { entityTypesOf } from '../entities/types.ts'
 import {

@@ -1,5 +1,5 @@
 import type { ActorSystem, Logger } from '@troupe/core'
-import type { Digest } from '../../rows/machine/digest.ts'
+import type { Digest } from '../../rows/operations.ts'
 import { type Named, titleOf } from '../../rows/errors.ts'
 import { groupName, type Replica, type Shard, type ShardMap, withLeaving } from '../../shards/shard-map.ts'
 import { sleep } from '../../time/sleep.ts'

@@ -1,7 +1,7 @@
 import type { Member } from '@troupe/core'
 import { firstUidOf } from '@troupe/core/internal'
 import type { ShardMap } from '../../shards/shard-map.ts'
-import type { SlowMove } from './moves.ts'
+import type { SlowMove } from '../../shards/status.ts'
 
 export interface MapVersion {
   readonly id: string

@@ -1,20 +1,8 @@
+import { type SlowMove } from '../../shards/status.ts'
 import type { Logger } from '@troupe/core'
 import { type Named, titleOf } from '../../rows/errors.ts'
 import { type Group, groupsOf, type ShardMap } from '../../shards/shard-map.ts'
 import type { HostView } from './hosts.ts'
-
-/** A change of a shard that has taken more than 10 s. */
-export interface SlowMove {
-  readonly keyspace: string
-  /** The number of the shard; 0 for the shard map. */
-  readonly shard: number
-  /** `adding`: a new replica receives the rows. `removing`: a replica leaves. `transferring`: rows go to another shard. */
-  readonly phase: 'adding' | 'removing' | 'transferring'
-  /** The time since the controller first saw this phase. */
-  readonly elapsedMs: number
-  /** The latest failure, or the nodes that the move waits for; null if it is only slow. */
-  readonly error: string | null
-}
 
 interface Move {
   readonly phase: SlowMove['phase']

@@ -1,85 +1,10 @@
+import { type KeyspaceStatus } from '../../shards/status.ts'
 import type { AskOptions } from '@troupe/core'
 import { type Group, groupsOf, type Replica, type ShardMap } from '../../shards/shard-map.ts'
 import type { Replication } from '../replication/replication.ts'
 import { type HostFacts, successorsOf } from './hosts.ts'
-import type { SlowMove } from './moves.ts'
+import type { SlowMove } from '../../shards/status.ts'
 import { controlReplicas } from './placement.ts'
-
-/** A keyspace as one node sees it. */
-export interface KeyspaceStatus {
-  /** False until the first shards exist. Requests wait until then. */
-  readonly isReady: boolean
-  /** The number of shards. */
-  readonly shards: number
-  /**
-   * The number of replicas that the shards and the shard map lack, because nodes are lost, unreachable, stalled, starting, catching
-   * up or copying. A cluster with fewer nodes than `copies` needs one replica on each node.
-   *
-   * If a lost or stopped node cannot be replaced, its replicas stay missing until you add a node, or `drain` or `remove` the lost
-   * node.
-   */
-  readonly missing: number
-  /**
-   * The names of the nodes that a rolling update has not yet given this keyspace, while it needs them for its first shards or for
-   * more replicas. Those replicas do not count as `missing`. Nodes that confirm the new keyspace record it in their data folders.
-   * If the node that created the keyspace is offline, other updated nodes become ready, but their requests wait for that node.
-   */
-  readonly waitingFor: readonly string[]
-  /**
-   * The number of replicas of shards and of the shard map that are moving to another node. With `multiWriter` it includes removed
-   * local replicas that still hand over writes.
-   */
-  readonly moving: number
-  /**
-   * The moves, splits and merges that have taken more than 10 s, with their phase and last error. A failing move is also logged
-   * after 30 s.
-   */
-  readonly moves: readonly SlowMove[]
-  /**
-   * The number of shards without a quorum on live nodes: a majority, or as many replicas as the strategy needs. Requests to them
-   * wait until enough nodes are back.
-   *
-   * `primaryBackup` needs `acks` + 1 replicas. `synchronous`, `asynchronous` and `multiWriter` need one replica.
-   */
-  readonly withoutMajority: number
-  /** The number of shards that would lose their quorum with one more node. */
-  readonly atRisk: number
-  readonly nodes: readonly NodeStatus[]
-}
-
-/** The operations on the storage of a keyspace or an entity type. */
-export interface Operations {
-  status(options: AskOptions): Promise<KeyspaceStatus>
-  drain(node: string, options: AskOptions): Promise<void>
-  undrain(node: string, options: AskOptions): Promise<void>
-}
-
-export interface NodeStatus {
-  /** The id to pass to `drain`. */
-  readonly id: string
-  /** The uid of its system, as in `system.members`; null while it is offline. */
-  readonly uid: string | null
-  /** The name of its system; null while it is offline. */
-  readonly name: string | null
-  /** The last known name, also while it is offline; null if the shard map does not have it. */
-  readonly lastName: string | null
-  /** Whether it is online and can hold replicas. */
-  readonly holdsCopies: boolean
-  /** The number of shard replicas. */
-  readonly copies: number
-  readonly isDraining: boolean
-  /**
-   * The reason why its replicas fail, or why it has none, such as a full disk. Null if it is healthy.
-   *
-   * If another process has locked the node's data folder, the node can use the keyspace, but stores no replicas until the lock is
-   * released.
-   *
-   * A slow disk is reported until 10 s after its last slow write. During that time, the node serves watches only for shards that
-   * it leads. A slow commit is still acknowledged if it completes within the request's timeout. After a 5 s stall, the node gives
-   * up leadership of the shard map and, with `consensus`, of its idle shards.
-   */
-  readonly problem: string | null
-}
 
 export interface LiveNode {
   readonly uid?: string

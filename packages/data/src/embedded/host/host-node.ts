@@ -9,15 +9,8 @@ import {
 } from '@troupe/core'
 import { missesSeeds } from '@troupe/core/internal'
 import { KeyspaceFolderError, KeyspaceOptionsError, notInitialized, titleOf } from '../../rows/errors.ts'
-import {
-  type Group,
-  groupName,
-  isChanging,
-  type ShardMap,
-  termsOf,
-  withDraining,
-  withLeaving,
-} from '../../shards/shard-map.ts'
+import { type Group, groupName, isChanging, type ShardMap, withDraining, withLeaving } from '../../shards/shard-map.ts'
+import { termsOf } from '../replication/replication.ts'
 import { refusalOf, type Storage } from '../../shards/storage.ts'
 import { Bootstrap, replaces } from '../control/bootstrap.ts'
 import { ControlledViews, changeMap, MapEditor } from '../control/control-group.ts'

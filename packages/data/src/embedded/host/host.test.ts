@@ -25,7 +25,7 @@ import {
   voting,
   WriteRejectedError,
 } from '../../index.ts'
-import { joinKeyspace } from '../../keyspace/keyspace.ts'
+import { joinKeyspace } from '../../keyspace/join-keyspace.ts'
 import { rangeAt, type ShardMap } from '../../shards/shard-map.ts'
 import { ASK, type SimulatedKeyspace, simulated } from '../../testing/simulated.ts'
 

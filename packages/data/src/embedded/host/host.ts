@@ -1,3 +1,4 @@
+import { hostProtocolId } from '../../shards/storage.ts'
 import {
   type Actor,
   type ActorSystem,
@@ -8,11 +9,11 @@ import {
   type Ref,
   relayed,
 } from '@troupe/core'
-import type { Digest } from '../../rows/machine/digest.ts'
+import type { Digest } from '../../rows/operations.ts'
 import type { ShardMap } from '../../shards/shard-map.ts'
 import type { Rival } from '../../shards/storage.ts'
 import type { ControllerOptions } from '../control/controller.ts'
-import type { KeyspaceStatus } from '../control/status.ts'
+import type { KeyspaceStatus } from '../../shards/status.ts'
 import type { HostHealth } from './report.ts'
 import { HostNode } from './host-node.ts'
 import type { Refusal } from './identity/identity.ts'
@@ -71,12 +72,12 @@ const TICK_MS = 200
 const POLL_MS = 1_000
 
 export function hostProtocol(name: string): Protocol<Host> {
-  return protocol<Host>(`keyspace-host/${name}`)
+  return protocol<Host>(hostProtocolId(name))
 }
 
 /** Starts and stops the replicas of a node according to the shard map. On the leader of the control group it also changes that map. */
 export function host(system: ActorSystem, options: HostOptions, listener: HostListener): Actor<Host> {
-  const token: Protocol<Inner> = { id: hostProtocol(options.name).id }
+  const token: Protocol<Inner> = { id: hostProtocolId(options.name) }
   return actor(
     token,
     (ctx) => {

@@ -1,5 +1,5 @@
 import type { Context, Member, Ref } from '@troupe/core'
-import type { Digest } from '../../rows/machine/digest.ts'
+import type { Digest } from '../../rows/operations.ts'
 import type { ShardMap } from '../../shards/shard-map.ts'
 import type { HostFacts, HostView, MapVersion } from '../control/hosts.ts'
 import type { LedShard } from '../control/leader-placement.ts'

@@ -1,6 +1,6 @@
 import { type ActorSystem, type Context, type Disk, hash32, type Ref } from '@troupe/core'
 import { type SharedRaftLog, sharedRaftLog, type ViewStore } from '@troupe/strategies/consensus'
-import type { Digest } from '../../rows/machine/digest.ts'
+import type { Digest } from '../../rows/operations.ts'
 import type { Named } from '../../rows/errors.ts'
 import { RowsMachine } from '../../rows/machine/machine.ts'
 import type { FrozenRows, Load } from '../../rows/operations.ts'
@@ -11,7 +11,8 @@ import { type Group, groupName, groupsOf, MapMachine, type Replica, type ShardMa
 import type { ClusterClock } from '../../time/cluster-clock.ts'
 import { CONTROL } from '../control/control-group.ts'
 import type { ShardLoad } from '../control/split-merge.ts'
-import type { Replication, RowsClient, RowsCopyOptions } from '../replication/replication.ts'
+import type { Replication, RowsCopyOptions } from '../replication/replication.ts'
+import type { RowsClient } from '../../shards/group-client.ts'
 import type { Revisions } from './revisions.ts'
 
 export interface ReplicasOptions extends Named {

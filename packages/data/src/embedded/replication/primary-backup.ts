@@ -3,7 +3,8 @@ import { type ArbiterOptions, raft, raftClient, raftGroup } from '@troupe/strate
 import type { Guarantee } from '@troupe/strategies/replication'
 import type { RowAnswer, RowOperation, RowQuery, RowResult } from '../../rows/operations.ts'
 import { isCurrentVoter } from './consensus.ts'
-import type { Replication, RowsClient, RowsCopyOptions } from './replication.ts'
+import type { Replication, RowsCopyOptions } from './replication.ts'
+import type { RowsClient } from '../../shards/group-client.ts'
 
 const SETTLE_MS = 1_000
 

@@ -1,17 +1,9 @@
+import { type RowsClient } from '../../shards/group-client.ts'
+import { type Partition, type Terms } from '../../rows/partition.ts'
 import type { Actor, ActorSystem, Ref } from '@troupe/core'
 import type { RaftMachine, RaftStorage, ViewStore } from '@troupe/strategies/consensus'
 import type { Guarantee } from '@troupe/strategies/replication'
 import type { RowAnswer, RowOperation, RowQuery, RowResult } from '../../rows/operations.ts'
-
-/** The messages that reach a replicated state machine from any node. Requests are retried until their deadline. */
-export interface GroupClient<O, R, Q, A> {
-  /** Applies an operation exactly once. */
-  write: (operation: O) => R
-  /** Reads with the consistency that the strategy guarantees. */
-  read: (query: Q) => A
-  /** Reads from any replica, immediately. */
-  staleRead: (query: Q) => A
-}
 
 /** Options of one replica of a group. */
 export interface CopyOptions<O, R, Q, A> {
@@ -30,8 +22,6 @@ export interface CopyOptions<O, R, Q, A> {
   readonly onLeader?: (leader: string | null) => void
 }
 
-/** The messages of a shard. */
-export type RowsClient = GroupClient<RowOperation, RowResult, RowQuery, RowAnswer>
 /** Options of a replica of a shard. */
 export type RowsCopyOptions = CopyOptions<RowOperation, RowResult, RowQuery, RowAnswer>
 
@@ -72,4 +62,14 @@ export interface Replication {
   hasCaughtUp?(system: ActorSystem, group: string, replica: string): Promise<boolean>
   /** Transfers leadership to a replica, if possible. Absent if the leader does not matter, or is chosen elsewhere. */
   lead?(system: ActorSystem, group: string, replica: string): Promise<void>
+}
+
+export function termsOf(partition: Partition, replicate: Replication): Terms {
+  return { partition: partition.name, replicate: replicate.name, copies: replicate.copies }
+}
+
+/** Whether a node with the terms `own` may join. The number of replicas may differ, so that a rolling update can change it. */
+export function areCompatible(terms: Terms, own: Terms, { hasFixedCopies = false }: Replication): boolean {
+  const isSame = terms.partition === own.partition && terms.replicate === own.replicate
+  return isSame && (!hasFixedCopies || terms.copies === own.copies)
 }

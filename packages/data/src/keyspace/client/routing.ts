@@ -1,6 +1,7 @@
 import { type Context, type Deferred, type Ref, relayed } from '@troupe/core'
 import type { WritePause } from '../../shards/write-pause.ts'
-import type { GroupClient, Replication } from '../../embedded/replication/replication.ts'
+import type { Replication } from '../../embedded/replication/replication.ts'
+import type { GroupClient } from '../../shards/group-client.ts'
 import {
   isTimeout,
   KeyspaceFolderError,

@@ -1,5 +1,5 @@
 import { type Actor, actor, alwaysResume, type Context, type Protocol, protocol, relayed } from '@troupe/core'
-import type { RowsClient } from '../../embedded/replication/replication.ts'
+import type { RowsClient } from '../../shards/group-client.ts'
 import type { WatchSources } from '../watch/watch-sources.ts'
 import { assert, isOverload, KeyspaceUnavailableError } from '../../rows/errors.ts'
 import type { Changes, ChangesRequest, RowAnswer, RowOperation, RowQuery } from '../../rows/operations.ts'

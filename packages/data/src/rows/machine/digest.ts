@@ -1,19 +1,6 @@
+import { type Digest, type DigestRequest } from '../operations.ts'
 import { hash32 } from '@troupe/core'
 import type { StoredRow } from '../operations.ts'
-
-/** Asks the replicas of a shard for a checksum of the same rows, at the same position of the log. */
-export interface DigestRequest {
-  /** Unique for each comparison. */
-  readonly round: string
-  /** The first key. */
-  readonly start: string
-}
-
-export interface Digest {
-  readonly checksum: number
-  /** The first key of the next page; null after the last one. */
-  readonly next: string | null
-}
 
 /** A page takes about 3 ms. */
 const PAGE_BYTES = 1024 * 1024

@@ -17,11 +17,13 @@ import type {
   Span,
   StoredRow,
 } from '../operations.ts'
-import { isIn, Ownership, type Piece } from '../ownership.ts'
+import { isIn, Ownership } from '../ownership.ts'
+import { type Piece } from '../operations.ts'
 import type { Partition } from '../partition.ts'
 import { StoredRows } from './stored-rows.ts'
 import { memoryTables, type RowTables } from '../table.ts'
-import { type Incoming, isRestore, type Outgoing, Transfers } from './transfers.ts'
+import { isRestore, Transfers } from './transfers.ts'
+import { type Incoming, type Outgoing } from '../operations.ts'
 
 /** Larger values get their own buffer. */
 const MAX_BYTES = 256

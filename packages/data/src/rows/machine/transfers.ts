@@ -1,3 +1,4 @@
+import { type Incoming, type Outgoing } from '../operations.ts'
 import type {
   ExportedRow,
   ExportPage,
@@ -10,32 +11,11 @@ import type {
   Transfer,
   TransferOperation,
 } from '../operations.ts'
-import { isIn, type Ownership, overlap, type Piece } from '../ownership.ts'
+import { isIn, type Ownership, overlap } from '../ownership.ts'
+import { type Piece } from '../operations.ts'
 import type { Partition } from '../partition.ts'
 import type { StoredRows } from './stored-rows.ts'
 import { numberAt, ordered, type Table } from '../table.ts'
-
-/** A span that is leaving this shard. */
-export interface Outgoing {
-  readonly transfer: number
-  readonly span: Span
-  readonly state: 'copying' | 'fenced' | 'forgetting' | 'cancelling'
-  /** The revision of the fence; null before it. */
-  readonly revision: number | null
-  /** Rows before this key are deleted. */
-  readonly cleared: string
-}
-
-/** A span that this shard is receiving. */
-export interface Incoming {
-  readonly transfer: number
-  readonly span: Span
-  /** The cursor of the next page. */
-  readonly after: string
-  readonly isCancelled: boolean
-  /** Rows before this key are deleted. */
-  readonly cleared: string
-}
 
 /** The parts of a shard that a transfer changes. */
 export interface Shard {

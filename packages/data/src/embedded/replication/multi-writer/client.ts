@@ -10,7 +10,7 @@ import {
   type Ref,
   relayed,
 } from '@troupe/core'
-import type { RowsClient } from '../replication.ts'
+import type { RowsClient } from '../../../shards/group-client.ts'
 import { type Writer, writerProtocol } from './replica.ts'
 
 type Kind = 'write' | 'read' | 'staleRead'

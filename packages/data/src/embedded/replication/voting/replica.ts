@@ -11,7 +11,8 @@ import {
 } from '@troupe/core'
 import type { BatchResult, Found, RowAnswer, RowOperation, RowQuery, RowResult } from '../../../rows/operations.ts'
 import type { Consensus } from '../consensus.ts'
-import type { GroupClient, RowsClient, RowsCopyOptions } from '../replication.ts'
+import type { RowsCopyOptions } from '../replication.ts'
+import type { GroupClient, RowsClient } from '../../../shards/group-client.ts'
 import {
   type Proposal,
   type Proposed,

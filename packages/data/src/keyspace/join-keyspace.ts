@@ -1,0 +1,279 @@
+import {
+  type ActorSystem,
+  type AskOptions,
+  checkOptions,
+  type Disk,
+  InvalidOptionError,
+  is,
+  NameTakenError,
+  type Ref,
+} from '@troupe/core'
+import {
+  declareStore,
+  isOutsider,
+  privateData,
+  promiseAnswer,
+  statusParts,
+  stopPhasesOf,
+  storeActions,
+} from '@troupe/core/internal'
+import { backupNode } from '../local/backup-agent.ts'
+import { WritePause } from '../shards/write-pause.ts'
+import type { LeaderOptions } from '../embedded/control/leader-placement.ts'
+import type { ShardLoad } from '../embedded/control/split-merge.ts'
+import type { KeyspaceStatus, Operations } from '../shards/status.ts'
+import { type HostListener, host } from '../embedded/host/host.ts'
+import type { Refusal } from '../embedded/host/identity/identity.ts'
+import { nodeWitness } from '../embedded/folder/witness.ts'
+import { Revisions } from '../embedded/replicas/revisions.ts'
+import { consensus } from '../embedded/replication/consensus.ts'
+import type { Replication } from '../embedded/replication/replication.ts'
+import { connections } from '../engine/breakers.ts'
+import { EngineKeyspace } from './engine/engine-keyspace.ts'
+import { checkNoReplicaOptions, type EngineNode } from '../engine/engine-node.ts'
+import {
+  type KeyspaceFolderError,
+  KeyspaceOptionsError,
+  mapChanged,
+  RevisionConflictError,
+  reasonOf,
+  titleOf,
+  unwrapped,
+} from '../rows/errors.ts'
+import { withoutPrefix } from '../rows/limits.ts'
+import type { FrozenRows } from '../rows/operations.ts'
+import { byHash, type Partition } from '../rows/partition.ts'
+import type { RowStore } from '../rows/table.ts'
+import { diskMeterOf, RequestMeter } from '../shards/meters.ts'
+import type { ShardMap } from '../shards/shard-map.ts'
+import { type JoinedKeyspace, localData } from '../local/local-data.ts'
+import { stopWithCluster } from '../shards/stop-barrier.ts'
+import { store } from '../store/store.ts'
+import { clusterClockOf } from '../time/cluster-clock.ts'
+import { keyspaceClient } from './client/client.ts'
+import type {
+  ColumnValue,
+  DeleteRequest,
+  KeyspaceMessages,
+  KeyspacePage,
+  PageRequest,
+  PutRequest,
+  Row,
+  Versioned,
+} from '../rows/keyspace-messages.ts'
+import { Updates } from './client/updates.ts'
+import { type KeyChange, type Watch, Watches, type WatchRequest } from './watch/watch.ts'
+import { Keyspace, type KeyspaceOptions, type Parts } from './keyspace.ts'
+
+/** Notifies local actors of this node's role in a keyspace, and says where they need the leaders. */
+export interface KeyspaceListener extends LeaderOptions, Pick<HostListener, 'follow' | 'refuse'> {
+  readonly kind: JoinedKeyspace['kind']
+  /** Called when this node gains or loses the leadership of a shard. */
+  readonly lead: (shard: number, isLeading: boolean) => void
+}
+
+/** A shard with more writes per second is split, so that several nodes share the load. */
+const MAX_SHARD_WRITES = 5_000
+
+const LEAVE_MS = 4_500
+
+const noop = (): void => {}
+
+/** The listener of a keyspace on which nothing else is built. */
+const PLAIN: KeyspaceListener = {
+  kind: 'keyspace',
+  follow: noop,
+  refuse: noop,
+  lead: noop,
+  leaders: 'together',
+  priority: 0,
+}
+
+/** Starts the parts of a keyspace on this node. @param listener of a feature that is built on the keyspace, such as entities */
+export function joinKeyspace<V>(
+  system: ActorSystem,
+  name: string,
+  options: KeyspaceOptions,
+  listener: KeyspaceListener = PLAIN,
+): Keyspace<V> {
+  const { kind } = listener
+  if (!/^[\w-]{1,32}$/.test(name))
+    throw new InvalidOptionError(kind, 'name', '1 to 32 characters of A-Z, a-z, 0-9, _ and -', name)
+  checkOptions('keyspace', options, {
+    partition: is.object,
+    replicate: is.object,
+    disk: is.object,
+    rows: is.object,
+    holdsCopies: is.boolean,
+    shards: is.integer(1, 4_096),
+    maxShardBytes: is.integer(1),
+    replaceAfterMs: is.number(0),
+  })
+  if (system.members.length === 0 && system.address !== '')
+    throw new InvalidOptionError(
+      kind,
+      'system',
+      'a system with the "membership" option if it listens for connections',
+      system.name,
+    )
+  const { defaults, keyspaces, engine } = system.extension(localData)
+  if (engine !== null) return joinEngine(engine, name, options)
+  // The first shards of the embedded store are created by a majority of the members, which a member table does not ensure.
+  if (system.extension(connections).size > 0) {
+    const expected =
+      'configured with store(system, { engine }), because the embedded store does not work with engine.membership'
+    throw new InvalidOptionError(kind, 'system', expected, system.name)
+  }
+  const owner = keyspaces.get(name)?.kind
+  if (owner !== undefined) throw new NameTakenError(titleOf({ name, kind: owner }))
+  const disk = options.disk ?? defaults?.disk ?? null
+  if (options.rows !== undefined && disk === null)
+    throw new InvalidOptionError(kind, 'rows', 'used together with "disk", which stores the snapshots', options.rows)
+  const partition = options.partition ?? byHash()
+  const replicate = options.replicate ?? consensus({ copies: defaults?.copies ?? 3 })
+  const common = { name, kind, partition, replicate, clock: clusterClockOf(system) }
+  const { pause, views } = system.extension(backupNode)
+  const requests = { read: new RequestMeter(), write: new RequestMeter() }
+  let refusal: Refusal | null = null
+  const client = system.spawn(keyspaceClient({ ...common, pause, requests, refusal: () => refusal }), {
+    name: `keyspace-${name}`,
+  })
+  const settings = {
+    ...common,
+    disk,
+    diskMeter: disk === null ? null : diskMeterOf(system, disk),
+    revisions: new Revisions(system.clock),
+    rows: options.rows ?? defaults?.rows ?? null,
+    holdsCopies: options.holdsCopies ?? true,
+    shards: options.shards ?? 4,
+    bytes: options.maxShardBytes ?? 64 * 1024 * 1024,
+    writesPerSecond: MAX_SHARD_WRITES,
+    replaceAfterMs: options.replaceAfterMs ?? defaults?.replaceAfterMs ?? 300_000,
+    lead: listener.lead,
+    frozen: (shard: number, rows: FrozenRows) => views.add(name, shard, rows),
+    leaders: listener.leaders,
+    priority: listener.priority,
+  }
+  const watches = new Watches(system, name, settings.revisions)
+  let isReady = false
+  let latest: ShardMap | null = null
+  const follow = (map: ShardMap): void => {
+    latest = map
+    isReady ||= map.shards.length > 0
+    client.tell('$map', map)
+    watches.apply(map)
+    listener.follow(map)
+  }
+  const refuse = (error: Refusal): void => {
+    latest = null
+    refusal = error
+    watches.refuse(error)
+    listener.refuse(error)
+  }
+  system.extension(nodeWitness).add(disk, name)
+  const admit = (): void => watches.open()
+  const ref = system.spawn(host(system, settings, { follow, admit, refuse }), { name: `keyspace-host-${name}` })
+  declareStore(system, settings.holdsCopies)
+  stopWithCluster(system)
+  if (isOutsider(system) && disk === null) system.extension(privateData).add(name)
+  if (isOutsider(system))
+    system.log.warn(
+      `${titleOf({ name, kind })} is private to this process, because its system is not a member of a cluster; to share the data, ` +
+        `create a node with "membership", or use the entities of a server through troupe/data/client`,
+    )
+  keyspaces.set(name, { kind, options: settings, host: ref, map: () => latest })
+  system.extension(statusParts).add({
+    kind: 'keyspace',
+    name,
+    read: async () => ({
+      ...(await ref.ask('status', undefined)),
+      // The status describes the cluster, the health this node: a node that cannot read its disk is not ready.
+      ...(await ref.ask('health', undefined)),
+      shards: latest?.shards.map(({ number, copies }) => ({ number, copies })) ?? [],
+      mapCopies: latest?.control.copies ?? [],
+      transfers: latest?.transfers.map(({ source, target }) => ({ source, target })) ?? [],
+      ...reportOf(await ref.ask('$loads')),
+      requests: { read: requests.read.view, write: requests.write.view },
+      disk: (await settings.diskMeter?.view()) ?? null,
+    }),
+  })
+  stopPhasesOf(system).addOwn('shards', `keyspace ${name}`, () =>
+    ref.ask('leave', undefined, { timeoutMs: LEAVE_MS }).catch(() => {
+      system.log.warn(
+        `this node is stopping before other nodes have taken over its replicas of "${name}"; check "troupe status"`,
+      )
+    }),
+  )
+  const operations: Operations = {
+    status: (options) => ref.ask('status', undefined, options),
+    drain: (node, options) => mapChanged(ref.ask('drain', { node, isDraining: true }, options)),
+    undrain: (node, options) => mapChanged(ref.ask('drain', { node, isDraining: false }, options)),
+  }
+  const sharesUpdates = replicate.validatesWrites !== true
+  return assembled(name, partition, client, watches, { system, operations, isReady: () => isReady, sharesUpdates })
+}
+
+/** Joins a keyspace whose rows are in the database of an engine. */
+function joinEngine<V>(engine: EngineNode, name: string, options: KeyspaceOptions): Keyspace<V> {
+  const { partition = byHash(), shards = 16, holdsCopies, ...replicaOptions } = options
+  checkNoReplicaOptions('keyspace', replicaOptions)
+  const { system, clock } = engine
+  const space = engine.join({ kind: 'keyspace', name, partition, shards, runsEntities: true })
+  const rows = new EngineKeyspace(space)
+  let refusal: Error | null = null
+  const definition = keyspaceClient({
+    ...{ name, kind: 'keyspace', partition, clock, replicate: rows, pause: new WritePause(system) },
+    requests: { read: new RequestMeter(), write: new RequestMeter() },
+    refusal: () => refusal,
+    whyUnavailable: () => space.problem ?? `${engine.engine.name} did not answer in time; check its load`,
+  })
+  const client = system.spawn(definition, { name: `keyspace-${name}` })
+  const watches = new Watches(system, name, new Revisions(system.clock), (ctx) => rows.sourcesOf(ctx))
+  watches.open()
+  const follow = (map: ShardMap): void => {
+    client.tell('$map', map)
+    watches.apply(map)
+  }
+  rows.start(follow, (error) => {
+    refusal = error
+    if (error instanceof KeyspaceOptionsError) watches.refuse(error)
+  })
+  const isReady = (): boolean => space.space !== null
+  return assembled(name, partition, client, watches, {
+    system,
+    operations: space.operations,
+    isReady,
+    sharesUpdates: true,
+  })
+}
+
+/** Puts the front of the partition, if it has one, before the client. */
+function assembled<V>(
+  name: string,
+  partition: Partition,
+  client: Ref<KeyspaceMessages<unknown>>,
+  watches: Watches,
+  parts: Omit<Parts<V>, 'watch'>,
+): Keyspace<V> {
+  const { system } = parts
+  const front =
+    partition.front === undefined
+      ? client
+      : system.spawn(partition.front(client, clusterClockOf(system)), { name: `keyspace-rows-${name}` })
+  const watch = (request: WatchRequest<V>): Watch => {
+    if (partition.front !== undefined)
+      throw new InvalidOptionError('watch', 'partition', 'byHash() or byRange()', partition.name)
+    return watches.start(request)
+  }
+  const rows = front as unknown as Ref<KeyspaceMessages<V>>
+  return new Keyspace<V>(name, rows, { ...parts, watch, sharesUpdates: parts.sharesUpdates && front === client })
+}
+
+/** @param loads the loads of the shards that this node leads */
+function reportOf(loads: readonly ShardLoad[]): { readonly loads: readonly ShardLoad[]; readonly problem?: string } {
+  if (!loads.some(({ isRestoring }) => isRestoring)) return { loads }
+  return {
+    loads,
+    problem: 'requests are waiting for a restore to finish; if it was interrupted, run `troupe restore` again',
+  }
+}
