@@ -4,7 +4,7 @@
  */
 import { extension } from '@troupe/core'
 import type { Restored, RestoredRow, RestoreStep, Snapshot } from '../engine/engine.ts'
-import type { EngineNode } from '../engine/engine-node.ts'
+import type { EngineNode } from '../engine/node/engine-node.ts'
 import { retried } from '../keyspace/engine/keyspace-writes.ts'
 import { BackupError, EngineError } from '../rows/errors.ts'
 import { rangeAt } from '../shards/shard-map.ts'

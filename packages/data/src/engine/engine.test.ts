@@ -9,9 +9,9 @@ import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { byEntity, stateRow } from '../entities/storage/row-keys.ts'
 import { entities, entity, keyspace, memoryEngine, store } from '../index.ts'
 import { Notices, shardsContract } from '../shards/shards.contract.ts'
-import { movesOf } from './assignment.ts'
-import { EngineNode } from './engine-node.ts'
-import { EngineShards } from './engine-shards.ts'
+import { movesOf } from './node/assignment.ts'
+import { EngineNode } from './node/engine-node.ts'
+import { EngineShards } from './node/engine-shards.ts'
 import { keyspaceContract } from './keyspace.contract.ts'
 
 const PATIENT = { timeoutMs: 120_000 }

@@ -30,7 +30,7 @@ import { consensus } from '../embedded/replication/consensus.ts'
 import type { Replication } from '../embedded/replication/replication.ts'
 import { connections } from '../engine/breakers.ts'
 import { EngineKeyspace } from './engine/engine-keyspace.ts'
-import { checkNoReplicaOptions, type EngineNode } from '../engine/engine-node.ts'
+import { checkNoReplicaOptions, type EngineNode } from '../engine/node/engine-node.ts'
 import {
   type KeyspaceFolderError,
   KeyspaceOptionsError,

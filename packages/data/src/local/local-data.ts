@@ -1,7 +1,7 @@
 import { type Disk, type Extension, extension, type Ref } from '@troupe/core'
 import type { Host, HostOptions } from '../embedded/host/host.ts'
 import type { Engine } from '../engine/engine.ts'
-import type { EngineNode } from '../engine/engine-node.ts'
+import type { EngineNode } from '../engine/node/engine-node.ts'
 import type { RowStore } from '../rows/table.ts'
 import type { ShardMap } from '../shards/shard-map.ts'
 

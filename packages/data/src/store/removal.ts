@@ -2,7 +2,7 @@ import { type ActorSystem, type AskOptions, InvalidOptionError } from '@troupe/c
 import { nodeOf } from '@troupe/core/internal'
 import type { KeyspaceStatus } from '../shards/status.ts'
 import { Witness } from '../embedded/folder/witness.ts'
-import type { EngineNode } from '../engine/engine-node.ts'
+import type { EngineNode } from '../engine/node/engine-node.ts'
 import { KeyspaceUnavailableError, mapChanged, notInitialized } from '../rows/errors.ts'
 import { type Group, groupsOf, nodesOf } from '../shards/shard-map.ts'
 import { sleep } from '../time/sleep.ts'

@@ -25,8 +25,8 @@ import {
   store,
 } from '../../index.ts'
 import { Notices, shardsContract } from '../../shards/shards.contract.ts'
-import { EngineNode } from '../engine-node.ts'
-import { EngineShards } from '../engine-shards.ts'
+import { EngineNode } from '../node/engine-node.ts'
+import { EngineShards } from '../node/engine-shards.ts'
 import { keyspaceContract } from '../keyspace.contract.ts'
 import { postgres } from './postgres.ts'
 

@@ -5,9 +5,9 @@ import { assert, isOverload, KeyspaceUnavailableError } from '../../rows/errors.
 import type { Changes, ChangesRequest, RowAnswer, RowOperation, RowQuery } from '../../rows/operations.ts'
 import { groupName, rangeAt, type ShardMap } from '../../shards/shard-map.ts'
 import type { ShardState } from '../../engine/engine.ts'
-import type { EngineNode } from '../../engine/engine-node.ts'
-import { EngineShards } from '../../engine/engine-shards.ts'
-import type { EngineSpace } from '../../engine/engine-space.ts'
+import type { EngineNode } from '../../engine/node/engine-node.ts'
+import { EngineShards } from '../../engine/node/engine-shards.ts'
+import type { EngineSpace } from '../../engine/node/engine-space.ts'
 import { retried, ShardWriter } from './keyspace-writes.ts'
 
 /** How long the changes of a keyspace are kept for watches. */

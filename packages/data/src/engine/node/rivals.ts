@@ -1,8 +1,8 @@
-import { hostProtocolId } from '../shards/storage.ts'
+import { hostProtocolId } from '../../shards/storage.ts'
 import { AskError, actor, alwaysResume, type Protocol, protocol, type Ref } from '@troupe/core'
 import { nodeOf } from '@troupe/core/internal'
-import { hostProtocol } from '../embedded/host/host.ts'
-import { type Rival, refusalOf, type Storage } from '../shards/storage.ts'
+import { hostProtocol } from '../../embedded/host/host.ts'
+import { type Rival, refusalOf, type Storage } from '../../shards/storage.ts'
 import type { EngineSpace } from './engine-space.ts'
 
 interface Inner extends Rival {

@@ -10,12 +10,12 @@ import {
   protocol,
 } from '@troupe/core'
 import { type ActorRef, declareStore, hasMemberTable, statusParts, stopPhasesOf } from '@troupe/core/internal'
-import { titleOf } from '../rows/errors.ts'
-import { stopWithCluster } from '../shards/stop-barrier.ts'
-import { type ClusterClock, clusterClockOf } from '../time/cluster-clock.ts'
-import { sleep } from '../time/sleep.ts'
-import { type Breakers, breakersOf } from './breakers.ts'
-import type { Engine, Heartbeat, Leases, Move, NodeLease } from './engine.ts'
+import { titleOf } from '../../rows/errors.ts'
+import { stopWithCluster } from '../../shards/stop-barrier.ts'
+import { type ClusterClock, clusterClockOf } from '../../time/cluster-clock.ts'
+import { sleep } from '../../time/sleep.ts'
+import { type Breakers, breakersOf } from '../breakers.ts'
+import type { Engine, Heartbeat, Leases, Move, NodeLease } from '../engine.ts'
 import { EngineSpace, type SpaceOptions } from './engine-space.ts'
 import { Sweeper } from './sweeper.ts'
 

@@ -1,5 +1,5 @@
 import { hash32 } from '@troupe/core'
-import type { Move } from './engine.ts'
+import type { Move } from '../engine.ts'
 
 /**
  * Computes the fewest moves that spread shards evenly over the candidates. All nodes get the same result from the same table.

@@ -1,5 +1,5 @@
-import type { KeyspaceStatus, NodeStatus } from '../shards/status.ts'
-import type { NodeLease, OwnedShard } from './engine.ts'
+import type { KeyspaceStatus, NodeStatus } from '../../shards/status.ts'
+import type { NodeLease, OwnedShard } from '../engine.ts'
 import type { EngineSpace } from './engine-space.ts'
 
 interface Situation {

@@ -1,6 +1,6 @@
-import type { Operations } from '../shards/status.ts'
-import type { Batch, Change, Found, Listing, Page, StoredRow } from '../rows/operations.ts'
-import { bytesOfChange, MAX_WRITE_BYTES, type ShardListener, type Shards, type WriteResult } from '../shards/shards.ts'
+import type { Operations } from '../../shards/status.ts'
+import type { Batch, Change, Found, Listing, Page, StoredRow } from '../../rows/operations.ts'
+import { bytesOfChange, MAX_WRITE_BYTES, type ShardListener, type Shards, type WriteResult } from '../../shards/shards.ts'
 import {
   CLOSED,
   type Commit,
@@ -11,9 +11,9 @@ import {
   type ShardKey,
   type ShardListing,
   type ShardState,
-} from './engine.ts'
+} from '../engine.ts'
 import type { EngineSpace, Holder } from './engine-space.ts'
-import { Queue, type Queued } from './queue.ts'
+import { Queue, type Queued } from '../queue.ts'
 
 /** The size of the answer to a read, and of a page. */
 const MAX_READ_BYTES = 2 * 1024 * 1024
