@@ -2,8 +2,6 @@ export type { BackupOptions } from './backup/backup.ts'
 export { exportBackup } from './backup/export.ts'
 export { type BackupChunks, type BackupSummary, checkBackup } from './backup/format.ts'
 export { type RecoveredKeyspace, type Recovery, type RecoveryOptions, readFolders } from './backup/recovery.ts'
-export type { SlowMove } from './shards/status.ts'
-export type { KeyspaceStatus, NodeStatus } from './shards/status.ts'
 export { type ConsensusOptions, consensus } from './embedded/replication/consensus.ts'
 export type { MergeConflict } from './embedded/replication/multi-writer/machine.ts'
 export { counters, lastWriter, type MergeRule, sets, type Written } from './embedded/replication/multi-writer/merge.ts'
@@ -15,7 +13,6 @@ export {
   synchronous,
 } from './embedded/replication/primary-backup.ts'
 export type { CopyOptions, Replication, RowsCopyOptions } from './embedded/replication/replication.ts'
-export type { GroupClient, RowsClient } from './shards/group-client.ts'
 export type { Ballot, Validator } from './embedded/replication/voting/replica.ts'
 export { type VotingReplicationOptions, voting } from './embedded/replication/voting/voting.ts'
 export type { Engine } from './engine/engine.ts'
@@ -51,6 +48,30 @@ export {
 export { EntityRef } from './entities/entity-ref.ts'
 export { type JobContext, job, query } from './entities/handlers.ts'
 export type { EntityListOptions, ListedEntity } from './entities/storage/saved-entities.ts'
+export { entities, keyspace } from './join.ts'
+export { byColumn } from './keyspace/columns/by-column.ts'
+export { columnGroups } from './keyspace/columns/column-groups.ts'
+export {
+  type GetOptions,
+  type KeyRange,
+  Keyspace,
+  type KeyspaceOptions,
+  type ListOptions,
+  type PutOptions,
+  type WatchOptions,
+} from './keyspace/keyspace.ts'
+export type { KeyChange, Watch } from './keyspace/watch/watch.ts'
+export type { StoreOptions } from './local/local-data.ts'
+export {
+  BackupError,
+  EngineError,
+  KeyspaceFolderError,
+  KeyspaceLimitError,
+  KeyspaceOptionsError,
+  KeyspaceUnavailableError,
+  RevisionConflictError,
+  WriteRejectedError,
+} from './rows/errors.ts'
 export type {
   ColumnValue,
   DeleteRequest,
@@ -62,24 +83,10 @@ export type {
   Row,
   Versioned,
 } from './rows/keyspace-messages.ts'
-export type { KeyChange, Watch } from './keyspace/watch/watch.ts'
-export { byColumn } from './keyspace/columns/by-column.ts'
-export { columnGroups } from './keyspace/columns/column-groups.ts'
-export { type GetOptions, type KeyRange, Keyspace, type KeyspaceOptions, type ListOptions, type PutOptions, type WatchOptions } from './keyspace/keyspace.ts'
-export { entities, keyspace } from './join.ts'
-export {
-  BackupError,
-  EngineError,
-  KeyspaceFolderError,
-  KeyspaceLimitError,
-  KeyspaceOptionsError,
-  KeyspaceUnavailableError,
-  RevisionConflictError,
-  WriteRejectedError,
-} from './rows/errors.ts'
 export type { Listing, Span } from './rows/operations.ts'
 export { byHash, byRange, type Partition } from './rows/partition.ts'
 export type { RowStore, RowTables, Table } from './rows/table.ts'
-export type { StoreOptions } from './local/local-data.ts'
+export type { GroupClient, RowsClient } from './shards/group-client.ts'
+export type { KeyspaceStatus, NodeStatus, SlowMove } from './shards/status.ts'
 export type { RemoveOptions } from './store/removal.ts'
 export { Store, type StoreStatus, store } from './store/store.ts'

@@ -23,11 +23,11 @@ import {
   synchronous,
   voting,
 } from '../index.ts'
+import { BackupAgent, backupNode } from '../local/backup-agent.ts'
+import { pagesOf } from '../local/backup-pages.ts'
 import { localData } from '../local/local-data.ts'
 import { StoreCluster } from '../testing/store-cluster.ts'
-import { BackupAgent, backupNode } from '../local/backup-agent.ts'
 import { writeBackup } from './format.ts'
-import { pagesOf } from '../local/backup-pages.ts'
 
 const ASK = { timeoutMs: 60_000 }
 

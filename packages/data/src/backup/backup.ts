@@ -4,16 +4,16 @@
  */
 
 import { type ActorSystem, AskError, checkOptions, is } from '@troupe/core'
+import { BackupAgent, backupNode, type KnownKeyspace } from '../local/backup-agent.ts'
+import { localData } from '../local/local-data.ts'
+import type { ShardView } from '../local/views.ts'
 import { BackupError, reasonOf } from '../rows/errors.ts'
 import type { Span } from '../rows/operations.ts'
-import { localData } from '../local/local-data.ts'
+import { MAX_PAUSE_MS } from '../shards/write-pause.ts'
 import { sleep } from '../time/sleep.ts'
-import { BackupAgent, backupNode, type KnownKeyspace } from '../local/backup-agent.ts'
 import { backUpEngine } from './engine-backup.ts'
 import { type BackupHead, type SavedKeyspace, writeBackup } from './format.ts'
 import { AGENT, type Agent, answersOf, areEmpty, nameAt, survey } from './survey.ts'
-import type { ShardView } from '../local/views.ts'
-import { MAX_PAUSE_MS } from '../shards/write-pause.ts'
 
 export interface BackupOptions {
   /** How long to wait for the shards, at the start and for each chunk. Default 30,000. */

@@ -6,10 +6,10 @@ import { extension } from '@troupe/core'
 import type { Restored, RestoredRow, RestoreStep, Snapshot } from '../engine/engine.ts'
 import type { EngineNode } from '../engine/node/engine-node.ts'
 import { retried } from '../keyspace/engine/keyspace-writes.ts'
+import { pagesOf } from '../local/backup-pages.ts'
 import { BackupError, EngineError } from '../rows/errors.ts'
 import { rangeAt } from '../shards/shard-map.ts'
 import { type BackupChunks, type CheckedBackup, writeBackup } from './format.ts'
-import { pagesOf } from '../local/backup-pages.ts'
 import { checkJoined, failureOf, importedRows, STEP_BYTES } from './importing.ts'
 import { warnOfUnknown } from './survey.ts'
 
@@ -25,16 +25,17 @@ export async function* backUpEngine(
   timeoutMs: number,
   omit: readonly string[],
 ): AsyncGenerator<Uint8Array, void, undefined> {
+  const { lease } = node
   const failed = (what: string) => (error: unknown) => {
     throw error instanceof EngineError ? new BackupError('unavailable', `${what}: ${error.message}`, error) : error
   }
-  const snapshot = await retried(node, node.clock.now() + timeoutMs, async () => {
+  const snapshot = await retried(lease, lease.clock.now() + timeoutMs, async () => {
     await opened(node, omit)
-    return node.breakers.unguarded.freeze()
+    return lease.breakers.unguarded.freeze()
   }).catch(failed('no backup was made'))
   try {
     warnOfUnknown(
-      node.system,
+      lease.system,
       omit,
       snapshot.spaces.map(({ name }) => name),
     )
@@ -46,12 +47,12 @@ export async function* backUpEngine(
         `no backup was made: "${closed.name}" is being restored; complete the restore first`,
       )
     if (spaces.length === 0)
-      throw new BackupError('unavailable', `no backup was made: ${node.engine.name} has nothing to back up`)
+      throw new BackupError('unavailable', `no backup was made: ${lease.engine.name} has nothing to back up`)
     const keyspaces = spaces.map(({ name, id, partition, revision }) => {
       return { name, id: String(id), partition, revision, isTimed: true } as const
     })
     const list: Snapshot['list'] = (...values) => snapshot.list(...values).catch(failed('the backup is incomplete'))
-    yield* writeBackup({ atMs: Math.floor(node.clock.wall()), keyspaces }, pagesIn({ spaces, list }))
+    yield* writeBackup({ atMs: Math.floor(lease.clock.wall()), keyspaces }, pagesIn({ spaces, list }))
   } finally {
     snapshot.release()
   }
@@ -69,10 +70,10 @@ async function* pagesIn({ spaces, list }: Omit<Snapshot, 'release'>): AsyncGener
 
 /** @throws unless this node can use all spaces that it has joined */
 async function opened(node: EngineNode, except: readonly string[] = []): Promise<void> {
-  for (const [name, type] of node.types) {
+  for (const [name, space] of node.spaces) {
     if (except.includes(name)) continue
-    await type.open()
-    if (type.space === null || type.refusal !== null) throw type.unavailable()
+    await space.open()
+    if (!space.isOpen || space.refusal !== null) throw space.unavailable()
   }
 }
 
@@ -83,14 +84,15 @@ export async function restoreEngine(
   read: () => BackupChunks,
   timeoutMs: number,
 ): Promise<void> {
-  const { system, types, breakers, clock } = node
+  const { lease, spaces } = node
+  const { system, breakers, clock } = lease
   const { keyspaces } = backup.head
-  checkJoined(backup.head, (name) => types.get(name)?.partition)
+  checkJoined(backup.head, (name) => spaces.get(name)?.partition)
   const id = `${system.uid}/${++system.extension(restores).count}`
   let serial = 0
   const apply = async (step: RestoreStep): Promise<Restored> => {
     serial++
-    const result = await retried(node, clock.now() + timeoutMs, () => breakers.unguarded.restore(id, serial, step))
+    const result = await retried(lease, clock.now() + timeoutMs, () => breakers.unguarded.restore(id, serial, step))
     if (result !== 'replaced') return result
     throw new BackupError('unavailable', 'another restore has started, or the database has lost writes')
   }
@@ -100,9 +102,9 @@ export async function restoreEngine(
   }
   let hasClosed = false
   try {
-    await retried(node, clock.now() + timeoutMs, () => opened(node))
+    await retried(lease, clock.now() + timeoutMs, () => opened(node))
     hasClosed = true
-    const result = await apply({ kind: 'close', spaces: keyspaces.map(({ name }) => types.get(name)!.id) })
+    const result = await apply({ kind: 'close', spaces: keyspaces.map(({ name }) => spaces.get(name)!.id) })
     if (typeof result === 'object') {
       hasClosed = false
       const advice = 'restore into a new schema, before the application writes to it'
@@ -120,7 +122,7 @@ export async function restoreEngine(
 
 /** The pages of an embedded store alternate between keyspaces, so a step collects rows by space. */
 async function* loadsOf(
-  { system, types }: EngineNode,
+  { lease, spaces }: EngineNode,
   backup: CheckedBackup,
   read: () => BackupChunks,
 ): AsyncGenerator<RestoreStep, void, undefined> {
@@ -131,11 +133,11 @@ async function* loadsOf(
     collected.clear()
     bytes = 0
   }
-  for await (const [name, rows] of importedRows(system, backup, read, (name) => String(types.get(name)!.id))) {
-    const type = types.get(name)!
-    if (!collected.has(type.id)) collected.set(type.id, [])
+  for await (const [name, rows] of importedRows(lease.system, backup, read, (name) => String(spaces.get(name)!.id))) {
+    const space = spaces.get(name)!
+    if (!collected.has(space.id)) collected.set(space.id, [])
     for (const [key, row, size] of rows) {
-      collected.get(type.id)!.push({ ...row, key, shard: rangeAt(type, type.partition.positionOf(key)) + 1 })
+      collected.get(space.id)!.push({ ...row, key, shard: rangeAt(space, space.partition.positionOf(key)) + 1 })
       bytes += size
     }
     if (bytes >= STEP_BYTES) yield* flush()

@@ -4,8 +4,8 @@ import { savedGeneration, savedState, savedStateVersion } from '../entities/stor
 import { byEntity, keyOf, partsOfRow, type RowKey, stateRow } from '../entities/storage/row-keys.ts'
 import { type Cell, cellKey, isCellKey, type Place, rowKeyOf } from '../keyspace/columns/cells.ts'
 import { partsOf } from '../keyspace/columns/column-groups.ts'
+import type { SavedRow } from '../local/backup-pages.ts'
 import { type BackupChunks, BackupReader, type SavedKeyspace } from './format.ts'
-import { type SavedRow } from '../local/backup-pages.ts'
 
 /** A line of the export, before it is encoded as JSON. */
 interface Line {

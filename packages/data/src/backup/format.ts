@@ -8,10 +8,10 @@
  * | 10..13 | the checksum of the record before, so that none can be missing or out of order |
  * | 14..   | the content, in CBOR |
  */
-import { type SavedPage } from '../local/backup-pages.ts'
+
 import { checksum, DataCodec, InvalidOptionError, NewerFormatError } from '@troupe/core'
+import type { SavedPage } from '../local/backup-pages.ts'
 import { BackupError } from '../rows/errors.ts'
-import type { StoredRow } from '../rows/operations.ts'
 
 /** The bytes of a backup, in chunks of any size, such as a Node stream or an array. */
 export type BackupChunks = AsyncIterable<Uint8Array> | Iterable<Uint8Array>

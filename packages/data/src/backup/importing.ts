@@ -3,11 +3,11 @@ import type { ActorSystem } from '@troupe/core'
 import { withStorageIds } from '../entities/storage/row-format.ts'
 import { byEntity, keyOf, SIDE_ROWS, stateRow } from '../entities/storage/row-keys.ts'
 import { entityTypesOf } from '../entities/types.ts'
+import type { SavedRow } from '../local/backup-pages.ts'
 import { BackupError, reasonOf } from '../rows/errors.ts'
 import type { StoredRow } from '../rows/operations.ts'
 import type { Partition } from '../rows/partition.ts'
 import { type BackupChunks, type BackupHead, BackupReader, type CheckedBackup } from './format.ts'
-import { type SavedRow } from '../local/backup-pages.ts'
 
 /** The size of the rows that all shards import in one step. */
 export const STEP_BYTES: number = 1024 * 1024

@@ -1,12 +1,12 @@
 import { checkOptions, type Disk, InvalidOptionError, is } from '@troupe/core'
 import { keyspacesIn, MARKER } from '../embedded/folder/folder.ts'
+import { pagesOf } from '../local/backup-pages.ts'
 import { BackupError } from '../rows/errors.ts'
 import type { Holdings, Load, Span, StoredRow } from '../rows/operations.ts'
 import { isIn } from '../rows/ownership.ts'
 import type { Partition } from '../rows/partition.ts'
 import type { Shard, ShardMap } from '../shards/shard-map.ts'
 import { type SavedKeyspace, writeBackup } from './format.ts'
-import { pagesOf } from '../local/backup-pages.ts'
 import { partitionNamed, StoppedKeyspace, type StoppedShard } from './stopped-keyspace.ts'
 
 /** The data in the folders of stopped nodes. */

@@ -19,9 +19,8 @@ import { byColumn } from '../keyspace/columns/by-column.ts'
 import { columnGroups } from '../keyspace/columns/column-groups.ts'
 import { BackupError } from '../rows/errors.ts'
 import { RowsMachine } from '../rows/machine/machine.ts'
-import { byHash, byRange, type Partition } from '../rows/partition.ts'
+import { byHash, byRange, type Partition, type Terms } from '../rows/partition.ts'
 import { MapMachine, type ShardMap } from '../shards/shard-map.ts'
-import { type Terms } from '../rows/partition.ts'
 import { ScratchDisk } from './scratch-disk.ts'
 
 /** A replica in the folder of a stopped node. */

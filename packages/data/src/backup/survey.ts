@@ -1,8 +1,8 @@
 import type { ActorSystem, Ref } from '@troupe/core'
-import { hostProtocol } from '../embedded/host/host.ts'
 import type { Trace } from '../embedded/folder/folder.ts'
-import { BackupError } from '../rows/errors.ts'
+import { hostProtocol } from '../embedded/host/host.ts'
 import { BackupAgent, backupNode, type KnownKeyspace } from '../local/backup-agent.ts'
+import { BackupError } from '../rows/errors.ts'
 
 export type Agent = Ref<BackupAgent>
 

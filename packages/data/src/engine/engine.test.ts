@@ -9,10 +9,10 @@ import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
 import { byEntity, stateRow } from '../entities/storage/row-keys.ts'
 import { entities, entity, keyspace, memoryEngine, store } from '../index.ts'
 import { Notices, shardsContract } from '../shards/shards.contract.ts'
+import { keyspaceContract } from './keyspace.contract.ts'
 import { movesOf } from './node/assignment.ts'
 import { EngineNode } from './node/engine-node.ts'
 import { EngineShards } from './node/engine-shards.ts'
-import { keyspaceContract } from './keyspace.contract.ts'
 
 const PATIENT = { timeoutMs: 120_000 }
 const KEYS = Array.from({ length: 40 }, (_, i) => `${i}`)
@@ -25,18 +25,10 @@ async function threeNodes() {
       const membership = { minMembers: 3, foundAfterMs: 100 }
       const system = await node.createSystem({ seeds: node.others, membership, log: false })
       const engine = node.outside(memoryEngine)
-      const [shards, notices] = [
-        new EngineShards(
-          new EngineNode(system, engine).join({
-            kind: 'entities',
-            name: 'rows',
-            partition: byEntity,
-            shards: 2,
-            runsEntities: true,
-          }),
-        ),
-        new Notices(),
-      ]
+      const engineNode = new EngineNode(system, engine)
+      const space = engineNode.joinEntities({ name: 'rows', partition: byEntity, shards: 2, runsEntities: true })
+      const shards = new EngineShards(engineNode, space)
+      const notices = new Notices()
       shards.start(notices)
       nodes.set(name, { shards, notices, engine })
     })

@@ -8,12 +8,12 @@ import {
   SystemStoppedError,
 } from '@troupe/core'
 import { defined, statusParts, stopPhasesOf } from '@troupe/core/internal'
-import type { KeyspaceStatus, Operations } from '../shards/status.ts'
 import { checkNoReplicaOptions, type EngineNode } from '../engine/node/engine-node.ts'
 import { EngineShards } from '../engine/node/engine-shards.ts'
 import type { KeyspaceOptions } from '../keyspace/keyspace.ts'
-import { checkKey } from '../rows/limits.ts'
 import { localData } from '../local/local-data.ts'
+import { checkKey } from '../rows/limits.ts'
+import type { KeyspaceStatus, Operations } from '../shards/status.ts'
 import { gateway } from './clients/gateway.ts'
 import type { Entity } from './entity.ts'
 import type { EntityRef } from './entity-ref.ts'
@@ -151,10 +151,10 @@ export function entities<P>(system: ActorSystem, definition: Entity<P>, options:
 function joinEngine(engine: EngineNode, router: Router, options: EntitiesOptions): EngineShards {
   const { name, idleMs, maxActive, stopTimeoutMs, shards = 16, runsEntities = true, ...replicaOptions } = options
   checkNoReplicaOptions('entities', replicaOptions)
-  const type = engine.join({ kind: 'entities', name: router.type, partition: byEntity, shards, runsEntities })
+  const type = engine.joinEntities({ name: router.type, partition: byEntity, shards, runsEntities })
   router.problem = () => type.problem
   router.stallReason = 'call status() to check that its shard is running on a node'
-  return new EngineShards(type)
+  return new EngineShards(engine, type)
 }
 
 /** The entities of a cluster. */

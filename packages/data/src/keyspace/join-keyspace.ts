@@ -1,69 +1,30 @@
-import {
-  type ActorSystem,
-  type AskOptions,
-  checkOptions,
-  type Disk,
-  InvalidOptionError,
-  is,
-  NameTakenError,
-  type Ref,
-} from '@troupe/core'
-import {
-  declareStore,
-  isOutsider,
-  privateData,
-  promiseAnswer,
-  statusParts,
-  stopPhasesOf,
-  storeActions,
-} from '@troupe/core/internal'
-import { backupNode } from '../local/backup-agent.ts'
-import { WritePause } from '../shards/write-pause.ts'
+import { type ActorSystem, checkOptions, InvalidOptionError, is, NameTakenError, type Ref } from '@troupe/core'
+import { declareStore, isOutsider, privateData, statusParts, stopPhasesOf } from '@troupe/core/internal'
 import type { LeaderOptions } from '../embedded/control/leader-placement.ts'
 import type { ShardLoad } from '../embedded/control/split-merge.ts'
-import type { KeyspaceStatus, Operations } from '../shards/status.ts'
+import { nodeWitness } from '../embedded/folder/witness.ts'
 import { type HostListener, host } from '../embedded/host/host.ts'
 import type { Refusal } from '../embedded/host/identity/identity.ts'
-import { nodeWitness } from '../embedded/folder/witness.ts'
 import { Revisions } from '../embedded/replicas/revisions.ts'
 import { consensus } from '../embedded/replication/consensus.ts'
-import type { Replication } from '../embedded/replication/replication.ts'
 import { connections } from '../engine/breakers.ts'
-import { EngineKeyspace } from './engine/engine-keyspace.ts'
 import { checkNoReplicaOptions, type EngineNode } from '../engine/node/engine-node.ts'
-import {
-  type KeyspaceFolderError,
-  KeyspaceOptionsError,
-  mapChanged,
-  RevisionConflictError,
-  reasonOf,
-  titleOf,
-  unwrapped,
-} from '../rows/errors.ts'
-import { withoutPrefix } from '../rows/limits.ts'
+import { backupNode } from '../local/backup-agent.ts'
+import { type JoinedKeyspace, localData } from '../local/local-data.ts'
+import { KeyspaceOptionsError, mapChanged, titleOf } from '../rows/errors.ts'
+import type { KeyspaceMessages } from '../rows/keyspace-messages.ts'
 import type { FrozenRows } from '../rows/operations.ts'
 import { byHash, type Partition } from '../rows/partition.ts'
-import type { RowStore } from '../rows/table.ts'
 import { diskMeterOf, RequestMeter } from '../shards/meters.ts'
 import type { ShardMap } from '../shards/shard-map.ts'
-import { type JoinedKeyspace, localData } from '../local/local-data.ts'
+import type { Operations } from '../shards/status.ts'
 import { stopWithCluster } from '../shards/stop-barrier.ts'
-import { store } from '../store/store.ts'
+import { WritePause } from '../shards/write-pause.ts'
 import { clusterClockOf } from '../time/cluster-clock.ts'
 import { keyspaceClient } from './client/client.ts'
-import type {
-  ColumnValue,
-  DeleteRequest,
-  KeyspaceMessages,
-  KeyspacePage,
-  PageRequest,
-  PutRequest,
-  Row,
-  Versioned,
-} from '../rows/keyspace-messages.ts'
-import { Updates } from './client/updates.ts'
-import { type KeyChange, type Watch, Watches, type WatchRequest } from './watch/watch.ts'
+import { EngineKeyspace } from './engine/engine-keyspace.ts'
 import { Keyspace, type KeyspaceOptions, type Parts } from './keyspace.ts'
+import { type Watch, Watches, type WatchRequest } from './watch/watch.ts'
 
 /** Notifies local actors of this node's role in a keyspace, and says where they need the leaders. */
 export interface KeyspaceListener extends LeaderOptions, Pick<HostListener, 'follow' | 'refuse'> {
@@ -217,15 +178,20 @@ export function joinKeyspace<V>(
 function joinEngine<V>(engine: EngineNode, name: string, options: KeyspaceOptions): Keyspace<V> {
   const { partition = byHash(), shards = 16, holdsCopies, ...replicaOptions } = options
   checkNoReplicaOptions('keyspace', replicaOptions)
-  const { system, clock } = engine
-  const space = engine.join({ kind: 'keyspace', name, partition, shards, runsEntities: true })
+  const { system, clock } = engine.lease
+  const space = engine.joinKeyspace({ name, partition, shards })
   const rows = new EngineKeyspace(space)
   let refusal: Error | null = null
   const definition = keyspaceClient({
-    ...{ name, kind: 'keyspace', partition, clock, replicate: rows, pause: new WritePause(system) },
+    name,
+    kind: 'keyspace',
+    partition,
+    clock,
+    replicate: rows,
+    pause: new WritePause(system),
     requests: { read: new RequestMeter(), write: new RequestMeter() },
     refusal: () => refusal,
-    whyUnavailable: () => space.problem ?? `${engine.engine.name} did not answer in time; check its load`,
+    whyUnavailable: () => space.problem ?? `${engine.lease.engine.name} did not answer in time; check its load`,
   })
   const client = system.spawn(definition, { name: `keyspace-${name}` })
   const watches = new Watches(system, name, new Revisions(system.clock), (ctx) => rows.sourcesOf(ctx))
@@ -238,10 +204,10 @@ function joinEngine<V>(engine: EngineNode, name: string, options: KeyspaceOption
     refusal = error
     if (error instanceof KeyspaceOptionsError) watches.refuse(error)
   })
-  const isReady = (): boolean => space.space !== null
+  const isReady = (): boolean => space.isOpen
   return assembled(name, partition, client, watches, {
     system,
-    operations: space.operations,
+    operations: engine.operationsOf(space),
     isReady,
     sharesUpdates: true,
   })

@@ -16,7 +16,6 @@ import { type LedShard, togetherMoves } from '../embedded/control/leader-placeme
 import { type PlanOptions, placed } from '../embedded/control/placement.ts'
 import { statusOf } from '../embedded/control/status.ts'
 import type { Replication } from '../embedded/replication/replication.ts'
-import type { RowsClient } from '../shards/group-client.ts'
 import {
   byRange,
   consensus,
@@ -30,6 +29,7 @@ import {
 } from '../index.ts'
 import { KeyvStore } from '../keyv.ts'
 import { lmdbRows } from '../rows/lmdb.ts'
+import type { RowsClient } from '../shards/group-client.ts'
 import { firstMap, type Group, type Replica, type ShardMap } from '../shards/shard-map.ts'
 import { ASK, simulated } from '../testing/simulated.ts'
 

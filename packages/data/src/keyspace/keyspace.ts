@@ -5,52 +5,17 @@ import {
   type Disk,
   InvalidOptionError,
   is,
-  NameTakenError,
   type Ref,
 } from '@troupe/core'
-import {
-  declareStore,
-  isOutsider,
-  privateData,
-  promiseAnswer,
-  statusParts,
-  stopPhasesOf,
-  storeActions,
-} from '@troupe/core/internal'
-import { backupNode } from '../local/backup-agent.ts'
-import { WritePause } from '../shards/write-pause.ts'
-import type { LeaderOptions } from '../embedded/control/leader-placement.ts'
-import type { ShardLoad } from '../embedded/control/split-merge.ts'
-import type { KeyspaceStatus, Operations } from '../shards/status.ts'
-import { type HostListener, host } from '../embedded/host/host.ts'
-import type { Refusal } from '../embedded/host/identity/identity.ts'
-import { nodeWitness } from '../embedded/folder/witness.ts'
-import { Revisions } from '../embedded/replicas/revisions.ts'
-import { consensus } from '../embedded/replication/consensus.ts'
+import { promiseAnswer } from '@troupe/core/internal'
 import type { Replication } from '../embedded/replication/replication.ts'
-import { connections } from '../engine/breakers.ts'
-import { EngineKeyspace } from './engine/engine-keyspace.ts'
-import { checkNoReplicaOptions, type EngineNode } from '../engine/node/engine-node.ts'
 import {
   type KeyspaceFolderError,
-  KeyspaceOptionsError,
-  mapChanged,
+  type KeyspaceOptionsError,
   RevisionConflictError,
   reasonOf,
-  titleOf,
   unwrapped,
 } from '../rows/errors.ts'
-import { withoutPrefix } from '../rows/limits.ts'
-import type { FrozenRows } from '../rows/operations.ts'
-import { byHash, type Partition } from '../rows/partition.ts'
-import type { RowStore } from '../rows/table.ts'
-import { diskMeterOf, RequestMeter } from '../shards/meters.ts'
-import type { ShardMap } from '../shards/shard-map.ts'
-import { type JoinedKeyspace, localData } from '../local/local-data.ts'
-import { stopWithCluster } from '../shards/stop-barrier.ts'
-import { store } from '../store/store.ts'
-import { clusterClockOf } from '../time/cluster-clock.ts'
-import { keyspaceClient } from './client/client.ts'
 import type {
   ColumnValue,
   DeleteRequest,
@@ -61,8 +26,12 @@ import type {
   Row,
   Versioned,
 } from '../rows/keyspace-messages.ts'
+import { withoutPrefix } from '../rows/limits.ts'
+import type { Partition } from '../rows/partition.ts'
+import type { RowStore } from '../rows/table.ts'
+import type { KeyspaceStatus, Operations } from '../shards/status.ts'
 import { Updates } from './client/updates.ts'
-import { type KeyChange, type Watch, Watches, type WatchRequest } from './watch/watch.ts'
+import type { KeyChange, Watch, WatchRequest } from './watch/watch.ts'
 
 /** `disk`, `rows`, `replaceAfterMs` and the number of replicas default to those of the node's `store`. */
 export interface KeyspaceOptions {
@@ -318,4 +287,3 @@ export class Keyspace<V> {
     }
   }
 }
-

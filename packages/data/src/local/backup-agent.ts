@@ -13,9 +13,9 @@ import {
 } from '@troupe/core'
 import type { Trace } from '../embedded/folder/folder.ts'
 import { nodeWitness } from '../embedded/folder/witness.ts'
+import { WritePause } from '../shards/write-pause.ts'
 import { type JoinedKeyspace, localData } from './local-data.ts'
 import { type ShardView, Views } from './views.ts'
-import { WritePause } from '../shards/write-pause.ts'
 
 /** The messages by which each node takes part in a backup or a restore. Nodes of the first release have no agent. */
 export interface BackupAgent {

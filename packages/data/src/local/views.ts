@@ -1,8 +1,8 @@
 import type { ActorSystem, AnyRef, Ref } from '@troupe/core'
-import type { RowsClient } from '../shards/group-client.ts'
 import type { FrozenRows, Load, Span } from '../rows/operations.ts'
-import { type JoinedKeyspace, localData } from './local-data.ts'
+import type { RowsClient } from '../shards/group-client.ts'
 import { pagesOf } from './backup-pages.ts'
+import { type JoinedKeyspace, localData } from './local-data.ts'
 
 export interface ShardView {
   /** Identifies the view within its round on its node. */

@@ -1,5 +1,4 @@
-import { type Piece } from './operations.ts'
-import type { Span } from './operations.ts'
+import type { Piece, Span } from './operations.ts'
 
 /** The positions that a shard owns. */
 export class Ownership {

@@ -1,8 +1,6 @@
-import { type Terms } from '../rows/partition.ts'
 import type { GroupView, RaftMachine } from '@troupe/strategies/consensus'
-import type { Replication } from '../embedded/replication/replication.ts'
 import type { Span } from '../rows/operations.ts'
-import type { Partition } from '../rows/partition.ts'
+import type { Terms } from '../rows/partition.ts'
 
 /** The placement of all shards and replicas: an immutable value that the control group replicates. */
 export interface ShardMap {

@@ -1,12 +1,12 @@
 import { type ActorSystem, type AskOptions, InvalidOptionError } from '@troupe/core'
 import { nodeOf } from '@troupe/core/internal'
-import type { KeyspaceStatus } from '../shards/status.ts'
 import { Witness } from '../embedded/folder/witness.ts'
 import type { EngineNode } from '../engine/node/engine-node.ts'
+import type { JoinedKeyspace } from '../local/local-data.ts'
 import { KeyspaceUnavailableError, mapChanged, notInitialized } from '../rows/errors.ts'
 import { type Group, groupsOf, nodesOf } from '../shards/shard-map.ts'
+import type { KeyspaceStatus } from '../shards/status.ts'
 import { sleep } from '../time/sleep.ts'
-import type { JoinedKeyspace } from '../local/local-data.ts'
 
 export interface RemoveOptions extends AskOptions {
   /** Removes the node even if fewer nodes than `copies` remain, or if it has data that its program does not use. Default false. */
@@ -69,25 +69,29 @@ export async function removeEngineNode(
       'omitted when the store uses an engine, because an engine keeps no replicas',
       force,
     )
-  const types = [...engine.types.values()]
+  const { system, clock } = engine.lease
+  const spaces = [...engine.spaces.values()]
   const holding = (): readonly KeyspaceStatus[] =>
-    types.map((type) => type.status()).filter(({ nodes }) => nodes.some(({ id, copies }) => id === node && copies > 0))
+    spaces
+      .map((space) => space.status())
+      .filter(({ nodes }) => nodes.some(({ id, copies }) => id === node && copies > 0))
   const hasSuccessor = ({ nodes }: KeyspaceStatus): boolean =>
     nodes.some(({ id, holdsCopies, isDraining }) => id !== node && holdsCopies && !isDraining)
   if (!holding().every(hasSuccessor)) {
     const expected = 'a node that is safe to remove, but no other node can run its entities; add a node first'
     throw new InvalidOptionError('remove', 'node', expected, name)
   }
-  const untilMs = engine.clock.now() + timeoutMs
-  for (const type of types) if (type.status().nodes.some(({ id }) => id === node)) await type.drain(node, true)
+  const untilMs = clock.now() + timeoutMs
+  for (const space of spaces)
+    if (space.status().nodes.some(({ id }) => id === node)) await engine.drain(space, node, true)
   while (holding().length > 0) {
     signal?.throwIfAborted()
-    if (engine.clock.now() >= untilMs)
+    if (clock.now() >= untilMs)
       throw new KeyspaceUnavailableError(
         'unknown',
         `${name} is still running shards after ${timeoutMs} ms; see status()`,
       )
-    await sleep(engine.system, POLL_MS)
+    await sleep(system, POLL_MS)
   }
 }
 

@@ -1,16 +1,16 @@
 import { type ActorSystem, type AskOptions, checkOptions, InvalidOptionError, is } from '@troupe/core'
 import { declareStore, storeActions } from '@troupe/core/internal'
-import { backupNode } from '../local/backup-agent.ts'
 import { type BackupOptions, backup } from '../backup/backup.ts'
 import type { BackupChunks, BackupSummary } from '../backup/format.ts'
 import { restore } from '../backup/restore.ts'
-import type { KeyspaceStatus, NodeStatus } from '../shards/status.ts'
 import { nodeWitness } from '../embedded/folder/witness.ts'
 import { connections } from '../engine/breakers.ts'
 import type { Engine } from '../engine/engine.ts'
 import { checkNoReplicaOptions, EngineNode } from '../engine/node/engine-node.ts'
-import { mapChanged } from '../rows/errors.ts'
+import { backupNode } from '../local/backup-agent.ts'
 import { localData, type StoreOptions } from '../local/local-data.ts'
+import { mapChanged } from '../rows/errors.ts'
+import type { KeyspaceStatus, NodeStatus } from '../shards/status.ts'
 import { type RemoveOptions, removeEngineNode, removeNode } from './removal.ts'
 
 /** All keyspaces and entity types of a node together. The counts are sums, and a node is listed once. */
@@ -177,18 +177,16 @@ export class Store {
     const { keyspaces, engine } = this.#system.extension(localData)
     const node = find(call, name, nodesIn(await this.#statuses(options)))
     const isDraining = call === 'drain'
-    await Promise.all(
-      [...node].map(
-        ([keyspace, { id }]) =>
-          engine?.types.get(keyspace)?.drain(id, isDraining) ??
-          mapChanged(keyspaces.get(keyspace)!.host.ask('drain', { node: id, isDraining }, options)),
-      ),
-    )
+    const drain = (keyspace: string, id: string): Promise<void> =>
+      engine === null
+        ? mapChanged(keyspaces.get(keyspace)!.host.ask('drain', { node: id, isDraining }, options))
+        : engine.drain(engine.spaces.get(keyspace)!, id, isDraining)
+    await Promise.all([...node].map(([keyspace, { id }]) => drain(keyspace, id)))
   }
 
   async #statuses(options: AskOptions): Promise<ReadonlyMap<string, KeyspaceStatus>> {
     const { engine } = this.#system.extension(localData)
-    if (engine !== null) return new Map([...engine.types].map(([name, type]) => [name, type.status()]))
+    if (engine !== null) return new Map([...engine.spaces].map(([name, space]) => [name, space.status()]))
     const keyspaces = [...this.#system.extension(localData).keyspaces]
     const ask = keyspaces.map(async ([name, { host }]) => [name, await host.ask('status', undefined, options)] as const)
     return new Map(await Promise.all(ask))

@@ -2,7 +2,6 @@ import { type ActorSystem, type CreateSystemOptions, protocol, type Ref, type Sy
 import type { ClientOptions, ClientSystem } from '@troupe/core/client'
 import { actorAt } from '@troupe/core/internal'
 import { type SimulatedNode, World } from '@troupe/testkit'
-import type { RowsClient } from '../shards/group-client.ts'
 import type { RegionNode } from '../entities/region/region.ts'
 import { entityTypesOf } from '../entities/types.ts'
 import {
@@ -14,6 +13,7 @@ import {
   entity,
 } from '../index.ts'
 import type { Load } from '../rows/operations.ts'
+import type { RowsClient } from '../shards/group-client.ts'
 
 type AnyProtocol = Record<string, (payload?: unknown) => unknown>
 type SetUp = (ctx: EntityContext<AnyProtocol>, node: string) => object

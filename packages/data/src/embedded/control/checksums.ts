@@ -1,6 +1,6 @@
 import type { ActorSystem, Logger } from '@troupe/core'
-import type { Digest } from '../../rows/operations.ts'
 import { type Named, titleOf } from '../../rows/errors.ts'
+import type { Digest } from '../../rows/operations.ts'
 import { groupName, type Replica, type Shard, type ShardMap, withLeaving } from '../../shards/shard-map.ts'
 import { sleep } from '../../time/sleep.ts'
 import type { Replication } from '../replication/replication.ts'

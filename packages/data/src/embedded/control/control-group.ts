@@ -1,8 +1,8 @@
 import type { Context, Ref } from '@troupe/core'
 import type { GroupView, ViewStore } from '@troupe/strategies/consensus'
+import type { GroupClient } from '../../shards/group-client.ts'
 import type { MapOperation, MapResult, ShardMap, ViewOperation } from '../../shards/shard-map.ts'
 import { Consensus } from '../replication/consensus.ts'
-import type { GroupClient } from '../../shards/group-client.ts'
 
 /** A client of the control group, which stores the shard map and the views of other groups. See `MapMachine` for its answers. */
 export type ControlClient = Ref<

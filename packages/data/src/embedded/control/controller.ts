@@ -10,13 +10,13 @@ import {
   type Shard,
   type ShardMap,
 } from '../../shards/shard-map.ts'
+import type { SlowMove } from '../../shards/status.ts'
 import { Checksums } from './checksums.ts'
 import { CONTROL, type ControlClient } from './control-group.ts'
 import { type HostView, hasEnded, successorsOf } from './hosts.ts'
 import type { LedShard } from './leader-placement.ts'
 import { type Holder, type LeaderOptions, LeaderPlacement } from './leader-placement.ts'
 import { Moves } from './moves.ts'
-import { type SlowMove } from '../../shards/status.ts'
 import { type PlanOptions, placed } from './placement.ts'
 import { SplitMerge, type SplitMergeOptions } from './split-merge.ts'
 

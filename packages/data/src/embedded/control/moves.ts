@@ -1,7 +1,7 @@
-import { type SlowMove } from '../../shards/status.ts'
 import type { Logger } from '@troupe/core'
 import { type Named, titleOf } from '../../rows/errors.ts'
 import { type Group, groupsOf, type ShardMap } from '../../shards/shard-map.ts'
+import type { SlowMove } from '../../shards/status.ts'
 import type { HostView } from './hosts.ts'
 
 interface Move {

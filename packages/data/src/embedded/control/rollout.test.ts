@@ -4,8 +4,8 @@ import { World } from '@troupe/testkit'
 import test from 'ava'
 import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { type Keyspace, type KeyspaceOptions, KeyspaceUnavailableError, keyspace } from '../../index.ts'
-import type { HostHealth } from '../host/report.ts'
 import type { KeyspaceStatus } from '../../shards/status.ts'
+import type { HostHealth } from '../host/report.ts'
 
 /** The program of a node. */
 interface Release {

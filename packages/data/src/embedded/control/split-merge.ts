@@ -1,9 +1,9 @@
 import type { ActorSystem, Ref } from '@troupe/core'
 import type { Span } from '../../rows/operations.ts'
+import type { RowsClient } from '../../shards/group-client.ts'
 import { groupName, type Range, replicaId, type ShardMap, type SpanTransfer } from '../../shards/shard-map.ts'
 import { sleep } from '../../time/sleep.ts'
 import type { Replication } from '../replication/replication.ts'
-import type { RowsClient } from '../../shards/group-client.ts'
 import { type ControlClient, changeMap } from './control-group.ts'
 import { cancelTransfer, type ShardClient, transferSpan } from './span-transfer.ts'
 

@@ -1,9 +1,7 @@
-import { type KeyspaceStatus } from '../../shards/status.ts'
-import type { AskOptions } from '@troupe/core'
 import { type Group, groupsOf, type Replica, type ShardMap } from '../../shards/shard-map.ts'
+import type { KeyspaceStatus, SlowMove } from '../../shards/status.ts'
 import type { Replication } from '../replication/replication.ts'
 import { type HostFacts, successorsOf } from './hosts.ts'
-import type { SlowMove } from '../../shards/status.ts'
 import { controlReplicas } from './placement.ts'
 
 export interface LiveNode {

@@ -1,4 +1,3 @@
-import { hostProtocolId } from '../../shards/storage.ts'
 import {
   type Actor,
   type ActorSystem,
@@ -11,15 +10,16 @@ import {
 } from '@troupe/core'
 import type { Digest } from '../../rows/operations.ts'
 import type { ShardMap } from '../../shards/shard-map.ts'
-import type { Rival } from '../../shards/storage.ts'
-import type { ControllerOptions } from '../control/controller.ts'
 import type { KeyspaceStatus } from '../../shards/status.ts'
-import type { HostHealth } from './report.ts'
+import type { Rival } from '../../shards/storage.ts'
+import { hostProtocolId } from '../../shards/storage.ts'
+import { Quiescence } from '../../time/quiescence.ts'
+import type { ControllerOptions } from '../control/controller.ts'
+import type { EndedReplica, Replicas, ReplicasOptions } from '../replicas/replicas.ts'
 import { HostNode } from './host-node.ts'
 import type { Refusal } from './identity/identity.ts'
 import type { HostMessages, Met } from './peers.ts'
-import { Quiescence } from '../../time/quiescence.ts'
-import type { EndedReplica, Replicas, ReplicasOptions } from '../replicas/replicas.ts'
+import type { HostHealth } from './report.ts'
 
 /** The messages of the actor that holds the replicas of one node. */
 export interface Host extends HostMessages {

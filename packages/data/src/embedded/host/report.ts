@@ -1,7 +1,7 @@
 import type { ActorSystem } from '@troupe/core'
+import type { KeyspaceStatus } from '../../shards/status.ts'
 import { type HostFacts, type HostView, versionOf } from '../control/hosts.ts'
 import { type LiveNode, lagOf, statusOf } from '../control/status.ts'
-import { type KeyspaceStatus } from '../../shards/status.ts'
 import type { HostOptions } from './host.ts'
 import type { HostNode } from './host-node.ts'
 import { Readiness } from './readiness.ts'

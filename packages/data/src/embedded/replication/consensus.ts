@@ -10,9 +10,9 @@ import {
   raftGuarantee,
 } from '@troupe/strategies/consensus'
 import type { Guarantee } from '@troupe/strategies/replication'
+import type { GroupClient } from '../../shards/group-client.ts'
 import { sleep } from '../../time/sleep.ts'
 import type { CopyOptions, Replication } from './replication.ts'
-import type { GroupClient } from '../../shards/group-client.ts'
 
 /** The number of committed entries that a replica may lack when it becomes a voter. It gets them within one round trip. */
 const MAX_LAG = 1_000

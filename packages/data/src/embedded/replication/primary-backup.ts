@@ -2,9 +2,9 @@ import { type Actor, type ActorSystem, checkOptions, InvalidOptionError, is } fr
 import { type ArbiterOptions, raft, raftClient, raftGroup } from '@troupe/strategies/consensus'
 import type { Guarantee } from '@troupe/strategies/replication'
 import type { RowAnswer, RowOperation, RowQuery, RowResult } from '../../rows/operations.ts'
+import type { RowsClient } from '../../shards/group-client.ts'
 import { isCurrentVoter } from './consensus.ts'
 import type { Replication, RowsCopyOptions } from './replication.ts'
-import type { RowsClient } from '../../shards/group-client.ts'
 
 const SETTLE_MS = 1_000
 

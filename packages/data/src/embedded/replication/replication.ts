@@ -1,9 +1,9 @@
-import { type RowsClient } from '../../shards/group-client.ts'
-import { type Partition, type Terms } from '../../rows/partition.ts'
 import type { Actor, ActorSystem, Ref } from '@troupe/core'
 import type { RaftMachine, RaftStorage, ViewStore } from '@troupe/strategies/consensus'
 import type { Guarantee } from '@troupe/strategies/replication'
 import type { RowAnswer, RowOperation, RowQuery, RowResult } from '../../rows/operations.ts'
+import type { Partition, Terms } from '../../rows/partition.ts'
+import type { RowsClient } from '../../shards/group-client.ts'
 
 /** Options of one replica of a group. */
 export interface CopyOptions<O, R, Q, A> {

@@ -1,113 +1,166 @@
-import { InvalidOptionError } from '@troupe/core'
-import { type KeyspaceView, warnLimited } from '@troupe/core/internal'
-import type { KeyspaceStatus, Operations } from '../../shards/status.ts'
+import type { KeyspaceView } from '@troupe/core/internal'
 import { EngineError, KeyspaceOptionsError, type Named, titleOf } from '../../rows/errors.ts'
-import type { Partition } from '../../rows/partition.ts'
+import type { Partition, Terms } from '../../rows/partition.ts'
 import type { Range } from '../../shards/shard-map.ts'
-import type { Terms } from '../../rows/partition.ts'
 import type { ShardListener } from '../../shards/shards.ts'
-import { movesOf } from './assignment.ts'
-import { CLOSED, type Leases, type Move, type OwnedShard, type ShardState, type Space } from '../engine.ts'
-import type { Census, EngineNode } from './engine-node.ts'
+import type { KeyspaceStatus } from '../../shards/status.ts'
+import { CLOSED, type Leases, type OwnedShard, type Space } from '../engine.ts'
 import { engineStatus } from './engine-status.ts'
+import type { Lease } from './lease.ts'
+import type { Census } from './peers.ts'
 import { compareWithRivals } from './rivals.ts'
 import type { Sweepable } from './sweeper.ts'
 
-/** The number of expired rows that one query deletes. */
-const EXPIRED_ROWS = 1_000
-
-export interface SpaceOptions extends Named {
+export interface SpaceOptions {
+  readonly name: string
   readonly partition: Partition
   /** The number of shards of a new space. */
   readonly shards: number
-  /** Whether this node accepts shards. For a keyspace: whether it may be the node that deletes expired rows. */
-  readonly runsEntities: boolean
 }
 
-/** The `holder` of a claim, as JSON: the uid of the node, and its description of the claim. */
-export type Holder = readonly [uid: string, claim: string]
+export type SpaceListener = Pick<ShardListener, 'layout' | 'refused'>
 
-/** The listener of a keyspace, whose shards have no owners. */
-export interface SharedListener extends Pick<ShardListener, 'layout' | 'refused'> {
-  /** Reports the shards after each heartbeat. */
-  polled(shards: readonly ShardState[]): void
-  /** Deletes some expired rows and old changes. One node calls it, and again while it returns true. */
-  sweep(): Promise<boolean>
-}
+/** The shards of a space in the answer to a heartbeat; undefined if they are as before. */
+export type ChangedShards = Leases['spaces'][number] | undefined
 
-/** One entity type or keyspace in an engine. For entities it tracks the owners of the shards, and makes the moves that are up to this node. */
-export class EngineSpace {
-  readonly node: EngineNode
-  /** Null until the space is open. */
-  space: Space | null = null
-  /** The range at index `i` belongs to shard `i + 1`. */
+/**
+ * The phases follow each other in this order. A refusal may come in any of them, and is permanent.
+ *
+ * - `opening`: the database has not returned the space yet
+ * - `comparing`: this node asks the others where they store the name, and uses no shard meanwhile
+ * - `ready`: the listener knows the layout
+ */
+type State = { readonly phase: 'opening' } | { readonly phase: 'comparing' | 'ready'; readonly id: number }
+
+/** The rows of one name in an engine. In an `EntitySpace` each shard has an owner; in a `SharedSpace` every node uses all shards. */
+export abstract class EngineSpace {
+  abstract readonly kind: Named['kind']
+  readonly name: string
+  readonly partition: Partition
+  readonly lease: Lease
+  /** The range at index `i` belongs to shard `i + 1`. Empty until the space is open. */
   ranges: readonly Range[] = []
-  /** The latest claim of this node on each shard, with the revision of its latest write, until the table shows another fence. */
-  readonly claimed: Map<number, ShardState> = new Map()
-  /** The moves that would balance the shards, as of the last heartbeat. */
-  moves: readonly Move[] = []
   /** The digest of the shards at the last heartbeat. */
   digest = ''
-  readonly name: string
-  readonly kind: Named['kind']
-  readonly partition: Partition
-  readonly operations: Operations = {
-    status: async () => this.status(),
-    drain: (node) => this.drain(node, true),
-    undrain: (node) => this.drain(node, false),
-  }
+  protected abstract readonly listener: SpaceListener | null
   readonly #initialShards: number
-  readonly #runsEntities: boolean
   readonly #joinedMs: number
-  /** Whether the other nodes were asked for their stores. Until then this node uses no shard. */
-  #isCompared = false
-  #listener: ShardListener | null = null
-  #shared: SharedListener | null = null
-  /** The reason why this node must not use the space. */
+  #state: State = { phase: 'opening' }
   #refusal: Error | null = null
   /** The shards at the last heartbeat; null before the first. */
   #shards: readonly OwnedShard[] | null = null
-  /** The inputs from which `moves` and the candidates were computed. */
-  #planned: { readonly census: Census; readonly owners: string } | null = null
+  /** The result of `candidates`, and its input. */
   #offering: { readonly census: Census; readonly uids: readonly string[] } | null = null
-  /** The fence of the last claim that was reported to the listener, by shard. */
-  readonly #reported = new Map<number, number>()
-  readonly #assigned = new Set<number>()
-  /** The owners that this node has no connection to, and since when. */
-  #strangers = new Map<string, number>()
 
-  constructor(node: EngineNode, { name, kind, partition, shards, runsEntities }: SpaceOptions) {
-    this.node = node
+  constructor(lease: Lease, { name, partition, shards }: SpaceOptions) {
+    this.lease = lease
     this.name = name
-    this.kind = kind
     this.partition = partition
     this.#initialShards = shards
-    this.#runsEntities = runsEntities
-    this.#joinedMs = node.system.clock.wall()
+    this.#joinedMs = lease.system.clock.wall()
   }
 
-  start(listener: ShardListener): void {
-    this.#listener = listener
-    const refusal = this.#refusal
-    if (refusal !== null) listener.refused(refusal)
-    this.#announceLayout()
-    for (const shard of this.#assigned) listener.assigned(shard, true)
-  }
+  /** Applies the answer to a heartbeat. @returns whether this node has moved shards */
+  abstract apply(changed: ChangedShards): Promise<boolean>
 
-  /** Call it before the space is open. */
-  startShared(listener: SharedListener): void {
-    this.#shared = listener
+  /** One node deletes the expired rows of all shards. Null on the other nodes. */
+  abstract get sweepable(): Sweepable | null
+
+  // Start
+
+  get isOpen(): boolean {
+    return this.#state.phase !== 'opening'
   }
 
   /** @throws unless the space is open */
   get id(): number {
-    if (this.space === null) throw this.unavailable()
-    return this.space.id
+    if (this.#state.phase === 'opening') throw this.unavailable()
+    return this.#state.id
   }
 
+  /** The reason why this node must not use the space. */
   get refusal(): Error | null {
     return this.#refusal
   }
+
+  /** Opens the space, unless it is open. The next heartbeat retries after a failure. */
+  async open(): Promise<void> {
+    if (this.isOpen || this.#refusal !== null) return
+    const { name, partition, kind, lease } = this
+    const shards = partition.starts(this.#initialShards).length
+    let space: Space
+    try {
+      space = await lease.breakers.call('open', (database) => database.open(name, shards, partition.name))
+    } catch (error) {
+      return lease.system.log.debug(`${titleOf(this)} is not open yet; retrying`, error)
+    }
+    // A backup may have opened it meanwhile.
+    if (this.isOpen || lease.phase !== 'running') return
+    if (space.partition !== partition.name) {
+      const refusal = new KeyspaceOptionsError(name, engineTerms(partition.name), engineTerms(space.partition), kind)
+      lease.system.log.error(refusal.message)
+      return this.refuse(refusal)
+    }
+    const { id } = space
+    this.#state = { phase: 'comparing', id }
+    this.ranges = partition.starts(space.shards).map((from, i) => ({ from, shard: i + 1 }))
+    void compareWithRivals(lease, {
+      name,
+      kind,
+      id,
+      sinceMs: this.#joinedMs,
+      isRefused: () => this.#refusal !== null,
+      refuse: (refusal) => this.refuse(refusal),
+    }).then(() => {
+      this.#state = { phase: 'ready', id }
+      this.announceLayout()
+    })
+  }
+
+  protected announceLayout(): void {
+    if (this.#state.phase !== 'ready' || this.#refusal !== null) return
+    const numbers = this.ranges.map(({ shard }) => shard)
+    this.listener?.layout(String(this.id), numbers, this.ranges)
+  }
+
+  refuse(refusal: Error): void {
+    this.#refusal = refusal
+    this.listener?.refused(refusal)
+  }
+
+  // Heartbeats
+
+  /** Whether this node accepts work for the space: its shards, or the deletion of its expired rows. */
+  get isOffered(): boolean {
+    const { phase, peers, clock } = this.lease
+    const isConnected = peers.mismatch === null && !peers.isIsolated
+    return this.#refusal === null && phase === 'running' && isConnected && clock.isCompared
+  }
+
+  /** The nodes that should do that work, in order. Drained nodes do so only while there is no other. */
+  protected get candidates(): readonly string[] {
+    const { census } = this.lease.peers
+    if (!this.isOpen) return []
+    if (this.#offering?.census === census) return this.#offering.uids
+    const { id } = this
+    const offering = [...census.live.values()].filter(({ offers }) => offers.includes(id))
+    const undrained = offering.filter(({ drained }) => !drained.includes(id))
+    this.#offering = { census, uids: (undrained.length > 0 ? undrained : offering).map(({ uid }) => uid).sort() }
+    return this.#offering.uids
+  }
+
+  /** The shards at the last heartbeat. The shard at index `i` has the number `i + 1`. */
+  protected get shards(): readonly OwnedShard[] {
+    return this.#shards ?? []
+  }
+
+  protected record(changed: ChangedShards): void {
+    if (changed === undefined) return
+    this.#shards = changed.shards
+    this.digest = changed.digest
+  }
+
+  // Errors and status
 
   /** Whether a restore had closed the shards at the last heartbeat. */
   get isClosed(): boolean {
@@ -116,233 +169,45 @@ export class EngineSpace {
 
   /** The error for work on a closed shard. */
   closed(): EngineError {
-    const what = `${titleOf(this)} is being restored into ${this.node.engine.name}`
+    const what = `${titleOf(this)} is being restored into ${this.lease.engine.name}`
     return new EngineError('restoring', `${what}; if the restore was interrupted, run it again`)
-  }
-
-  /** Whether this node accepts shards. */
-  get isOffered(): boolean {
-    const { isLeaving, isIsolated, mismatch, clock } = this.node
-    const isAble = this.#refusal === null && mismatch === null && !isLeaving && !isIsolated && clock.isCompared
-    return this.#runsEntities && isAble
-  }
-
-  /** Whether this node still runs shards that another node should run. */
-  get isHandingOver(): boolean {
-    return this.claimed.size > 0 && this.#candidates().length > 0
-  }
-
-  /** Opens the space, unless it is open. The next heartbeat retries after a failure. */
-  async open(): Promise<void> {
-    if (this.space !== null || this.#refusal !== null) return
-    const { name, partition, kind } = this
-    const shards = partition.starts(this.#initialShards).length
-    let space: Space
-    try {
-      space = await this.node.breakers.call('open', (database) => database.open(name, shards, partition.name))
-    } catch (error) {
-      return this.node.system.log.debug(`${titleOf(this)} is not open yet; retrying`, error)
-    }
-    // A backup may have opened it meanwhile.
-    if (this.space !== null || this.node.isLeaving) return
-    if (space.partition !== partition.name) {
-      const termsOf = (partition: string): Terms => ({ partition, replicate: 'engine', copies: 0 })
-      const refusal = new KeyspaceOptionsError(name, termsOf(partition.name), termsOf(space.partition), kind)
-      this.node.system.log.error(refusal.message)
-      return this.refuse(refusal)
-    }
-    this.space = space
-    this.ranges = partition.starts(space.shards).map((from, i) => ({ from, shard: i + 1 }))
-    void compareWithRivals(this, this.#joinedMs).then(() => {
-      this.#isCompared = true
-      this.#announceLayout()
-    })
-  }
-
-  #announceLayout(): void {
-    const numbers = this.ranges.map(({ shard }) => shard)
-    if (this.#isCompared && this.#refusal === null)
-      (this.#shared ?? this.#listener)?.layout(String(this.id), numbers, this.ranges)
-  }
-
-  /** A copy of `claimed`, to compare with a later read of the table. */
-  claims(): ReadonlyMap<number, ShardState> {
-    return new Map(this.claimed)
-  }
-
-  /**
-   * Applies the result of a heartbeat.
-   *
-   * @param changed the shards, unless they are as before
-   * @param claims the claims of this node from before the heartbeat
-   * @returns whether this node has moved shards
-   */
-  async apply(
-    changed: Leases['spaces'][number] | undefined,
-    claims: ReadonlyMap<number, ShardState>,
-  ): Promise<boolean> {
-    const { system, breakers, census } = this.node
-    const { live } = census
-    const { id } = this.space!
-    const shards = changed?.shards ?? this.#shards!
-    this.#shards = shards
-    this.digest = changed?.digest ?? this.digest
-    const shared = this.#shared
-    if (shared !== null) {
-      shared.polled(shards)
-      return false
-    }
-    this.#checkClaims(shards, claims)
-    this.#reportClaims(shards)
-    this.#plan(shards)
-    // Only its owner gives a shard away, so that two live nodes never both consider it theirs.
-    const moves = this.moves.filter(({ from }) => from === system.uid || from === null || !live.has(from))
-    const given = new Set(moves.map(({ shard }) => shard))
-    for (const { shard } of this.ranges)
-      this.#assign(shard, shards[shard - 1]?.owner === system.uid && !given.has(shard))
-    if (moves.length > 0) await breakers.call('assign', (database) => database.assign(id, moves))
-    return moves.length > 0
-  }
-
-  #plan(shards: readonly OwnedShard[]): void {
-    const { census, isInGrace } = this.node
-    const planned = { census, owners: `${isInGrace} ${shards.map(({ owner }) => owner)}` }
-    if (this.#planned?.census === census && this.#planned.owners === planned.owners) return
-    this.#planned = planned
-    const spared = new Set<string | null>(
-      isInGrace ? census.nodes.filter(({ state }) => state === 'expired').map(({ uid }) => uid) : [],
-    )
-    const owners = shards.map(({ owner }, i) => [i + 1, owner] as const).filter(([, owner]) => !spared.has(owner))
-    this.moves = movesOf(new Map(owners), this.#candidates(), this.id)
-    this.#findStrangers(shards)
-  }
-
-  /** With links on demand, the nodes read the claims of others from the table, instead of announcing their own to all. */
-  #reportClaims(shards: readonly OwnedShard[]): void {
-    const { hasTable, system, census } = this.node
-    for (const [i, { fence, holder }] of hasTable ? shards.entries() : []) {
-      if (holder === null || this.#reported.get(i + 1) === fence) continue
-      const [uid, claim] = JSON.parse(holder) as Holder
-      if (uid === system.uid || !census.live.has(uid) || this.#listener === null) continue
-      this.#reported.set(i + 1, fence)
-      this.#listener.claimedElsewhere?.(i + 1, fence, claim)
-    }
-  }
-
-  /** An idle shard makes no queries, so only the heartbeat shows that its claim has ended. */
-  #checkClaims(shards: readonly OwnedShard[], claims: ReadonlyMap<number, ShardState>): void {
-    let isRewound = false
-    for (const [number, { fence, revision }] of claims) {
-      const shard = shards[number - 1]
-      if (shard?.fence === fence && shard.revision >= revision) continue
-      isRewound ||= shard !== undefined && shard.revision < revision
-      this.#listener?.fenced(number)
-      if (shard?.fence !== fence && this.claimed.get(number)?.fence === fence) this.claimed.delete(number)
-    }
-    if (isRewound) this.rewound()
-  }
-
-  /** Reports that a shard has a lower revision than the database has acknowledged. */
-  rewound(): void {
-    const what = `${this.node.engine.name} has lost acknowledged saves of ${titleOf(this)}`
-    const why = 'probably in a restore, or in a failover to an asynchronous standby'
-    warnLimited(this.node.system, `${what}, ${why}; the entities continue from the stored states`, undefined, what)
-  }
-
-  #assign(shard: number, isAssigned: boolean): void {
-    if (isAssigned === this.#assigned.has(shard)) return
-    if (isAssigned) this.#assigned.add(shard)
-    else this.#assigned.delete(shard)
-    this.#listener?.assigned(shard, isAssigned)
-  }
-
-  /** Gives up all shards until the next heartbeat. @returns whether this node had any */
-  release(): boolean {
-    const shards = [...this.#assigned]
-    for (const shard of shards) this.#assign(shard, false)
-    return shards.length > 0
-  }
-
-  refuse(refusal: Error): void {
-    this.release()
-    this.#refusal = refusal
-    ;(this.#shared ?? this.#listener)?.refused(refusal)
-  }
-
-  /** The nodes that should run shards, in order. Drained nodes do so only while there is no other. */
-  #candidates(): readonly string[] {
-    const { census } = this.node
-    if (this.space === null) return []
-    if (this.#offering?.census === census) return this.#offering.uids
-    const { id } = this.space
-    const offering = [...census.live.values()].filter(({ offers }) => offers.includes(id))
-    const undrained = offering.filter(({ drained }) => !drained.includes(id))
-    this.#offering = { census, uids: (undrained.length > 0 ? undrained : offering).map(({ uid }) => uid).sort() }
-    return this.#offering.uids
-  }
-
-  #findStrangers(shards: readonly OwnedShard[]): void {
-    const { system, clock, census } = this.node
-    const { live } = census
-    const known = new Set([system.uid, ...system.members.map(({ uid }) => uid)])
-    const strangers = shards.flatMap(({ owner }) =>
-      owner !== null && live.has(owner) && !known.has(owner) ? owner : [],
-    )
-    this.#strangers = new Map(strangers.map((uid) => [uid, this.#strangers.get(uid) ?? clock.now()]))
-  }
-
-  /** One node deletes the expired rows of all shards. Null on the other nodes. */
-  get sweepable(): Sweepable | null {
-    const { system, breakers, clock } = this.node
-    const { id, digest } = this
-    const shared = this.#shared
-    if (shared !== null)
-      return this.#candidates()[0] === system.uid ? { id, digest, hasHistory: true, sweep: () => shared.sweep() } : null
-    const sweep = async (): Promise<boolean> =>
-      (await breakers.call('expire', (database) => database.expire(id, clock.wall(), EXPIRED_ROWS))) === EXPIRED_ROWS
-    return this.#assigned.has(1) ? { id, digest, hasHistory: false, sweep } : null
-  }
-
-  // Operation
-
-  /** The reason why this node cannot serve all entities; null if it can. */
-  get problem(): string | null {
-    const { breakers, engine, clock, nodes } = this.node
-    const failure = this.#refusal ?? breakers.failure
-    if (failure !== null) return failure.message
-    if (this.#shards?.length === 0)
-      return `${engine.name} no longer has ${titleOf(this)}; restore the database, or restart the nodes to start without data`
-    if (this.isClosed) return this.closed().message
-    if (this.node.mismatch !== null) return this.node.mismatch
-    if (this.#shared !== null) return null
-    if (this.node.isIsolated) return "this node cannot reach any other node; check the network and the nodes' addresses"
-    // A killed node is a stranger to its successor until its lease ends.
-    const stranger = nodes.find(({ uid }) => clock.now() - (this.#strangers.get(uid) ?? Infinity) > 2 * engine.leaseMs)
-    if (stranger === undefined) return null
-    const what = `node "${stranger.name}" runs shards from ${engine.name}, but is not a member of this node's cluster`
-    return `${what}; give all nodes the same "membership", or give each cluster its own schema`
-  }
-
-  /** The work that keeps this node from being ready; null for none. */
-  get #waiting(): string | null {
-    if (this.node.hasLapsed || this.#shards === null) return `this node is waiting for ${this.node.engine.name}`
-    if (!this.node.clock.isCompared || !this.#isCompared) return 'this node is joining its cluster'
-    return null
   }
 
   /** The error for work that needs a lease, or an open space. */
   unavailable(): Error {
     return (
       this.#refusal ??
-      this.node.breakers.failure ??
-      new EngineError('unreachable', `${this.node.engine.name} has not answered yet`)
+      this.lease.breakers.failure ??
+      new EngineError('unreachable', `${this.lease.engine.name} has not answered yet`)
     )
+  }
+
+  /** The reason why this node cannot serve all requests; null if it can. */
+  get problem(): string | null {
+    const { breakers, engine, peers } = this.lease
+    const failure = this.#refusal ?? breakers.failure
+    if (failure !== null) return failure.message
+    if (this.#shards?.length === 0)
+      return `${engine.name} no longer has ${titleOf(this)}; restore the database, or restart the nodes to start without data`
+    if (this.isClosed) return this.closed().message
+    return peers.mismatch
+  }
+
+  /** The work that keeps this node from being ready; null for none. */
+  get #waiting(): string | null {
+    const { hasLapsed, engine, clock } = this.lease
+    if (hasLapsed || this.#shards === null) return `this node is waiting for ${engine.name}`
+    if (!clock.isCompared || this.#state.phase !== 'ready') return 'this node is joining its cluster'
+    return null
   }
 
   /** The status as of the last heartbeat. */
   status(): KeyspaceStatus {
-    return engineStatus(this, this.#shards ?? [], {
-      hasOwners: this.#shared === null,
+    return engineStatus(this.lease, {
+      id: this.isOpen ? this.id : 0,
+      shardCount: this.ranges.length,
+      shards: this.shards,
+      problem: this.problem,
       isWaiting: this.#waiting !== null,
     })
   }
@@ -353,26 +218,12 @@ export class EngineSpace {
       const owner = this.#shards?.[shard - 1]?.owner ?? null
       return { number: shard, copies: owner === null ? [] : [{ node: owner }] }
     })
-    const problem = this.problem ?? this.node.clock.problem
-    return { ...this.status(), shards, engine: this.node.engine.name, problem, waiting: this.#waiting }
+    const problem = this.problem ?? this.lease.clock.problem
+    return { ...this.status(), shards, engine: this.lease.engine.name, problem, waiting: this.#waiting }
   }
+}
 
-  /** @param node an `id` of the status */
-  async drain(node: string, isDraining: boolean): Promise<void> {
-    const { breakers } = this.node
-    await this.node.refresh()
-    const { space } = this
-    if (space === null || this.node.hasLapsed) throw this.unavailable()
-    const ids = this.status().nodes.map(({ id }) => id)
-    if (!ids.includes(node))
-      throw new InvalidOptionError(
-        isDraining ? 'drain' : 'undrain',
-        'node',
-        `the id of a node: ${ids.join(', ')}`,
-        node,
-      )
-    await breakers.call('drain', (database) => database.drain(node, space.id, isDraining))
-    await this.node.refresh()
-    this.node.wakeAll()
-  }
+/** The options of a space, in the terms of the embedded store. */
+export function engineTerms(partition: string): Terms {
+  return { partition, replicate: 'engine', copies: 0 }
 }

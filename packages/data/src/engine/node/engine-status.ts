@@ -1,24 +1,23 @@
 import type { KeyspaceStatus, NodeStatus } from '../../shards/status.ts'
 import type { NodeLease, OwnedShard } from '../engine.ts'
-import type { EngineSpace } from './engine-space.ts'
+import type { Lease } from './lease.ts'
 
-interface Situation {
-  /** False for a keyspace, whose shards every node uses directly. */
-  readonly hasOwners: boolean
+interface SpaceFacts {
+  /** The id of the space; 0 until it is open. */
+  readonly id: number
+  readonly shardCount: number
+  /** The shards at the last heartbeat. */
+  readonly shards: readonly OwnedShard[]
+  readonly problem: string | null
   /** Whether this node is still joining, or has no lease. */
   readonly isWaiting: boolean
 }
 
 /** Describes an entity type or keyspace of an engine in the terms of the embedded store. */
-export function engineStatus(
-  space: EngineSpace,
-  shards: readonly OwnedShard[],
-  { hasOwners, isWaiting }: Situation,
-): KeyspaceStatus {
-  const { problem, ranges, moves } = space
-  const { system, clock, hasLapsed, breakers, census } = space.node
+export function engineStatus(lease: Lease, { id, shardCount, shards, problem, isWaiting }: SpaceFacts): KeyspaceStatus {
+  const { system, clock, hasLapsed, breakers } = lease
+  const { census } = lease.peers
   const { live } = census
-  const id = space.space?.id ?? 0
   const own = { uid: system.uid, name: system.name, offers: [], drained: [], problem, state: 'expired' as const }
   const nodes = census.nodes.some(({ uid }) => uid === system.uid) ? census.nodes : [...census.nodes, own]
   const statusOf = ({ uid, name, offers, drained, ...node }: NodeLease): NodeStatus => {
@@ -34,15 +33,14 @@ export function engineStatus(
       problem: uid === system.uid ? (problem ?? clock.problem) : isPresent ? node.problem : null,
     }
   }
-  const unowned = hasOwners ? shards.filter(({ owner }) => owner === null || !live.has(owner)).length : 0
   return {
     isReady: problem === null && !isWaiting,
-    shards: ranges.length,
+    shards: shardCount,
     missing: 0,
     waitingFor: [],
-    moving: moves.length,
+    moving: 0,
     moves: [],
-    withoutMajority: hasLapsed || breakers.problem !== null ? ranges.length : unowned,
+    withoutMajority: hasLapsed || breakers.problem !== null ? shardCount : 0,
     atRisk: 0,
     nodes: nodes
       .map(statusOf)

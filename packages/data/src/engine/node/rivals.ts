@@ -1,9 +1,17 @@
-import { hostProtocolId } from '../../shards/storage.ts'
 import { AskError, actor, alwaysResume, type Protocol, protocol, type Ref } from '@troupe/core'
 import { nodeOf } from '@troupe/core/internal'
-import { hostProtocol } from '../../embedded/host/host.ts'
-import { type Rival, refusalOf, type Storage } from '../../shards/storage.ts'
-import type { EngineSpace } from './engine-space.ts'
+import type { Named } from '../../rows/errors.ts'
+import { hostProtocolId, type Rival, refusalOf, type Storage } from '../../shards/storage.ts'
+import type { Lease } from './lease.ts'
+
+/** An open space that another node may keep in a different store. */
+interface Contender extends Named {
+  readonly id: number
+  /** The wall time at which this node joined the space. */
+  readonly sinceMs: number
+  isRefused(): boolean
+  refuse(refusal: Error): void
+}
 
 interface Inner extends Rival {
   $rivals: (refs: readonly Ref<Rival>[]) => void
@@ -15,11 +23,11 @@ const RETRY_MS = 1_000
 /**
  * Compares an open space with the storage of each node that has its name, now and later.
  *
- * @param sinceMs the wall time at which this node joined the space
  * @returns resolves when the nodes that this one finds at its start were asked
  */
-export async function compareWithRivals(space: EngineSpace, sinceMs: number): Promise<void> {
-  const { system, engine, hasTable, clock } = space.node
+export async function compareWithRivals(lease: Lease, space: Contender): Promise<void> {
+  const { system, engine, hasTable, clock } = lease
+  const { sinceMs } = space
   // The members of one table have one engine, which `store` checks, and they refuse connections of other nodes.
   if (hasTable) return
   const own: Storage = { node: system.name, uid: system.uid, sinceMs, engine: { name: engine.name, space: space.id } }
@@ -29,13 +37,13 @@ export async function compareWithRivals(space: EngineSpace, sinceMs: number): Pr
   let asked = new Map<string, Promise<void>>()
 
   const judge = (other: Storage | null): void => {
-    const refusal = other === null || space.refusal !== null ? null : refusalOf(space, own, other)
+    const refusal = other === null || space.isRefused() ? null : refusalOf(space, own, other)
     if (refusal === null) return
     system.log.error(refusal.message)
     space.refuse(refusal)
   }
   const ask = async (rival: Ref<Rival>): Promise<void> => {
-    if (space.refusal !== null) return
+    if (space.isRefused()) return
     try {
       judge(await rival.ask('$storage', own, ASK))
     } catch (error) {
@@ -58,7 +66,7 @@ export async function compareWithRivals(space: EngineSpace, sinceMs: number): Pr
       $rivals: () => void askNew(),
       $storage: (other) => {
         judge(other)
-        return space.refusal === null ? own : null
+        return space.isRefused() ? null : own
       },
     }
   })

@@ -1,4 +1,4 @@
-import type { EngineNode } from './engine-node.ts'
+import type { Lease } from './lease.ts'
 
 /** A node deletes the old changes of one keyspace in this time, of each in turn. */
 const HISTORY_PERIOD_MS = 10_000
@@ -20,7 +20,7 @@ export interface Sweepable {
  * The heartbeat does not read those times itself, because a lock on the rows must not delay a lease.
  */
 export class Sweeper {
-  readonly #node: EngineNode
+  readonly #lease: Lease
   /** By space: the wall time of the first expiry, as of a digest. */
   readonly #expiries = new Map<number, { readonly digest: string; readonly atMs: number }>()
   readonly #sweeping = new Set<number>()
@@ -28,13 +28,13 @@ export class Sweeper {
   #historyMs = Number.NEGATIVE_INFINITY
   #historyTurn = 0
 
-  constructor(node: EngineNode) {
-    this.#node = node
+  constructor(lease: Lease) {
+    this.#lease = lease
   }
 
   /** Call it after each heartbeat. */
   async check(spaces: readonly Sweepable[]): Promise<void> {
-    const { clock } = this.#node
+    const { clock } = this.#lease
     const keyspaces = spaces.filter(({ hasHistory }) => hasHistory)
     if (keyspaces.length > 0 && clock.now() - this.#historyMs >= HISTORY_PERIOD_MS) {
       this.#historyMs = clock.now()
@@ -50,7 +50,7 @@ export class Sweeper {
     this.#isReading = true
     try {
       const ids = spaces.map(({ id }) => id)
-      const times = await this.#node.breakers.call('expiries', (database) => database.expiries(ids))
+      const times = await this.#lease.breakers.call('expiries', (database) => database.expiries(ids))
       for (const [i, { id, digest }] of spaces.entries())
         this.#expiries.set(id, { digest, atMs: times[i] ?? Number.POSITIVE_INFINITY })
     } catch (error) {
@@ -63,7 +63,7 @@ export class Sweeper {
     if (this.#sweeping.has(id)) return
     this.#sweeping.add(id)
     try {
-      while ((await sweep()) && !this.#node.isLeaving);
+      while ((await sweep()) && this.#lease.phase === 'running');
       this.#expiries.delete(id)
     } catch (error) {
       this.#failed(error)
@@ -72,6 +72,6 @@ export class Sweeper {
   }
 
   #failed(error: unknown): void {
-    this.#node.system.log.debug('cannot delete expired rows; retrying after the next heartbeat', error)
+    this.#lease.system.log.debug('cannot delete expired rows; retrying after the next heartbeat', error)
   }
 }

@@ -25,9 +25,9 @@ import {
   store,
 } from '../../index.ts'
 import { Notices, shardsContract } from '../../shards/shards.contract.ts'
+import { keyspaceContract } from '../keyspace.contract.ts'
 import { EngineNode } from '../node/engine-node.ts'
 import { EngineShards } from '../node/engine-shards.ts'
-import { keyspaceContract } from '../keyspace.contract.ts'
 import { postgres } from './postgres.ts'
 
 const PATIENT = { timeoutMs: 60_000 }
@@ -154,12 +154,9 @@ shardsContract(unless(noPostgres ?? notSlow, test), 'PostgreSQL', async () => {
     const system = await createSystem({ name, log: false })
     cleanUps.push(() => system.stop())
     const engine = new EngineNode(system, postgres(pool, { schema, ...PATIENT }))
-    const [shards, notices] = [
-      new EngineShards(
-        engine.join({ kind: 'entities', name: 'rows', partition: byEntity, shards: 2, runsEntities: true }),
-      ),
-      new Notices(),
-    ]
+    const space = engine.joinEntities({ name: 'rows', partition: byEntity, shards: 2, runsEntities: true })
+    const shards = new EngineShards(engine, space)
+    const notices = new Notices()
     shards.start(notices)
     nodes.set(name, { system, shards, notices, crash: () => (isCrashed = true) })
     world.nodes.set(name, { system })

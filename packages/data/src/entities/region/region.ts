@@ -18,11 +18,11 @@ import {
   spawnedActor,
   warnLimited,
 } from '@troupe/core/internal'
-import { Quiescence } from '../../time/quiescence.ts'
 import { EngineError } from '../../rows/errors.ts'
 import { isIn } from '../../rows/ownership.ts'
 import type { Shards } from '../../shards/shards.ts'
 import { type ClusterClock, clusterClockOf } from '../../time/cluster-clock.ts'
+import { Quiescence } from '../../time/quiescence.ts'
 import { sleep } from '../../time/sleep.ts'
 import { scopedId } from '../clients/callers.ts'
 import type { Entity } from '../entity.ts'

@@ -1,6 +1,6 @@
 import { type Actor, actor, alwaysResume, type Deferred, type Forwarded, type Protocol, protocol } from '@troupe/core'
-import type { ShardMap } from '../../shards/shard-map.ts'
 import type { KeyspaceMessages } from '../../rows/keyspace-messages.ts'
+import type { ShardMap } from '../../shards/shard-map.ts'
 import { Reads } from './reads.ts'
 import { type ClientOptions, type FlushMessages, Routing } from './routing.ts'
 import { Writes } from './writes.ts'

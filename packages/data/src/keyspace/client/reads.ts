@@ -1,12 +1,12 @@
 import { type Context, DataCodec, type Deferred, InvalidOptionError, relayed } from '@troupe/core'
 import { isTimeout } from '../../rows/errors.ts'
+import type { GetRequest, KeyspacePage, PageRequest, Row, Versioned } from '../../rows/keyspace-messages.ts'
 import { checkKey } from '../../rows/limits.ts'
 import { isExpired } from '../../rows/machine/machine.ts'
 import type { Found, Listing, Page, RowQuery, StoredRow } from '../../rows/operations.ts'
 import type { ShardMap } from '../../shards/shard-map.ts'
 import { MAX_REQUESTS } from '../../shards/write-window.ts'
 import { ALL_POSITIONS, firstShardOf, type MergedPage, orderedPage, pageOfAll } from './pages.ts'
-import type { GetRequest, KeyspacePage, PageRequest, Row, Versioned } from '../../rows/keyspace-messages.ts'
 import {
   byShard,
   type ClientOptions,

@@ -1,7 +1,5 @@
 import { type Context, type Deferred, type Ref, relayed } from '@troupe/core'
-import type { WritePause } from '../../shards/write-pause.ts'
 import type { Replication } from '../../embedded/replication/replication.ts'
-import type { GroupClient } from '../../shards/group-client.ts'
 import {
   isTimeout,
   KeyspaceFolderError,
@@ -14,8 +12,10 @@ import {
 import { FRONT_SPARE } from '../../rows/limits.ts'
 import type { RowAnswer, RowOperation, RowQuery, RowResult } from '../../rows/operations.ts'
 import type { Partition } from '../../rows/partition.ts'
+import type { GroupClient } from '../../shards/group-client.ts'
 import type { RequestMeter } from '../../shards/meters.ts'
 import { groupName, rangeAt, type ShardMap } from '../../shards/shard-map.ts'
+import type { WritePause } from '../../shards/write-pause.ts'
 import type { ClusterClock } from '../../time/cluster-clock.ts'
 
 export interface ClientOptions extends Named {

@@ -1,8 +1,8 @@
 import { type ActorSystem, AskError, type AskOptions, DataCodec } from '@troupe/core'
 import { askTimeoutOf, onAbort } from '@troupe/core/internal'
 import { RevisionConflictError } from '../../rows/errors.ts'
-import { encodedValue } from '../../rows/limits.ts'
 import type { Versioned } from '../../rows/keyspace-messages.ts'
+import { encodedValue } from '../../rows/limits.ts'
 
 type GetOptions = AskOptions & { readonly columns?: readonly string[] }
 type WriteOptions = AskOptions & { readonly revision: number }

@@ -1,5 +1,4 @@
 import { type Context, DataCodec, type Deferred } from '@troupe/core'
-import { MAX_PAUSE_MS } from '../../shards/write-pause.ts'
 import {
   clockNotChecked,
   KeyspaceLimitError,
@@ -7,11 +6,12 @@ import {
   RevisionConflictError,
   WriteRejectedError,
 } from '../../rows/errors.ts'
+import type { DeleteRequest, PutRequest } from '../../rows/keyspace-messages.ts'
 import { checkKey, encodedValue } from '../../rows/limits.ts'
 import type { Batch, BatchResult, Change, RowOperation } from '../../rows/operations.ts'
 import { rangeAt, type ShardMap } from '../../shards/shard-map.ts'
+import { MAX_PAUSE_MS } from '../../shards/write-pause.ts'
 import { MAX_BATCH_BYTES, WriteWindow } from '../../shards/write-window.ts'
-import type { DeleteRequest, PutRequest } from '../../rows/keyspace-messages.ts'
 import { byShard, type ClientOptions, type FlushMessages, type Request, type Routing } from './routing.ts'
 
 type Done = Extract<BatchResult, { readonly revision: number }>

@@ -1,8 +1,5 @@
 import { type Clock, DataCodec, InvalidOptionError, type Ref } from '@troupe/core'
 import { KeyspaceLimitError } from '../../rows/errors.ts'
-import { checkKey, encodedValue } from '../../rows/limits.ts'
-import type { Listing } from '../../rows/operations.ts'
-import { evenStarts, hashOf, type Partition } from '../../rows/partition.ts'
 import type {
   ColumnValue,
   DeleteRequest,
@@ -14,6 +11,9 @@ import type {
   Row,
   Versioned,
 } from '../../rows/keyspace-messages.ts'
+import { checkKey, encodedValue } from '../../rows/limits.ts'
+import type { Listing } from '../../rows/operations.ts'
+import { evenStarts, hashOf, type Partition } from '../../rows/partition.ts'
 import { type Cell, cellKey, cellPosition, isCellKey, type Place, placeKey, rowKeyOf } from './cells.ts'
 import { type Front, frontActor } from './front.ts'
 import { type BatchedChange, isSettled, MovingRows, type NewRow, rowOf } from './moving-rows.ts'

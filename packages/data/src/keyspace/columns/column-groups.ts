@@ -1,7 +1,5 @@
 import { type Clock, DataCodec, InvalidOptionError, type Ref } from '@troupe/core'
 import { KeyspaceLimitError, RevisionConflictError } from '../../rows/errors.ts'
-import { checkKey, encodedValue } from '../../rows/limits.ts'
-import { evenStarts, hashOf, type Partition } from '../../rows/partition.ts'
 import type {
   DeleteRequest,
   GetRequest,
@@ -12,6 +10,8 @@ import type {
   Row,
   Versioned,
 } from '../../rows/keyspace-messages.ts'
+import { checkKey, encodedValue } from '../../rows/limits.ts'
+import { evenStarts, hashOf, type Partition } from '../../rows/partition.ts'
 import { type Front, frontActor } from './front.ts'
 import { prefixEnd, restOf, StoredValues, storedListing } from './stored-values.ts'
 

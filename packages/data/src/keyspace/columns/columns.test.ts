@@ -12,9 +12,9 @@ import {
   type Partition,
   RevisionConflictError,
 } from '../../index.ts'
+import type { KeyspaceMessages, PutRequest, Versioned } from '../../rows/keyspace-messages.ts'
 import { RowsMachine } from '../../rows/machine/machine.ts'
 import type { BatchResult, Found, Listing, Page, Span } from '../../rows/operations.ts'
-import type { KeyspaceMessages, PutRequest, Versioned } from '../../rows/keyspace-messages.ts'
 import { ColumnClient } from './by-column.ts'
 
 interface Guest {

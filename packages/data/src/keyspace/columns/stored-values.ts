@@ -1,7 +1,13 @@
 import type { Clock, Ref } from '@troupe/core'
 import { RevisionConflictError, unwrapped } from '../../rows/errors.ts'
+import type {
+  DeleteRequest,
+  KeyspaceMessages,
+  KeyspacePage,
+  PutRequest,
+  Versioned,
+} from '../../rows/keyspace-messages.ts'
 import type { Listing } from '../../rows/operations.ts'
-import type { DeleteRequest, KeyspaceMessages, KeyspacePage, PutRequest, Versioned } from '../../rows/keyspace-messages.ts'
 
 /** Conditions of a change. */
 export interface SwapOptions {

@@ -1,13 +1,15 @@
 import { type Actor, actor, alwaysResume, type Context, type Protocol, protocol, relayed } from '@troupe/core'
-import type { RowsClient } from '../../shards/group-client.ts'
-import type { WatchSources } from '../watch/watch-sources.ts'
+import type { ShardState } from '../../engine/engine.ts'
+import { CLOSED } from '../../engine/engine.ts'
+import { engineTerms } from '../../engine/node/engine-space.ts'
+import type { Lease } from '../../engine/node/lease.ts'
+import { ShardReads } from '../../engine/node/shard-reads.ts'
+import type { SharedSpace } from '../../engine/node/shared-space.ts'
 import { assert, isOverload, KeyspaceUnavailableError } from '../../rows/errors.ts'
 import type { Changes, ChangesRequest, RowAnswer, RowOperation, RowQuery } from '../../rows/operations.ts'
+import type { RowsClient } from '../../shards/group-client.ts'
 import { groupName, rangeAt, type ShardMap } from '../../shards/shard-map.ts'
-import type { ShardState } from '../../engine/engine.ts'
-import type { EngineNode } from '../../engine/node/engine-node.ts'
-import { EngineShards } from '../../engine/node/engine-shards.ts'
-import type { EngineSpace } from '../../engine/node/engine-space.ts'
+import type { WatchSources } from '../watch/watch-sources.ts'
 import { retried, ShardWriter } from './keyspace-writes.ts'
 
 /** How long the changes of a keyspace are kept for watches. */
@@ -31,9 +33,9 @@ interface Head {
 
 /** The shards of a keyspace in the database of an engine. Every node reads and writes all of them, so they have no owners. */
 export class EngineKeyspace {
-  readonly #space: EngineSpace
-  readonly #node: EngineNode
-  readonly #reads: EngineShards
+  readonly #space: SharedSpace
+  readonly #lease: Lease
+  readonly #reads: ShardReads
   readonly #feed: Protocol<Feed>
   /** By shard. */
   readonly #writers = new Map<number, ShardWriter>()
@@ -41,22 +43,28 @@ export class EngineKeyspace {
   #map: ShardMap | null = null
   #isWatched = false
 
-  constructor(space: EngineSpace) {
+  constructor(space: SharedSpace) {
     this.#space = space
-    this.#node = space.node
-    this.#reads = new EngineShards(space)
+    this.#lease = space.lease
+    this.#reads = new ShardReads(space)
     this.#feed = protocol<Feed>(`troupe/engine/${space.name}`)
   }
 
   /** @param follow called once, with a map that has shards without replicas @param refuse called if this node must not use the keyspace */
   start(follow: (map: ShardMap) => void, refuse: (error: Error) => void): void {
     const noGroup = { number: 0, founders: [], copies: [] }
-    this.#space.startShared({
+    this.#space.start({
       layout: (id, numbers, ranges) => {
         this.#map = {
-          ...{ id, ranges, epoch: 1, lastNumber: numbers.length, control: noGroup, transfers: [], draining: [] },
-          terms: { partition: this.#space.partition.name, replicate: 'engine', copies: 0 },
+          id,
+          epoch: 1,
+          terms: engineTerms(this.#space.partition.name),
+          control: noGroup,
           shards: numbers.map((number) => ({ ...noGroup, number, first: null })),
+          ranges,
+          transfers: [],
+          lastNumber: numbers.length,
+          draining: [],
         }
         follow(this.#map)
       },
@@ -85,7 +93,7 @@ export class EngineKeyspace {
         return reply
       }
       const read = (query: RowQuery) =>
-        later((untilMs) => retried(this.#node, untilMs, () => this.#read(number, query, untilMs)))
+        later((untilMs) => retried(this.#lease, untilMs, () => this.#read(number, query, untilMs)))
       const write = (operation: RowOperation) =>
         later(async (untilMs) => {
           assert(operation.kind === 'write', 'a client sends only writes')
@@ -95,15 +103,17 @@ export class EngineKeyspace {
     })
   }
 
-  #read(shard: number, query: RowQuery, untilMs: number): Promise<RowAnswer> {
+  async #read(shard: number, query: RowQuery, untilMs: number): Promise<RowAnswer> {
     assert(query.kind === 'get' || query.kind === 'list', 'a client only gets and lists rows')
-    if (query.kind === 'get') return this.#reads.get(shard, query.keys, 0, untilMs)
-    return this.#reads.list(shard, query, undefined, untilMs)
+    if (query.kind === 'list') return this.#reads.list(shard, query, untilMs)
+    const { state, rows } = await this.#reads.get(shard, query.keys, untilMs)
+    if (state?.fence === CLOSED) throw this.#space.closed()
+    return state === null ? { elsewhere: true } : { rows }
   }
 
   #writerOf(shard: number): ShardWriter {
     const written = (revision: number): void => {
-      for (const feed of this.#node.system.findAll(this.#feed)) feed.tell('$changed', [shard, revision])
+      for (const feed of this.#lease.system.findAll(this.#feed)) feed.tell('$changed', [shard, revision])
     }
     if (!this.#writers.has(shard)) this.#writers.set(shard, new ShardWriter(this.#space, shard, written))
     return this.#writers.get(shard)!
@@ -111,7 +121,7 @@ export class EngineKeyspace {
 
   /** Deletes expired rows by ordinary writes, so that watches see them go. @returns whether there may be more to delete */
   async #sweep(): Promise<boolean> {
-    const { breakers, clock, engine } = this.#node
+    const { breakers, clock, engine } = this.#lease
     const { id, partition } = this.#space
     const nowMs = clock.wall()
     const { expired, isDone } = await breakers.call('sweep', (database) =>
@@ -132,7 +142,7 @@ export class EngineKeyspace {
 
   /** The sources of a watcher. */
   sourcesOf(ctx: Pick<Context<object>, 'sleep'>): WatchSources {
-    const { system, breakers } = this.#node
+    const { system, breakers } = this.#lease
     if (!this.#isWatched) {
       const feed = actor(this.#feed, (own) => {
         own.register(this.#feed)
@@ -145,13 +155,17 @@ export class EngineKeyspace {
     const orNull = <T>(answer: Promise<T>): Promise<T | null> =>
       answer.catch(() => ctx.sleep(RETRY_MS).then(() => null))
     const revisionAt = async (shard: number, callMs: number): Promise<number> => {
-      const timeUs = this.#node.databaseUs(callMs)
+      const timeUs = this.#lease.databaseUs(callMs)
       if (timeUs === null) throw this.#space.unavailable()
       return breakers.call('revisionAt', (database) => database.revisionAt(this.#space.id, shard, timeUs))
     }
     return {
       map: null,
-      ...{ update() {}, meet() {}, setReachable() {}, hasEnded: () => false, isHere: () => false },
+      update() {},
+      meet() {},
+      setReachable() {},
+      hasEnded: () => false,
+      isHere: () => false,
       changes: ({ shard, ...request }) => orNull(this.#changes(shard, request)),
       rows: (shard, listing) => orNull(this.#reads.list(shard, listing)),
       revisionAt: (shard, callMs) => orNull(revisionAt(shard, callMs)),
@@ -163,7 +177,7 @@ export class EngineKeyspace {
   async #changes(shard: number, request: ChangesRequest): Promise<Changes> {
     const { revision, next } = this.#heads.get(shard) ?? this.#changed(shard, null)
     if (revision !== request.after) {
-      const answer = await this.#node.breakers.call('changes', (database) =>
+      const answer = await this.#lease.breakers.call('changes', (database) =>
         database.changes(this.#space.id, shard, request, MAX_CHANGES_BYTES),
       )
       if ('tooOld' in answer || answer.next !== request.after) return answer

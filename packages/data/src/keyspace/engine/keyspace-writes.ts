@@ -1,12 +1,12 @@
+import type { Database } from '../../engine/engine.ts'
+import type { EngineSpace } from '../../engine/node/engine-space.ts'
+import type { Lease } from '../../engine/node/lease.ts'
+import { Queue } from '../../engine/queue.ts'
+import { overloadOf } from '../../engine/scheduler.ts'
 import { EngineError, isOverload } from '../../rows/errors.ts'
 import type { Batch, BatchResult } from '../../rows/operations.ts'
 import { bytesOfChange, MAX_WRITE_BYTES } from '../../shards/shards.ts'
 import { sleep } from '../../time/sleep.ts'
-import type { Database } from '../../engine/engine.ts'
-import type { EngineNode } from '../../engine/node/engine-node.ts'
-import type { EngineSpace } from '../../engine/node/engine-space.ts'
-import { Queue } from '../../engine/queue.ts'
-import { overloadOf } from '../../engine/scheduler.ts'
 
 const RETRY_MS = 50
 
@@ -20,21 +20,21 @@ interface PendingWrite {
 }
 
 /** Retries a query after each `EngineError` except an overload, until a time of the system's clock. */
-export async function retried<T>(node: EngineNode, untilMs: number, query: () => Promise<T>): Promise<T> {
+export async function retried<T>(lease: Lease, untilMs: number, query: () => Promise<T>): Promise<T> {
   for (;;) {
     try {
       return await query()
     } catch (error) {
       if (!(error instanceof EngineError) || isOverload(error)) throw error
-      await sleep(node.system, RETRY_MS)
-      if (node.clock.now() >= untilMs) throw error
+      await sleep(lease.system, RETRY_MS)
+      if (lease.clock.now() >= untilMs) throw error
     }
   }
 }
 
 /** Sends the writes of this node to one shard of a keyspace: in order, batched, and each applied at most once however often it is retried. */
 export class ShardWriter {
-  readonly #node: EngineNode
+  readonly #lease: Lease
   readonly #space: EngineSpace
   readonly #shard: number
   readonly #written: (revision: number) => void
@@ -43,11 +43,11 @@ export class ShardWriter {
 
   /** @param written called with the shard's revision after each change */
   constructor(space: EngineSpace, shard: number, written: (revision: number) => void) {
-    this.#node = space.node
+    this.#lease = space.lease
     this.#space = space
     this.#shard = shard
     this.#written = written
-    this.#queue = new Queue(space.node, (writes) => this.#send(writes))
+    this.#queue = new Queue(space.lease, (writes) => this.#send(writes))
   }
 
   write(batches: readonly Batch[], nowMs: number, untilMs: number): Promise<readonly BatchResult[]> {
@@ -56,9 +56,12 @@ export class ShardWriter {
 
   /** @returns the writes that did not fit in the query */
   async #send(all: readonly PendingWrite[]): Promise<readonly PendingWrite[]> {
-    const { breakers, clock, system, engine } = this.#node
+    const { breakers, clock, system, engine } = this.#lease
     const writes: PendingWrite[] = []
-    let [taken, bytes, nowMs, untilMs] = [0, 0, 0, 0]
+    let taken = 0
+    let bytes = 0
+    let nowMs = 0
+    let untilMs = 0
     for (; taken < all.length && bytes < MAX_WRITE_BYTES; taken++) {
       const write = all[taken]!
       if (write.untilMs <= clock.now()) {
@@ -83,7 +86,7 @@ export class ShardWriter {
       return database.write(this.#space.id, this.#shard, write)
     }
     try {
-      const results = await retried(this.#node, untilMs, async () => {
+      const results = await retried(this.#lease, untilMs, async () => {
         const results = await breakers.call('write', send, untilMs).catch((error) => {
           // An earlier attempt may have taken effect.
           throw isSent && isOverload(error)

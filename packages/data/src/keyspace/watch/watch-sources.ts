@@ -1,7 +1,7 @@
 import type { Context, Ref } from '@troupe/core'
 import { nodeOf } from '@troupe/core/internal'
-import type { FeedRequest } from '../../embedded/replicas/feeds.ts'
 import { type HostMessages, type KnownHost, type Met, Peers } from '../../embedded/host/peers.ts'
+import type { FeedRequest } from '../../embedded/replicas/feeds.ts'
 import type { Marks } from '../../embedded/replicas/revisions.ts'
 import type { Changes, Listing, Page } from '../../rows/operations.ts'
 import type { ShardMap } from '../../shards/shard-map.ts'

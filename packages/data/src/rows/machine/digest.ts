@@ -1,6 +1,5 @@
-import { type Digest, type DigestRequest } from '../operations.ts'
 import { hash32 } from '@troupe/core'
-import type { StoredRow } from '../operations.ts'
+import type { Digest, DigestRequest, StoredRow } from '../operations.ts'
 
 /** A page takes about 3 ms. */
 const PAGE_BYTES = 1024 * 1024

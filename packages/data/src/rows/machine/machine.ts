@@ -1,15 +1,16 @@
 import { NewerFormatError } from '@troupe/core'
 import type { RaftMachine } from '@troupe/strategies/consensus'
-import { Digests } from './digest.ts'
-import { History } from './history.ts'
 import type {
   Batch,
   BatchResult,
   ChangeRecord,
   Found,
   FrozenRows,
+  Incoming,
   Listing,
+  Outgoing,
   Page,
+  Piece,
   RowAnswer,
   RowOperation,
   RowQuery,
@@ -18,12 +19,12 @@ import type {
   StoredRow,
 } from '../operations.ts'
 import { isIn, Ownership } from '../ownership.ts'
-import { type Piece } from '../operations.ts'
 import type { Partition } from '../partition.ts'
-import { StoredRows } from './stored-rows.ts'
 import { memoryTables, type RowTables } from '../table.ts'
+import { Digests } from './digest.ts'
+import { History } from './history.ts'
+import { StoredRows } from './stored-rows.ts'
 import { isRestore, Transfers } from './transfers.ts'
-import { type Incoming, type Outgoing } from '../operations.ts'
 
 /** Larger values get their own buffer. */
 const MAX_BYTES = 256

@@ -1,21 +1,21 @@
-import { type Incoming, type Outgoing } from '../operations.ts'
 import type {
   ExportedRow,
   ExportPage,
   ExportRequest,
   ImportedPage,
+  Incoming,
+  Outgoing,
+  Piece,
   SourceState,
-  Span,
   StoredRow,
   TargetState,
   Transfer,
   TransferOperation,
 } from '../operations.ts'
 import { isIn, type Ownership, overlap } from '../ownership.ts'
-import { type Piece } from '../operations.ts'
 import type { Partition } from '../partition.ts'
-import type { StoredRows } from './stored-rows.ts'
 import { numberAt, ordered, type Table } from '../table.ts'
+import type { StoredRows } from './stored-rows.ts'
 
 /** The parts of a shard that a transfer changes. */
 export interface Shard {

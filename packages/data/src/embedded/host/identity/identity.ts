@@ -2,13 +2,13 @@ import type { ActorSystem, Logger } from '@troupe/core'
 import { firstUidOf } from '@troupe/core/internal'
 import { RaftStorageDamagedError } from '@troupe/strategies/consensus'
 import { KeyspaceFolderError, KeyspaceOptionsError, titleOf } from '../../../rows/errors.ts'
-import { type ShardMap } from '../../../shards/shard-map.ts'
-import { areCompatible, termsOf } from '../../replication/replication.ts'
+import type { ShardMap } from '../../../shards/shard-map.ts'
 import type { HostFacts, HostView, Standing } from '../../control/hosts.ts'
-import type { Replicas, ReplicasOptions } from '../../replicas/replicas.ts'
-import { Admission, rivalsOf } from './admission.ts'
 import { Folder } from '../../folder/folder.ts'
 import { nodeWitness } from '../../folder/witness.ts'
+import type { Replicas, ReplicasOptions } from '../../replicas/replicas.ts'
+import { areCompatible, termsOf } from '../../replication/replication.ts'
+import { Admission, rivalsOf } from './admission.ts'
 
 /** The reason why a node is excluded from a keyspace until it is restarted. */
 export type Refusal = KeyspaceFolderError | KeyspaceOptionsError

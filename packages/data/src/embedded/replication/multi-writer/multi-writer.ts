@@ -1,11 +1,11 @@
 import { type Actor, type ActorSystem, checkOptions, is, type Ref } from '@troupe/core'
 import type { Guarantee } from '@troupe/strategies/replication'
+import type { RowsClient } from '../../../shards/group-client.ts'
+import type { Replication, RowsCopyOptions } from '../replication.ts'
 import { writerClient } from './client.ts'
 import { type MergeConflict, OwnRevisions } from './machine.ts'
 import { lastWriter, type MergeRule, mergedBy } from './merge.ts'
 import { handOver, writer, writerProtocol } from './replica.ts'
-import type { Replication, RowsCopyOptions } from '../replication.ts'
-import type { RowsClient } from '../../../shards/group-client.ts'
 
 /** The number of changes that a replica may lack when others are removed. The removed replicas send it the rest. */
 const MAX_LAG = 1_000

@@ -1,8 +1,8 @@
 import { type Actor, actor, alwaysResume, type Context, type Protocol, protocol, type Ref, relayed } from '@troupe/core'
 import { type RaftGroup, raft, raftGroup } from '@troupe/strategies/consensus'
 import type { RowAnswer, RowOperation, RowQuery, RowResult } from '../../../rows/operations.ts'
-import type { RowsCopyOptions } from '../replication.ts'
 import type { GroupClient } from '../../../shards/group-client.ts'
+import type { RowsCopyOptions } from '../replication.ts'
 import { type MergeConflict, type MergeOperation, MultiWriterRows, type SentPage } from './machine.ts'
 import type { MergeRule } from './merge.ts'
 

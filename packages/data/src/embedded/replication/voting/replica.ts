@@ -10,9 +10,9 @@ import {
   type Ref,
 } from '@troupe/core'
 import type { BatchResult, Found, RowAnswer, RowOperation, RowQuery, RowResult } from '../../../rows/operations.ts'
+import type { GroupClient, RowsClient } from '../../../shards/group-client.ts'
 import type { Consensus } from '../consensus.ts'
 import type { RowsCopyOptions } from '../replication.ts'
-import type { GroupClient, RowsClient } from '../../../shards/group-client.ts'
 import {
   type Proposal,
   type Proposed,

@@ -14,9 +14,9 @@ import {
 } from '@troupe/core'
 import type { Guarantee } from '@troupe/strategies/replication'
 import type { BatchResult, RowOperation, RowResult } from '../../../rows/operations.ts'
+import type { RowsClient } from '../../../shards/group-client.ts'
 import { Consensus } from '../consensus.ts'
 import type { Replication, RowsCopyOptions } from '../replication.ts'
-import type { RowsClient } from '../../../shards/group-client.ts'
 import type { Proposed, VotingOptions } from './machine.ts'
 import { type Validator, type Voter, type VotingClient, voter, voterProtocol } from './replica.ts'
 

@@ -1,0 +1,97 @@
+import type { ActorSystem } from '@troupe/core'
+import { hasMemberTable } from '@troupe/core/internal'
+import { type ClusterClock, clusterClockOf } from '../../time/cluster-clock.ts'
+import { type Breakers, breakersOf } from '../breakers.ts'
+import type { Engine, Leases } from '../engine.ts'
+import { Peers } from './peers.ts'
+
+/** The rates of two clocks differ by less than this. */
+const DRIFT = 0.002
+
+/**
+ * The lease of one node in an engine, and what its heartbeats have shown. All spaces of the node share it.
+ *
+ * Leases only decide when shards move. Fences keep the data safe, whatever the nodes believe.
+ */
+export class Lease {
+  readonly system: ActorSystem
+  readonly engine: Engine
+  readonly clock: ClusterClock
+  readonly breakers: Breakers
+  readonly peers: Peers
+  /** Whether a database lists the members. Then links open on demand, and nodes learn of each other from the tables. */
+  readonly hasTable: boolean
+  /**
+   * The phase only advances:
+   *
+   * - `running`: the node accepts shards
+   * - `leaving`: it accepts none, and runs its own until other nodes have claimed them
+   * - `left`: it sends no more heartbeats
+   */
+  #phase: 'running' | 'leaving' | 'left' = 'running'
+  /** The time at which the last successful heartbeat was sent; null before the first. It never decreases. */
+  #renewedMs: number | null = null
+  /** Until this time expired nodes keep their shards, because the outage that this node saw may have affected them too. */
+  #graceMs = 0
+  /** A time of the database, and a time of this node that is not earlier. */
+  #times: { readonly databaseUs: number; readonly ownMs: number } | null = null
+
+  constructor(system: ActorSystem, engine: Engine) {
+    this.system = system
+    this.engine = engine
+    this.hasTable = hasMemberTable(system)
+    this.clock = clusterClockOf(system)
+    this.breakers = breakersOf(system, engine)
+    this.peers = new Peers(system, engine)
+  }
+
+  get phase(): 'running' | 'leaving' | 'left' {
+    return this.#phase
+  }
+
+  /** Whether a heartbeat has ever succeeded, so that the table has a row of this node. */
+  get wasGranted(): boolean {
+    return this.#renewedMs !== null
+  }
+
+  /** Whether other nodes may have taken the shards of this node. */
+  get hasLapsed(): boolean {
+    return this.#renewedMs === null || this.clock.now() - this.#renewedMs >= this.engine.leaseMs
+  }
+
+  get isInGrace(): boolean {
+    return this.clock.now() < this.#graceMs
+  }
+
+  /** A lower bound of the database's time at a moment of this node; null before the first heartbeat. */
+  databaseUs(atMs: number): number | null {
+    if (this.#times === null) return null
+    const sinceMs = atMs - this.#times.ownMs
+    return Math.floor(this.#times.databaseUs + 1_000 * (sinceMs - Math.abs(sinceMs) * DRIFT - 1))
+  }
+
+  /** Records a successful heartbeat, and ignores its answer. @param sentMs the time at which it was sent */
+  renew(sentMs: number): void {
+    const { leaseMs } = this.engine
+    const nowMs = this.clock.now()
+    const wasInterrupted = this.#renewedMs !== null && nowMs - this.#renewedMs > leaseMs / 2
+    if (wasInterrupted) this.#graceMs = nowMs + leaseMs
+    this.#renewedMs = Math.max(sentMs, this.#renewedMs ?? sentMs)
+  }
+
+  /** Records a successful heartbeat with its answer. */
+  apply(answer: Leases, sentMs: number): void {
+    this.renew(sentMs)
+    this.#times = { databaseUs: answer.nowUs, ownMs: this.clock.now() }
+    if (this.hasTable) this.clock.follow(answer.nowUs / 1_000, sentMs)
+    this.peers.apply(answer)
+  }
+
+  beginLeaving(): void {
+    if (this.#phase === 'running') this.#phase = 'leaving'
+  }
+
+  end(): void {
+    this.#phase = 'left'
+  }
+}
