@@ -11,7 +11,7 @@ import { GatewayClient } from '../../examples/file-system/http/gateway-client.ts
 import type { Manifest } from '../../examples/file-system/names/manifest.ts'
 import { fileKey, folderKey, newFolder } from '../../examples/file-system/names/rows.ts'
 import type { Cluster } from '../../examples/file-system/nodes/cluster.ts'
-import { hostProtocol } from '../../packages/data/src/embedded/host/host.ts'
+import { hostProtocol } from '../../packages/data/src/embedded/host/protocol.ts'
 import { groupName } from '../../packages/data/src/shards/shard-map.ts'
 import { bundlePrograms } from '../../scripts/testing/bundle-programs.ts'
 import { type Bench, median, type Report, type RunOptions } from '../bench.ts'

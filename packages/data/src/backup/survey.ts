@@ -1,6 +1,6 @@
 import type { ActorSystem, Ref } from '@troupe/core'
 import type { Trace } from '../embedded/folder/folder.ts'
-import { hostProtocol } from '../embedded/host/host.ts'
+import { hostProtocol } from '../embedded/host/protocol.ts'
 import { BackupAgent, backupNode, type KnownKeyspace } from '../local/backup-agent.ts'
 import { BackupError } from '../rows/errors.ts'
 

@@ -1,5 +1,5 @@
 import { type Disk, type Extension, extension, type Ref } from '@troupe/core'
-import type { Host, HostOptions } from '../embedded/host/host.ts'
+import type { Host, HostOptions } from '../embedded/host/protocol.ts'
 import type { Engine } from '../engine/engine.ts'
 import type { EngineNode } from '../engine/node/engine-node.ts'
 import type { RowStore } from '../rows/table.ts'

@@ -1,7 +1,7 @@
 import type { ActorSystem, Disk, LogSink } from '@troupe/core'
 import { statusParts } from '@troupe/core/internal'
 import { World } from '@troupe/testkit'
-import type { HostHealth } from '../embedded/host/report.ts'
+import type { HostHealth } from '../embedded/host/protocol.ts'
 import { type Keyspace, type KeyspaceOptions, keyspace, type Store, store } from '../index.ts'
 import { ASK } from './simulated.ts'
 

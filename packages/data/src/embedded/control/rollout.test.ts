@@ -5,7 +5,7 @@ import test from 'ava'
 import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { type Keyspace, type KeyspaceOptions, KeyspaceUnavailableError, keyspace } from '../../index.ts'
 import type { KeyspaceStatus } from '../../shards/status.ts'
-import type { HostHealth } from '../host/report.ts'
+import type { HostHealth } from '../host/protocol.ts'
 
 /** The program of a node. */
 interface Release {

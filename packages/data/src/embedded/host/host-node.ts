@@ -20,10 +20,11 @@ import type { LedShard } from '../control/leader-placement.ts'
 import { Feeds } from '../replicas/feeds.ts'
 import { type EndedReplica, Replicas } from '../replicas/replicas.ts'
 import { termsOf } from '../replication/replication.ts'
-import type { DrainRequest, Host, HostListener, HostOptions, Inner } from './host.ts'
 import { Identity, type Refusal } from './identity/identity.ts'
+import { LocalMap } from './local-map.ts'
 import { type Introduction, type Met, Peers } from './peers.ts'
 import { Problems } from './problems.ts'
+import type { DrainRequest, Host, HostListener, HostOptions, Inner } from './protocol.ts'
 import { HostReport } from './report.ts'
 import { Shutdown } from './shutdown.ts'
 
@@ -33,7 +34,7 @@ const RETRY_MS = 1_000
 const LATE_MS = 10_000
 const REFUSED = 'this node is excluded from replication'
 
-/** Exchanges the shard map with other nodes, saves it, and runs the replicas that it assigns to this node. */
+/** Drives the parts of a host: admits the node, exchanges the shard map with the other nodes, and runs the periodic work. */
 export class HostNode {
   readonly peers: Peers
   readonly replicas: Replicas
@@ -43,23 +44,16 @@ export class HostNode {
   readonly #system: ActorSystem
   readonly #options: HostOptions
   readonly #listener: HostListener
-  readonly identity: Identity
+  readonly #identity: Identity
+  readonly #map: LocalMap
   readonly #editor: MapEditor
-  readonly bootstrap: Bootstrap
-  readonly controller: Controller
-  readonly problems: Problems
+  readonly #bootstrap: Bootstrap
+  readonly #controller: Controller
+  readonly #problems: Problems
   readonly #startedMs: number
   readonly #storage: Storage
-  #refusal: Refusal | null = null
-  /** The map that the folder had at the start, until this node is admitted. */
-  stored: ShardMap | null = null
-  /** The newest map. Clients on this node apply it immediately. */
-  map: ShardMap | null = null
-  /** The map that the local replicas have applied. It is on the disk. */
-  saved: ShardMap | null = null
   /** Null until the node is about to stop. */
-  shutdown: Shutdown | null = null
-  #isSaving = false
+  #shutdown: Shutdown | null = null
   /** The time of the next retry of a failed disk, and of the next poll of another host. */
   #retryAtMs = 0
 
@@ -71,23 +65,33 @@ export class HostNode {
     this.#listener = listener
     this.#startedMs = ctx.clock.now()
     this.#storage = { node: system.name, uid: system.uid, sinceMs: ctx.clock.wall(), engine: null }
-    this.identity = new Identity(system, options)
+    this.#identity = new Identity(system, options)
+    this.#map = new LocalMap(ctx, this.#identity, (map) => this.#applyMap(map))
     this.peers = new Peers(ctx)
     this.#editor = new MapEditor(ctx)
-    this.problems = new Problems(ctx)
+    this.#problems = new Problems(ctx)
     this.replicas = new Replicas(
       ctx,
-      { ...options, disk: this.identity.folder?.logDisk ?? null },
+      { ...options, disk: this.#identity.folder?.logDisk ?? null },
       (group) => new ControlledViews(group, () => this.#editor.client),
       (shard) => this.feeds.changed(shard),
     )
     this.feeds = new Feeds(ctx, this.replicas, options.revisions, options.diskMeter)
-    this.bootstrap = new Bootstrap(system, options, disk !== null, ctx.log)
-    this.controller = new Controller(system, options, ctx.log)
-    this.report = new HostReport(system, options, this)
+    this.#bootstrap = new Bootstrap(system, options, disk !== null, ctx.log)
+    this.#controller = new Controller(system, options, ctx.log)
+    this.report = new HostReport(system, options, {
+      identity: this.#identity,
+      map: this.#map,
+      peers: this.peers,
+      replicas: this.replicas,
+      bootstrap: this.#bootstrap,
+      controller: this.#controller,
+      problems: this.#problems,
+      isStopping: () => this.#shutdown !== null,
+    })
     const replicas = `${ctx.self.path}/copy-`
     const unsubscribe = system.events.subscribe((event) => {
-      if (event.type === 'actor-failed' && event.path.startsWith(replicas)) this.problems.record(event.error.message)
+      if (event.type === 'actor-failed' && event.path.startsWith(replicas)) this.#problems.record(event.error.message)
     })
     ctx.onStop(unsubscribe)
   }
@@ -95,14 +99,14 @@ export class HostNode {
   // Start
 
   load(): void {
-    this.#ctx.pipe(this.identity.load(this.replicas, this.#ctx.log), '$loaded', '$notLoaded')
+    this.#ctx.pipe(this.#identity.load(this.replicas, this.#ctx.log), '$loaded', '$notLoaded')
   }
 
   loaded(map: ShardMap | null): void {
-    if (this.#refusal !== null) return
-    this.stored = map
-    this.identity.standing = 'waiting'
-    if (map !== null) this.bootstrap.rollout.firstMap(map)
+    if (this.#identity.refusal !== null) return
+    this.#map.stored = map
+    this.#identity.loaded()
+    if (map !== null) this.#bootstrap.rollout.firstMap(map)
     this.tick()
   }
 
@@ -111,19 +115,19 @@ export class HostNode {
       this.#refuse(error)
       return
     }
-    this.problems.report('this node cannot load its replicas from disk; retrying every second', error)
+    this.#problems.report('this node cannot load its replicas from disk; retrying every second', error)
     this.#ctx.after(RETRY_MS, '$load')
   }
 
   /** Starts the folder's replicas once the cluster has no rival keyspace, and stops them if one appears. */
   #checkIdentity(): void {
-    const identity = this.identity
+    const identity = this.#identity
     if (identity.standing === 'loading' || identity.standing === 'refused') return
     const hosts = this.report.hosts
     try {
-      if (!identity.isAdmitted(hosts, this.map ?? this.stored)) {
+      if (!identity.mayUse(hosts, this.#map.latest ?? this.#map.stored)) {
         const obstacle = identity.obstacle(hosts)
-        if (obstacle !== null && this.#isLate) this.problems.report(obstacle)
+        if (obstacle !== null && this.#isLate) this.#problems.report(obstacle)
         return
       }
     } catch (error) {
@@ -131,41 +135,36 @@ export class HostNode {
       return
     }
     if (identity.standing === 'admitted') return
-    identity.standing = 'admitted'
+    identity.admit()
     this.#listener.admit()
-    if (this.stored !== null) {
-      this.#applyMap(this.stored)
-      this.adopt(this.stored)
-      this.stored = null
+    const { stored } = this.#map
+    if (stored !== null) {
+      this.#map.applySaved(stored)
+      this.adopt(stored)
+      this.#map.stored = null
       this.replicas.restarted()
     }
-    this.#save()
+    this.#map.save()
   }
 
   /** Answers a node that keeps this keyspace in an engine. @returns null if this node does not use the keyspace */
   compareStorage(other: Storage): Storage | null {
     const refusal = refusalOf(this.#options, this.#storage, other)
     if (refusal !== null) this.#refuse(refusal)
-    return this.#refusal === null ? this.#storage : null
+    return this.#identity.refusal === null ? this.#storage : null
   }
 
   #refuse(refusal: Refusal): void {
-    if (this.#refusal !== null) return
-    this.#refusal = refusal
-    this.identity.standing = 'refused'
-    this.map = null
-    this.saved = null
+    if (this.#identity.refusal !== null) return
+    this.#identity.refuse(refusal)
+    this.#map.forget()
     this.replicas.halt()
     this.#listener.refuse(refusal)
-    this.problems.report(REFUSED, refusal)
+    this.#problems.report(REFUSED, refusal)
   }
 
-  get isAdmitted(): boolean {
-    return this.identity.standing === 'admitted'
-  }
-
-  get isBootstrapped(): boolean {
-    return this.map !== null && this.map.shards.length > 0
+  get #isAdmitted(): boolean {
+    return this.#identity.standing === 'admitted'
   }
 
   get #isLate(): boolean {
@@ -173,126 +172,111 @@ export class HostNode {
   }
 
   async close(): Promise<void> {
-    await this.identity.folder?.close(this.#ctx.log)
+    await this.#identity.folder?.close(this.#ctx.log)
   }
 
   // Maps
 
   update(refs: readonly Ref<Host>[]): void {
     this.peers.update(refs)
-    this.peers.ask(versionOf(this.map))
+    this.peers.ask(versionOf(this.#map.latest))
   }
 
   introduce(known: MapVersion | null): Introduction {
-    const map = this.map
+    const map = this.#map.latest
     const isKnown = map === null || (known?.id === map.id && known.epoch >= map.epoch)
     return { ...this.report.facts, map: isKnown ? null : map }
   }
 
   meet(host: Met): void {
     this.peers.meet(host)
-    if (this.identity.standing === 'waiting' || host.node === this.identity.node) this.#checkIdentity()
+    if (this.#identity.standing === 'waiting' || host.node === this.#identity.node) this.#checkIdentity()
     if (host.map !== null) this.adopt(host.map)
   }
 
   /** Adopts a newer map, and sends it to the other hosts if this one leads. */
   adopt(map: ShardMap): void {
-    const old = this.map
-    const { standing } = this.identity
+    const old = this.#map.latest
+    const { standing } = this.#identity
     if (standing === 'waiting' || standing === 'refused' || !replaces(map, old)) return
     try {
-      this.identity.accept(map)
+      this.#identity.accept(map)
     } catch (error) {
       this.#refuse(error as Refusal)
       return
     }
-    if (old === null) this.bootstrap.rollout.firstMap(map)
-    this.map = map
+    if (old === null) this.#bootstrap.rollout.firstMap(map)
+    this.#map.replace(map)
     this.#listener.follow(map)
-    this.#save()
+    this.#map.save()
     if (this.replicas.leads(0)) this.peers.tell(map)
   }
 
-  /** Saves the map before the replicas apply it, because a replica whose data is deleted must not start again. */
-  #save(): void {
-    const map = this.map
-    const { folder } = this.identity
-    if (map === null || map === this.saved || !this.isAdmitted || this.#isSaving) return
-    if (folder === null) {
-      this.#applyMap(map)
-      return
-    }
-    this.#isSaving = true
-    const written = folder.save(map).then(() => map)
-    this.#ctx.pipe(written, '$saved', '$notSaved')
-  }
-
   wasSaved(map: ShardMap): void {
-    this.#isSaving = false
-    if (!this.isAdmitted) return
-    this.problems.recovered()
-    this.#applyMap(map)
-    this.#save()
+    this.#map.endSave()
+    if (!this.#isAdmitted) return
+    this.#problems.recovered()
+    this.#map.applySaved(map)
+    this.#map.save()
   }
 
   /** The save is retried later. */
   notSaved(error: Error): void {
-    this.#isSaving = false
-    this.problems.report('this node cannot apply the new shard map, because its disk is not writable', error)
+    this.#map.endSave()
+    this.#problems.report('this node cannot apply the new shard map, because its disk is not writable', error)
   }
 
   #applyMap(map: ShardMap): void {
-    this.saved = map
-    this.replicas.follow(map, this.identity.node)
+    this.replicas.follow(map, this.#identity.node)
     this.#editor.connect(groupName(this.#options.name, map, 0))
   }
 
   async ended(replica: EndedReplica): Promise<void> {
     await this.replicas.ended(replica)
     // A newer map may have brought another replica of its group here.
-    if (this.saved !== null) this.#applyMap(this.saved)
+    if (this.#map.saved !== null) this.#applyMap(this.#map.saved)
   }
 
   // Periodic work
 
   /** Whether the periodic work is needed. If so, it also wakes the other hosts, which learn this host's facts by polling. */
   isBusy(): boolean {
-    const map = this.map
-    const isSteady = map !== null && map === this.saved && this.report.isSteady
-    const hasWork = this.replicas.hasWork(2 * POLL_MS) || !isSteady || this.shutdown !== null || isChanging(map)
+    const map = this.#map.latest
+    const isSteady = map !== null && map === this.#map.saved && this.report.isSteady
+    const hasWork = this.replicas.hasWork(2 * POLL_MS) || !isSteady || this.#shutdown !== null || isChanging(map)
     if (hasWork) this.peers.wake()
-    return hasWork || this.feeds.hasWaiters || this.controller.isBusy || this.peers.hasOldHosts
+    return hasWork || this.feeds.hasWaiters || this.#controller.isBusy || this.peers.hasOldHosts
   }
 
   tick(): void {
     this.#stepShutdown()
     this.#checkIdentity()
-    if (this.#refusal !== null) this.problems.report(REFUSED, this.#refusal)
+    if (this.#identity.refusal !== null) this.#problems.report(REFUSED, this.#identity.refusal)
     const nowMs = this.#ctx.clock.now()
-    const isWaiting = !this.isBootstrapped && this.#refusal === null
+    const isWaiting = !this.#map.hasShards && this.#identity.refusal === null
     if (isWaiting || this.peers.isAnyDeciding || nowMs >= this.#retryAtMs) {
       this.#retryAtMs = nowMs + RETRY_MS
-      this.peers.ask(versionOf(this.map))
-      this.#save()
+      this.peers.ask(versionOf(this.#map.latest))
+      this.#map.save()
       this.#replaceBroken()
     }
-    if (this.identity.standing === 'loading' && this.#isLate) {
+    if (this.#identity.standing === 'loading' && this.#isLate) {
       // A node with a failed disk still uses the replicas of the others.
       this.#listener.admit()
-      if (this.problems.current === null) this.problems.record('this node is still reading its data folder')
+      if (this.#problems.current === null) this.#problems.record('this node is still reading its data folder')
     }
-    if (!this.isAdmitted) return
+    if (!this.#isAdmitted) return
     const hosts = this.report.hosts
-    const overdue = this.bootstrap.observe(hosts, this.map)
-    if (overdue !== null) this.problems.report(overdue)
+    const overdue = this.#bootstrap.observe(hosts, this.#map.latest)
+    if (overdue !== null) this.#problems.report(overdue)
     this.report.checkReadiness()
-    if (this.map !== null && this.bootstrap.isAbandoned(this.map)) this.#forgetMap()
-    const map = this.map
+    if (this.#map.latest !== null && this.#bootstrap.isAbandoned(this.#map.latest)) this.#forgetMap()
+    const map = this.#map.latest
     if (map !== null) {
-      this.controller.place(this.#clusterView(map, hosts), this.bootstrap.isAccepted(map, hosts))
+      this.#controller.place(this.#clusterView(map, hosts), this.#bootstrap.isAccepted(map, hosts))
       return
     }
-    const first = this.bootstrap.propose(hosts, termsOf(this.#options.partition, this.#options.replicate))
+    const first = this.#bootstrap.propose(hosts, termsOf(this.#options.partition, this.#options.replicate))
     if (first === null) return
     if (missesSeeds(this.#system))
       this.#system.log.warn(
@@ -307,21 +291,21 @@ export class HostNode {
     replicas.poll()
     this.feeds.poll()
     if (!this.replicas.isStarting) void replicas.checkBehind(this.#system)
-    if (this.map === null || !this.isAdmitted) return
+    if (this.#map.latest === null || !this.#isAdmitted) return
     if (this.#options.diskMeter?.isStalled === true)
-      this.#resign(this.map).catch((error) => this.#ctx.log.debug('retrying a leadership transfer', error))
+      this.#resign(this.#map.latest).catch((error) => this.#ctx.log.debug('retrying a leadership transfer', error))
     const loads = async (): Promise<readonly LedShard[]> => [
-      ...replicas.loads.map((load) => ({ ...load, leader: this.identity.node })),
+      ...replicas.loads.map((load) => ({ ...load, leader: this.#identity.node })),
       ...(await peers.loads()),
     ]
-    const cluster = this.#clusterView(this.map, this.report.hosts)
-    this.controller.balance(cluster, (shard) => replicas.leaderOf(shard), loads)
+    const cluster = this.#clusterView(this.#map.latest, this.report.hosts)
+    this.#controller.balance(cluster, (shard) => replicas.leaderOf(shard), loads)
     const current = (): ClusterView | null =>
-      this.map === null ? null : this.#clusterView(this.map, this.report.hosts)
-    const difference = this.controller.checksums.check(current, (node, shard, round) =>
-      node === this.identity.node ? replicas.digest(shard, round) : peers.digest(node, shard, round),
+      this.#map.latest === null ? null : this.#clusterView(this.#map.latest, this.report.hosts)
+    const difference = this.#controller.checksums.check(current, (node, shard, round) =>
+      node === this.#identity.node ? replicas.digest(shard, round) : peers.digest(node, shard, round),
     )
-    if (difference !== null) this.problems.report(difference)
+    if (difference !== null) this.#problems.report(difference)
   }
 
   /** The other hosts' facts must be fresh, because their disks may hang too. */
@@ -342,32 +326,32 @@ export class HostNode {
   }
 
   #forgetMap(): void {
-    this.map = null
-    this.saved = null
-    this.replicas.follow(null, this.identity.node)
+    this.#map.forget()
+    this.replicas.follow(null, this.#identity.node)
   }
 
   /** Requests replacements for replicas that cannot continue, for example because their storage is corrupt. */
   #replaceBroken(): void {
     const { broken } = this.replicas
-    if (broken.length === 0 || !this.isAdmitted) return
-    const { node } = this.identity
-    this.problems.record(
+    if (broken.length === 0 || !this.#isAdmitted) return
+    const { node } = this.#identity
+    this.#problems.record(
       `the replicas of groups ${broken.join(', ')} have stopped (see the log). ` +
         'They will be rebuilt if the other nodes have a quorum; otherwise restore the files, or use "troupe restore"',
     )
     const isBroken = ({ number, copies }: Group): boolean =>
       broken.includes(number) && copies.some((replica) => replica.node !== node && !replica.isLeaving)
     const replaced = (map: ShardMap): ShardMap => withLeaving(map, node, isBroken)
-    if (this.saved !== null && replaced(this.saved) !== this.saved) this.#editor.propose('rebuild', replaced)
+    if (this.#map.saved !== null && replaced(this.#map.saved) !== this.#map.saved)
+      this.#editor.propose('rebuild', replaced)
   }
 
   // Operator requests
 
   drain({ node, isDraining }: DrainRequest): Deferred<void> | Forwarded {
     const control = this.#editor.client
-    if (control === null || this.#refusal !== null)
-      return this.#ctx.replyError(this.#refusal ?? notInitialized(this.#options))
+    if (control === null || this.#identity.refusal !== null)
+      return this.#ctx.replyError(this.#identity.refusal ?? notInitialized(this.#options))
     const ids = this.report.status().nodes.map(({ id }) => id)
     if (!ids.includes(node))
       return this.#ctx.replyError(
@@ -383,12 +367,12 @@ export class HostNode {
   /** Answers when this node can stop. */
   leave(): Deferred<void> {
     const reply = this.#ctx.reply<void>()
-    this.shutdown = new Shutdown(reply, this.peers, this.#editor, this.#options.disk !== null)
+    this.#shutdown = new Shutdown(reply, this.peers, this.#editor, this.#options.disk !== null)
     this.#stepShutdown()
     return reply
   }
 
   #stepShutdown(): void {
-    this.shutdown?.step(() => ({ map: this.replicas.size === 0 ? null : this.map, hosts: this.report.hosts }))
+    this.#shutdown?.step(() => ({ map: this.replicas.size === 0 ? null : this.#map.latest, hosts: this.report.hosts }))
   }
 }

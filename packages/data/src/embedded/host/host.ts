@@ -1,79 +1,14 @@
-import {
-  type Actor,
-  type ActorSystem,
-  actor,
-  alwaysResume,
-  type Protocol,
-  protocol,
-  type Ref,
-  relayed,
-} from '@troupe/core'
+import { type Actor, type ActorSystem, actor, alwaysResume, type Protocol, type Ref, relayed } from '@troupe/core'
 import type { Digest } from '../../rows/operations.ts'
 import type { ShardMap } from '../../shards/shard-map.ts'
-import type { KeyspaceStatus } from '../../shards/status.ts'
-import type { Rival } from '../../shards/storage.ts'
 import { hostProtocolId } from '../../shards/storage.ts'
 import { Quiescence } from '../../time/quiescence.ts'
-import type { ControllerOptions } from '../control/controller.ts'
-import type { EndedReplica, Replicas, ReplicasOptions } from '../replicas/replicas.ts'
 import { HostNode } from './host-node.ts'
-import type { Refusal } from './identity/identity.ts'
-import type { HostMessages, Met } from './peers.ts'
-import type { HostHealth } from './report.ts'
-
-/** The messages of the actor that holds the replicas of one node. */
-export interface Host extends HostMessages {
-  /** Records whether the replicas of a node must move to other nodes. */
-  drain: (request: DrainRequest) => void
-  /** Moves the replicas of this node to other nodes, before it stops. */
-  leave: () => void
-  status: () => KeyspaceStatus
-  /** The health of this node itself. */
-  health: () => HostHealth
-  /** The replicas on this node that lead their shards. */
-  leaders: () => Replicas['leaders']
-}
-
-export interface DrainRequest {
-  readonly node: string
-  readonly isDraining: boolean
-}
-
-export interface Inner extends Host, Rival {
-  $load: () => void
-  $loaded: (map: ShardMap | null) => void
-  $notLoaded: (error: Error) => void
-  $hosts: (refs: readonly Ref<Host>[]) => void
-  $connected: (refs: readonly Ref<Host>[]) => void
-  $met: (host: Met) => void
-  $saved: (map: ShardMap) => void
-  $notSaved: (error: Error) => void
-  $ended: (replica: EndedReplica) => void
-  $tick: () => void
-  $poll: () => void
-}
-
-export interface HostOptions extends ControllerOptions, ReplicasOptions {
-  readonly holdsCopies: boolean
-}
-
-/** Notifies the other actors of this node about the keyspace. */
-export interface HostListener {
-  /** Called with each new map. */
-  readonly follow: (map: ShardMap) => void
-  /** Called when this node's folder is accepted, or has been unreadable for a long time. A refusal may follow. May be called again. */
-  readonly admit: () => void
-  /** Called when this node is excluded from the keyspace. */
-  readonly refuse: (refusal: Refusal) => void
-}
+import type { Host, HostListener, HostOptions, Inner } from './protocol.ts'
 
 const TICK_MS = 200
 /** How often expired rows are deleted, and shards are measured. */
 const POLL_MS = 1_000
-
-export function hostProtocol(name: string): Protocol<Host> {
-  return protocol<Host>(hostProtocolId(name))
-}
 
 /** Starts and stops the replicas of a node according to the shard map. On the leader of the control group it also changes that map. */
 export function host(system: ActorSystem, options: HostOptions, listener: HostListener): Actor<Host> {

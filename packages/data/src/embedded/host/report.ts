@@ -1,40 +1,48 @@
 import type { ActorSystem } from '@troupe/core'
 import type { KeyspaceStatus } from '../../shards/status.ts'
+import type { Bootstrap } from '../control/bootstrap.ts'
+import type { Controller } from '../control/controller.ts'
 import { type HostFacts, type HostView, versionOf } from '../control/hosts.ts'
 import { type LiveNode, lagOf, statusOf } from '../control/status.ts'
-import type { HostOptions } from './host.ts'
-import type { HostNode } from './host-node.ts'
+import type { Replicas } from '../replicas/replicas.ts'
+import type { Identity } from './identity/identity.ts'
+import type { LocalMap } from './local-map.ts'
+import type { Peers } from './peers.ts'
+import type { Problems } from './problems.ts'
+import type { HostHealth, HostOptions } from './protocol.ts'
 import { Readiness } from './readiness.ts'
 
-export interface HostHealth {
-  /** Whether this node's replicas are loaded and caught up, and the first shards exist or wait for a rolling update. */
-  readonly isReady: boolean
-  /** The work that keeps it from being ready; null for none. */
-  readonly waiting: string | null
-  /** The number of revisions by which its replicas lag behind others. */
-  readonly lag: number
-  /** See `NodeStatus`. */
-  readonly problem: string | null
+/** The parts of a host that a report reads. */
+interface HostParts {
+  readonly identity: Identity
+  readonly map: LocalMap
+  readonly peers: Peers
+  readonly replicas: Replicas
+  readonly bootstrap: Bootstrap
+  readonly controller: Controller
+  readonly problems: Problems
+  readonly isStopping: () => boolean
 }
 
 /** Describes a host to its peers, in the status, and to readiness probes. */
 export class HostReport {
   readonly #system: ActorSystem
   readonly #options: HostOptions
-  readonly #node: HostNode
+  readonly #parts: HostParts
   readonly #readiness: Readiness
 
-  constructor(system: ActorSystem, options: HostOptions, node: HostNode) {
+  constructor(system: ActorSystem, options: HostOptions, parts: HostParts) {
     this.#system = system
     this.#options = options
-    this.#node = node
+    this.#parts = parts
     this.#readiness = new Readiness(system, options.disk !== null)
   }
 
   get facts(): HostFacts {
     const { uid, name } = this.#system
     const { holdsCopies, priority, disk, replicate, diskMeter, revisions } = this.#options
-    const { identity, isAdmitted, replicas, shutdown, controller, saved } = this.#node
+    const { identity, replicas, controller, map, isStopping } = this.#parts
+    const isAdmitted = this.#isAdmitted
     return {
       ...identity.facts,
       uid,
@@ -44,23 +52,24 @@ export class HostReport {
       copies: replicate.copies,
       priority,
       isStarting: replicas.isStarting || !isAdmitted,
-      isStopping: shutdown !== null,
+      isStopping: isStopping(),
       behind: replicas.behind,
       isStalled: diskMeter?.isStalled === true,
       revisions: revisions.latest,
       problem: this.#problem,
       moves: controller.slowMoves,
-      version: versionOf(saved),
+      version: versionOf(map.saved),
     }
   }
 
   /** The nodes that have the keyspace, this one first. */
   get hosts(): readonly HostView[] {
-    return this.#node.peers.views(this.facts, this.#system.members)
+    return this.#parts.peers.views(this.facts, this.#system.members)
   }
 
   status(): KeyspaceStatus {
-    const node = this.#node
+    const { bootstrap, replicas } = this.#parts
+    const { latest, stored, hasShards } = this.#parts.map
     // A node does not know its id before it has read its folder.
     const known = this.hosts.filter(({ standing, problem }, i) => i === 0 || standing !== 'loading' || problem !== null)
     const isDisconnected = (host: HostView): boolean =>
@@ -72,25 +81,25 @@ export class HostReport {
       // Its folder is a copy. It is listed under its uid, so that a `drain` or `remove` cannot hit the original.
       else if (host.standing === 'refused' && host.isConnected) present.set(host.uid, live)
     }
-    const { pending, isDeferred } = node.bootstrap.rollout
-    const waitingFor = node.isBootstrapped || isDeferred ? pending : []
-    const map = node.map ?? node.stored
+    const { pending, isDeferred } = bootstrap.rollout
+    const waitingFor = hasShards || isDeferred ? pending : []
+    const map = latest ?? stored
     const { neededCopies, copies } = this.#options.replicate
     const replicate = { ...(neededCopies !== undefined && { neededCopies }), copies: map?.terms.copies ?? copies }
     const status = statusOf(map, replicate, present, new Map(map?.names), waitingFor)
-    return { ...status, isReady: node.isBootstrapped, moving: status.moving + node.replicas.leftBy(node.map) }
+    return { ...status, isReady: hasShards, moving: status.moving + replicas.leftBy(latest) }
   }
 
   get health(): HostHealth {
-    const { isAdmitted, isBootstrapped, replicas, bootstrap } = this.#node
+    const { map, replicas, bootstrap } = this.#parts
     const { isDeferred } = bootstrap.rollout
-    const isWhole = isAdmitted && !replicas.isStarting && replicas.broken.length === 0
+    const isWhole = this.#isAdmitted && !replicas.isStarting && replicas.broken.length === 0
     // A node that was ready before the bootstrap stays ready.
     const catchingUp = isDeferred ? null : this.#waiting()
     const waiting = replicas.isStarting ? 'this node is loading its replicas from disk' : catchingUp
     const lag = this.#options.replicate.revisionOf === undefined ? lagOf(this.hosts) : 0
     return {
-      isReady: isWhole && (isBootstrapped || isDeferred) && waiting === null,
+      isReady: isWhole && (map.hasShards || isDeferred) && waiting === null,
       waiting,
       lag,
       problem: this.#problem,
@@ -104,18 +113,23 @@ export class HostReport {
 
   /** Call it on each tick, so that the node is ready soon after it has caught up. */
   checkReadiness(): void {
-    const { replicas } = this.#node
+    const { replicas } = this.#parts
     if (replicas.isStarting || this.#readiness.hasCaughtUp) return
     void replicas.checkBehind(this.#system)
     this.#waiting()
   }
 
   #waiting(): string | null {
-    const { isAdmitted, isBootstrapped, replicas, map } = this.#node
-    return isAdmitted && isBootstrapped && !replicas.isStarting ? this.#readiness.waiting(map!, this.hosts) : null
+    const { replicas, map } = this.#parts
+    if (!this.#isAdmitted || !map.hasShards || replicas.isStarting) return null
+    return this.#readiness.waiting(map.latest!, this.hosts)
+  }
+
+  get #isAdmitted(): boolean {
+    return this.#parts.identity.standing === 'admitted'
   }
 
   get #problem(): string | null {
-    return this.#node.problems.current ?? this.#options.diskMeter?.problem ?? this.#options.clock.problem
+    return this.#parts.problems.current ?? this.#options.diskMeter?.problem ?? this.#options.clock.problem
   }
 }

@@ -8,9 +8,9 @@ import {
   protocol,
   type Ref,
 } from '@troupe/core'
-import { type Host, hostProtocol } from '../../embedded/host/host.ts'
 import type { Refusal } from '../../embedded/host/identity/identity.ts'
 import type { HostMessages, Met } from '../../embedded/host/peers.ts'
+import { type Host, hostProtocol } from '../../embedded/host/protocol.ts'
 import type { Revisions } from '../../embedded/replicas/revisions.ts'
 import type { ChangeRecord, Listing, Page, StoredRow } from '../../rows/operations.ts'
 import type { ShardMap } from '../../shards/shard-map.ts'

@@ -1,7 +1,7 @@
 import type { ActorSystem, Logger } from '@troupe/core'
 import { firstUidOf } from '@troupe/core/internal'
 import { RaftStorageDamagedError } from '@troupe/strategies/consensus'
-import { KeyspaceFolderError, KeyspaceOptionsError, titleOf } from '../../../rows/errors.ts'
+import { assert, KeyspaceFolderError, KeyspaceOptionsError, titleOf } from '../../../rows/errors.ts'
 import type { ShardMap } from '../../../shards/shard-map.ts'
 import type { HostFacts, HostView, Standing } from '../../control/hosts.ts'
 import { Folder } from '../../folder/folder.ts'
@@ -22,9 +22,10 @@ export class Identity {
   readonly folder: Folder | null
   /** The id of this node. It is permanent with a disk, and otherwise lasts for this run, because a restart loses the replicas. */
   node: string
-  standing: Standing = 'loading'
   readonly #system: ActorSystem
   readonly #options: ReplicasOptions
+  /** The standing only advances: `loading`, `waiting`, `admitted`. A refusal may come at any time, and is permanent. */
+  #state: Exclude<Standing, 'refused'> | Refusal = 'loading'
   #admission: Admission | null = null
   /** The id of the keyspace that has shards in the folder, or in the map in use. */
   #keyspace: string | null = null
@@ -36,6 +37,29 @@ export class Identity {
     this.node = firstUidOf(system.uid)
     const { disk, diskMeter, name, kind } = options
     this.folder = disk === null ? null : new Folder(diskMeter?.timed(disk) ?? disk, name, kind)
+  }
+
+  get standing(): Standing {
+    return typeof this.#state === 'string' ? this.#state : 'refused'
+  }
+
+  get refusal(): Refusal | null {
+    return typeof this.#state === 'string' ? null : this.#state
+  }
+
+  loaded(): void {
+    assert(this.#state === 'loading', 'a folder is loaded once')
+    this.#state = 'waiting'
+  }
+
+  admit(): void {
+    assert(this.#state === 'waiting', 'only a waiting node is admitted')
+    this.#state = 'admitted'
+  }
+
+  refuse(refusal: Refusal): void {
+    assert(this.refusal === null, 'a node keeps its first refusal')
+    this.#state = refusal
   }
 
   get facts(): Pick<HostFacts, 'node' | 'standing' | 'keyspace' | 'elsewhere'> {
@@ -110,7 +134,7 @@ export class Identity {
    * @returns whether this node may use its keyspace
    * @throws {KeyspaceFolderError} if the cluster has a different one
    */
-  isAdmitted(hosts: readonly HostView[], map: ShardMap | null): boolean {
+  mayUse(hosts: readonly HostView[], map: ShardMap | null): boolean {
     if (this.#keyspace === null) return true
     this.#checkDuplicateId(hosts, map)
     this.#admission ??= new Admission(this.#system)
@@ -125,9 +149,8 @@ export class Identity {
       ({ node, isConnected, standing }) => node === this.node && isConnected && standing !== 'refused',
     )
     if (duplicate === undefined) return
-    const named = [own!, duplicate].filter(({ name }) =>
-      map?.names?.some((pair) => pair[0] === this.node && pair[1] === name),
-    )
+    const listedName = new Map(map?.names).get(this.node)
+    const named = [own!, duplicate].filter(({ name }) => name === listedName)
     const older = this.#system.members.find(({ uid }) => uid === own!.uid || uid === duplicate.uid)
     if ((named.length === 1 ? named[0]! : older)?.uid !== duplicate.uid) return
     throw new KeyspaceFolderError(
