@@ -26,7 +26,7 @@ test('the rules see the sources', (t) => {
 test('packages import only the packages below them', (t) => {
   clean(t, directions(sources))
 })
-test('no files import each other in a circle, except types within a folder', (t) => {
+test('no files import each other by value in a circle, and no directories of packages/data', (t) => {
   clean(t, cycles(sources))
 })
 test('only the runtime uses clocks, random numbers, timers and files', (t) => {
@@ -191,6 +191,36 @@ test('a type import may close a circle between two folders within one of src', (
 
   t.deepEqual(cycles([a, sample('packages/core/src/x/two/b.ts', `import type { A } from '../one/a.ts'`)]), [])
   t.is(cycles([a, sample('packages/core/src/x/two/b.ts', `import { a } from '../one/a.ts'`)]).length, 1)
+})
+
+/** A file of packages/data that imports a type from each of the others. */
+function dataFile(path: string, ...specifiers: string[]): Source {
+  return sample(`packages/data/src/${path}`, specifiers.map((one) => `import type { T } from '${one}'`).join('\n'))
+}
+
+test('in packages/data an import from a higher floor, or from a neighbour on the same one, is reported', (t) => {
+  clean(t, cycles([dataFile('shards/a.ts', '../rows/b.ts', './x/c.ts'), dataFile('index.ts', './store/a.ts')]))
+  t.regex(cycles([dataFile('rows/a.ts', './b.ts', '../shards/b.ts')]).join(), /rows\/a\.ts:2: .* not on a lower floor/)
+  t.is(cycles([dataFile('engine/x/a.ts', '../../embedded/b.ts')]).length, 1)
+  t.is(cycles([dataFile('store/a.ts', '../index.ts')]).length, 1)
+})
+
+test('in packages/data a folder without a floor is reported', (t) => {
+  t.regex(cycles([dataFile('attic/a.ts')]).join(), /attic\/ has no floor/)
+})
+
+test('in packages/data a circle of directories is reported, even if no files form one', (t) => {
+  const siblings = cycles([dataFile('engine/x/a.ts', '../y/b.ts'), dataFile('engine/y/c.ts', '../x/d.ts')])
+  const nested = cycles([dataFile('engine/a.ts', './x/b.ts'), dataFile('engine/x/c.ts', '../d.ts')])
+
+  t.regex(siblings.join(), /x\/a\.ts:1 imports \.\.\/y\/b\.ts, .*y\/c\.ts:1 imports \.\.\/x\/d\.ts/)
+  t.is(nested.length, 1)
+})
+
+test('in packages/data tests and contract suites may import from any floor', (t) => {
+  const users = ['rows/a.test.ts', 'rows/a.contract.ts', 'testing/a.ts'].map((path) => dataFile(path, '../index.ts'))
+
+  clean(t, cycles([...users, dataFile('index.ts', './rows/b.ts')]))
 })
 
 const ambientSamples = [

@@ -114,36 +114,104 @@ export function directions(sources: readonly Source[]): string[] {
   })
 }
 
-/**
- * Circles of imports. Files of one folder and of the folders in it may import types from each other: the alternative is an
- * interface with a single implementation. Between the folders of `src` a type import counts like any other, so they keep
- * their order.
- */
+const DATA = 'packages/data/src'
+
+/** The floors of packages/data, from the bottom. A folder imports only from lower floors. `.` holds the entry points. */
+const FLOORS: readonly (readonly string[])[] = [
+  ['time'],
+  ['rows'],
+  ['shards'],
+  ['engine', 'embedded'],
+  ['local'],
+  ['keyspace'],
+  ['entities'],
+  ['backup'],
+  ['store'],
+  ['.'],
+]
+
+/** TEMPORARY: circles between the directories inside this one are not reported. */
+const UNSORTED = `${DATA}/entities/`
+
+/** Circles of imports between files, and in packages/data also between directories. */
 export function cycles(sources: readonly Source[]): string[] {
+  const data = sources.filter(({ path }) => path.startsWith(`${DATA}/`) && !isTest(path))
+  return [...fileCycles(sources), ...floors(data), ...directoryCycles(data)]
+}
+
+function floors(sources: readonly Source[]): string[] {
+  const folderOf = (path: string): string => /^[^/]+(?=\/)/.exec(posix.relative(DATA, path))?.[0] ?? '.'
+  const floorOf = (folder: string): number => FLOORS.findIndex((folders) => folders.includes(folder))
+  return each(sources, (source, report) => {
+    const own = folderOf(source.path)
+    if (floorOf(own) === -1) return report(1, `${own}/ has no floor; add it to FLOORS in scripts/rules.ts`)
+    for (const { specifier, line } of source.imports) {
+      if (!specifier.startsWith('.')) continue
+      const other = folderOf(resolve(source, specifier))
+      if (other !== own && floorOf(other) >= floorOf(own))
+        report(line, `${own}/ imports ${specifier}, which is not on a lower floor; move what both need to a lower one`)
+    }
+  })
+}
+
+/** Each directory is one node, apart from the directories in it. A type import counts like any other. */
+function directoryCycles(sources: readonly Source[]): string[] {
+  /** The first import that leads from one directory to another. */
+  const imports = new Map<string, Map<string, string>>()
+  for (const source of sources) {
+    const from = posix.dirname(source.path)
+    const targets = imports.get(from) ?? new Map<string, string>()
+    imports.set(from, targets)
+    for (const { specifier, line } of source.imports) {
+      const to = posix.dirname(resolve(source, specifier))
+      if (specifier.startsWith('.') && to !== from && !targets.has(to))
+        targets.set(to, `${source.path}:${line} imports ${specifier}`)
+    }
+  }
+  return circlesOf(imports.keys(), (directory) => imports.get(directory)?.keys() ?? [])
+    .filter((circle) => !circle.every((directory) => `${directory}/`.startsWith(UNSORTED)))
+    .map((circle) => {
+      const steps = circle.slice(1).map((to, i) => imports.get(circle[i]!)!.get(to))
+      return `circle of directories: ${steps.join(', ')}; move a file, or what both directories need`
+    })
+}
+
+/**
+ * Files of one folder and of the folders in it may import types from each other: the alternative is an interface with a single
+ * implementation. Between the folders of `src` a type import counts like any other, so they keep their order.
+ */
+function fileCycles(sources: readonly Source[]): string[] {
   const byPath = new Map(sources.map((source) => [source.path, source]))
+  const importsOf = (path: string): string[] => {
+    const source = byPath.get(path)
+    if (source === undefined) return []
+    return source.imports.flatMap(({ specifier, isType }) => {
+      const target = resolve(source, specifier)
+      return specifier.startsWith('.') && !(isType && areaOf(target) === areaOf(path)) ? target : []
+    })
+  }
+  return circlesOf(byPath.keys(), importsOf).map(
+    (circle) =>
+      `circle of imports: ${circle.join(' -> ')}; move what both need to a third file, or use \`import type\` within a folder`,
+  )
+}
+
+/** Finds circles by a depth-first search: none only if the graph has none. Each ends with its first node. */
+function circlesOf(nodes: Iterable<string>, next: (node: string) => Iterable<string>): string[][] {
   const done = new Set<string>()
   const stack: string[] = []
-  const problems: string[] = []
-  const visit = (path: string): void => {
-    const at = stack.indexOf(path)
-    if (at !== -1) {
-      problems.push(
-        `circle of imports: ${[...stack.slice(at), path].join(' -> ')}; move what both need to a third file, or use \`import type\` within a folder`,
-      )
-      return
-    }
-    const source = byPath.get(path)
-    if (source === undefined || done.has(path)) return
-    stack.push(path)
-    for (const { specifier, isType } of source.imports) {
-      const target = resolve(source, specifier)
-      if (specifier.startsWith('.') && !(isType && areaOf(target) === areaOf(path))) visit(target)
-    }
+  const circles: string[][] = []
+  const visit = (node: string): void => {
+    const at = stack.indexOf(node)
+    if (at !== -1) return void circles.push([...stack.slice(at), node])
+    if (done.has(node)) return
+    stack.push(node)
+    for (const target of next(node)) visit(target)
     stack.pop()
-    done.add(path)
+    done.add(node)
   }
-  for (const path of byPath.keys()) visit(path)
-  return problems
+  for (const node of nodes) visit(node)
+  return circles
 }
 
 /** The folder of `src` that a file is in, however deep; for any other file, the folder it stands in. */
