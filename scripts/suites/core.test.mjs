@@ -1,5 +1,6 @@
 import '../../packages/core/src/actor/actor.test.ts'
 import '../../packages/core/src/actor/ask/ask.test.ts'
+import '../../packages/core/src/actor/ask/attempt.test.ts'
 import '../../packages/core/src/actor/cell/interleave.test.ts'
 import '../../packages/core/src/actor/cell/stash.test.ts'
 import '../../packages/core/src/actor/context.test.ts'

@@ -8,7 +8,7 @@ import type {
   PermissionViolationError,
 } from '@nats-io/transport-node'
 import type { Cancellable, Runtime } from '@troupe/core'
-import { toError } from '@troupe/core/internal'
+import { backoffMs, toError } from '@troupe/core/internal'
 import { hostOf, type Server, type Settings } from './options.ts'
 
 /** The user of a {@link Broker}. */
@@ -199,13 +199,13 @@ export class Broker {
     const retries = new Map<Server, Cancellable>()
     const failures = new Map<string, Error>()
     this.#retries = retries
-    const schedule = (server: Server, backoffMs: number, delayMs: number): void => {
-      const waitMs = delayMs + backoffMs / 2 + random.below(backoffMs / 2)
+    const schedule = (server: Server, pauseMs: number, delayMs: number): void => {
+      const waitMs = delayMs + pauseMs / 2 + random.below(pauseMs / 2)
       const failed = (error: unknown): void => {
         if (this.#retries !== retries) return
         failures.set(server.address, toError(error))
         this.#outage = explain(failures)
-        schedule(server, Math.min(2 * backoffMs, MAX_RETRY_MS), 0)
+        schedule(server, backoffMs(pauseMs, MAX_RETRY_MS), 0)
       }
       retries.set(
         server,

@@ -1,5 +1,7 @@
 // The options that workflows and queues have in common.
+
 import { checkOptions, is, type OptionCheck } from '@troupe/core'
+import { backoffMs } from '@troupe/core/internal'
 import type { EntitiesOptions } from '@troupe/data'
 
 /** A hundred years. */
@@ -27,9 +29,9 @@ export function checkBackoff(where: string, backoff: Backoff | undefined): void 
 }
 
 /** The delay after a failed attempt. @param failures the number of earlier failures */
-export function backoffMs(backoff: Backoff | undefined, failures: number): number {
+export function retryDelayMs(backoff: Backoff | undefined, failures: number): number {
   const { minMs = 1_000, maxMs = Math.max(minMs, 3_600_000) } = backoff ?? {}
-  return Math.min(maxMs, minMs * 2 ** failures)
+  return backoffMs(minMs, maxMs, failures)
 }
 
 export function isText(maxLength: number): OptionCheck {

@@ -5,6 +5,7 @@
  * back, and then runs apart from other interrupted work. Only crashes of such solitary runs lead to giving up. Work without a crash
  * never waits. The owner of the work stores the counts.
  */
+import { backoffMs } from '../runtime/backoff.ts'
 import type { Cancellable } from '../runtime/runtime.ts'
 import type { ActorSystem, Extension } from './actor-system.ts'
 import { extension } from './extensions.ts'
@@ -35,7 +36,7 @@ export function crashed({ count, alone }: Crashes, wasAlone: boolean): Crashes {
 
 /** The delay before the next start. */
 export function holdMs(count: number): number {
-  return count < SUSPECT_CRASHES ? 0 : Math.min(MAX_HOLD_MS, MIN_HOLD_MS * 2 ** (count - SUSPECT_CRASHES))
+  return count < SUSPECT_CRASHES ? 0 : backoffMs(MIN_HOLD_MS, MAX_HOLD_MS, count - SUSPECT_CRASHES)
 }
 
 /** Whether to give up. @param tolerated the number of crashes that the work may survive */
@@ -166,7 +167,7 @@ export class RestartScheduler {
 }
 
 function probationMs({ crashes }: Restart): number {
-  return Math.min(MAX_PROBATION_MS, MIN_PROBATION_MS * 2 ** (crashes - SUSPECT_CRASHES))
+  return backoffMs(MIN_PROBATION_MS, MAX_PROBATION_MS, crashes - SUSPECT_CRASHES)
 }
 
 export const restartScheduler: Extension<RestartScheduler> = /* @__PURE__ */ extension(

@@ -5,7 +5,7 @@ import {
   NewerFormatError,
   type TableMembershipOptions,
 } from '@troupe/core'
-import type { MemberTable } from '@troupe/core/internal'
+import { backoffMs, type MemberTable } from '@troupe/core/internal'
 import { EngineError } from '../rows/errors.ts'
 import type { Database, Engine } from './engine.ts'
 import { Scheduler } from './scheduler.ts'
@@ -36,7 +36,7 @@ export function membershipOf(engine: Engine): TableMembershipOptions {
 
 interface Failure {
   readonly error: Error
-  readonly backoffMs: number
+  readonly delayMs: number
   /** The time of the next attempt; infinite while that attempt runs. */
   retryMs: number
 }
@@ -123,8 +123,8 @@ export class Breakers {
     // Earlier failures may have been forgotten without a retry.
     if (this.failure === null) this.#logged.clear()
     if (error instanceof NewerFormatError) this.#refusal = error
-    const backoffMs = previous === undefined ? MIN_BACKOFF_MS : Math.min(MAX_BACKOFF_MS, 2 * previous.backoffMs)
-    this.#failures.set(operation, { error, backoffMs, retryMs: this.#system.clock.now() + backoffMs })
+    const delayMs = previous === undefined ? MIN_BACKOFF_MS : backoffMs(previous.delayMs, MAX_BACKOFF_MS)
+    this.#failures.set(operation, { error, delayMs, retryMs: this.#system.clock.now() + delayMs })
     // One outage fails each operation with another message.
     const kind = error instanceof EngineError ? error.reason : error.message
     if (!this.#logged.has(kind)) this.#system.log.error(error.message)

@@ -1,4 +1,5 @@
 import { type Actor, AskError, actor, type Cancellable, type Context, protocol, type Ref, relayed } from '@troupe/core'
+import { backoffMs } from '@troupe/core/internal'
 import type { Cached } from './cached.ts'
 import { CacheSaveTimeoutError, CacheWritesFullError } from './errors.ts'
 import type { WriteStrategy } from './patterns/write-strategy.ts'
@@ -50,8 +51,8 @@ const LAST_TRIES = 3
 /** The time limit of the first save of a key while the actor stops, in ms. So a second one is within `stopTimeoutMs`. */
 const LAST_TIMEOUT_MS = 1_000
 
-/** How often the time limit of a save doubles. A source that is always slow must get a write at last. */
-const MAX_DOUBLINGS = 2
+/** The time limit of a save doubles up to this factor, so that a source that is always slow eventually gets the write. */
+const MAX_GROWTH = 4
 
 /** Writes that are not saved yet. The writes of a key are saved one after another, when the strategy says so. */
 export class Saves {
@@ -206,7 +207,7 @@ export class Saves {
   #timeoutOf({ failures }: Line): number {
     if (!this.#repeats) return this.#timeoutMs
     const firstMs = this.#ending ? Math.min(LAST_TIMEOUT_MS, this.#timeoutMs) : this.#timeoutMs
-    return firstMs * 2 ** Math.min(failures, MAX_DOUBLINGS)
+    return backoffMs(firstMs, MAX_GROWTH * firstMs, failures)
   }
 
   #triesAgain(line: Line): boolean {

@@ -10,7 +10,7 @@ import {
   type SuspectView,
 } from '@troupe/core/internal'
 import { query } from '@troupe/data'
-import { backoffMs } from '../options.ts'
+import { retryDelayMs } from '../options.ts'
 import { JobStore, keyOf, type StoredJob, type Totals } from './job-store.ts'
 import {
   type Added,
@@ -250,7 +250,7 @@ export function partition(ctx: QueueContext, local: Settings, host: PartitionHos
   function fail(job: StoredJob, error: string): Promise<void> {
     const { attempts, backoff } = settings()
     job.alone = 0
-    const delayMs = backoffMs(backoff, job.failures)
+    const delayMs = retryDelayMs(backoff, job.failures)
     return requeue(job, error, ++job.failures < attempts ? delayMs : null)
   }
 

@@ -1,5 +1,5 @@
 import { type ActorSystem, type Cancellable, checkOptions, InvalidOptionError, is } from '@troupe/core'
-import { renewed, stopPhasesOf, textsOf, toError, warnLimited, withSignal } from '@troupe/core/internal'
+import { Attempt, renewed, stopPhasesOf, textsOf, toError, warnLimited, withSignal } from '@troupe/core/internal'
 import type { Entities, EntityRef } from '@troupe/data'
 import { codec } from '../codec.ts'
 import {
@@ -55,8 +55,8 @@ type Handler = (payload: never, context: WorkContext) => unknown
 interface Run {
   readonly link: Link
   readonly job: LeasedJob
-  readonly abort: AbortController
-  /** The wait for the rate limit, and then the timeout. */
+  readonly attempt: Attempt
+  /** The wait for the rate limit. */
   timer: Cancellable | null
 }
 
@@ -340,7 +340,7 @@ export class Worker {
     })
     link.runs = renewed(link.runs)
     this.#unstarted = renewed(this.#unstarted)
-    const runs = jobs.map((job): Run => ({ link, job, abort: new AbortController(), timer: null }))
+    const runs = jobs.map((job): Run => ({ link, job, attempt: new Attempt(), timer: null }))
     for (const run of runs) {
       link.runs.set(run.job.token, run)
       this.#unstarted.add(run)
@@ -388,7 +388,7 @@ export class Worker {
 
   async #run(run: Run): Promise<void> {
     const { system, name, attempts } = this.#queue
-    const { link, job, abort } = run
+    const { link, job } = run
     const { token, id, group, attempt } = job
     const sinceMs = system.clock.now()
     if (this.#stopping !== null) return this.#putBack(run)
@@ -396,16 +396,12 @@ export class Worker {
     if (sinceMs >= link.untilMs) return this.#abort(run, 'it could not start within leaseMs')
     this.#unstarted.delete(run)
     this.#dispatchSoon()
-    const error = await new Promise((resolve, reject) => {
-      run.timer = system.after(this.#timeoutMs, () => {
-        abort.abort(new DOMException(`the job took longer than ${this.#timeoutMs} ms (timeoutMs)`, 'TimeoutError'))
-        reject(abort.signal.reason)
-      })
-      const context = withSignal({ id, group, attempt }, () => abort.signal)
-      // Resolving with the handler's promise would ignore the timeout.
-      Promise.resolve(this.#handler(codec.decode(job.payload) as never, context)).then(resolve, reject)
-    }).then(() => null, toError)
-    run.timer?.cancel()
+    const timeoutMs = this.#timeoutMs
+    const timeout = (): Error =>
+      new DOMException(`the job took longer than ${timeoutMs} ms (timeoutMs)`, 'TimeoutError')
+    const context = withSignal({ id, group, attempt }, () => run.attempt.signal)
+    const work = (): unknown => this.#handler(codec.decode(job.payload) as never, context)
+    const error = await run.attempt.run(work, { timers: system, timeoutMs, error: timeout }).then(() => null, toError)
     // An attempt whose lease has ended has already counted as a stall.
     if (!link.runs.delete(token)) return
     link.restarts.leave(token)
@@ -433,7 +429,7 @@ export class Worker {
     if (isStalled && !this.#unstarted.has(run)) run.link.outcomes.push([run.job.token, 'stalled'])
     this.#putBack(run)
     warnLimited(this.#queue.system, line, undefined, why)
-    run.abort.abort(new DOMException(line, 'AbortError'))
+    run.attempt.giveUp(new DOMException(line, 'AbortError'))
   }
 
   /** The next exchange returns the job to its partition. */

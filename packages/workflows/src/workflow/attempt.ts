@@ -1,7 +1,7 @@
 import type { ActorSystem } from '@troupe/core'
 import {
+  type Attempt,
   isPoison,
-  onAbort,
   poisonError,
   RESUMED,
   type Resumable,
@@ -11,7 +11,7 @@ import {
   withSignal,
 } from '@troupe/core/internal'
 import type { JobContext } from '@troupe/data'
-import { backoffMs } from '../options.ts'
+import { retryDelayMs } from '../options.ts'
 import { type RunError, thrownError } from './errors.ts'
 import { type Entry, encode } from './history.ts'
 import type { StepContext, StepOptions } from './workflow.ts'
@@ -26,51 +26,41 @@ export type Attempted = { readonly value: Uint8Array } | { readonly error: RunEr
  * Runs one attempt of a step or of its undo.
  *
  * @param run names the run in the log
- * @param abort asks the work to stop. The attempt still waits for the work, so that an undo cannot overtake the step
+ * @param attempt aborting it asks the work to stop. The step still waits for the work, so that an undo cannot overtake the step
  */
-export async function attempt(
+export async function runStep(
   system: ActorSystem,
   run: string,
   { kind, name, id, failures }: Entry,
   options: StepOptions<never>,
   work: (step: StepContext) => unknown,
-  abort: AbortController,
+  attempt: Attempt,
   job: JobContext,
 ): Promise<Attempted> {
   const { timeoutMs = TIMEOUT_MS, attempts = ATTEMPTS, backoff, retryIf } = options
-  let giveUp: (reason: unknown) => void
-  const timer = system.after(timeoutMs, () =>
-    giveUp(new DOMException(`it took more than ${timeoutMs} ms (timeoutMs)`, 'TimeoutError')),
-  )
-  let ignore = null as (() => void) | null
+  const timeout = (): Error => new DOMException(`it took more than ${timeoutMs} ms (timeoutMs)`, 'TimeoutError')
+  let followsJob = false
+  // Following the job creates its signal, so only a step that reads its own signal pays for both.
+  const step = withSignal({ id: id!, attempt: failures + 1 }, () => {
+    if (!followsJob) attempt.follow(job.signal)
+    followsJob = true
+    return attempt.signal
+  })
   let result: unknown
   try {
-    result = await new Promise((resolve, reject) => {
-      giveUp = (reason) => {
-        reject(reason)
-        abort.abort(reason)
-      }
-      const step = withSignal({ id: id!, attempt: failures + 1 }, () => {
-        ignore ??= onAbort(job.signal, () => giveUp(job.signal.reason))
-        return abort.signal
-      })
-      Promise.resolve(work(step)).then(resolve, reject)
-    })
+    result = await attempt.run(() => work(step), { timers: system, timeoutMs, error: timeout })
   } catch (thrown) {
     const subject = subjectOf(kind, name)
     const error = thrownError(thrown, `${subject} failed in attempt ${failures + 1}: `, name)
-    if (abort.signal.reason?.name !== 'AbortError' && !job.signal.aborted)
+    if (attempt.signal.reason?.name !== 'AbortError' && !job.signal.aborted)
       warnLimited(system, `${run}: ${error.message}`, toError(thrown), subject)
     try {
       if (kind === 'undo' || (failures + 1 < attempts && (retryIf?.(toError(thrown)) ?? true)))
-        return { error, retryMs: backoffMs(backoff, failures) }
+        return { error, retryMs: retryDelayMs(backoff, failures) }
     } catch (mistake) {
       system.log.error(`${run}: retryIf of ${subject} threw an error, so the step is not retried`, mistake)
     }
     return { error, retryMs: null }
-  } finally {
-    timer.cancel()
-    ignore?.()
   }
   try {
     return { value: encode('its result', kind === 'undo' ? undefined : result) }

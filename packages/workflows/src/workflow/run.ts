@@ -1,7 +1,7 @@
 import { type Deferred, extension, type Handlers, hash32, protocol } from '@troupe/core'
-import { RESUMED, type WorkflowsView, warnLimited } from '@troupe/core/internal'
+import { Attempt, RESUMED, type WorkflowsView, warnLimited } from '@troupe/core/internal'
 import { type Entity, type EntityContext, type EntityRef, entity, type JobContext, job, query } from '@troupe/data'
-import { ATTEMPTS, type Attempted, attempt, poisoned, unsaved } from './attempt.ts'
+import { ATTEMPTS, type Attempted, poisoned, runStep, unsaved } from './attempt.ts'
 import { type RunError, runError, thrownError, WorkflowError } from './errors.ts'
 import { type Entry, History } from './history.ts'
 import { infoOf, type Outcome, POLL_MS, type RunMessages, type RunState } from './messages.ts'
@@ -64,7 +64,7 @@ class Run {
   #loaded: History | null = null
   #replay: Replay | null = null
   /** The running attempts, by the number of their entry. */
-  readonly #attempts = new Map<number, AbortController>()
+  readonly #attempts = new Map<number, Attempt>()
   /** The callbacks that answer the waiting `$outcome` requests. */
   readonly #polls = new Set<(outcome: Outcome | null) => void>()
   /** The calls that remain to be undone, the next one last. */
@@ -412,14 +412,14 @@ class Run {
     if (call === undefined) return undefined
     const history = this.#history
     const entry = history.entries.get(number)!
-    const abort = new AbortController()
+    const attempt = new Attempt()
     const undo = (step: StepContext): unknown =>
       call.options.undo?.({ ...step, result: history.valueIn(history.calls.get(call.name)!) as never })
     const work = entry.kind === 'undo' ? undo : call.work!
-    this.#attempts.set(number, abort)
+    this.#attempts.set(number, attempt)
     const { system } = this.#host
     const startedMs = system.clock.now()
-    const attempted = await attempt(system, this.#label, entry, call.options, work, abort, job)
+    const attempted = await runStep(system, this.#label, entry, call.options, work, attempt, job)
     if (entry.kind === 'step' && 'value' in attempted && system.clock.now() - startedMs >= SLOW_STEP_MS)
       this.#handIn(entry.id!, attempted.value)
     return () => this.#turn(() => this.#attempted(entry, attempted))
@@ -514,14 +514,14 @@ class Run {
   /** @param waits whether a running attempt or a child stays open until it has ended */
   #stop(entry: Entry, waits: boolean): void {
     if (entry.kind === 'undo') return
-    const abort = this.#attempts.get(entry.number)
+    const attempt = this.#attempts.get(entry.number)
     if (entry.phase !== 'stopping') {
       this.#history.update(entry, { phase: 'stopping' })
-      abort?.abort(new DOMException('the run is ending', 'AbortError'))
+      attempt?.abort(new DOMException('the run is ending', 'AbortError'))
       if (entry.kind === 'child')
         this.#ctx.tell(this.#runOf(entry.target!, entry.id!), '$cancel', 'the run was cancelled by its parent')
     }
-    if (!waits || (abort === undefined && entry.kind !== 'child')) this.#end(entry, 'cancelled')
+    if (!waits || (attempt === undefined && entry.kind !== 'child')) this.#end(entry, 'cancelled')
   }
 
   #complete(result: Uint8Array, { fresh }: Replay): null {

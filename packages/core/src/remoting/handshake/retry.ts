@@ -1,4 +1,5 @@
 import { SystemStoppedError, toError } from '../../errors.ts'
+import { backoffMs } from '../../runtime/backoff.ts'
 import type { Random } from '../../runtime/random.ts'
 import type { Cancellable, Clock } from '../../runtime/runtime.ts'
 import type { Deadline } from '../../runtime/timer-queue.ts'
@@ -65,7 +66,7 @@ export class Connecting {
     // The call has ended.
     if (this.#end.queue === null) return
     this.#next = this.#remoting.node.timers.after(this.#waitMs, () => this.#try())
-    this.#waitMs = Math.min(MAX_CONNECT_WAIT_MS, this.#waitMs * 2)
+    this.#waitMs = backoffMs(this.#waitMs, MAX_CONNECT_WAIT_MS)
   }
 
   #stop(): void {
@@ -170,7 +171,7 @@ export class Reconnect {
     const waitMs = Math.max(this.#waitMs, this.#restMs) * jitter(runtime.random)
     const lastMs = this.#startMs + this.#graceMs - this.#lastAttemptMs - runtime.clock.now()
     this.#next = timers.after(lastMs > 0 ? Math.min(waitMs, lastMs) : waitMs, () => this.#attempt())
-    this.#waitMs = Math.min(this.#maxWaitMs, this.#waitMs * 2)
+    this.#waitMs = backoffMs(this.#waitMs, this.#maxWaitMs)
   }
 }
 
@@ -287,7 +288,7 @@ export class Seeds {
           this.#later(seed, seed.refusedMs)
           // A sign-in may end a denial at any time, so only `DialBackoff` delays the next attempt.
           const isDenied = error instanceof RefusedError && error.reason === 'denied'
-          seed.refusedMs = isDenied ? RETRY_MS : Math.min(MAX_REFUSED_MS, seed.refusedMs * 2)
+          seed.refusedMs = isDenied ? RETRY_MS : backoffMs(seed.refusedMs, MAX_REFUSED_MS)
           return
         }
         // A duplicate is connected the other way.

@@ -1,5 +1,5 @@
 import type { Context, Ref } from '@troupe/core'
-import { nodeOf } from '@troupe/core/internal'
+import { backoffMs, nodeOf } from '@troupe/core/internal'
 import { type HostMessages, type KnownHost, type Met, Peers } from '../../embedded/host/peers.ts'
 import type { FeedRequest } from '../../embedded/replicas/feeds.ts'
 import type { Marks } from '../../embedded/replicas/revisions.ts'
@@ -85,7 +85,7 @@ export class Sources {
     const answer = host === undefined ? null : await this.#answerOf(host, ask)
     this.#chosen.set(shard, { host: host?.ref.id ?? '', failures: answer === null ? failures + 1 : 0 })
     const rounds = Math.floor((failures + 1) / Math.max(1, hosts.length))
-    if (answer === null) await this.#ctx.sleep(Math.min(MAX_RETRY_MS, 2 ** rounds))
+    if (answer === null) await this.#ctx.sleep(backoffMs(1, MAX_RETRY_MS, rounds))
     return answer
   }
 

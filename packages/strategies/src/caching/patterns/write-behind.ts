@@ -1,4 +1,5 @@
 import { checkOptions, is } from '@troupe/core'
+import { backoffMs } from '@troupe/core/internal'
 import type { WriteStrategy } from './write-strategy.ts'
 
 /** How long writes are collected, how many may wait, and how failed ones are repeated. */
@@ -45,6 +46,6 @@ export class WriteBehind implements WriteStrategy {
 
   /** @param failures number of failed saves of the key in a row, from 1 */
   retryDelayMs(failures: number): number {
-    return this.retryMs * 2 ** Math.min(failures - 1, 6)
+    return backoffMs(this.retryMs, 64 * this.retryMs, failures - 1)
   }
 }

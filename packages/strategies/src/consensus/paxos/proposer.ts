@@ -1,4 +1,5 @@
 import { type Clock, type Random, type Ref, type Scheduler, TroupeError } from '@troupe/core'
+import { backoffMs } from '@troupe/core/internal'
 import { compareStamps } from '../../replication/register-entry.ts'
 import { NoMajorityError, type ReplicaSet } from '../../replication/replica-set.ts'
 import type { AcceptorVerdict, PaxosAcceptor } from './acceptor.ts'
@@ -72,7 +73,7 @@ export class Proposer {
       }
       // Wait up to the duration of this attempt, so that one of two proposers succeeds; longer after more conflicts.
       const nowMs = clock.now()
-      const mostMs = Math.min((nowMs - startMs + 1) * 2 ** Math.min(tries - 1, 6), MAX_PAUSE_MS)
+      const mostMs = backoffMs(nowMs - startMs + 1, MAX_PAUSE_MS, Math.min(tries - 1, 6))
       const pauseMs = random.below(Math.ceil(mostMs))
       if (nowMs + pauseMs >= endMs) throw failure ?? new ConflictLostError(key, sent(proposal))
       await new Promise<void>((resolve) => void scheduler.after(pauseMs, resolve))
