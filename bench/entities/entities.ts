@@ -8,26 +8,28 @@ import type { Request } from './work.ts'
 
 /** Changes before the first round. It is a number and not a time, so the code is as well compiled on a busy machine. */
 const WARM_UP = 50_000
+/** The duration of one load in one round. */
+const LOAD_MS = 1_500
 
 /** Figures by name. A list holds several samples of one round. */
 type Sample = Readonly<Record<string, number | readonly number[]>>
 
 interface Measurement {
-  /** Whether it uses the processes of the cluster. */
-  readonly needsCluster: boolean
+  /** The number of members with disks that it uses from another process; 0 if it starts its own processes. */
+  readonly nodes: number
   /** Whether it has one round, and no warm-up: its figures hardly vary. */
   readonly isSteady?: boolean
-  /** Whether it is also made with `spread: false`. */
+  /** Whether it is also made with `spread: true`. */
   readonly comparesSpread?: boolean
-  /** The figure that PostgreSQL has too, and its load. */
-  readonly postgres?: readonly [figure: string, kind: Load['kind']]
+  /** The figures that PostgreSQL has too, and their loads. */
+  readonly postgres?: Readonly<Record<string, Omit<Load, 'forMs'>>>
   run(variant: Variant, quick: boolean): Promise<Sample>
 }
 
 /** In the order in which they run. Those without a cluster come first, so that no idle process disturbs them. */
 const MEASUREMENTS: Readonly<Record<string, Measurement>> = {
   memory: {
-    needsCluster: false,
+    nodes: 0,
     isSteady: true,
     async run(variant, quick) {
       const count = quick ? 1_000 : 100_000
@@ -44,7 +46,7 @@ const MEASUREMENTS: Readonly<Record<string, Measurement>> = {
     },
   },
   followers: {
-    needsCluster: false,
+    nodes: 0,
     isSteady: true,
     run: (variant, quick) =>
       variant.alone(async () => {
@@ -60,7 +62,7 @@ const MEASUREMENTS: Readonly<Record<string, Measurement>> = {
       }),
   },
   'idle-types': {
-    needsCluster: false,
+    nodes: 0,
     isSteady: true,
     async run(variant, quick) {
       const cpuOf = (idleMs: number): Promise<readonly [few: number, many: number]> =>
@@ -81,24 +83,52 @@ const MEASUREMENTS: Readonly<Record<string, Measurement>> = {
       }
     },
   },
-  hops: { needsCluster: false, isSteady: true, run: (variant) => variant.hops() },
+  hops: { nodes: 0, isSteady: true, run: (variant) => variant.hops() },
   engine: {
-    needsCluster: false,
+    nodes: 0,
     isSteady: true,
     run: (variant, quick) => variant.engine(quick),
   },
-  saved: {
-    needsCluster: true,
-    comparesSpread: true,
-    postgres: ['savedPerSecond', 'increments'],
+  lone: {
+    nodes: 1,
+    postgres: {
+      loneWritesPerSecond: { kind: 'increments', inFlight: 1 },
+      loneReadsPerSecond: { kind: 'reads', inFlight: 1 },
+    },
     async run(variant, quick) {
-      const { perSecond, cpuUs, syncs } = await load(variant, 'add', 256, quick)
-      return { savedPerSecond: perSecond, savedCpuUs: cpuUs, savedSyncsPer1000: 1_000 * syncs }
+      const write = await load(variant, 'add', 1, quick)
+      const read = await load(variant, 'get', 1, quick)
+      return {
+        loneWritesPerSecond: write.perSecond,
+        loneWriteCpuUs: write.cpuUs,
+        loneReadsPerSecond: read.perSecond,
+        loneReadCpuUs: read.cpuUs,
+      }
+    },
+  },
+  saved: {
+    nodes: 3,
+    comparesSpread: true,
+    postgres: {
+      saved64PerSecond: { kind: 'increments', inFlight: 64 },
+      savedPerSecond: { kind: 'increments', inFlight: 256 },
+    },
+    async run(variant, quick) {
+      const few = await load(variant, 'add', 64, quick)
+      const many = await load(variant, 'add', 256, quick)
+      return {
+        saved64PerSecond: few.perSecond,
+        saved64CpuUs: few.cpuUs,
+        saved64SyncsPer1000: 1_000 * few.syncs,
+        savedPerSecond: many.perSecond,
+        savedCpuUs: many.cpuUs,
+        savedSyncsPer1000: 1_000 * many.syncs,
+      }
     },
   },
   reads: {
-    needsCluster: true,
-    postgres: ['readsPerSecond', 'reads'],
+    nodes: 3,
+    postgres: { readsPerSecond: { kind: 'reads', inFlight: 256 } },
     async run(variant, quick) {
       const many = await load(variant, 'get', 256, quick)
       const single = async (what: Request): Promise<number> => (await load(variant, what, 1, quick)).perSecond
@@ -113,7 +143,7 @@ const MEASUREMENTS: Readonly<Record<string, Measurement>> = {
     },
   },
   transfers: {
-    needsCluster: true,
+    nodes: 3,
     async run(variant, quick) {
       const saved = await load(variant, 'add', 256, quick)
       const { perSecond, cpuUs } = await load(variant, 'transfer', 256, quick)
@@ -121,19 +151,29 @@ const MEASUREMENTS: Readonly<Record<string, Measurement>> = {
     },
   },
   'first-write': {
-    needsCluster: true,
+    nodes: 3,
     async run(variant, quick) {
       const { firstMs, laterMs } = await variant.ask('client', 'firstWrites', { count: quick ? 5 : 50 })
       return { firstWriteMs: firstMs, laterWriteMs: laterMs }
     },
   },
   outage: {
-    needsCluster: true,
+    nodes: 3,
     async run(variant) {
       await variant.kill(await variant.ask('client', 'outage'))
       const outageMs = await variant.ask('client', 'outageOver')
       await variant.cluster()
       return { outageMs }
+    },
+  },
+  // It is the last one, because it leaves the leaders spread.
+  busy: {
+    nodes: 3,
+    async run(variant, quick) {
+      // The first seconds give the cluster time to spread its leaders.
+      if (!quick) await variant.ask('client', 'ask', { what: 'compute', forMs: 3_000, inFlight: 64 })
+      const { perSecond, cpuUs } = await load(variant, 'compute', 64, quick)
+      return { busyPerSecond: perSecond, busyCores: (perSecond * cpuUs) / 1e6 }
     },
   },
 }
@@ -149,7 +189,7 @@ const NAMES = Object.keys({ ...OVER_HTTP, ...MEASUREMENTS })
 export const entities: Bench = {
   name: 'entities',
   about:
-    'entities: memory, followers, saved changes, reads, rows, workerd, transfers, a killed process; [--only=NAME,...] [--before=COMMIT]',
+    'entities: memory, followers, lone requests, saved changes, reads, rows, workerd, transfers, a killed process, busy handlers; [--only=NAME,...] [--before=COMMIT]',
   rounds: 5,
   extra: { only: listOf(NAMES), before: COMMIT },
   async run(options: RunOptions): Promise<Report> {
@@ -159,7 +199,7 @@ export const entities: Bench = {
     const samples: Samples = new Map()
     let postgres: Postgres | null | undefined
     try {
-      for (const name of ['now', 'together', 'before'] as const) {
+      for (const name of ['now', 'spread', 'before'] as const) {
         if (name === 'before' && extra.before === undefined) continue
         const commit = name === 'before' ? extra.before : undefined
         const built = await bundle('entities/node-main.ts', commit)
@@ -172,17 +212,19 @@ export const entities: Bench = {
           for (const [column, sample] of Object.entries(columns)) record(samples, column as Column, sample)
           continue
         }
-        const { needsCluster, isSteady, comparesSpread, postgres: [figure, kind] = [], run } = MEASUREMENTS[name]!
-        if (kind !== undefined && postgres === undefined) postgres = await Postgres.start()
-        const compared = variants.filter(({ name }) => name !== 'together' || comparesSpread)
+        const { nodes, isSteady, comparesSpread, postgres: loads, run } = MEASUREMENTS[name]!
+        if (loads !== undefined && postgres === undefined) postgres = await Postgres.start()
+        const compared = variants.filter(({ name }) => name !== 'spread' || comparesSpread)
         for (const variant of variants)
           if (!compared.includes(variant)) await variant.kill()
-          else if (needsCluster) await variant.cluster()
-        if (needsCluster && !quick) await warmUp(compared)
+          else if (nodes > 0) await variant.cluster(nodes)
+        if (nodes > 0 && !quick) await warmUp(compared)
         // Round -1 warms up.
         for (let round = isSteady || quick ? 0 : -1; round < (isSteady ? 1 : rounds); round++) {
-          const perSecond = kind && (await postgres?.perSecond({ kind, inFlight: 256, forMs: quick ? 50 : 1_500 }))
-          if (round >= 0 && perSecond !== undefined) record(samples, 'postgres', { [figure!]: perSecond })
+          for (const [figure, { kind, inFlight }] of Object.entries(loads ?? {})) {
+            const perSecond = await postgres?.perSecond({ kind, inFlight, forMs: quick ? 50 : LOAD_MS })
+            if (round >= 0 && perSecond !== undefined) record(samples, 'postgres', { [figure]: perSecond })
+          }
           for (const variant of rotated(compared, round + 1)) {
             const sample = await run(variant, quick)
             if (round >= 0) record(samples, variant.name, sample)
@@ -214,7 +256,7 @@ async function load(
 ): Promise<{ readonly perSecond: number; readonly cpuUs: number; readonly syncs: number }> {
   const before = await variant.counters()
   const startMs = performance.now()
-  const forMs = quick ? 50 : inFlight === 1 ? 400 : 1_500
+  const forMs = quick ? 50 : LOAD_MS
   const done = await variant.ask('client', 'ask', { what, forMs, inFlight })
   let after = await variant.counters()
   for (; what === 'transfer' && after.deposits - before.deposits < done; after = await variant.counters()) {
@@ -250,7 +292,7 @@ function report(samples: Samples, variants: readonly Variant[]): Report {
         return Object.entries({ outageMedianMs: median(values), outageMostMs: Math.max(...values) })
       }),
     )
-  const [now = {}, together = {}, before] = variants.map(figuresOf)
+  const [now = {}, spread = {}, before] = variants.map(figuresOf)
   const postgres = figuresOf({ name: 'postgres' })
   const workerd = figuresOf({ name: 'workerd' })
   const line = (head: string, cells: readonly string[]): string =>
@@ -259,8 +301,9 @@ function report(samples: Samples, variants: readonly Variant[]): Report {
     const old = before?.[figure]
     const cells = [
       value,
-      together[figure],
+      spread[figure],
       postgres[figure],
+      postgres[figure] === undefined ? undefined : value / postgres[figure],
       workerd[figure],
       old,
       old === undefined ? undefined : value / old,
@@ -272,10 +315,11 @@ function report(samples: Samples, variants: readonly Variant[]): Report {
   })
   const heads = [
     'now',
-    'spread: false',
+    'spread: true',
     'PostgreSQL',
+    'now / that',
     'workerd',
     ...(before === undefined ? [] : ['before', 'now / before']),
   ]
-  return { json: { ...now, together, postgres, workerd, before }, text: [line('', heads), ...lines].join('\n') }
+  return { json: { ...now, spread, postgres, workerd, before }, text: [line('', heads), ...lines].join('\n') }
 }

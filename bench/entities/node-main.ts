@@ -25,6 +25,10 @@ const count = entity(Count, (ctx) => {
   const state = ctx.state({ n: 0 })
   return {
     add: (n) => (state.n += n),
+    compute: () => {
+      spin(1)
+      return ++state.n
+    },
     get: () => state.n,
     where: () => name,
     transfer: (to) => {
@@ -37,7 +41,7 @@ const count = entity(Count, (ctx) => {
     },
   }
 })
-const common = { maxActive: 1_000_000, runsEntities: port === null || folder !== null, ...(!spread && { spread }) }
+const common = { maxActive: 1_000_000, runsEntities: port === null || folder !== null, ...(spread && { spread }) }
 const all: Entities<Count> = entities(system, count, {
   ...common,
   ...(folder !== null && { disk: countingSyncs(nodeDisk(folder)) }),
@@ -45,7 +49,7 @@ const all: Entities<Count> = entities(system, count, {
 /** Entities with `reads: 'lease'`, and without a disk. */
 const leased: Entities<Count> = entities(system, count, { ...common, name: 'leased', reads: 'lease' })
 if (folder !== null) {
-  const plain = actor(Count, () => ({ add: (n) => n, get: () => 0, where: () => name, transfer() {}, deposit() {} }))
+  const plain = actor(Count, () => ({ add: (n) => n, compute: () => 0, get: () => 0, where: () => name, transfer() {}, deposit() {} }))
   system.register(Count, system.spawn(plain))
 }
 
@@ -76,7 +80,8 @@ const works: Works = {
     for (; ; await sleep(100)) {
       const status = await all.status()
       const places = await Promise.all(keys(100).map((key) => all.get(key).ask('where', undefined, PATIENT)))
-      if (status.missing === 0 && status.nodes.length >= nodes && new Set(places).size >= running) return
+      const isReplicated = nodes === 1 || status.missing === 0
+      if (isReplicated && status.nodes.length >= nodes && new Set(places).size >= running) return
     }
   },
   counters: async () => ({ ...counted, cpuMs: cpuMs() }),
@@ -158,6 +163,7 @@ const works: Works = {
 async function requestOf(what: Request): Promise<(n: number) => Promise<unknown>> {
   if (what === 'get') return (n) => all.get(`${n % KEYS}`).ask('get', undefined, PATIENT)
   if (what === 'add') return (n) => all.get(`${n % KEYS}`).ask('add', 1, PATIENT)
+  if (what === 'compute') return (n) => all.get(`${n % KEYS}`).ask('compute', undefined, PATIENT)
   if (what === 'transfer') return (n) => all.get(`${n % KEYS}`).ask('transfer', `${(7 * n + 1) % KEYS}`, PATIENT)
   const asked = (what === 'leased' ? leased : all).get('0')
   const where = await asked.ask('where', undefined, PATIENT)
@@ -168,6 +174,11 @@ async function requestOf(what: Request): Promise<(n: number) => Promise<unknown>
 async function plainActorOf(node: string): Promise<Ref<Count>> {
   for (const ref of system.findAll(Count)) if ((await ref.ask('where')) === node) return ref
   throw new Error(`no actor of ${node} is registered`)
+}
+
+function spin(ms: number): void {
+  const endMs = performance.now() + ms
+  while (performance.now() < endMs);
 }
 
 function keys(count: number): readonly string[] {

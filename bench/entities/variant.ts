@@ -1,4 +1,4 @@
-import { type ChildProcess, execFile, spawnSync } from 'node:child_process'
+import { type ChildProcess, execFile } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
@@ -12,8 +12,8 @@ import type { Counters, NodeOptions, Works } from './work.ts'
 
 const MEMBERS = ['a', 'b', 'c']
 
-/** `now`: this checkout. `together`: the same with `spread: false`. `before`: another commit. */
-export type VariantName = 'now' | 'together' | 'before'
+/** `now`: this checkout. `spread`: the same with `spread: true`. `before`: another commit. */
+export type VariantName = 'now' | 'spread' | 'before'
 
 /** The processes of one column of the bench. */
 export class Variant {
@@ -23,6 +23,7 @@ export class Variant {
   readonly #dir: string
   readonly #commit: string | undefined
   readonly #running = new Map<string, ChildProcess>()
+  #members: readonly string[] = []
   #ports: readonly number[] = []
 
   /** @param dir has the bundled `node-main.js` @param commit that of the bundle, if it is not this checkout */
@@ -50,25 +51,30 @@ export class Variant {
     }
   }
 
-  /** Starts what is missing of three members with disks and the process `client`, and waits until the cluster has settled. */
-  async cluster(): Promise<void> {
-    if (this.#ports.length === 0) this.#ports = await Promise.all(MEMBERS.map(() => freePort()))
-    const members = MEMBERS.map((name, i) => ({
+  /** Starts what is missing of the members with disks and the process `client`, and waits until the cluster has settled. */
+  async cluster(size: number = MEMBERS.length): Promise<void> {
+    if (this.#members.length !== size) {
+      await this.kill()
+      this.warmUps = 0
+      this.#members = MEMBERS.slice(0, size)
+      this.#ports = await Promise.all(this.#members.map(() => freePort()))
+    }
+    const members = this.#members.map((name, i) => ({
       name,
       port: this.#ports[i]!,
-      folder: join(this.#dir, this.name, name),
+      folder: join(this.#dir, `${this.name}-${size}`, name),
     }))
     const missing = [...members, { name: 'client', port: 0, folder: null }].filter(
       ({ name }) => !this.#running.has(name),
     )
     if (missing.length === 0) return
     await Promise.all(missing.map((options) => this.#start(options)))
-    await this.ask('client', 'begin', { nodes: MEMBERS.length, running: this.name === 'now' ? MEMBERS.length : 1 })
+    await this.ask('client', 'begin', { nodes: size, running: this.name === 'spread' ? size : 1 })
   }
 
   /** The sums over the processes of the cluster. */
   async counters(): Promise<Counters> {
-    const all = await Promise.all([...MEMBERS, 'client'].map((name) => this.ask(name, 'counters')))
+    const all = await Promise.all([...this.#members, 'client'].map((name) => this.ask(name, 'counters')))
     const sum = (name: keyof Counters): number => all.reduce((total, one) => total + one[name], 0)
     return { cpuMs: sum('cpuMs'), syncs: sum('syncs'), deposits: sum('deposits') }
   }
@@ -107,7 +113,7 @@ export class Variant {
   async #start(own: Pick<NodeOptions, 'name' | 'port' | 'folder'>): Promise<void> {
     if (own.folder !== null) mkdirSync(own.folder, { recursive: true })
     const seeds = this.#ports.map((port) => `ws://127.0.0.1:${port}`)
-    const options: NodeOptions = { ...own, seeds, spread: this.name !== 'together' }
+    const options: NodeOptions = { ...own, seeds, spread: this.name === 'spread' }
     this.#running.set(own.name, await start(join(this.#dir, 'node-main.js'), JSON.stringify(options)))
   }
 }
@@ -124,8 +130,8 @@ export class Postgres {
 
   /** @returns null if it is not installed */
   static async start(): Promise<Postgres | null> {
-    if (spawnSync('initdb', ['--version']).status !== 0) {
-      console.error('postgres is skipped: there is no initdb on the path')
+    if (noPostgres !== null) {
+      console.error(`postgres is skipped: it ${noPostgres}`)
       return null
     }
     const built = await bundle('replication/process-main.ts')

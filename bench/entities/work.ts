@@ -7,12 +7,12 @@ export interface NodeOptions {
   readonly seeds: readonly string[]
   /** Null for a node without entities. */
   readonly folder: string | null
-  /** False passes `spread: false`. True passes nothing, as older commits lack the option. */
+  /** True passes `spread: true`. False passes nothing, which measures the default. */
   readonly spread: boolean
 }
 
 /** `actor`, `entity` and `leased` read one target. The others use 1,000 entities. */
-export type Request = 'actor' | 'entity' | 'leased' | 'get' | 'add' | 'transfer'
+export type Request = 'actor' | 'entity' | 'leased' | 'get' | 'add' | 'compute' | 'transfer'
 
 /** The counters of a process since its start. */
 export interface Counters {
@@ -24,7 +24,7 @@ export interface Counters {
 
 /** The work that the bench asks of a process, and its measurements. */
 export interface Works {
-  /** Waits until all replicas are there, and the entities run on at least `running` nodes. */
+  /** Waits until `nodes` nodes have their replicas, and the entities run on at least `running` nodes. */
   begin(work: { readonly nodes: number; readonly running: number }): Promise<void>
   counters(): Promise<Counters>
   /** Sends the first message to `count` entities. */
@@ -48,6 +48,8 @@ export interface Works {
 
 export interface Count {
   add: (n: number) => number
+  /** Adds 1, after 1 ms of CPU time. */
+  compute: () => number
   get: () => number
   where: () => string
   transfer: (to: string) => void

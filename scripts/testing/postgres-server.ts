@@ -12,7 +12,8 @@ const isRoot = process.getuid?.() === 0
 /** Debian keeps the server's programs off the path. */
 const DEBIAN = '/usr/lib/postgresql'
 
-function pathOf(program: string): string | undefined {
+/** Finds a program of PostgreSQL or PgBouncer. */
+export function pathOf(program: string): string | undefined {
   const versions = existsSync(DEBIAN) ? readdirSync(DEBIAN).sort((a, b) => Number(b) - Number(a)) : []
   const folders = [...(process.env.PATH ?? '').split(delimiter), ...versions.map((one) => join(DEBIAN, one, 'bin'))]
   return [...folders, '/usr/sbin'].map((folder) => join(folder, program)).find((path) => existsSync(path))

@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { freePort } from '../../../scripts/testing/free-port.ts'
+import { pathOf } from '../../../scripts/testing/postgres-server.ts'
 import type { Contestant } from '../contestant.ts'
 import { COUNTERS } from '../load.ts'
 import { spawnServer } from '../processes.ts'
@@ -29,10 +30,10 @@ export const contestant: Contestant = {
     const user = { cwd: folder, ...(isRoot && { uid: NOBODY, gid: NOBODY }) }
     if (isRoot) chownSync(folder, NOBODY, NOBODY)
     process.once('exit', () => rmSync(folder, { recursive: true, force: true, maxRetries: 3 }))
-    execFileSync('initdb', ['-D', folder, '-U', 'bench', '-A', 'trust', '--no-locale', '--no-sync'], user)
+    execFileSync(pathOf('initdb') ?? 'initdb', ['-D', folder, '-U', 'bench', '-A', 'trust', '--no-locale', '--no-sync'], user)
     const port = await freePort()
     const settings = ['-h', '127.0.0.1', '-p', String(port), '-k', '', '-c', 'log_min_messages=panic']
-    const server = spawnServer('postgres', ['-D', folder, ...settings], user)
+    const server = spawnServer(pathOf('postgres') ?? 'postgres', ['-D', folder, ...settings], user)
     const pg = createRequire(import.meta.url)('pg') as { Pool: new (options: object) => Pool }
     const pool = new pg.Pool({ host: '127.0.0.1', port, user: 'bench', database: 'postgres', idleTimeoutMillis: 0 })
     const text = `CREATE TABLE rows (key text PRIMARY KEY, value text);
