@@ -354,10 +354,10 @@ slowTest('the bench of entities measures the chosen figures, also with spread: f
   const { status, out, err } = await called('entities', '--quick', '--rounds=1', only, '--json')
 
   t.is(status, 0, err)
-  const { together, laterWriteHops, readsPerSecond, ...figures } = JSON.parse(out)
+  const { spread, laterWriteHops, readsPerSecond, ...figures } = JSON.parse(out)
   for (const name of 'readOverHttpPerSecond pageManyVsFew followedBy50Vs1 savedCpuUs transfersVsSaved'.split(' '))
     t.true(figures[name] > 0, name)
-  t.true(together.savedSyncsPer1000 > 0)
+  t.true(spread.savedSyncsPer1000 > 0)
   t.deepEqual([laterWriteHops, readsPerSecond], [4, undefined])
 })
 

@@ -49,7 +49,14 @@ const all: Entities<Count> = entities(system, count, {
 /** Entities with `reads: 'lease'`, and without a disk. */
 const leased: Entities<Count> = entities(system, count, { ...common, name: 'leased', reads: 'lease' })
 if (folder !== null) {
-  const plain = actor(Count, () => ({ add: (n) => n, compute: () => 0, get: () => 0, where: () => name, transfer() {}, deposit() {} }))
+  const plain = actor(Count, () => ({
+    add: (n) => n,
+    compute: () => 0,
+    get: () => 0,
+    where: () => name,
+    transfer() {},
+    deposit() {},
+  }))
   system.register(Count, system.spawn(plain))
 }
 

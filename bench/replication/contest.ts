@@ -2,6 +2,7 @@ import { type ChildProcess, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
+import { pathOf } from '../../scripts/testing/postgres-server.ts'
 import { median } from '../bench.ts'
 import { type Bundle, bundle } from '../bundle.ts'
 import { CONTESTANTS, type ContestantName } from './contestants/index.ts'
@@ -47,7 +48,8 @@ export async function contest(names: readonly ContestantName[], options: Contest
     bundles.push(built)
     for (const name of names) {
       const { program } = CONTESTANTS[name]
-      if (program === null || spawnSync(program, ['--version']).status === 0) await enter(name, name, built)
+      if (program === null || spawnSync(pathOf(program) ?? program, ['--version']).status === 0)
+        await enter(name, name, built)
       else results.note(`${name} is skipped: there is no ${program} on the path`)
     }
     if (before !== undefined) {

@@ -14,6 +14,7 @@ import {
 } from '@troupe/data'
 import type { SimulatedNode } from '@troupe/testkit'
 import { type Queue, queue, type Workflows, workflow, workflows } from '@troupe/workflows'
+import { spreadOf, withChangingLoad } from '../faults/cpu-load.ts'
 import { type Day, dayOf, type Storage, type Work } from './day.ts'
 
 export interface Counter {
@@ -61,11 +62,12 @@ export async function startNode(node: SimulatedNode, isWorker = false): Promise<
     ...(day.storage === 'engine'
       ? { membership: engine!.membership }
       : { seeds: node.others, membership: { minMembers: 2 } }),
+    runtime: withChangingLoad(node),
     clientGraceMs: PAGE_GRACE_MS,
     expose: [entitiesOf(Counter, { messages: ['add', 'count', 'names'] })],
   })
   store(system, engine !== null ? { engine } : isWorker ? {} : { disk: node.disk })
-  const options = { shards: 2, runsEntities: !isWorker }
+  const options = { shards: 2, runsEntities: !isWorker, ...(engine === null && spreadOf(node)) }
   const perform = (task: Task): Promise<void> => performOn(node, system, day, task)
   const errand = workflow(protocol<Errand>('errand'), (ctx, task) =>
     ctx.step('perform', () => perform(task), { attempts: ATTEMPTS }),

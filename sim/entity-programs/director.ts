@@ -4,6 +4,7 @@ import { type EngineFault, type Entities, entities, entitiesOf, memoryEngine, st
 import { entities as clientEntities, type FollowedRef } from '@troupe/data/client'
 import type { SimulatedCluster, SimulatedNode, World } from '@troupe/testkit'
 import { join } from '../checks/members.ts'
+import { spreadOf, withChangingLoad } from '../faults/cpu-load.ts'
 import { withIdleLinks } from '../faults/engine.ts'
 import { type Interpreted, interpreter, PAGE, type Payload, PROTOCOLS, withPayload } from './interpreter.ts'
 import { type Answer, type Journal, journalOf, type Listing, type Subscription, type Turn } from './journal.ts'
@@ -33,7 +34,8 @@ export async function startNode(node: SimulatedNode): Promise<void> {
   const expose = Object.values(PROTOCOLS).map((type) =>
     entitiesOf(type, { messages: ['call', 'callNew', 'peek', 'view', 'online', 'rows'] }),
   )
-  await join(node, { foundAfterMs: 100 }, { admit: () => ({ id: PAGE }), clientRate: false, expose, ...table })
+  const runtime = withChangingLoad(node)
+  await join(node, { foundAfterMs: 100 }, { runtime, admit: () => ({ id: PAGE }), clientRate: false, expose, ...table })
   if (engine !== null) store(node.system, { engine })
   joinEntities(node)
 }
@@ -58,6 +60,7 @@ function joinEntities(node: SimulatedNode): void {
   })
   const surroundings = { system, journal, version: Number(node.version), plain, stopped }
   const replicas = {
+    ...spreadOf(node),
     ...(has(program, 'split') && { maxShardBytes: SPLIT_BYTES }),
     ...(program.some((line) => line.op !== 'split' && has([line], ...FAULTS)) && { disk: node.disk }),
   }

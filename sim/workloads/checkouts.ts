@@ -10,6 +10,7 @@ import {
   workflows,
 } from '@troupe/workflows'
 import { agree, join } from '../checks/members.ts'
+import { spreadOf, withChangingLoad } from '../faults/cpu-load.ts'
 import { faultyEngine } from '../faults/engine.ts'
 import { Ledger, type Plan, type Receipt, RunRecord, type Seen, UNDOABLE } from './checkout-ledger.ts'
 
@@ -45,12 +46,13 @@ export async function startCheckouts(node: SimulatedNode): Promise<void> {
   const { random } = node
   const shared = node.outside(sharedOf)
   shared.terms ??= { hasEngine: random.below(3) === 0, shards: 1 + random.below(2), idleMs: 1 + random.below(1_000) }
-  const { hasEngine, ...options } = shared.terms
+  const { hasEngine, ...common } = shared.terms
+  const options = hasEngine ? common : { ...common, ...spreadOf(node) }
   const engine = hasEngine ? faultyEngine(node, 8_000, 2_000) : null
   const system = await join(
     node,
     { foundAfterMs: 100 },
-    engine === null ? {} : { seeds: [], membership: engine.membership },
+    engine === null ? { runtime: withChangingLoad(node) } : { seeds: [], membership: engine.membership },
   )
   store(system, engine === null ? { disk: node.disk } : { engine })
   const { checkout, pack } = program(node)

@@ -11,6 +11,7 @@ import {
 import { type Entities, entities, entity } from '@troupe/data'
 import type { Checker, HistoryEvent, SimulatedClient, SimulatedCluster, SimulatedNode } from '@troupe/testkit'
 import { agree, join } from '../checks/members.ts'
+import { spreadOf, withChangingLoad } from '../faults/cpu-load.ts'
 import { KEYSPACE_CHECKERS } from './keyspace-desk.ts'
 import { lastRead } from './last-read.ts'
 
@@ -75,8 +76,8 @@ export async function startEntities(node: SimulatedNode, disk: Disk | null): Pro
     common.shards = 1 + node.random.below(3)
     common.idleMs = 50 + node.random.below(2_000)
   }
-  const system = await join(node)
-  const cells = entities(system, cell, { ...common, ...(disk !== null && { disk }) })
+  const system = await join(node, {}, { runtime: withChangingLoad(node) })
+  const cells = entities(system, cell, { ...common, ...spreadOf(node), ...(disk !== null && { disk }) })
   system.register(Desk, system.spawn(desk(cells, node), { name: 'desk' }))
 }
 

@@ -4,6 +4,7 @@ import type { SimulatedClient, SimulatedCluster, SimulatedNode } from '@troupe/t
 import { type AddOptions, type Queue, type QueueOptions, queue, type Worker } from '@troupe/workflows'
 import { join } from '../checks/members.ts'
 import { ATTEMPTS, BACKOFF, ledgerOf, RATE_LIMIT } from '../checks/queue-laws.ts'
+import { spreadOf, withChangingLoad } from '../faults/cpu-load.ts'
 import { faultyEngine, withIdleLinks } from '../faults/engine.ts'
 
 /** The payload of a job says how its handler behaves. */
@@ -57,10 +58,10 @@ export async function startQueue(node: SimulatedNode): Promise<void> {
   const system = await join(
     node,
     {},
-    engine === null ? {} : { seeds: [], membership: withIdleLinks(engine.membership) },
+    engine === null ? { runtime: withChangingLoad(node) } : { seeds: [], membership: withIdleLinks(engine.membership) },
   )
   store(system, engine === null ? { disk: node.disk } : { engine })
-  const tasks = queue<Task>(system, 'tasks', terms.options)
+  const tasks = queue<Task>(system, 'tasks', { ...terms.options, ...(engine === null && spreadOf(node)) })
   terms.queues.set(node.name, tasks)
   system.register(Desk, system.spawn(desk(tasks, node), { name: 'desk' }))
 }

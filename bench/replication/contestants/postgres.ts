@@ -30,7 +30,11 @@ export const contestant: Contestant = {
     const user = { cwd: folder, ...(isRoot && { uid: NOBODY, gid: NOBODY }) }
     if (isRoot) chownSync(folder, NOBODY, NOBODY)
     process.once('exit', () => rmSync(folder, { recursive: true, force: true, maxRetries: 3 }))
-    execFileSync(pathOf('initdb') ?? 'initdb', ['-D', folder, '-U', 'bench', '-A', 'trust', '--no-locale', '--no-sync'], user)
+    execFileSync(
+      pathOf('initdb') ?? 'initdb',
+      ['-D', folder, '-U', 'bench', '-A', 'trust', '--no-locale', '--no-sync'],
+      user,
+    )
     const port = await freePort()
     const settings = ['-h', '127.0.0.1', '-p', String(port), '-k', '', '-c', 'log_min_messages=panic']
     const server = spawnServer(pathOf('postgres') ?? 'postgres', ['-D', folder, ...settings], user)

@@ -13,7 +13,12 @@ export function realRuntime(): Runtime {
   // Looked up once: the global is a getter, and costs as much as the clock itself.
   const { performance } = globalThis
   return {
-    clock: { now: () => performance.now(), wall: () => Date.now() },
+    clock: {
+      now: () => performance.now(),
+      wall: () => Date.now(),
+      // Browsers do not measure it.
+      ...('eventLoopUtilization' in performance && { busyMs: () => performance.eventLoopUtilization().active }),
+    },
     scheduler: new HostScheduler(),
     random,
     ids: nanoidFrom(random),

@@ -27,6 +27,11 @@ export interface Clock {
   now(): number
   /** Milliseconds since 1970 UTC. It may jump, so use it for people and files, never for deadlines. */
   wall(): number
+  /**
+   * Milliseconds that the event loop has spent working instead of waiting, since an arbitrary start. Optional: without it the load
+   * of the node is unknown.
+   */
+  busyMs?(): number
 }
 
 /** A scheduled task. Cancelling it twice, or after it ran, does nothing. */

@@ -151,6 +151,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     )
     this.unawaited = new UnawaitedAsks((delayMs, task) => this.timers.after(delayMs, task), report)
     this.clock = clockOf(clock, this.unawaited)
+    if (clock.busyMs !== undefined) this.clock.busyMs = () => clock.busyMs!()
     this.startedMs = clock.now()
     const stopTimeoutMs = SYSTEM_STOP_FACTOR * settings.stopTimeoutMs
     this.#root = new Cell(this, null, guardian, { name: '', stopTimeoutMs })

@@ -46,8 +46,8 @@ export interface EntitiesOptions extends Pick<KeyspaceOptions, 'rows' | 'replace
   /** A shard is split when it exceeds this size. Default 64 MiB. */
   readonly maxShardBytes?: number
   /**
-   * Whether the shards, and so the entities, are spread evenly over the nodes. Default true. With false one node runs them all
-   * while its load is low, which batches their writes better.
+   * True spreads the shards, and so the entities, evenly over the nodes. With false one node runs them all up to 10,000 writes a
+   * second, which batches better. Default: one node runs them all, unless costly handlers saturate its CPU.
    */
   readonly spread?: boolean
   /** How long an idle entity stays in memory. Default 60,000. */
@@ -96,7 +96,7 @@ export function entities<P>(system: ActorSystem, definition: Entity<P>, options:
     runsEntities = true,
     shards,
     maxShardBytes,
-    spread = true,
+    spread,
     idleMs = 60_000,
     maxActive = 100_000,
     stopTimeoutMs = 10_000,

@@ -51,6 +51,11 @@ export class VirtualClock implements Clock {
     return WALL_START_MS + this.#wallOffsetMs + Math.floor(elapsedUs / 1000)
   }
 
+  /** Handlers take no virtual time. */
+  busyMs(): number {
+    return 0
+  }
+
   /** Value of the monotonic clock, in whole µs. */
   get nowUs(): number {
     const elapsedUs = this.#instant.nowUs - this.#sinceUs

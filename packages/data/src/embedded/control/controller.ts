@@ -120,6 +120,10 @@ export class Controller {
     return this.#offlineSinceMs.size > 0 || this.#leaders.isWaiting
   }
 
+  get needsSpread(): boolean {
+    return this.#leaders.needsSpread
+  }
+
   get slowMoves(): readonly SlowMove[] {
     return this.#moves.slow(this.#system.clock.now())
   }
@@ -238,9 +242,10 @@ function withNames(map: ShardMap, hosts: readonly HostView[]): ShardMap {
 
 function holdersOf(hosts: readonly HostView[]): readonly Holder[] {
   const holderOf = (host: HostView): Holder => {
-    const { node, name, priority = 0, isStarting, behind = [], problem } = host
+    const { node, name, priority = 0, isStarting, behind = [], problem, cpu = null, needsSpread = null } = host
     const isUp = host.isAvailable && host.isConnected && host.isReachable
-    return { node, name, priority, isHealthy: isUp && !isStarting && behind.length === 0 && problem === null }
+    const isHealthy = isUp && !isStarting && behind.length === 0 && problem === null
+    return { node, name, priority, isHealthy, cpu, needsSpread: isUp ? needsSpread : null }
   }
   return hosts.filter(({ holdsCopies }) => holdsCopies).map(holderOf)
 }

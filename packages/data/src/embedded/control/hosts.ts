@@ -2,6 +2,7 @@ import type { Member } from '@troupe/core'
 import { firstUidOf } from '@troupe/core/internal'
 import type { ShardMap } from '../../shards/shard-map.ts'
 import type { SlowMove } from '../../shards/status.ts'
+import type { CpuLoad } from './spread-need.ts'
 
 export interface MapVersion {
   readonly id: string
@@ -48,6 +49,10 @@ export interface HostFacts {
   readonly problem: string | null
   /** Empty unless it is the controller. */
   readonly moves?: readonly SlowMove[]
+  /** Null if its runtime does not measure the load. Absent in 9d0ad4c3. */
+  readonly cpu?: CpuLoad | null
+  /** Whether the load calls for spread leaders; null unless it is the controller. Absent in 9d0ad4c3. */
+  readonly needsSpread?: boolean | null
   /** The map that its replicas have applied; null without one. */
   readonly version: MapVersion | null
 }

@@ -111,7 +111,7 @@ for (const leaders of ['spread', 'together'] as const)
     },
   )
 
-slowTest('entities run on all nodes, or on one with spread: false', async (t) => {
+slowTest('idle entities run on one node, or on all with spread: true', async (t) => {
   const Where = protocol<{ where: () => string }>('where')
   const nodesWith = async (options: EntitiesOptions): Promise<number> => {
     const definitionOf = (name: string) => entity(Where, () => ({ where: () => name }))
@@ -120,7 +120,8 @@ slowTest('entities run on all nodes, or on one with spread: false', async (t) =>
     const asks = Array.from({ length: 40 }, (_, i) => on('a').get(`k${i}`).ask('where'))
     return new Set(await during(Promise.all(asks))).size
   }
-  t.is(await nodesWith({}), 3)
+  t.is(await nodesWith({}), 1)
+  t.is(await nodesWith({ spread: true }), 3)
   t.is(await nodesWith({ spread: false }), 1)
 })
 

@@ -4,10 +4,14 @@ import type { Replica, ShardMap } from '../../shards/shard-map.ts'
 import { groupName } from '../../shards/shard-map.ts'
 import type { Replication } from '../replication/replication.ts'
 import type { ShardLoad } from './split-merge.ts'
+import { type CpuLoad, SpreadNeed } from './spread-need.ts'
 
 export interface LeaderOptions {
-  /** `spread`: each node leads the same number of shards. `together`: one node leads them, which batches better. */
-  readonly leaders: 'spread' | 'together'
+  /**
+   * `spread`: each node leads the same number of shards. `together`: one node leads them up to a rate of requests, which batches
+   * better. `by-need`: one node leads them unless its CPU is the limit; see `SpreadNeed`.
+   */
+  readonly leaders: 'spread' | 'together' | 'by-need'
   /**
    * A node takes leadership from nodes with a lower priority, and never transfers it to them. So a rolling update can prefer the
    * updated nodes. Hosts of the first release have priority 0.
@@ -30,18 +34,23 @@ export interface Holder {
   readonly priority: number
   /** Whether it is reachable, has caught up, has no problem and is not about to stop. */
   readonly isHealthy: boolean
+  /** Null if it does not report its load. */
+  readonly cpu: CpuLoad | null
+  /** See `HostFacts`. */
+  readonly needsSpread: boolean | null
 }
 
 /** A node gets no leadership for this long after it was unhealthy, so that a flapping node does not take shards down with it. */
 const RECOVERY_MS = 5_000
 
-/** The number of shards of each keyspace with spread leaders, by name. */
+/** The number of shards of each keyspace whose leaders may be spread, by name. */
 const spreadShards: Extension<Map<string, number>> = /* @__PURE__ */ extension('spread-shards', () => new Map())
 
 /** Moves the leadership of shards between their replicas. */
 export class LeaderPlacement {
   readonly #system: ActorSystem
   readonly #options: PlacementOptions
+  readonly #need = new SpreadNeed()
   /** This node. */
   #own = ''
   #holders: readonly Holder[] = []
@@ -59,6 +68,8 @@ export class LeaderPlacement {
     const gone = this.#holders.filter(({ node }) => holders.every((holder) => holder.node !== node))
     this.#own = own
     this.#holders = holders
+    for (const { node, needsSpread } of holders)
+      if (node !== own && needsSpread !== null) this.#need.follow(needsSpread)
     if (map.shards.length === 0) return
     this.#count(map.shards.length)
     const nowMs = this.#system.clock.now()
@@ -72,6 +83,11 @@ export class LeaderPlacement {
     return this.#unhealthyMs.size > 0
   }
 
+  /** Whether the load has called for spread leaders. */
+  get needsSpread(): boolean {
+    return this.#need.isSpread
+  }
+
   /** Orders the initial members of the first shards so that their first leaders need no moves, which would restart entities. */
   withFirstLeaders(map: ShardMap): ShardMap {
     if (this.#options.replicate.lead === undefined) return map
@@ -80,7 +96,7 @@ export class LeaderPlacement {
         const leader = copies.find(({ id }) => id === founders[0])?.node ?? ''
         return { shard: number, leader, rows: 0, bytes: 0, writesPerSecond: 0, readsPerSecond: 0 }
       })
-      const leaders = new Map(this.#moves(map, loads).map(({ shard, copy: replica }) => [shard, replica]))
+      const leaders = new Map(this.#moves(map, loads, this.#own).map(({ shard, copy: replica }) => [shard, replica]))
       if (leaders.size === 0) return { ...map, shards }
       shards = shards.map((shard) => {
         const first = leaders.get(shard.number)
@@ -93,6 +109,7 @@ export class LeaderPlacement {
   async rebalance(map: ShardMap, loads: readonly LedShard[]): Promise<void> {
     // All nodes may be stopping, and a move would interrupt the jobs that they wait for.
     if (stopPhasesOf(this.#system).isFinishing) return
+    if (this.#options.leaders === 'by-need') this.#observeLoad(map, loads)
     return this.#move(map, this.#moves(map, loads))
   }
 
@@ -116,13 +133,31 @@ export class LeaderPlacement {
 
   #count(shards: number): void {
     const { name, leaders } = this.#options
-    if (leaders === 'spread') this.#system.extension(spreadShards).set(name, shards)
+    if (leaders !== 'together') this.#system.extension(spreadShards).set(name, shards)
   }
 
-  #moves(map: ShardMap, loads: readonly LedShard[]): readonly LeadMove[] {
+  #observeLoad(map: ShardMap, loads: readonly LedShard[]): void {
     const targets = this.#targets(map)
-    if (this.#options.leaders === 'spread') return spreadMoves(map, loads, targets)
-    return togetherMoves(map, loads, targets, this.#own)
+    const leaders: CpuLoad[] = []
+    const others: CpuLoad[] = []
+    for (const { node, cpu } of this.#holders) {
+      if (cpu === null) continue
+      if (loads.some(({ leader }) => leader === node)) leaders.push(cpu)
+      else if (targets.includes(node)) others.push(cpu)
+    }
+    const isUsed = loads.some((load) => work(load) >= MIN_WORK)
+    this.#need.observe(leaders, others, isUsed, this.#system.clock.now())
+  }
+
+  /** @param home the node on which to gather the leaders. Default: the one that needs the fewest moves */
+  #moves(map: ShardMap, loads: readonly LedShard[], home?: string): readonly LeadMove[] {
+    const { leaders } = this.#options
+    const targets = this.#targets(map)
+    if (leaders === 'together') return togetherMoves(map, loads, targets, this.#own)
+    // Nodes of 9d0ad4c3 report no load. They spread the leaders whenever one of them is the controller.
+    const isLoadUnknown = this.#holders.some(({ cpu }) => cpu === null)
+    if (leaders === 'spread' || isLoadUnknown || this.#need.isSpread) return spreadMoves(map, loads, targets)
+    return gatherMoves(map, loads, targets, home)
   }
 
   /**
@@ -163,6 +198,8 @@ export interface LeadMove {
 const MAX_WORK = 10_000
 /** The cost of a read, relative to a write. */
 const READ_WORK = 0.25
+/** A shard with less work counts as unused. */
+const MIN_WORK = 0.1
 /** Each move delays some requests of its shard. */
 const MAX_MOVES = 8
 
@@ -206,6 +243,37 @@ export function togetherMoves(
 }
 
 /**
+ * Moves the leaders to one node, whatever their load. Shards led by nodes other than the targets stay there.
+ *
+ * @param home default: the target that leads the most shards. It stays so, because only that node gains shards
+ */
+function gatherMoves(
+  map: ShardMap,
+  loads: readonly LedShard[],
+  targets: readonly string[],
+  home: string | undefined = busiestOf(targets, loads),
+): readonly LeadMove[] {
+  if (!isSettled(map, loads)) return []
+  const candidates = candidatesOf(map, targets)
+  const moves = loads.flatMap(({ shard, leader }): readonly LeadMove[] => {
+    const replica = candidates.get(shard)!.find(({ node }) => node === home)
+    return replica === undefined || leader === home || !targets.includes(leader) ? [] : [{ shard, copy: replica.id }]
+  })
+  return moves.slice(0, MAX_MOVES)
+}
+
+function busiestOf(nodes: readonly string[], loads: readonly LedShard[]): string | undefined {
+  const ledBy = (node: string): number => loads.filter(({ leader }) => leader === node).length
+  return nodes.toSorted((a, b) => ledBy(b) - ledBy(a))[0]
+}
+
+/** Whether each shard has one known leader. Counts that miss an election or a split would cause moves that have to be undone. */
+function isSettled({ shards, transfers }: ShardMap, loads: readonly LedShard[]): boolean {
+  const led = new Set(loads.map(({ shard }) => shard))
+  return loads.length === shards.length && shards.every(({ number }) => led.has(number)) && transfers.length === 0
+}
+
+/**
  * Spreads the leaders evenly by count. Each move goes to a node with fewer shards, or breaks a tie in favour of an earlier target,
  * so the moves terminate. Shards led by nodes other than the targets stay there.
  *
@@ -216,10 +284,7 @@ export function spreadMoves(
   loads: readonly LedShard[],
   targets: readonly string[],
 ): readonly LeadMove[] {
-  const leaders = new Map(loads.map(({ shard, leader }) => [shard, leader]))
-  // Counts that miss an election or a split would cause moves that have to be undone.
-  const isComplete = loads.length === map.shards.length && map.shards.every(({ number }) => leaders.has(number))
-  if (!isComplete || map.transfers.length > 0) return []
+  if (!isSettled(map, loads)) return []
   const candidates = candidatesOf(map, targets)
   const led = new Map(targets.map((node): [string, number[]] => [node, []]))
   for (const { shard, leader } of [...loads].sort((a, b) => work(a) - work(b))) led.get(leader)?.push(shard)

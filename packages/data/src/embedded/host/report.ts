@@ -3,6 +3,7 @@ import type { KeyspaceStatus } from '../../shards/status.ts'
 import type { Bootstrap } from '../control/bootstrap.ts'
 import type { Controller } from '../control/controller.ts'
 import { type HostFacts, type HostView, versionOf } from '../control/hosts.ts'
+import { cpuLoadOf } from '../control/spread-need.ts'
 import { type LiveNode, lagOf, statusOf } from '../control/status.ts'
 import type { Replicas } from '../replicas/replicas.ts'
 import type { Identity } from './identity/identity.ts'
@@ -58,6 +59,8 @@ export class HostReport {
       revisions: revisions.latest,
       problem: this.#problem,
       moves: controller.slowMoves,
+      cpu: cpuLoadOf(this.#system),
+      needsSpread: replicas.leads(0) ? controller.needsSpread : null,
       version: versionOf(map.saved),
     }
   }

@@ -1,5 +1,6 @@
 import { type ActorSystem, actor, alwaysResume, type Context, type Ref } from '@troupe/core'
 import { raftClient, raftGroup } from '@troupe/strategies/consensus'
+import type { LeaderOptions } from '../../embedded/control/leader-placement.ts'
 import { type ConsensusOptions, consensus } from '../../embedded/replication/consensus.ts'
 import { joinKeyspace } from '../../keyspace/join-keyspace.ts'
 import type { Keyspace, KeyspaceOptions } from '../../keyspace/keyspace.ts'
@@ -14,8 +15,8 @@ import { byEntity } from './row-keys.ts'
 
 export interface ReplicatedShardsOptions extends ConsensusOptions {
   readonly keyspace: Omit<KeyspaceOptions, 'partition' | 'replicate'>
-  /** Whether the leaders are spread over the nodes. */
-  readonly spread: boolean
+  /** Whether the leaders are spread over the nodes; undefined to spread them by need. */
+  readonly spread: boolean | undefined
 }
 
 /** The size of an answer to `get`. */
@@ -63,7 +64,7 @@ export class ReplicatedShards implements Shards {
           else this.#led.delete(shard)
           this.#listener?.assigned(shard, isLeading)
         },
-        leaders: spread ? 'spread' : 'together',
+        leaders: leadersOf(spread),
         // Nodes of the first release, with priority 0, do not deliver durable messages.
         priority: 1,
       },
@@ -142,4 +143,9 @@ export class ReplicatedShards implements Shards {
     }
     return (await leader.ask('read', question)) as Page
   }
+}
+
+function leadersOf(spread: boolean | undefined): LeaderOptions['leaders'] {
+  if (spread === undefined) return 'by-need'
+  return spread ? 'spread' : 'together'
 }

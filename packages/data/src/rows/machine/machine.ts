@@ -185,6 +185,8 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQuer
         this.#onFreeze(this.#freeze(query.round))
         return null
       case 'fence':
+        // Entities answer reads from memory, and this query is all that their shard sees of them.
+        this.#reads++
         return this.#fence
       case 'middle':
         return this.#rows.middle()

@@ -1,0 +1,46 @@
+import type { Runtime } from '@troupe/core'
+import type { SimulatedNode } from '@troupe/testkit'
+
+/** The longest phases, in ms. Leaders spread after 3 s of overload, and gather after 30 s of calm. */
+const MAX_BUSY_MS = 12_000
+const MAX_FIRST_IDLE_MS = 4_000
+const MAX_IDLE_MS = 120_000
+
+/**
+ * The runtime of a node whose CPU is saturated now and then, which moves the leaders of entities that are spread by need. Only the
+ * reported load changes: handlers still take no virtual time.
+ */
+export function withChangingLoad({ runtime, random }: SimulatedNode): Runtime {
+  const { clock } = runtime
+  const dice = random.stream('cpu load')
+  let untilMs = clock.now() + dice.below(MAX_FIRST_IDLE_MS)
+  let readMs = clock.now()
+  let isBusy = false
+  let totalMs = 0
+  const advance = (toMs: number): void => {
+    if (isBusy) totalMs += toMs - readMs
+    readMs = toMs
+  }
+  const busyMs = (): number => {
+    const nowMs = clock.now()
+    while (untilMs < nowMs) {
+      advance(untilMs)
+      isBusy = !isBusy
+      untilMs += dice.below(isBusy ? MAX_BUSY_MS : MAX_IDLE_MS)
+    }
+    advance(nowMs)
+    return totalMs
+  }
+  return { ...runtime, clock: { now: () => clock.now(), wall: () => clock.wall(), busyMs } }
+}
+
+const SETTINGS = [{}, { spread: true }, { spread: false }] as const
+
+const drawn = (): { setting: (typeof SETTINGS)[number] | null } => ({ setting: null })
+
+/** The option `spread` of this run, which is the same on all nodes. An engine does not accept it. */
+export function spreadOf(node: SimulatedNode): { readonly spread?: boolean } {
+  const run = node.outside(drawn)
+  run.setting ??= SETTINGS[node.random.stream('spread').below(SETTINGS.length)]!
+  return run.setting
+}
