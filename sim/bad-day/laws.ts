@@ -55,7 +55,7 @@ export async function audit(cluster: SimulatedCluster): Promise<void> {
   if (!(await eventually('every request is answered', () => useEverything(day, running())))) return
   if (!(await eventually('nothing acknowledged is lost', async () => unfinishedWork(day)))) return
   if (!(await eventually('every client is up to date', () => stalePage(day, running()[0]!)))) return
-  await checkCounters(day, running()[0]!)
+  await eventually('every request is answered', () => checkCounters(day, running()[0]!))
   for (const [name, message] of day.complaints)
     world.violations.push({ kind: 'safety', name, message, atMs: world.nowMs })
 }
@@ -88,7 +88,7 @@ async function stalePage(day: Day, services: Services): Promise<string | null> {
   return null
 }
 
-async function checkCounters(day: Day, services: Services): Promise<void> {
+async function checkCounters(day: Day, services: Services): Promise<null> {
   for (const key of KEYS) {
     const names = await namesOf(services, key)
     const twice = names.find((name, i) => names.indexOf(name) !== i)
@@ -97,6 +97,7 @@ async function checkCounters(day: Day, services: Services): Promise<void> {
       if (increment.key === key && increment.isAcknowledged)
         day.check(names.includes(name), 'nothing acknowledged is lost', `${name} is missing in counter ${key}`)
   }
+  return null
 }
 
 async function namesOf({ counters }: Services, key: string): Promise<readonly string[]> {
