@@ -1,5 +1,9 @@
 import type { Context } from '@troupe/core'
-import type { EntityRequest, FollowRequest, RosterReport } from '../../packages/data/src/entities/messages.ts'
+import type {
+  EntityRequest,
+  FollowRequest,
+  RosterReport,
+} from '../../packages/data/src/entities/format/region-protocol.ts'
 import type { RowOperation } from '../../packages/data/src/rows/operations.ts'
 import { faultyHandlers } from './faulty-parts.ts'
 import type { AnyProtocol, FaultyParts } from './planting.ts'

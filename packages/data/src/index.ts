@@ -17,16 +17,6 @@ export type { Ballot, Validator } from './embedded/replication/voting/replica.ts
 export { type VotingReplicationOptions, voting } from './embedded/replication/voting/voting.ts'
 export type { Engine } from './engine/engine.ts'
 export { type EngineFault, type MemoryEngine, memoryEngine } from './engine/memory/memory-engine.ts'
-export { type EntityGate, entitiesOf } from './entities/clients/gateway.ts'
-export {
-  type EntityAskOptions,
-  type FollowedRef,
-  Live,
-  type LiveObserver,
-  type StreamName,
-  type StreamRow,
-} from './entities/clients/live.ts'
-export { Entities, type EntitiesOptions } from './entities/entities.ts'
 export {
   type AlarmOptions,
   type AlarmTime,
@@ -44,9 +34,19 @@ export {
   type PendingAlarm,
   type RowRange,
   type StateOptions,
-} from './entities/entity.ts'
-export { EntityRef } from './entities/entity-ref.ts'
-export { type JobContext, job, query } from './entities/handlers.ts'
+} from './entities/api/entity.ts'
+export { EntityRef } from './entities/api/entity-ref.ts'
+export { type JobContext, job, query } from './entities/api/handlers.ts'
+export { type EntityGate, entitiesOf } from './entities/clients/gateway.ts'
+export { Entities, type EntitiesOptions } from './entities/entities.ts'
+export {
+  type EntityAskOptions,
+  type FollowedRef,
+  Live,
+  type LiveObserver,
+  type StreamName,
+  type StreamRow,
+} from './entities/live/live.ts'
 export type { EntityListOptions, ListedEntity } from './entities/storage/saved-entities.ts'
 export { entities, keyspace } from './join.ts'
 export { byColumn } from './keyspace/columns/by-column.ts'

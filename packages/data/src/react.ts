@@ -3,7 +3,7 @@
 import { InvalidOptionError, type MessageName, type Payload, type Reply, type ReplyError } from '@troupe/core'
 import type { ClientSystem } from '@troupe/core/client'
 import { useEffect, useMemo, useState, useSyncExternalStore } from 'react'
-import type { FollowedRef, Live, StreamName, StreamRow } from './entities/clients/live.ts'
+import type { FollowedRef, Live, StreamName, StreamRow } from './entities/live/live.ts'
 
 /** The result of {@link useFollow}. */
 export interface Followed<T> {

@@ -3,7 +3,7 @@ import { statusParts } from '@troupe/core/internal'
 import { World } from '@troupe/testkit'
 import test from 'ava'
 import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
-import { regionProtocol } from '../entities/messages.ts'
+import { regionProtocol } from '../entities/format/region-protocol.ts'
 import {
   asynchronous,
   byColumn,

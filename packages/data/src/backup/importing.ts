@@ -1,8 +1,8 @@
 /* The parts of a restore that are the same for the embedded store and for an engine. */
 import type { ActorSystem } from '@troupe/core'
-import { withStorageIds } from '../entities/storage/row-format.ts'
-import { byEntity, keyOf, SIDE_ROWS, stateRow } from '../entities/storage/row-keys.ts'
-import { entityTypesOf } from '../entities/types.ts'
+import { entityTypesOf } from '../entities/api/types.ts'
+import { withStorageIds } from '../entities/format/row-format.ts'
+import { byEntity, keyOf, SIDE_ROWS, stateRow } from '../entities/format/row-keys.ts'
 import type { SavedRow } from '../local/backup-pages.ts'
 import { BackupError, reasonOf } from '../rows/errors.ts'
 import type { StoredRow } from '../rows/operations.ts'

@@ -1,6 +1,6 @@
 import type { World } from '@troupe/testkit'
 import type { TestFn } from 'ava'
-import { alarmRow, eventRow, positionOf, stateRow } from '../entities/storage/row-keys.ts'
+import { alarmRow, eventRow, positionOf, stateRow } from '../entities/format/row-keys.ts'
 import type { Change, Listing, StoredRow } from '../rows/operations.ts'
 import { isIn } from '../rows/ownership.ts'
 import { type Range, rangeAt } from './shard-map.ts'

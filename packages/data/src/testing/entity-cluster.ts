@@ -2,8 +2,8 @@ import { type ActorSystem, type CreateSystemOptions, protocol, type Ref, type Sy
 import type { ClientOptions, ClientSystem } from '@troupe/core/client'
 import { actorAt } from '@troupe/core/internal'
 import { type SimulatedNode, World } from '@troupe/testkit'
+import { entityTypesOf } from '../entities/api/types.ts'
 import type { RegionNode } from '../entities/region/region.ts'
-import { entityTypesOf } from '../entities/types.ts'
 import {
   type Entities,
   type EntitiesOptions,

@@ -11,7 +11,7 @@ import { freePort } from '../../../../../scripts/testing/free-port.ts'
 import { noPgBouncer, noPostgres, PostgresServer } from '../../../../../scripts/testing/postgres-server.ts'
 import { isSlow } from '../../../../../scripts/testing/slow-suite.ts'
 import { entities as clientEntities } from '../../entities/clients/client.ts'
-import { byEntity } from '../../entities/storage/row-keys.ts'
+import { byEntity } from '../../entities/format/row-keys.ts'
 import {
   checkBackup,
   entities,

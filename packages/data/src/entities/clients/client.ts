@@ -16,10 +16,18 @@ import {
 import type { ClientSystem } from '@troupe/core/client'
 import { checkKey } from '../../rows/limits.ts'
 import { sleep } from '../../time/sleep.ts'
-import type { Seen, Shown } from '../region/followers.ts'
-import { copyOf } from '../values.ts'
+import type { Seen, Shown } from '../activation/followers.ts'
+import { copyOf } from '../format/values.ts'
+import {
+  deliver,
+  type EntityAskOptions,
+  type FollowedRef,
+  Live,
+  type Next,
+  type Source,
+  wrongId,
+} from '../live/live.ts'
 import { type EntityGate, gateOf } from './gateway.ts'
-import { deliver, type EntityAskOptions, type FollowedRef, Live, type Next, type Source, wrongId } from './live.ts'
 import { type Refusal, Refusals } from './refusals.ts'
 import type { Inbox } from './subscriptions.ts'
 
@@ -30,7 +38,7 @@ export {
   type LiveObserver,
   type StreamName,
   type StreamRow,
-} from './live.ts'
+} from '../live/live.ts'
 
 /** The entities of a cluster, as seen by a client. */
 export interface ClientEntities<P> {

@@ -23,12 +23,12 @@ import {
   spawnedActor,
 } from '@troupe/core/internal'
 import { checkKey } from '../../rows/limits.ts'
-import type { EntityRef } from '../entity-ref.ts'
-import { entityAt } from '../messages.ts'
-import type { Seen, Shown } from '../region/followers.ts'
+import type { Seen, Shown } from '../activation/followers.ts'
+import type { EntityRef } from '../api/entity-ref.ts'
+import type { EntityTypes } from '../api/types.ts'
+import { entityAt } from '../format/region-protocol.ts'
+import { digestOf } from '../format/values.ts'
 import type { Router } from '../routing/router.ts'
-import type { EntityTypes } from '../types.ts'
-import { digestOf } from '../values.ts'
 import { type ClientSubscription, type Inbox, PolledSubscription, PushedSubscription } from './subscriptions.ts'
 
 /** The messages by which clients reach entities through a node. */

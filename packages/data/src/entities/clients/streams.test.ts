@@ -3,11 +3,11 @@ import { actor, createSystem, protocol } from '@troupe/core'
 import test from 'ava'
 import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { EntityCluster } from '../../testing/entity-cluster.ts'
-import { query } from '../handlers.ts'
-import { entityTypesOf } from '../types.ts'
+import { query } from '../api/handlers.ts'
+import { entityTypesOf } from '../api/types.ts'
+import { Live } from '../live/live.ts'
 import { entities } from './client.ts'
 import { entitiesOf } from './gateway.ts'
-import { Live } from './live.ts'
 
 const Room = protocol('room')
 const THREE = ['a', 'b', 'c']

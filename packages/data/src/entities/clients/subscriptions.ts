@@ -2,11 +2,11 @@
 
 import { type AskError, type Cancellable, type Ref, relayed } from '@troupe/core'
 import { type ActorRef, type Channel, type Origin, refuse, type Watcher } from '@troupe/core/internal'
-import type { Shown } from '../region/followers.ts'
-import type { Position, Update } from '../routing/feeds.ts'
+import type { Shown } from '../activation/followers.ts'
+import { copyOf } from '../format/values.ts'
+import type { Position, Update } from '../live/feeds.ts'
+import { Subscription } from '../live/subscription.ts'
 import type { Router } from '../routing/router.ts'
-import { Subscription } from '../routing/subscription.ts'
-import { copyOf } from '../values.ts'
 
 /** The actor of a client that receives the values of one subscription. */
 export interface Inbox {

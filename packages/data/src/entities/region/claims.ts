@@ -2,8 +2,8 @@ import type { Ref } from '@troupe/core'
 import type { Span } from '../../rows/operations.ts'
 import type { Range } from '../../shards/shard-map.ts'
 import type { ShardListener } from '../../shards/shards.ts'
-import { type Claim, type Region, regionProtocol, updatedProtocol } from '../messages.ts'
-import { ClaimedShard } from './claimed-shard.ts'
+import { type Claim, type Region, regionProtocol, updatedProtocol } from '../format/region-protocol.ts'
+import { ClaimedShard } from '../shard/claimed-shard.ts'
 import type { RegionNode } from './region.ts'
 
 /** How long to wait before a shard is claimed again. */

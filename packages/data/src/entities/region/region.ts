@@ -24,8 +24,12 @@ import type { Shards } from '../../shards/shards.ts'
 import { type ClusterClock, clusterClockOf } from '../../time/cluster-clock.ts'
 import { Quiescence } from '../../time/quiescence.ts'
 import { sleep } from '../../time/sleep.ts'
-import { scopedId } from '../clients/callers.ts'
-import type { Entity } from '../entity.ts'
+import type { Activation } from '../activation/activation.ts'
+import { Delivery, Request } from '../activation/inbound.ts'
+import type { Entity } from '../api/entity.ts'
+import type { EntityTypes } from '../api/types.ts'
+import { entityActor, supervisionOf } from '../context/entity-actor.ts'
+import { scopedId } from '../format/callers.ts'
 import {
   type Acquittal,
   type EntityRequest,
@@ -37,18 +41,14 @@ import {
   regionProtocol,
   TELL,
   updatedProtocol,
-} from '../messages.ts'
+} from '../format/region-protocol.ts'
+import { copyOf } from '../format/values.ts'
 import type { Router } from '../routing/router.ts'
-import { entityActor, supervisionOf } from '../turn/entity-actor.ts'
-import type { Runner } from '../turn/runner.ts'
-import type { EntityTypes } from '../types.ts'
-import { copyOf } from '../values.ts'
-import { canRun, type Need } from './abilities.ts'
-import type { Activation } from './activation.ts'
-import type { ClaimedShard } from './claimed-shard.ts'
+import type { Runner } from '../runner/runner.ts'
+import { RunningJobs } from '../shard/acquittals.ts'
+import type { ClaimedShard } from '../shard/claimed-shard.ts'
+import { canRun, type Need } from '../shard/lending.ts'
 import { Claims } from './claims.ts'
-import { Delivery, Request } from './inbound.ts'
-import { RunningJobs } from './running-jobs.ts'
 
 export interface RegionOptions {
   readonly definition: Entity<never>

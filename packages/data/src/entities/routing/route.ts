@@ -1,6 +1,6 @@
 import type { Caller, Cancellable, DeadLetterReason } from '@troupe/core'
 import type { AbandonReason, Origin, PendingAsk } from '@troupe/core/internal'
-import { type Claim, type Mode, REPEATED_MS } from '../messages.ts'
+import { type Claim, type Mode, REPEATED_MS } from '../format/region-protocol.ts'
 import type { Router } from './router.ts'
 
 /** The outbox that waits for a durable message. */

@@ -3,11 +3,11 @@ import { actor, DataCodec } from '@troupe/core'
 import test from 'ava'
 import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { EntityCluster } from '../../testing/entity-cluster.ts'
-import { regionProtocol } from '../messages.ts'
-import { EntityRow } from '../storage/entity-row.ts'
-import { EventLog } from '../storage/event-log.ts'
-import { Inbox } from '../storage/inbox.ts'
-import { entityTypesOf } from '../types.ts'
+import { entityTypesOf } from '../api/types.ts'
+import { regionProtocol } from '../format/region-protocol.ts'
+import { EntityRow } from '../row/entity-row.ts'
+import { EventLog } from '../row/event-log.ts'
+import { Inbox } from '../row/inbox.ts'
 
 const list = (ctx) => {
   const state = ctx.state({ items: [] })

@@ -9,6 +9,7 @@ import {
 } from '@troupe/core/internal'
 import { RequestMeter } from '../../shards/meters.ts'
 import { type Range, rangeAt } from '../../shards/shard-map.ts'
+import type { EntityTypes } from '../api/types.ts'
 import { Fronts } from '../clients/gateway.ts'
 import {
   type AttemptFailure,
@@ -20,13 +21,12 @@ import {
   type Region,
   type Source,
   TELL,
-} from '../messages.ts'
-import { positionOf } from '../storage/row-keys.ts'
-import type { EntityTypes } from '../types.ts'
-import { Copier } from '../values.ts'
-import { Feeds } from './feeds.ts'
-import { LongPolls } from './long-polls.ts'
-import { Rosters } from './rosters.ts'
+} from '../format/region-protocol.ts'
+import { positionOf } from '../format/row-keys.ts'
+import { Copier } from '../format/values.ts'
+import { Feeds } from '../live/feeds.ts'
+import { LongPolls } from '../live/long-polls.ts'
+import { Rosters } from '../live/rosters.ts'
 import { Attempt, type DeliveryListener, type Outgoing, type Pending, PendingRequests, Route } from './route.ts'
 import { Tells } from './tells.ts'
 

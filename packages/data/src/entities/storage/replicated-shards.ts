@@ -11,7 +11,7 @@ import { groupName, type ShardMap } from '../../shards/shard-map.ts'
 import type { ShardListener, Shards } from '../../shards/shards.ts'
 import type { WritePause } from '../../shards/write-pause.ts'
 import { type ClusterClock, clusterClockOf } from '../../time/cluster-clock.ts'
-import { byEntity } from './row-keys.ts'
+import { byEntity } from '../format/row-keys.ts'
 
 export interface ReplicatedShardsOptions extends ConsensusOptions {
   readonly keyspace: Omit<KeyspaceOptions, 'partition' | 'replicate'>

@@ -5,8 +5,8 @@ import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { entity } from '../../index.ts'
 import { hashOf } from '../../rows/partition.ts'
 import { EntityCluster, FRONT } from '../../testing/entity-cluster.ts'
-import { termOf } from './indexes.ts'
-import { byEntity, indexRow } from './row-keys.ts'
+import { byEntity, indexRow } from '../format/row-keys.ts'
+import { termOf } from '../row/indexes.ts'
 
 const run = (ctx) => {
   const state = ctx.state({ status: null })

@@ -7,12 +7,9 @@ import { withoutPrefix } from '../../rows/limits.ts'
 import type { Listing, StoredRow } from '../../rows/operations.ts'
 import { rangeAt } from '../../shards/shard-map.ts'
 import { sleep } from '../../time/sleep.ts'
-import type { IndexValue } from '../entity.ts'
-import type { RegionNode } from '../region/region.ts'
-import { pendingOf } from '../turn/alarms.ts'
-import { EntityRow } from './entity-row.ts'
-import { termOf } from './indexes.ts'
-import { storedBound } from './placed-keys.ts'
+import type { IndexValue } from '../api/entity.ts'
+import { pendingOf } from '../context/alarms.ts'
+import { storedBound } from '../format/placed-keys.ts'
 import {
   after,
   collectionRows,
@@ -23,7 +20,10 @@ import {
   partsOfRow,
   positionOf,
   stateRow,
-} from './row-keys.ts'
+} from '../format/row-keys.ts'
+import type { RegionNode } from '../region/region.ts'
+import { EntityRow } from '../row/entity-row.ts'
+import { termOf } from '../row/indexes.ts'
 
 /** `timeoutMs` applies to each page of the listing, and defaults to 60 s. */
 export interface EntityListOptions extends KeyRange, AskOptions {

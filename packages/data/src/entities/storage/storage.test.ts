@@ -3,10 +3,10 @@ import test from 'ava'
 import fc from 'fast-check'
 import { Notices, shardsContract } from '../../shards/shards.contract.ts'
 import { bytesOfChange } from '../../shards/shards.ts'
-import { EventLog } from './event-log.ts'
-import { Inbox } from './inbox.ts'
+import { alarmRow, byEntity, eventRow, idRow, outboxRow, positionOf, sideRow, stateRow } from '../format/row-keys.ts'
+import { EventLog } from '../row/event-log.ts'
+import { Inbox } from '../row/inbox.ts'
 import { ReplicatedShards } from './replicated-shards.ts'
-import { alarmRow, byEntity, eventRow, idRow, outboxRow, positionOf, sideRow, stateRow } from './row-keys.ts'
 
 shardsContract(test, 'replicated shards', async (maxShardBytes) => {
   const world = new World({ seed: 1, mode: 'fifo' })

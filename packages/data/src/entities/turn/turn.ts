@@ -1,8 +1,8 @@
-import type { Inbound } from '../region/inbound.ts'
-import type { RowChanges } from '../storage/collections.ts'
-import type { DurableMessage } from '../storage/outbox.ts'
-import type { Outcome } from '../storage/outcome.ts'
-import type { Alarm } from '../storage/row-format.ts'
+import type { Inbound } from '../activation/inbound.ts'
+import type { Outcome } from '../format/outcome.ts'
+import type { Alarm } from '../format/row-format.ts'
+import type { RowChanges } from '../row/collections.ts'
+import type { DurableMessage } from '../shard/outbox.ts'
 
 /** The result of a turn for a message: an outcome, a later answer, or another turn. */
 export type Result = Outcome | 'deferred' | 'forwarded' | 'stashed'

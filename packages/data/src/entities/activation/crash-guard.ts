@@ -1,0 +1,298 @@
+import type { Cancellable } from '@troupe/core'
+import {
+  type Crashes,
+  crashed,
+  holdMs,
+  isPoison,
+  isSuspect,
+  poisonError,
+  type Restart,
+  type RestartScheduler,
+  restartScheduler,
+  SUSPECT_CRASHES,
+  type SuspectView,
+  toleratedBy,
+} from '@troupe/core/internal'
+import { commitFailure } from '../context/alarms.ts'
+import { thrown } from '../format/outcome.ts'
+import type { Source, Survivor } from '../format/region-protocol.ts'
+import { type Alarm, type CrashRecord, slotOf } from '../format/row-format.ts'
+import { attemptsAfter } from '../turn/limits.ts'
+import type { Activation } from './activation.ts'
+import { Delivery, DueAlarm, type Inbound } from './inbound.ts'
+import type { Admission } from './mailbox.ts'
+
+const NO_CRASHES: CrashRecord = { count: 0, alone: 0, blocks: 0, phase: 'idle', untilMs: 0, title: null }
+/** A job that has run this long is in no crash loop. Otherwise an endless job would add up the crashes of years. */
+const FORGET_MS = 3_600_000
+/** The record of a message whose sender has lost its data is dropped after this time. */
+const KEPT_MS = 24 * 3_600_000
+/** A job is held back once its process was blocked more often, because it may be the cause. */
+const FREE_BLOCKS = 2
+/** A claim guards redelivered messages for this long, and this many per entity: a sender has no more in flight. */
+const REDELIVERY_MS = 60_000
+const REDELIVERIES = 256
+/** No slot of an alarm starts like this. */
+const MESSAGE = '\0'
+
+/** An alarm, job or message that has been due on this node. */
+interface Watch {
+  readonly title: string
+  /** `judging`: the delay is over, and the next `admit` decides whether to give up. An acquittal has had time to arrive by then. */
+  phase: 'held' | 'judging' | 'saving' | 'started'
+  timer: Cancellable | null
+  restart: Restart | null
+}
+
+/**
+ * Counts the crashes that interrupt the jobs, alarms and durable messages of one entity, and applies the policy of the `RestartScheduler`.
+ *
+ * A first attempt costs no write. The row shows that a job is running, and an alarm or a message gets a record only if an earlier claim
+ * may have tried it. A load counts all that was running as crashed. If the process has survived, it then acquits its jobs.
+ */
+export class CrashGuard {
+  readonly #activation: Activation
+  /** Both by the slot of an alarm, or by the key of a message. */
+  readonly #records: Map<string, CrashRecord>
+  readonly #watches = new Map<string, Watch>()
+  #redeliveries = 0
+
+  constructor(activation: Activation) {
+    const row = activation.row!
+    row.crashes ??= new Map()
+    this.#activation = activation
+    this.#records = row.crashes
+  }
+
+  /** Whether an earlier claim may have run a message. */
+  static mayBeRepeated(message: DueAlarm | Delivery, { shard }: Activation): boolean {
+    if (message.failures > 0) return false
+    if (message instanceof DueAlarm) return !message.alarm!.isRunning && message.alarm!.atMs <= shard.claimedAtMs
+    return message.isRepeated && shard.region.clock.wall() < shard.claimedAtMs + REDELIVERY_MS
+  }
+
+  /** Called when the row is loaded. */
+  countInterrupted(): void {
+    const { row, shard } = this.#activation
+    const wallMs = shard.region.clock.wall()
+    const slots = new Set(row!.alarms.map(slotOf))
+    for (const alarm of row!.alarms)
+      if (alarm.isRunning && !this.#records.has(slotOf(alarm)))
+        this.#records.set(slotOf(alarm), { ...NO_CRASHES, phase: 'shared' })
+    for (const [key, record] of this.#records) {
+      if (record.phase !== 'idle') {
+        const next = { ...record, ...crashed(record, record.phase === 'alone'), phase: 'idle' as const }
+        this.#records.set(key, { ...next, untilMs: Math.ceil(wallMs + delayOf(next)) })
+      }
+      const isStale = key.startsWith(MESSAGE) ? this.#records.get(key)!.untilMs + KEPT_MS < wallMs : !slots.has(key)
+      if (isStale) this.#records.delete(key)
+    }
+  }
+
+  /** Decides whether a due alarm or a durable message runs now. */
+  admit(message: DueAlarm | Delivery): Admission {
+    const activation = this.#activation
+    const key = keyOf(message)
+    if (key === null) return 'run'
+    const watch = this.#watches.get(key)
+    if (watch?.phase === 'judging') {
+      if (this.#givesUp(message, this.#records.get(key)!)) return 'skip'
+      this.#enter(key, watch)
+    }
+    if (watch !== undefined) return watch.phase === 'started' ? 'run' : 'wait'
+    if (!this.#records.has(key)) {
+      if (!CrashGuard.mayBeRepeated(message, activation)) return 'run'
+      if (message instanceof Delivery && ++this.#redeliveries > REDELIVERIES) return 'run'
+      this.#records.set(key, { ...NO_CRASHES, untilMs: Math.ceil(activation.shard.region.clock.wall()) })
+    }
+    if (message instanceof DueAlarm && message.alarm!.isRunning && activation.shard.region.jobs.isClosed) return 'wait'
+    this.#hold(key, titleOf(message), true)
+    return 'wait'
+  }
+
+  #givesUp(message: DueAlarm | Delivery, record: CrashRecord): boolean {
+    const activation = this.#activation
+    const error = new Error(poisonError(record))
+    if (message instanceof Delivery) {
+      if (!isPoison(record, toleratedBy(attemptsAfter(error)))) return false
+      message.failures = record.count
+      activation.settle(message, thrown(error))
+      return true
+    }
+    const alarm = message.alarm!
+    const [attempts = Number.POSITIVE_INFINITY] = alarm.retry ?? []
+    if (!isPoison(record, toleratedBy(attempts - alarm.failures))) return false
+    if (!commitFailure(activation, { ...alarm, failures: attempts - 1 }, error)) return false
+    activation.respond(message, null)
+    return true
+  }
+
+  #hold(key: string, title: string, warns: boolean): void {
+    const { shard, path } = this.#activation
+    const { region } = shard
+    const record = this.#records.get(key)!
+    const watch: Watch = { title, phase: 'held', timer: null, restart: null }
+    this.#watches.set(key, watch)
+    const judge = (): void => {
+      watch.phase = 'judging'
+      this.#activation.runner.resume()
+    }
+    // The clock may have been set back.
+    const delayMs = Math.ceil(Math.min(delayOf(record), record.untilMs - region.clock.wall()))
+    watch.timer = shard.after(Math.max(0, delayMs), judge)
+    if (delayMs <= 0 || !warns) return
+    // A blocked process acquits its jobs only later, so the latest crashes may still turn out to be blocks.
+    const cause =
+      record.count >= SUSPECT_CRASHES
+        ? `its process crashed or was blocked in its last ${record.count} runs; fix or cancel it`
+        : `its process was blocked ${record.blocks} times; move blocking code to a queue or a worker thread`
+    region.warn(`${record.title ?? title} of ${path} is held back for ${delayMs} ms: ${cause}`, `held ${title}`)
+  }
+
+  #enter(key: string, watch: Watch): void {
+    const record = this.#records.get(key)!
+    if (record.count === 0) return void this.#start(key, watch, false)
+    watch.phase = 'held'
+    watch.restart = {
+      crashes: record.count,
+      isSuspect: isSuspect(record, Number.POSITIVE_INFINITY),
+      start: (isAlone) => this.#start(key, watch, isAlone),
+      share: (saved) => this.#save(key, { phase: 'shared' }, saved),
+    }
+    this.#scheduler.enter(watch.restart)
+  }
+
+  get #scheduler(): RestartScheduler {
+    return this.#activation.shard.region.types.system.extension(restartScheduler)
+  }
+
+  #start(key: string, watch: Watch, isAlone: boolean): void {
+    const { shard, runner } = this.#activation
+    watch.phase = 'saving'
+    this.#save(key, { phase: isAlone ? 'alone' : 'shared' }, () => {
+      if (this.#watches.get(key) !== watch) return
+      watch.phase = 'started'
+      watch.timer = shard.after(FORGET_MS, () => {
+        this.#leave(watch)
+        this.#save(key, { ...NO_CRASHES, phase: 'shared' })
+      })
+      runner.resume()
+    })
+  }
+
+  #save(key: string, changes: Partial<CrashRecord>, saved: () => void = () => {}): void {
+    this.#records.set(key, { ...(this.#records.get(key) ?? NO_CRASHES), ...changes })
+    this.#activation.saveAgain()
+    this.#activation.release(saved)
+  }
+
+  /** Saves the name of a running job for reports. @returns null if no crash has interrupted it */
+  namer(slot: string): ((title: string) => Promise<Crashes>) | null {
+    const record = this.#records.get(slot)
+    if (record === undefined || record.count + record.blocks === 0) return null
+    return (title) =>
+      new Promise((resolve) => {
+        const current = this.#records.get(slot)
+        if (current === undefined || current.title === title) resolve(current ?? NO_CRASHES)
+        else this.#save(slot, { title }, () => resolve(current))
+      })
+  }
+
+  /** Takes back the crash that the load has counted. @param wasBlocked whether the process lost the shard because it was blocked */
+  acquit(survivors: readonly Survivor[], wasBlocked: boolean): void {
+    for (const [key, count, alone] of survivors) {
+      const record = this.#records.get(key)
+      if (record === undefined || record.count <= count) continue
+      const blocks = record.blocks + (wasBlocked ? 1 : 0)
+      this.#save(key, { count, alone: Math.min(alone, record.alone), blocks })
+      const watch = this.#watches.get(key)
+      if (watch?.phase !== 'held') continue
+      this.#unwatch(key)
+      this.#hold(key, watch.title, false)
+    }
+  }
+
+  /** Saves that a job is not running, because its node stops. @param hasRun whether it has run without a crash */
+  suspend(slot: string, hasRun: boolean): void {
+    this.#unwatch(slot)
+    if (hasRun || this.#records.get(slot)?.phase !== 'idle') this.#save(slot, hasRun ? NO_CRASHES : { phase: 'idle' })
+  }
+
+  /** Drops the records of the alarms that a turn has ended or replaced. */
+  alarmsChanged(before: readonly Alarm[], after: readonly Alarm[]): void {
+    if (this.#records.size === 0) return
+    const current = new Map(after.map((alarm) => [slotOf(alarm), alarm]))
+    for (const old of before) {
+      const alarm = current.get(slotOf(old))
+      const isSame = alarm?.payload === old.payload && alarm.atMs === old.atMs && alarm.failures === old.failures
+      if (!isSame) this.#drop(slotOf(old))
+    }
+  }
+
+  /** Called when a handler has ended without a crash, or a message needs none. */
+  survived(message: Inbound): void {
+    const key = message instanceof DueAlarm || message instanceof Delivery ? keyOf(message) : null
+    if (key !== null && this.#drop(key)) this.#activation.saveAgain()
+  }
+
+  #drop(key: string): boolean {
+    if (!this.#records.delete(key)) return false
+    this.#unwatch(key)
+    this.#activation.runner.resume()
+    return true
+  }
+
+  #unwatch(key: string): void {
+    const watch = this.#watches.get(key)
+    if (watch === undefined) return
+    watch.timer?.cancel()
+    this.#leave(watch)
+    this.#watches.delete(key)
+  }
+
+  #leave(watch: Watch): void {
+    if (watch.restart !== null) this.#scheduler.leave(watch.restart)
+    watch.restart = null
+  }
+
+  /** Called when the claim has ended. @returns the work that may be saved as running */
+  end(): readonly Survivor[] {
+    const survivors: Survivor[] = []
+    for (const [key, watch] of this.#watches) {
+      const { count, alone, phase } = this.#records.get(key)!
+      if (phase !== 'idle') survivors.push([key, count, alone])
+      if (watch.restart !== null) this.#scheduler.abandon(watch.restart)
+      watch.timer?.cancel()
+    }
+    this.#watches.clear()
+    return survivors
+  }
+
+  *suspects(): Generator<SuspectView> {
+    for (const [key, watch] of this.#watches) {
+      const { count, title, phase } = this.#records.get(key)!
+      if (count < SUSPECT_CRASHES) continue
+      yield { name: `${title ?? watch.title} of ${this.#activation.path}`, crashes: count, isRunning: phase !== 'idle' }
+    }
+  }
+}
+
+function delayOf({ count, blocks }: CrashRecord): number {
+  return holdMs(count + Math.max(0, blocks - FREE_BLOCKS))
+}
+
+/** @returns null for a message from the stash */
+function keyOf(message: DueAlarm | Delivery): string | null {
+  if (message instanceof DueAlarm) return message.slot
+  return message.source === null ? null : messageKey(message.source)
+}
+
+function messageKey([type, , , , , stamp]: Source): string {
+  return `${MESSAGE}${type}/${stamp.join('.')}`
+}
+
+function titleOf(message: DueAlarm | Delivery): string {
+  if (message instanceof Delivery) return `message "${message.name}"`
+  const { name, id, isRunning } = message.alarm!
+  return `${isRunning ? 'job' : 'alarm'} "${name}"${id === null ? '' : ` with id "${id}"`}`
+}

@@ -1,0 +1,222 @@
+import { type Caller, InvalidOptionError, type TerminationReason } from '@troupe/core'
+import type { Origin } from '@troupe/core/internal'
+import type { EntityTypes } from '../api/types.ts'
+import { identityOf } from '../format/callers.ts'
+import { fail, failureOf, type Outcome, UnencodedAnswer } from '../format/outcome.ts'
+import { digestOf } from '../format/values.ts'
+import type { Activation } from './activation.ts'
+import { Inbound } from './inbound.ts'
+
+/** The last answer that a follower has seen. Nodes of the first release have only the first two parts. */
+export type Seen = readonly [
+  /** The version of the entity. */
+  version: string,
+  /** A digest of the answer. */
+  digest: string | null,
+  /** Identifies the entity's rows, and changes with `ctx.forget`; null without rows. */
+  generation?: string | null,
+  /** {@link PERSONAL} if the answer depends on the caller. */
+  personal?: string | null,
+]
+
+export const PERSONAL = 'personal'
+/** A caller cannot follow a message once its consecutive evaluations add up to this suspicion. */
+export const MAX_SUSPICION = 100
+
+/** An answer that has changed. */
+export type Shown = readonly [seen: Seen, answer: unknown]
+
+/** Waits until the answer to a message differs from the last one that it saw. */
+export interface Follower {
+  /** Null to wait until the entity has no state. The answer is a {@link TerminationReason}. */
+  readonly name: string | null
+  /** Encoded. */
+  readonly payload: Uint8Array
+  readonly caller: Caller | null
+  /** Whether it comes from a node of the first release, which wants only changes of the answer itself. */
+  readonly isPlain: boolean
+  /** Null on the first poll. */
+  seen: Seen | null
+  /** In ms of the system's clock. If nothing has changed by then, the answer is null, and the follower polls again. */
+  readonly untilMs: number
+  readonly origin: Origin
+}
+
+/**
+ * One evaluation of a followed message, shared by all identical followers that arrive before its turn. If the handler reads
+ * `ctx.caller`, it gets that of the first follower, and the other callers get evaluations of their own.
+ */
+export class Query extends Inbound {
+  readonly id: string
+  readonly followers: Follower[] = []
+  /** The version of the entity when the turn started. */
+  version = ''
+  /** The generation of its rows at that time. */
+  generation: string | null = null
+  /** Whether the handler has read the caller. */
+  isPersonal = false
+  /** 0 if the turn had no effects, 1 if they may be those of a task, and {@link MAX_SUSPICION} if they are the handler's. */
+  suspicion = 0
+  readonly #all: Followers
+
+  constructor(all: Followers, id: string, name: string) {
+    super(name, id)
+    this.#all = all
+    this.id = id
+  }
+
+  /** Whether all its followers have seen an answer before. */
+  get isRepeated(): boolean {
+    return this.followers.every(({ seen }) => seen !== null)
+  }
+
+  payload(types: EntityTypes): unknown {
+    return types.decode(this.followers[0]!.payload)
+  }
+
+  override caller(): Caller | null {
+    this.isPersonal = true
+    return this.followers[0]!.caller
+  }
+
+  override remainingMs(): number {
+    return this.followers.at(-1)!.origin.remainingMs() ?? 0
+  }
+
+  respond(outcome: Outcome | null, types: EntityTypes): void {
+    this.#all.evaluated(this, outcome, types)
+  }
+}
+
+/** The followers of an entity on the node that runs it. Each committed change of its state, rows or events re-evaluates them. */
+export class Followers {
+  readonly #entity: Activation
+  /** Different for each activation of an entity. */
+  readonly #prefix: string
+  #changes = 0
+  /** Followers that have seen the current version. */
+  #waiting: Follower[] = []
+  /** Evaluations whose turn has not started, by id. */
+  readonly #queued = new Map<string, Query>()
+  readonly #open = new Set<Query>()
+  /**
+   * By caller and message. A followed message that writes either restarts the entity and its jobs, or causes its own next
+   * evaluation. No caller may repeat that without end.
+   */
+  readonly #suspicions = new Map<string, number>()
+
+  constructor(entity: Activation) {
+    this.#entity = entity
+    this.#prefix = entity.shard.nextVersion()
+  }
+
+  get isEmpty(): boolean {
+    return this.#waiting.length === 0
+  }
+
+  /** Whether an evaluation is queued for followers that have all seen an answer before. */
+  get isRepeating(): boolean {
+    return [...this.#queued.values()].some(({ isRepeated }) => isRepeated)
+  }
+
+  get #version(): string {
+    return `${this.#prefix}.${this.#changes}`
+  }
+
+  /** @param reason the answer to a watcher if the entity has no state */
+  add(follower: Follower, reason: TerminationReason = 'not-found'): void {
+    const { row } = this.#entity
+    const { name, payload, seen, origin } = follower
+    if (row === null || seen?.[0] === this.#version || (name === null && row.exists)) this.#waiting.push(follower)
+    else if (name === null) this.#entity.release(() => origin.settle([[this.#version, null], reason]))
+    // A change is published before further messages are handled. A new follower queues after its node's earlier messages.
+    else this.#evaluate(follower, `${digestOf(payload)} ${name}`, name, seen !== null)
+  }
+
+  #evaluate(follower: Follower, id: string, name: string, isUrgent: boolean): void {
+    if (this.#suspicions.size > 0 && (this.#suspicions.get(suspectOf(follower)) ?? 0) >= MAX_SUSPICION) {
+      fail(follower.origin, failureOf(notReadOnly(name)))
+      return
+    }
+    const queued = this.#queued.get(id)
+    const query = queued ?? new Query(this, id, name)
+    query.followers.push(follower)
+    if (queued !== undefined) return
+    this.#queued.set(id, query)
+    this.#open.add(query)
+    this.#entity.enqueue(query, isUrgent)
+  }
+
+  /** Called when the entity is loaded, or has changed. */
+  changed(reason: TerminationReason): void {
+    this.#changes++
+    for (const follower of this.#waiting.splice(0)) this.add(follower, reason)
+  }
+
+  /** Called when the turn of an evaluation starts. */
+  begin(query: Query): void {
+    if (this.#queued.get(query.id) === query) this.#queued.delete(query.id)
+    const { row, shard } = this.#entity
+    const generation = row!.collections?.generation ?? null
+    query.version = this.#version
+    // Generations start again in a new storage, as after a restart without a disk.
+    query.generation = generation === null ? null : `${shard.region.claims.storage}/${generation}`
+  }
+
+  evaluated(query: Query, outcome: Outcome | null, types: EntityTypes): void {
+    if (!this.#open.delete(query)) return
+    if (this.#queued.get(query.id) === query) this.#queued.delete(query.id)
+    if (query.suspicion > 0 || this.#suspicions.size > 0) this.#suspect(query)
+    // Answers without an encoding cannot be compared, so each version of the entity counts as a change.
+    const unencoded = outcome instanceof UnencodedAnswer ? `0.${query.version}` : null
+    const digest = outcome instanceof Uint8Array ? digestOf(outcome) : unencoded
+    const identity = query.isPersonal ? identityOf(query.followers[0]!.caller, types) : null
+    for (const follower of query.followers) {
+      const own = identity === null ? null : identityOf(follower.caller, types)
+      if (own !== identity) {
+        this.#evaluate(follower, JSON.stringify([digestOf(follower.payload), query.name, own]), query.name, true)
+        continue
+      }
+      const seen: Seen = follower.isPlain
+        ? [query.version, digest]
+        : [query.version, digest, query.generation, query.isPersonal ? PERSONAL : null]
+      const isSame = digest !== null && seen.every((part, i) => i === 0 || part === follower.seen?.[i])
+      follower.seen = seen
+      if (isSame) this.add(follower)
+      else if (outcome === null) follower.origin.settle(null)
+      else if (outcome instanceof Uint8Array) follower.origin.settle([follower.seen, types.decode(outcome)])
+      else if (outcome instanceof UnencodedAnswer && outcome.reaches(follower.origin))
+        follower.origin.settle([follower.seen, outcome.value])
+      else fail(follower.origin, outcome)
+    }
+  }
+
+  #suspect({ followers, suspicion }: Query): void {
+    for (const suspect of new Set(followers.filter(({ caller }) => caller !== null).map(suspectOf))) {
+      const before = this.#suspicions.get(suspect) ?? 0
+      if (suspicion > 0) this.#suspicions.set(suspect, before + suspicion)
+      else if (before < MAX_SUSPICION) this.#suspicions.delete(suspect)
+    }
+  }
+
+  /** Answers long polls that have expired: their followers may have gone. */
+  expire(nowMs: number): void {
+    for (const follower of this.#waiting.splice(0))
+      if (follower.untilMs > nowMs) this.#waiting.push(follower)
+      else follower.origin.settle(null)
+  }
+
+  end(moved: Error): void {
+    const evaluated = [...this.#open].flatMap(({ followers }) => followers)
+    this.#open.clear()
+    for (const { origin } of [...this.#waiting.splice(0), ...evaluated]) origin.fail(moved, 'refused')
+  }
+}
+
+export function notReadOnly(name: string): Error {
+  return new InvalidOptionError('follow', 'name', 'a read-only message', name)
+}
+
+function suspectOf({ caller, name }: Follower): string {
+  return JSON.stringify([caller?.id, name])
+}

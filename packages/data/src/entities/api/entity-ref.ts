@@ -1,0 +1,216 @@
+import {
+  type AskError,
+  type AskOptions,
+  type Caller,
+  type MessageName,
+  type OfferOptions,
+  type Payload,
+  type Reply,
+  SystemStoppedError,
+  type TerminationReason,
+} from '@troupe/core'
+import {
+  type ActorRef,
+  ClusterRef,
+  callerIn,
+  handOn,
+  type Origin,
+  type PendingAsk,
+  type Watcher,
+  type WireRef,
+  warnLimited,
+} from '@troupe/core/internal'
+import { pathOf } from '../format/region-protocol.ts'
+import { copyOf } from '../format/values.ts'
+import {
+  type EntityAskOptions,
+  type FollowedRef,
+  Live,
+  type Source,
+  type StreamName,
+  type StreamRow,
+  wrongId,
+} from '../live/live.ts'
+import { LocalSubscription } from '../live/subscription.ts'
+import type { Router } from '../routing/router.ts'
+import type { EntityTypes } from './types.ts'
+
+/** A uid that no actor has. */
+const NO_UID = -1
+/** The first asks wait longer, as with a keyspace, because the other nodes may still be starting. */
+const FIRST: AskOptions = { timeoutMs: 60_000 }
+const DEFAULTS: AskOptions = {}
+
+/**
+ * Reaches one entity, wherever it runs. Balancers, caches and `ctx.ask` accept it like an actor ref. It identifies the entity, not
+ * a node, so it can be sent to other nodes and clients, and stored in the state of entities.
+ *
+ * `ctx.watch` reports when the entity is forgotten, and immediately (`not-found`) if it has no saved state.
+ */
+export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
+  /** The `name` of its entity type. */
+  readonly type: string
+  readonly key: string
+  readonly #types: EntityTypes
+
+  constructor(types: EntityTypes, type: string, key: string) {
+    super()
+    this.#types = types
+    this.type = type
+    this.key = key
+  }
+
+  get path(): string {
+    return pathOf(this.type, this.key)
+  }
+
+  /** @internal */
+  get owner(): object {
+    return this.#types.system
+  }
+
+  get family(): string {
+    return `entities/${this.type}`
+  }
+
+  get unawaited(): ActorRef<never>['unawaited'] {
+    return this.#types.carrier.unawaited
+  }
+
+  /** Undefined if this node has not joined the type. */
+  get #router(): Router | undefined {
+    return this.#types.joined.get(this.type)?.router
+  }
+
+  /**
+   * Sends a message and waits for the answer. The message is resent if the entity moves, and is handled once.
+   *
+   * @returns rejects with {@link AskError}
+   */
+  ask<K extends MessageName<P>>(
+    name: K,
+    ...[payload, options]: [...payload: Payload<P, K>, options?: EntityAskOptions]
+  ): Promise<Reply<P, K>> {
+    const copy = copyOf(payload)
+    const all = options as EntityAskOptions | undefined
+    return this.#types.carrier.ask(this, name, this.waitOptionsOf(all), (ask) =>
+      this.carry(name, copy, ask.actFor(callerIn(all)), all?.id),
+    )
+  }
+
+  /** The options of an ask without `id`. Unknown options only log a warning, because the first release ignored them. @internal */
+  waitOptionsOf(options: EntityAskOptions | undefined): AskOptions {
+    const defaults = this.#router?.isStarting === true ? FIRST : DEFAULTS
+    if (options === undefined) return defaults
+    for (const name in options)
+      if (name !== 'timeoutMs' && name !== 'signal' && name !== 'id')
+        warnLimited(
+          this.#types.system,
+          `an ask to ${this.path} ignores the option "${name}": use timeoutMs, signal or id`,
+          undefined,
+          name,
+        )
+    return { timeoutMs: options.timeoutMs ?? defaults.timeoutMs, signal: options.signal } as AskOptions
+  }
+
+  /** Sends an ask that has already started. @internal */
+  carry(name: string, payload: unknown, ask: PendingAsk, id?: string): void {
+    const router = this.#router
+    const wrong = wrongId(id)
+    if (wrong !== null) ask.reject('not-sent', 'not-serializable', wrong.message, { cause: wrong })
+    else if (router === undefined) ask.reject('not-sent', 'not-found', this.#notJoined)
+    else router.ask(this, name, payload, ask, id)
+  }
+
+  get #notJoined(): string {
+    return `this node has not joined the entity type "${this.type}": call entities(...) for it on every node`
+  }
+
+  /** Sends a message. It has no deadline, is resent if the entity moves, and is handled once. @returns true */
+  tell<K extends MessageName<P>>(name: K, ...rest: Payload<P, K>): boolean {
+    this.#tell(name, rest[0], null)
+    return true
+  }
+
+  #tell(name: string, payload: unknown, caller: Caller | null): void {
+    const router = this.#router
+    if (router !== undefined) router.tell(this, name, payload, caller)
+    else this.#types.carrier.deadLetter({ reason: 'not-found', target: this.path, message: name, payload })
+  }
+
+  /** Sends a message, and waits until it is handled. @returns rejects with {@link AskError} */
+  async offer<K extends MessageName<P>>(
+    name: K,
+    ...[payload, options]: [...payload: Payload<P, K>, options?: OfferOptions]
+  ): Promise<void> {
+    await this.ask(name, ...([payload, options] as never))
+  }
+
+  follow<K extends MessageName<P>>(name: K, ...payload: Payload<P, K>): Live<Reply<P, K>> {
+    return this.#live(name, copyOf(payload[0]), false)
+  }
+
+  stream<K extends StreamName<P>>(name: K, after = 0): Live<StreamRow<P, K>> {
+    return this.#live(name, after, true)
+  }
+
+  #live<T>(name: string, payload: unknown, isStream: boolean): Live<T> {
+    const { key } = this
+    const source: Source<unknown> = (next, signal) =>
+      new Promise((_, reject) => {
+        const router = this.#router
+        if (router === undefined) throw new Error(this.#notJoined)
+        const position = router.feeds.positionOf({ key, name, payload, isStream, seen: null })
+        const subscription = new LocalSubscription(router, key, next, reject)
+        signal.addEventListener('abort', () => subscription.end())
+        subscription.continueFrom(position)
+      })
+    return new Live(this.#types.system, { source: source as Source<T> })
+  }
+
+  deliver(name: string, payload: unknown, origin: Origin | null): void {
+    const timeoutMs = origin?.remainingMs() ?? null
+    const caller = origin?.caller ?? null
+    if (origin === null || timeoutMs === null) {
+      this.#tell(name, payload, caller)
+      return
+    }
+    const copy = copyOf(payload)
+    this.#types.carrier
+      .ask(this, name, { timeoutMs }, (ask) => this.carry(name, copy, ask.actFor(caller)), false)
+      .then(
+        (answer) => origin.settle(answer),
+        (error: AskError) => handOn(origin, error, error.cause as Error | undefined),
+      )
+  }
+
+  addWatcher(watcher: Watcher): void {
+    const router = this.#router
+    if (router === undefined) watcher.terminated('not-found')
+    else void this.#watch(watcher, router)
+  }
+
+  removeWatcher(watcher: Watcher): void {
+    this.#router?.polls.watchers.delete(watcher)
+  }
+
+  async #watch(watcher: Watcher, { polls }: Router): Promise<void> {
+    const watchers = polls.watchers.add(watcher)
+    // If the entity survives the first request, it had a state, and a later end counts as a stop.
+    for (let known: TerminationReason | null = null; watchers.has(watcher); known = 'stopped') {
+      const shown = await polls.next(this.key, null, undefined, null, null)
+      if (shown !== null && watchers.delete(watcher)) watcher.terminated(known ?? (shown[1] as TerminationReason))
+    }
+  }
+
+  toClient(): WireRef {
+    try {
+      const front = this.#router?.fronts.of(this as never)
+      if (front !== undefined) return front.toWire()
+    } catch (error) {
+      if (!(error instanceof SystemStoppedError)) throw error
+    }
+    // A node that is stopping, or lacks the type, cannot forward asks, so return a dead ref.
+    return ['', this.#types.system.uid, this.path, NO_UID]
+  }
+}

@@ -1,0 +1,361 @@
+import {
+  type AnyRef,
+  type Clock,
+  checkOptions,
+  type Deferred,
+  InvalidOptionError,
+  is,
+  type Protocol,
+  type SubscribeOptions,
+} from '@troupe/core'
+import { Forwarded } from '@troupe/core/internal'
+import { checkKey } from '../../rows/limits.ts'
+import { numberAt } from '../../rows/table.ts'
+import type {
+  AlarmTime,
+  EntityEvents,
+  EntityFollower,
+  EntityRows,
+  EventOptions,
+  NumberedEvent,
+  PendingAlarm,
+  StateOptions,
+} from '../api/entity.ts'
+import { type Alarm, slotOf } from '../format/row-format.ts'
+import { eventRow } from '../format/row-keys.ts'
+import type { EntityAskOptions } from '../live/live.ts'
+import { cleanUp, type FollowListener } from '../runner/background.ts'
+import { EntityState } from '../runner/entity-state.ts'
+import type { AnyProtocol, Life } from '../runner/life.ts'
+import { refusalOf } from '../runner/replies.ts'
+import { encoded } from '../turn/limits.ts'
+import {
+  ALARM_OPTIONS,
+  type AnyAlarmOptions,
+  alarmOf,
+  checkHandlers,
+  type Declaration,
+  declareAlarms,
+  pendingOf,
+  withChanges,
+} from './alarms.ts'
+import { rowsOf } from './rows.ts'
+import { ask, checkName, forward, isSelf, released, type Target, tell } from './sending.ts'
+
+/** The members of the context that are delegated to the actor. */
+const OF_ACTOR = [
+  ...(['random', 'log', 'signal', 'caller', 'spawn', 'children', 'child'] as const),
+  ...(['watch', 'unwatch', 'link', 'unlink', 'after', 'every', 'timer', 'find'] as const),
+]
+
+/** The maximum number of events that `read` returns. */
+const READ_EVENTS = 1_000
+
+/** The context of the user's setup, which adds effects to the current turn. Its methods can be destructured, like an actor's. */
+export class LifeContext {
+  readonly #life: Life
+  /** The alarms of the setup, by slot. */
+  #declared: Map<string, Declaration> | null = null
+
+  static {
+    for (const name of OF_ACTOR)
+      Object.defineProperty(LifeContext.prototype, name, {
+        get(this: LifeContext): unknown {
+          return this.#life.ctx[name]
+        },
+      })
+  }
+
+  constructor(life: Life) {
+    this.#life = life
+  }
+
+  /** Sets the alarms of a setup that has returned. */
+  static declareAlarms(context: LifeContext, handlers: object): void {
+    const life = context.#life
+    const declarations = [...(context.#declared?.values() ?? [])]
+    context.#declared = null
+    for (const { alarm } of declarations) checkHandlers(life.activation, alarm, handlers)
+    if (declarations.length > 0 && life.activation.isFollowedAfterEnd) life.background.heldAlarms = declarations
+    else declareAlarms(life, declarations)
+  }
+
+  /** This ref outlives evictions, but not the claim. */
+  get self(): AnyRef {
+    const { activation, ctx, background } = this.#life
+    const { shard, key } = activation
+    background.self ??= shard.isOver ? ctx.self : shard.evictionCache.addressOf(key)
+    return background.self
+  }
+
+  get key(): string {
+    return this.#life.activation.key
+  }
+
+  get fence(): number {
+    return this.#life.activation.shard.fence
+  }
+
+  get clock(): Clock {
+    const { clock } = this.#life.activation.shard.region
+    return { now: () => clock.now(), wall: () => clock.wall() }
+  }
+
+  get remainingMs(): number | null {
+    return this.#life.message?.remainingMs() ?? null
+  }
+
+  // State
+
+  get state() {
+    return <S extends object>(initial: S, options: StateOptions<S> = {}): S => {
+      const life = this.#life
+      if (life.state === null) life.state = new EntityState(life.activation, initial, options)
+      else life.state.extend(life.activation, initial, options, life.phase === 'set-up')
+      return life.state.value as S
+    }
+  }
+
+  get events() {
+    return <S extends object, E>(
+      initial: S,
+      apply: (state: S, event: E) => void,
+      { keep = 1_000, ...options }: EventOptions<S> = {},
+    ): EntityEvents<S, E> => {
+      checkOptions('ctx.events', { keep }, { keep: is.integer(1, 10_000) })
+      const life = this.#life
+      const { types } = life.activation.shard.region
+      const state = this.state(initial, options)
+      return {
+        state,
+        add: (event) => {
+          const bytes = encoded(life.activation, 'an event', () => types.encodeStored(event))
+          const turn = life.turnFor('an event')
+          apply(state, event)
+          turn.events ??= []
+          turn.events.push(bytes)
+          turn.keptEvents = keep
+        },
+        read: (after = 0) => this.#read(after, keep) as Promise<NumberedEvent<E>[]>,
+      }
+    }
+  }
+
+  /** The events of earlier turns, read when those are saved. */
+  #read(after: number, keep: number): Promise<NumberedEvent<unknown>[]> {
+    const { key, row, shard } = this.#life.activation
+    const { first = 1, last = 0 } = row!.log ?? {}
+    const start = Math.max(first, last - keep + 1, Math.floor(after) + 1)
+    if (!(start <= last)) return Promise.resolve([])
+    return released(this.#life, async () => {
+      const events: NumberedEvent<unknown>[] = []
+      const end = eventRow(key, Math.min(last + 1, start + READ_EVENTS))
+      for await (const [row, { value }] of shard.rows(eventRow(key, start), end))
+        events.push({ number: numberAt(row, row.length - 4), event: shard.region.types.decode(value) })
+      return events
+    })
+  }
+
+  get rows() {
+    return (name: string): EntityRows<unknown> => rowsOf(this.#life, name)
+  }
+
+  // Alarms and jobs
+
+  get alarm() {
+    return (name: string, time: (AlarmTime & AnyAlarmOptions) | null, payload?: unknown): void => {
+      checkName('ctx.alarm', name)
+      if (time === null) this.cancel(name)
+      else this.#schedule(alarmOf('ctx.alarm', this.#life.activation, name, time, payload), time)
+    }
+  }
+
+  get job() {
+    return (name: string, payload?: unknown, options?: AnyAlarmOptions): void => {
+      checkName('ctx.job', name)
+      checkOptions('ctx.job', options, ALARM_OPTIONS)
+      const time = Object.assign({ afterMs: 0 }, options)
+      this.#schedule(alarmOf('ctx.job', this.#life.activation, name, time, payload), time)
+    }
+  }
+
+  #schedule(alarm: Alarm, time: AlarmTime): void {
+    const life = this.#life
+    if (life.phase === 'set-up') {
+      this.#declared ??= new Map()
+      this.#declared.delete(slotOf(alarm))
+      this.#declared.set(slotOf(alarm), { alarm, time })
+      return
+    }
+    checkHandlers(life.activation, alarm, life.handlers)
+    const turn = life.turnFor('ctx.alarm')
+    turn.alarms ??= new Map()
+    turn.alarms.set(slotOf(alarm), alarm)
+  }
+
+  get cancel() {
+    return (name: string, id: string | null = null): boolean => {
+      const life = this.#life
+      checkName('ctx.cancel', name)
+      if (id !== null) checkOptions('ctx.cancel', { id }, ALARM_OPTIONS)
+      const slot = slotOf({ name, id })
+      const isDeclared = this.#declared?.delete(slot) === true
+      const turn = life.turnFor('ctx.alarm')
+      const changed = turn.alarms?.get(slot)
+      if (changed === null) return isDeclared
+      if (changed === undefined && !life.activation.row!.alarms.some((one) => slotOf(one) === slot)) return isDeclared
+      turn.alarms ??= new Map()
+      turn.alarms.set(slot, null)
+      return true
+    }
+  }
+
+  get alarms() {
+    return (): PendingAlarm<AnyProtocol>[] => {
+      const { activation, openTurn } = this.#life
+      activation.listedAlarms()
+      const alarms = withChanges(activation.row!.alarms, openTurn?.alarms ?? null)
+      return alarms.map((alarm) => pendingOf(alarm, activation.shard.region.types))
+    }
+  }
+
+  get forget() {
+    return (): void => {
+      this.#life.turnFor('ctx.forget').isForgotten = true
+    }
+  }
+
+  // Followers
+
+  get followers(): readonly EntityFollower[] {
+    const { presence } = this.#life.activation
+    presence.isRead = true
+    return presence.list
+  }
+
+  get onFollow() {
+    return (listener: FollowListener): void => {
+      const { activation, background, phase } = this.#life
+      if (typeof listener !== 'function')
+        throw new InvalidOptionError('ctx.onFollow', 'listener', 'a function', listener)
+      if (phase !== 'set-up')
+        throw new InvalidOptionError('ctx.onFollow', 'listener', 'passed in the setup function', listener)
+      background.onFollow = [...background.onFollow, listener]
+      activation.presence.listen((turn) => activation.enqueue(turn))
+    }
+  }
+
+  // Messages
+
+  get entity() {
+    return (protocol: { readonly id: string }, key: string): AnyRef => {
+      const { type, types, definition } = this.#life.activation.shard.region
+      const name = protocol?.id === definition.id ? type : types.nameOf(protocol?.id)
+      if (name === null)
+        throw new InvalidOptionError(
+          'ctx.entity',
+          'protocol',
+          'an entity type that this node has joined with entities(...)',
+          protocol?.id,
+        )
+      checkKey(key)
+      return types.refTo(name, key)
+    }
+  }
+
+  get tell() {
+    return (ref: Target, name: string, payload?: unknown): void => tell(this.#life, ref, name, payload, null)
+  }
+
+  get ask() {
+    return (ref: Target, name: string, payload?: unknown, options?: EntityAskOptions): Promise<unknown> =>
+      ask(this.#life, ref, name, payload, options)
+  }
+
+  get forward() {
+    return (to: Target, ...message: [] | [name: string | undefined, payload?: unknown]): Forwarded =>
+      forward(this.#life, to, message)
+  }
+
+  get reply() {
+    return (): Deferred<unknown> => this.#life.replies.defer()
+  }
+
+  get replyError() {
+    return (error: unknown): Forwarded => {
+      const life = this.#life
+      if (life.message !== null) life.decide(refusalOf(life.message, error))
+      return Forwarded.instance
+    }
+  }
+
+  // The actor
+
+  get onStop() {
+    return (run: () => unknown): void => this.#life.ctx.onStop(() => cleanUp(this.#life, run))
+  }
+
+  get register() {
+    return (protocol: Protocol<AnyProtocol>): void => {
+      const life = this.#life
+      life.ctx.register(protocol)
+      if (life.phase !== 'set-up') life.background.isRegistered = true
+    }
+  }
+
+  get subscribe() {
+    return (protocol: Protocol<AnyProtocol>, name: string, options?: SubscribeOptions): void => {
+      const life = this.#life
+      life.ctx.subscribe(protocol, name, options)
+      if (life.phase !== 'set-up') life.background.isRegistered = true
+    }
+  }
+
+  get become() {
+    return (handlers: object): void => {
+      if (typeof handlers !== 'object' || handlers === null)
+        throw new InvalidOptionError('ctx.become', 'handlers', 'an object of handlers', handlers)
+      this.#life.become(handlers)
+    }
+  }
+
+  get stop() {
+    return (ref?: AnyRef, options?: { readonly drain?: boolean }): void => {
+      const { ctx } = this.#life
+      if (ref === undefined || isSelf(this.#life, ref)) this.#life.turnFor('ctx.stop').isStopping = true
+      else ctx.stop(ref, options)
+    }
+  }
+
+  get stash() {
+    return (): Forwarded => {
+      this.#life.stash()
+      return Forwarded.instance
+    }
+  }
+
+  get unstash() {
+    return (): void => {
+      const { ctx, runner } = this.#life
+      ctx.unstash()
+      runner.mailbox.unstash()
+      runner.wake()
+    }
+  }
+
+  get sleep() {
+    return (delayMs: number): Promise<void> => this.#life.background.track(this.#life.ctx.sleep(delayMs))
+  }
+
+  get task() {
+    return (work: (signal: AbortSignal) => unknown): void =>
+      this.#life.ctx.task((signal) => this.#life.background.track((async () => work(signal))(), true))
+  }
+
+  get pipe() {
+    return (work: Promise<unknown>, name: string, onError?: string): void => {
+      const life = this.#life
+      life.ctx.pipe(typeof work?.then === 'function' ? life.background.track(work) : work, name, onError)
+    }
+  }
+}

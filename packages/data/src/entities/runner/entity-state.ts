@@ -1,0 +1,243 @@
+import { checkOptions, InvalidOptionError, is, NewerFormatError } from '@troupe/core'
+import { toError } from '@troupe/core/internal'
+import type { Activation } from '../activation/activation.ts'
+import type { StateOptions } from '../api/entity.ts'
+import { areEqual, Copier, copyOf, hasSharedObject, lostClassIn } from '../format/values.ts'
+import { termsOf } from '../row/indexes.ts'
+import { encoded } from '../turn/limits.ts'
+import type { Turn } from '../turn/turn.ts'
+
+type Migrate = (saved: unknown, version: number) => unknown
+
+const NONE: readonly never[] = []
+const CHECKS = { version: is.integer(1), migrate: is.function } as const
+
+/** The state object that the handlers of one incarnation mutate in place. */
+export class EntityState {
+  readonly value: Record<string, unknown>
+  readonly #version: number
+  /** The fields that the initial state has, or had when a handler deleted them. */
+  #fields: readonly string[]
+  /** The encoded state after the last turn. Before the first turn it may differ from the row, because of defaults or a migration. */
+  #committed: Uint8Array
+
+  /** @throws {NewerFormatError | InvalidOptionError | UnknownOptionError | NotSerializableError} and what `migrate` throws */
+  constructor(activation: Activation, initial: object, options: StateOptions<object>) {
+    const { version = 1, migrate } = check(activation, initial, options)
+    const { state, stateVersion } = activation.row!
+    if (state !== null && stateVersion > version) throw newerState(activation, stateVersion, version)
+    const saved = state === null ? null : (activation.shard.region.types.decode(state) as object)
+    const isOld = saved !== null && stateVersion < version && migrate !== undefined
+    const current = isOld ? migrated(activation, saved, migrate, version) : saved
+    const { deleted } = activation.row!
+    const defaults = defaultsOf(initial, deleted)
+    const isWhole = current !== null && Object.keys(defaults).every((name) => Object.hasOwn(current, name))
+    // Fields keep their saved order, unless there are new ones.
+    this.value = { ...(isWhole ? null : defaults), ...current }
+    this.#fields = activation.shard.region.fieldsOf([...Object.keys(defaults), ...deleted])
+    this.#restore(activation)
+    this.#version = version
+    const bytes = this.#encode(activation).slice()
+    this.#committed = state !== null && areEqual(bytes, state) ? state : bytes
+    this.#warnOfLosses(activation)
+  }
+
+  /** Restores unsaved fields to their values from before an eviction, because a default may be random or a timestamp. */
+  #restore({ shard, key }: Activation): void {
+    const { types } = shard.region
+    const bytes = shard.evictionCache.takeDefaults(key)
+    if (bytes === null) return
+    for (const [name, field] of Object.entries(types.decode(bytes) as object)) {
+      // Keep an equal value: it may have a class, which the decoded one has lost.
+      if (Object.hasOwn(this.value, name) && areEqual(types.encodeStored(this.value[name]), types.encodeStored(field)))
+        continue
+      Object.defineProperty(this.value, name, { value: field, writable: true, enumerable: true, configurable: true })
+    }
+  }
+
+  /** The encoded fields that are defaults or results of a migration, and are not saved; null if there are none. */
+  unsavedFields({ row, shard }: Activation): Uint8Array | null {
+    const { state, stateVersion } = row!
+    const { types } = shard.region
+    if (state === null || stateVersion !== this.#version) return this.#committed
+    if (areEqual(state, this.#committed)) return null
+    const saved = types.decode(state) as object
+    const fields = Object.entries(types.decode(this.#committed) as object).filter(
+      ([name]) => !Object.hasOwn(saved, name),
+    )
+    return fields.length === 0 ? null : types.encodeStored(Object.fromEntries(fields))
+  }
+
+  /** Handles another call of `ctx.state`: an entity has one state, which gains the missing fields. @throws {InvalidOptionError} */
+  extend(activation: Activation, initial: object, options: StateOptions<object>, isInSetUp: boolean): void {
+    const { version = this.#version } = check(activation, initial, options)
+    if (version !== this.#version)
+      throw new InvalidOptionError(
+        `ctx.state of ${activation.path}`,
+        'version',
+        'the same as in the first call',
+        version,
+      )
+    const wasChanged = this.isChanged(activation)
+    const defaults = defaultsOf(initial, this.#fields)
+    Object.assign(this.value, { ...defaults, ...this.value })
+    this.#fields = activation.shard.region.fieldsOf([...this.#fields, ...Object.keys(defaults)])
+    if (!wasChanged) this.#committed = this.#encode(activation).slice()
+    if (!isInSetUp) return
+    const line =
+      `${activation.path} calls ctx.state or ctx.events twice; ` +
+      'both calls return the same object with all fields, so remove one of the calls'
+    activation.shard.region.warn(line, 'second state')
+  }
+
+  /** A state that cannot be encoded counts as changed, so that its turn fails. */
+  isChanged(activation: Activation): boolean {
+    try {
+      return !areEqual(this.#encode(activation), this.#committed)
+    } catch {
+      return true
+    }
+  }
+
+  /** @throws {NotSerializableError} and what `termsOf` throws */
+  addTo(turn: Turn, activation: Activation): void {
+    const bytes = this.#encode(activation)
+    turn.isStateChanged = !areEqual(bytes, this.#committed)
+    turn.state = turn.isStateChanged ? bytes.slice() : this.#committed
+    turn.stateVersion = this.#version
+    if (turn.isStateChanged) this.#warnOfLosses(activation)
+    if (!turn.hasEffects) return
+    turn.deleted = this.#deleted()
+    turn.terms = turn.isForgotten ? NONE : this.#terms(activation)
+  }
+
+  #terms({ shard, key, path }: Activation): readonly string[] {
+    const { index } = shard.region.definition
+    return index === undefined ? NONE : termsOf(index, this.value, key, path)
+  }
+
+  /** The terms of a saved state that another program has indexed differently; null if there is nothing to correct. */
+  correctedTerms(activation: Activation): readonly string[] | null {
+    const { state, terms } = activation.row!
+    const { region } = activation.shard
+    if (state === null || region.definition.index === undefined) return null
+    try {
+      const current = this.#terms(activation)
+      return current.length === terms.length && current.every((term) => terms.includes(term)) ? null : current
+    } catch (error) {
+      // A failed setup would leave no handler that could correct the state.
+      const wayOut = 'changes to this entity will fail until you correct the value or the index'
+      region.warn(`${activation.path} cannot be indexed, and ${wayOut}: ${toError(error).message}`, 'index')
+      return null
+    }
+  }
+
+  #deleted(): readonly string[] {
+    let deleted: string[] | null = null
+    for (const name of this.#fields) {
+      if (Object.hasOwn(this.value, name)) continue
+      deleted ??= []
+      deleted.push(name)
+    }
+    return deleted ?? NONE
+  }
+
+  committed(turn: Turn): void {
+    this.#committed = turn.state ?? this.#committed
+  }
+
+  /** @returns a view into a larger buffer */
+  #encode(activation: Activation): Uint8Array {
+    return encoded(activation, 'the state', () => activation.shard.region.types.carrier.storedCodec.encode(this.value))
+  }
+
+  #warnOfLosses(activation: Activation): void {
+    if (hasSharedObject(this.value)) {
+      const why =
+        'after an eviction or a restart, the references will point to two separate objects, so store the object once and refer to it by key'
+      activation.shard.region.warn(
+        `the state of ${activation.path} references the same object in two places: ${why}`,
+        'shared object',
+      )
+    }
+    const name = lostClassIn(this.value)
+    if (name === null) return
+    const why =
+      'the instance loses its class and methods after a restart, and may be shared between keys, so store plain data only'
+    activation.shard.region.warn(`the state of ${activation.path} contains an instance of ${name}: ${why}`, name)
+  }
+}
+
+/** A copy of the initial state without some fields. */
+function defaultsOf(initial: object, without: readonly string[]): Record<string, unknown> {
+  const fields: Record<string, unknown> = { ...initial }
+  for (const name of without) delete fields[name]
+  return new Copier(true).copy(fields)
+}
+
+/** @returns the fields of the new state @throws {InvalidOptionError} and what `migrate` throws */
+function migrated(activation: Activation, saved: object, migrate: Migrate, version: number): object {
+  const { path, row, shard } = activation
+  const { region } = shard
+  const which = `${path} (version ${row!.stateVersion} to ${version})`
+  let result: unknown
+  try {
+    result = copyOf(migrate(saved, row!.stateVersion))
+  } catch (error) {
+    const consequence = 'the state is unchanged, and requests to this key will fail until you fix the migration'
+    region.warn(`migrate threw an error for ${which}: ${consequence}`, 'migrate')
+    throw error
+  }
+  // The fields of a promise would replace the saved state with the initial one.
+  if (result instanceof Promise) {
+    result.catch(() => {})
+    throw new InvalidOptionError(
+      `ctx.state of ${path}`,
+      'migrate',
+      'a synchronous function that returns the new state',
+      result,
+    )
+  }
+  if (isFields(result)) return result
+  const { types } = region
+  const isChanged =
+    result === undefined && !areEqual(types.encodeStored(saved), types.encodeStored(types.decode(row!.state!)))
+  const consequence = isChanged ? 'its changes to the saved state are used' : 'the saved state is discarded'
+  region.warn(
+    `migrate returned no object for ${which}, so ${consequence}; return the new state, or {} to discard it`,
+    'migrated',
+  )
+  return isChanged ? saved : { ...(result as object) }
+}
+
+function check(activation: Activation, initial: object, options: StateOptions<object>): StateOptions<object> {
+  checkOptions('ctx.state', options, CHECKS)
+  if (!isFields(initial)) {
+    const what =
+      'keeps only the own fields of its initial value, such as the indexes of an array, and none of its methods'
+    activation.shard.region.warn(
+      `ctx.state of ${activation.path} ${what}; pass an object, such as { items: [] }`,
+      'initial',
+    )
+    return options
+  }
+  const name = lostClassIn(initial)
+  if (name !== null && Object.getPrototypeOf(initial) !== Object.prototype)
+    activation.shard.region.warn(
+      `ctx.state of ${activation.path} saves only the fields of the ${name} instance, not its methods`,
+      name,
+    )
+  return options
+}
+
+function isFields(value: unknown): value is object {
+  return typeof value === 'object' && value !== null && !(Symbol.iterator in value) && !(value instanceof Promise)
+}
+
+function newerState({ path }: Activation, saved: number, known: number): NewerFormatError {
+  const error = new NewerFormatError(`the state of ${path}`, saved, known)
+  error.message =
+    `the state of ${path} has version ${saved}, but this program supports versions up to ${known}; ` +
+    'messages to this entity are queued until you redeploy the newer program'
+  return error
+}

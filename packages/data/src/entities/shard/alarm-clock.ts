@@ -1,0 +1,64 @@
+import type { Cancellable } from '@troupe/core'
+import { numberAt } from '../../rows/table.ts'
+import { ALARMS, alarmRow, keyOf } from '../format/row-keys.ts'
+import { AT_CLAIM } from '../row/entity-row.ts'
+import type { ClaimedShard } from './claimed-shard.ts'
+
+/** The maximum time between two checks of the wall clock, because it may be adjusted meanwhile. */
+const MAX_WAIT_MS = 60_000
+/** The delay before the index is read again while it has due rows. */
+const RETRY_MS = 1_000
+
+/** Wakes the entities of a shard at the times in its alarm index. It uses one timer for all of them. */
+export class AlarmClock {
+  readonly #shard: ClaimedShard
+  #timer: Cancellable | null = null
+  /** The wall time at which the timer fires. */
+  #atMs = Number.POSITIVE_INFINITY
+  /** Whether the rows at `AT_CLAIM` must be read. Each running job has one, and its entity stays in memory once it is woken. */
+  #readsFromClaim = false
+
+  constructor(shard: ClaimedShard) {
+    this.#shard = shard
+  }
+
+  /** Called when the index gets a row for that time. */
+  set(atMs: number): void {
+    if (atMs === AT_CLAIM) this.#readsFromClaim = true
+    if (atMs >= this.#atMs) return
+    this.#timer?.cancel()
+    this.#atMs = atMs
+    const waitMs = Math.min(MAX_WAIT_MS, atMs - this.#wallMs)
+    this.#timer = this.#shard.after(Math.max(0, Math.ceil(waitMs)), () => {
+      this.#atMs = Number.POSITIVE_INFINITY
+      if (atMs > this.#wallMs) return this.set(atMs)
+      this.#fire().catch((error) => {
+        this.#shard.region.retries(`read the alarms of shard ${this.#shard.number}`, error)
+        this.#readsFromClaim = true
+        this.set(this.#wallMs + RETRY_MS)
+      })
+    })
+  }
+
+  get #wallMs(): number {
+    return this.#shard.region.clock.wall()
+  }
+
+  /** Wakes the entities that are due, repeatedly until their index rows are deleted, and then waits for the next one. */
+  async #fire(): Promise<void> {
+    const nowMs = this.#wallMs
+    const start = alarmRow(this.#readsFromClaim ? AT_CLAIM : AT_CLAIM + 1, '')
+    this.#readsFromClaim = false
+    for await (const [row] of this.#shard.rows(start, `${ALARMS}\uffff`)) {
+      const atMs = numberAt(row, 1)
+      if (atMs > nowMs) return this.set(atMs)
+      if (!this.#shard.activationOf(keyOf(row)).fire(atMs)) continue
+      if (atMs === AT_CLAIM) this.#readsFromClaim = true
+      this.set(nowMs + RETRY_MS)
+    }
+  }
+
+  end(): void {
+    this.#timer?.cancel()
+  }
+}

@@ -1,0 +1,75 @@
+import type { Clock } from '@troupe/core'
+import type { Batch } from '../../rows/operations.ts'
+import { bytesOfChange } from '../../shards/shards.ts'
+import { WINDOW, WRITE_BYTES } from '../../shards/write-window.ts'
+import type { Failure } from '../format/outcome.ts'
+
+/** A request is admitted if its remaining time is at least this multiple of the expected wait. */
+const MARGIN = 1.5
+/** Below this cost, a write's duration measures the latency of the storage, not its throughput. */
+const MEASURED_COST = WINDOW / 8
+
+interface Operation {
+  readonly sinceMs: number
+  readonly cost: number
+  /** The cost of all operations in progress when this one started, including its own. */
+  readonly ahead: number
+}
+
+/**
+ * Admission control for the entities of one shard. A turn cannot be undone, so an ask is rejected before its turn if its write
+ * would wait longer than its timeout.
+ *
+ * A burst of asks is accepted in full if it arrives before the shard's first commit.
+ */
+export class Backlog {
+  readonly #clock: Clock
+  /** The writes in progress, oldest first. */
+  readonly #operations = new Set<Operation>()
+  #cost = 0
+  /** The speed of the storage since it was last idle; 0 while unknown. */
+  #msPerCost = 0
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  /** Whether the storage has more than a window of writes. Below that, nothing is rejected. */
+  get isFull(): boolean {
+    return this.#cost >= WINDOW
+  }
+
+  /** @returns a function to call when the write has finished */
+  add(batches: readonly Batch[]): () => void {
+    let cost = WRITE_BYTES * batches.length
+    for (const batch of batches) for (const { key, value } of batch) cost += bytesOfChange(key, value?.length ?? 0)
+    this.#cost += cost
+    const operation: Operation = { sinceMs: this.#clock.now(), cost, ahead: this.#cost }
+    this.#operations.add(operation)
+    return () => {
+      this.#operations.delete(operation)
+      this.#cost -= cost
+      if (this.#cost === 0) this.#msPerCost = 0
+      else if (operation.ahead >= MEASURED_COST)
+        this.#msPerCost = (this.#clock.now() - operation.sinceMs) / operation.ahead
+    }
+  }
+
+  /** @returns null if a request with this much time left is admitted */
+  refusal(remainingMs: number): Failure | null {
+    const [oldest] = this.#operations
+    const waitMs = Math.max(this.#cost * this.#msPerCost, oldest === undefined ? 0 : this.#clock.now() - oldest.sinceMs)
+    return refusalAfter(waitMs, remainingMs)
+  }
+}
+
+/** @returns null if a request with `remainingMs` left can wait for `waitMs` */
+export function refusalAfter(waitMs: number, remainingMs: number): Failure | null {
+  if (MARGIN * waitMs < remainingMs) return null
+  const what = "the entity's shard is overloaded and cannot commit this request within its timeout"
+  return {
+    outcome: 'not-sent',
+    reason: 'mailbox-full',
+    cause: new Error(`${what}; send fewer requests concurrently, or raise timeoutMs`),
+  }
+}
