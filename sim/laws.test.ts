@@ -21,7 +21,7 @@ import {
   World,
 } from '@troupe/testkit'
 import test from 'ava'
-import { cbor, sealed } from '../packages/transport-memory/src/testing/raw-peer.ts'
+import { cbor, sealed } from '../packages/core/src/testing/network/raw-peer.ts'
 import { isSlow, slowTest, times } from '../scripts/testing/slow-suite.ts'
 import { join, MEMBERSHIP } from './checks/members.ts'
 import { oneAtATime } from './checks/singleton-laws.ts'

@@ -7,10 +7,10 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { raftGroup } from '@troupe/strategies/consensus'
-import { GatewayClient } from '../../examples/file-system/http/gateway-client.ts'
-import type { Manifest } from '../../examples/file-system/names/manifest.ts'
-import { fileKey, folderKey, newFolder } from '../../examples/file-system/names/rows.ts'
-import type { Cluster } from '../../examples/file-system/nodes/cluster.ts'
+import { GatewayClient } from '../../packages/demo/src/http/gateway-client.ts'
+import type { Manifest } from '../../packages/demo/src/names/manifest.ts'
+import { fileKey, folderKey, newFolder } from '../../packages/demo/src/names/rows.ts'
+import type { Cluster } from '../../packages/demo/src/nodes/cluster.ts'
 import { hostProtocol } from '../../packages/data/src/embedded/host/protocol.ts'
 import { groupName } from '../../packages/data/src/shards/shard-map.ts'
 import { bundlePrograms } from '../../scripts/testing/bundle-programs.ts'
@@ -56,7 +56,7 @@ export const fileSystem: Bench = {
       here('file-server.ts'),
     ])
     const server = fork(programs.path('file-server.ts'), [folder], { execArgv: [] })
-    const { startProcessCluster }: typeof import('../../examples/file-system/nodes/process-cluster.ts') = await import(
+    const { startProcessCluster }: typeof import('../../packages/demo/src/nodes/process-cluster.ts') = await import(
       programs.path('process-cluster.ts')
     )
     let cluster: Cluster | null = null

@@ -1,5 +1,5 @@
 import type { Link, Scheduler, Transport } from '@troupe/core'
-import { unsealed } from '../../packages/transport-memory/src/testing/raw-peer.ts'
+import { unsealed } from '../../packages/core/src/testing/network/raw-peer.ts'
 
 /** Observes the frames at one end of a link. */
 export interface Tap {

@@ -2,7 +2,7 @@ import { type Random, SeededRandom } from '@troupe/core'
 import { type ManualRuntime, manualRuntime } from '@troupe/core/testing'
 import { memoryNetwork } from '@troupe/transport-memory'
 import { Frames } from '../../packages/testkit/src/fuzz/frames.ts'
-import { challenge, provenHello, type RawLink, RawPeer } from '../../packages/transport-memory/src/testing/raw-peer.ts'
+import { challenge, provenHello, type RawLink, RawPeer } from '../../packages/core/src/testing/network/raw-peer.ts'
 import type { Tally } from './target.ts'
 import { Target } from './target.ts'
 

@@ -3,7 +3,7 @@ import { connect, type Socket } from 'node:net'
 import { SeededRandom } from '@troupe/core'
 import { webSocketTransport } from '@troupe/transport-ws'
 import { Frames } from '../../packages/testkit/src/fuzz/frames.ts'
-import { sealed } from '../../packages/transport-memory/src/testing/raw-peer.ts'
+import { sealed } from '../../packages/core/src/testing/network/raw-peer.ts'
 import type { Tally } from './target.ts'
 import { Target } from './target.ts'
 

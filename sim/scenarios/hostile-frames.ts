@@ -1,6 +1,6 @@
 import type { Link, Random } from '@troupe/core'
 import { type Checker, type HistoryEvent, type SimulatedNode, scenario } from '@troupe/testkit'
-import { cbor, sealed, sealedBytes, Tagged } from '../../packages/transport-memory/src/testing/raw-peer.ts'
+import { cbor, sealed, sealedBytes, Tagged } from '../../packages/core/src/testing/network/raw-peer.ts'
 import { askAll, isLinked, type LinkNote, noteLinks, notes } from '../checks/link-notes.ts'
 import { inOrder, Talker, talker } from './pair-order.ts'
 

@@ -1,6 +1,6 @@
 import type { Link, Random } from '@troupe/core'
 import { type Checker, type SimulatedNode, scenario } from '@troupe/testkit'
-import { cbor, challenge, proofOf, sealed, unsealed } from '../../packages/transport-memory/src/testing/raw-peer.ts'
+import { cbor, challenge, proofOf, sealed, unsealed } from '../../packages/core/src/testing/network/raw-peer.ts'
 import { askAll, isLinked, type LinkNote, noteLinks, notes } from '../checks/link-notes.ts'
 import { Talker, talker } from './pair-order.ts'
 

@@ -48,7 +48,7 @@ import {
   store,
   World,
   watcher,
-} from './testing/world.ts'
+} from '../../core/src/testing/network/world.ts'
 
 transportContract(test, 'memory [real time]', () => {
   const network = memoryNetwork()

@@ -6,7 +6,7 @@ import { entities, entity, query } from '@troupe/data'
 import { postgres } from '@troupe/data/postgres'
 import { queue } from '@troupe/workflows'
 import pg from 'pg'
-import { startServer } from '../../../packages/cli/src/server.ts'
+import { startServer } from '../../../packages/server/src/server.ts'
 
 interface Account {
   add: (cents: number) => void

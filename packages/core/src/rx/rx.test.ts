@@ -34,7 +34,7 @@ import {
 } from '../rx.ts'
 import { createSystem } from '../testing/world.ts'
 
-// Across nodes: packages/transport-memory/src/services.test.ts.
+// Across nodes: packages/core/src/cluster/services.test.ts.
 
 interface Sensor {
   celsius: Output<number>
@@ -514,7 +514,7 @@ test('events completes at once on a stopped system', async (t) => {
   t.deepEqual(heard, ['the end'])
 })
 
-// With other nodes: packages/transport-memory/src/services.test.ts.
+// With other nodes: packages/core/src/cluster/services.test.ts.
 test('peers emits one empty list on a node without connections, and completes when it stops', async (t) => {
   const runtime = manualRuntime()
   const system = await createSystem({ name: 'a', runtime, log: false })

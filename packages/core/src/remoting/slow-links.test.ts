@@ -1,10 +1,10 @@
 import { AskError, actor, NotSerializableError, OfferError, protocol, type Ref, SeededRandom } from '@troupe/core'
 import test, { type ExecutionContext } from 'ava'
 import fc from 'fast-check'
-import { slowTest } from '../../../scripts/testing/slow-suite.ts'
-import { memoryNetwork } from './memory-network.ts'
-import { type LinkModel, type SimulatedNetwork, type SimulatedNetworkOptions, simulatedNetwork } from './simulated.ts'
-import { Kind } from './testing/raw-peer.ts'
+import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
+import { memoryNetwork } from '../../../transport-memory/src/memory-network.ts'
+import { type LinkModel, type SimulatedNetwork, type SimulatedNetworkOptions, simulatedNetwork } from '../../../transport-memory/src/simulated.ts'
+import { Kind } from '../testing/network/raw-peer.ts'
 import {
   eventsOf,
   filled,
@@ -17,7 +17,7 @@ import {
   store,
   World,
   watcher,
-} from './testing/world.ts'
+} from '../testing/network/world.ts'
 
 const MODEL: LinkModel = { minLatencyMs: 5, meanLatencyMs: 10, longTail: { oneIn: 100, maxMs: 50 }, reconnectMs: 50 }
 

@@ -11,9 +11,9 @@ import {
 } from '@troupe/core'
 import { type Consumer, consumer, producer } from '@troupe/core/cluster'
 import test, { type ExecutionContext } from 'ava'
-import { slowTest, times } from '../../../scripts/testing/slow-suite.ts'
-import { cbor, clientOf, Kind, type RawLink, type RawPeer, sealed, Tagged } from './testing/raw-peer.ts'
-import { eventsOf, type Node, Recorder, recorder, World } from './testing/world.ts'
+import { slowTest, times } from '../../../../../scripts/testing/slow-suite.ts'
+import { cbor, clientOf, Kind, type RawLink, type RawPeer, sealed, Tagged } from '../../testing/network/raw-peer.ts'
+import { eventsOf, type Node, Recorder, recorder, World } from '../../testing/network/world.ts'
 
 /** A node, an honest peer that uses it, and a malicious one. */
 async function attackedNode(): Promise<{

@@ -11,7 +11,7 @@ import test from 'ava'
 import { freePort } from '../../../scripts/testing/free-port.ts'
 import { slowTest } from '../../../scripts/testing/slow-suite.ts'
 import { startServer } from './server.ts'
-import { emptyFolder } from './testing/called.ts'
+import { emptyFolder } from '../../cli/src/testing/called.ts'
 
 const Echo = protocol('echo')
 const optionsWith = (env) => ({

@@ -22,9 +22,9 @@ import { type Consumer, consumer, producer } from '@troupe/core/cluster'
 import { dnsSeeds } from '@troupe/core/node-cluster'
 import { manualRuntime } from '@troupe/core/testing'
 import test from 'ava'
-import { slowTest } from '../../../scripts/testing/slow-suite.ts'
-import { memoryNetwork } from './index.ts'
-import { eventsOf, type Node, World } from './testing/world.ts'
+import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
+import { memoryNetwork } from '../../../../transport-memory/src/index.ts'
+import { eventsOf, type Node, World } from '../../testing/network/world.ts'
 
 const membership = { foundAfterMs: 1_000, aloneAfterMs: 2_000, probePeriodMs: 200 }
 

@@ -14,8 +14,8 @@ import { type ClientSystem, proofs } from '@troupe/core/client'
 import { DIALECT } from '@troupe/core/testing'
 import test, { type ExecutionContext } from 'ava'
 import fc from 'fast-check'
-import { slowTest, times } from '../../../scripts/testing/slow-suite.ts'
-import { simulatedNetwork } from './simulated.ts'
+import { slowTest, times } from '../../../../../scripts/testing/slow-suite.ts'
+import { simulatedNetwork } from '../../../../transport-memory/src/simulated.ts'
 import {
   cbor,
   challenge,
@@ -29,8 +29,8 @@ import {
   Tagged,
   uncbor,
   unsealed,
-} from './testing/raw-peer.ts'
-import { eventsOf, type Node, Recorder, recorder, World, watcher } from './testing/world.ts'
+} from '../../testing/network/raw-peer.ts'
+import { eventsOf, type Node, Recorder, recorder, World, watcher } from '../../testing/network/world.ts'
 
 const Hidden = protocol<Recorder>('hidden')
 

@@ -12,8 +12,8 @@ import {
   type Transport,
 } from '@troupe/core'
 import test from 'ava'
-import { slowTest } from '../../../scripts/testing/slow-suite.ts'
-import { eventsOf, type Node, type Recorder, recorder, World } from './testing/world.ts'
+import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
+import { eventsOf, type Node, type Recorder, recorder, World } from '../../testing/network/world.ts'
 
 test('two nodes introduce themselves by name, address and uid', async (t) => {
   const world = new World()

@@ -3,9 +3,9 @@ import { actor, protocol } from '@troupe/core'
 import { consumer, producer } from '@troupe/core/cluster'
 import { declareStore } from '@troupe/core/internal'
 import test from 'ava'
-import { slowTest } from '../../../scripts/testing/slow-suite.ts'
-import { clientOf } from './testing/raw-peer.ts'
-import { eventsOf, Recorder, recorder, World, watcher } from './testing/world.ts'
+import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
+import { clientOf } from '../../testing/network/raw-peer.ts'
+import { eventsOf, Recorder, recorder, World, watcher } from '../../testing/network/world.ts'
 
 const Desk = protocol('desk')
 const GRACE_MS = 3_000

@@ -2,9 +2,9 @@
 import { actor, alwaysResume, bounded, exposed, InvalidOptionError, protocol } from '@troupe/core'
 import { proofs } from '@troupe/core/client'
 import test from 'ava'
-import { slowTest } from '../../../scripts/testing/slow-suite.ts'
-import { cbor, clientOf, Kind } from './testing/raw-peer.ts'
-import { eventsOf, World } from './testing/world.ts'
+import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
+import { cbor, clientOf, Kind } from '../../testing/network/raw-peer.ts'
+import { eventsOf, World } from '../../testing/network/world.ts'
 
 const SECRET = 'a secret of all the nodes'
 const Desk = protocol('desk')

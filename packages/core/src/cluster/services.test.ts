@@ -32,8 +32,8 @@ import {
 import { into, type Output, observe, output, peers } from '@troupe/core/rx'
 import { DIALECT } from '@troupe/core/testing'
 import test from 'ava'
-import { slowTest, times } from '../../../scripts/testing/slow-suite.ts'
-import { eventsOf, type Node, type Recorder, recorder, World } from './testing/world.ts'
+import { slowTest, times } from '../../../../scripts/testing/slow-suite.ts'
+import { eventsOf, type Node, type Recorder, recorder, World } from '../testing/network/world.ts'
 
 interface Desk {
   put: (n: number) => void

@@ -12,11 +12,11 @@ import {
   type Transport,
 } from '@troupe/core'
 import test from 'ava'
-import { slowTest, times } from '../../../scripts/testing/slow-suite.ts'
-import { MemoryLink, memoryNetwork } from './memory-network.ts'
-import { simulatedNetwork } from './simulated.ts'
-import { cbor, Kind } from './testing/raw-peer.ts'
-import { eventsOf, type Node, Recorder, recorder, World } from './testing/world.ts'
+import { slowTest, times } from '../../../../../scripts/testing/slow-suite.ts'
+import { MemoryLink, memoryNetwork } from '../../../../transport-memory/src/memory-network.ts'
+import { simulatedNetwork } from '../../../../transport-memory/src/simulated.ts'
+import { cbor, Kind } from '../../testing/network/raw-peer.ts'
+import { eventsOf, type Node, Recorder, recorder, World } from '../../testing/network/world.ts'
 
 const A = 'memory://a'
 const B = 'memory://b'
