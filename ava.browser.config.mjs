@@ -2,7 +2,7 @@ import { nodeOptions } from './scripts/run-typescript.mjs'
 
 /** Tests that need a real browser: `npm run test:browser`. Its files start processes, which get their options from here. */
 export default {
-  files: ['examples/**/*.browser.ts', 'packages/*/{page,src}/*.browser.ts'],
+  files: ['examples/**/*.browser.ts', 'packages/*/{page,src,src/page}/*.browser.ts'],
   extensions: { ts: 'module' },
   nodeArguments: nodeOptions,
   workerThreads: false,

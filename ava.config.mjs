@@ -17,7 +17,7 @@ const ORDER = [
   /\/(bench\/bench|cli\/src\/cli|bank\/bank)\./,
   /\/(postgres\/[^/]+|transport-(ws|nats)\/src\/[^/]+)\.test\.ts$/,
   /\/(sim\/sim|suites\/strategies|scripts\/docs)\./,
-  /\/(examples|cli|console|socket\.io|bench)\//,
+  /\/(examples|demo|cli|server|console|socket\.io|bench)\//,
   /\/suites\//,
 ]
 const rankOf = (file) => [...ORDER, /./].findIndex((pattern) => pattern.test(file))
@@ -34,7 +34,12 @@ const usedSuites = suites.filter((suite) => !selectsFiles(argv) || argv.includes
 
 /** `npm test` leaves these to the slow suite, unless they are selected. */
 const SLOW_ONLY = [
-  ...['examples/**', pathOf('examples'), 'bench/**', 'sim/**', 'scripts/{docs,test-runner}.test.ts'],
+  'examples/**',
+  'packages/demo/**',
+  pathOf('examples'),
+  'bench/**',
+  'sim/**',
+  'scripts/{docs,test-runner}.test.ts',
   // Nearly all their tests are slow ones, and start processes or servers.
   'packages/cli/src/{backup,postgres}.test.ts',
   'packages/data/src/engine/postgres/*.test.ts',

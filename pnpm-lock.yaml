@@ -217,9 +217,6 @@ importers:
       rxjs:
         specifier: ^7.8.2
         version: 7.8.2
-      saxes:
-        specifier: ^6.0.0
-        version: 6.0.0
       troupe:
         specifier: workspace:^
         version: link:..
@@ -266,6 +263,9 @@ importers:
       '@troupe/data':
         specifier: workspace:^
         version: link:../data
+      '@troupe/server':
+        specifier: workspace:^
+        version: link:../server
       '@troupe/testkit':
         specifier: workspace:^
         version: link:../testkit
@@ -355,9 +355,6 @@ importers:
 
   packages/core:
     dependencies:
-      '@opentelemetry/api':
-        specifier: ^1.4.0
-        version: 1.9.1
       cbor-x:
         specifier: ^1.6.9
         version: 1.6.9
@@ -368,6 +365,18 @@ importers:
         specifier: ^7.8.2
         version: 7.8.2
     devDependencies:
+      '@opentelemetry/api':
+        specifier: 1.9.1
+        version: 1.9.1
+      '@opentelemetry/context-async-hooks':
+        specifier: 2.12.1
+        version: 2.12.1(@opentelemetry/api@1.9.1)
+      '@opentelemetry/sdk-trace-base':
+        specifier: 2.12.2
+        version: 2.12.2(@opentelemetry/api@1.9.1)
+      '@troupe/transport-memory':
+        specifier: workspace:^
+        version: link:../transport-memory
       pino:
         specifier: 10.4.0
         version: 10.4.0
@@ -423,6 +432,52 @@ importers:
       zod:
         specifier: 4.6.7
         version: 4.6.7
+
+  packages/demo:
+    dependencies:
+      '@troupe/cli':
+        specifier: workspace:^
+        version: link:../cli
+      '@troupe/console':
+        specifier: workspace:^
+        version: link:../console
+      '@troupe/core':
+        specifier: workspace:^
+        version: link:../core
+      '@troupe/data':
+        specifier: workspace:^
+        version: link:../data
+      '@troupe/strategies':
+        specifier: workspace:^
+        version: link:../strategies
+      '@troupe/transport-memory':
+        specifier: workspace:^
+        version: link:../transport-memory
+      '@troupe/transport-ws':
+        specifier: workspace:^
+        version: link:../transport-ws
+      saxes:
+        specifier: ^6.0.0
+        version: 6.0.0
+    devDependencies:
+      playwright-core:
+        specifier: 1.65.1
+        version: 1.65.1
+
+  packages/server:
+    dependencies:
+      '@troupe/console':
+        specifier: workspace:^
+        version: link:../console
+      '@troupe/core':
+        specifier: workspace:^
+        version: link:../core
+      '@troupe/data':
+        specifier: workspace:^
+        version: link:../data
+      '@troupe/transport-ws':
+        specifier: workspace:^
+        version: link:../transport-ws
 
   packages/socket.io:
     dependencies:
@@ -497,16 +552,6 @@ importers:
       '@troupe/core':
         specifier: workspace:^
         version: link:../core
-    devDependencies:
-      '@opentelemetry/api':
-        specifier: 1.9.1
-        version: 1.9.1
-      '@opentelemetry/context-async-hooks':
-        specifier: 2.12.1
-        version: 2.12.1(@opentelemetry/api@1.9.1)
-      '@opentelemetry/sdk-trace-base':
-        specifier: 2.12.2
-        version: 2.12.2(@opentelemetry/api@1.9.1)
 
   packages/transport-nats:
     dependencies:

@@ -22,17 +22,16 @@ import { embedConsole } from './embed-console.mjs'
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
 const compiler = join(root, 'node_modules', 'typescript', 'bin', 'tsc')
 /** Folders of the repository, by where their output stands in dist/. */
-const FOLDERS = new Map([
-  ...readdirSync(join(root, 'packages'))
+const FOLDERS = new Map(
+  readdirSync(join(root, 'packages'))
     .map((name) => [join('packages', name, 'src'), name])
     // A package that was removed may have left its node_modules.
     .filter(([folder]) => existsSync(join(root, folder))),
-  [join('examples', 'file-system'), 'demo'],
-])
+)
 /** Copied as they are. The demonstration reads its page from there; the console contains its own. */
 const PAGES = new Map([
   [join('packages', 'console', 'page'), 'page'],
-  [join('examples', 'file-system', 'page'), join('demo', 'page')],
+  [join('packages', 'demo', 'src', 'page'), join('demo', 'page')],
 ])
 /** Projects begin as copies of these. */
 const TEMPLATES = join('packages', 'cli', 'templates')
@@ -87,7 +86,7 @@ function lastChangeMs() {
 function entries() {
   const modules = Object.values(exports).flatMap((entry) => entry['@troupe/source'] ?? [])
   const programs = [
-    ...['command', 'nodes/gateway-process', 'nodes/storage-process'].map((name) => `examples/file-system/${name}.ts`),
+    ...['command', 'nodes/gateway-process', 'nodes/storage-process'].map((name) => `packages/demo/src/${name}.ts`),
     'packages/cli/src/simulation/run-scenario.ts',
   ]
   return [...modules, ...programs].map((file) => join(root, file))
@@ -128,6 +127,6 @@ function place(from, name) {
 function renamed(text) {
   return text
     .replaceAll('@troupe/core', 'troupe')
-    .replaceAll(/@troupe\/(?:data|cli)\/(postgres|react|server)\b/g, 'troupe/$1')
+    .replaceAll(/@troupe\/data\/(postgres|react)\b/g, 'troupe/$1')
     .replaceAll('@troupe/', 'troupe/')
 }

@@ -30,6 +30,8 @@ if (wrong !== null) fail('pnpm pack', wrong)
 
 const packages = readdirSync(join(root, 'packages'))
   .filter((name) => existsSync(join(root, 'packages', name, 'package.json')))
+  // Only the package `troupe` contains the demonstration.
+  .filter((name) => name !== 'demo')
   .map((name) => install(join(root, 'packages', name)))
 for (const { name, tarball, manifest, files } of packages) {
   node(`${name}: publint`, [publint, tarball, '--strict'])

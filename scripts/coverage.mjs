@@ -27,6 +27,7 @@ const options = [
   '--reporter=json-summary',
   '--reporter=html',
   '--include=packages/*/src/**',
+  '--exclude=packages/demo/**',
   '--exclude=**/*.test.ts',
   ...typesAlone.map((file) => `--exclude=packages/${file}`),
 ]

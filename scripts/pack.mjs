@@ -11,7 +11,7 @@ const root = dirname(dirname(fileURLToPath(import.meta.url)))
 /** @returns what pnpm says if it fails, else null */
 export function pack(folder) {
   const { packageManager } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
-  const packing = `pnpm -r --filter "./packages/*" pack --pack-destination "${folder}"`
+  const packing = `pnpm -r --filter "./packages/*" --filter "!@troupe/demo" pack --pack-destination "${folder}"`
   const result = spawnSync(`npx -y -p ${packageManager} -- ${packing}`, { cwd: root, encoding: 'utf8', shell: true })
   // Where it has failed, nobody has done so.
   for (const name of readdirSync(join(root, 'packages'))) removePages(join(root, 'packages', name))

@@ -99,30 +99,25 @@ test('all packages share one version, the root among them', (t) => {
   )
 })
 
-test('the package troupe has each entry, dependency and optional peer of its packages, and what the demonstration needs', (t) => {
+test('the package troupe has each entry, dependency and optional peer of its packages', (t) => {
   const { exports, dependencies, peerDependencies, peerDependenciesMeta } = manifestOf('.')
   const manifests = packages.map(manifestOf)
   const entries = packages.flatMap((folder) => {
     const name = folder.slice('packages/'.length)
-    return Object.entries(manifestOf(folder).exports).map(([entry, target]) => [
-      // These entries are at the top, like a transport.
-      name === 'core' || ['./postgres', './react', './server'].includes(entry) ? entry : `./${name}${entry.slice(1)}`,
-      {
-        '@troupe/source': target['@troupe/source']!.replace('./', `./${folder}/`),
-        types: target.types!.replace('./dist/', `./dist/${name}/`),
-        default: target.default!.replace('./dist/', `./dist/${name}/`),
-      },
-    ])
+    // `@troupe/cli/server` only re-exports from the package server.
+    return Object.entries(manifestOf(folder).exports ?? {})
+      .filter(([entry]) => entry !== './server')
+      .map(([entry, target]) => [
+        // These entries are at the top, like a transport.
+        name === 'core' || ['./postgres', './react'].includes(entry) ? entry : `./${name}${entry.slice(1)}`,
+        {
+          '@troupe/source': target['@troupe/source']!.replace('./', `./${folder}/`),
+          types: target.types!.replace('./dist/', `./dist/${name}/`),
+          default: target.default!.replace('./dist/', `./dist/${name}/`),
+        },
+      ])
   })
-  const ofDemonstration = new Set(
-    sources
-      .filter(({ path }) => path.startsWith('examples/file-system/') && !path.endsWith('.test.ts'))
-      .flatMap(({ imports }) => imports.map(({ specifier }) => specifier)),
-  )
-  const outside = [
-    ...manifests.flatMap((manifest) => Object.entries(manifest.dependencies)),
-    ...Object.entries(manifestOf('examples').dependencies).filter(([name]) => ofDemonstration.has(name)),
-  ]
+  const outside = manifests.flatMap((manifest) => Object.entries(manifest.dependencies))
 
   t.deepEqual(exports, Object.fromEntries(entries))
   t.deepEqual(dependencies, Object.fromEntries(outside.filter(([name]) => !name.startsWith('@troupe/'))))
@@ -326,7 +321,7 @@ test('imports without .ts, and test.only, are reported', (t) => {
 interface Manifest {
   readonly version: string
   readonly private?: boolean
-  readonly exports: Readonly<Record<string, Readonly<Record<string, string>>>>
+  readonly exports?: Readonly<Record<string, Readonly<Record<string, string>>>>
   readonly dependencies: Readonly<Record<string, string>>
   readonly peerDependencies?: Readonly<Record<string, string>>
   readonly peerDependenciesMeta?: Readonly<Record<string, { readonly optional: boolean }>>

@@ -71,13 +71,22 @@ const DIRECTIONS: Record<string, { allowed: (specifier: string) => boolean; wayO
     wayOut:
       'console imports @troupe/core, prom-client and node: only; other packages describe themselves by statusParts',
   },
+  server: {
+    allowed: (specifier) =>
+      /^(@troupe\/(core(\/node-disk|\/internal)?|console|data|transport-ws)|node:.*)$/.test(specifier),
+    wayOut: 'server imports @troupe/core, console, data and transport-ws, and node: only',
+  },
+  demo: {
+    allowed: (specifier) => !specifier.endsWith('/internal'),
+    wayOut: 'the demonstration uses only the public API, like any application',
+  },
   cli: {
     allowed: (specifier) =>
-      /^(@troupe\/(core(\/node-disk|\/internal)?|console|data(\/postgres)?|testkit|transport-ws)|commander|edn-data|lossless-json|node:.*)$/.test(
+      /^(@troupe\/(core(\/node-disk|\/internal)?|console|data(\/postgres)?|server(\/internal)?|testkit|transport-ws)|commander|edn-data|lossless-json|node:.*)$/.test(
         specifier,
       ),
     wayOut:
-      'cli imports @troupe/core, console, data, testkit and transport-ws, commander, edn-data, lossless-json and node: only; commands of others are extras of `run`',
+      'cli imports @troupe/core, console, data, server, testkit and transport-ws, commander, edn-data, lossless-json and node: only; commands of others are extras of `run`',
   },
   testkit: {
     allowed: (specifier) => !specifier.startsWith('ws') && !specifier.startsWith('rxjs') && isTestkitSibling(specifier),
@@ -256,6 +265,8 @@ export function ambient(sources: readonly Source[]): string[] {
     path.startsWith('packages/transport-ws/') ||
     path.startsWith('packages/console/') ||
     path.startsWith('packages/cli/') ||
+    path.startsWith('packages/server/') ||
+    path.startsWith('packages/demo/') ||
     ADAPTERS.has(path) ||
     NODE_FILES.has(path) ||
     SIMULATOR.has(path) ||

@@ -7,12 +7,12 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { raftGroup } from '@troupe/strategies/consensus'
+import { hostProtocol } from '../../packages/data/src/embedded/host/protocol.ts'
+import { groupName } from '../../packages/data/src/shards/shard-map.ts'
 import { GatewayClient } from '../../packages/demo/src/http/gateway-client.ts'
 import type { Manifest } from '../../packages/demo/src/names/manifest.ts'
 import { fileKey, folderKey, newFolder } from '../../packages/demo/src/names/rows.ts'
 import type { Cluster } from '../../packages/demo/src/nodes/cluster.ts'
-import { hostProtocol } from '../../packages/data/src/embedded/host/protocol.ts'
-import { groupName } from '../../packages/data/src/shards/shard-map.ts'
 import { bundlePrograms } from '../../scripts/testing/bundle-programs.ts'
 import { type Bench, median, type Report, type RunOptions } from '../bench.ts'
 import { answerOf, killAll } from '../replication/processes.ts'
@@ -42,7 +42,7 @@ interface Times {
 /** The cluster of `npm run serve`, beside plain copies and a plain server of files. */
 export const fileSystem: Bench = {
   name: 'file-system',
-  about: 'examples/file-system: a large file up and down beside plain copies, a long folder, a restart with many names',
+  about: 'packages/demo: a large file up and down beside plain copies, a long folder, a restart with many names',
   rounds: 3,
   extra: { mib: /^[1-9]\d*$/, names: /^\d+$/ },
   async run({ rounds, quick, extra }: RunOptions): Promise<Report> {
@@ -50,7 +50,7 @@ export const fileSystem: Bench = {
     const names = Number(extra.names ?? (quick ? 1_000 : 100_000))
     const folder = await mkdtemp(join(tmpdir(), 'troupe-bench-file-system-'))
     const here = (file: string): string => fileURLToPath(new URL(file, import.meta.url))
-    const nodes = here('../../examples/file-system/nodes/')
+    const nodes = here('../../packages/demo/src/nodes/')
     const programs = await bundlePrograms([
       ...['process-cluster.ts', 'storage-process.ts', 'gateway-process.ts'].map((file) => join(nodes, file)),
       here('file-server.ts'),

@@ -7,7 +7,7 @@ const root = new URL('../../', import.meta.url)
 const { exports } = JSON.parse(readFileSync(new URL('package.json', root), 'utf8'))
 /** The file of each entry, by the name that users import. */
 const entries = Object.entries(exports)
-  .filter(([entry]) => entry !== './internal')
+  .filter(([entry]) => !entry.endsWith('/internal'))
   .map(([entry, { '@troupe/source': source }]) => [`troupe${entry.slice(1)}`, fileURLToPath(new URL(source, root))])
 
 export default {

@@ -1,8 +1,8 @@
 import { type Random, SeededRandom } from '@troupe/core'
 import { type ManualRuntime, manualRuntime } from '@troupe/core/testing'
 import { memoryNetwork } from '@troupe/transport-memory'
-import { Frames } from '../../packages/testkit/src/fuzz/frames.ts'
 import { challenge, provenHello, type RawLink, RawPeer } from '../../packages/core/src/testing/network/raw-peer.ts'
+import { Frames } from '../../packages/testkit/src/fuzz/frames.ts'
 import type { Tally } from './target.ts'
 import { Target } from './target.ts'
 

@@ -632,6 +632,12 @@ test('sim, replay and check end with status 2 if they are called wrongly', async
 const template = fileURLToPath(new URL('../templates/cluster/', import.meta.url))
 const read = (name: string): string => readFileSync(`${template}${name}`, 'utf8')
 
+/** The settings that a file of the package server documents. */
+function settingsOf(file: string): string[] {
+  const [sentence] = /The settings are [^.]+\./.exec(read(`../../../server/src/${file}`))!
+  return sentence.match(/[A-Z_]{2,}/g)!
+}
+
 const MODELS = { Service, StatefulSet, PodDisruptionBudget }
 
 test('kubernetes.yaml has what the schema of Kubernetes asks for', (t) => {
@@ -678,7 +684,7 @@ for (const name of ['chat', 'agent'])
       .match(/^\| `[A-Z].*? \|/gm)!
       .join()
       .match(/[A-Z_]{2,}/g)!
-    const settings = read('../../src/server.ts').match(/(?<=(?:read|list|portOf)\(')[A-Z_]+/g)!
+    const settings = settingsOf('server.ts')
     const own = source.match(/(?<=process\.env\.)[A-Z_]+/g) ?? []
     t.deepEqual(listed.sort(), [...new Set([...settings, ...own])].sort())
   })

@@ -1,7 +1,9 @@
 // [real time]
 import { EventEmitter, once } from 'node:events'
-import { readdirSync } from 'node:fs'
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { createServer } from 'node:http'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { actor, protocol } from '@troupe/core'
 import { createSystem as createPage } from '@troupe/core/client'
 import { entities, entitiesOf, entity, memoryEngine } from '@troupe/data'
@@ -10,8 +12,7 @@ import { webSocketTransport } from '@troupe/transport-ws'
 import test from 'ava'
 import { freePort } from '../../../scripts/testing/free-port.ts'
 import { slowTest } from '../../../scripts/testing/slow-suite.ts'
-import { startServer } from './server.ts'
-import { emptyFolder } from '../../cli/src/testing/called.ts'
+import { startNode, startServer } from './index.ts'
 
 const Echo = protocol('echo')
 const optionsWith = (env) => ({
@@ -144,3 +145,32 @@ slowTest('servers with an engine form a cluster without seeds, and write no file
   for (const [i, one] of counters.entries()) t.is(await one.ask('add', undefined, { timeoutMs: 60_000 }), i + 1)
   t.deepEqual(readdirSync(folder), [])
 })
+
+slowTest('startNode stores entities in DATA_FOLDER, and names the setting of a port that is in use', async (t) => {
+  const port = await freePort()
+  const env = { PORT: `${port}`, SEEDS: `ws://127.0.0.1:${port}`, DATA_FOLDER: emptyFolder(t) }
+  const options = { env, log: false, stopOnSignals: false }
+  const counter = entity(Echo, (ctx) => {
+    const state = ctx.state({ n: 0 })
+    return { add: () => ++state.n }
+  })
+  for (const expected of [1, 2]) {
+    const system = await startNode(options)
+    t.teardown(() => system.stop())
+    t.is(await entities(system, counter).get('x').ask('add', undefined, { timeoutMs: 60_000 }), expected)
+    await t.throwsAsync(startNode(options), { message: /set PORT to a free port/ })
+    await system.stop()
+  }
+})
+
+test('startNode names an invalid setting or option', async (t) => {
+  await t.throwsAsync(startNode({ env: { SEEDS: 'a' } }), { message: /"SEEDS" must be the host and PORT/ })
+  await t.throwsAsync(startNode({ env: { HOST: '0.0.0.0' } }), { message: /"ADVERTISE" must be/ })
+  await t.throwsAsync(startNode({ env: {}, local: true, engine: {} }), { message: /"local" must be false/ })
+})
+
+function emptyFolder(t) {
+  const folder = mkdtempSync(join(tmpdir(), 'troupe-server-'))
+  t.teardown(() => rmSync(folder, { recursive: true, force: true }))
+  return folder
+}

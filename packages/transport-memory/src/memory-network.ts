@@ -206,7 +206,7 @@ export function memoryTransport(options: MemoryTransportOptions = {}): Transport
  * One end of a link. `send` copies a frame into the inbox of the other end. Each end delivers all waiting frames in one
  * task of its scheduler.
  */
-export class MemoryLink implements Link {
+class MemoryLink implements Link {
   readonly peer: string
   readonly #side: MemoryTransport
   // Set by `pair` before anyone uses the link.

@@ -1,8 +1,8 @@
 import { existsSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { resolve } from 'node:path'
-import { serveConsole } from '@troupe/console'
-import { type ActorSystem, alwaysRestart, createSystem, TroupeError } from '@troupe/core'
+import { type ActorSystem, type CreateSystemOptions, type Transport, TroupeError } from '@troupe/core'
+import { launch, listOf, secretOf } from '@troupe/server/internal'
 import { webSocketTransport } from '@troupe/transport-ws'
 import { flushed } from '../process-terminal.ts'
 import { CALLED_WRONGLY, CommandError, DONE, FAILED, type Terminal } from '../terminal.ts'
@@ -28,25 +28,24 @@ type Start = (system: ActorSystem) => unknown
 /** `troupe node [FILE]`: a node of a cluster, until it is stopped. */
 export async function node(file: string | undefined, options: NodeCommandOptions, terminal: Terminal): Promise<number> {
   const start = file === undefined ? () => {} : await startOf(file, terminal.folder)
-  const system = await withoutStack(() => createSystem(systemOptions(options, terminal.env)))
-  // After a signal the system exits the process itself, which would drop the output that a slow pipe has not accepted.
-  // The wait ends after 5 s (`stopPhaseTimeoutMs`).
-  system.onStop('connections-closed', 'output', async () => {
-    await Promise.all([flushed(process.stdout), flushed(process.stderr)])
+  const token = options.token ?? terminal.env.TROUPE_TOKEN
+  const system = await launch({
+    system: systemOptions(options, terminal.env),
+    prepare: flushOnStop,
+    console: {
+      ...endpoint('console', options.console),
+      ...(token && { token }),
+      allowActions: options.allowActions === true,
+    },
+    start: async (system, url) => {
+      await start(system)
+      const { name, address } = system
+      if (options.json) terminal.out(JSON.stringify({ name, address, console: url }))
+      else terminal.out(`${name} listens on ${address}\ndashboard: ${url}`)
+    },
+    explain: withoutStack,
   })
   try {
-    const token = options.token ?? terminal.env.TROUPE_TOKEN
-    const { url } = await withoutStack(() =>
-      serveConsole(system, {
-        ...endpoint('console', options.console),
-        ...(token && { token }),
-        allowActions: options.allowActions === true,
-      }),
-    )
-    await start(system)
-    const { name, address } = system
-    if (options.json) terminal.out(JSON.stringify({ name, address, console: url }))
-    else terminal.out(`${name} listens on ${address}\ndashboard: ${url}`)
     // A signal, `troupe drain` and its cluster can stop it.
     await new Promise<void>((resolve) => system.onStop('before-stop', 'command', resolve))
     // A node without a store stops when it is marked as down. A process manager has to restart it.
@@ -55,6 +54,16 @@ export async function node(file: string | undefined, options: NodeCommandOptions
   } finally {
     await system.stop()
   }
+}
+
+/**
+ * After a signal the system exits the process itself, which would drop the output that a slow pipe has not accepted.
+ * The wait ends after 5 s (`stopPhaseTimeoutMs`).
+ */
+function flushOnStop(system: ActorSystem): void {
+  system.onStop('connections-closed', 'output', async () => {
+    await Promise.all([flushed(process.stdout), flushed(process.stderr)])
+  })
 }
 
 async function startOf(file: string, folder: string): Promise<Start> {
@@ -68,21 +77,25 @@ async function startOf(file: string, folder: string): Promise<Start> {
   )
 }
 
-function systemOptions(options: NodeCommandOptions, env: Terminal['env']): Parameters<typeof createSystem>[0] {
+function systemOptions(options: NodeCommandOptions, env: Terminal['env']): CreateSystemOptions {
   const { name, advertise, minMembers } = options
   const listen = endpoint('listen', options.listen)
-  const seeds = ((options.seeds ?? env.TROUPE_SEEDS)?.match(/[^\s,]+/g) ?? []).map(addressOf)
+  const seeds = listOf(options.seeds ?? env.TROUPE_SEEDS).map(addressOf)
+  const secret = secretOf(env.TROUPE_SECRET)
   return {
     name: name ?? defaultName(listen, seeds, env),
-    transport: webSocketTransport({
-      ...listen,
-      ...(advertise !== undefined && { advertise: addressOf(advertise.trim()) }),
-    }),
+    transport: transportOf(listen, advertise),
     seeds,
     membership: { minMembers: count('min-members', minMembers) },
-    ...(env.TROUPE_SECRET && { secret: env.TROUPE_SECRET.split(',') }),
-    supervise: alwaysRestart,
-    stopOnSignals: true,
+    ...(secret !== undefined && { secret }),
+  }
+}
+
+function transportOf(listen: Endpoint, advertise: string | undefined): Transport {
+  try {
+    return webSocketTransport({ ...listen, ...(advertise !== undefined && { advertise: addressOf(advertise.trim()) }) })
+  } catch (error) {
+    throw withoutStack(error as Error)
   }
 }
 
@@ -118,12 +131,8 @@ function count(option: string, text: string): number {
 }
 
 /** Reports invalid options and unavailable ports by their message only. */
-async function withoutStack<T>(work: () => Promise<T>): Promise<T> {
-  try {
-    return await work()
-  } catch (error) {
-    if (error instanceof TroupeError) throw new CommandError(error.message, CALLED_WRONGLY)
-    if (error instanceof Error && 'syscall' in error) throw new CommandError(error.message, FAILED)
-    throw error
-  }
+function withoutStack(error: Error): Error {
+  if (error instanceof TroupeError) return new CommandError(error.message, CALLED_WRONGLY)
+  if ('syscall' in error) return new CommandError(error.message, FAILED)
+  return error
 }

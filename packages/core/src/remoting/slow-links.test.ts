@@ -1,9 +1,14 @@
 import { AskError, actor, NotSerializableError, OfferError, protocol, type Ref, SeededRandom } from '@troupe/core'
+import { memoryNetwork } from '@troupe/transport-memory'
+import {
+  type LinkModel,
+  type SimulatedNetwork,
+  type SimulatedNetworkOptions,
+  simulatedNetwork,
+} from '@troupe/transport-memory/simulated'
 import test, { type ExecutionContext } from 'ava'
 import fc from 'fast-check'
 import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
-import { memoryNetwork } from '../../../transport-memory/src/memory-network.ts'
-import { type LinkModel, type SimulatedNetwork, type SimulatedNetworkOptions, simulatedNetwork } from '../../../transport-memory/src/simulated.ts'
 import { Kind } from '../testing/network/raw-peer.ts'
 import {
   eventsOf,

@@ -21,8 +21,8 @@ import {
 } from '@troupe/core'
 import { type Tracer, traceMessages } from '@troupe/core/internal'
 import { behaviourContract, behaviourProtocols as expose, patient } from '@troupe/core/testing'
+import { memoryNetwork, memoryTransport } from '@troupe/transport-memory'
 import test, { type ExecutionContext } from 'ava'
-import { memoryNetwork, memoryTransport } from '../../../transport-memory/src/index.ts'
 
 /** Adds a context to each message, so that all take the code path of traced ones. */
 const everything: Tracer = {

@@ -11,10 +11,10 @@ import {
   SeededRandom,
   type Transport,
 } from '@troupe/core'
+import { memoryNetwork } from '@troupe/transport-memory'
+import { simulatedNetwork } from '@troupe/transport-memory/simulated'
 import test from 'ava'
 import { slowTest, times } from '../../../../../scripts/testing/slow-suite.ts'
-import { MemoryLink, memoryNetwork } from '../../../../transport-memory/src/memory-network.ts'
-import { simulatedNetwork } from '../../../../transport-memory/src/simulated.ts'
 import { cbor, Kind } from '../../testing/network/raw-peer.ts'
 import { eventsOf, type Node, Recorder, recorder, World } from '../../testing/network/world.ts'
 
@@ -556,21 +556,17 @@ slowTest('an answer of more than 16 MiB rejects its ask, and the link stays open
   await world.stop()
 })
 
-// Serial, because it observes all links of the thread.
 slowTest('ten answers of 1 MiB are sent in many frames of at most 256 KiB', async (t) => {
   const network = memoryNetwork()
-  const { world, b, store } = await connectedStore(network)
   let largest = 0
-  const send = MemoryLink.prototype.send
-  MemoryLink.prototype.send = function (frame) {
+  observeFrames(network, (frame) => {
     largest = Math.max(largest, frame.length)
-    return send.call(this, frame)
-  }
+  })
+  const { world, b, store } = await connectedStore(network)
   const answers = await world.during(Promise.all(Array.from({ length: 10 }, () => store.ask('make', MIB))))
-  MemoryLink.prototype.send = send
 
   t.is(answers.length, 10)
-  t.true(largest <= MIB / 4, `${largest} bytes`)
+  t.true(largest > MIB / 64 && largest <= MIB / 4, `${largest} bytes`)
   t.is(eventsOf(b, 'peer-lost').length, 0)
   await world.stop()
 })
@@ -720,4 +716,25 @@ function blockableTransport(
       accept(link)
     }, runtime)
   return valve
+}
+
+/** Reports each frame that is sent over the transports that the network creates from now on. */
+function observeFrames(network, onFrame: (frame: Uint8Array) => void): void {
+  const observed = (link) => {
+    const send = link.send.bind(link)
+    link.send = (frame) => {
+      onFrame(frame)
+      return send(frame)
+    }
+    return link
+  }
+  const create = network.transport.bind(network)
+  network.transport = (address) => {
+    const transport = create(address)
+    const dial = transport.dial.bind(transport)
+    const listen = transport.listen.bind(transport)
+    transport.dial = (...args) => dial(...args).then(observed)
+    transport.listen = (accept, ...rest) => listen((link) => accept(observed(link)), ...rest)
+    return transport
+  }
 }

@@ -9,10 +9,10 @@ import {
   type Ref,
 } from '@troupe/core'
 import { DIALECT, type Dialect, Feature } from '@troupe/core/testing'
+import { memoryNetwork } from '@troupe/transport-memory'
 import test, { type ExecutionContext } from 'ava'
 import fc from 'fast-check'
 import { slowTest, times } from '../../../../../scripts/testing/slow-suite.ts'
-import { memoryNetwork } from '../../../../transport-memory/src/memory-network.ts'
 import { cbor, Kind, type RawLink, type RawPeer, Tagged } from '../../testing/network/raw-peer.ts'
 import { eventsOf, type Node, type Recorder, recorder, World, watcher } from '../../testing/network/world.ts'
 

@@ -13,8 +13,8 @@ import {
 } from '@troupe/core'
 import { type ClientOptions, type ClientSystem, createSystem as createClient } from '@troupe/core/client'
 import { createSystemSpeaking, DIALECT, type Dialect, type ManualRuntime, manualRuntime } from '@troupe/core/testing'
-import { type MemoryNetwork, memoryNetwork } from '../../../../transport-memory/src/memory-network.ts'
-import { type SimulatedNetwork, simulatedNetwork } from '../../../../transport-memory/src/simulated.ts'
+import { type MemoryNetwork, memoryNetwork } from '@troupe/transport-memory'
+import { type SimulatedNetwork, simulatedNetwork } from '@troupe/transport-memory/simulated'
 import { RawPeer } from './raw-peer.ts'
 
 /** A node with all its events. */

@@ -1,0 +1,2 @@
+// Programs import `startServer` from `@troupe/cli/server` too.
+export { type ServerOptions, startServer } from '@troupe/server'

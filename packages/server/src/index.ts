@@ -1,0 +1,2 @@
+export { type ServerOptions, startServer } from './server.ts'
+export { type NodeOptions, startNode } from './start-node.ts'

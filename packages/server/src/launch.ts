@@ -1,0 +1,34 @@
+import { type ConsoleOptions, serveConsole } from '@troupe/console'
+import { type ActorSystem, alwaysRestart, type CreateSystemOptions, createSystem } from '@troupe/core'
+
+/** The steps of a start, in their order. */
+export interface LaunchPlan {
+  readonly system: CreateSystemOptions
+  /** Declares the store, so that the console never reports a node as ready without it. */
+  readonly prepare?: (system: ActorSystem) => void
+  readonly console: ConsoleOptions
+  /** Starts the application. @param url the address of the console */
+  readonly start: (system: ActorSystem, url: string) => unknown
+  /** Returns the error to throw if the system or the console cannot start. */
+  readonly explain: (error: Error, part: 'system' | 'console') => Error
+}
+
+/** Starts a node that restarts its failed actors, stops gracefully on a signal, and has a console. Stops it if a step fails. */
+export async function launch(plan: LaunchPlan): Promise<ActorSystem> {
+  const system = await createSystem({ supervise: alwaysRestart, stopOnSignals: true, ...plan.system }).catch(
+    (error) => {
+      throw plan.explain(error, 'system')
+    },
+  )
+  try {
+    plan.prepare?.(system)
+    const { url } = await serveConsole(system, plan.console).catch((error) => {
+      throw plan.explain(error, 'console')
+    })
+    await plan.start(system, url)
+    return system
+  } catch (error) {
+    await system.stop()
+    throw error
+  }
+}

@@ -1,0 +1,139 @@
+import { isIP } from 'node:net'
+import { AddressInUseError, InvalidOptionError, ListenError } from '@troupe/core'
+
+export type Environment = Readonly<Record<string, string | undefined>>
+
+export interface Endpoint {
+  readonly host: string
+  readonly port: number
+}
+
+/** The interface and port for other nodes, and the address that they dial. */
+export interface NodeEndpoint extends Endpoint {
+  readonly advertise?: string
+}
+
+export interface ConsoleSettings extends Endpoint {
+  readonly token?: string
+  readonly allowActions: boolean
+}
+
+const MIN_SECRET_BYTES = 16
+const GENERATE = '"openssl rand -hex 32" generates one'
+
+/** Reads and checks the settings of a node. Each method throws {@link InvalidOptionError} for an invalid value. */
+export class Settings {
+  readonly #where: string
+  readonly #env: Environment
+
+  /** @param where the function that errors name */
+  constructor(where: string, env: Environment) {
+    this.#where = where
+    this.#env = env
+  }
+
+  name(fallback: string): string {
+    return this.#read('NAME') ?? fallback
+  }
+
+  host(): string {
+    const host = this.#read('HOST') ?? '127.0.0.1'
+    if (isIP(host) !== 0 || !/[:/]/.test(host)) return host
+    throw this.invalid('HOST', 'an IP address or a host name, such as 0.0.0.0', host)
+  }
+
+  port(setting: string, fallback: number, min = 1): number {
+    const text = this.#read(setting) ?? String(fallback)
+    if (/^\d+$/.test(text) && Number(text) >= min && Number(text) <= 65_535) return Number(text)
+    throw this.invalid(setting, `a port from ${min} to 65535`, text)
+  }
+
+  folder(port: number): string {
+    return this.#read('DATA_FOLDER') ?? `data/${port}`
+  }
+
+  /** The origins of the pages that may connect. */
+  origins(port: number): string[] {
+    const listed = listOf(this.#read('ORIGIN'))
+    const addresses = listed.length > 0 ? listed : [`http://localhost:${port}`, `http://127.0.0.1:${port}`]
+    return addresses.map((address) => {
+      if (/^https?:\/\//i.test(address) && URL.canParse(address)) return new URL(address).origin
+      throw this.invalid('ORIGIN', 'an address such as https://chat.example.org', address)
+    })
+  }
+
+  /** @param portSetting the setting of the port for other nodes */
+  seeds(portSetting: string): string[] {
+    const seeds = [...new Set(listOf(this.#read('SEEDS')))]
+    for (const seed of seeds) this.#checkAddress('SEEDS', seed, portSetting)
+    return seeds
+  }
+
+  nodeEndpoint(portSetting: string): NodeEndpoint {
+    const endpoint = { host: this.host(), port: this.port(portSetting, 7001) }
+    const advertise = this.#read('ADVERTISE')
+    if (advertise === undefined) return endpoint
+    this.#checkAddress('ADVERTISE', advertise, portSetting)
+    return { ...endpoint, advertise }
+  }
+
+  /** Other nodes cannot dial the address of all interfaces. */
+  checkAdvertised({ host, port, advertise }: NodeEndpoint): void {
+    if (advertise === undefined && ['0.0.0.0', '::'].includes(host))
+      throw this.invalid('ADVERTISE', `the address that other nodes dial, such as ws://10.0.0.1:${port}`, undefined)
+  }
+
+  secret(): string[] | undefined {
+    const secret = secretOf(this.#read('TROUPE_SECRET'))
+    if (secret?.some((one) => Buffer.byteLength(one) < MIN_SECRET_BYTES))
+      throw this.invalid('TROUPE_SECRET', `at least ${MIN_SECRET_BYTES} bytes; ${GENERATE}`, 'a shorter secret')
+    return secret
+  }
+
+  missingSecret(portSetting: string): InvalidOptionError {
+    return this.invalid('TROUPE_SECRET', `set, because other machines can reach ${portSetting}; ${GENERATE}`, undefined)
+  }
+
+  console(): ConsoleSettings {
+    const port = this.port('CONSOLE_PORT', 0, 0)
+    const token = this.#read('CONSOLE_TOKEN')
+    const allowActions = this.#read('ALLOW_ACTIONS') === 'yes'
+    if (token === undefined) return { host: '127.0.0.1', port, allowActions }
+    return { host: '0.0.0.0', port, token, allowActions }
+  }
+
+  invalid(setting: string, expected: string, found: unknown): InvalidOptionError {
+    return new InvalidOptionError(this.#where, setting, expected, found)
+  }
+
+  /** A setting that is empty counts as absent, because Compose passes unset variables that way. */
+  #read(setting: string): string | undefined {
+    return this.#env[setting]?.trim() || undefined
+  }
+
+  #checkAddress(setting: string, address: string, portSetting: string): void {
+    if (!/^wss?:\/\//.test(address) || !URL.canParse(address))
+      throw this.invalid(setting, `the host and ${portSetting} of a node, such as ws://10.0.0.1:7001`, address)
+  }
+}
+
+/** Splits at commas and white space. */
+export function listOf(text: string | undefined): string[] {
+  return text?.match(/[^\s,]+/g) ?? []
+}
+
+/** Splits the value of `TROUPE_SECRET`. A node uses the first secret, and accepts all. */
+export function secretOf(text: string | undefined): string[] | undefined {
+  return text ? text.split(',') : undefined
+}
+
+/** Names the setting in an error of `listen`. Returns other errors unchanged. */
+export function listenError(error: Error, setting: string, { host, port }: Endpoint): Error {
+  const cause = (error.cause ?? error) as NodeJS.ErrnoException
+  if (cause.syscall !== 'listen' && cause.syscall !== 'getaddrinfo') return error
+  const address = `${host}:${port}`
+  if (cause.code === 'EADDRINUSE')
+    return new AddressInUseError(address, { cause, wayOut: `stop that process, or set ${setting} to a free port` })
+  const wayOut = cause.code === 'EACCES' ? `${setting} to 1024 or above` : 'HOST to an address of this machine'
+  return new ListenError(address, `${cause.code}; set ${wayOut}`, { cause })
+}

@@ -1,0 +1,47 @@
+import { hostname } from 'node:os'
+import type { CreateSystemOptions, Transport } from '@troupe/core'
+import { nodeDisk } from '@troupe/core/node-disk'
+import { type Engine, store } from '@troupe/data'
+import type { LaunchPlan } from './launch.ts'
+import { type Endpoint, listenError, type Settings } from './settings.ts'
+
+/** The values in which the nodes of `startServer` and `startNode` differ. */
+export interface StoredNode {
+  /** The value of `PORT`, which is part of the default name and folder. */
+  readonly port: number
+  readonly transport: Transport
+  /** The endpoint for other nodes, and the setting of its port. */
+  readonly endpoint: Endpoint
+  readonly portSetting: string
+  readonly seeds: readonly string[]
+  readonly engine: Engine | undefined
+  /** These replace the values from the settings. */
+  readonly options: Partial<CreateSystemOptions>
+}
+
+/** Plans the start of a node with a store, which is on disk or in an engine. */
+export function planStoredNode(settings: Settings, node: StoredNode): Omit<LaunchPlan, 'start'> {
+  const { port, transport, endpoint, portSetting, seeds, engine, options } = node
+  if (engine !== undefined && engine?.membership === undefined)
+    throw settings.invalid('engine', 'an engine, such as postgres(pool)', typeof engine)
+  const secret = settings.secret()
+  if (transport.needsSecret && (options.secret ?? secret) === undefined) throw settings.missingSecret(portSetting)
+  const console = settings.console()
+  return {
+    system: {
+      name: settings.name(`${hostname()}-${port}`),
+      transport,
+      ...(engine !== undefined && { membership: engine.membership }),
+      // Only a majority of the seeds may bootstrap, so that there is only one cluster.
+      ...(seeds.length > 0 && { seeds, membership: { minMembers: Math.floor(seeds.length / 2) + 1 } }),
+      ...(secret !== undefined && { secret }),
+      ...options,
+    },
+    prepare: (system) => {
+      store(system, engine === undefined ? { disk: nodeDisk(settings.folder(port)) } : { engine })
+    },
+    console,
+    explain: (error, part) =>
+      part === 'system' ? listenError(error, portSetting, endpoint) : listenError(error, 'CONSOLE_PORT', console),
+  }
+}
