@@ -330,6 +330,12 @@ importers:
       '@troupe/core':
         specifier: workspace:^
         version: link:../core
+      '@troupe/data':
+        specifier: workspace:^
+        version: link:../data
+      '@troupe/workflows':
+        specifier: workspace:^
+        version: link:../workflows
       lit-html:
         specifier: ^3.3.3
         version: 3.3.3
@@ -337,18 +343,12 @@ importers:
         specifier: ^15.1.3
         version: 15.1.3
     devDependencies:
-      '@troupe/data':
-        specifier: workspace:^
-        version: link:../data
       '@troupe/transport-memory':
         specifier: workspace:^
         version: link:../transport-memory
       '@troupe/transport-ws':
         specifier: workspace:^
         version: link:../transport-ws
-      '@troupe/workflows':
-        specifier: workspace:^
-        version: link:../workflows
       playwright-core:
         specifier: 1.65.1
         version: 1.65.1
@@ -4089,10 +4089,6 @@ snapshots:
     dependencies:
       tinyexec: 1.3.1
 
-  '@redis/bloom@5.12.5(@redis/client@5.12.5(@opentelemetry/api@1.10.0))':
-    dependencies:
-      '@redis/client': 5.12.5(@opentelemetry/api@1.10.0)
-
   '@redis/bloom@5.12.5(@redis/client@5.12.5(@opentelemetry/api@1.9.1))':
     dependencies:
       '@redis/client': 5.12.5(@opentelemetry/api@1.9.1)
@@ -4109,25 +4105,13 @@ snapshots:
     optionalDependencies:
       '@opentelemetry/api': 1.9.1
 
-  '@redis/json@5.12.5(@redis/client@5.12.5(@opentelemetry/api@1.10.0))':
-    dependencies:
-      '@redis/client': 5.12.5(@opentelemetry/api@1.10.0)
-
   '@redis/json@5.12.5(@redis/client@5.12.5(@opentelemetry/api@1.9.1))':
     dependencies:
       '@redis/client': 5.12.5(@opentelemetry/api@1.9.1)
 
-  '@redis/search@5.12.5(@redis/client@5.12.5(@opentelemetry/api@1.10.0))':
-    dependencies:
-      '@redis/client': 5.12.5(@opentelemetry/api@1.10.0)
-
   '@redis/search@5.12.5(@redis/client@5.12.5(@opentelemetry/api@1.9.1))':
     dependencies:
       '@redis/client': 5.12.5(@opentelemetry/api@1.9.1)
-
-  '@redis/time-series@5.12.5(@redis/client@5.12.5(@opentelemetry/api@1.10.0))':
-    dependencies:
-      '@redis/client': 5.12.5(@opentelemetry/api@1.10.0)
 
   '@redis/time-series@5.12.5(@redis/client@5.12.5(@opentelemetry/api@1.9.1))':
     dependencies:
@@ -5750,11 +5734,11 @@ snapshots:
 
   redis@5.12.5(@opentelemetry/api@1.10.0):
     dependencies:
-      '@redis/bloom': 5.12.5(@redis/client@5.12.5(@opentelemetry/api@1.10.0))
+      '@redis/bloom': 5.12.5(@redis/client@5.12.5(@opentelemetry/api@1.9.1))
       '@redis/client': 5.12.5(@opentelemetry/api@1.10.0)
-      '@redis/json': 5.12.5(@redis/client@5.12.5(@opentelemetry/api@1.10.0))
-      '@redis/search': 5.12.5(@redis/client@5.12.5(@opentelemetry/api@1.10.0))
-      '@redis/time-series': 5.12.5(@redis/client@5.12.5(@opentelemetry/api@1.10.0))
+      '@redis/json': 5.12.5(@redis/client@5.12.5(@opentelemetry/api@1.9.1))
+      '@redis/search': 5.12.5(@redis/client@5.12.5(@opentelemetry/api@1.9.1))
+      '@redis/time-series': 5.12.5(@redis/client@5.12.5(@opentelemetry/api@1.9.1))
     transitivePeerDependencies:
       - '@node-rs/xxhash'
       - '@opentelemetry/api'

@@ -67,9 +67,9 @@ const DIRECTIONS: Record<string, { allowed: (specifier: string) => boolean; wayO
     wayOut: 'workflows imports @troupe/core and the public API of @troupe/data only',
   },
   console: {
-    allowed: (specifier) => /^(@troupe\/core(\/internal)?|prom-client|node:.*)$/.test(specifier),
+    allowed: (specifier) => /^(@troupe\/(core|(core|data|workflows)\/internal)|prom-client|node:.*)$/.test(specifier),
     wayOut:
-      'console imports @troupe/core, prom-client and node: only; other packages describe themselves by statusParts',
+      'console imports @troupe/core, the views of data and workflows, prom-client and node: only; other packages describe themselves by statusParts',
   },
   server: {
     allowed: (specifier) =>

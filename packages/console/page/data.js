@@ -5,7 +5,7 @@ import { storageSignals } from './signals.js'
 
 /** @import { ClusterView } from '../src/live.ts' */
 /** @import { NodeReport } from '../src/report.ts' */
-/** @import { KeyspaceView, ReplicaView, ShardLoadView } from '@troupe/core/internal' */
+/** @import { KeyspaceView, ReplicaView, ShardLoadView } from '@troupe/data/internal' */
 
 /** @typedef {ShardLoadView & { leader: NodeReport }} LedShard */
 

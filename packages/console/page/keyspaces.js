@@ -1,5 +1,5 @@
 /** @import { ClusterView } from '../src/live.ts' */
-/** @import { KeyspaceNode, KeyspaceView } from '@troupe/core/internal' */
+/** @import { KeyspaceNode, KeyspaceView } from '@troupe/data/internal' */
 
 /** The keyspaces by name, as the console's own node sees them, or else another node that is ready. @param {ClusterView} view */
 export function keyspacesOf({ nodes, self }) {

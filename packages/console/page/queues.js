@@ -3,7 +3,7 @@ import { html } from './html.js'
 import { fetched, typeTabs } from './parts.js'
 import { table } from './signals.js'
 
-/** @import { QueueTotals } from '@troupe/core/internal' */
+/** @import { QueueTotals } from '@troupe/workflows/internal' */
 /** @import { ClusterView } from '../src/live.ts' */
 
 const SHOWN_CAUSES = 10

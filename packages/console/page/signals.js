@@ -1,7 +1,7 @@
 import { count, duration, shortName, size } from './format.js'
 import { html } from './html.js'
 
-/** @import { Durations, RequestCounts } from '@troupe/core/internal' */
+/** @import { Durations, RequestCounts } from '@troupe/data/internal' */
 /** @import { NodeReport } from '../src/report.ts' */
 
 /** The window of latencies, in ms. */

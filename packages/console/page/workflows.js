@@ -4,7 +4,7 @@ import { fetched, typeTabs } from './parts.js'
 import { showSoon } from './request.js'
 import { table } from './signals.js'
 
-/** @import { RunRow, RunView } from '@troupe/core/internal' */
+/** @import { RunRow, RunView } from '@troupe/workflows/internal' */
 /** @import { ClusterView } from '../src/live.ts' */
 
 const STATUSES = ['running', 'undoing', 'blocked', 'completed', 'failed', 'cancelled']

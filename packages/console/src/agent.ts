@@ -20,10 +20,6 @@ import {
   type KeyedActor,
   type LoadMeter,
   measureLoad,
-  type PartRow,
-  readPart,
-  type StatusPart,
-  statusParts,
   stopPhasesOf,
   textsOf,
   uptimeOf,
@@ -31,6 +27,7 @@ import {
 import { type EntityQuery, ownEntities } from './entities.ts'
 import { VERSION } from './files.ts'
 import { History } from './history.ts'
+import { type KnownPart, type PartRow, partsOf, readPart } from './parts.ts'
 import { Recorder, type Recording } from './recorder.ts'
 import type { ActorRow, NodeReport, ProcessFigures } from './report.ts'
 import { within } from './time-limit.ts'
@@ -95,7 +92,7 @@ export class NodeAgent {
   /** @param partMs how long each keyspace may take for its status */
   async report(partMs: number): Promise<NodeReport> {
     const system = this.#system
-    const known = [...system.extension(statusParts)]
+    const known = partsOf(system)
     const parts = await Promise.all(known.map((part) => this.#read(part, partMs)))
     const stats = system.stats()
     this.#measurement ??= new Measurement(system, () => this.#endMeasurement())
@@ -128,7 +125,7 @@ export class NodeAgent {
   }
 
   /** A part that fails or hangs is left out of the report, and becomes a problem. */
-  async #read(part: StatusPart, timeoutMs: number): Promise<readonly PartRow[]> {
+  async #read(part: KnownPart, timeoutMs: number): Promise<readonly PartRow[]> {
     const missing = (why: string): readonly PartRow[] => {
       this.history.addProblem({
         type: 'no-status',

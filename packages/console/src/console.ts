@@ -10,7 +10,7 @@ import {
   type Ref,
   TroupeError,
 } from '@troupe/core'
-import { nodeOf, statusParts } from '@troupe/core/internal'
+import { nodeOf } from '@troupe/core/internal'
 import type { Registry } from 'prom-client'
 import { Actions } from './actions.ts'
 import { ConsoleAgent, type NodeAgent, nodeAgent } from './agent.ts'
@@ -22,6 +22,7 @@ import { cookieOf, Guard } from './guard.ts'
 import { clusterView, Live } from './live.ts'
 import { explain } from './manual.ts'
 import { metricsOf } from './metrics.ts'
+import { partsOf } from './parts.ts'
 import { checkReadiness, type ReadinessCheck } from './readiness.ts'
 import { isEntity } from './recorder.ts'
 import { json, streamEvents, streamLatest, text } from './responses.ts'
@@ -315,7 +316,7 @@ class Routes {
 
   async #answerPart(response: ServerResponse, search: URLSearchParams): Promise<void> {
     const { kind, name, ...query } = Object.fromEntries(search)
-    const part = [...this.#system.extension(statusParts)].find((one) => one.kind === kind && one.name === name)
+    const part = partsOf(this.#system).find((one) => one.kind === kind && one.name === name)
     if (part?.inspect === undefined)
       return json(response, 404, { error: 'This node has no component with that "kind" and "name".' })
     try {

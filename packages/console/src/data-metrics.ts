@@ -1,16 +1,7 @@
 import type { ActorSystem } from '@troupe/core'
-import {
-  type Durations,
-  type EntitiesView,
-  type KeyspaceView,
-  type PartRow,
-  type QueueTotals,
-  type QueueView,
-  type RequestCounts,
-  readPart,
-  statusParts,
-  type WorkflowsView,
-} from '@troupe/core/internal'
+import type { Durations, EntitiesView, KeyspaceView, RequestCounts } from '@troupe/data/internal'
+import type { QueueTotals, QueueView, WorkflowsView } from '@troupe/workflows/internal'
+import { type PartRow, partsOf, readPart } from './parts.ts'
 import { within } from './time-limit.ts'
 
 /** How long a keyspace may take for its status, in ms. Prometheus gives up on a scrape after 10 s. */
@@ -127,7 +118,7 @@ const DEFINITIONS: readonly Definition[] = [
  * and these are counted already.
  */
 export async function dataMetrics(system: ActorSystem): Promise<string> {
-  const parts = await partsOf(system)
+  const parts = await readParts(system)
   const metrics = DEFINITIONS.map(([short, type, help, samplesOf]) => {
     const name = `troupe_${short}`
     const samples = parts.flatMap((part) => samplesOf(part, { [labelOf(part)]: part.name }))
@@ -144,12 +135,12 @@ function labelOf({ kind }: Part): string {
   return kind === 'workflows' ? 'workflow' : kind === 'queue' || kind === 'jobs' ? 'queue' : 'keyspace'
 }
 
-async function partsOf(system: ActorSystem): Promise<readonly Part[]> {
-  const parts = [...system.extension(statusParts)].map((part) => {
+async function readParts(system: ActorSystem): Promise<readonly Part[]> {
+  const parts = partsOf(system).map((part) => {
     const silent = (): Part[] => (part.kind === 'keyspace' ? [{ kind: 'silent', name: part.name }] : [])
     return within(system, STATUS_MS, readPart(part), silent).catch(silent)
   })
-  const jobs = [...system.extension(statusParts)].map(async ({ kind, name, inspect }): Promise<Part[]> => {
+  const jobs = partsOf(system).map(async ({ kind, name, inspect }): Promise<Part[]> => {
     // The metrics of its entity type show why a queue does not answer.
     const status = kind === 'queue' ? await inspect?.({}, STATUS_MS).catch(() => null) : null
     return status == null ? [] : [{ kind: 'jobs', name, status: status as QueueTotals }]

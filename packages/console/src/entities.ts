@@ -1,13 +1,7 @@
 import { type ActorSystem, type AnyRef, type Ref, TroupeError } from '@troupe/core'
-import {
-  copyState,
-  type KeyedActor,
-  nodeOf,
-  type SavedActor,
-  type StatusPart,
-  statusParts,
-} from '@troupe/core/internal'
+import { copyState, type KeyedActor, nodeOf, type SavedActor } from '@troupe/core/internal'
 import type { ConsoleAgent } from './agent.ts'
+import { type KnownPart, partsOf } from './parts.ts'
 
 /** Entities in an answer. */
 const MAX_ENTITIES = 50
@@ -49,8 +43,8 @@ export interface SavedKeys {
 }
 
 /** The part of this node that has entities of that name; null if there is none. */
-function partOf(system: ActorSystem, name: string): StatusPart | null {
-  return [...system.extension(statusParts)].find((part) => part.keyed !== undefined && part.name === name) ?? null
+function partOf(system: ActorSystem, name: string): KnownPart | null {
+  return partsOf(system).find((part) => part.keyed !== undefined && part.name === name) ?? null
 }
 
 /** The entity with a path such as `/entities/carts/ada`; null for another path, or if this node has not joined these entities. */

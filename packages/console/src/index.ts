@@ -1,7 +1,8 @@
-export type { KeyspaceNode, KeyspaceView, PartRow } from '@troupe/core/internal'
+export type { KeyspaceNode, KeyspaceView } from '@troupe/data/internal'
 export { appearInConsole, type Console, type ConsoleOptions, serveConsole } from './console.ts'
 export type { ClusterView } from './live.ts'
 export { type Explanation, explain } from './manual.ts'
+export type { PartRow } from './parts.ts'
 export type { CheckResult, ReadinessCheck } from './readiness.ts'
 export type {
   ActorRow,

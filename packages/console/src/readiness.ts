@@ -1,5 +1,6 @@
 import type { ActorSystem } from '@troupe/core'
-import { type KeyspaceView, statusParts } from '@troupe/core/internal'
+import type { KeyspaceView } from '@troupe/data/internal'
+import { partsOf } from './parts.ts'
 import { within } from './time-limit.ts'
 
 /** Checks a dependency of the program. A string, an error or `false` means that it is unavailable. */
@@ -28,7 +29,7 @@ export async function checkReadiness(
 ): Promise<readonly CheckResult[]> {
   const own: Record<string, ReadinessCheck> = { running: () => !isStopping || 'this node is stopping' }
   if (system.members.length > 0) own.member = () => isUp(system)
-  for (const part of system.extension(statusParts))
+  for (const part of partsOf(system))
     own[`${part.kind} ${part.name}`] = async () => part.kind !== 'keyspace' || isKeyspaceReady(await part.read())
   return Promise.all(Object.entries({ ...own, ...checks }).map(([name, check]) => run(system, name, check)))
 }

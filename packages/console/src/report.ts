@@ -1,5 +1,5 @@
 import type { ActorInfo, MemberState, SystemStats } from '@troupe/core'
-import type { PartRow } from '@troupe/core/internal'
+import type { PartRow } from './parts.ts'
 
 /** A node as it describes itself. Times are in ms, `atMs` by the wall clock of the node. The first release leaves out the optional fields. */
 export interface NodeReport {

@@ -61,29 +61,8 @@ export {
   type Resumable,
   restartScheduler,
   SUSPECT_CRASHES,
+  type SuspectView,
   toleratedBy,
 } from './system/poison.ts'
-export {
-  type DiskView,
-  type Durations,
-  type EntitiesView,
-  type KeyedActor,
-  type KeyedPart,
-  type KeyspaceNode,
-  type KeyspaceView,
-  type PartRow,
-  type QueueTotals,
-  type QueueView,
-  type ReplicaView,
-  type RequestCounts,
-  type RunRow,
-  type RunView,
-  readPart,
-  type SavedActor,
-  type ShardLoadView,
-  type StatusPart,
-  type SuspectView,
-  statusParts,
-  type WorkflowsView,
-} from './system/status-parts.ts'
+export { type KeyedActor, type SavedActor, type StatusPart, statusParts } from './system/status-parts.ts'
 export { privateData, type StoreActions, storeActions } from './system/store-actions.ts'

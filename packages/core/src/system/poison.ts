@@ -17,6 +17,14 @@ export interface Crashes {
   readonly alone: number
 }
 
+/** A job, step, alarm or message that was running in several crashes in a row. */
+export interface SuspectView {
+  readonly name: string
+  readonly crashes: number
+  /** False while it is held back; absent if that is unknown. */
+  readonly isRunning?: boolean
+}
+
 /** Work is a suspect from this number of crashes on. */
 export const SUSPECT_CRASHES = 2
 const SOLITARY_CRASHES = 2

@@ -1,8 +1,8 @@
 // The contract between a queue's clients and its entities.
 import { hash32, TroupeError } from '@troupe/core'
-import type { QueueTotals } from '@troupe/core/internal'
 import type { EntityContext } from '@troupe/data'
 import type { Backoff } from '../options.ts'
+import type { QueueTotals } from '../views.ts'
 
 /** The number of entities that hold a queue's jobs. It is part of the stored format: another one would strand jobs and split groups. */
 export const PARTITIONS = 8

@@ -1,16 +1,8 @@
 import type { Handlers } from '@troupe/core'
-import {
-  crashed,
-  holdMs,
-  isPoison,
-  isSuspect,
-  type QueueTotals,
-  renewed,
-  SUSPECT_CRASHES,
-  type SuspectView,
-} from '@troupe/core/internal'
+import { crashed, holdMs, isPoison, isSuspect, renewed, SUSPECT_CRASHES, type SuspectView } from '@troupe/core/internal'
 import { query } from '@troupe/data'
 import { retryDelayMs } from '../options.ts'
+import type { QueueTotals } from '../views.ts'
 import { JobStore, keyOf, type StoredJob, type Totals } from './job-store.ts'
 import {
   type Added,

@@ -7,10 +7,11 @@ import {
   is,
   requireOptions,
 } from '@troupe/core'
-import { privateData, type QueueTotals, statusParts } from '@troupe/core/internal'
+import { privateData, statusParts } from '@troupe/core/internal'
 import { type Entities, type EntitiesOptions, type EntityRef, entities, KeyspaceLimitError } from '@troupe/data'
 import { codec, encodeData } from '../codec.ts'
 import { type Backoff, checkBackoff, isText, MAX_DELAY_MS, STORAGE_OPTIONS } from '../options.ts'
+import type { QueueTotals, QueueView } from '../views.ts'
 import {
   type Added,
   BATCH_BYTES,
@@ -189,7 +190,7 @@ export class Queue<T> {
     system.extension(statusParts).add({
       kind: 'queue',
       name,
-      read: () => ({
+      read: (): QueueView => ({
         workers: workers.size,
         attempts: { ...attempts },
         suspects: [...suspects].flatMap((list) => list()),

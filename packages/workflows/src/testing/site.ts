@@ -1,8 +1,9 @@
 import { type ActorSystem, protocol } from '@troupe/core'
-import { readPart, type SuspectView, statusParts } from '@troupe/core/internal'
+import { type SuspectView, statusParts } from '@troupe/core/internal'
 import { type Entities, entities, entity, type GivenUp, job, memoryEngine, store } from '@troupe/data'
 import { type SimulatedNode, World } from '@troupe/testkit'
 import { type Queue, type QueueOptions, queue, type Workflows, workflow, workflows } from '../index.ts'
+import type { QueueView } from '../views.ts'
 
 export type Kind = 'job' | 'step' | 'queue job' | 'alarm' | 'message'
 
@@ -153,7 +154,8 @@ export class Site {
     const parts = [...this.world.nodes.keys()].flatMap((name) => [
       ...this.nodes.get(name)!.system.extension(statusParts),
     ])
-    const rows = await this.during(Promise.all(parts.filter(({ kind }) => kind !== 'keyspace').map(readPart)))
-    return rows.flatMap(({ kind, status }) => (kind === 'entities' || kind === 'queue' ? (status.suspects ?? []) : []))
+    const reads = parts.filter(({ kind }) => kind === 'entities' || kind === 'queue').map((part) => part.read())
+    const views = (await this.during(Promise.all(reads))) as readonly Pick<QueueView, 'suspects'>[]
+    return views.flatMap(({ suspects = [] }) => suspects)
   }
 }

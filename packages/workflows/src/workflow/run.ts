@@ -1,6 +1,7 @@
 import { type Deferred, extension, type Handlers, hash32, protocol } from '@troupe/core'
-import { Attempt, RESUMED, type WorkflowsView, warnLimited } from '@troupe/core/internal'
+import { Attempt, RESUMED, warnLimited } from '@troupe/core/internal'
 import { type Entity, type EntityContext, type EntityRef, entity, type JobContext, job, query } from '@troupe/data'
+import type { WorkflowsView } from '../views.ts'
 import { ATTEMPTS, type Attempted, poisoned, runStep, unsaved } from './attempt.ts'
 import { type RunError, runError, thrownError, WorkflowError } from './errors.ts'
 import { type Entry, History } from './history.ts'

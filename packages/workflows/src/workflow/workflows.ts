@@ -7,7 +7,7 @@ import {
   type Payload,
   requireOptions,
 } from '@troupe/core'
-import { copyState, type RunView, statusParts } from '@troupe/core/internal'
+import { copyState, statusParts } from '@troupe/core/internal'
 import {
   type Entities,
   type EntitiesOptions,
@@ -18,6 +18,7 @@ import {
   type Live,
 } from '@troupe/data'
 import { isText, STORAGE_OPTIONS } from '../options.ts'
+import type { RunView, WorkflowsView } from '../views.ts'
 import { type RunError, runError, WorkflowError } from './errors.ts'
 import { decode, encode, type HistoryEntry } from './history.ts'
 import { infoOf, POLL_MS, type RunInfo, type RunMessages, type RunState, type RunStatus, STATUSES } from './messages.ts'
@@ -71,7 +72,7 @@ export function workflows<P extends WorkflowShape>(
   system.extension(statusParts).add({
     kind: 'workflows',
     name: runs.name,
-    read: () => ({ ...counts }),
+    read: (): WorkflowsView => ({ ...counts }),
     inspect: (query, timeoutMs) => inspect(system, all, query, timeoutMs),
   })
   return all

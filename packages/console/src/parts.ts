@@ -1,0 +1,34 @@
+import type { ActorSystem } from '@troupe/core'
+import { type StatusPart, statusParts } from '@troupe/core/internal'
+import type { EntitiesView, KeyspaceView } from '@troupe/data/internal'
+import type { QueueView, WorkflowsView } from '@troupe/workflows/internal'
+
+/** The view of each kind of part. */
+interface Views {
+  readonly keyspace: KeyspaceView
+  readonly entities: EntitiesView
+  readonly workflows: WorkflowsView
+  readonly queue: QueueView
+}
+
+/** A part of a kind that the console can show. */
+export type KnownPart = { readonly [Kind in keyof Views]: StatusPart<Kind, Views[Kind]> }[keyof Views]
+
+/** The status of a part at one moment. */
+export type PartRow = {
+  readonly [Kind in keyof Views]: {
+    readonly kind: Kind
+    readonly name: string
+    readonly status: Views[Kind]
+  }
+}[keyof Views]
+
+export function partsOf(system: ActorSystem): readonly KnownPart[] {
+  // The registry is internal, so only the packages of these views add parts.
+  return [...system.extension(statusParts)] as KnownPart[]
+}
+
+export async function readPart(part: KnownPart): Promise<PartRow> {
+  // The compiler does not see that the kind and the status belong together.
+  return { kind: part.kind, name: part.name, status: await part.read() } as PartRow
+}

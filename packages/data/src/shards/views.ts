@@ -1,0 +1,112 @@
+// What a node reports to consoles about its keyspaces and entities. All views are plain data. Nodes of older commits leave out the optional fields.
+import type { SuspectView } from '@troupe/core/internal'
+
+/** The report of a node about a keyspace, or about the storage of an entity type. */
+export interface KeyspaceView {
+  /**
+   * Whether this node has read its disk and has caught up, and the keyspace has shards or waits for a rolling update. A later failure
+   * of the disk is a `problem`.
+   */
+  readonly isReady: boolean
+  /** The work that keeps it from being ready; null for none, or if that is the `problem`. */
+  readonly waiting?: string | null
+  /** The problem that keeps this node from its part of the work; null for none. */
+  readonly problem?: string | null
+  /** Names the database that has the rows; absent for replicas. Then the only replica of a shard stands for its owner. */
+  readonly engine?: string
+  readonly missing: number
+  /** Names of the nodes that a rolling update has yet to give the keyspace. */
+  readonly waitingFor?: readonly string[]
+  readonly moving: number
+  /** The moves, splits and merges that have taken more than 10 s. Shard 0 is the shard map. */
+  readonly moves?: readonly {
+    readonly shard: number
+    readonly phase: string
+    readonly elapsedMs: number
+    readonly error: string | null
+  }[]
+  readonly shards: readonly { readonly number: number; readonly copies: readonly ReplicaView[] }[]
+  /** The replicas of the shard map. */
+  readonly mapCopies?: readonly ReplicaView[]
+  /** Splits and merges in progress. */
+  readonly transfers?: readonly { readonly source: number; readonly target: number }[]
+  /** The shards that this node leads. */
+  readonly loads?: readonly ShardLoadView[]
+  /** Shards that one more lost node would stop. */
+  readonly atRisk?: number
+  /** Shards that answer no requests, as most of their replicas are gone. */
+  readonly withoutMajority?: number
+  readonly nodes?: readonly KeyspaceNode[]
+  /** The requests that were made on this node. */
+  readonly requests?: Readonly<Record<'read' | 'write', RequestCounts>>
+  /** The number of revisions by which the replicas on this node are behind those on others. */
+  readonly lag?: number
+  /** Null without a disk. Keyspaces on the same disk have the same figures. */
+  readonly disk?: DiskView | null
+}
+
+export interface KeyspaceNode {
+  readonly id: string
+  /** The `uid` of its system; null while it is not there. */
+  readonly uid?: string | null
+  /** Null while it is not there. */
+  readonly name: string | null
+  /** Its name when it was there last. */
+  readonly lastName?: string | null
+  readonly copies: number
+  /** Whether it is online and can hold replicas. */
+  readonly holdsCopies?: boolean
+  readonly isDraining?: boolean
+  readonly problem?: string | null
+}
+
+export interface ReplicaView {
+  /** The `id` of its node. */
+  readonly node: string
+  readonly isJoining?: boolean
+  readonly isLeaving?: boolean
+}
+
+export interface ShardLoadView {
+  readonly shard: number
+  readonly rows: number
+  readonly bytes: number
+  readonly writesPerSecond: number
+  readonly readsPerSecond: number
+}
+
+export interface DiskView {
+  readonly syncs: Durations
+  /** Null if the disk does not tell it. */
+  readonly room: { readonly freeBytes: number; readonly totalBytes: number } | null
+}
+
+/** The report of a node about the entities of one type that it runs. */
+export interface EntitiesView {
+  /** Entities in memory. */
+  readonly active?: number
+  readonly overdueAlarms?: number
+  /** Messages of `ctx.tell` that wait in outboxes. */
+  readonly undelivered?: number
+  /** Entities that cannot start. */
+  readonly failing?: number
+  /** At most 10. */
+  readonly suspects?: readonly SuspectView[]
+  /** The asks that were made on this node. */
+  readonly requests?: Readonly<Record<'ask', RequestCounts>>
+}
+
+/** Requests since the start of the node. */
+export interface RequestCounts {
+  /** The durations of answered requests, including conflicts and errors of handlers. */
+  readonly durations: Durations
+  /** Those without an answer, by their outcome. */
+  readonly failures: Readonly<Record<'not-sent' | 'unknown', number>>
+}
+
+/** A histogram. `counts[i]` durations were in `(boundsMs[i - 1], boundsMs[i]]`; the last count is of longer ones. */
+export interface Durations {
+  readonly boundsMs: readonly number[]
+  readonly counts: readonly number[]
+  readonly sumMs: number
+}

@@ -1,0 +1,71 @@
+// What a node reports to consoles about its workflows and queues. All views are plain data. Nodes of older commits leave out the optional fields.
+import type { SuspectView } from '@troupe/core/internal'
+
+/** The events of one workflow on a node, since its start. A failover may count an event twice. */
+export interface WorkflowsView {
+  readonly started: number
+  readonly completed: number
+  readonly failed: number
+  readonly cancelled: number
+  /** The checks that found a run blocked. Each blocked run is checked at least once a minute. */
+  readonly blocked: number
+  /** Successful attempts of steps and undos. */
+  readonly steps: number
+  readonly failedAttempts: number
+}
+
+/** The progress of a run of a workflow. */
+export interface RunRow {
+  readonly id: string
+  readonly status: string
+  readonly startedMs: number
+  readonly endedMs: number | null
+  readonly steps: number
+  readonly pending: readonly string[]
+  readonly error: { readonly message: string } | null
+}
+
+/** A run with the last entries of its history. */
+export interface RunView extends RunRow {
+  readonly entries: readonly {
+    readonly kind: string
+    readonly name: string
+    readonly target: string | null
+    readonly id: string | null
+    readonly status: string
+    readonly startedMs: number
+    readonly endedMs: number | null
+    readonly failures: number
+    readonly error: { readonly message: string } | null
+    readonly value: unknown
+  }[]
+  /** The number of earlier entries. */
+  readonly omitted: number
+  readonly nowMs: number
+}
+
+/** The workers of one queue on a node. */
+export interface QueueView {
+  readonly workers: number
+  /** The attempts that have ended since the node's start, and their total duration. */
+  readonly attempts: { readonly completed: number; readonly failed: number; readonly sumMs: number }
+  /** Those of the partitions on this node. */
+  readonly suspects?: readonly SuspectView[]
+}
+
+/** The jobs of a queue in the whole cluster: the answer of its part to `inspect`. */
+export interface QueueTotals {
+  /** The jobs by status. `completed` counts all jobs that were ever completed. */
+  readonly counts: Readonly<Record<'waiting' | 'delayed' | 'active' | 'dead' | 'completed', number>>
+  /** The job that has waited longest for a worker. */
+  readonly oldest: { readonly id: string; readonly waitedMs: number } | null
+  /** The last 10 failed or stalled attempts, the latest first. */
+  readonly failures: readonly {
+    readonly id: string
+    readonly group: string | null
+    readonly error: string
+    readonly atMs: number
+    /** Whether the job became a dead letter. */
+    readonly isDead: boolean
+  }[]
+}
