@@ -1,8 +1,9 @@
 import type { Context } from '@troupe/core'
-import type {
-  EntityRequest,
-  FollowRequest,
-  RosterReport,
+import type { PackedPoll, PackedReport } from '../../packages/data/src/entities/format/following.ts'
+import {
+  type PackedRequest,
+  packRequest,
+  unpackRequest,
 } from '../../packages/data/src/entities/format/region-protocol.ts'
 import type { RowOperation } from '../../packages/data/src/rows/operations.ts'
 import { faultyHandlers } from './faulty-parts.ts'
@@ -47,19 +48,20 @@ export const restampedMessages: FaultyParts = faultyHandlers(({ $request, $claim
   if ($request === undefined || $claims === undefined) return {}
   let count = 0
   return {
-    $request: (request) => {
-      const source = (request as EntityRequest)[13]
-      if (!Array.isArray(source)) return $request(request)
-      return $request((request as unknown[]).with(13, source.with(5, [ctx.clock.wall(), 0, ++count])))
+    $request: (packed) => {
+      const request = unpackRequest(packed as PackedRequest)
+      if (request.mode.kind !== 'durable') return $request(packed)
+      const stamp = { fence: ctx.clock.wall(), shard: 0, number: ++count }
+      return $request(packRequest({ ...request, mode: { kind: 'durable', source: { ...request.mode.source, stamp } } }))
     },
   }
 })
 
 /** Changes the polls for the query of the streams. */
-export function faultyStreams(change: (request: FollowRequest) => readonly unknown[]): FaultyParts {
+export function faultyStreams(change: (request: PackedPoll) => readonly unknown[]): FaultyParts {
   return faultyHandlers(({ $follow }) => {
     if ($follow === undefined) return {}
-    return { $follow: (poll) => $follow((poll as FollowRequest)[3] === 'rows' ? change(poll as FollowRequest) : poll) }
+    return { $follow: (poll) => $follow((poll as PackedPoll)[3] === 'rows' ? change(poll as PackedPoll) : poll) }
   })
 }
 
@@ -68,7 +70,7 @@ export const stayingFollowers: FaultyParts = faultyHandlers(({ $roster }) => {
   if ($roster === undefined) return {}
   return {
     $roster: (report) => {
-      const [shard, fence, key, roster, changes] = report as RosterReport
+      const [shard, fence, key, roster, changes] = report as PackedReport
       return $roster([shard, fence, key, roster, changes.filter(({ length }) => length === 2)])
     },
   }

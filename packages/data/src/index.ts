@@ -29,16 +29,16 @@ export {
   type EventOptions,
   entity,
   type GivenUp,
-  type IndexValue,
   type NumberedEvent,
   type PendingAlarm,
   type RowRange,
   type StateOptions,
 } from './entities/api/entity.ts'
 export { EntityRef } from './entities/api/entity-ref.ts'
+export { entitiesOf } from './entities/api/exposure.ts'
 export { type JobContext, job, query } from './entities/api/handlers.ts'
-export { type EntityGate, entitiesOf } from './entities/clients/gateway.ts'
 export { Entities, type EntitiesOptions } from './entities/entities.ts'
+export type { EntityGate } from './entities/format/gate-protocol.ts'
 export {
   type EntityAskOptions,
   type FollowedRef,
@@ -47,6 +47,7 @@ export {
   type StreamName,
   type StreamRow,
 } from './entities/live/live.ts'
+export type { IndexValue } from './entities/row/indexes.ts'
 export type { EntityListOptions, ListedEntity } from './entities/storage/saved-entities.ts'
 export { entities, keyspace } from './join.ts'
 export { byColumn } from './keyspace/columns/by-column.ts'

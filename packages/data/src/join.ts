@@ -1,7 +1,7 @@
 // The public ways to join data. They stand above the store, because the backup of a node covers both kinds of data.
 import type { ActorSystem } from '@troupe/core'
 import type { Entity } from './entities/api/entity.ts'
-import { type Entities, type EntitiesOptions, entities as joinEntities } from './entities/entities.ts'
+import { type Entities, type EntitiesOptions, joinEntities } from './entities/entities.ts'
 import { joinKeyspace } from './keyspace/join-keyspace.ts'
 import type { Keyspace, KeyspaceOptions } from './keyspace/keyspace.ts'
 import { offerStore } from './store/store.ts'

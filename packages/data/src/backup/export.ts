@@ -1,6 +1,6 @@
 import { DataCodec } from '@troupe/core'
 import { entityAt } from '../entities/format/region-protocol.ts'
-import { savedGeneration, savedState, savedStateVersion } from '../entities/format/row-format.ts'
+import { userDataOf } from '../entities/format/row-format.ts'
 import { byEntity, keyOf, partsOfRow, type RowKey, stateRow } from '../entities/format/row-keys.ts'
 import { type Cell, cellKey, isCellKey, type Place, rowKeyOf } from '../keyspace/columns/cells.ts'
 import { partsOf } from '../keyspace/columns/column-groups.ts'
@@ -92,12 +92,9 @@ class EntityDecoder implements Decoder {
       if (partsOfRow(row) !== null) this.#early.push(saved)
       return null
     }
-    const stored = codec.decode(value)
-    const [state, generation] = [savedState(stored), savedGeneration(stored)]
-    if (generation !== undefined) this.#generations.set(key, generation)
-    return state === null
-      ? null
-      : { key, revision, stateVersion: savedStateVersion(stored), value: codec.decode(state) }
+    const { state, stateVersion, collections } = userDataOf(codec.decode(value))
+    if (collections !== null) this.#generations.set(key, collections.generation)
+    return state === null ? null : { key, revision, stateVersion, value: codec.decode(state) }
   }
 
   #rowOf([row, value, revision]: SavedRow): Line | null {

@@ -56,7 +56,7 @@ export async function* importedRows(
     const imported = ([key, stored, revision, expiresAtMs]: SavedRow): ImportedRow => {
       const isSide = key.startsWith(SIDE_ROWS)
       const hasMarks = partition === byEntity.name && (isSide || key === stateRow(keyOf(key)))
-      const value = hasMarks ? withStorageIds(stored, isSide, entityTypesOf(system), renamed) : stored
+      const value = hasMarks ? withStorageIds(stored, isSide, entityTypesOf(system).codec, renamed) : stored
       const row = expiresAtMs === undefined ? { value, revision } : { value, revision, expiresAtMs }
       return [key, row, 3 * key.length + value.length + 48]
     }

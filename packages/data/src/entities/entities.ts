@@ -17,11 +17,16 @@ import type { KeyspaceStatus, Operations } from '../shards/status.ts'
 import type { Entity } from './api/entity.ts'
 import type { EntityRef } from './api/entity-ref.ts'
 import { type EntityTypes, entityTypesOf } from './api/types.ts'
+import { Fronts } from './clients/fronts.ts'
 import { gateway } from './clients/gateway.ts'
 import { byEntity } from './format/row-keys.ts'
+import { Feeds } from './live/feeds.ts'
+import { LongPolls } from './live/long-polls.ts'
+import { Rosters } from './live/rosters.ts'
 import { RegionNode } from './region/region.ts'
+import { SAVE_MS } from './region/residents.ts'
 import { Router } from './routing/router.ts'
-import { SAVE_MS } from './shard/acquittals.ts'
+import { HostedType } from './shard/hosted-type.ts'
 import { ReplicatedShards } from './storage/replicated-shards.ts'
 import { type EntityListOptions, type ListedEntity, SavedEntities } from './storage/saved-entities.ts'
 
@@ -58,19 +63,12 @@ export interface EntitiesOptions extends Pick<KeyspaceOptions, 'rows' | 'replace
   readonly stopTimeoutMs?: number
 }
 
-/**
- * Joins an entity type of a cluster. Each key has one entity, which runs on the node that leads its shard. Call it on every node,
- * with the same options.
- *
- * ```ts
- * const carts = entities(system, cart)
- * await carts.get('ada').ask('add', 'oolong') // started by its first message
- * ```
- * @param system a system with the option `membership`, or a standalone one
- * @throws {InvalidOptionError | UnknownOptionError}
- * @throws {NameTakenError} when this node has already joined the type
- */
-export function entities<P>(system: ActorSystem, definition: Entity<P>, options: EntitiesOptions = {}): Entities<P> {
+/** Builds the parts of an entity type on one node. `entities` documents it. */
+export function joinEntities<P>(
+  system: ActorSystem,
+  definition: Entity<P>,
+  options: EntitiesOptions = {},
+): Entities<P> {
   checkOptions('entities', options, {
     name: is.string,
     disk: is.object,
@@ -114,21 +112,29 @@ export function entities<P>(system: ActorSystem, definition: Entity<P>, options:
   }) as KeyspaceOptions
   // Actors stop in the reverse order of their start: the gateway, the region, the storage.
   const { engine } = system.extension(localData)
-  const router = new Router(types, name)
+  const router = new Router(system, types.carrier, name)
   const storage =
     engine === null
       ? new ReplicatedShards(system, name, { copies, reads, spread, keyspace })
       : joinEngine(engine, router, options)
-  const settings = { shards: storage, router, runsEntities, idleMs, maxActive }
-  const region = new RegionNode({ ...settings, definition: definition as unknown as Entity<never> })
+  const type = new HostedType(types, definition as unknown as Entity<never>, router, storage)
+  const region = new RegionNode(type, { runsEntities, idleMs, maxActive })
+  const { residents } = region
+  const rosters = new Rosters(router)
+  const polls = new LongPolls(router, rosters)
+  const feeds = new Feeds(name, types.codec, polls, rosters)
+  const fronts = new Fronts(types, router)
   router.self = system.spawn(region.actor(), { name: `entities-${name}` })
-  system.spawn(gateway(router), { name: `entities-${name}-gate` })
+  system.spawn(gateway(types, router, feeds, fronts), { name: `entities-${name}-gate` })
   const phases = stopPhasesOf(system)
-  phases.addOwn('jobs', `jobs of ${name}`, () => region.jobs.stop(stopTimeoutMs), stopTimeoutMs + 2 * SAVE_MS)
+  phases.addOwn('jobs', `jobs of ${name}`, () => residents.stopJobs(stopTimeoutMs), stopTimeoutMs + 2 * SAVE_MS)
   phases.addOwn('tells', `tells to ${name}`, () => router.tells.drain(system))
-  system.onStop('actors-stopped', `asks to ${name}`, () => router.stop())
-  types.joined.set(name, { protocol: definition.id, router, region })
-  const saved = new SavedEntities(region)
+  system.onStop('actors-stopped', `asks to ${name}`, () => {
+    polls.stop()
+    router.stop()
+  })
+  types.joined.set(name, { protocol: definition.id, router, polls, feeds, region, fronts })
+  const saved = new SavedEntities(type)
   system.onStop('actors-stopped', `listings of ${name}`, () =>
     saved.stop(new SystemStoppedError(system.name, `list "${name}"`)),
   )
@@ -136,9 +142,9 @@ export function entities<P>(system: ActorSystem, definition: Entity<P>, options:
   system.extension(statusParts).add({
     kind: 'entities',
     name,
-    read: () => ({ ...region.counts(), suspects: region.suspects(), requests: { ask: router.asks.view } }),
+    read: () => ({ ...residents.counts(), suspects: residents.suspects(), requests: { ask: router.asks.view } }),
     keyed: {
-      find: async (prefix, limit) => region.find(prefix, limit),
+      find: async (prefix, limit) => residents.find(prefix, limit),
       refOf: (key) => all.get(key),
       indexes: Object.keys(definition.index ?? {}),
       list: (query) => saved.list(query),

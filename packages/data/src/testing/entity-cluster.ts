@@ -107,7 +107,7 @@ export class EntityCluster {
 
   /** The region of the first type on a node. */
   regionOf(node = 'a'): RegionNode {
-    return entityTypesOf(this.systems.get(node)!).joined.get(this.entitiesOf().name)!.region
+    return entityTypesOf(this.systems.get(node)!).joined.get(this.entitiesOf().name)!.region as RegionNode
   }
 
   /** Sends a request, and lets no time pass. @returns the answer, or the error */

@@ -3,23 +3,17 @@ import {
   type Crashes,
   crashed,
   holdMs,
-  isPoison,
   isSuspect,
-  poisonError,
   type Restart,
   type RestartScheduler,
   restartScheduler,
   SUSPECT_CRASHES,
   type SuspectView,
-  toleratedBy,
 } from '@troupe/core/internal'
-import { commitFailure } from '../context/alarms.ts'
-import { thrown } from '../format/outcome.ts'
-import type { Source, Survivor } from '../format/region-protocol.ts'
-import { type Alarm, type CrashRecord, slotOf } from '../format/row-format.ts'
-import { attemptsAfter } from '../turn/limits.ts'
+import { type Alarm, type CrashRecord, slotOf } from '../format/alarm.ts'
+import type { Source } from '../format/durable-message.ts'
+import type { Acquittal, Survivor } from '../format/region-protocol.ts'
 import type { Activation } from './activation.ts'
-import { Delivery, DueAlarm, type Inbound } from './inbound.ts'
 import type { Admission } from './mailbox.ts'
 
 const NO_CRASHES: CrashRecord = { count: 0, alone: 0, blocks: 0, phase: 'idle', untilMs: 0, title: null }
@@ -29,11 +23,31 @@ const FORGET_MS = 3_600_000
 const KEPT_MS = 24 * 3_600_000
 /** A job is held back once its process was blocked more often, because it may be the cause. */
 const FREE_BLOCKS = 2
-/** A claim guards redelivered messages for this long, and this many per entity: a sender has no more in flight. */
-const REDELIVERY_MS = 60_000
+/** A claim guards this many redelivered messages of an entity: a sender has no more in flight. */
 const REDELIVERIES = 256
 /** No slot of an alarm starts like this. */
 const MESSAGE = '\0'
+
+/** A message that the next process would run again after a crash. */
+export interface Guarded {
+  readonly crashKey: string | null
+  readonly role: 'alarm' | 'job' | 'message'
+  /** Names it in reports. */
+  readonly title: string
+  /** Whether an earlier claim may have run it, without a trace in the row. */
+  readonly mayHaveRun: boolean
+  /** @returns whether it has been completed with a failure, because it has no attempts left */
+  giveUpIfPoison(record: CrashRecord): boolean
+}
+
+/** Decides whether a message runs now. Most entities need no guard for that. */
+export function admitGuarded(activation: Activation, message: Guarded): Admission {
+  return activation.knownGuard !== null || message.mayHaveRun ? activation.guard.admit(message) : 'run'
+}
+
+export function crashKeyOf({ type, stamp }: Source): string {
+  return `${MESSAGE}${type}/${stamp.fence}.${stamp.shard}.${stamp.number}`
+}
 
 /** An alarm, job or message that has been due on this node. */
 interface Watch {
@@ -58,25 +72,18 @@ export class CrashGuard {
   #redeliveries = 0
 
   constructor(activation: Activation) {
-    const row = activation.row!
+    const { row } = activation
     row.crashes ??= new Map()
     this.#activation = activation
     this.#records = row.crashes
   }
 
-  /** Whether an earlier claim may have run a message. */
-  static mayBeRepeated(message: DueAlarm | Delivery, { shard }: Activation): boolean {
-    if (message.failures > 0) return false
-    if (message instanceof DueAlarm) return !message.alarm!.isRunning && message.alarm!.atMs <= shard.claimedAtMs
-    return message.isRepeated && shard.region.clock.wall() < shard.claimedAtMs + REDELIVERY_MS
-  }
-
   /** Called when the row is loaded. */
   countInterrupted(): void {
-    const { row, shard } = this.#activation
-    const wallMs = shard.region.clock.wall()
-    const slots = new Set(row!.alarms.map(slotOf))
-    for (const alarm of row!.alarms)
+    const { row, type } = this.#activation
+    const wallMs = type.clock.wall()
+    const slots = new Set(row.alarms.map(slotOf))
+    for (const alarm of row.alarms)
       if (alarm.isRunning && !this.#records.has(slotOf(alarm)))
         this.#records.set(slotOf(alarm), { ...NO_CRASHES, phase: 'shared' })
     for (const [key, record] of this.#records) {
@@ -90,55 +97,37 @@ export class CrashGuard {
   }
 
   /** Decides whether a due alarm or a durable message runs now. */
-  admit(message: DueAlarm | Delivery): Admission {
-    const activation = this.#activation
-    const key = keyOf(message)
+  admit(message: Guarded): Admission {
+    const { type } = this.#activation
+    const key = message.crashKey
     if (key === null) return 'run'
     const watch = this.#watches.get(key)
     if (watch?.phase === 'judging') {
-      if (this.#givesUp(message, this.#records.get(key)!)) return 'skip'
+      if (message.giveUpIfPoison(this.#records.get(key)!)) return 'skip'
       this.#enter(key, watch)
     }
     if (watch !== undefined) return watch.phase === 'started' ? 'run' : 'wait'
     if (!this.#records.has(key)) {
-      if (!CrashGuard.mayBeRepeated(message, activation)) return 'run'
-      if (message instanceof Delivery && ++this.#redeliveries > REDELIVERIES) return 'run'
-      this.#records.set(key, { ...NO_CRASHES, untilMs: Math.ceil(activation.shard.region.clock.wall()) })
+      if (!message.mayHaveRun) return 'run'
+      if (message.role === 'message' && ++this.#redeliveries > REDELIVERIES) return 'run'
+      this.#records.set(key, { ...NO_CRASHES, untilMs: Math.ceil(type.clock.wall()) })
     }
-    if (message instanceof DueAlarm && message.alarm!.isRunning && activation.shard.region.jobs.isClosed) return 'wait'
-    this.#hold(key, titleOf(message), true)
+    if (message.role === 'job' && !type.startsJobs) return 'wait'
+    this.#hold(key, message.title, true)
     return 'wait'
   }
 
-  #givesUp(message: DueAlarm | Delivery, record: CrashRecord): boolean {
-    const activation = this.#activation
-    const error = new Error(poisonError(record))
-    if (message instanceof Delivery) {
-      if (!isPoison(record, toleratedBy(attemptsAfter(error)))) return false
-      message.failures = record.count
-      activation.settle(message, thrown(error))
-      return true
-    }
-    const alarm = message.alarm!
-    const [attempts = Number.POSITIVE_INFINITY] = alarm.retry ?? []
-    if (!isPoison(record, toleratedBy(attempts - alarm.failures))) return false
-    if (!commitFailure(activation, { ...alarm, failures: attempts - 1 }, error)) return false
-    activation.respond(message, null)
-    return true
-  }
-
   #hold(key: string, title: string, warns: boolean): void {
-    const { shard, path } = this.#activation
-    const { region } = shard
+    const { shard, type, path } = this.#activation
     const record = this.#records.get(key)!
     const watch: Watch = { title, phase: 'held', timer: null, restart: null }
     this.#watches.set(key, watch)
     const judge = (): void => {
       watch.phase = 'judging'
-      this.#activation.runner.resume()
+      this.#activation.resume()
     }
     // The clock may have been set back.
-    const delayMs = Math.ceil(Math.min(delayOf(record), record.untilMs - region.clock.wall()))
+    const delayMs = Math.ceil(Math.min(delayOf(record), record.untilMs - type.clock.wall()))
     watch.timer = shard.after(Math.max(0, delayMs), judge)
     if (delayMs <= 0 || !warns) return
     // A blocked process acquits its jobs only later, so the latest crashes may still turn out to be blocks.
@@ -146,7 +135,7 @@ export class CrashGuard {
       record.count >= SUSPECT_CRASHES
         ? `its process crashed or was blocked in its last ${record.count} runs; fix or cancel it`
         : `its process was blocked ${record.blocks} times; move blocking code to a queue or a worker thread`
-    region.warn(`${record.title ?? title} of ${path} is held back for ${delayMs} ms: ${cause}`, `held ${title}`)
+    type.warn(`${record.title ?? title} of ${path} is held back for ${delayMs} ms: ${cause}`, `held ${title}`)
   }
 
   #enter(key: string, watch: Watch): void {
@@ -163,20 +152,20 @@ export class CrashGuard {
   }
 
   get #scheduler(): RestartScheduler {
-    return this.#activation.shard.region.types.system.extension(restartScheduler)
+    return this.#activation.type.system.extension(restartScheduler)
   }
 
   #start(key: string, watch: Watch, isAlone: boolean): void {
-    const { shard, runner } = this.#activation
+    const activation = this.#activation
     watch.phase = 'saving'
     this.#save(key, { phase: isAlone ? 'alone' : 'shared' }, () => {
       if (this.#watches.get(key) !== watch) return
       watch.phase = 'started'
-      watch.timer = shard.after(FORGET_MS, () => {
+      watch.timer = activation.shard.after(FORGET_MS, () => {
         this.#leave(watch)
         this.#save(key, { ...NO_CRASHES, phase: 'shared' })
       })
-      runner.resume()
+      activation.resume()
     })
   }
 
@@ -198,9 +187,9 @@ export class CrashGuard {
       })
   }
 
-  /** Takes back the crash that the load has counted. @param wasBlocked whether the process lost the shard because it was blocked */
-  acquit(survivors: readonly Survivor[], wasBlocked: boolean): void {
-    for (const [key, count, alone] of survivors) {
+  /** Takes back the crash that the load has counted. */
+  acquit({ survivors, wasBlocked }: Acquittal): void {
+    for (const { slot: key, count, alone } of survivors) {
       const record = this.#records.get(key)
       if (record === undefined || record.count <= count) continue
       const blocks = record.blocks + (wasBlocked ? 1 : 0)
@@ -230,15 +219,14 @@ export class CrashGuard {
   }
 
   /** Called when a handler has ended without a crash, or a message needs none. */
-  survived(message: Inbound): void {
-    const key = message instanceof DueAlarm || message instanceof Delivery ? keyOf(message) : null
+  survived(key: string | null): void {
     if (key !== null && this.#drop(key)) this.#activation.saveAgain()
   }
 
   #drop(key: string): boolean {
     if (!this.#records.delete(key)) return false
     this.#unwatch(key)
-    this.#activation.runner.resume()
+    this.#activation.resume()
     return true
   }
 
@@ -260,7 +248,7 @@ export class CrashGuard {
     const survivors: Survivor[] = []
     for (const [key, watch] of this.#watches) {
       const { count, alone, phase } = this.#records.get(key)!
-      if (phase !== 'idle') survivors.push([key, count, alone])
+      if (phase !== 'idle') survivors.push({ slot: key, count, alone })
       if (watch.restart !== null) this.#scheduler.abandon(watch.restart)
       watch.timer?.cancel()
     }
@@ -279,20 +267,4 @@ export class CrashGuard {
 
 function delayOf({ count, blocks }: CrashRecord): number {
   return holdMs(count + Math.max(0, blocks - FREE_BLOCKS))
-}
-
-/** @returns null for a message from the stash */
-function keyOf(message: DueAlarm | Delivery): string | null {
-  if (message instanceof DueAlarm) return message.slot
-  return message.source === null ? null : messageKey(message.source)
-}
-
-function messageKey([type, , , , , stamp]: Source): string {
-  return `${MESSAGE}${type}/${stamp.join('.')}`
-}
-
-function titleOf(message: DueAlarm | Delivery): string {
-  if (message instanceof Delivery) return `message "${message.name}"`
-  const { name, id, isRunning } = message.alarm!
-  return `${isRunning ? 'job' : 'alarm'} "${name}"${id === null ? '' : ` with id "${id}"`}`
 }

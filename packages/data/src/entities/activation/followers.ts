@@ -1,30 +1,15 @@
 import { type Caller, InvalidOptionError, type TerminationReason } from '@troupe/core'
 import type { Origin } from '@troupe/core/internal'
-import type { EntityTypes } from '../api/types.ts'
 import { identityOf } from '../format/callers.ts'
+import { type Cursor, packShown } from '../format/following.ts'
 import { fail, failureOf, type Outcome, UnencodedAnswer } from '../format/outcome.ts'
 import { digestOf } from '../format/values.ts'
 import type { Activation } from './activation.ts'
 import { Inbound } from './inbound.ts'
+import type { Admission } from './mailbox.ts'
 
-/** The last answer that a follower has seen. Nodes of the first release have only the first two parts. */
-export type Seen = readonly [
-  /** The version of the entity. */
-  version: string,
-  /** A digest of the answer. */
-  digest: string | null,
-  /** Identifies the entity's rows, and changes with `ctx.forget`; null without rows. */
-  generation?: string | null,
-  /** {@link PERSONAL} if the answer depends on the caller. */
-  personal?: string | null,
-]
-
-export const PERSONAL = 'personal'
 /** A caller cannot follow a message once its consecutive evaluations add up to this suspicion. */
-export const MAX_SUSPICION = 100
-
-/** An answer that has changed. */
-export type Shown = readonly [seen: Seen, answer: unknown]
+const MAX_SUSPICION = 100
 
 /** Waits until the answer to a message differs from the last one that it saw. */
 export interface Follower {
@@ -33,10 +18,10 @@ export interface Follower {
   /** Encoded. */
   readonly payload: Uint8Array
   readonly caller: Caller | null
-  /** Whether it comes from a node of the first release, which wants only changes of the answer itself. */
+  /** Whether it comes from a node of bd99a459, which wants only changes of the answer itself. */
   readonly isPlain: boolean
   /** Null on the first poll. */
-  seen: Seen | null
+  cursor: Cursor | null
   /** In ms of the system's clock. If nothing has changed by then, the answer is null, and the follower polls again. */
   readonly untilMs: number
   readonly origin: Origin
@@ -46,7 +31,7 @@ export interface Follower {
  * One evaluation of a followed message, shared by all identical followers that arrive before its turn. If the handler reads
  * `ctx.caller`, it gets that of the first follower, and the other callers get evaluations of their own.
  */
-export class Query extends Inbound {
+class Query extends Inbound {
   readonly id: string
   readonly followers: Follower[] = []
   /** The version of the entity when the turn started. */
@@ -57,21 +42,24 @@ export class Query extends Inbound {
   isPersonal = false
   /** 0 if the turn had no effects, 1 if they may be those of a task, and {@link MAX_SUSPICION} if they are the handler's. */
   suspicion = 0
-  readonly #all: Followers
 
-  constructor(all: Followers, id: string, name: string) {
-    super(name, id)
-    this.#all = all
+  constructor(activation: Activation, id: string, name: string) {
+    super(activation, name, id)
     this.id = id
   }
 
   /** Whether all its followers have seen an answer before. */
   get isRepeated(): boolean {
-    return this.followers.every(({ seen }) => seen !== null)
+    return this.followers.every(({ cursor }) => cursor !== null)
   }
 
-  payload(types: EntityTypes): unknown {
-    return types.decode(this.followers[0]!.payload)
+  protected override admitOpen(): Admission {
+    this.activation.followers.begin(this)
+    return 'run'
+  }
+
+  override payload(): unknown {
+    return this.activation.type.codec.decode(this.followers[0]!.payload)
   }
 
   override caller(): Caller | null {
@@ -83,8 +71,21 @@ export class Query extends Inbound {
     return this.followers.at(-1)!.origin.remainingMs() ?? 0
   }
 
-  respond(outcome: Outcome | null, types: EntityTypes): void {
-    this.#all.evaluated(this, outcome, types)
+  override get recreates(): boolean {
+    return !this.isRepeated
+  }
+
+  override get isFollowed(): boolean {
+    return true
+  }
+
+  override checkEffects(isShared: boolean, isQuery: boolean): void {
+    if (!isQuery) this.suspicion = isShared ? 1 : MAX_SUSPICION
+    if (!isShared) throw notReadOnly(this.name)
+  }
+
+  protected override answer(outcome: Outcome | null): void {
+    this.activation.followers.evaluated(this, outcome)
   }
 }
 
@@ -125,12 +126,18 @@ export class Followers {
 
   /** @param reason the answer to a watcher if the entity has no state */
   add(follower: Follower, reason: TerminationReason = 'not-found'): void {
-    const { row } = this.#entity
-    const { name, payload, seen, origin } = follower
-    if (row === null || seen?.[0] === this.#version || (name === null && row.exists)) this.#waiting.push(follower)
-    else if (name === null) this.#entity.release(() => origin.settle([[this.#version, null], reason]))
+    const entity = this.#entity
+    const { name, payload, cursor } = follower
+    if (!entity.isLoaded || cursor?.version === this.#version || (name === null && entity.row.exists))
+      this.#waiting.push(follower)
+    else if (name === null) entity.release(() => this.#showEnd(follower, reason))
     // A change is published before further messages are handled. A new follower queues after its node's earlier messages.
-    else this.#evaluate(follower, `${digestOf(payload)} ${name}`, name, seen !== null)
+    else this.#evaluate(follower, `${digestOf(payload)} ${name}`, name, cursor !== null)
+  }
+
+  #showEnd({ origin, isPlain }: Follower, reason: TerminationReason): void {
+    const cursor: Cursor = { version: this.#version, digest: null, generation: null, isPersonal: false }
+    origin.settle(packShown({ cursor, answer: reason }, isPlain))
   }
 
   #evaluate(follower: Follower, id: string, name: string, isUrgent: boolean): void {
@@ -139,7 +146,7 @@ export class Followers {
       return
     }
     const queued = this.#queued.get(id)
-    const query = queued ?? new Query(this, id, name)
+    const query = queued ?? new Query(this.#entity, id, name)
     query.followers.push(follower)
     if (queued !== undefined) return
     this.#queued.set(id, query)
@@ -156,39 +163,42 @@ export class Followers {
   /** Called when the turn of an evaluation starts. */
   begin(query: Query): void {
     if (this.#queued.get(query.id) === query) this.#queued.delete(query.id)
-    const { row, shard } = this.#entity
-    const generation = row!.collections?.generation ?? null
+    const { row, type } = this.#entity
+    const generation = row.collections?.generation ?? null
     query.version = this.#version
     // Generations start again in a new storage, as after a restart without a disk.
-    query.generation = generation === null ? null : `${shard.region.claims.storage}/${generation}`
+    query.generation = generation === null ? null : `${type.storage}/${generation}`
   }
 
-  evaluated(query: Query, outcome: Outcome | null, types: EntityTypes): void {
+  evaluated(query: Query, outcome: Outcome | null): void {
     if (!this.#open.delete(query)) return
     if (this.#queued.get(query.id) === query) this.#queued.delete(query.id)
     if (query.suspicion > 0 || this.#suspicions.size > 0) this.#suspect(query)
+    const { codec } = this.#entity.type
+    const { version, generation, isPersonal } = query
     // Answers without an encoding cannot be compared, so each version of the entity counts as a change.
-    const unencoded = outcome instanceof UnencodedAnswer ? `0.${query.version}` : null
+    const unencoded = outcome instanceof UnencodedAnswer ? `0.${version}` : null
     const digest = outcome instanceof Uint8Array ? digestOf(outcome) : unencoded
-    const identity = query.isPersonal ? identityOf(query.followers[0]!.caller, types) : null
+    const identity = isPersonal ? identityOf(query.followers[0]!.caller, codec) : null
     for (const follower of query.followers) {
-      const own = identity === null ? null : identityOf(follower.caller, types)
-      if (own !== identity) {
-        this.#evaluate(follower, JSON.stringify([digestOf(follower.payload), query.name, own]), query.name, true)
-        continue
-      }
-      const seen: Seen = follower.isPlain
-        ? [query.version, digest]
-        : [query.version, digest, query.generation, query.isPersonal ? PERSONAL : null]
-      const isSame = digest !== null && seen.every((part, i) => i === 0 || part === follower.seen?.[i])
-      follower.seen = seen
-      if (isSame) this.add(follower)
-      else if (outcome === null) follower.origin.settle(null)
-      else if (outcome instanceof Uint8Array) follower.origin.settle([follower.seen, types.decode(outcome)])
-      else if (outcome instanceof UnencodedAnswer && outcome.reaches(follower.origin))
-        follower.origin.settle([follower.seen, outcome.value])
-      else fail(follower.origin, outcome)
+      const own = identity === null ? null : identityOf(follower.caller, codec)
+      if (own === identity) this.#show(follower, { version, digest, generation, isPersonal }, outcome)
+      else this.#evaluate(follower, JSON.stringify([digestOf(follower.payload), query.name, own]), query.name, true)
     }
+  }
+
+  /** Answers a poll, unless its follower has already seen that answer. */
+  #show(follower: Follower, cursor: Cursor, outcome: Outcome | null): void {
+    const { origin, isPlain, cursor: seen } = follower
+    const isSameAnswer = cursor.digest !== null && cursor.digest === seen?.digest
+    const isSameContext = isPlain || (cursor.generation === seen?.generation && cursor.isPersonal === seen.isPersonal)
+    const settle = (answer: unknown): void => origin.settle(packShown({ cursor, answer }, isPlain))
+    follower.cursor = cursor
+    if (isSameAnswer && isSameContext) this.add(follower)
+    else if (outcome === null) origin.settle(null)
+    else if (outcome instanceof Uint8Array) settle(this.#entity.type.codec.decode(outcome))
+    else if (outcome instanceof UnencodedAnswer && outcome.reaches(origin)) settle(outcome.value)
+    else fail(origin, outcome)
   }
 
   #suspect({ followers, suspicion }: Query): void {
@@ -213,7 +223,7 @@ export class Followers {
   }
 }
 
-export function notReadOnly(name: string): Error {
+function notReadOnly(name: string): Error {
   return new InvalidOptionError('follow', 'name', 'a read-only message', name)
 }
 

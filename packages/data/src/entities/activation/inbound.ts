@@ -1,50 +1,82 @@
 import type { Caller } from '@troupe/core'
-import { Channel, type Origin } from '@troupe/core/internal'
-import type { EntityTypes } from '../api/types.ts'
-import { plainName } from '../format/callers.ts'
-import { fail, type Outcome, UnencodedAnswer } from '../format/outcome.ts'
-import { pathOf, REMEMBERED_MS, type Source } from '../format/region-protocol.ts'
-import { type Alarm, slotOf } from '../format/row-format.ts'
-import { copyOf } from '../format/values.ts'
-import type { RequestRecord } from '../row/deduplication.ts'
-import type { StashedMessage } from '../row/inbox.ts'
-import type { RequestId } from '../row/request-ids.ts'
-import type { Jobs } from './jobs.ts'
+import { backoffMs } from '@troupe/core/internal'
+import { assert } from '../../rows/errors.ts'
+import type { Handler } from '../api/handlers.ts'
+import { type Failure, failureOf, type Outcome } from '../format/outcome.ts'
+import { lend } from '../shard/lending.ts'
+import { type Handled, type Receipt, type Result, Turn } from '../turn/turn.ts'
+import type { Activation } from './activation.ts'
+import type { Admission, Queued } from './mailbox.ts'
 
-/** A message inside an entity, from its arrival until its outcome is released. */
-export abstract class Inbound {
+const MIN_DELAY_MS = 100
+const MAX_DELAY_MS = 10_000
+/** The time for another node to claim the shard. */
+const LENT_MS = 1_000
+
+/**
+ * - `open`: it is queued or stashed, has its turn, or its reply is deferred.
+ * - `held`: it waits for a timer or another node, which also blocks the later messages of its sender.
+ * - `decided`: it has its outcome, which waits for the entity's writes. It may still be queued.
+ * - `closed`: its outcome is released.
+ */
+type Phase = 'open' | 'held' | 'decided' | 'closed'
+
+/**
+ * A message inside an entity, from its arrival until its outcome is released. Each kind of message is a subclass, which overrides
+ * the steps where it differs: admission, commit, failure and answer.
+ */
+export abstract class Inbound implements Handled, Queued<Inbound> {
   readonly name: string
   /** Messages with the same sender keep their order. */
   readonly sender: string
   /** The trace context, which most messages lack. */
   readonly trace: Uint8Array | undefined
-  /** Whether it has passed deduplication. It may have several turns: after a stash, or a failure. */
-  isAdmitted = false
-  /** Whether it has its outcome. It may still be queued. */
-  isDone = false
-  /** Whether it waits for a timer or another node, which also blocks the later messages of its sender. */
-  isHeld = false
-  /** The number of its turns that have failed, or found no handler. */
-  failures = 0
-  /** The next message in its queue. */
   next: Inbound | null = null
+  protected readonly activation: Activation
+  /** The number of its turns that have failed, or found no handler. */
+  protected failures = 0
+  #phase: Phase = 'open'
 
-  constructor(name: string, sender: string, trace?: Uint8Array) {
+  constructor(activation: Activation, name: string, sender: string, trace?: Uint8Array) {
+    this.activation = activation
     this.name = name
     this.sender = sender
     this.trace = trace
+    activation.opened()
   }
 
-  abstract payload(types: EntityTypes): unknown
+  /** Whether it has its outcome. */
+  get isDone(): boolean {
+    return this.#phase === 'decided' || this.#phase === 'closed'
+  }
+
+  // Admission
+
+  /** Decides whether the message has its turn now. The mailbox asks again after `wait`, a stash or a failure. */
+  admit(): Admission {
+    if (this.isDone) return 'skip'
+    if (this.#phase === 'held') return 'wait'
+    return this.remainingMs() === 0 ? this.skip(null) : this.admitOpen()
+  }
+
+  protected admitOpen(): Admission {
+    return 'run'
+  }
+
+  protected skip(outcome: Outcome | null): 'skip' {
+    this.complete(outcome)
+    return 'skip'
+  }
+
+  // The turn
+
+  payload(): unknown {
+    return undefined
+  }
 
   /** Called only when a handler reads `ctx.caller`, or forwards the message. */
-  caller(_types: EntityTypes): Caller | null {
+  caller(): Caller | null {
     return null
-  }
-
-  /** Whether its answer would have to be sent to another node. */
-  get isRemote(): boolean {
-    return false
   }
 
   /** The time left for the answer in ms; null if the sender does not wait for one. */
@@ -52,282 +84,170 @@ export abstract class Inbound {
     return null
   }
 
-  /** Completes the message. @param outcome null if the sender no longer waits */
-  abstract respond(outcome: Outcome | null, types: EntityTypes): void
-}
-
-/** The requests of one client to one shard. */
-export class Stream {
-  readonly client: string
-  /** The requests that have no outcome yet, by number. */
-  readonly held: Map<number, Routed> = new Map()
-  /** The client retries no request with a lower number. 0 for a client of the first release, which does not send it. */
-  settled = 0
-  #number = -1
-  #place = 0
-
-  constructor(client: string) {
-    this.client = client
+  get isAwaited(): boolean {
+    return this.remainingMs() !== null
   }
 
-  /** Whether a request is the next in sequence. If not, an earlier one was lost, and the client resends them in order. */
-  accepts(number: number, place: number): boolean {
-    if (this.#number < number) {
-      this.#number = number
-      this.#place = 0
-    }
-    if (this.#number !== number || this.#place !== place) return false
-    this.#place++
+  /** Whether its answer would have to be sent to another node. */
+  get isRemote(): boolean {
+    return false
+  }
+
+  /** Whether nobody needs the outcome of its deferred reply any more. */
+  get isReplyExpired(): boolean {
+    return this.remainingMs() === 0
+  }
+
+  /** The code of its turn; null if that is the entity's handler with its name. */
+  get ownHandler(): Handler | null {
+    return null
+  }
+
+  /** Whether it may recreate an entity that was forgotten while it was followed. */
+  get recreates(): boolean {
     return true
   }
-}
 
-/** The return address of a router's request. */
-export interface ReturnAddress {
-  readonly stream: Stream
-  readonly number: number
-  /** The origin of the latest attempt. */
-  origin: Origin
-}
-
-/** A message from a router. */
-export abstract class Routed extends Inbound {
-  /** Null once it is answered. */
-  address: ReturnAddress | null
-
-  constructor(name: string, sender: string, trace: Uint8Array | undefined, address: ReturnAddress | null) {
-    super(name, sender, trace)
-    this.address = address
-    address?.stream.held.set(address.number, this)
+  /** Whether it evaluates a followed message. */
+  get isFollowed(): boolean {
+    return false
   }
 
-  override get isRemote(): boolean {
-    return this.address !== null && Channel.of(this.address.origin) !== null
+  /**
+   * Called before a turn with effects is committed. It may throw to fail that turn.
+   *
+   * @param isShared whether the effects may be those of a task
+   * @param isQuery whether the handler is declared with `query`
+   */
+  checkEffects(_isShared: boolean, _isQuery: boolean): void {}
+
+  /** The failure for an error that a handler has replied with. */
+  refusalOf(error: unknown): Failure {
+    return failureOf(error)
   }
 
-  respond(outcome: Outcome | null, types: EntityTypes): void {
-    const { address } = this
-    if (address === null) return
-    this.address = null
-    address.stream.held.delete(address.number)
-    if (outcome !== null) answer(address.origin, outcome, types)
+  // The commit
+
+  get receipt(): Receipt | null {
+    return null
   }
 
-  /** Makes the router resend the message to the next owner of the shard. */
-  move(moved: Error): void {
-    this.address?.origin.fail(moved, 'refused')
-    this.address = null
-  }
-}
-
-/** A request stays in transit for less than this after its client has given up. */
-const IN_TRANSIT_MS = 60_000
-
-/** A message from `ref.ask` or `ref.tell`. */
-export class Request extends Routed {
-  readonly number: number
-  /** The sender retries no request to this key with a lower number. */
-  readonly answered: number
-  readonly isTell: boolean
-  readonly #payload: unknown
-  readonly #caller: Caller | null
-  id: RequestId | null = null
-  /** Whether an earlier attempt may have had its turn. */
-  isRepeated = false
-  /** With an id, a deferred reply can be settled until this time, even if no caller waits. In ms of the system's clock. */
-  idKeptUntilMs = 0
-  /** Later requests with the same id. They get the same outcome. */
-  duplicates: Request[] | null = null
-  /** Created by its first committed turn. */
-  record: RequestRecord | null = null
-
-  constructor(
-    name: string,
-    payload: unknown,
-    trace: Uint8Array | undefined,
-    address: ReturnAddress,
-    answered: number,
-    isTell: boolean,
-    caller: Caller | null = null,
-  ) {
-    super(name, address.stream.client, trace, address)
-    this.number = address.number
-    this.answered = answered
-    this.isTell = isTell
-    this.#payload = payload
-    this.#caller = caller
+  /** Called when a turn with a result for this message is committed. */
+  committed(result: Result): void {
+    if (result === 'stashed') this.activation.mailbox.stash(this)
+    else if (typeof result !== 'string') this.complete(result)
   }
 
-  override caller(): Caller | null {
-    return this.#caller
-  }
-
-  payload(): unknown {
-    return this.#payload
-  }
-
-  override remainingMs(): number | null {
-    if (this.isTell) return null
-    let leftMs = this.address?.origin.remainingMs() ?? 0
-    if (this.duplicates !== null)
-      for (const duplicate of this.duplicates) leftMs = Math.max(leftMs, duplicate.remainingMs() ?? 0)
-    return leftMs
-  }
-
-  /** How long its sender may retry it. */
-  get repeatedMs(): number {
-    return this.isTell ? REMEMBERED_MS : this.remainingMs()! + IN_TRANSIT_MS
-  }
-
-  override respond(outcome: Outcome | null, types: EntityTypes): void {
-    super.respond(outcome, types)
-    if (this.duplicates !== null) for (const duplicate of this.duplicates) duplicate.respond(outcome, types)
-  }
-}
-
-/** A message from an outbox. */
-export class Delivery extends Routed {
-  readonly message: StashedMessage
-  /** Null once the message is stashed in the inbox. */
-  source: Source | null
-  /** The path of its sender, for reports. Null for a stashed message from the row. */
-  readonly from: string | null
-  /** Whether it may have been sent to an earlier owner of the entity. */
-  isRepeated = false
-
-  constructor(
-    message: StashedMessage,
-    source: Source | null,
-    trace?: Uint8Array,
-    address: ReturnAddress | null = null,
-  ) {
-    // Its own sender name, so that its failures block neither the asks of its node nor the messages of other shards.
-    super(
-      plainName(message.name),
-      source === null ? '' : `${address?.stream.client}/${source[0]}/${source[2]}`,
-      trace,
-      address,
-    )
-    this.message = message
-    this.source = source
-    this.from = source && pathOf(source[0], source[4])
-  }
-
-  payload(types: EntityTypes): unknown {
-    return this.#decoded(types)[1]
-  }
-
-  override caller(types: EntityTypes): Caller | null {
-    return this.name === this.message.name ? null : this.#decoded(types)[0]
-  }
-
-  #decoded(types: EntityTypes): readonly [caller: Caller | null, payload: unknown] {
-    const stored = types.decode(this.message.payload)
-    return this.name === this.message.name ? [null, stored] : (stored as readonly [Caller, unknown])
-  }
-}
-
-/** An alarm that is due. */
-export class DueAlarm extends Inbound {
-  readonly slot: string
-  /** The alarm in that slot when the turn starts. */
-  alarm: Alarm | null = null
-
-  constructor(alarm: Alarm) {
-    super(alarm.name, `alarm/${slotOf(alarm)}`)
-    this.slot = slotOf(alarm)
-  }
-
-  payload(types: EntityTypes): unknown {
-    return types.decode(this.alarm!.payload)
-  }
-
-  respond(): void {}
-}
-
-/** A turn of a running job. It is skipped once that attempt has ended. */
-export class JobTurn extends Inbound {
-  readonly alarm: Alarm
-  /** Whether the turn ends the attempt. */
-  readonly isLast: boolean
-  readonly #work: () => unknown
-  readonly #jobs: Jobs
-  readonly #settle: Settle
-  #result: unknown
-
-  constructor(jobs: Jobs, alarm: Alarm, work: () => unknown, isLast: boolean, settle: Settle) {
-    super(alarm.name, `job/${slotOf(alarm)}`)
-    this.#jobs = jobs
-    this.alarm = alarm
-    this.#work = work
-    this.isLast = isLast
-    this.#settle = settle
-  }
-
-  get isWanted(): boolean {
-    return this.#jobs.runs(this.alarm)
-  }
-
-  /** Stays synchronous if the work is, so that no other code can join its turn. */
-  readonly handler = (): unknown => {
-    const keep = (result: unknown): void => {
-      this.#result = copyOf(result)
+  /** Completes the message with a turn that has no other effects. */
+  settle(outcome: Outcome): void {
+    if (this.activation.shard.isOver) return
+    const turn = new Turn<Inbound>()
+    turn.results.set(this, outcome)
+    try {
+      this.activation.commit(turn)
+    } catch (error) {
+      this.reject({ ...failureOf(error), outcome: 'unknown', reason: 'not-serializable' })
     }
-    const result = this.#work()
-    return result instanceof Promise ? result.then(keep) : keep(result)
   }
 
-  payload(): undefined {
-    return undefined
+  // Failures
+
+  /** Called when its turn has failed. @param isAttempt false if the handler was only interrupted by the end of its incarnation */
+  failed(failure: Failure, isAttempt = true): void {
+    this.failures++
+    this.afterFailure(failure, isAttempt)
   }
 
-  /** A skipped turn needs no answer, because the signal of its attempt aborts. */
-  respond(outcome: Outcome | null): void {
-    if (outcome instanceof Uint8Array) this.#settle.resolve(this.#result)
-    else if (outcome !== null) this.#settle.reject(outcome.cause)
-  }
-}
-
-/** Settles the promise of a `commit`. */
-export interface Settle {
-  resolve(result: unknown): void
-  reject(error: unknown): void
-}
-
-/** An ask to `ctx.self`, which is the entity's actor on this node. It is never retried. */
-export class DirectAsk extends Inbound {
-  readonly #payload: unknown
-  readonly #origin: Origin
-
-  constructor(name: string, payload: unknown, origin: Origin) {
-    super(name, '')
-    this.#payload = payload
-    this.#origin = origin
+  protected afterFailure(failure: Failure, _isAttempt: boolean): void {
+    this.reject(failure)
   }
 
-  payload(): unknown {
-    return this.#payload
+  /** Fails the message without a committed turn. */
+  reject(failure: Failure): void {
+    this.complete(failure)
   }
 
-  override caller(): Caller | null {
-    return this.#origin.caller ?? null
+  /** Whether a failed setup fails it. Other messages stay queued. */
+  get failsWithSetUp(): boolean {
+    return this.remainingMs() !== null
   }
 
-  override get isRemote(): boolean {
-    return Channel.of(this.#origin) !== null
+  /** Called when its turn or its deferred reply ends with the claim or the node. A router would resend it to the next owner. */
+  abandon(): void {}
+
+  /** Called if the entity has no handler for it. @param isKnown whether the setup had one, so that no other node need be asked */
+  unhandled(isKnown: boolean, why = 'the entity has no handler with that name'): void {
+    const { activation } = this
+    const giveUp = (): void => {
+      this.failures++
+      this.afterUnhandled({ outcome: 'not-sent', reason: 'unhandled', cause: new Error(why) }, isKnown)
+    }
+    if (isKnown || !activation.type.hasPeers) return void giveUp()
+    this.#hold()
+    void lend(activation.shard, activation.key, { handler: this.name }).then((isLent) => {
+      if (activation.shard.isOver || this.isDone) return
+      activation.mailbox.unblock(this)
+      this.#phase = 'open'
+      if (isLent) this.retry(LENT_MS)
+      else giveUp()
+      activation.resume()
+    })
   }
 
-  override remainingMs(): number {
-    return this.#origin.remainingMs() ?? 0
+  protected afterUnhandled(failure: Failure, _isKnown: boolean): void {
+    this.reject(failure)
   }
 
-  respond(outcome: Outcome | null, types: EntityTypes): void {
-    if (outcome !== null) answer(this.#origin, outcome, types)
+  /** Keeps a durable message until a deploy brings its handler. */
+  protected awaitHandler(kind: 'alarm' | 'message'): void {
+    const { type, path } = this.activation
+    const why = 'no node has a handler for it; deploy a program with that handler'
+    type.warn(`the ${kind} "${this.name}" of ${path} is waiting because ${why}`, this.name)
+    this.retry()
   }
-}
 
-function answer(origin: Origin, outcome: Outcome, types: EntityTypes): void {
-  if (outcome instanceof Uint8Array) origin.settle(types.decode(outcome))
-  else if (outcome instanceof UnencodedAnswer && outcome.reaches(origin)) origin.settle(outcome.value)
-  else fail(origin, outcome)
+  /** Gives the message another turn later. The later messages of its sender wait. */
+  protected retry(delayMs: number = backoffMs(MIN_DELAY_MS, MAX_DELAY_MS, this.failures - 1)): void {
+    const { activation } = this
+    activation.knownGuard?.survived(this.crashKey)
+    this.#hold()
+    activation.shard.after(delayMs, () => {
+      if (this.#phase === 'held') this.#phase = 'open'
+      activation.resume()
+    })
+  }
+
+  #hold(): void {
+    assert(this.#phase === 'open', 'only an open message is held')
+    this.#phase = 'held'
+    this.activation.mailbox.block(this)
+  }
+
+  /** Identifies it for the `CrashGuard`; null if no later process would run it again. */
+  get crashKey(): string | null {
+    return null
+  }
+
+  // The answer
+
+  /** Answers the message when all turns so far are saved. @param outcome null if the sender no longer waits */
+  complete(outcome: Outcome | null): void {
+    assert(!this.isDone, 'a message has one outcome')
+    const { activation } = this
+    this.#phase = 'decided'
+    activation.release(() => {
+      activation.usedMs = activation.shard.confirmedMs
+      this.close(outcome)
+    })
+  }
+
+  /** Answers the message now. */
+  protected close(outcome: Outcome | null): void {
+    assert(this.#phase !== 'closed', 'a message is answered once')
+    this.#phase = 'closed'
+    this.activation.closed()
+    this.answer(outcome)
+  }
+
+  protected answer(_outcome: Outcome | null): void {}
 }

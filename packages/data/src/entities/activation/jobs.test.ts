@@ -4,7 +4,6 @@ import test from 'ava'
 import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { job, query } from '../../index.ts'
 import { EntityCluster } from '../../testing/entity-cluster.ts'
-import { entityTypesOf } from '../api/types.ts'
 import { EntityRow } from '../row/entity-row.ts'
 
 /** An entity whose job `work` and alarm `ring` call `hooks`. `attempts` has the context and the time of each start of the job. */
@@ -54,16 +53,16 @@ slowTest('a job runs beside the mailbox, outlasts idleMs, and changes the state 
   await ask('start', ['a'])
   t.deepEqual(await logAfter(10_000), ['begin a'])
   t.like(await ask('alarms'), [{ name: 'work', id: null, payload: 'a', isRunning: true }])
-  t.is(cluster.regionOf().counts().overdueAlarms, 0)
+  t.is(cluster.regionOf().residents.counts().overdueAlarms, 0)
   t.deepEqual([await logAfter(51_000), await ask('alarms'), attempts.length], [['begin a', 'end a'], [], 1])
   await cluster.world.advance(2_000)
-  t.deepEqual([cluster.regionOf().counts().active, await cluster.rows(), cluster.log], [0, 1, []])
+  t.deepEqual([cluster.regionOf().residents.counts().active, await cluster.rows(), cluster.log], [0, 1, []])
 })
 
 test('a job starts only if its turn is saved (E2)', async (t) => {
   const { cluster, ask, logAfter, attempts } = await start()
   await ask('startAndThrow')
-  const { shards } = cluster.regionOf()
+  const { shards } = cluster.regionOf().type
   shards.write = () => new Promise(() => {})
   void cluster.send('x', 'start')
   await cluster.world.advance(1_000)
@@ -167,7 +166,7 @@ test('commit resolves with a copy of the result once its turn is saved', async (
     seen.push(await commit(async () => note(await ctx.rows('a').get(1)) && value), value)
   }
   const { cluster, ask } = await start({ work })
-  const { shards } = cluster.regionOf()
+  const { shards } = cluster.regionOf().type
   const write = shards.write.bind(shards)
   shards.write = (...all) => cluster.world.sleep(1_000).then(() => write(...all))
   await ask('start')
@@ -295,13 +294,13 @@ test('no message can start a job, and wrong options fail only their turn (E9)', 
   t.deepEqual([await ask('many', 1_000), attempts], [1_000, []])
 })
 
-test('the first release neither runs nor drops jobs and alarms with options', async (t) => {
+test('bd99a459 neither runs nor drops jobs and alarms with options', async (t) => {
   const { cluster, ask } = await start({}, { idleMs: 60_000 })
   await ask('start', ['a', { timeoutMs: 90_000 }])
   for (const id of [undefined, '1']) await ask('alarm', ['ring', { at: 2 ** 50, id }, 'b'])
-  const [codec, types] = [new DataCodec(), entityTypesOf(cluster.system)]
-  const { row } = cluster.regionOf().activationOf('x')
-  const saved = codec.decode(row.takeChanges('x', types, 0, true)[0].value).slice(0, 7)
+  const codec = new DataCodec()
+  const { row } = cluster.regionOf().residents.runnerOf('x').activation
+  const saved = codec.decode(row.takeChanges(0, 0, true)[0].value).slice(0, 7)
   t.deepEqual(
     saved[3].map(([name, atMs]) => [name, atMs]),
     [
@@ -310,7 +309,7 @@ test('the first release neither runs nor drops jobs and alarms with options', as
     ],
   )
   // It has run the plain alarm, and deleted its row of the index.
-  const back = new EntityRow({ value: codec.encode(saved.with(3, saved[3].slice(1))), revision: 1 }, types)
+  const back = new EntityRow(row.type, 'x', { value: codec.encode(saved.with(3, saved[3].slice(1))), revision: 1 })
   t.deepEqual(
     back.alarms,
     row.alarms.filter(({ id, name }) => id !== null || name === 'work'),
@@ -349,7 +348,7 @@ slowTest('an alarm at a time of ctx.clock is punctual on a node with a wrong clo
   const keys = [...'stuvwxyz']
   await cluster.during(Promise.all(keys.map((key) => cluster.send(key, 'set'))))
   await cluster.world.advance(1_500)
-  t.true(cluster.regionOf('a').counts().active > 0)
+  t.true(cluster.regionOf('a').residents.counts().active > 0)
   for (const key of keys) {
     const lateMs = await cluster.ask(key, 'read')
     t.true(lateMs !== null && lateMs >= 0 && lateMs < 100, `${key}: ${lateMs}`)

@@ -1,17 +1,32 @@
-import { type Cancellable, InvalidOptionError } from '@troupe/core'
-import { onAbort, RESUMED, toError, withSignal } from '@troupe/core/internal'
-import type { JobContext } from '../api/handlers.ts'
-import { addFailure } from '../context/alarms.ts'
-import { type Alarm, slotOf } from '../format/row-format.ts'
-import type { Life } from '../runner/life.ts'
-import { Turn } from '../turn/turn.ts'
-import { type DueAlarm, JobTurn, type Settle } from './inbound.ts'
+import { InvalidOptionError } from '@troupe/core'
+import { Attempt, type AttemptLimit, onAbort, RESUMED, toError, withSignal } from '@troupe/core/internal'
+import type { Handler, JobContext } from '../api/handlers.ts'
+import { type Alarm, slotOf } from '../format/alarm.ts'
+import type { Failure, Outcome } from '../format/outcome.ts'
+import { copyOf } from '../format/values.ts'
+import { type AlarmReceipt, type Result, Turn } from '../turn/turn.ts'
+import type { Activation } from './activation.ts'
+import { addFailure, commitFailure, type DueAlarm, warnOfRejection } from './due-alarm.ts'
+import { Inbound } from './inbound.ts'
+import type { Admission } from './mailbox.ts'
 
 /** A handler that `job` has declared. */
 export type JobHandler = (payload: unknown, context: JobContext) => unknown
 
-/** The entity handles the failure of a last turn, and the job has no code left that could wait for it. */
-const UNAWAITED: Settle = { resolve: () => {}, reject: () => {} }
+/** One attempt of a job. */
+interface Run {
+  readonly alarm: Alarm
+  readonly attempt: Attempt
+  /** In ms of the system's clock. */
+  readonly sinceMs: number
+}
+
+/** Settles the promise of a `commit`. */
+interface Settle {
+  resolve(result: unknown): void
+  reject(error: unknown): void
+}
+
 const ENDED = 'has already finished, or was cancelled or replaced'
 
 /**
@@ -22,101 +37,94 @@ const ENDED = 'has already finished, or was cancelled or replaced'
  * - An attempt can commit only while its alarm is in the row, its incarnation lives, and it has not timed out.
  */
 export class Jobs {
-  readonly #life: Life
-  readonly #attempts = new Map<Alarm, Attempt>()
+  readonly #activation: Activation
+  readonly #currentTurn: () => Turn
+  readonly #running = new Map<Alarm, Run>()
   /** The attempts whose alarms are deleted or replaced in a turn that is not saved yet. */
-  readonly #ending = new Set<Attempt>()
+  readonly #ending = new Set<Run>()
 
-  constructor(life: Life) {
-    this.#life = life
-    life.activation.shard.region.jobs.all.add(this)
+  /** @param currentTurn returns the turn of the handler that the incarnation runs */
+  constructor(activation: Activation, currentTurn: () => Turn) {
+    this.#activation = activation
+    this.#currentTurn = currentTurn
   }
 
   get isRunning(): boolean {
-    return this.#attempts.size > 0
-  }
-
-  get isSaved(): boolean {
-    return this.#life.activation.isSaved
+    return this.#running.size > 0
   }
 
   /** The jobs that the storage may have as running. */
   get slots(): readonly string[] {
-    return [...this.#attempts.values(), ...this.#ending].map(({ alarm }) => slotOf(alarm))
+    return [...this.#running.values(), ...this.#ending].map(({ alarm }) => slotOf(alarm))
   }
 
   /** The start of the earliest of them, in ms of the system's clock. */
   get sinceMs(): number {
-    return Math.min(...[...this.#attempts.values(), ...this.#ending].map(({ sinceMs }) => sinceMs))
+    return Math.min(...[...this.#running.values(), ...this.#ending].map(({ sinceMs }) => sinceMs))
   }
 
   runs(alarm: Alarm): boolean {
-    return this.#attempts.has(alarm)
+    return this.#running.has(alarm)
   }
 
   /** Starts an attempt for a due alarm. @throws {KeyspaceLimitError} */
   start(due: DueAlarm, handler: JobHandler): void {
-    const { activation } = this.#life
-    const { region } = activation.shard
-    if (region.jobs.isClosed) {
-      if (due.alarm!.isRunning) activation.guard.suspend(due.slot, false)
-      else activation.knownGuard?.survived(due)
-      activation.respond(due, null)
+    const activation = this.#activation
+    const { type } = activation
+    if (!type.startsJobs) {
+      if (due.alarm.isRunning) activation.guard.suspend(due.slot, false)
+      else activation.knownGuard?.survived(due.slot)
+      due.complete(null)
       return
     }
-    const alarm = due.alarm!.isRunning ? due.alarm! : { ...due.alarm!, isRunning: true }
+    const alarm = due.alarm.isRunning ? due.alarm : { ...due.alarm, isRunning: true }
     if (alarm !== due.alarm) {
-      const turn = new Turn()
-      turn.alarms = new Map([[slotOf(alarm), alarm]])
+      const turn = new Turn<Inbound>()
+      turn.setAlarm(due.slot, alarm)
       activation.commit(turn)
     }
-    region.jobs.tick()
-    const attempt = new Attempt(alarm, region.clock.now())
-    this.#attempts.set(alarm, attempt)
-    activation.respond(due, null)
+    type.eventLoop.tick()
+    const run: Run = { alarm, attempt: new Attempt(), sinceMs: type.clock.now() }
+    this.#running.set(alarm, run)
+    due.complete(null)
     activation.release(() => {
-      if (this.runs(alarm)) void this.#run(alarm, handler, attempt)
+      if (this.runs(alarm)) void this.#run(run, handler)
     })
   }
 
-  async #run(alarm: Alarm, handler: JobHandler, attempt: Attempt): Promise<void> {
-    const life = this.#life
-    const { activation } = life
-    const { types } = activation.shard.region
-    const end = (last: () => unknown): void => {
-      if (this.runs(alarm) && !attempt.isAborted) activation.enqueue(new JobTurn(this, alarm, last, true, UNAWAITED))
-    }
-    const fail = (error: unknown): void =>
-      end(() => addFailure(life.turnFor('a job'), activation, alarm, toError(error)))
-    const timeoutMs = alarm.retry?.[4]
-    const expire = (): void => {
-      const error = new DOMException(`the job "${alarm.name}" timed out after ${timeoutMs} ms`, 'TimeoutError')
-      fail(error)
-      attempt.abort(error)
-    }
-    if (timeoutMs !== undefined) attempt.limit = types.system.after(timeoutMs, expire)
+  async #run({ alarm, attempt }: Run, handler: JobHandler): Promise<void> {
+    const activation = this.#activation
     const commit = <T>(work: () => T) => this.#commit(alarm, attempt.signal, work) as Promise<Awaited<T>>
     const context: JobContext = withSignal({ id: alarm.id, attempt: alarm.failures + 1, commit }, () => attempt.signal)
     const namer = activation.knownGuard?.namer(slotOf(alarm)) ?? null
     if (namer !== null) Object.assign(context, { [RESUMED]: namer })
+    const work = (): unknown => handler(activation.type.codec.decode(alarm.payload), context)
+    let lastTurn: () => unknown
     try {
-      const result = await handler.call(life.handlers, types.decode(alarm.payload), context)
-      end(typeof result === 'function' ? (result as () => unknown) : () => {})
+      const result = await attempt.run(work, this.#limitOf(alarm))
+      lastTurn = typeof result === 'function' ? (result as () => unknown) : () => {}
     } catch (error) {
-      fail(error)
+      lastTurn = () => addFailure(this.#currentTurn(), activation, alarm, toError(error))
     }
-    attempt.limit?.cancel()
+    if (this.runs(alarm)) activation.enqueue(new JobTurn(activation, this, alarm, lastTurn, null))
+  }
+
+  #limitOf({ name, retry }: Alarm): AttemptLimit | undefined {
+    const timeoutMs = retry?.timeoutMs
+    if (timeoutMs === undefined) return undefined
+    const error = (): Error => new DOMException(`the job "${name}" timed out after ${timeoutMs} ms`, 'TimeoutError')
+    return { timers: this.#activation.type.system, timeoutMs, error }
   }
 
   #commit(alarm: Alarm, signal: AbortSignal, work: () => unknown): Promise<unknown> {
     if (typeof work !== 'function') throw new InvalidOptionError('commit', 'work', 'a function', work)
+    const activation = this.#activation
     let ignore: (() => void) | null = null
     const result = new Promise((resolve, reject) => {
       ignore = onAbort(signal, () => reject(signal.reason))
       // The attempt may time out while the turn is queued.
       const unlessAborted = (): unknown => (signal.aborted ? undefined : work())
-      if (this.runs(alarm))
-        this.#life.activation.enqueue(new JobTurn(this, alarm, unlessAborted, false, { resolve, reject }))
+      if (this.runs(alarm)) activation.enqueue(new JobTurn(activation, this, alarm, unlessAborted, { resolve, reject }))
     })
     // This also handles the rejection of a commit that the job does not await: the entity logs a failed turn.
     result.then(ignore, ignore ?? (() => {}))
@@ -126,74 +134,96 @@ export class Jobs {
   /** Ends the attempts whose alarms a turn has deleted or replaced. Their signals abort when that turn is saved. */
   changed(alarms: readonly Alarm[]): void {
     const current = new Set(alarms)
-    for (const [alarm, attempt] of this.#attempts) {
+    for (const [alarm, run] of this.#running) {
       if (current.has(alarm)) continue
-      this.#attempts.delete(alarm)
-      this.#ending.add(attempt)
-      this.#life.activation.release(() => {
-        this.#ending.delete(attempt)
-        attempt.abort(ENDED)
+      this.#running.delete(alarm)
+      this.#ending.add(run)
+      this.#activation.release(() => {
+        this.#ending.delete(run)
+        abort(run, ENDED)
       })
     }
   }
 
   /** Aborts the attempts, because the node stops. The next owner starts them again. */
   interrupt(waitedMs: number): void {
-    const { guard, path, shard } = this.#life.activation
+    const activation = this.#activation
     const why = `its node is stopping, and has waited ${waitedMs} ms for it (stopTimeoutMs)`
-    for (const [alarm, attempt] of this.#attempts) {
-      this.#attempts.delete(alarm)
-      guard.suspend(slotOf(alarm), true)
-      shard.region.warn(`the job "${alarm.name}" of ${path} is aborted, and will run again: ${why}`, 'stop')
-      attempt.abort(`was interrupted because ${why}`)
+    for (const [alarm, run] of this.#running) {
+      this.#running.delete(alarm)
+      activation.guard.suspend(slotOf(alarm), true)
+      activation.type.warn(
+        `the job "${alarm.name}" of ${activation.path} is aborted, and will run again: ${why}`,
+        'stop',
+      )
+      abort(run, `was interrupted because ${why}`)
     }
   }
 
   /** Called when the incarnation has ended. */
   end(): void {
-    this.#life.activation.shard.region.jobs.all.delete(this)
-    const attempts = [...this.#attempts.values()]
-    this.#attempts.clear()
+    const runs = [...this.#running.values()]
+    this.#running.clear()
     // The turns that have ended these attempts are never saved if the entity moves first.
-    for (const attempt of this.#ending) attempt.abort(ENDED)
-    for (const attempt of attempts) attempt.abort('was interrupted because its entity restarted or moved')
+    for (const run of this.#ending) abort(run, ENDED)
+    for (const run of runs) abort(run, 'was interrupted because its entity restarted or moved')
   }
 }
 
-/** Creates its signal at the first use. Signals took 13 % of the CPU time in `npm run bench -- workflows`. */
-class Attempt {
-  /** The timer of `timeoutMs`. */
-  limit: Cancellable | null = null
-  readonly alarm: Alarm
-  readonly sinceMs: number
-  #controller: AbortController | null = null
-  #reason: Error | string | null = null
+/** @param what the end of a sentence about the job */
+function abort({ alarm, attempt }: Run, what: string): void {
+  attempt.giveUp(() => new DOMException(`the job "${alarm.name}" ${what}`, 'AbortError'))
+}
 
-  constructor(alarm: Alarm, sinceMs: number) {
-    this.alarm = alarm
-    this.sinceMs = sinceMs
+/** A turn of a running job. It is skipped once that attempt has ended. */
+class JobTurn extends Inbound {
+  readonly #jobs: Jobs
+  readonly #alarm: Alarm
+  readonly #work: () => unknown
+  /** Null for the last turn, which ends the attempt. The job has no code left that could wait for it. */
+  readonly #settle: Settle | null
+  #result: unknown
+
+  constructor(activation: Activation, jobs: Jobs, alarm: Alarm, work: () => unknown, settle: Settle | null) {
+    super(activation, alarm.name, `job/${slotOf(alarm)}`)
+    this.#jobs = jobs
+    this.#alarm = alarm
+    this.#work = work
+    this.#settle = settle
   }
 
-  get isAborted(): boolean {
-    return this.#reason !== null
+  protected override admitOpen(): Admission {
+    return this.#jobs.runs(this.#alarm) ? 'run' : this.skip(null)
   }
 
-  get signal(): AbortSignal {
-    if (this.#controller === null) {
-      this.#controller = new AbortController()
-      if (this.#reason !== null) this.abort(this.#reason)
+  /** It stays synchronous if the work is, so that no other code can join its turn. */
+  override get ownHandler(): Handler {
+    const keep = (result: unknown): void => {
+      this.#result = copyOf(result)
     }
-    return this.#controller.signal
+    return () => {
+      const result = this.#work()
+      return result instanceof Promise ? result.then(keep) : keep(result)
+    }
   }
 
-  /** @param reason an error, or the end of a sentence about the job. The first reason stays */
-  abort(reason: Error | string): void {
-    this.#reason ??= reason
-    // A handler that ignores its signal may never return.
-    this.limit?.cancel()
-    const first = this.#reason
-    this.#controller?.abort(
-      typeof first === 'string' ? new DOMException(`the job "${this.alarm.name}" ${first}`, 'AbortError') : first,
-    )
+  override get receipt(): AlarmReceipt | null {
+    return this.#settle === null ? { kind: 'alarm', alarm: this.#alarm } : null
+  }
+
+  override committed(result: Result): void {
+    if (this.#settle === null) warnOfRejection(this.activation, this.name, result)
+    super.committed(result)
+  }
+
+  protected override afterFailure(failure: Failure, isAttempt: boolean): void {
+    if (isAttempt) commitFailure(this.activation, this.#alarm, failure.cause)
+    this.reject(failure)
+  }
+
+  /** A skipped turn needs no answer, because the signal of its attempt aborts. */
+  protected override answer(outcome: Outcome | null): void {
+    if (outcome instanceof Uint8Array) this.#settle?.resolve(this.#result)
+    else if (outcome !== null) this.#settle?.reject(outcome.cause)
   }
 }

@@ -1,27 +1,34 @@
-import type { Inbound } from './inbound.ts'
-
 /** Whether a message has its turn now, later, or never. */
 export type Admission = 'run' | 'wait' | 'skip'
 
-/** An intrusive linked list, because most entities have at most one message at a time. */
-class Queue {
-  first: Inbound | null = null
-  #last: Inbound | null = null
+/** A message of any kind. */
+export interface Queued<M> {
+  /** Messages with the same sender keep their order. */
+  readonly sender: string
+  /** The next message in its queue. Only the mailbox sets it. */
+  next: M | null
+  admit(): Admission
+}
 
-  push(message: Inbound): void {
+/** An intrusive linked list, because most entities have at most one message at a time. */
+class Queue<M extends Queued<M>> {
+  first: M | null = null
+  #last: M | null = null
+
+  push(message: M): void {
     message.next = null
     if (this.#last === null) this.first = message
     else this.#last.next = message
     this.#last = message
   }
 
-  unshift(message: Inbound): void {
+  unshift(message: M): void {
     message.next = this.first
     this.first = message
     this.#last ??= message
   }
 
-  shift(): Inbound | null {
+  shift(): M | null {
     const message = this.first
     this.first = message?.next ?? null
     if (message !== null) message.next = null
@@ -30,7 +37,7 @@ class Queue {
   }
 
   /** Removes the messages for which `isGone` returns true. */
-  remove(isGone: (message: Inbound) => boolean): void {
+  remove(isGone: (message: M) => boolean): void {
     let message = this.first
     this.first = null
     this.#last = null
@@ -43,15 +50,15 @@ class Queue {
 }
 
 /** The FIFO queue of one entity. A message that cannot run yet blocks only the later messages of its sender. */
-export class Mailbox {
-  readonly #queue = new Queue()
+export class Mailbox<M extends Queued<M>> {
+  readonly #queue = new Queue<M>()
   /** Messages that were already admitted, and run first. */
-  #front: Queue | null = null
+  #front: Queue<M> | null = null
   /** By sender. */
-  #blocked: Map<string, Queue> | null = null
+  #blocked: Map<string, Queue<M>> | null = null
   /** Whether a blocked message may be able to run. */
   #isResumed = false
-  #stash: Inbound[] | null = null
+  #stash: M[] | null = null
 
   /** Whether `take` may return a message. */
   get hasWork(): boolean {
@@ -62,28 +69,31 @@ export class Mailbox {
     return this.#stash?.length ?? 0
   }
 
-  push(message: Inbound): void {
+  push(message: M): void {
     this.#queue.push(message)
   }
 
-  pushFront(message: Inbound): void {
-    this.#front ??= new Queue()
+  pushFront(message: M): void {
+    this.#front ??= new Queue<M>()
     this.#front.unshift(message)
   }
 
   /** Puts a message back before all others of its sender, until `resume`. */
-  block(message: Inbound): void {
+  block(message: M): void {
     this.#blocked ??= new Map()
-    const queue = this.#blocked.get(message.sender) ?? new Queue()
+    const queue = this.#blocked.get(message.sender) ?? new Queue<M>()
     this.#blocked.set(message.sender, queue)
     // That sender's unstashed messages go between this message and the others.
-    const later: Inbound[] = []
-    this.#front?.remove((other) => other.sender === message.sender && later.push(other) > 0)
+    const later: M[] = []
+    this.#front?.remove((other) => {
+      if (other.sender === message.sender) later.push(other)
+      return other.sender === message.sender
+    })
     for (const other of [message, ...later].reverse()) queue.unshift(other)
   }
 
   /** Unblocks the most recently blocked message of its sender. */
-  unblock(message: Inbound): void {
+  unblock(message: M): void {
     const queue = this.#blocked?.get(message.sender)
     if (queue?.first === message) queue.shift()
     else queue?.remove((other) => other === message)
@@ -93,7 +103,7 @@ export class Mailbox {
     this.#isResumed = this.#blocked !== null
   }
 
-  stash(message: Inbound): void {
+  stash(message: M): void {
     this.#stash ??= []
     this.#stash.push(message)
   }
@@ -104,16 +114,16 @@ export class Mailbox {
   }
 
   /** Takes the next message that can run. */
-  take(entity: { admit(message: Inbound): Admission }): Inbound | null {
+  take(): M | null {
     while (this.#front !== null) {
       const message = this.#front.shift()
       if (this.#front.first === null) this.#front = null
-      if (message !== null && entity.admit(message) === 'run') return message
+      if (message !== null && message.admit() === 'run') return message
     }
     if (this.#isResumed && this.#blocked !== null)
       for (const [sender, queue] of this.#blocked) {
         for (let message = queue.first; message !== null; message = queue.first) {
-          const admission = entity.admit(message)
+          const admission = message.admit()
           if (admission === 'wait') break
           queue.shift()
           if (admission === 'run') return message
@@ -124,7 +134,11 @@ export class Mailbox {
     if (this.#blocked?.size === 0) this.#blocked = null
     for (let message = this.#queue.shift(); message !== null; message = this.#queue.shift()) {
       const queue = this.#blocked?.get(message.sender)
-      const admission = queue === undefined ? entity.admit(message) : queue.push(message)
+      if (queue !== undefined) {
+        queue.push(message)
+        continue
+      }
+      const admission = message.admit()
       if (admission === 'run') return message
       if (admission === 'wait') this.block(message)
     }
@@ -132,7 +146,7 @@ export class Mailbox {
   }
 
   /** Removes the messages for which `isGone` returns true, wherever they wait. */
-  removeAll(isGone: (message: Inbound) => boolean): void {
+  removeAll(isGone: (message: M) => boolean): void {
     for (const queue of [this.#front, ...(this.#blocked?.values() ?? []), this.#queue]) queue?.remove(isGone)
     this.#stash &&= this.#stash.filter((message) => !isGone(message))
   }

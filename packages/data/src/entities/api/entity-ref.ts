@@ -7,7 +7,6 @@ import {
   type Payload,
   type Reply,
   SystemStoppedError,
-  type TerminationReason,
 } from '@troupe/core'
 import {
   type ActorRef,
@@ -32,8 +31,7 @@ import {
   wrongId,
 } from '../live/live.ts'
 import { LocalSubscription } from '../live/subscription.ts'
-import type { Router } from '../routing/router.ts'
-import type { EntityTypes } from './types.ts'
+import type { EntityTypes, JoinedType } from './types.ts'
 
 /** A uid that no actor has. */
 const NO_UID = -1
@@ -78,8 +76,8 @@ export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
   }
 
   /** Undefined if this node has not joined the type. */
-  get #router(): Router | undefined {
-    return this.#types.joined.get(this.type)?.router
+  get #joined(): JoinedType | undefined {
+    return this.#types.joined.get(this.type)
   }
 
   /**
@@ -98,9 +96,9 @@ export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
     )
   }
 
-  /** The options of an ask without `id`. Unknown options only log a warning, because the first release ignored them. @internal */
+  /** The options of an ask without `id`. Unknown options only log a warning, because bd99a459 ignored them. @internal */
   waitOptionsOf(options: EntityAskOptions | undefined): AskOptions {
-    const defaults = this.#router?.isStarting === true ? FIRST : DEFAULTS
+    const defaults = this.#joined?.router.isStarting === true ? FIRST : DEFAULTS
     if (options === undefined) return defaults
     for (const name in options)
       if (name !== 'timeoutMs' && name !== 'signal' && name !== 'id')
@@ -115,7 +113,7 @@ export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
 
   /** Sends an ask that has already started. @internal */
   carry(name: string, payload: unknown, ask: PendingAsk, id?: string): void {
-    const router = this.#router
+    const router = this.#joined?.router
     const wrong = wrongId(id)
     if (wrong !== null) ask.reject('not-sent', 'not-serializable', wrong.message, { cause: wrong })
     else if (router === undefined) ask.reject('not-sent', 'not-found', this.#notJoined)
@@ -133,7 +131,7 @@ export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
   }
 
   #tell(name: string, payload: unknown, caller: Caller | null): void {
-    const router = this.#router
+    const router = this.#joined?.router
     if (router !== undefined) router.tell(this, name, payload, caller)
     else this.#types.carrier.deadLetter({ reason: 'not-found', target: this.path, message: name, payload })
   }
@@ -158,10 +156,10 @@ export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
     const { key } = this
     const source: Source<unknown> = (next, signal) =>
       new Promise((_, reject) => {
-        const router = this.#router
-        if (router === undefined) throw new Error(this.#notJoined)
-        const position = router.feeds.positionOf({ key, name, payload, isStream, seen: null })
-        const subscription = new LocalSubscription(router, key, next, reject)
+        const feeds = this.#joined?.feeds
+        if (feeds === undefined) throw new Error(this.#notJoined)
+        const position = feeds.positionOf({ key, name, payload, isStream, cursor: null })
+        const subscription = new LocalSubscription(feeds, key, next, reject)
         signal.addEventListener('abort', () => subscription.end())
         subscription.continueFrom(position)
       })
@@ -185,27 +183,18 @@ export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
   }
 
   addWatcher(watcher: Watcher): void {
-    const router = this.#router
-    if (router === undefined) watcher.terminated('not-found')
-    else void this.#watch(watcher, router)
+    const polls = this.#joined?.polls
+    if (polls === undefined) watcher.terminated('not-found')
+    else void polls.watch(this.key, watcher)
   }
 
   removeWatcher(watcher: Watcher): void {
-    this.#router?.polls.watchers.delete(watcher)
-  }
-
-  async #watch(watcher: Watcher, { polls }: Router): Promise<void> {
-    const watchers = polls.watchers.add(watcher)
-    // If the entity survives the first request, it had a state, and a later end counts as a stop.
-    for (let known: TerminationReason | null = null; watchers.has(watcher); known = 'stopped') {
-      const shown = await polls.next(this.key, null, undefined, null, null)
-      if (shown !== null && watchers.delete(watcher)) watcher.terminated(known ?? (shown[1] as TerminationReason))
-    }
+    this.#joined?.polls.unwatch(watcher)
   }
 
   toClient(): WireRef {
     try {
-      const front = this.#router?.fronts.of(this as never)
+      const front = this.#joined?.fronts.of(this.key)
       if (front !== undefined) return front.toWire()
     } catch (error) {
       if (!(error instanceof SystemStoppedError)) throw error

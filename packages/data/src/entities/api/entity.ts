@@ -14,7 +14,7 @@ import {
   type Reply,
 } from '@troupe/core'
 import type { EntityAskOptions } from '../live/live.ts'
-import { checkIndexes } from '../row/indexes.ts'
+import { checkIndexes, type Indexes } from '../row/indexes.ts'
 import type { EntityRef } from './entity-ref.ts'
 
 /** The context of an entity: an actor's context plus durable state. */
@@ -265,9 +265,6 @@ export interface Entity<P> {
   readonly index?: EntityOptions<P>['index']
 }
 
-/** A value by which entities can be listed. A string has at most 256 characters. */
-export type IndexValue = string | number | boolean
-
 /**
  * The options of an actor except `interleave`, because the state is saved between handlers. `supervise` defaults to
  * `alwaysRestart`. An entity never resumes: it restarts from its last state instead, as by default.
@@ -279,7 +276,7 @@ export type EntityOptions<P> = Omit<ActorOptions<P>, 'interleave'> & {
    *
    * If an index function fails for a saved state, Troupe logs a warning. Reads still work, but the next change must fix the value.
    */
-  readonly index?: Readonly<Record<string, (state: never) => IndexValue | null | undefined>> | undefined
+  readonly index?: Indexes | undefined
 }
 
 /**

@@ -1,8 +1,10 @@
 import { type ActorSystem, type AnyRef, extension } from '@troupe/core'
-import { Carrier, type Relay } from '@troupe/core/internal'
-import { relayOf } from '../clients/gateway.ts'
+import { type ActorRef, Carrier, type Relay } from '@troupe/core/internal'
+import { EntityCodec } from '../format/codec.ts'
+import { gateOf } from '../format/gate-protocol.ts'
 import { entityAt } from '../format/region-protocol.ts'
-import type { RegionNode } from '../region/region.ts'
+import type { Feeds } from '../live/feeds.ts'
+import type { LongPolls } from '../live/long-polls.ts'
 import type { Router } from '../routing/router.ts'
 import { EntityRef } from './entity-ref.ts'
 
@@ -11,13 +13,19 @@ export interface JoinedType {
   /** The id of its protocol. */
   readonly protocol: string
   readonly router: Router
-  readonly region: RegionNode
+  readonly polls: LongPolls
+  readonly feeds: Feeds
+  /** Finds the actor of an entity that runs on this node. */
+  readonly region: { actorOf(key: string): ActorRef<never> | null }
+  /** Finds or spawns the proxy that a client gets in place of a ref. */
+  readonly fronts: { of(key: string): ActorRef<never> }
 }
 
-/** The entity types of one node, and their codecs. */
+/** The entity types of one node. It resolves the paths of entities for the runtime. */
 export class EntityTypes {
   readonly system: ActorSystem
   readonly carrier: Carrier
+  readonly codec: EntityCodec
   /** By name. */
   readonly joined: Map<string, JoinedType> = new Map()
   /** The gateways and the fronts. */
@@ -26,7 +34,8 @@ export class EntityTypes {
   constructor(system: ActorSystem) {
     this.system = system
     this.carrier = new Carrier(system)
-    this.carrier.access.relayOf = (target) => relayOf(this, target)
+    this.codec = new EntityCodec(this.carrier)
+    this.carrier.access.relayOf = ({ ref, path }) => this.#relayOf(ref, path)
     // A ref to a type that this node has not joined is still valid data, because a newer program may have saved it.
     this.carrier.clusterRefs.add('entities', {
       refTo: (path) => {
@@ -35,7 +44,7 @@ export class EntityTypes {
       },
       actorAt: (path) => {
         const { type = '', key = '' } = entityAt(path) ?? {}
-        return this.joined.get(type)?.region.activationOf(key)?.runner.actor ?? null
+        return this.joined.get(type)?.region.actorOf(key) ?? null
       },
     })
   }
@@ -47,23 +56,22 @@ export class EntityTypes {
   /** The name under which a protocol was joined; null if it was not. */
   nameOf(protocol: string): string | null {
     if (this.joined.has(protocol)) return protocol
-    return [...this.joined].find(([, type]) => type.protocol === protocol)?.[0] ?? null
+    for (const [name, type] of this.joined) if (type.protocol === protocol) return name
+    return null
   }
 
-  /** Encodes a state, an event or the payload of an alarm: data and refs to entities. @throws {NotSerializableError} */
-  encodeStored(value: unknown): Uint8Array {
-    return this.carrier.storedCodec.encode(value).slice()
+  /** Applies the rules of `expose` to an actor that stands for one entity. */
+  relayTo(type: string, key: string): Relay {
+    const protocol = this.joined.get(type)?.protocol
+    return { id: gateOf(type).id, protocol, unpack: (name, payload) => ({ name, payload, key }) }
   }
 
-  /** Encodes a payload or an answer, with any refs. @throws {NotSerializableError} */
-  encode(value: unknown, message: string): Uint8Array {
-    return this.carrier.encode(value, message).slice()
-  }
-
-  decode(bytes: Uint8Array): unknown {
-    // Decoded byte strings are views into the input, and the user may mutate them. CBOR integers start below 0x40, and need no
-    // copy.
-    return this.carrier.decode(bytes[0]! < 0x40 ? bytes : bytes.slice())
+  /** The three ways from a client to an entity: the gateway, a front, and the entity's `ctx.self`. @returns null for other actors */
+  #relayOf(ref: AnyRef, path: string): Relay | null {
+    const relay = this.relays.get(ref)
+    if (relay !== undefined) return relay
+    const entity = entityAt(path)
+    return entity === null ? null : this.relayTo(entity.type, entity.key)
   }
 }
 

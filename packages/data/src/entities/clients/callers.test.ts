@@ -6,11 +6,11 @@ import * as v from 'valibot'
 import { z } from 'zod'
 import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { EntityCluster, FRONT } from '../../testing/entity-cluster.ts'
+import { entitiesOf } from '../api/exposure.ts'
 import { job } from '../api/handlers.ts'
 import { entityTypesOf } from '../api/types.ts'
 import { regionProtocol } from '../format/region-protocol.ts'
 import { entities } from './client.ts'
-import { entitiesOf } from './gateway.ts'
 
 const [Room, Desk] = [protocol('room'), protocol('desk')]
 const admit = ({ token }) => (token === undefined ? null : { id: token })
@@ -369,7 +369,7 @@ test('a repeated request stays unknown if its client is refused before the secon
   t.like(await cluster.during(asked), { outcome: 'unknown' })
 })
 
-test('messages with a caller wait while their shard is on a node of the first release', async (t) => {
+test('messages with a caller wait while their shard is on a node of bd99a459', async (t) => {
   const { cluster, visit } = await setUp()
   const ada = await visit('ada')
   await cluster.ask('tea', 'lines')

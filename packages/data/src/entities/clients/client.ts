@@ -16,7 +16,8 @@ import {
 import type { ClientSystem } from '@troupe/core/client'
 import { checkKey } from '../../rows/limits.ts'
 import { sleep } from '../../time/sleep.ts'
-import type { Seen, Shown } from '../activation/followers.ts'
+import type { PackedShown, Seen } from '../format/following.ts'
+import { type ClientInbox, type EntityGate, gateOf } from '../format/gate-protocol.ts'
 import { copyOf } from '../format/values.ts'
 import {
   deliver,
@@ -27,9 +28,7 @@ import {
   type Source,
   wrongId,
 } from '../live/live.ts'
-import { type EntityGate, gateOf } from './gateway.ts'
 import { type Refusal, Refusals } from './refusals.ts'
-import type { Inbox } from './subscriptions.ts'
 
 export {
   type EntityAskOptions,
@@ -255,12 +254,12 @@ class ClientEntityRef<P> implements FollowedRef<P> {
       let payload = first
       let seen: Seen | null = null
       let consumed = Promise.resolve()
-      const push = ([position, answer]: Shown): void => {
+      const push = ([position, answer]: PackedShown): void => {
         seen = position
         if (isStream) payload = (answer as readonly { key: number }[]).at(-1)?.key ?? payload
         consumed = consumed.then(() => deliver(answer, isStream, next as Next<unknown>))
       }
-      const setup = (ctx: Context<Inbox>): Handlers<Inbox> => ({
+      const setup = (ctx: Context<ClientInbox>): Handlers<ClientInbox> => ({
         push,
         // A pending handler would delay the stop of the actor.
         drain: () => {
@@ -270,16 +269,16 @@ class ClientEntityRef<P> implements FollowedRef<P> {
         },
       })
       const outage = new Outage(system, this.#gates.refusals)
-      const ask = async (gate: Ref<EntityGate>): Promise<Shown | null> => {
+      const ask = async (gate: Ref<EntityGate>): Promise<PackedShown | null> => {
         if (system.peers.length > 0) outage.end()
-        const inbox = system.spawn<Inbox, void>({ id: 'follower', setup })
+        const inbox = system.spawn<ClientInbox, void>({ id: 'follower', setup })
         const request = [this.key, name, payload, seen, inbox, number, isStream] as const
         return gate.ask('follow', request, { timeoutMs: OPEN_MS, signal }).finally(() => system.stop(inbox))
       }
       while (!signal.aborted) {
         try {
           const shown = await this.#gates.ask(ask, this.key, name, { timeoutMs: FOLLOW_MS, signal })
-          // A server of the first release answers with the next value. It cannot serve a stream.
+          // A server of bd99a459 answers with the next value. It cannot serve a stream.
           if (shown !== null && !isStream) {
             push(shown)
             continue

@@ -4,11 +4,11 @@ import { createSystem as createPage } from '@troupe/core/client'
 import { manualRuntime, within } from '@troupe/testkit'
 import { memoryNetwork } from '@troupe/transport-memory'
 import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
+import { entities } from '../../join.ts'
 import { entity } from '../api/entity.ts'
+import { entitiesOf } from '../api/exposure.ts'
 import { query } from '../api/handlers.ts'
-import { entities } from '../entities.ts'
 import { entities as clientEntities } from './client.ts'
-import { entitiesOf } from './gateway.ts'
 
 const Room = protocol('room')
 const room = entity(Room, (ctx) => {

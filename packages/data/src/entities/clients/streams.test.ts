@@ -3,11 +3,11 @@ import { actor, createSystem, protocol } from '@troupe/core'
 import test from 'ava'
 import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { EntityCluster } from '../../testing/entity-cluster.ts'
+import { entitiesOf } from '../api/exposure.ts'
 import { query } from '../api/handlers.ts'
 import { entityTypesOf } from '../api/types.ts'
 import { Live } from '../live/live.ts'
 import { entities } from './client.ts'
-import { entitiesOf } from './gateway.ts'
 
 const Room = protocol('room')
 const THREE = ['a', 'b', 'c']
@@ -299,7 +299,7 @@ test('an entity knows each subscription, and hears it come and go in a turn (E15
   t.deepEqual([online.values.at(-1), ofBob.isComplete, ofBob.error, await ask('visits')], [['ada'], true, null, 3])
   online.unsubscribe()
   await advance(12_000)
-  t.deepEqual([heard.at(-1), cluster.regionOf().activationOf('tea'), cluster.log], ['-ada', undefined, []])
+  t.deepEqual([heard.at(-1), cluster.regionOf().residents.runnerOf('tea'), cluster.log], ['-ada', undefined, []])
 })
 
 test('the first read of ctx.followers has the earlier followers', async (t) => {
@@ -363,7 +363,7 @@ slowTest('followers that join one after the other cause few evaluations', async 
 
 // The first release
 
-test('the long polls of a page of the first release get each change, and count as one follower (E15)', async (t) => {
+test('the long polls of a page of bd99a459 get each change, and count as one follower (E15)', async (t) => {
   const { cluster, heard, visit, advance, ask } = await setUp()
   const gate = await cluster.during((await visit('old')).system.find(entitiesOf(Room)))
   const values = []
@@ -384,7 +384,7 @@ test('the long polls of a page of the first release get each change, and count a
   t.deepEqual(heard, ['+old', '-old'])
 })
 
-test('a page follows by long poll through a server of the first release, where its stream waits', async (t) => {
+test('a page follows by long poll through a server of bd99a459, where its stream waits', async (t) => {
   const Old = protocol('old')
   const { cluster, visit, advance } = await setUp({ system: { expose: [entitiesOf(Old)], admit: undefined } })
   const follow = (ctx, [, , , seen]) => (seen?.[0] === '2' ? ctx.reply() : seen ? [['2', 'b'], 2] : [['1', 'a'], 1])

@@ -1,19 +1,12 @@
 /** The subscriptions of clients, on their server. */
 
-import { type AskError, type Cancellable, type Ref, relayed } from '@troupe/core'
+import { type ActorSystem, type AskError, type Cancellable, type Ref, relayed } from '@troupe/core'
 import { type ActorRef, type Channel, type Origin, refuse, type Watcher } from '@troupe/core/internal'
-import type { Shown } from '../activation/followers.ts'
+import type { PackedShown } from '../format/following.ts'
+import type { ClientInbox } from '../format/gate-protocol.ts'
 import { copyOf } from '../format/values.ts'
-import type { Position, Update } from '../live/feeds.ts'
+import type { Feeds, Position, Update } from '../live/feeds.ts'
 import { Subscription } from '../live/subscription.ts'
-import type { Router } from '../routing/router.ts'
-
-/** The actor of a client that receives the values of one subscription. */
-export interface Inbox {
-  push: (shown: Shown) => void
-  /** Answers when the consumer has taken all earlier values. */
-  drain: () => void
-}
 
 /** A follower stays this long after its connection or its long poll has ended, because its client may continue. */
 const GRACE_MS = 2_000
@@ -28,6 +21,8 @@ const UNSUBSCRIBED: ReadonlySet<string> = /* @__PURE__ */ new Set(['stopping', '
 
 /** The open `follow` ask of a client. */
 export interface Followed {
+  readonly system: ActorSystem
+  readonly feeds: Feeds
   readonly origin: Origin
   /** Null if the client is this node. */
   readonly channel: Channel | null
@@ -40,13 +35,15 @@ export interface Followed {
 
 /** A subscription whose lifetime is one ask of a client. After a reply or a lost connection, the client asks again. */
 export abstract class ClientSubscription extends Subscription {
+  protected readonly system: ActorSystem
   protected readonly origin: Origin
   protected readonly channel: Channel | null
   readonly #ended: Followed['ended']
   #stopListening: (() => void) | undefined
 
-  constructor(router: Router, { origin, channel, position, id, ended }: Followed) {
-    super(router, position.key, id, origin.caller ?? null)
+  constructor({ system, feeds, origin, channel, position, id, ended }: Followed) {
+    super(feeds, position.key, id, origin.caller ?? null)
+    this.system = system
     this.origin = origin
     this.channel = channel
     this.#ended = ended
@@ -61,7 +58,7 @@ export abstract class ClientSubscription extends Subscription {
   protected abstract close(): void
 
   /** Ends the ask. The client then continues from the last value that it has received. */
-  answer(shown: Shown | null, graceMs: number = GRACE_MS): void {
+  answer(shown: PackedShown | null, graceMs: number = GRACE_MS): void {
     if (this.isOver) return
     this.end(graceMs)
     this.origin.settle(shown)
@@ -82,12 +79,12 @@ export abstract class ClientSubscription extends Subscription {
   }
 }
 
-/** A long poll of a client of the first release: the answer is the next value, or null after a while. */
+/** A long poll of a client of bd99a459: the answer is the next value, or null after a while. */
 export class PolledSubscription extends ClientSubscription {
   #timer: Cancellable | null = null
 
   protected open(position: Position): void {
-    this.#timer = this.router.types.system.after(POLL_MS, () => this.answer(null))
+    this.#timer = this.system.after(POLL_MS, () => this.answer(null))
     this.continueFrom(position)
   }
 
@@ -107,7 +104,7 @@ export class PolledSubscription extends ClientSubscription {
  * a client cannot occupy an entity with streams of its history.
  */
 export class PushedSubscription extends ClientSubscription implements Watcher {
-  readonly #inbox: ActorRef<Inbox>
+  readonly #inbox: ActorRef<ClientInbox>
   /** The share of the window that unconfirmed pushes take. */
   #used = 0
   #isConfirming = false
@@ -116,14 +113,14 @@ export class PushedSubscription extends ClientSubscription implements Watcher {
   /** The position to continue from after a confirmation; null while the window has room. */
   #paused: Position | null = null
 
-  constructor(router: Router, followed: Followed, inbox: ActorRef<Inbox>) {
-    super(router, followed)
+  constructor(followed: Followed, inbox: ActorRef<ClientInbox>) {
+    super(followed)
     this.#inbox = inbox
   }
 
   protected open(position: Position): void {
     // The consumer of a resumed stream may not have taken the rows of the previous window.
-    if (position.isStream && position.seen !== null) this.#used = 1
+    if (position.isStream && position.cursor !== null) this.#used = 1
     this.#inbox.addWatcher(this)
     this.#continue(position)
   }
@@ -164,7 +161,7 @@ export class PushedSubscription extends ClientSubscription implements Watcher {
       this.#polls--
       const delayMs = this.channel?.pace() ?? 0
       if (delayMs === 0) this.continueFrom(position)
-      else this.router.types.system.after(delayMs, () => this.continueFrom(position))
+      else this.system.after(delayMs, () => this.continueFrom(position))
     }
   }
 
@@ -174,7 +171,7 @@ export class PushedSubscription extends ClientSubscription implements Watcher {
     // After an await, asks are no longer attributed to the gateway.
     await undefined
     try {
-      await (this.#inbox as Ref<Inbox>).ask('drain', undefined, PATIENT)
+      await (this.#inbox as Ref<ClientInbox>).ask('drain', undefined, PATIENT)
     } catch (error) {
       // Unless its actor has stopped, the client asks again: the connection has ended, or too much was queued.
       return void this.answer(null, UNSUBSCRIBED.has((error as AskError).reason) ? 0 : GRACE_MS)

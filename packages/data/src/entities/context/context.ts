@@ -11,6 +11,7 @@ import {
 import { Forwarded } from '@troupe/core/internal'
 import { checkKey } from '../../rows/limits.ts'
 import { numberAt } from '../../rows/table.ts'
+import type { FollowListener } from '../activation/presence.ts'
 import type {
   AlarmTime,
   EntityEvents,
@@ -21,32 +22,36 @@ import type {
   PendingAlarm,
   StateOptions,
 } from '../api/entity.ts'
-import { type Alarm, slotOf } from '../format/row-format.ts'
+import { type Alarm, slotOf } from '../format/alarm.ts'
 import { eventRow } from '../format/row-keys.ts'
 import type { EntityAskOptions } from '../live/live.ts'
-import { cleanUp, type FollowListener } from '../runner/background.ts'
+import { ALARM_OPTIONS, type AnyAlarmOptions, type Declaration } from '../runner/declarations.ts'
 import { EntityState } from '../runner/entity-state.ts'
 import type { AnyProtocol, Life } from '../runner/life.ts'
-import { refusalOf } from '../runner/replies.ts'
 import { encoded } from '../turn/limits.ts'
-import {
-  ALARM_OPTIONS,
-  type AnyAlarmOptions,
-  alarmOf,
-  checkHandlers,
-  type Declaration,
-  declareAlarms,
-  pendingOf,
-  withChanges,
-} from './alarms.ts'
+import { withChanges } from '../turn/schedule.ts'
+import { alarmOf, checkHandlers, pendingOf } from './alarms.ts'
 import { rowsOf } from './rows.ts'
 import { ask, checkName, forward, isSelf, released, type Target, tell } from './sending.ts'
 
 /** The members of the context that are delegated to the actor. */
 const OF_ACTOR = [
-  ...(['random', 'log', 'signal', 'caller', 'spawn', 'children', 'child'] as const),
-  ...(['watch', 'unwatch', 'link', 'unlink', 'after', 'every', 'timer', 'find'] as const),
-]
+  'random',
+  'log',
+  'signal',
+  'caller',
+  'spawn',
+  'children',
+  'child',
+  'watch',
+  'unwatch',
+  'link',
+  'unlink',
+  'after',
+  'every',
+  'timer',
+  'find',
+] as const
 
 /** The maximum number of events that `read` returns. */
 const READ_EVENTS = 1_000
@@ -70,21 +75,18 @@ export class LifeContext {
     this.#life = life
   }
 
-  /** Sets the alarms of a setup that has returned. */
-  static declareAlarms(context: LifeContext, handlers: object): void {
-    const life = context.#life
+  /** The alarms of a setup that has returned. It is static, so that users do not see it. @throws {InvalidOptionError} */
+  static takeAlarms(context: LifeContext, handlers: object): readonly Declaration[] {
     const declarations = [...(context.#declared?.values() ?? [])]
     context.#declared = null
-    for (const { alarm } of declarations) checkHandlers(life.activation, alarm, handlers)
-    if (declarations.length > 0 && life.activation.isFollowedAfterEnd) life.background.heldAlarms = declarations
-    else declareAlarms(life, declarations)
+    for (const { alarm } of declarations) checkHandlers(context.#life.activation.type, alarm, handlers)
+    return declarations
   }
 
   /** This ref outlives evictions, but not the claim. */
   get self(): AnyRef {
-    const { activation, ctx, background } = this.#life
-    const { shard, key } = activation
-    background.self ??= shard.isOver ? ctx.self : shard.evictionCache.addressOf(key)
+    const { activation, runner, ctx, background } = this.#life
+    background.self ??= activation.shard.isOver ? ctx.self : runner.address
     return background.self
   }
 
@@ -97,7 +99,7 @@ export class LifeContext {
   }
 
   get clock(): Clock {
-    const { clock } = this.#life.activation.shard.region
+    const { clock } = this.#life.activation.type
     return { now: () => clock.now(), wall: () => clock.wall() }
   }
 
@@ -124,12 +126,12 @@ export class LifeContext {
     ): EntityEvents<S, E> => {
       checkOptions('ctx.events', { keep }, { keep: is.integer(1, 10_000) })
       const life = this.#life
-      const { types } = life.activation.shard.region
+      const { type, row } = life.activation
       const state = this.state(initial, options)
       return {
         state,
         add: (event) => {
-          const bytes = encoded(life.activation, 'an event', () => types.encodeStored(event))
+          const bytes = encoded(row, 'an event', () => type.codec.encodeStored(event))
           const turn = life.turnFor('an event')
           apply(state, event)
           turn.events ??= []
@@ -143,15 +145,15 @@ export class LifeContext {
 
   /** The events of earlier turns, read when those are saved. */
   #read(after: number, keep: number): Promise<NumberedEvent<unknown>[]> {
-    const { key, row, shard } = this.#life.activation
-    const { first = 1, last = 0 } = row!.log ?? {}
+    const { key, row, shard, type } = this.#life.activation
+    const { first = 1, last = 0 } = row.log ?? {}
     const start = Math.max(first, last - keep + 1, Math.floor(after) + 1)
     if (!(start <= last)) return Promise.resolve([])
     return released(this.#life, async () => {
       const events: NumberedEvent<unknown>[] = []
       const end = eventRow(key, Math.min(last + 1, start + READ_EVENTS))
       for await (const [row, { value }] of shard.rows(eventRow(key, start), end))
-        events.push({ number: numberAt(row, row.length - 4), event: shard.region.types.decode(value) })
+        events.push({ number: numberAt(row, row.length - 4), event: type.codec.decode(value) })
       return events
     })
   }
@@ -187,10 +189,8 @@ export class LifeContext {
       this.#declared.set(slotOf(alarm), { alarm, time })
       return
     }
-    checkHandlers(life.activation, alarm, life.handlers)
-    const turn = life.turnFor('ctx.alarm')
-    turn.alarms ??= new Map()
-    turn.alarms.set(slotOf(alarm), alarm)
+    checkHandlers(life.activation.type, alarm, life.handlers)
+    life.turnFor('ctx.alarm').setAlarm(slotOf(alarm), alarm)
   }
 
   get cancel() {
@@ -203,9 +203,8 @@ export class LifeContext {
       const turn = life.turnFor('ctx.alarm')
       const changed = turn.alarms?.get(slot)
       if (changed === null) return isDeclared
-      if (changed === undefined && !life.activation.row!.alarms.some((one) => slotOf(one) === slot)) return isDeclared
-      turn.alarms ??= new Map()
-      turn.alarms.set(slot, null)
+      if (changed === undefined && !life.activation.row.alarms.some((one) => slotOf(one) === slot)) return isDeclared
+      turn.setAlarm(slot, null)
       return true
     }
   }
@@ -214,8 +213,8 @@ export class LifeContext {
     return (): PendingAlarm<AnyProtocol>[] => {
       const { activation, openTurn } = this.#life
       activation.listedAlarms()
-      const alarms = withChanges(activation.row!.alarms, openTurn?.alarms ?? null)
-      return alarms.map((alarm) => pendingOf(alarm, activation.shard.region.types))
+      const alarms = withChanges(activation.row.alarms, openTurn?.alarms ?? null)
+      return alarms.map((alarm) => pendingOf(alarm, activation.type.codec))
     }
   }
 
@@ -228,20 +227,17 @@ export class LifeContext {
   // Followers
 
   get followers(): readonly EntityFollower[] {
-    const { presence } = this.#life.activation
-    presence.isRead = true
-    return presence.list
+    return this.#life.activation.presence.read()
   }
 
   get onFollow() {
     return (listener: FollowListener): void => {
-      const { activation, background, phase } = this.#life
+      const { activation, phase } = this.#life
       if (typeof listener !== 'function')
         throw new InvalidOptionError('ctx.onFollow', 'listener', 'a function', listener)
       if (phase !== 'set-up')
         throw new InvalidOptionError('ctx.onFollow', 'listener', 'passed in the setup function', listener)
-      background.onFollow = [...background.onFollow, listener]
-      activation.presence.listen((turn) => activation.enqueue(turn))
+      activation.presence.listen(listener)
     }
   }
 
@@ -249,8 +245,9 @@ export class LifeContext {
 
   get entity() {
     return (protocol: { readonly id: string }, key: string): AnyRef => {
-      const { type, types, definition } = this.#life.activation.shard.region
-      const name = protocol?.id === definition.id ? type : types.nameOf(protocol?.id)
+      const { type } = this.#life.activation
+      const { types, definition } = type
+      const name = protocol?.id === definition.id ? type.name : types.nameOf(protocol?.id)
       if (name === null)
         throw new InvalidOptionError(
           'ctx.entity',
@@ -273,8 +270,8 @@ export class LifeContext {
   }
 
   get forward() {
-    return (to: Target, ...message: [] | [name: string | undefined, payload?: unknown]): Forwarded =>
-      forward(this.#life, to, message)
+    return (to: Target, name?: string, payload?: unknown): Forwarded =>
+      forward(this.#life, to, name === undefined ? this.#life.currentMessage() : { name, payload })
   }
 
   get reply() {
@@ -284,7 +281,7 @@ export class LifeContext {
   get replyError() {
     return (error: unknown): Forwarded => {
       const life = this.#life
-      if (life.message !== null) life.decide(refusalOf(life.message, error))
+      if (life.message !== null) life.decide(life.message.refusalOf(error))
       return Forwarded.instance
     }
   }
@@ -336,9 +333,9 @@ export class LifeContext {
 
   get unstash() {
     return (): void => {
-      const { ctx, runner } = this.#life
+      const { ctx, runner, activation } = this.#life
       ctx.unstash()
-      runner.mailbox.unstash()
+      activation.unstash()
       runner.wake()
     }
   }
@@ -358,4 +355,13 @@ export class LifeContext {
       life.ctx.pipe(typeof work?.then === 'function' ? life.background.track(work) : work, name, onError)
     }
   }
+}
+
+/** Runs a `ctx.onStop` callback, which comes after the last turn. */
+async function cleanUp(life: Life, run: () => unknown): Promise<void> {
+  const wasChanged = life.hasChanges()
+  await run()
+  const { path, type } = life.activation
+  if (!wasChanged && life.hasChanges())
+    type.warn(`changes to the state of ${path} in ctx.onStop are not saved; change the state in a handler`, 'onStop')
 }

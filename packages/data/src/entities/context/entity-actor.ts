@@ -26,8 +26,7 @@ export function entityActor({ id, setup, options }: Entity<never>): Actor<object
         const context = new LifeContext(life)
         const handlers: unknown = setup(context as unknown as EntityContext<never>)
         if (!isHandlers(handlers)) throw new NoHandlersError(runner.activation.path, handlers)
-        LifeContext.declareAlarms(context, handlers)
-        life.start(handlers)
+        life.start(handlers, LifeContext.takeAlarms(context, handlers))
       } catch (error) {
         runner.failedToStart(error)
         // During a rolling update a newer format is not a failure.

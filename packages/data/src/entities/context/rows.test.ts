@@ -10,7 +10,6 @@ import { query } from '../../index.ts'
 import { lmdbRows } from '../../rows/lmdb.ts'
 import { hashOf } from '../../rows/partition.ts'
 import { EntityCluster } from '../../testing/entity-cluster.ts'
-import { entityTypesOf } from '../api/types.ts'
 import { placed, storedBound } from '../format/placed-keys.ts'
 import { byEntity, collectionRows, encodedRowKey, generationOf, partsOfRow } from '../format/row-keys.ts'
 import { EntityRow } from '../row/entity-row.ts'
@@ -36,7 +35,7 @@ const puppet = (ctx) => {
 
 /** Records the operations that a node sends to the storage of a type. */
 function spy(cluster) {
-  const { shards } = cluster.regionOf()
+  const { shards } = cluster.regionOf().type
   const seen = { listed: 0, writes: [] }
   const [list, write] = [shards.list.bind(shards), shards.write.bind(shards)]
   shards.list = async (...all) => {
@@ -51,7 +50,7 @@ function spy(cluster) {
   return seen
 }
 
-test('a replica of the first release gives each row of a collection the position of its entity', (t) => {
+test('a replica of bd99a459 gives each row of a collection the position of its entity', (t) => {
   const text = fc.array(fc.integer({ min: 0, max: 0xffff })).map((units) => String.fromCharCode(...units))
   fc.assert(
     fc.property(text, text, fc.oneof(text, fc.maxSafeNat()), (entity, collection, key) => {
@@ -64,14 +63,15 @@ test('a replica of the first release gives each row of a collection the position
   )
 })
 
-test('collections survive a write of the first release, and end with its forget', async (t) => {
+test('collections survive a write of bd99a459, and end with its forget', async (t) => {
   const cluster = await EntityCluster.start({ room })
   await cluster.ask('x', 'fill', [3])
-  const [codec, types] = [new DataCodec(), entityTypesOf(cluster.system)]
-  const { row } = cluster.regionOf().activationOf('x')
-  const saved = codec.decode(row.takeChanges('x', types, 0, true)[0].value).slice(0, 7)
-  const load = (fields) => new EntityRow({ value: codec.encode(fields), revision: 1 }, types)
-  t.deepEqual(load(saved).collections.stored, [row.collections.generation, [['lines', 3]], false])
+  const codec = new DataCodec()
+  const { row } = cluster.regionOf().residents.runnerOf('x').activation
+  const saved = codec.decode(row.takeChanges(0, 0, true)[0].value).slice(0, 7)
+  const load = (fields) => new EntityRow(row.type, 'x', { value: codec.encode(fields), revision: 1 })
+  const { generation, lastNumbers, hasGarbage } = load(saved).collections
+  t.deepEqual([generation, [...lastNumbers], hasGarbage], [row.collections.generation, [['lines', 3]], false])
   t.deepEqual([saved[3].map(([, atMs]) => atMs), load(saved).alarms], [[Number.MAX_SAFE_INTEGER], []])
   t.false(load(saved.with(3, [])).exists)
 })

@@ -52,12 +52,12 @@ class Collection {
   /** Null while the entity has no rows. */
   get #generation(): string | null {
     const { openTurn, activation } = this.#life
-    return openTurn?.rows?.generation ?? activation.row!.collections?.generation ?? null
+    return openTurn?.rows?.generation ?? activation.row.collections?.generation ?? null
   }
 
   get #lastNumber(): number {
     const { openTurn, activation } = this.#life
-    return openTurn?.rows?.lastNumbers.get(this.#name) ?? activation.row!.collections?.lastNumbers.get(this.#name) ?? 0
+    return openTurn?.rows?.lastNumbers.get(this.#name) ?? activation.row.collections?.lastNumbers.get(this.#name) ?? 0
   }
 
   #rowOf(generation: string, key: RowKey): string {
@@ -68,13 +68,12 @@ class Collection {
   get(key: RowKey): Promise<unknown> {
     this.#checkKey(key)
     const { openTurn, activation, background } = this.#life
-    const { shard, row } = activation
+    const { shard, type, row } = activation
     const generation = this.#generation
     if (generation === null) return Promise.resolve(undefined)
     const stored = this.#rowOf(generation, key)
-    const decoded = (value: Uint8Array | null): unknown =>
-      value === null ? undefined : shard.region.types.decode(value)
-    const unsaved = openTurn?.rows?.changes.get(stored) ?? row!.collections?.unsaved.get(stored)
+    const decoded = (value: Uint8Array | null): unknown => (value === null ? undefined : type.codec.decode(value))
+    const unsaved = openTurn?.rows?.changes.get(stored) ?? row.collections?.unsaved.get(stored)
     if (unsaved !== undefined) return Promise.resolve(decoded(unsaved.value))
     return background.untilStop(async () =>
       decoded(
@@ -85,15 +84,14 @@ class Collection {
 
   put(key: RowKey, value: unknown): void {
     this.#checkKey(key)
-    const { activation } = this.#life
-    const { region } = activation.shard
+    const { type, row } = this.#life.activation
     const what = `a row in "${this.#name}"`
-    const bytes = encoded(activation, what, () => region.types.encodeStored(value))
-    checkRow(activation, what, bytes)
+    const bytes = encoded(row, what, () => type.codec.encodeStored(value))
+    checkRow(row, what, bytes)
     const lost = lostClassIn(value)
     if (lost !== null)
-      region.warn(
-        `${what} of ${activation.path} contains an instance of ${lost}, which is read back without its class; store plain data only`,
+      type.warn(
+        `${what} of ${row.path} contains an instance of ${lost}, which is read back without its class; store plain data only`,
         lost,
       )
     const changes = this.#change(key, bytes)
@@ -124,21 +122,20 @@ class Collection {
   list(range: RowRange): Promise<{ key: RowKey; value: unknown }[]> {
     checkOptions('rows.list', range, RANGE)
     const { start, end } = withoutPrefix('rows.list', range)
-    const [from, to] = [start, end].map((bound) => (bound === undefined ? null : encodedBound(bound)))
     const { openTurn, activation, background } = this.#life
-    const { shard, key, row } = activation
+    const { shard, type, key, row } = activation
     const generation = this.#generation
     if (generation === null) return Promise.resolve([])
     const prefix = collectionRows(key, generation, this.#name)
     const listing = {
-      start: storedBound(prefix + (from ?? '')),
-      end: to == null ? after(prefix) : storedBound(prefix + to),
+      start: storedBound(start === undefined ? prefix : prefix + encodedBound(start)),
+      end: end === undefined ? after(prefix) : storedBound(prefix + encodedBound(end)),
       reverse: range.reverse ?? false,
       limit: range.limit ?? Number.POSITIVE_INFINITY,
     } satisfies Listing
     if (listing.start >= listing.end) return Promise.resolve([])
     const unsaved = new Map<string, Uint8Array | null>()
-    for (const changes of [row!.collections?.unsaved, openTurn?.rows?.changes])
+    for (const changes of [row.collections?.unsaved, openTurn?.rows?.changes])
       for (const change of changes?.values() ?? [])
         if (change.key >= listing.start && change.key < listing.end) unsaved.set(change.key, change.value)
     return background.untilStop(async () => {
@@ -147,9 +144,9 @@ class Collection {
       for await (const page of overlaid(listing, unsaved, (next) => shard.page(key, next))) {
         for (const [stored, value] of page) {
           bytes += bytesOfChange(stored, value.length)
-          rows.push({ key: rowKeyAt(stored, prefix.length), value: shard.region.types.decode(value) })
+          rows.push({ key: rowKeyAt(stored, prefix.length), value: type.codec.decode(value) })
         }
-        checkListed(activation, this.#name, bytes)
+        checkListed(row, this.#name, bytes)
       }
       return rows
     })

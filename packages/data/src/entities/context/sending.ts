@@ -3,11 +3,12 @@ import { type AskError, type Caller, InvalidOptionError, NotSerializableError, r
 import { ActorRef, Forwarded, type PendingAsk, spawnedActor, tellBy } from '@troupe/core/internal'
 import { EntityRef } from '../api/entity-ref.ts'
 import { storedName } from '../format/callers.ts'
+import { packPayload } from '../format/durable-message.ts'
 import type { Outcome } from '../format/outcome.ts'
 import { copyOf } from '../format/values.ts'
 import type { EntityAskOptions } from '../live/live.ts'
-import type { Life } from '../runner/life.ts'
-import { encodeAnswer, isAwaited, refusalOf } from '../runner/replies.ts'
+import type { Call, Life } from '../runner/life.ts'
+import { encodeAnswer } from '../runner/replies.ts'
 import { encoded } from '../turn/limits.ts'
 
 /** A ref of any protocol, including one that selects among other refs. */
@@ -19,26 +20,23 @@ export interface Target {
 /** `ctx.tell`, in the name of a caller if it forwards a client's message. */
 export function tell(life: Life, ref: Target, name: string, payload: unknown, caller: Caller | null): void {
   const { activation, ctx } = life
-  const { types, type } = activation.shard.region
+  const { codec, carrier, system, name: type } = activation.type
   checkName('ctx.tell', name)
   if (typeof ref?.tell !== 'function') throw new InvalidOptionError('ctx.tell', 'ref', 'a ref', ref)
   const encode = (value = payload): Uint8Array =>
-    encoded(life.activation, `the message "${name}"`, () => types.encode(value, name))
+    encoded(activation.row, `the message "${name}"`, () => codec.encode(value, name))
   // Each restart runs the setup, so its durable messages to itself would multiply with each one that fails.
   const isOwn = isSelf(life, ref) && life.phase !== 'set-up' && hasEncoding(encode)
   const to = ref instanceof EntityRef ? ref : isOwn ? { type, key: activation.key } : null
-  const stored =
-    to === null ? null : storedPayload(life, name, () => encode(caller === null ? payload : [caller, payload]))
+  const stored = to === null ? null : storedPayload(life, name, () => encode(packPayload(payload, caller)))
   if (to !== null && stored !== null) {
-    const trace = types.carrier.traceOf(name, 'tell', ref as ActorRef<never>)
+    const trace = carrier.traceOf(name, 'tell', ref as ActorRef<never>)
     const message = { type: to.type, key: to.key, name: storedName(name, caller), payload: stored, trace }
-    const turn = life.turnFor('ctx.tell')
-    turn.messages ??= []
-    turn.messages.push(message)
+    life.turnFor('ctx.tell').send(message)
     return
   }
-  const isRemote = to === null && ref instanceof ActorRef && ref.nodeUid !== types.system.uid
-  const copy = isRemote ? types.decode(encode()) : copyOf(payload)
+  const isRemote = to === null && ref instanceof ActorRef && ref.nodeUid !== system.uid
+  const copy = isRemote ? codec.decode(encode()) : copyOf(payload)
   const deliver = (): void => {
     try {
       if (caller !== null && ref instanceof ActorRef) ref.deliver(name, copy, tellBy(caller, name))
@@ -49,26 +47,26 @@ export function tell(life: Life, ref: Target, name: string, payload: unknown, ca
   }
   const turn = life.turnFor('ctx.tell')
   turn.tells ??= []
-  turn.tells.push(types.carrier.bound(deliver))
+  turn.tells.push(carrier.bound(deliver))
 }
 
 /** @returns null if the payload has no encoding, and this node is alone, so that it can pass the payload by reference */
 function storedPayload({ activation }: Life, name: string, encode: () => Uint8Array): Uint8Array | null {
-  const { region } = activation.shard
+  const { type } = activation
   try {
     return encode()
   } catch (error) {
-    if (!(error instanceof NotSerializableError) || region.types.system.members.length > 1) throw error
+    if (!(error instanceof NotSerializableError) || type.system.members.length > 1) throw error
     const consequence = 'is not saved, may overtake other messages, and would fail its turn in a cluster'
-    region.warn(`"${name}" ${consequence}: ${error.message}`, `tell ${name}`)
+    type.warn(`"${name}" ${consequence}: ${error.message}`, `tell ${name}`)
     return null
   }
 }
 
 /** Whether a ref is `ctx.self`, or the current actor as others see it. */
 export function isSelf(life: Life, ref: object): boolean {
-  const { path, shard } = life.activation
-  return ref instanceof ActorRef && ref.nodeUid === shard.region.types.system.uid && ref.path === path
+  const { path, type } = life.activation
+  return ref instanceof ActorRef && ref.nodeUid === type.system.uid && ref.path === path
 }
 
 /** `ctx.ask`. */
@@ -87,7 +85,7 @@ export function ask(
   const start = (pending: PendingAsk): void =>
     release(life, () => send(life, ref as ActorRef<never>, name, copy, pending, options?.id))
   const waiting = ref instanceof EntityRef ? ref.waitOptionsOf(options) : (options ?? {})
-  return askOfActor({ ask: () => activation.shard.region.types.carrier.ask(ref, name, waiting, start) }, name)
+  return askOfActor({ ask: () => activation.type.carrier.ask(ref, name, waiting, start) }, name)
 }
 
 function send(
@@ -98,11 +96,13 @@ function send(
   pending: PendingAsk,
   id?: string,
 ): void {
-  const { shard, key } = life.activation
+  const { shard, type, key } = life.activation
   if (pending.settled) return
   if (ref instanceof EntityRef) {
-    const own = shard.region.types.refTo(ref.type, ref.key)
-    shard.outbox.after(key, ref.path, () => pending.settled || own.carry(name, payload, pending, id))
+    const own = type.types.refTo(ref.type, ref.key)
+    shard.outbox.after(key, ref.path, () => {
+      if (!pending.settled) own.carry(name, payload, pending, id)
+    })
     return
   }
   pending.markSent()
@@ -110,21 +110,16 @@ function send(
 }
 
 /** `ctx.forward`. */
-export function forward(
-  life: Life,
-  to: Target,
-  message: [] | [name: string | undefined, payload?: unknown],
-): Forwarded {
+export function forward(life: Life, to: Target, { name, payload }: Call): Forwarded {
   const { activation, message: inbound } = life
-  const [name, payload] = message[0] === undefined ? life.currentMessage() : [message[0], message[1]]
   if (typeof to?.ask !== 'function') throw new InvalidOptionError('ctx.forward', 'to', 'a ref', to)
   const caller = spawnedActor.callerOf(life.ctx.self)
-  if (inbound === null || !isAwaited(inbound) || life.decide('forwarded') === null) {
+  if (inbound === null || !inbound.isAwaited || life.decide('forwarded') === null) {
     tell(life, to, name, payload, caller)
     return Forwarded.instance
   }
   const copy = copyOf(payload)
-  const { carrier } = activation.shard.region.types
+  const { carrier } = activation.type
   // The answer does not depend on the state, so it needs no turn of the actor, and outlives the actor.
   const pass = async (): Promise<Outcome> => {
     const options = { timeoutMs: inbound.remainingMs()! }
@@ -134,8 +129,8 @@ export function forward(
   }
   life.turnFor('ctx.forward').forward = carrier.bound(() => {
     void pass()
-      .catch((error: AskError) => refusalOf(inbound, relayed(error)))
-      .then((outcome) => activation.settle(inbound, outcome))
+      .catch((error: AskError) => inbound.refusalOf(relayed(error)))
+      .then((outcome) => inbound.settle(outcome))
   })
   return Forwarded.instance
 }
@@ -147,7 +142,7 @@ export function released<T>(life: Life, work: () => Promise<T>): Promise<T> {
 
 function release(life: Life, output: () => void): void {
   const { activation } = life
-  activation.release(activation.shard.region.types.carrier.bound(output))
+  activation.release(activation.type.carrier.bound(output))
 }
 
 export function checkName(where: string, name: unknown): void {

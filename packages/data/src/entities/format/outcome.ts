@@ -9,6 +9,7 @@ import {
   textsOf,
   toError,
 } from '@troupe/core/internal'
+import type { EntityCodec } from './codec.ts'
 
 /** The outcome of a request: its encoded answer, or a failure. */
 export type Outcome = Uint8Array | Failure
@@ -40,7 +41,7 @@ export class UnencodedAnswer implements Failure {
 /** The answer `undefined`. */
 export const NO_ANSWER: Uint8Array = /* @__PURE__ */ Uint8Array.of(0xf7)
 
-/** The failure that `ctx.replyError(error)` gives an caller. */
+/** The failure that `ctx.replyError(error)` gives a caller. */
 export function failureOf(error: unknown, end: (origin: Origin, error: Error) => void = refuse): Failure {
   let failure: Failure | undefined
   const noting = (outcome: Failure['outcome'], reason: string, cause: Error | undefined): boolean => {
@@ -69,6 +70,12 @@ export function unknown(why: string, reason: AbandonReason = 'stopped'): Failure
 
 export function notKept(): Failure {
   return unknown('the request was already handled, but its outcome is no longer stored', 'not-serializable')
+}
+
+export function answerWith(outcome: Outcome, origin: Origin, codec: EntityCodec): void {
+  if (outcome instanceof Uint8Array) origin.settle(codec.decode(outcome))
+  else if (outcome instanceof UnencodedAnswer && outcome.reaches(origin)) origin.settle(outcome.value)
+  else fail(origin, outcome)
 }
 
 export function fail(origin: Origin, { outcome, reason, cause }: Failure): void {
@@ -104,6 +111,6 @@ export function loadedFailure([outcome, reason, message, name, code, retryable]:
 /** The maximum stored size of an outcome. */
 export function bytesOfOutcome(outcome: Outcome): number {
   if (outcome instanceof Uint8Array) return outcome.length
-  const [, , message, name, code] = storedFailure(outcome)
+  const [_outcome, _reason, message, name, code] = storedFailure(outcome)
   return 32 + 3 * (message.length + name.length + (code?.length ?? 0))
 }

@@ -1,15 +1,19 @@
-import { type Caller, type Protocol, protocol, type Ref, ReplyError } from '@troupe/core'
-import { textsOf } from '@troupe/core/internal'
+/*
+ * The messages between the nodes of one entity type. They travel as tuples, which are compact, and are named on both ends.
+ *
+ * Nodes of bd99a459 speak version 1 of this protocol. It has the first four messages, and no request ids, durable messages or callers.
+ */
+import { type Caller, type Protocol, protocol, type Ref } from '@troupe/core'
 import type { Span } from '../../rows/operations.ts'
-import type { Seen, Shown } from '../activation/followers.ts'
-import type { Need } from '../shard/lending.ts'
+import type { EntityCodec } from './codec.ts'
+import { type PackedSource, packSource, type Source, unpackSource } from './durable-message.ts'
+import type { Addressed, PackedPoll, PackedReport, PackedShown, RosterSizes } from './following.ts'
 
-/** The messages between the nodes of one entity type. Nodes of the first release support only the first four. */
 export interface Region {
   /** Returns the outcome of the entity's turn, or rejects with {@link MovedError}. */
-  $request: (request: EntityRequest) => unknown
+  $request: (request: PackedRequest) => unknown
   /** A long poll. Returns when the entity's answer to a message changes, or null after a while. */
-  $follow: (request: FollowRequest) => Shown | null
+  $follow: (poll: PackedPoll) => PackedShown | null
   $claimed: (claim: Claim) => void
   /** Makes the receiver send its claims to the caller. */
   $claims: (asker: Ref<Region>) => void
@@ -24,17 +28,25 @@ export interface Region {
   /** Whether this node has claimed a shard, or is claiming it. */
   $runs: (shard: number) => boolean
   /** @returns false if this node does not run the entity */
-  $acquit: (acquittal: Acquittal) => boolean
-  $probe: (probe: Probe) => void
-  /** Returns the number of the entity's followers in that roster, and in all. */
-  $roster: (report: RosterReport) => readonly [own: number, all: number]
+  $acquit: (acquittal: PackedAcquittal) => boolean
+  /** A deadlock probe. It follows the asks of pending handlers, and has found a cycle when it returns to the first entity. */
+  $probe: (probe: readonly [key: string, paths: readonly string[], messages: readonly string[]]) => void
+  $roster: (report: PackedReport) => RosterSizes
 }
 
-/**
- * A deadlock probe. It follows the asks of pending handlers from entity to entity, and has found a cycle when it returns to the
- * first.
- */
-export type Probe = readonly [key: string, paths: readonly string[], messages: readonly string[]]
+export function regionProtocol(type: string): Protocol<Region> {
+  return protocol<Region>(`entities/${type}`)
+}
+
+/** Regions that speak version 2 also register under this protocol. */
+export function updatedProtocol(type: string): Protocol<Region> {
+  return protocol<Region>(`entities/${type}/2`)
+}
+
+/** A requirement of an entity that a node's program lacks: a handler, a state version, or another entity type. */
+export type Need = { readonly handler: string } | { readonly stateVersion: number } | { readonly type: string }
+
+// Claims
 
 /** Announces that a node now runs the entities of a shard. */
 export interface Claim {
@@ -42,116 +54,184 @@ export interface Claim {
   /** The fencing token, which exceeds those of all earlier claims of the shard. */
   readonly fence: number
   readonly region: Ref<Region>
-  /** Absent for a node of the first release, which supports no request ids, durable messages or callers. */
+  /** The version of the protocol; absent in version 1. */
   readonly version?: 2
-  /** Identifies the storage, because fencing tokens of different storages are not comparable. Absent in the first release. */
+  /** Identifies the storage, because fencing tokens of different storages are not comparable. Absent in version 1. */
   readonly storage?: string
   /** Whether the shard is assigned to another node, whose program cannot run some of its entities. */
   readonly isBorrowed?: boolean
 }
 
-/**
- * An array, which is compact, because every message needs one. Nodes of the first release neither send nor read the last three
- * fields.
- */
-export type EntityRequest = readonly [
+/** Whether there is a claim, and its node speaks version 2. */
+export function isUpdated(claim: Claim | null | undefined): claim is Claim & { readonly version: 2 } {
+  return claim?.version !== undefined
+}
+
+/** The parts of a claim that a storage publishes beside its fencing token. */
+type Description = Required<Pick<Claim, 'region' | 'isBorrowed'>>
+
+export function encodeDescription({ region, isBorrowed }: Description, codec: EntityCodec): string {
+  return btoa(String.fromCharCode(...codec.encode([region, isBorrowed], '$claimed')))
+}
+
+export function decodeDescription(description: string, codec: EntityCodec): Description {
+  const bytes = Uint8Array.from(atob(description), (character) => character.charCodeAt(0))
+  const [region, isBorrowed] = codec.decode(bytes) as readonly [Ref<Region>, boolean]
+  return { region, isBorrowed }
+}
+
+// Requests
+
+/** One attempt to send a message to an entity. */
+export interface EntityRequest extends Addressed {
+  /** The sending node. */
+  readonly client: string
+  /** A client's requests to a shard take consecutive places in a stream. After a gap the client starts a new stream. */
+  readonly stream: number
+  readonly place: number
+  /** Identifies the request among the client's requests, also across retries. */
+  readonly number: number
+  /** The client retries no request to this key with a lower number. */
+  readonly answered: number
+  /** The client retries no request at all with a lower number. 0 in version 1. */
+  readonly settled: number
+  /** Whether it may have been handled before. */
+  readonly isRepeated: boolean
+  readonly key: string
+  readonly name: string
+  readonly payload: unknown
+  /** The trace context, which most messages lack. */
+  readonly trace: Uint8Array | undefined
+  readonly mode: Mode
+  readonly caller: Caller | null
+}
+
+/** The origin of a message: `ref.ask`, `ref.tell`, or an outbox. */
+export type Mode =
+  | { readonly kind: 'ask'; readonly id: string | null }
+  | { readonly kind: 'tell' }
+  | { readonly kind: 'durable'; readonly source: Source }
+
+export const ASK: Mode = { kind: 'ask', id: null }
+export const TELL: Mode = { kind: 'tell' }
+
+/** Version 1 ends with `trace`. */
+export type PackedRequest = readonly [
   shard: number,
   fence: number,
-  /** The sending node. */
   client: string,
-  /** A client's requests to a shard are numbered in sending order. After a gap the client starts a new stream. */
   stream: number,
   place: number,
-  /** Identifies the request among the client's requests, also across retries. */
   number: number,
-  /** The client retries no request to this key with a lower number. */
   answered: number,
-  /** Whether it may have been handled before. */
   isRepeated: boolean,
   key: string,
   name: string,
   payload: unknown,
-  /** The trace context, which most messages lack. */
   trace?: Uint8Array | undefined,
-  /** The client retries no request at all with a lower number. */
   settled?: number,
-  mode?: Mode,
+  mode?: PackedMode,
   caller?: Caller | null,
 ]
 
-/** Null for an ask, a string for an ask with that id, {@link TELL} for `ref.tell`, or the source of a message from an outbox. */
-export type Mode = null | string | typeof TELL | Source
+/** The id of an ask, 1 for a tell, or a source. */
+type PackedMode = string | null | 1 | PackedSource
 
-export const TELL = 1
+export function packRequest(request: EntityRequest): PackedRequest {
+  return [
+    request.shard,
+    request.fence,
+    request.client,
+    request.stream,
+    request.place,
+    request.number,
+    request.answered,
+    request.isRepeated,
+    request.key,
+    request.name,
+    request.payload,
+    request.trace,
+    request.settled,
+    packMode(request.mode),
+    request.caller,
+  ]
+}
 
-/** The position of a message among all that an entity ever saves in its outbox. Compared field by field. */
-export type Stamp = readonly [fence: number, shard: number, number: number]
+export function unpackRequest(packed: PackedRequest): EntityRequest {
+  return {
+    shard: packed[0],
+    fence: packed[1],
+    client: packed[2],
+    stream: packed[3],
+    place: packed[4],
+    number: packed[5],
+    answered: packed[6],
+    isRepeated: packed[7],
+    key: packed[8],
+    name: packed[9],
+    payload: packed[10],
+    trace: packed[11],
+    settled: packed[12] ?? 0,
+    mode: unpackMode(packed[13] ?? null),
+    caller: packed[14] ?? null,
+  }
+}
 
-/** The origin of a durable message. All messages of that span to the same receiver arrive in the order of their stamps. */
-export type Source = readonly [
-  type: string,
-  /** Stamps restart with each new storage of the type, for example after a restart without a disk. */
-  storage: string,
-  from: string,
-  to: string | null,
-  /** The key of the sender. */
-  key: string,
-  stamp: Stamp,
-  /** Whether an earlier claim saved the message, perhaps with another program. */
-  isInherited: boolean,
-]
+function packMode(mode: Mode): PackedMode {
+  if (mode.kind === 'ask') return mode.id
+  return mode.kind === 'tell' ? 1 : packSource(mode.source)
+}
 
-export type FollowRequest = readonly [
-  shard: number,
-  fence: number,
-  key: string,
-  /** Null to wait until the entity has no state. */
-  name: string | null,
-  payload: unknown,
-  seen: Seen | null,
-  /** Absent in a poll from a node of the first release. */
-  caller?: Caller | null,
-]
-
-/** The changes to the followers that one node has of an entity. A follower that has left has only its id. */
-export type RosterReport = readonly [
-  shard: number,
-  fence: number,
-  key: string,
-  roster: string,
-  changes: readonly (readonly [id: string, caller: Caller | null] | readonly [id: string])[],
-]
-
-/** A job or message that the previous owner of its entity has survived, with its crashes before that attempt. */
-export type Survivor = readonly [slot: string, count: number, alone: number]
-
-export type Acquittal = readonly [key: string, survivors: readonly Survivor[], wasBlocked: boolean]
+function unpackMode(packed: PackedMode): Mode {
+  if (packed === null) return ASK
+  if (packed === 1) return TELL
+  return typeof packed === 'string' ? { kind: 'ask', id: packed } : { kind: 'durable', source: unpackSource(packed) }
+}
 
 /** A router stops retrying a message without a deadline when its shard has been unreachable for this long. */
 export const REPEATED_MS: number = 10 * 60_000
 /** How long a receiver remembers such a message. */
 export const REMEMBERED_MS: number = 15 * 60_000
 
+export const MOVED = 'EntityMoved'
+
 /** The region does not run the entity, or has missed an earlier request. The request had no effect, or its effect is saved. */
 export class MovedError extends Error {
   override readonly name: string = MOVED
 }
 
-export const MOVED = 'EntityMoved'
+// Acquittals
 
-/** The parts of an `AskError` that describe the fate of a request. */
-export interface AttemptFailure {
-  readonly outcome: string
-  readonly reason: string
-  readonly cause?: Error | undefined
+/** The report of an entity's previous owner that its process has survived what it was running. */
+export interface Acquittal {
+  readonly key: string
+  readonly survivors: readonly Survivor[]
+  /** Whether the process lost the shard because it was blocked. */
+  readonly wasBlocked: boolean
 }
 
-/** Whether a failure is permanent, or is the entity's own outcome, which always has a cause. Any other failure happened in transit. */
-export function isFinal({ reason, cause }: AttemptFailure): boolean {
-  if (cause === undefined) return reason === 'not-serializable'
-  const name = cause instanceof ReplyError ? cause.causeName : textsOf(cause).name
-  return reason === 'refused' ? name !== MOVED : name !== 'SystemStoppedError'
+/** A job or a message, with its crashes before the attempt that has survived. */
+export interface Survivor {
+  readonly slot: string
+  readonly count: number
+  readonly alone: number
 }
+
+type PackedAcquittal = readonly [
+  key: string,
+  survivors: readonly (readonly [slot: string, count: number, alone: number])[],
+  wasBlocked: boolean,
+]
+
+export function packAcquittal({ key, survivors, wasBlocked }: Acquittal): PackedAcquittal {
+  return [key, survivors.map(({ slot, count, alone }) => [slot, count, alone]), wasBlocked]
+}
+
+export function unpackAcquittal([key, survivors, wasBlocked]: PackedAcquittal): Acquittal {
+  return { key, survivors: survivors.map(([slot, count, alone]) => ({ slot, count, alone })), wasBlocked }
+}
+
+// Paths
 
 /** The path of an entity in errors, logs and traces. */
 export function pathOf(type: string, key: string): string {
@@ -162,13 +242,4 @@ export function pathOf(type: string, key: string): string {
 export function entityAt(path: string): { readonly type: string; readonly key: string } | null {
   const [, type, key] = /^\/entities\/([^/]+)\/(.*)$/s.exec(path) ?? []
   return type === undefined || key === undefined ? null : { type, key }
-}
-
-/** Regions also register under this protocol, except those of the first release. */
-export function updatedProtocol(type: string): Protocol<Region> {
-  return protocol<Region>(`entities/${type}/2`)
-}
-
-export function regionProtocol(type: string): Protocol<Region> {
-  return protocol<Region>(`entities/${type}`)
 }

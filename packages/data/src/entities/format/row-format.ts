@@ -1,61 +1,5 @@
-/** The stored form of an entity's row and of its alarms. */
-import type { Crashes } from '@troupe/core/internal'
-import type { EntityTypes } from '../api/types.ts'
-import type { Repetition } from '../context/alarms.ts'
-import type { StoredCollections } from '../row/collections.ts'
-import type { EventRange } from '../row/event-log.ts'
-import type { StoredFailure } from './outcome.ts'
-import type { Stamp } from './region-protocol.ts'
-
-/** A message scheduled for an entity, or a job. An entity has at most one alarm per name and id. */
-export interface Alarm {
-  readonly name: string
-  /** Encoded. */
-  readonly payload: Uint8Array
-  /** By the wall clock. */
-  readonly atMs: number
-  /** Null for a one-time alarm. */
-  readonly repetition: Repetition | null
-  readonly id: string | null
-  /** Null to retry every second, without a limit. */
-  readonly retry: Retry | null
-  readonly failures: number
-  /** Whether it is a job that starts with each incarnation, whatever its time. */
-  readonly isRunning: boolean
-}
-
-export type Retry = readonly [
-  attempts: number,
-  minMs: number,
-  maxMs: number,
-  onGiveUp: string | null,
-  timeoutMs?: number,
-]
-
-/** The interruptions of a job, an alarm or a durable message. A running job without a record has had none. */
-export interface CrashRecord extends Crashes {
-  /** How often its process has lost the shard because it was blocked. */
-  readonly blocks: number
-  /** Whether it may be running, and if so, whether other interrupted work runs in that process. */
-  readonly phase: 'idle' | 'shared' | 'alone'
-  /** The earliest start, by the wall clock. */
-  readonly untilMs: number
-  /** Replaces the name of its handler in reports. */
-  readonly title: string | null
-}
-
-/** Identifies an alarm among those of its entity. */
-export function slotOf({ name, id }: Pick<Alarm, 'name' | 'id'>): string {
-  return id === null ? name : `${name}\0${id}`
-}
-
-/** Whether a node of the first release can run an alarm. Any other alarm is stored in the extension. */
-export function isPlain({ id, retry, failures, isRunning }: Alarm): boolean {
-  return id === null && retry === null && failures === 0 && !isRunning
-}
-
 /*
- * The stored format is version 1. Nodes of the first release read it during a rolling update, and write it back:
+ * The stored form of an entity's row, version 1. Nodes of bd99a459 read it during a rolling update, and write it back:
  * - They ignore the fifth field of a record, and keep the record unless 512 KiB of later answers follow it.
  * - They ignore and drop the fields after `keptEvents`. That is correct for `declared` and `deleted`: those nodes set the alarms
  *   of each setup, and save the defaults of deleted fields.
@@ -63,45 +7,121 @@ export function isPlain({ id, retry, failures, isRunning }: Alarm): boolean {
  * - They keep an alarm that is never due, and delete it in `forget`. So the extension is stored as such an alarm: it survives their
  *   writes and a rollback, and ends with the entity.
  */
-export type Stored = readonly [
+import {
+  type Alarm,
+  bytesOfAlarm,
+  type CrashRecord,
+  isPlain,
+  type PackedAlarm,
+  type PackedRepetition,
+  packAlarm,
+  packRepetition,
+  slotOf,
+  unpackAlarm,
+} from './alarm.ts'
+import type { EntityCodec } from './codec.ts'
+import { type EncodedMessage, type PackedStamp, packStamp, type Stamp, unpackStamp } from './durable-message.ts'
+import { loadedFailure, type Outcome, type StoredFailure, storedFailure } from './outcome.ts'
+
+/** The content of an entity's row. `EntityRow` explains the fields. */
+export interface SavedRow {
+  readonly state: Uint8Array | null
+  readonly stateVersion: number
+  readonly sessions: readonly SavedSession[]
+  readonly marks: readonly Mark[]
+  readonly stashed: readonly EncodedMessage[]
+  readonly alarms: readonly Alarm[]
+  readonly declared: readonly string[]
+  readonly deleted: readonly string[]
+  readonly terms: readonly string[]
+  readonly lastEvent: number
+  readonly keptEvents: number
+  readonly garbage: readonly EventRange[]
+  readonly collections: SavedCollections | null
+  readonly crashes: ReadonlyMap<string, CrashRecord> | null
+}
+
+/** The requests of one sending node that it may retry. */
+export interface SavedSession {
+  readonly client: string
+  readonly requests: SavedRequest[]
+  /** All requests up to this one count as handled, with an outcome that was not kept. */
+  collapsed: KeptNumber | null
+}
+
+export interface KeptNumber {
+  readonly number: number
+  /** By the wall clock. The sender will have given up by then. */
+  readonly keptUntilMs: number
+}
+
+export interface SavedRequest extends KeptNumber {
+  /** Null while the reply is deferred, and if it was not kept. */
+  readonly outcome: Outcome | null
+}
+
+/** A high-water mark: all messages to this entity from a span of one entity type are handled, up to a stamp. */
+export interface Mark {
+  readonly type: string
+  readonly storage: string
+  readonly from: string
+  readonly to: string | null
+  readonly stamp: Stamp
+  /** By the wall clock. {@link NEVER} until the senders are known to have deleted those messages. */
+  keptUntilMs: number
+}
+
+/** An inclusive range of event numbers. */
+export interface EventRange {
+  readonly first: number
+  readonly last: number
+}
+
+export interface SavedCollections {
+  readonly generation: string | null
+  readonly lastNumbers: ReadonlyMap<string, number>
+  readonly hasGarbage: boolean
+}
+
+export const NEVER: number = Number.MAX_SAFE_INTEGER
+export const NONE: readonly never[] = []
+
+type PackedRow = readonly [
   version: 1,
   /** Null after `forget`. */
   state: Uint8Array | null,
-  records: readonly StoredRecord[],
-  alarms: readonly (StoredAlarm | readonly [name: null, never: number, extension: Extension])[],
+  records: readonly PackedRecord[],
+  alarms: readonly (PlainAlarm | readonly [name: null, never: number, extension: Extension])[],
   stateVersion: number,
   lastEvent: number,
   keptEvents: number,
   declared?: readonly string[],
-  garbage?: readonly EventRange[],
+  garbage?: readonly PackedRange[],
   deleted?: readonly string[],
 ]
 
-type StoredAlarm = readonly [name: string, atMs: number, payload: unknown, repetition?: Repetition]
+type PlainAlarm = readonly [name: string, atMs: number, payload: unknown, repetition?: PackedRepetition]
 
-/** The parts of an entity that the first release does not have. */
-export type Extension = readonly [
-  collections?: StoredCollections | undefined,
-  alarms?: readonly ExtendedAlarm[],
+/** The parts of an entity that bd99a459 does not have. */
+type Extension = readonly [
+  collections?: PackedCollections | undefined,
+  alarms?: readonly PackedAlarm[],
   terms?: readonly string[],
-  /** Versions without this field drop it, which only restarts the counts. */
+  /** Nodes of 9d0ad4c3 drop this field, which only restarts the counts. */
   crashes?: readonly (readonly [key: string, record: CrashRecord])[],
 ]
 
-export type ExtendedAlarm = readonly [
-  name: string,
-  atMs: number,
-  payload: Uint8Array,
-  repetition: Repetition | null,
-  id: string | null,
-  retry: Retry | null,
-  failures: number,
-  isRunning: boolean,
+type PackedCollections = readonly [
+  generation: string | null,
+  lastNumbers: readonly (readonly [collection: string, number: number])[],
+  hasGarbage: boolean,
 ]
 
-export type StoredSide = readonly [version: 1, inbox: readonly StoredRecord[], garbage: readonly EventRange[]]
+type PackedRange = readonly [first: number, last: number]
 
-export type StoredRecord = readonly [
+type PackedSide = readonly [version: 1, inbox: readonly PackedRecord[], garbage: readonly PackedRange[]]
+
+type PackedRecord = readonly [
   client: string,
   number: number,
   keptUntilMs: number,
@@ -109,15 +129,42 @@ export type StoredRecord = readonly [
   more?:
     | readonly ['failure', StoredFailure]
     | readonly ['collapsed']
-    | readonly ['mark', type: string, storage: string, from: string, to: string | null, stamp: Stamp]
+    | readonly ['mark', type: string, storage: string, from: string, to: string | null, stamp: PackedStamp]
     | readonly ['stashed', name: string, payload: Uint8Array],
 ]
 
-export const NONE: readonly never[] = []
-export const NO_ROW: Stored = [1, null, NONE, NONE, 1, 0, 0]
-export const NO_SIDE: StoredSide = [1, NONE, NONE]
+const NO_ROW: PackedRow = [1, null, NONE, NONE, 1, 0, 0]
 /** The client name of the inbox's records. No node has this uid. */
-export const INBOX = '@'
+const INBOX = '@'
+
+// Encoding
+
+/** @param hasSideRow whether the inbox is in the side row */
+export function encodeRow(row: SavedRow, codec: EntityCodec, hasSideRow: boolean): Uint8Array {
+  const { state, stateVersion, lastEvent, keptEvents, declared, garbage, deleted } = row
+  const records = packSessions(row.sessions)
+  if (!hasSideRow) packInbox(row, records)
+  const alarms: PackedRow[3][number][] = packPlainAlarms(row.alarms.filter(isPlain), codec)
+  const extension = packExtension(row)
+  if (extension !== null) alarms.push([null, NEVER, extension])
+  const fields: unknown[] = [1, state, records, alarms, stateVersion, lastEvent, keptEvents]
+  if (declared.length + garbage.length + deleted.length > 0) fields.push(declared, garbage.map(packRange), deleted)
+  return codec.encodeStored(fields)
+}
+
+/** @returns null if the entity needs no side row */
+export function encodeSideRow(row: SavedRow, codec: EntityCodec): Uint8Array | null {
+  const inbox: PackedRecord[] = []
+  packInbox(row, inbox)
+  if (inbox.length + row.garbage.length === 0) return null
+  const side: PackedSide = [1, inbox, row.garbage.map(packRange)]
+  return codec.encodeStored(side)
+}
+
+/** The payloads of alarms are nested deeper in a row than when they were encoded alone. @throws {NotSerializableError} */
+export function checkNesting(alarms: readonly Alarm[], codec: EntityCodec): void {
+  codec.viewStored([packPlainAlarms(alarms, codec)])
+}
 
 /** The maximum stored size of the user's data in a row. */
 export function bytesOfRow(
@@ -127,62 +174,125 @@ export function bytesOfRow(
   deleted: readonly string[],
 ): number {
   let bytes = state?.length ?? 0
-  for (const alarm of alarms) {
-    const { name, payload, repetition, id, retry } = alarm
-    bytes += 32 + payload.length + 3 * (name.length + (repetition?.join().length ?? 0))
-    if (!isPlain(alarm)) bytes += 80 + 3 * ((id?.length ?? 0) + (retry?.[3]?.length ?? 0))
-  }
+  for (const alarm of alarms) bytes += bytesOfAlarm(alarm)
   for (const declaration of declared) bytes += 8 + 3 * declaration.length
   for (const name of deleted) bytes += 8 + 3 * name.length
   return bytes
 }
 
-/** The alarms as they are stored in a row, nested one level deep. */
-export function storedAlarms(alarms: readonly Alarm[], types: EntityTypes): StoredAlarm[] {
-  return alarms.map(({ name, atMs, payload, repetition }) =>
-    repetition === null ? [name, atMs, types.decode(payload)] : [name, atMs, types.decode(payload), repetition],
-  )
+function packSessions(sessions: readonly SavedSession[]): PackedRecord[] {
+  const records: PackedRecord[] = []
+  for (const { client, requests, collapsed } of sessions) {
+    for (const { number, keptUntilMs, outcome } of requests)
+      if (outcome === null || outcome instanceof Uint8Array) records.push([client, number, keptUntilMs, outcome])
+      else records.push([client, number, keptUntilMs, null, ['failure', storedFailure(outcome)]])
+    if (collapsed !== null) records.push([client, collapsed.number, collapsed.keptUntilMs, null, ['collapsed']])
+  }
+  return records
 }
 
-export function loadedAlarms(row: Stored, types: EntityTypes): readonly Alarm[] {
-  if (row[3].length === 0) return NONE
-  const alarms = new Map<string, Alarm>()
-  const add = (alarm: Alarm): unknown => alarms.set(slotOf(alarm), alarm)
-  for (const [name, atMs, payload, repetition, id, retry, failures, isRunning] of extensionOf(row)[1] ?? NONE)
-    add({ name, atMs, payload: payload.slice(), repetition, id, retry, failures, isRunning })
-  // A node of the first release may have set an alarm with the name of an extended one, which it thereby replaces.
-  for (const [name, atMs, payload, repetition = null] of row[3])
+function packInbox({ marks, stashed }: SavedRow, records: PackedRecord[]): void {
+  for (const { type, storage, from, to, stamp, keptUntilMs } of marks)
+    records.push([INBOX, 0, keptUntilMs, null, ['mark', type, storage, from, to, packStamp(stamp)]])
+  for (const { name, payload } of stashed) records.push([INBOX, 0, NEVER, null, ['stashed', name, payload]])
+}
+
+function packPlainAlarms(alarms: readonly Alarm[], codec: EntityCodec): PlainAlarm[] {
+  return alarms.map(({ name, atMs, payload, repetition }) => {
+    const value = codec.decode(payload)
+    return repetition === null ? [name, atMs, value] : [name, atMs, value, packRepetition(repetition)]
+  })
+}
+
+function packExtension({ collections, alarms, terms, crashes }: SavedRow): Extension | null {
+  const extended = alarms.filter((alarm) => !isPlain(alarm)).map(packAlarm)
+  const packed = collections === null ? undefined : packCollections(collections)
+  if (crashes !== null) return [packed, extended, terms, [...crashes]]
+  return packed === undefined && extended.length + terms.length === 0 ? null : [packed, extended, terms]
+}
+
+function packCollections({ generation, lastNumbers, hasGarbage }: SavedCollections): PackedCollections {
+  return [generation, [...lastNumbers], hasGarbage]
+}
+
+function packRange({ first, last }: EventRange): PackedRange {
+  return [first, last]
+}
+
+// Decoding
+
+/** @param value null for an entity that has only a side row */
+export function decodeRow(value: Uint8Array | null, side: Uint8Array | null, codec: EntityCodec): SavedRow {
+  const packed = value === null ? NO_ROW : (codec.decode(value) as PackedRow)
+  const [_version, state, records, alarms, stateVersion, lastEvent, keptEvents, declared, garbage, deleted] = packed
+  const [_sideVersion, sideRecords = NONE, sideGarbage] = side === null ? [] : (codec.decode(side) as PackedSide)
+  const [collections, extended = NONE, terms = NONE, crashes] = extensionOf(alarms)
+  const { sessions, marks, stashed } = unpackRecords([...records, ...sideRecords])
+  return {
+    state: state?.slice() ?? null,
+    stateVersion,
+    sessions,
+    marks,
+    stashed,
+    alarms: unpackAlarms(alarms, extended, codec),
+    declared: declared ?? NONE,
+    deleted: deleted ?? NONE,
+    terms,
+    lastEvent,
+    keptEvents,
+    garbage: (sideGarbage ?? garbage ?? NONE).map(([first, last]) => ({ first, last })),
+    collections: collections === undefined ? null : unpackCollections(collections),
+    crashes: crashes === undefined ? null : new Map(crashes),
+  }
+}
+
+/** The user's data in a row that another codec has decoded. */
+export function userDataOf(fields: unknown): Pick<SavedRow, 'state' | 'stateVersion' | 'collections'> {
+  const [_version, state, _records, alarms, stateVersion] = fields as PackedRow
+  const [collections] = extensionOf(alarms)
+  return { state, stateVersion, collections: collections === undefined ? null : unpackCollections(collections) }
+}
+
+function extensionOf(alarms: PackedRow[3]): Extension {
+  const [_name, _atMs, extension = []] = alarms.findLast(([name]) => name === null) ?? []
+  return extension as Extension
+}
+
+function unpackRecords(records: readonly PackedRecord[]): Pick<SavedRow, 'sessions' | 'marks' | 'stashed'> {
+  const sessions = new Map<string, SavedSession>()
+  const marks: Mark[] = []
+  const stashed: EncodedMessage[] = []
+  for (const [client, number, keptUntilMs, answer, more] of records) {
+    if (more?.[0] === 'mark') {
+      const [_kind, type, storage, from, to, stamp] = more
+      marks.push({ type, storage, from, to, stamp: unpackStamp(stamp), keptUntilMs })
+    } else if (more?.[0] === 'stashed') {
+      const [_kind, name, payload] = more
+      stashed.push({ name, payload: payload.slice() })
+    } else {
+      const session = sessions.get(client) ?? { client, requests: [], collapsed: null }
+      sessions.set(client, session)
+      if (more === undefined) session.requests.push({ number, keptUntilMs, outcome: answer?.slice() ?? null })
+      else if (more[0] === 'failure') session.requests.push({ number, keptUntilMs, outcome: loadedFailure(more[1]) })
+      else session.collapsed = { number, keptUntilMs }
+    }
+  }
+  return { sessions: [...sessions.values()], marks, stashed }
+}
+
+function unpackAlarms(plain: PackedRow[3], extended: readonly PackedAlarm[], codec: EntityCodec): readonly Alarm[] {
+  if (plain.length === 0) return NONE
+  const bySlot = new Map<string, Alarm>()
+  for (const alarm of extended.map(unpackAlarm)) bySlot.set(slotOf(alarm), { ...alarm, payload: alarm.payload.slice() })
+  // A node of bd99a459 may have set an alarm with the name of an extended one, which it thereby replaces.
+  for (const [name, atMs, payload, repetition = null] of plain)
     if (name !== null)
-      add({
-        name,
-        atMs,
-        payload: types.encodeStored(payload),
-        repetition,
-        id: null,
-        retry: null,
-        failures: 0,
-        isRunning: false,
-      })
-  return [...alarms.values()].sort((a, b) => a.atMs - b.atMs)
+      bySlot.set(name, unpackAlarm([name, atMs, codec.encodeStored(payload), repetition, null, null, 0, false]))
+  return [...bySlot.values()].sort((a, b) => a.atMs - b.atMs)
 }
 
-/** The encoded state in a decoded row; null if there is none. */
-export function savedState(row: unknown): Uint8Array | null {
-  return (row as Stored)[1]
-}
-
-/** The generation of the collections in a decoded row; null if there are none, and undefined if there is no garbage either. */
-export function savedGeneration(row: unknown): string | null | undefined {
-  return extensionOf(row as Stored)[0]?.[0]
-}
-
-export function extensionOf([, , , alarms]: Stored): Extension {
-  return alarms.findLast((alarm) => alarm[0] === null)?.[2] ?? []
-}
-
-/** The `version` of the program that saved the state of a decoded row. */
-export function savedStateVersion(row: unknown): number {
-  return (row as Stored)[4]
+function unpackCollections([generation, lastNumbers, hasGarbage]: PackedCollections): SavedCollections {
+  return { generation, lastNumbers: new Map(lastNumbers), hasGarbage }
 }
 
 /**
@@ -193,18 +303,18 @@ export function savedStateVersion(row: unknown): number {
 export function withStorageIds(
   value: Uint8Array,
   isSide: boolean,
-  types: EntityTypes,
+  codec: EntityCodec,
   idOf: (type: string, storage: string) => string,
 ): Uint8Array {
-  const fields = types.decode(value) as readonly unknown[]
+  const fields = codec.decode(value) as readonly unknown[]
   const at = isSide ? 1 : 2
-  const records = fields[at] as readonly StoredRecord[]
+  const records = fields[at] as readonly PackedRecord[]
   if (!records.some(([client]) => client === INBOX)) return value
-  const renamed = records.map((record): StoredRecord => {
+  const renamed = records.map((record): PackedRecord => {
     const [client, number, keptUntilMs, answer, more] = record
     if (more?.[0] !== 'mark') return record
     const [kind, type, storage, ...span] = more
     return [client, number, keptUntilMs, answer, [kind, type, idOf(type, storage), ...span]]
   })
-  return types.encodeStored(fields.with(at, renamed))
+  return codec.encodeStored(fields.with(at, renamed))
 }

@@ -1,8 +1,8 @@
 /*
  * The row keys of entities. All rows of an entity have the same position, so that one write changes them atomically.
  *
- * Replicas compute positions when they apply a write, and all must agree. So each kind of row has one of the three forms that the
- * first release can place: `e` + key, `a` + 4 characters + key, or `v` + 1 character + key + 4 characters. Any
+ * Replicas compute positions when they apply a write, and all must agree. So each kind of row has one of the three forms that
+ * bd99a459 can place: `e` + key, `a` + 4 characters + key, or `v` + 1 character + key + 4 characters. Any
  * other row must be `placed`.
  */
 import { hash32 } from '@troupe/core'
@@ -59,7 +59,7 @@ export function eventRow(key: string, number: number): string {
   return BESIDE + String.fromCharCode(key.length) + key + ordered(number)
 }
 
-/** A side row holds the parts of an entity's row that a node of the first release could drop. */
+/** A side row holds the parts of an entity's row that a node of bd99a459 could drop. */
 export function sideRow(key: string): string {
   return SIDE_ROWS + key + ordered(0)
 }

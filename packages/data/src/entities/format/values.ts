@@ -44,8 +44,10 @@ export class Copier {
     if (prototype === Set.prototype) return new Set([...(value as Set<unknown>)].map(inner))
     if (prototype === Map.prototype)
       return new Map([...(value as Map<unknown, unknown>)].map(([key, item]) => [inner(key), inner(item)]))
-    if (value instanceof ArrayBuffer) this.bytes += value.byteLength
-    if (value instanceof ArrayBuffer) return value.slice(0)
+    if (value instanceof ArrayBuffer) {
+      this.bytes += value.byteLength
+      return value.slice(0)
+    }
     if (this.#copiesInstances && hasOnlyPublicFields(value))
       return Object.setPrototypeOf(inner({ ...value }), prototype as object)
     if (!ArrayBuffer.isView(value) || value instanceof DataView) return value
@@ -119,7 +121,8 @@ export function areEqual(a: Uint8Array, b: Uint8Array): boolean {
 
 /** A digest of an encoded value. FNV-1a twice, because with 32 bits alone one change in 4 billion would be missed. */
 export function digestOf(bytes: Uint8Array): string {
-  let [a, b] = [0x811c9dc5, 0x2f0b4c47]
+  let a = 0x811c9dc5
+  let b = 0x2f0b4c47
   for (let i = 0; i < bytes.length; i++) {
     a = Math.imul(a ^ bytes[i]!, 0x01000193)
     b = Math.imul(b ^ bytes[i]!, 0x5bd1e995)

@@ -1,21 +1,23 @@
 import { AskError, type Caller, InvalidOptionError, ReplyError } from '@troupe/core'
 import { SharedPayload } from '@troupe/core/internal'
 import { StreamError } from '../../rows/errors.ts'
-import { PERSONAL, type Seen, type Shown } from '../activation/followers.ts'
 import { identityOf } from '../format/callers.ts'
+import type { EntityCodec } from '../format/codec.ts'
+import { type Cursor, type PackedShown, packCursor, packShown, type Shown } from '../format/following.ts'
 import { pathOf } from '../format/region-protocol.ts'
 import { digestOf, sizeOf } from '../format/values.ts'
-import type { Router } from '../routing/router.ts'
+import type { LongPolls } from './long-polls.ts'
+import type { Rosters } from './rosters.ts'
 
 /** The point that a subscription has reached. */
 export interface Position {
   readonly key: string
   readonly name: string
-  /** The cursor of a stream. */
+  /** For a stream, the last key that it has received. */
   readonly payload: unknown
   readonly isStream: boolean
   /** Null before the first answer. */
-  readonly seen: Seen | null
+  readonly cursor: Cursor | null
   /** Equal for equal positions. */
   readonly id: string
 }
@@ -24,8 +26,9 @@ export interface Position {
 export interface Update {
   /** The position after it. */
   readonly position: Position
-  /** Null if only the position has changed. All waiters get the same object. */
-  readonly shown: SharedPayload<Shown> | null
+  /** The message for clients; null if only the position has changed. All waiters get the same object. */
+  readonly shown: SharedPayload<PackedShown> | null
+  readonly answer: unknown
   readonly bytes: number
 }
 
@@ -41,6 +44,8 @@ export interface Waiter {
 
 /** The digest of the reply of a stream that has caught up: an empty array in CBOR. */
 const CAUGHT_UP = /* @__PURE__ */ digestOf(Uint8Array.of(0x80))
+/** No entity has this version, so a poll with it is always evaluated. */
+const NO_VERSION = ''
 
 /**
  * The followers and streams of one entity type on one node. The waiters at one position form a feed, and share one long poll.
@@ -51,25 +56,32 @@ const CAUGHT_UP = /* @__PURE__ */ digestOf(Uint8Array.of(0x80))
  *
  * A streamed row, or a followed answer, reaches a page in these steps:
  * 1. The page keeps one ask to its server open (clients/client.ts). The server reports the subscription to the entity (rosters.ts),
- *    which lists it in `ctx.followers` (region/presence.ts).
+ *    which lists it in `ctx.followers` (activation/presence.ts).
  * 2. The subscription's feed sends a long poll to the entity (long-polls.ts).
- * 3. A commit makes the entity evaluate the query again (region/followers.ts). The output gate holds the reply.
+ * 3. A commit makes the entity evaluate the query again (activation/followers.ts). The output gate holds the reply.
  * 4. The server calls `allow` for each page, and pushes the rows, which are encoded once (clients/subscriptions.ts).
  */
 export class Feeds {
-  readonly #router: Router
+  readonly rosters: Rosters
+  readonly #type: string
+  readonly #codec: EntityCodec
+  readonly #polls: LongPolls
   readonly #feeds = new Map<string, Set<Waiter>>()
 
-  constructor(router: Router) {
-    this.#router = router
+  constructor(type: string, codec: EntityCodec, polls: LongPolls, rosters: Rosters) {
+    this.#type = type
+    this.#codec = codec
+    this.#polls = polls
+    this.rosters = rosters
   }
 
   /** @throws {InvalidOptionError | NotSerializableError} */
-  positionOf({ key, name, payload, isStream, seen }: Omit<Position, 'id'>): Position {
+  positionOf({ key, name, payload, isStream, cursor }: Omit<Position, 'id'>): Position {
     if (isStream && !(Number.isSafeInteger(payload) && Number(payload) >= 0))
       throw new InvalidOptionError('stream', 'after', 'the last key that the consumer received, or 0', payload)
-    const digest = digestOf(this.#router.types.carrier.encode(payload, name))
-    return { key, name, payload, isStream, seen, id: JSON.stringify([key, name, digest, isStream, seen]) }
+    const digest = digestOf(this.#codec.view(payload, name))
+    const id = JSON.stringify([key, name, digest, isStream, cursor && packCursor(cursor)])
+    return { key, name, payload, isStream, cursor, id }
   }
 
   /** Calls the waiter once, when the answer differs from that at the position. */
@@ -79,24 +91,24 @@ export class Feeds {
     waiter.feed = (running ?? new Set()).add(waiter)
     if (running !== undefined) return
     // A new follower needs the current answer, but a poll in progress may return an earlier one.
-    if (position.seen !== null) this.#feeds.set(id, waiter.feed)
+    if (position.cursor !== null) this.#feeds.set(id, waiter.feed)
     void this.#run(id, position, waiter.feed)
   }
 
-  #idOf({ id, seen }: Position, caller: Caller | null): string {
-    if (seen?.[3] === PERSONAL) return id + identityOf(caller, this.#router.types)
-    // A node of the first release answers polls without a caller, and does not report whether its handler has read one.
+  #idOf({ id, cursor }: Position, caller: Caller | null): string {
+    if (cursor?.isPersonal === true) return id + identityOf(caller, this.#codec)
+    // A node of bd99a459 answers polls without a caller, and does not report whether its handler has read one.
     return caller === null ? `${id}.` : id
   }
 
   async #run(id: string, position: Position, feed: Set<Waiter>): Promise<void> {
-    const { key, name, payload, seen } = position
+    const { key, name, payload, cursor } = position
     let caller: Caller | null = null
     let outcome: Update | { readonly error: unknown } | null = null
     while (outcome === null && feed.size > 0) {
       caller = feed.values().next().value!.caller
       try {
-        const shown = await this.#router.polls.next(key, name, payload, seen, caller)
+        const shown = await this.#polls.next({ key, name, payload, cursor, caller })
         if (shown !== null) outcome = position.isStream ? this.#rows(position, shown) : this.#value(position, shown)
       } catch (error) {
         outcome = { error }
@@ -107,14 +119,14 @@ export class Feeds {
   }
 
   #publish(from: Position, feed: Set<Waiter>, caller: Caller | null, outcome: Update | { error: unknown }): void {
-    const { types } = this.#router
-    const isShared = 'position' in outcome && outcome.position.seen![3] !== PERSONAL
-    const [, digest = null, generation = null] = from.seen ?? []
-    const personal = isShared ? null : this.positionOf({ ...from, seen: ['', digest, generation, PERSONAL] })
+    const isShared = 'position' in outcome && outcome.position.cursor?.isPersonal === false
+    const { digest = null, generation = null } = from.cursor ?? {}
+    const cursor: Cursor = { version: NO_VERSION, digest, generation, isPersonal: true }
+    const personal = isShared ? null : this.positionOf({ ...from, cursor })
     const share = 1 / feed.size
     for (const waiter of feed) {
       waiter.feed = null
-      if (personal !== null && identityOf(waiter.caller, types) !== identityOf(caller, types))
+      if (personal !== null && identityOf(waiter.caller, this.#codec) !== identityOf(caller, this.#codec))
         this.wait(personal, waiter)
       else if ('position' in outcome) waiter.updated(outcome, share)
       else waiter.failed(outcome.error)
@@ -122,17 +134,22 @@ export class Feeds {
   }
 
   #value(from: Position, shown: Shown): Update {
-    const [seen] = shown
-    const isSame = seen[1] === from.seen?.[1]
-    const position = this.positionOf({ ...from, seen })
-    return { position, shown: isSame ? null : new SharedPayload(shown), bytes: sizeOf(seen[1]) }
+    const { cursor, answer } = shown
+    const isSame = cursor.digest === from.cursor?.digest
+    const position = this.positionOf({ ...from, cursor })
+    return {
+      position,
+      shown: isSame ? null : new SharedPayload(packShown(shown)),
+      answer,
+      bytes: sizeOf(cursor.digest),
+    }
   }
 
   /** @throws {AskError} */
-  #rows(from: Position, [[, digest, generation = null, personal = null], rows]: Shown): Update {
-    let cursor = from.payload as number
-    const known = from.seen?.[2] ?? null
-    if (cursor > 0 && known !== null && known !== generation)
+  #rows(from: Position, { cursor: { digest, generation, isPersonal }, answer: rows }: Shown): Update {
+    let lastKey = from.payload as number
+    const known = from.cursor?.generation ?? null
+    if (lastKey > 0 && known !== null && known !== generation)
       throw this.#refusal(
         from,
         'STREAM_RESET',
@@ -145,18 +162,20 @@ export class Feeds {
       const key = row?.key
       if (typeof key !== 'number' || !Number.isSafeInteger(key) || !('value' in row!))
         throw invalid('each item of the reply must be a { key, value } object with an integer key')
-      if (key <= cursor) throw invalid(`the keys of the reply must be in ascending order, but ${key} follows ${cursor}`)
-      cursor = key
+      if (key <= lastKey)
+        throw invalid(`the keys of the reply must be in ascending order, but ${key} follows ${lastKey}`)
+      lastKey = key
     }
-    // No version matches this one, so the next poll is evaluated, and then waits for a reply that is not empty.
-    const seen: Seen = ['', CAUGHT_UP, generation, personal]
-    const position = this.positionOf({ ...from, payload: cursor, seen })
-    return { position, shown: new SharedPayload([seen, rows]), bytes: sizeOf(digest) }
+    // The next poll is evaluated, and then waits for a reply that is not empty.
+    const cursor: Cursor = { version: NO_VERSION, digest: CAUGHT_UP, generation, isPersonal }
+    const position = this.positionOf({ ...from, payload: lastKey, cursor })
+    const shown = new SharedPayload(packShown({ cursor, answer: rows }))
+    return { position, shown, answer: rows, bytes: sizeOf(digest) }
   }
 
   #refusal({ key, name }: Position, code: StreamError['code'], why: string): AskError {
     const error = new StreamError(code, why)
     const cause = new ReplyError(why, error.name, code, error)
-    return new AskError(pathOf(this.#router.type, key), name, 'failed', 'refused', why, { cause })
+    return new AskError(pathOf(this.#type, key), name, 'failed', 'refused', why, { cause })
   }
 }

@@ -1,6 +1,6 @@
 import { type AskOptions, InvalidOptionError, type MessageName, type Payload, type Ref, type Reply } from '@troupe/core'
 import type { ClientSystem } from '@troupe/core/client'
-import type { Seen, Shown } from '../activation/followers.ts'
+import type { PackedShown, Seen } from '../format/following.ts'
 
 /** Options of an ask to an entity. */
 export interface EntityAskOptions extends AskOptions {
@@ -102,7 +102,7 @@ export class Live<T> implements AsyncIterable<T> {
   /** @param values a source, or a long poll, which resolves to null if it timed out */
   constructor(
     system: Pick<ClientSystem, 'events' | 'log' | 'stopped'>,
-    values: { readonly source: Source<T> } | ((seen: Seen | null, signal: AbortSignal) => Promise<Shown | null>),
+    values: { readonly source: Source<T> } | ((seen: Seen | null, signal: AbortSignal) => Promise<PackedShown | null>),
   ) {
     this.#system = system
     this.#source =
@@ -112,8 +112,9 @@ export class Live<T> implements AsyncIterable<T> {
             for (let seen: Seen | null = null; !signal.aborted; ) {
               const shown = await values(seen, signal)
               if (shown === null) continue
-              seen = shown[0]
-              void next(shown[1] as T)
+              const [position, answer] = shown
+              seen = position
+              void next(answer as T)
             }
           }
   }
@@ -165,8 +166,9 @@ export class Live<T> implements AsyncIterable<T> {
         const { latest, end } = state
         state.latest = undefined
         if (latest) {
-          latest[1]()
-          yield latest[0]
+          const [value, taken] = latest
+          taken()
+          yield value
         } else if (!end)
           await new Promise<void>((resolve) => {
             wake = resolve

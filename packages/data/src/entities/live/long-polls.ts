@@ -1,10 +1,12 @@
-import { AskError, type Caller } from '@troupe/core'
+import { AskError, type TerminationReason } from '@troupe/core'
 import type { Watcher } from '@troupe/core/internal'
 import { sleep } from '../../time/sleep.ts'
-import type { Seen, Shown } from '../activation/followers.ts'
-import { type FollowRequest, isFinal, pathOf } from '../format/region-protocol.ts'
+import { type Poll, packPoll, type Shown, unpackShown } from '../format/following.ts'
+import { isUpdated, pathOf } from '../format/region-protocol.ts'
 import { positionOf } from '../format/row-keys.ts'
+import { isFinal } from '../routing/pending.ts'
 import type { Router } from '../routing/router.ts'
+import type { Rosters } from './rosters.ts'
 
 /** Longer than a region holds a long poll. */
 const POLL_MS = 30_000
@@ -12,53 +14,61 @@ const RETRY_MS = 50
 
 /** The long polls of one node to the entities of one type. */
 export class LongPolls {
-  /** Actors that watch an entity for its termination. */
-  readonly watchers: Set<Watcher> = new Set()
   readonly #router: Router
+  readonly #rosters: Rosters
+  readonly #watchers = new Set<Watcher>()
 
-  constructor(router: Router) {
+  constructor(router: Router, rosters: Rosters) {
     this.#router = router
+    this.#rosters = rosters
   }
 
-  /**
-   * Waits until an entity's answer to a message differs from the last one seen.
-   *
-   * @param name null to wait until the entity has no state
-   * @returns null if the long poll timed out
-   */
-  async next(
-    key: string,
-    name: string | null,
-    payload: unknown,
-    seen: Seen | null,
-    caller: Caller | null,
-  ): Promise<Shown | null> {
+  /** Waits until an entity's answer to a message differs from the last one seen. @returns null if the long poll timed out */
+  async next(poll: Poll): Promise<Shown | null> {
     const router = this.#router
-    const { system } = router.types
+    const { system } = router
+    const { key, name, caller } = poll
     // After an await, asks are no longer attributed to the calling actor.
     await undefined
     const untilMs = system.clock.now() + POLL_MS
     for (let timeoutMs = POLL_MS; timeoutMs > 0; timeoutMs = untilMs - system.clock.now()) {
       const claim = router.claimAt(positionOf(key))
       try {
-        // A node of the first release would evaluate the message without its caller.
-        if (claim !== null && (caller === null || claim.version !== undefined)) {
-          router.rosters.polled(key, claim)
-          const request: FollowRequest = [claim.shard, claim.fence, key, name, payload, seen, caller]
-          return await claim.region.ask('$follow', request, { timeoutMs })
+        // A node of bd99a459 would evaluate the message without its caller.
+        if (claim !== null && (caller === null || isUpdated(claim))) {
+          this.#rosters.polled(key, claim)
+          const shown = await claim.region.ask('$follow', packPoll(claim, poll), { timeoutMs })
+          return shown && unpackShown(shown)
         }
       } catch (thrown) {
         const { outcome, reason, cause } = thrown as AskError & { readonly cause?: Error }
+        const why = cause?.message ?? reason
         // An unknown outcome is no reason to stop following, because the message is read-only.
-        const isRefused = outcome !== 'unknown' && isFinal({ outcome, reason, cause })
-        if (isRefused)
-          throw new AskError(pathOf(router.type, key), String(name), outcome, reason, cause?.message ?? reason, {
-            cause,
-          })
+        if (outcome !== 'unknown' && isFinal({ outcome, reason, cause }))
+          throw new AskError(pathOf(router.type, key), String(name), outcome, reason, why, { cause })
       }
       if (!router.isStopped) router.askForClaims()
       await sleep(system, RETRY_MS)
     }
     return null
+  }
+
+  /** Tells a watcher when an entity has no state. */
+  async watch(key: string, watcher: Watcher): Promise<void> {
+    this.#watchers.add(watcher)
+    // If the entity survives the first poll, it had a state, and a later end counts as a stop.
+    for (let known: TerminationReason | null = null; this.#watchers.has(watcher); known = 'stopped') {
+      const shown = await this.next({ key, name: null, payload: undefined, cursor: null, caller: null })
+      if (shown !== null && this.#watchers.delete(watcher))
+        watcher.terminated(known ?? (shown.answer as TerminationReason))
+    }
+  }
+
+  unwatch(watcher: Watcher): void {
+    this.#watchers.delete(watcher)
+  }
+
+  stop(): void {
+    this.#watchers.clear()
   }
 }

@@ -1,7 +1,7 @@
 import type { Caller, Cancellable } from '@troupe/core'
 import { sleep } from '../../time/sleep.ts'
-import { ROSTER_LEASE_MS } from '../activation/presence.ts'
-import type { Claim, RosterReport } from '../format/region-protocol.ts'
+import { packReport, ROSTER_LEASE_MS, type RosterChange } from '../format/following.ts'
+import { type Claim, isUpdated } from '../format/region-protocol.ts'
 import { positionOf } from '../format/row-keys.ts'
 import type { Router } from '../routing/router.ts'
 
@@ -25,12 +25,16 @@ export class Rosters {
     this.#router = router
   }
 
-  /** Makes a subscription a follower of an entity. Subscriptions with the same id count as one. @returns removes it */
-  add(key: string, id: string, caller: Caller | null): () => void {
-    const roster = this.#rosters.get(key) ?? new Roster(this.#router, key, () => this.#rosters.delete(key))
+  /** Makes a subscription a follower of an entity. Subscriptions with the same id count as one. @returns removes it, after a delay */
+  add(key: string, id: string, caller: Caller | null): (delayMs: number) => void {
+    const roster =
+      this.#rosters.get(key) ?? new Roster(this.#router, key, this.nextId(), () => this.#rosters.delete(key))
     this.#rosters.set(key, roster)
     roster.add(id, caller)
-    return () => roster.remove(id)
+    return (delayMs) => {
+      if (delayMs === 0) roster.remove(id)
+      else this.#router.system.after(delayMs, () => roster.remove(id))
+    }
   }
 
   /** Called with the claim that a poll is sent to, so that an entity that has moved soon learns its followers. */
@@ -40,7 +44,7 @@ export class Rosters {
 
   /** An id that no other roster or subscription in the cluster has. */
   nextId(): string {
-    return `${this.#router.types.system.uid}/${this.#router.type}/${++this.#lastNumber}`
+    return `${this.#router.system.uid}/${this.#router.type}/${++this.#lastNumber}`
   }
 }
 
@@ -58,14 +62,15 @@ class Roster {
   readonly #changed = new Set<string>()
   /** The claim that the last report was sent to. */
   #claim: Claim | null = null
-  #isReporting = false
+  /** `idle` until a change, a new claim or the renewal of the lease. */
+  #phase: 'idle' | 'reporting' = 'idle'
   #renewal: Cancellable | null = null
 
-  constructor(router: Router, key: string, ended: () => void) {
+  constructor(router: Router, key: string, id: string, ended: () => void) {
     this.#router = router
     this.#key = key
     this.#ended = ended
-    this.#id = router.rosters.nextId()
+    this.#id = id
   }
 
   add(id: string, caller: Caller | null): void {
@@ -98,15 +103,15 @@ class Roster {
   }
 
   async #run(): Promise<void> {
-    if (this.#isReporting) return
-    this.#isReporting = true
+    if (this.#phase === 'reporting') return
+    this.#phase = 'reporting'
     this.#renewal?.cancel()
-    const { system } = this.#router.types
+    const { system } = this.#router
     // After an await, asks are no longer attributed to the calling actor.
     await undefined
     do await sleep(system, await this.#report())
     while (this.#changed.size > 0 || (this.#present.size > 0 && this.#claim !== this.#latestClaim))
-    this.#isReporting = false
+    this.#phase = 'idle'
     if (this.#present.size === 0) this.#ended()
     else this.#renewal = system.after(ROSTER_LEASE_MS / 2, () => void this.#run())
   }
@@ -116,25 +121,26 @@ class Roster {
     const claim = this.#latestClaim
     if (claim !== this.#claim) this.#changeAll()
     this.#claim = claim
-    // The entity has no node yet, or one of the first release. A poll finds the next claim.
-    if (claim?.version === undefined) {
+    // The entity has no node yet, or one of bd99a459. A poll finds the next claim.
+    if (!isUpdated(claim)) {
       this.#changed.clear()
       return 0
     }
-    const changes: RosterReport[4][number][] = []
+    const changes: RosterChange[] = []
     for (const id of this.#changed) {
       this.#changed.delete(id)
       const follower = this.#present.get(id)
-      if (changes.push(follower === undefined ? [id] : [id, follower.caller]) === MAX_CHANGES) break
+      changes.push({ id, isPresent: follower !== undefined, caller: follower?.caller ?? null })
+      if (changes.length === MAX_CHANGES) break
     }
     try {
-      const report: RosterReport = [claim.shard, claim.fence, this.#key, this.#id, changes]
+      const report = packReport({ shard: claim.shard, fence: claim.fence, key: this.#key, roster: this.#id, changes })
       const [own, all] = await claim.region.ask('$roster', report, REPORT)
       if (this.#changed.size === 0 && own < this.#present.size) this.#changeAll()
       return changes.length === MAX_CHANGES ? 0 : all * PAUSE_MS
     } catch {
       // The entity has moved, or is unreachable. An empty report is repeated too, because it renews the lease.
-      for (const [id] of changes) this.#changed.add(id)
+      for (const { id } of changes) this.#changed.add(id)
       if (changes.length === 0) this.#changeAll()
       if (!this.#router.isStopped) this.#router.askForClaims()
       return RETRY_MS

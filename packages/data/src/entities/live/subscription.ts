@@ -1,22 +1,21 @@
 import type { Caller } from '@troupe/core'
 import { copyOf } from '../format/values.ts'
-import type { Router } from '../routing/router.ts'
-import type { Position, Update, Waiter } from './feeds.ts'
+import type { Feeds, Position, Update, Waiter } from './feeds.ts'
 import { deliver, type Next } from './live.ts'
 
 /** One `follow` or `stream` on the node of its subscriber. It is a follower of its entity until it ends. */
 export abstract class Subscription implements Waiter {
   readonly caller: Caller | null
   feed: Set<Waiter> | null = null
-  protected readonly router: Router
+  readonly #feeds: Feeds
   /** Null once it has ended. */
-  #leave: (() => void) | null
+  #leave: ((graceMs: number) => void) | null
 
   /** @param id the id of the follower */
-  constructor(router: Router, key: string, id: string, caller: Caller | null) {
-    this.router = router
+  constructor(feeds: Feeds, key: string, id: string, caller: Caller | null) {
+    this.#feeds = feeds
     this.caller = caller
-    this.#leave = router.rosters.add(key, id, caller)
+    this.#leave = feeds.rosters.add(key, id, caller)
   }
 
   get isOver(): boolean {
@@ -28,7 +27,7 @@ export abstract class Subscription implements Waiter {
 
   /** Waits for the next update, unless the subscription has ended. */
   continueFrom(position: Position): void {
-    if (!this.isOver) this.router.feeds.wait(position, this)
+    if (!this.isOver) this.#feeds.wait(position, this)
   }
 
   /** @param graceMs the follower stays for this time, so that a successor with the same id does not show as a change */
@@ -37,8 +36,7 @@ export abstract class Subscription implements Waiter {
     if (leave === null) return
     this.#leave = null
     this.feed?.delete(this)
-    if (graceMs === 0) leave()
-    else this.router.types.system.after(graceMs, leave)
+    leave(graceMs)
   }
 }
 
@@ -47,16 +45,16 @@ export class LocalSubscription extends Subscription {
   readonly #next: Next<unknown>
   readonly #reject: (error: unknown) => void
 
-  constructor(router: Router, key: string, next: Next<unknown>, reject: (error: unknown) => void) {
-    super(router, key, router.rosters.nextId(), null)
+  constructor(feeds: Feeds, key: string, next: Next<unknown>, reject: (error: unknown) => void) {
+    super(feeds, key, feeds.rosters.nextId(), null)
     this.#next = next
     this.#reject = reject
   }
 
-  updated({ position, shown }: Update): void {
+  updated({ position, shown, answer }: Update): void {
     if (shown === null) return void this.continueFrom(position)
     // All subscriptions of a feed get the same answer, so each needs a copy.
-    void deliver(copyOf(shown.payload[1]), position.isStream, this.#next).then(() => this.continueFrom(position))
+    void deliver(copyOf(answer), position.isStream, this.#next).then(() => this.continueFrom(position))
   }
 
   failed(error: unknown): void {

@@ -1,27 +1,43 @@
 import type { Ref } from '@troupe/core'
+import { assert } from '../../rows/errors.ts'
 import type { Span } from '../../rows/operations.ts'
 import type { Range } from '../../shards/shard-map.ts'
 import type { ShardListener } from '../../shards/shards.ts'
-import { type Claim, type Region, regionProtocol, updatedProtocol } from '../format/region-protocol.ts'
-import { ClaimedShard } from '../shard/claimed-shard.ts'
-import type { RegionNode } from './region.ts'
+import {
+  type Claim,
+  decodeDescription,
+  encodeDescription,
+  type Region,
+  regionProtocol,
+  updatedProtocol,
+} from '../format/region-protocol.ts'
+import { ClaimedShard, type ShardOwner } from '../shard/claimed-shard.ts'
+import type { HostedType } from '../shard/hosted-type.ts'
+import { Acquittals } from './acquittals.ts'
+import { type EntityActors, ShardEntities } from './shard-entities.ts'
 
 /** How long to wait before a shard is claimed again. */
 const RETRY_MS = 50
 /** The interval for checking a claim that may have ended unnoticed, and a node that has borrowed a shard. */
 const CHECK_MS = 500
-/** A node of the first release counts as a member for this long after it has left, because it may restart with the same program. */
-const OLD_MEMBER_MS = 15 * 60_000
+
+/** What claims need from the actor of their region. */
+export interface RegionActor extends EntityActors {
+  flushSoon(shard: number): void
+  /** Keeps `router.regions` current from now on. */
+  followRegions(): void
+}
 
 /**
  * Decides which shards this node claims: the assigned ones that it has not lent to a node with another program, and the borrowed
  * ones.
  */
-export class Claims implements ShardListener {
-  readonly claimed: Map<number, ClaimedShard> = new Map()
-  /** The name of the storage. */
-  storage = ''
-  readonly #region: RegionNode
+export class Claims implements ShardListener, ShardOwner {
+  /** By shard. */
+  readonly claimed: Map<number, ShardEntities> = new Map()
+  readonly #type: HostedType
+  readonly #region: RegionActor
+  readonly #acquittals: Acquittals
   /** The positions of each shard, according to the layout. */
   #spans = new Map<number, Span[]>()
   readonly #assigned = new Set<number>()
@@ -33,36 +49,42 @@ export class Claims implements ShardListener {
   readonly #newest = new Map<number, number>()
   /** Claims whose positions differ from the layout. */
   readonly #checked = new Set<ClaimedShard>()
-  /** The time until which a node of the first release counts as a member, in ms of the system's clock. */
-  #oldMemberMs = Number.NEGATIVE_INFINITY
 
-  constructor(region: RegionNode) {
+  constructor(type: HostedType, region: RegionActor) {
+    this.#type = type
     this.#region = region
+    this.#acquittals = new Acquittals(type)
   }
 
+  #shardOf(number: number): ClaimedShard | undefined {
+    return this.claimed.get(number)?.shard
+  }
+
+  // The storage
+
   layout(storage: string, shards: readonly number[], ranges: readonly Range[]): void {
-    this.storage = storage
+    this.#type.storage = storage
     this.#spans = new Map(shards.map((shard) => [shard, []]))
     for (const [i, { from, shard }] of ranges.entries()) {
       const spans = this.#spans.get(shard) ?? []
       const first = spans.at(-1)?.to === from ? spans.pop()!.from : from
       spans.push({ from: first, to: ranges[i + 1]?.from ?? null })
     }
-    this.#region.router.applyLayout(ranges)
-    for (const shard of this.claimed.values())
+    this.#type.router.applyLayout(ranges)
+    for (const { shard } of this.claimed.values())
       if (this.#spans.has(shard.number)) this.#checkSpans(shard)
       else shard.end()
     for (const number of this.#assigned) this.#claimSoon(number, 0)
   }
 
   fenced(number: number): void {
-    this.claimed.get(number)?.confirm()
+    this.#shardOf(number)?.confirm()
   }
 
   refused(error: Error): void {
     this.#spans.clear()
     this.endAll()
-    this.#region.router.refuse(error)
+    this.#type.router.refuse(error)
   }
 
   /** A split or merge ends a claim silently. In an idle shard nothing else would notice, and its alarms would not fire. */
@@ -87,64 +109,63 @@ export class Claims implements ShardListener {
     this.#assigned.add(number)
     this.#region.followRegions()
     // Another node may have claimed the shard meanwhile.
-    this.claimed.get(number)?.confirm()
+    this.#shardOf(number)?.confirm()
     this.#claimSoon(number, 0)
   }
 
   /** Uses a timer, so that the claim does not count as an ask of the running actor. */
   #claimSoon(number: number, delayMs: number): void {
     if (this.claimed.has(number)) return
-    this.#region.types.system.after(delayMs, () => {
+    this.#type.system.after(delayMs, () => {
       if (this.#assigned.has(number) && !this.#lent.has(number)) void this.#claim(number)
     })
   }
 
   async #claim(number: number): Promise<void> {
-    const region = this.#region
-    if (region.isStopping || !this.#spans.has(number) || this.runs(number)) return
+    const type = this.#type
+    const { router } = type
+    if (type.isStopping || !this.#spans.has(number) || this.runs(number)) return
     this.#claiming.add(number)
-    const shard = await ClaimedShard.claim(region, number).catch((error) =>
-      region.retries(`claim shard ${number}`, error),
+    const shard = await ClaimedShard.claim(type, this, number, this.#describe(number)).catch((error) =>
+      type.retries(`claim shard ${number}`, error),
     )
     this.#claiming.delete(number)
     if (shard === null) return this.#claimSoon(number, RETRY_MS)
-    this.claimed.set(number, shard)
+    this.claimed.set(number, new ShardEntities(shard, this.#region))
     const newest = this.#newest.get(number) ?? 0
-    if (region.isStopping || !this.#spans.has(number) || newest > shard.fence) return shard.end()
+    if (type.isStopping || !this.#spans.has(number) || newest > shard.fence) return shard.end()
     shard.start()
     this.#checkSpans(shard)
     const claim = this.#claimOf(shard)
     // Other nodes read a published claim from the storage, but the previous holder should end its own immediately.
-    const previous = region.router.claimOf(number)?.region ?? claim.region
-    const told = this.#arePublished ? [previous].filter(({ id }) => id !== claim.region.id) : region.router.regions
-    region.router.applyClaim(claim)
+    const previous = router.claimOf(number)?.region ?? claim.region
+    const told = this.#arePublished ? [previous].filter(({ id }) => id !== claim.region.id) : router.regions
+    router.applyClaim(claim)
     for (const other of told) other.tell('$claimed', claim)
   }
 
   get #arePublished(): boolean {
-    return this.#region.shards.lookUpClaims !== undefined
+    return this.#type.shards.lookUpClaims !== undefined
   }
 
   /** The description of this node's next claim, for a storage that publishes claims. */
-  describe(number: number): string | undefined {
+  #describe(number: number): string | undefined {
     if (!this.#arePublished) return undefined
-    const { types, router } = this.#region
-    return btoa(String.fromCharCode(...types.encode([router.self, this.#borrowed.has(number)], '$claimed')))
+    const { codec, router } = this.#type
+    return encodeDescription({ region: router.self!, isBorrowed: this.#borrowed.has(number) }, codec)
   }
 
   claimedElsewhere(shard: number, fence: number, description: string): void {
-    const bytes = Uint8Array.from(atob(description), (character) => character.charCodeAt(0))
-    const [region, isBorrowed] = this.#region.types.decode(bytes) as readonly [Ref<Region>, boolean]
-    this.applyClaim({ shard, fence, region, version: 2, isBorrowed })
+    this.applyClaim({ shard, fence, version: 2, ...decodeDescription(description, this.#type.codec) })
   }
 
   #claimOf({ number, fence }: ClaimedShard): Claim {
     return {
       shard: number,
       fence,
-      region: this.#region.router.self!,
+      region: this.#type.router.self!,
       version: 2,
-      storage: this.storage,
+      storage: this.#type.storage,
       isBorrowed: this.#borrowed.has(number),
     }
   }
@@ -154,62 +175,67 @@ export class Claims implements ShardListener {
     return this.claimed.has(number) || this.#claiming.has(number)
   }
 
-  /** A claim of this node has ended. */
-  ended(shard: ClaimedShard): void {
+  endAll(): void {
+    for (const { shard } of this.claimed.values()) shard.end()
+  }
+
+  // The claimed shards
+
+  flushSoon({ number }: ClaimedShard): void {
+    this.#region.flushSoon(number)
+  }
+
+  fire({ number }: ClaimedShard, key: string, atMs: number): boolean {
+    return this.#entitiesOf(number).activationOf(key).fire(atMs)
+  }
+
+  ended(shard: ClaimedShard, moved: Error): void {
+    for (const acquittal of this.#entitiesOf(shard.number).move(moved))
+      void this.#acquittals.send(acquittal, shard.fence)
     this.claimed.delete(shard.number)
     this.#borrowed.delete(shard.number)
     this.#checked.delete(shard)
     this.#claimSoon(shard.number, RETRY_MS)
   }
 
-  endAll(): void {
-    for (const shard of this.claimed.values()) shard.end()
+  #entitiesOf(number: number): ShardEntities {
+    const entities = this.claimed.get(number)
+    assert(entities !== undefined, 'a shard is listed from its claim until its end')
+    return entities
   }
 
   // Other nodes
 
   /** @param regions the regions of the other nodes */
   setRegions(regions: readonly Ref<Region>[]): void {
-    const { router, types, type, clock } = this.#region
+    const { router, system, name, oldMembers } = this.#type
     const known = new Set(router.regions.map(({ id }) => id))
     router.regions = regions
-    // The storage has no nodes of the first release, and shows each claim.
+    // The storage has no nodes of bd99a459, and shows each claim.
     if (this.#arePublished) return
-    const { system } = types
-    if (system.findAll(regionProtocol(type)).length > system.findAll(updatedProtocol(type)).length)
-      this.#oldMemberMs = Number.POSITIVE_INFINITY
-    else this.#oldMemberMs = Math.min(this.#oldMemberMs, clock.now() + OLD_MEMBER_MS)
+    oldMembers.listed(system.findAll(regionProtocol(name)).length > system.findAll(updatedProtocol(name)).length)
     for (const region of regions) if (!known.delete(region.id)) this.announce(region)
     // A node may have claimed a shard, and stopped before it could announce that.
-    if (known.size > 0) for (const shard of this.claimed.values()) shard.confirm()
-  }
-
-  /** Whether a node of the first release may run one of these shards next. */
-  get hasOldMembers(): boolean {
-    return this.#oldMemberMs > this.#region.clock.now()
-  }
-
-  sawOldMember(): void {
-    this.#oldMemberMs = Math.max(this.#oldMemberMs, this.#region.clock.now() + OLD_MEMBER_MS)
+    if (known.size > 0) for (const { shard } of this.claimed.values()) shard.confirm()
   }
 
   announce(asker: Ref<Region>): void {
-    for (const shard of this.claimed.values()) asker.tell('$claimed', this.#claimOf(shard))
+    for (const { shard } of this.claimed.values()) asker.tell('$claimed', this.#claimOf(shard))
   }
 
   applyClaim(claim: Claim): void {
-    const { shard, fence, region, isBorrowed, storage = this.storage } = claim
-    if (storage !== this.storage && this.storage !== '') return
-    const own = this.claimed.get(shard)
+    const { shard, fence, region, isBorrowed, storage = this.#type.storage } = claim
+    if (storage !== this.#type.storage && this.#type.storage !== '') return
+    const own = this.#shardOf(shard)
     const isNew = fence > Math.max(own?.fence ?? 0, this.#newest.get(shard) ?? 0)
     if (isNew) this.#newest.set(shard, fence)
     if (isNew && isBorrowed === true) this.#keepLent(shard, region)
     if (isNew) own?.end()
-    this.#region.router.applyClaim(claim)
+    this.#type.router.applyClaim(claim)
   }
 
   /** Makes another node claim a shard. That node keeps it until it stops, or until the shard is reassigned. */
-  lend(number: number, region: Ref<Region>): void {
+  lend({ number }: ClaimedShard, region: Ref<Region>): void {
     this.#keepLent(number, region)
     region.tell('$borrow', number)
   }
@@ -230,17 +256,17 @@ export class Claims implements ShardListener {
   }
 
   #pollBorrower(number: number): void {
-    this.#region.types.system.after(CHECK_MS, async () => {
+    this.#type.system.after(CHECK_MS, async () => {
       const region = this.#lent.get(number)
-      if (region === undefined || this.#region.isStopping) return
+      if (region === undefined || this.#type.isStopping) return
       const runs = await region
         .ask('$runs', number, { timeoutMs: CHECK_MS * 2 })
         .catch((error) =>
-          this.#region.retries(`reach the node that hosts shard ${number} on behalf of the shard leader`, error),
+          this.#type.retries(`reach the node that hosts shard ${number} on behalf of the shard leader`, error),
         )
       if (runs || this.#lent.get(number) !== region) return this.#pollBorrower(number)
       this.#lent.delete(number)
-      this.claimed.get(number)?.confirm()
+      this.#shardOf(number)?.confirm()
       this.#claimSoon(number, 0)
     })
   }

@@ -1,9 +1,10 @@
-// Tests of a rolling update from the first release. Actors that know only its messages stand in for its nodes.
+// Tests of a rolling update from bd99a459. Actors that know only its messages stand in for its nodes.
 import { actor, DataCodec } from '@troupe/core'
 import test from 'ava'
 import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { EntityCluster } from '../../testing/entity-cluster.ts'
 import { entityTypesOf } from '../api/types.ts'
+import { unpackSource } from '../format/durable-message.ts'
 import { regionProtocol } from '../format/region-protocol.ts'
 import { EntityRow } from '../row/entity-row.ts'
 import { EventLog } from '../row/event-log.ts'
@@ -14,7 +15,7 @@ const list = (ctx) => {
   return { read: () => state.items, push: (item) => state.items.push(item) }
 }
 
-test('ids and durable messages wait while their shard is on a node of the first release, and nothing overtakes an id', async (t) => {
+test('ids and durable messages wait while their shard is on a node of bd99a459, and nothing overtakes an id', async (t) => {
   const from = (ctx) => ({ send: (item) => ctx.tell(ctx.entity({ id: 'list' }, 'z'), 'push', item) })
   const cluster = await EntityCluster.start({ list, from })
   await cluster.ask('x', 'read')
@@ -38,7 +39,7 @@ test('ids and durable messages wait while their shard is on a node of the first 
 })
 
 slowTest(
-  'beside a node of the first release the inbox has a row of its own, until 15 minutes after that node has gone',
+  'beside a node of bd99a459 the inbox has a row of its own, until 15 minutes after that node has gone',
   async (t) => {
     const setUp = (ctx) => {
       const { read, push } = list(ctx)
@@ -69,21 +70,21 @@ slowTest(
   },
 )
 
-test('the inbox and the garbage of events survive when the first release drops all that it does not know', async (t) => {
-  const types = entityTypesOf((await EntityCluster.start({ list })).system)
-  const source = ['cart', 'storage', '', null, 'ada', [1, 1, 1]]
-  const row = new EntityRow(null, types)
-  row.log = new EventLog(0, 1, [[1, 9]])
+test('the inbox and the garbage of events survive when bd99a459 drops all that it does not know', async (t) => {
+  const { type } = (await EntityCluster.start({ list })).regionOf()
+  const source = unpackSource(['cart', 'storage', '', null, 'ada', [1, 1, 1]])
+  const row = new EntityRow(type, 'x', null)
+  row.log = new EventLog(0, 1, [{ first: 1, last: 9 }])
   row.inbox = new Inbox()
   row.inbox.add(source)
   row.inbox.stashed.add({ name: 'push', payload: Uint8Array.of(1) })
   const codec = new DataCodec()
-  const [version, state, , ...rest] = codec.decode(row.takeChanges('x', types, 0, true)[0].value).slice(0, 7)
+  const [version, state, , ...rest] = codec.decode(row.takeChanges(0, 0, true)[0].value).slice(0, 7)
   t.is(version, 1)
   // It has saved the row without the records, or has deleted it.
   for (const stored of [{ value: codec.encode([version, state, [], ...rest]), revision: 1 }, null]) {
-    const back = new EntityRow(stored, types, row.side)
+    const back = new EntityRow(type, 'x', stored, row.side)
     t.true(back.inbox.has(source))
-    t.deepEqual([[...back.inbox.stashed], back.log.garbage], [[...row.inbox.stashed], [[1, 9]]])
+    t.deepEqual([[...back.inbox.stashed], back.log.garbage], [[...row.inbox.stashed], [{ first: 1, last: 9 }]])
   }
 })

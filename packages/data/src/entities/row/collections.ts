@@ -1,16 +1,8 @@
 import { renewed } from '@troupe/core/internal'
+import { assert } from '../../rows/errors.ts'
 import type { Change, Listing, Page } from '../../rows/operations.ts'
 import { bytesOfChange } from '../../shards/shards.ts'
-import type { Activation } from '../activation/activation.ts'
-import { after, generationRows, rowsOfEntity } from '../format/row-keys.ts'
-import type { Write } from '../shard/output-gate.ts'
-
-/** The stored form of `Collections`. */
-export type StoredCollections = readonly [
-  generation: string | null,
-  lastNumbers: readonly (readonly [collection: string, number: number])[],
-  hasGarbage: boolean,
-]
+import type { SavedCollections } from '../format/row-format.ts'
 
 /** The number of rows in a page that is read or deleted. */
 export const PAGE_ROWS = 1_000
@@ -39,7 +31,7 @@ export class RowChanges {
  * The collections of an entity after its last committed turn. Their rows stay in the storage, and are read on demand.
  *
  * Invariants:
- * - Only the rows of `generation` exist for readers. So one small write deletes any number of rows, and `sweep` frees their space.
+ * - Only the rows of `generation` exist for readers. So one small write deletes any number of rows, and a sweep frees their space.
  * - A generation is never used again, so a delayed deletion cannot hit a newer row.
  * - A row is in `unsaved` from the commit of its turn until a read of the storage reflects that turn.
  */
@@ -48,37 +40,40 @@ export class Collections {
   generation: string | null
   /** The highest number that each collection has had as a key. */
   readonly lastNumbers: Map<string, number>
-  /** Whether rows of other generations may be stored. */
-  hasGarbage: boolean
   /** By row key. */
   unsaved: Map<string, Change> = new Map()
-  #isSweeping = false
-  #clears = 0
+  /** The number of generations that have ended since the load. */
+  clears = 0
+  /** `littered`: rows of other generations may be stored. */
+  #phase: 'clean' | 'littered' | 'sweeping'
 
-  constructor([generation, lastNumbers, hasGarbage]: StoredCollections = [null, [], false]) {
-    this.generation = generation
-    this.lastNumbers = new Map(lastNumbers)
-    this.hasGarbage = hasGarbage
+  constructor(saved?: SavedCollections) {
+    this.generation = saved?.generation ?? null
+    this.lastNumbers = new Map(saved?.lastNumbers)
+    this.#phase = saved?.hasGarbage === true ? 'littered' : 'clean'
   }
 
-  /** Undefined if there is nothing to store. */
-  get stored(): StoredCollections | undefined {
-    const { generation, lastNumbers, hasGarbage } = this
-    return generation === null && !hasGarbage ? undefined : [generation, [...lastNumbers], hasGarbage]
+  get hasGarbage(): boolean {
+    return this.#phase !== 'clean'
   }
 
-  /** Applies the changes of a turn, and adds them to its write. */
-  apply({ generation, changes, lastNumbers }: RowChanges, write: Write): void {
+  /** Null if there is nothing to store. */
+  get saved(): SavedCollections | null {
+    return this.generation === null && !this.hasGarbage ? null : this
+  }
+
+  /** Applies the changes of a turn, and adds them to those of its write. @returns a function to call when that write is durable */
+  apply({ generation, changes, lastNumbers }: RowChanges, written: Change[]): () => void {
     this.generation = generation
     for (const [collection, number] of lastNumbers) this.lastNumbers.set(collection, number)
     for (const [row, change] of changes) {
       this.unsaved.set(row, change)
-      write.changes.push(change)
+      written.push(change)
     }
-    write.outputs.push(() => {
+    return () => {
       for (const [row, change] of changes) if (this.unsaved.get(row) === change) this.unsaved.delete(row)
       this.unsaved = renewed(this.unsaved)
-    })
+    }
   }
 
   /** Deletes all collections. */
@@ -86,33 +81,20 @@ export class Collections {
     if (this.generation === null) return
     this.generation = null
     this.lastNumbers.clear()
-    this.hasGarbage = true
-    this.#clears++
+    this.clears++
+    if (this.#phase === 'clean') this.#phase = 'littered'
   }
 
-  /** Deletes the rows of other generations, a page at a time. The next owner of the shard continues an interrupted sweep. */
-  async sweep(activation: Activation): Promise<void> {
-    if (!this.hasGarbage || this.#isSweeping) return
-    this.#isSweeping = true
-    const { shard, key } = activation
-    const end = after(rowsOfEntity(key))
-    for (let clears = -1; clears !== this.#clears; ) {
-      clears = this.#clears
-      // Rows before this moment's generation are garbage only once the turn that ended theirs is saved.
-      await new Promise<void>((resolve) => activation.release(resolve))
-      for (let start: string | null = rowsOfEntity(key); start !== null; ) {
-        const page = await shard.page(key, { start, end, reverse: false, limit: PAGE_ROWS })
-        if (clears !== this.#clears) break
-        const live = this.generation === null ? null : generationRows(key, this.generation)
-        const isLive = (row: string): boolean => live !== null && row.startsWith(live)
-        const garbage = page.rows.filter(([row]) => !isLive(row))
-        await Promise.all(garbage.map(([row]) => new Promise<void>((resolve) => shard.delete(row, resolve))))
-        start = page.next !== null && isLive(page.next) ? after(live!) : page.next
-      }
-    }
-    this.hasGarbage = false
-    this.#isSweeping = false
-    activation.saveAgain()
+  /** @returns false if there is no garbage, or a sweep is running */
+  startSweep(): boolean {
+    if (this.#phase !== 'littered') return false
+    this.#phase = 'sweeping'
+    return true
+  }
+
+  endSweep(): void {
+    assert(this.#phase === 'sweeping', 'only a sweep that has started ends')
+    this.#phase = 'clean'
   }
 }
 
@@ -136,12 +118,13 @@ export async function* overlaid(
   pageOf: (listing: Listing) => Promise<Pick<Page, 'rows' | 'next'>>,
 ): AsyncGenerator<(readonly [row: string, value: Uint8Array])[], void, undefined> {
   const { reverse } = listing
-  const inOrder = (a: readonly [string, unknown], b: readonly [string, unknown]): number =>
-    a[0] < b[0] === reverse ? 1 : -1
+  const inOrder = ([a]: readonly [string, unknown], [b]: readonly [string, unknown]): number =>
+    a < b === reverse ? 1 : -1
   let { start, end, limit: left } = listing
   while (left > 0) {
     const { rows, next } = await pageOf({ start, end, reverse, limit: Math.min(PAGE_ROWS, left + unsaved.size) })
-    const [from, to] = reverse ? [next ?? start, end] : [start, next ?? end]
+    const from = reverse ? (next ?? start) : start
+    const to = reverse ? end : (next ?? end)
     const found: (readonly [string, Uint8Array])[] = []
     for (const [row, { value }] of rows) if (!unsaved.has(row)) found.push([row, value])
     for (const [row, value] of unsaved)

@@ -1,15 +1,10 @@
 import { assert } from '../../rows/errors.ts'
-import type { Activation } from '../activation/activation.ts'
 import { bytesOfOutcome, type Outcome } from '../format/outcome.ts'
-import type { ClaimedShard } from '../shard/claimed-shard.ts'
+import type { KeptNumber, SavedRequest, SavedSession } from '../format/row-format.ts'
 
 /** An entity's record of a request that its sender may retry. */
-export interface RequestRecord {
-  readonly number: number
-  /** By the wall clock. The sender will have given up by then. */
-  readonly keptUntilMs: number
+export interface RequestRecord extends SavedRequest {
   phase: 'deferred' | 'settled' | 'dropped'
-  /** Null while the reply is deferred, and if it was not kept. */
   outcome: Outcome | null
   /** Its stored size, once it is settled. */
   bytes: number
@@ -26,6 +21,8 @@ const MAX_SESSION_BYTES = 128 * 1024
 const MAX_BYTES = 512 * 1024
 /** At this number of records, a sender is asked which ones it still needs. */
 const POLL_RECORDS = 16
+/** More deferred replies would make each write large. One number is enough to say that their outcomes are unknown. */
+const MAX_DEFERRED = 8
 
 /** The records of one sending node. */
 export class Session {
@@ -38,7 +35,7 @@ export class Session {
   /** Whether the session has records or outcomes that are not in any write. */
   isAhead = false
   /** All requests up to this number count as handled, with an outcome that was not kept. */
-  collapsed: { readonly number: number; readonly keptUntilMs: number } | null = null
+  collapsed: KeptNumber | null = null
   /** The number of records at which the sender is polled next. */
   pollAt: number = POLL_RECORDS
   /** `awaited` while requests wait for the poll to make room. */
@@ -79,7 +76,9 @@ export class Session {
   }
 
   retain(isNeeded: (record: RequestRecord) => boolean): void {
-    if (!this.records.every(isNeeded)) this.records = this.records.filter((one) => isNeeded(one) || this.#drop(one))
+    if (this.records.every(isNeeded)) return
+    for (const record of this.records) if (!isNeeded(record)) this.#drop(record)
+    this.records = this.records.filter(({ phase }) => phase !== 'dropped')
   }
 
   /** The sender retries no request to this entity with a number below `answered`. */
@@ -91,11 +90,10 @@ export class Session {
     if (this.collapsed !== null && this.collapsed.number < answered) this.collapsed = null
   }
 
-  #drop(record: RequestRecord): false {
+  #drop(record: RequestRecord): void {
     if (record.phase === 'deferred') this.deferred--
     this.bytes -= record.bytes
     record.phase = 'dropped'
-    return false
   }
 
   /** Called when the sender has reported which of the `asked` requests it may still retry. */
@@ -108,12 +106,29 @@ export class Session {
 
   /** Replaces the settled records of an unreachable sender with a single number. */
   collapse(): void {
-    for (const { number, keptUntilMs } of this.records)
-      this.collapsed = {
-        number: Math.max(number, this.collapsed?.number ?? 0),
-        keptUntilMs: Math.max(keptUntilMs, this.collapsed?.keptUntilMs ?? 0),
-      }
+    for (const record of this.records) this.collapsed = covering(this.collapsed, record)
     this.retain(({ phase }) => phase === 'deferred')
+  }
+
+  /** The part of the session that belongs in the row. @param mayCollapse whether deferred replies may be saved as one number */
+  saved(wallMs: number, mayCollapse: boolean): SavedSession {
+    const collapses = mayCollapse && this.deferred > MAX_DEFERRED
+    const requests: SavedRequest[] = []
+    let { collapsed } = this
+    for (const record of this.records) {
+      if (!record.isDurable) break
+      if (record.keptUntilMs <= wallMs) continue
+      if (collapses && record.phase === 'deferred') collapsed = covering(collapsed, record)
+      else requests.push(record)
+    }
+    return { client: this.client, requests, collapsed }
+  }
+}
+
+function covering(collapsed: KeptNumber | null, { number, keptUntilMs }: KeptNumber): KeptNumber {
+  return {
+    number: Math.max(number, collapsed?.number ?? 0),
+    keptUntilMs: Math.max(keptUntilMs, collapsed?.keptUntilMs ?? 0),
   }
 }
 
@@ -131,6 +146,19 @@ export class Deduplication {
   sessions: Session[] = []
   /** Whether a request was stashed. It has no record, and must not count as collapsed. */
   hasStashed = false
+
+  constructor(saved: readonly SavedSession[] = []) {
+    for (const { client, requests, collapsed } of saved) {
+      const session = this.open(client)
+      for (const { number, keptUntilMs, outcome } of requests) session.settle(session.add(number, keptUntilMs), outcome)
+      session.collapsed = collapsed
+      session.persist()
+    }
+  }
+
+  saved(wallMs: number): readonly SavedSession[] {
+    return this.sessions.map((session) => session.saved(wallMs, !this.hasStashed))
+  }
 
   sessionOf(client: string): Session | undefined {
     for (const session of this.sessions) if (session.client === client) return session
@@ -211,43 +239,4 @@ export class Deduplication {
 /** The maximum growth of an entity's records in one turn with this many outcomes, of this total size. */
 export function growthOfRecords(outcomes: number, bytes: number): number {
   return 2 * RECORD_BYTES * outcomes + Math.min(bytes, MAX_OUTCOME_BYTES * outcomes, MAX_BYTES + MAX_OUTCOME_BYTES)
-}
-
-/** The delay before a sender is polled again when its records are full and all still needed. */
-const POLL_MS = 20
-const POLL = { timeoutMs: 1_000 } as const
-
-/**
- * Asks a sender which requests it may still retry, once it has been sent all outcomes so far.
- *
- * @param isAwaited whether requests wait for room. If so, the records of an unreachable sender are collapsed
- */
-export function pollSender(activation: Activation, session: Session, isAwaited: boolean): void {
-  const { shard, runner } = activation
-  const isRunning = session.poll !== 'none'
-  if (isAwaited || !isRunning) session.poll = isAwaited ? 'awaited' : 'running'
-  if (isRunning) return
-  const asked = session.records.map(({ number }) => number)
-  const poll = async (): Promise<void> => {
-    const pending = await pendingOf(shard, session.client, asked)
-    const count = session.records.length
-    if (pending === null && session.poll === 'awaited') session.collapse()
-    session.polled(asked, pending ?? asked)
-    shard.after(session.records.length < count ? 0 : POLL_MS, () => {
-      session.poll = 'none'
-      runner.resume()
-    })
-  }
-  activation.release(() => void poll())
-}
-
-/** @returns null for a client that has stopped, or is of the first release; all numbers if it does not answer */
-async function pendingOf(
-  shard: ClaimedShard,
-  client: string,
-  numbers: readonly number[],
-): Promise<readonly number[] | null> {
-  const region = shard.region.router.regionOf(client)
-  if (region === undefined || shard.streams.get(client)?.settled === 0) return null
-  return region.ask('$pending', numbers, POLL).catch(({ reason }) => (reason === 'unhandled' ? null : numbers))
 }

@@ -1,9 +1,7 @@
 import type { Change } from '../../rows/operations.ts'
 import { bytesOfChange } from '../../shards/shards.ts'
+import type { EventRange } from '../format/row-format.ts'
 import { eventRow } from '../format/row-keys.ts'
-
-/** An inclusive range of event numbers. */
-export type EventRange = readonly [first: number, last: number]
 
 /**
  * The events of an entity. Each event has its own row, saved together with the resulting state.
@@ -49,8 +47,8 @@ export class EventLog {
   #discard(first: number, last: number): void {
     if (first > last) return
     const latest = this.garbage.at(-1)
-    if (latest?.[1] === first - 1) this.garbage = [...this.garbage.slice(0, -1), [latest[0], last]]
-    else this.garbage = [...this.garbage, [first, last]]
+    if (latest?.last === first - 1) this.garbage = this.garbage.with(-1, { first: latest.first, last })
+    else this.garbage = [...this.garbage, { first, last }]
   }
 
   /** Adds the changes since the last call to a write, and as many deletions as fit `spareBytes`. */
@@ -59,12 +57,12 @@ export class EventLog {
     const unsavedFrom = last - this.#unsaved.length + 1
     let left = Math.floor(spareBytes / bytesOfChange(eventRow(key, 0), 0))
     const garbage: EventRange[] = []
-    for (const [from, to] of this.garbage) {
-      let number = from
-      for (; number <= to && left > 0; number++, left--)
+    for (const range of this.garbage) {
+      let number = range.first
+      for (; number <= range.last && left > 0; number++, left--)
         // After `clear` a new event may have taken the number of an old one.
         if (number < first || number > last) changes.push({ key: eventRow(key, number), value: null })
-      if (number <= to) garbage.push([number, to])
+      if (number <= range.last) garbage.push({ first: number, last: range.last })
     }
     this.garbage = garbage
     for (const [i, value] of this.#unsaved.entries())

@@ -3,8 +3,13 @@
  * so an index never lags. A listing asks every shard.
  */
 import { InvalidOptionError } from '@troupe/core'
-import type { Entity } from '../api/entity.ts'
 import { indexRow } from '../format/row-keys.ts'
+
+/** A value by which entities can be listed. A string has at most 256 characters. */
+export type IndexValue = string | number | boolean
+
+/** By name. */
+export type Indexes = Readonly<Record<string, (state: never) => IndexValue | null | undefined>>
 
 const MAX_INDEXES = 16
 const MAX_NAME_LENGTH = 64
@@ -32,9 +37,9 @@ export function termOf(where: string, name: string, value: unknown): string {
 }
 
 /** The terms under which a state is listed. @throws {InvalidOptionError | KeyspaceLimitError} and what an index throws */
-export function termsOf(index: Entity<never>['index'], state: object, key: string, path: string): readonly string[] {
+export function termsOf(index: Indexes, state: object, key: string, path: string): readonly string[] {
   const terms: string[] = []
-  for (const [name, read] of Object.entries(index ?? {})) {
+  for (const [name, read] of Object.entries(index)) {
     const value = read(state as never) ?? null
     if (value === null) continue
     const term = termOf(`index of ${path}`, name, value)

@@ -1,12 +1,7 @@
 import type { AnyRef } from '@troupe/core'
-import { onAbort, promiseOf, spawnedActor } from '@troupe/core/internal'
-import type { Jobs } from '../activation/jobs.ts'
-import type { FollowTurn } from '../activation/presence.ts'
-import type { EntityFollower } from '../api/entity.ts'
-import type { Declaration } from '../context/alarms.ts'
+import { onAbort } from '@troupe/core/internal'
+import type { Declaration } from './declarations.ts'
 import type { Life } from './life.ts'
-
-export type FollowListener = (follower: EntityFollower, isPresent: boolean) => unknown
 
 /** The parts of an incarnation that outlast a turn. They decide whether the entity may be evicted. */
 export class Background {
@@ -22,10 +17,6 @@ export class Background {
   isRegistered = false
   /** `ctx.self`, once it is used or has ended. */
   self: AnyRef | null = null
-  /** The callbacks of `ctx.onFollow`. */
-  onFollow: readonly FollowListener[] = []
-  /** Null until a job starts. */
-  jobs: Jobs | null = null
   readonly #life: Life
   /** Running tasks, pipes and sleeps. */
   #work = 0
@@ -38,13 +29,10 @@ export class Background {
     return this.#work > 0
   }
 
-  /** Calls the callbacks of `ctx.onFollow` in order. It stays synchronous if they are, so that no other code can join the turn. */
-  followed({ follower, isPresent }: FollowTurn): Promise<void> | undefined {
-    let pending: Promise<unknown> | null = null
-    for (const listener of this.onFollow)
-      pending =
-        pending === null ? promiseOf(listener(follower, isPresent)) : pending.then(() => listener(follower, isPresent))
-    return pending?.then(() => {})
+  /** Whether the next setup could not recreate the incarnation as it is now. */
+  get preventsEviction(): boolean {
+    const { handlers } = this.#life
+    return this.isWorking || this.isRegistered || (this.firstHandlers ?? handlers) !== handlers
   }
 
   /** Keeps the entity in memory while `work` runs. @param isTask whether its changes are saved as soon as it ends */
@@ -75,28 +63,4 @@ export class Background {
       }),
     )
   }
-}
-
-/** Whether an eviction would be unobservable. Unsaved changes get a small turn first. */
-export function mayEvict(life: Life): boolean {
-  if (life.phase === 'over') return true
-  const background = life.knownBackground
-  if (life.phase !== 'idle' || life.needsSmallTurn || background?.isWorking === true) return false
-  if ((background?.firstHandlers ?? life.handlers) !== life.handlers || background?.isRegistered === true) return false
-  if (spawnedActor.resourcesOf(life.ctx.self).some((one) => background?.lasting.includes(one) !== true)) return false
-  if (!life.hasChanges()) return true
-  life.turnFor('a change')
-  return false
-}
-
-/** Runs a `ctx.onStop` callback, which comes after the last turn. */
-export async function cleanUp(life: Life, run: () => unknown): Promise<void> {
-  const wasChanged = life.hasChanges()
-  await run()
-  const { path, shard } = life.activation
-  if (!wasChanged && life.hasChanges())
-    shard.region.warn(
-      `changes to the state of ${path} in ctx.onStop are not saved; change the state in a handler`,
-      'onStop',
-    )
 }

@@ -24,17 +24,17 @@ export class EntityState {
   /** @throws {NewerFormatError | InvalidOptionError | UnknownOptionError | NotSerializableError} and what `migrate` throws */
   constructor(activation: Activation, initial: object, options: StateOptions<object>) {
     const { version = 1, migrate } = check(activation, initial, options)
-    const { state, stateVersion } = activation.row!
+    const { state, stateVersion } = activation.row
     if (state !== null && stateVersion > version) throw newerState(activation, stateVersion, version)
-    const saved = state === null ? null : (activation.shard.region.types.decode(state) as object)
+    const saved = state === null ? null : (activation.type.codec.decode(state) as object)
     const isOld = saved !== null && stateVersion < version && migrate !== undefined
     const current = isOld ? migrated(activation, saved, migrate, version) : saved
-    const { deleted } = activation.row!
+    const { deleted } = activation.row
     const defaults = defaultsOf(initial, deleted)
     const isWhole = current !== null && Object.keys(defaults).every((name) => Object.hasOwn(current, name))
     // Fields keep their saved order, unless there are new ones.
     this.value = { ...(isWhole ? null : defaults), ...current }
-    this.#fields = activation.shard.region.fieldsOf([...Object.keys(defaults), ...deleted])
+    this.#fields = activation.type.fieldsOf([...Object.keys(defaults), ...deleted])
     this.#restore(activation)
     this.#version = version
     const bytes = this.#encode(activation).slice()
@@ -43,29 +43,29 @@ export class EntityState {
   }
 
   /** Restores unsaved fields to their values from before an eviction, because a default may be random or a timestamp. */
-  #restore({ shard, key }: Activation): void {
-    const { types } = shard.region
-    const bytes = shard.evictionCache.takeDefaults(key)
+  #restore({ shard, type, key }: Activation): void {
+    const { codec } = type
+    const bytes = shard.evicted.takeDefaults(key)
     if (bytes === null) return
-    for (const [name, field] of Object.entries(types.decode(bytes) as object)) {
+    for (const [name, field] of Object.entries(codec.decode(bytes) as object)) {
       // Keep an equal value: it may have a class, which the decoded one has lost.
-      if (Object.hasOwn(this.value, name) && areEqual(types.encodeStored(this.value[name]), types.encodeStored(field)))
+      if (Object.hasOwn(this.value, name) && areEqual(codec.encodeStored(this.value[name]), codec.encodeStored(field)))
         continue
       Object.defineProperty(this.value, name, { value: field, writable: true, enumerable: true, configurable: true })
     }
   }
 
   /** The encoded fields that are defaults or results of a migration, and are not saved; null if there are none. */
-  unsavedFields({ row, shard }: Activation): Uint8Array | null {
-    const { state, stateVersion } = row!
-    const { types } = shard.region
+  unsavedFields({ row, type }: Activation): Uint8Array | null {
+    const { state, stateVersion } = row
+    const { codec } = type
     if (state === null || stateVersion !== this.#version) return this.#committed
     if (areEqual(state, this.#committed)) return null
-    const saved = types.decode(state) as object
-    const fields = Object.entries(types.decode(this.#committed) as object).filter(
+    const saved = codec.decode(state) as object
+    const fields = Object.entries(codec.decode(this.#committed) as object).filter(
       ([name]) => !Object.hasOwn(saved, name),
     )
-    return fields.length === 0 ? null : types.encodeStored(Object.fromEntries(fields))
+    return fields.length === 0 ? null : codec.encodeStored(Object.fromEntries(fields))
   }
 
   /** Handles another call of `ctx.state`: an entity has one state, which gains the missing fields. @throws {InvalidOptionError} */
@@ -81,13 +81,13 @@ export class EntityState {
     const wasChanged = this.isChanged(activation)
     const defaults = defaultsOf(initial, this.#fields)
     Object.assign(this.value, { ...defaults, ...this.value })
-    this.#fields = activation.shard.region.fieldsOf([...this.#fields, ...Object.keys(defaults)])
+    this.#fields = activation.type.fieldsOf([...this.#fields, ...Object.keys(defaults)])
     if (!wasChanged) this.#committed = this.#encode(activation).slice()
     if (!isInSetUp) return
     const line =
       `${activation.path} calls ctx.state or ctx.events twice; ` +
       'both calls return the same object with all fields, so remove one of the calls'
-    activation.shard.region.warn(line, 'second state')
+    activation.type.warn(line, 'second state')
   }
 
   /** A state that cannot be encoded counts as changed, so that its turn fails. */
@@ -111,23 +111,23 @@ export class EntityState {
     turn.terms = turn.isForgotten ? NONE : this.#terms(activation)
   }
 
-  #terms({ shard, key, path }: Activation): readonly string[] {
-    const { index } = shard.region.definition
+  #terms({ type, key, path }: Activation): readonly string[] {
+    const { index } = type.definition
     return index === undefined ? NONE : termsOf(index, this.value, key, path)
   }
 
   /** The terms of a saved state that another program has indexed differently; null if there is nothing to correct. */
   correctedTerms(activation: Activation): readonly string[] | null {
-    const { state, terms } = activation.row!
-    const { region } = activation.shard
-    if (state === null || region.definition.index === undefined) return null
+    const { state, terms } = activation.row
+    const { type } = activation
+    if (state === null || type.definition.index === undefined) return null
     try {
       const current = this.#terms(activation)
       return current.length === terms.length && current.every((term) => terms.includes(term)) ? null : current
     } catch (error) {
       // A failed setup would leave no handler that could correct the state.
       const wayOut = 'changes to this entity will fail until you correct the value or the index'
-      region.warn(`${activation.path} cannot be indexed, and ${wayOut}: ${toError(error).message}`, 'index')
+      type.warn(`${activation.path} cannot be indexed, and ${wayOut}: ${toError(error).message}`, 'index')
       return null
     }
   }
@@ -148,14 +148,14 @@ export class EntityState {
 
   /** @returns a view into a larger buffer */
   #encode(activation: Activation): Uint8Array {
-    return encoded(activation, 'the state', () => activation.shard.region.types.carrier.storedCodec.encode(this.value))
+    return encoded(activation.row, 'the state', () => activation.type.codec.viewStored(this.value))
   }
 
   #warnOfLosses(activation: Activation): void {
     if (hasSharedObject(this.value)) {
       const why =
         'after an eviction or a restart, the references will point to two separate objects, so store the object once and refer to it by key'
-      activation.shard.region.warn(
+      activation.type.warn(
         `the state of ${activation.path} references the same object in two places: ${why}`,
         'shared object',
       )
@@ -164,7 +164,7 @@ export class EntityState {
     if (name === null) return
     const why =
       'the instance loses its class and methods after a restart, and may be shared between keys, so store plain data only'
-    activation.shard.region.warn(`the state of ${activation.path} contains an instance of ${name}: ${why}`, name)
+    activation.type.warn(`the state of ${activation.path} contains an instance of ${name}: ${why}`, name)
   }
 }
 
@@ -177,15 +177,14 @@ function defaultsOf(initial: object, without: readonly string[]): Record<string,
 
 /** @returns the fields of the new state @throws {InvalidOptionError} and what `migrate` throws */
 function migrated(activation: Activation, saved: object, migrate: Migrate, version: number): object {
-  const { path, row, shard } = activation
-  const { region } = shard
-  const which = `${path} (version ${row!.stateVersion} to ${version})`
+  const { path, row, type } = activation
+  const which = `${path} (version ${row.stateVersion} to ${version})`
   let result: unknown
   try {
-    result = copyOf(migrate(saved, row!.stateVersion))
+    result = copyOf(migrate(saved, row.stateVersion))
   } catch (error) {
     const consequence = 'the state is unchanged, and requests to this key will fail until you fix the migration'
-    region.warn(`migrate threw an error for ${which}: ${consequence}`, 'migrate')
+    type.warn(`migrate threw an error for ${which}: ${consequence}`, 'migrate')
     throw error
   }
   // The fields of a promise would replace the saved state with the initial one.
@@ -199,11 +198,11 @@ function migrated(activation: Activation, saved: object, migrate: Migrate, versi
     )
   }
   if (isFields(result)) return result
-  const { types } = region
+  const { codec } = type
   const isChanged =
-    result === undefined && !areEqual(types.encodeStored(saved), types.encodeStored(types.decode(row!.state!)))
+    result === undefined && !areEqual(codec.encodeStored(saved), codec.encodeStored(codec.decode(row.state!)))
   const consequence = isChanged ? 'its changes to the saved state are used' : 'the saved state is discarded'
-  region.warn(
+  type.warn(
     `migrate returned no object for ${which}, so ${consequence}; return the new state, or {} to discard it`,
     'migrated',
   )
@@ -215,15 +214,12 @@ function check(activation: Activation, initial: object, options: StateOptions<ob
   if (!isFields(initial)) {
     const what =
       'keeps only the own fields of its initial value, such as the indexes of an array, and none of its methods'
-    activation.shard.region.warn(
-      `ctx.state of ${activation.path} ${what}; pass an object, such as { items: [] }`,
-      'initial',
-    )
+    activation.type.warn(`ctx.state of ${activation.path} ${what}; pass an object, such as { items: [] }`, 'initial')
     return options
   }
   const name = lostClassIn(initial)
   if (name !== null && Object.getPrototypeOf(initial) !== Object.prototype)
-    activation.shard.region.warn(
+    activation.type.warn(
       `ctx.state of ${activation.path} saves only the fields of the ${name} instance, not its methods`,
       name,
     )

@@ -1,20 +1,41 @@
-import { type Context, InvalidOptionError, NoMessageError, StashFullError } from '@troupe/core'
-import { interruptionOf, type Origin, promiseOf, spawnedActor, toError } from '@troupe/core/internal'
+import { type Caller, type Context, InvalidOptionError, NoMessageError, StashFullError } from '@troupe/core'
+import { Channel, interruptionOf, type Origin, promiseOf, spawnedActor, toError } from '@troupe/core/internal'
+import { assert } from '../../rows/errors.ts'
 import type { Activation } from '../activation/activation.ts'
-import { MAX_SUSPICION, notReadOnly, Query } from '../activation/followers.ts'
-import { DirectAsk, DueAlarm, type Inbound, JobTurn } from '../activation/inbound.ts'
+import { DueAlarm } from '../activation/due-alarm.ts'
+import { Inbound } from '../activation/inbound.ts'
 import { type JobHandler, Jobs } from '../activation/jobs.ts'
-import { FollowTurn } from '../activation/presence.ts'
 import { type Handler, handlerOf, roleOf } from '../api/handlers.ts'
-import { declareAlarms, dueTime } from '../context/alarms.ts'
-import { type Failure, thrown, unknown } from '../format/outcome.ts'
+import { answerWith, type Failure, type Outcome, thrown, unknown } from '../format/outcome.ts'
 import { type Result, Turn } from '../turn/turn.ts'
 import { Background } from './background.ts'
+import { type Declaration, declareAlarms, dueTime } from './declarations.ts'
 import type { EntityState } from './entity-state.ts'
 import { encodeAnswer, Replies } from './replies.ts'
 import type { Runner } from './runner.ts'
 
 export type AnyProtocol = Record<string, (payload: unknown) => unknown>
+
+/**
+ * - `running`: a handler has not ended.
+ * - `interrupted`: the entity has moved or its node stops, and a handler still runs. Its caller retries, or gets an error.
+ * - `over`: after a failure or a stop.
+ */
+type Phase = 'set-up' | 'idle' | 'running' | 'interrupted' | 'over'
+
+const NEXT_PHASES: Readonly<Record<Phase, readonly Phase[]>> = {
+  'set-up': ['idle', 'over'],
+  idle: ['idle', 'running', 'over'],
+  running: ['idle', 'interrupted', 'over'],
+  interrupted: ['over'],
+  over: ['over'],
+}
+
+/** A message with its payload. */
+export interface Call {
+  readonly name: string
+  readonly payload: unknown
+}
 
 /** One incarnation of an entity's actor. It runs the handlers, and collects the effects of each into a turn. */
 export class Life {
@@ -23,18 +44,15 @@ export class Life {
   handlers: object = {}
   /** Null until the entity calls `ctx.state`. */
   state: EntityState | null = null
-  /** `running` while a handler has not ended; `over` after a failure or a stop. */
-  phase: 'set-up' | 'idle' | 'running' | 'over' = 'set-up'
   /** The message of the running handler. Null for a timer, a pipe or a tell to `ctx.self`. */
   message: Inbound | null = null
-  /** The name and payload of the running message, if it came through the actor's own mailbox. */
-  #ownMessage: readonly [name: string, payload: unknown] | null = null
-  /** The effects since the last commit; null without any. */
-  #turn: Turn | null = null
   /** Whether code outside of handlers may have changed the state since the last commit. */
   isUnchecked = false
-  /** Whether a handler still runs although the entity has moved or its node stops. Its caller retries, or gets an error. */
-  #isInterrupted = false
+  #phase: Phase = 'set-up'
+  /** The running message, if it came through the actor's own mailbox. */
+  #ownMessage: Call | null = null
+  /** The effects since the last commit; null without any. */
+  #turn: Turn<Inbound> | null = null
   /** Few incarnations need these. */
   #background: Background | null = null
   #replies: Replies | null = null
@@ -58,20 +76,31 @@ export class Life {
     return this.#replies
   }
 
-  get #isWorking(): boolean {
-    return this.#background?.isWorking === true || spawnedActor.isAsking(this.ctx.self)
+  get phase(): Phase {
+    return this.#phase
   }
 
-  get isRunning(): boolean {
-    return this.phase === 'running'
+  get isOver(): boolean {
+    return this.#phase === 'over' || this.#phase === 'interrupted'
   }
+
+  #enter(phase: Phase): void {
+    assert(NEXT_PHASES[this.#phase].includes(phase), 'an incarnation passes its phases in order')
+    this.#phase = phase
+  }
+
+  // The setup
 
   /** Called when the setup has returned its handlers. Its effects form a turn. @throws {KeyspaceLimitError | NotSerializableError} */
-  start(handlers: object): void {
+  start(handlers: object, alarms: readonly Declaration[]): void {
+    if (alarms.length > 0 && this.activation.isFollowedAfterEnd) this.background.heldAlarms = alarms
+    else this.#declare(alarms)
     const terms = this.state?.correctedTerms(this.activation) ?? null
     if (terms !== null) this.turnFor('an index').terms = terms
     this.handlers = handlers
-    this.phase = 'idle'
+    // The setup may have stopped the system, or ended the claim.
+    if (this.isOver) return
+    this.#enter('idle')
     const lasting = spawnedActor.resourcesOf(this.ctx.self, true)
     if (lasting.length > 0) this.background.lasting = lasting
     this.isUnchecked = this.#isWorking
@@ -85,34 +114,200 @@ export class Life {
     if (turn !== null || this.hasChanges()) this.#commit(undefined)
   }
 
-  become(handlers: object): void {
-    this.background.firstHandlers ??= this.handlers
-    this.handlers = handlers
+  #declare(alarms: readonly Declaration[]): void {
+    const { row, type } = this.activation
+    declareAlarms(row, alarms, type.clock, () => this.turnFor('ctx.alarm'))
   }
 
-  /** The turn that an effect belongs to. Outside of a handler that is a small turn, which follows soon. */
-  turnFor(what: string): Turn {
-    if (this.phase === 'over') {
-      const { path, shard } = this.activation
-      const why =
-        'the entity has restarted, moved or been evicted; do background work in ctx.task, and stop when its signal aborts'
-      if (!this.#isInterrupted) shard.region.warn(`${what} of ${path} has no effect: ${why}`, what)
-      return new Turn()
+  #declareHeldAlarms(): void {
+    const held = this.#background?.heldAlarms ?? null
+    if (held === null) return
+    const { clock } = this.activation.type
+    this.background.heldAlarms = null
+    this.#declare(held.map(({ alarm, time }) => ({ alarm: { ...alarm, ...dueTime(time, clock) }, time })))
+  }
+
+  // Messages
+
+  /** The runtime calls this for each message of the actor. */
+  handle(name: string, payload: unknown): unknown {
+    const { runner, activation } = this
+    const ticket = runner.begun
+    if (runner.life !== this) return undefined
+    runner.begun = null
+    if (this.isOver) return runner.renew()
+    if (ticket === null) return this.#handleOwn(name, payload)
+    const message = ticket.inbound
+    if (message === null) return this.#run(null, noop, undefined, ticket)
+    if (message.recreates) this.#declareHeldAlarms()
+    const handler = message.ownHandler ?? this.#handlerOf(message.name)
+    const role = handler && roleOf(handler)
+    if (this.#turn !== null || (message.isFollowed && role !== 'query' && this.hasChanges())) {
+      // These effects do not belong to the message, and a followed message would be blamed for them.
+      activation.enqueue(message, true)
+      return this.#run(null, noop, undefined, null)
     }
-    this.#turn ??= new Turn()
-    if (this.phase === 'idle') this.runner.wake()
-    return this.#turn
+    if (handler === undefined || message.name === 'childFailed')
+      return message.unhandled(handlerOf(this.#background?.firstHandlers ?? {}, message.name) !== undefined)
+    if (role === 'job') return this.#startJob(message, handler)
+    const run = (): unknown => this.#run(message, handler, message.payload(), ticket)
+    if (message.trace === undefined) return run()
+    return activation.type.carrier.callTraced(message.name, activation.path, message.trace, run)
   }
 
-  /** The effects since the last commit; null without any. */
-  get openTurn(): Turn | null {
-    return this.#turn
+  /** Timers, pipes, notices and messages to `ctx.self`. */
+  #handleOwn(name: string, payload: unknown): unknown {
+    const { activation, ctx } = this
+    const handler = name === 'childFailed' ? handlerOf(this.handlers, name) : this.#handlerOf(name)
+    const origin = ctx.remainingMs === null ? null : spawnedActor.takeOrigin(ctx.self)
+    if (handler === undefined || roleOf(handler) === 'job') {
+      origin?.undelivered('unhandled')
+      const letter = { reason: 'unhandled', target: activation.path, message: name, payload } as const
+      if (name !== 'childFailed') activation.type.carrier.deadLetter(letter)
+      return undefined
+    }
+    this.#declareHeldAlarms()
+    if (this.isSmallTurnDue(true)) this.#run(null, noop, undefined, null)
+    if (this.isOver) return origin?.abandoned('stopped')
+    this.#ownMessage = { name, payload }
+    return this.#run(origin && new DirectAsk(activation, name, payload, origin), handler, payload, origin)
+  }
+
+  #handlerOf(name: string): Handler | undefined {
+    const { handlers } = this
+    const { unhandled } = handlers as { readonly unhandled?: (name: string, payload: unknown) => unknown }
+    return handlerOf(handlers, name) ?? (unhandled && ((payload) => unhandled.call(handlers, name, payload)))
+  }
+
+  #startJob(message: Inbound, handler: JobHandler): void {
+    const { activation } = this
+    if (!(message instanceof DueAlarm))
+      return void message.unhandled(true, 'the handler is a job, which only ctx.job and ctx.alarm can start')
+    activation.jobs ??= new Jobs(activation, () => this.turnFor('a job'))
+    try {
+      activation.jobs.start(message, (payload, context) => handler.call(this.handlers, payload, context))
+    } catch (error) {
+      this.ctx.log.error(`the job "${message.name}" cannot start`, error)
+      message.failed(thrown(error))
+    }
   }
 
   // Turns
 
+  #run(message: Inbound | null, handler: Handler, payload: unknown, origin: Origin | null): unknown {
+    // A task may change the state while the handler waits. A followed message must not be blamed for that.
+    const isShared = this.isUnchecked
+    const isQuery = roleOf(handler) === 'query'
+    this.#enter('running')
+    this.message = message
+    let promise: Promise<unknown> | null
+    try {
+      const result = handler.call(this.handlers, payload)
+      promise = promiseOf(result)
+      if (promise === null) return this.#commit(result, false, isQuery)
+    } catch (error) {
+      return this.#abort(error, origin)
+    }
+    return promise
+      .then((result) => this.#commit(result, isShared, isQuery))
+      .catch((error) => this.#abort(error, origin))
+  }
+
+  /** @param isShared whether a task may have run during the handler */
+  #commit(result: unknown, isShared = false, isQuery = false): void {
+    // The actor was restarted or has stopped while the handler waited.
+    if (this.isOver) return void this.#enter('over')
+    const { message, activation } = this
+    this.#turn ??= new Turn()
+    const turn = this.#turn
+    if (turn.error !== null) throw turn.error
+    if (message !== null && !turn.results.has(message))
+      turn.results.set(message, encodeAnswer(activation, message, result))
+    // The turn of a query also carries the changes of a task that ran meanwhile, and those behind a reply that was settled.
+    const isQueryAlone = isQuery && !isShared && turn.results.size <= (message === null ? 0 : 1)
+    if (isQueryAlone && turn.hasEffects)
+      throw new InvalidOptionError(
+        `query of ${activation.path}`,
+        'handler',
+        'read-only; remove query(...) from a handler that changes or sends something',
+        message?.name ?? this.#ownMessage?.name,
+      )
+    const ending = this.#background?.ending ?? null
+    if (ending !== null && message?.isFollowed === false) turn[ending] = true
+    if (!isQueryAlone) this.state?.addTo(turn, activation)
+    if (turn.hasEffects) message?.checkEffects(isShared, isQuery)
+    activation.commit(turn)
+    this.state?.committed(turn)
+    this.#replies?.committed(turn)
+    this.#endTurn()
+    if (turn.isForgotten || turn.isStopping) this.runner.retire('stopped')
+  }
+
+  /**
+   * Discards the turn. The state in memory may be partly changed, and then this incarnation ends.
+   *
+   * @throws `error`, for the supervision
+   */
+  #abort(error: unknown, origin: Origin | null): never {
+    if (this.isOver) {
+      this.#enter('over')
+      throw error
+    }
+    const { activation, message } = this
+    // The runtime does not restart an actor whose handler was interrupted by the caller's deadline.
+    const interruption = interruptionOf(error, origin, this.ctx.signal)
+    const failure: Failure =
+      interruption === null ? thrown(error) : { outcome: 'unknown', reason: interruption, cause: toError(error) }
+    if (interruption === 'timeout' && this.#turn === null && !this.hasChanges()) {
+      this.#endTurn()
+      message?.failed(failure)
+      throw error
+    }
+    if (this.#background?.isWorking === true)
+      activation.type.warn(
+        `a handler of ${activation.path} failed: the entity's tasks are aborted, and their unsaved changes are discarded`,
+        'tasks',
+      )
+    this.end(failure, interruption !== 'stopped')
+    if (interruption === 'timeout') this.runner.renew()
+    throw error
+  }
+
+  #endTurn(): void {
+    this.#enter('idle')
+    this.#turn = null
+    this.message = null
+    this.#ownMessage = null
+    this.isUnchecked = this.#isWorking
+  }
+
+  get #isWorking(): boolean {
+    return this.#background?.isWorking === true || spawnedActor.isAsking(this.ctx.self)
+  }
+
+  // Effects
+
+  /** The turn that an effect belongs to. Outside of a handler that is a small turn, which follows soon. */
+  turnFor(what: string): Turn<Inbound> {
+    if (this.isOver) {
+      const { path, type } = this.activation
+      const why =
+        'the entity has restarted, moved or been evicted; do background work in ctx.task, and stop when its signal aborts'
+      if (this.#phase === 'over') type.warn(`${what} of ${path} has no effect: ${why}`, what)
+      return new Turn()
+    }
+    this.#turn ??= new Turn()
+    if (this.#phase === 'idle') this.runner.wake()
+    return this.#turn
+  }
+
+  /** The effects since the last commit; null without any. */
+  get openTurn(): Turn<Inbound> | null {
+    return this.#turn
+  }
+
   get needsSmallTurn(): boolean {
-    return this.phase === 'idle' && this.#turn !== null
+    return this.#phase === 'idle' && this.#turn !== null
   }
 
   /** Whether the next turn is a small one: one without a handler. @param isBeforeMessage whether a message waits */
@@ -124,223 +319,18 @@ export class Life {
     return this.state?.isChanged(this.activation) === true
   }
 
-  /** The runtime calls this for each message of the actor. */
-  handle(name: string, payload: unknown): unknown {
-    const { runner, activation } = this
-    const ticket = runner.begun
-    if (runner.life !== this) return undefined
-    runner.begun = null
-    if (this.phase === 'over') return runner.renew()
-    if (ticket === null) return this.#handleOwn(name, payload)
-    const message = ticket.inbound
-    if (message === null) return this.#run(null, noop, undefined, ticket)
-    const isQuery = message instanceof Query
-    if (!(isQuery && message.isRepeated) && !(message instanceof FollowTurn)) this.#declareHeldAlarms()
-    const handler = this.#handlerFor(message)
-    if (this.#turn !== null || (isQuery && roleOf(handler ?? noop) !== 'query' && this.hasChanges())) {
-      // These effects do not belong to the message, and a followed message would be blamed for them.
-      runner.receive(message, true)
-      return this.#run(null, noop, undefined, null)
-    }
-    if (handler === undefined || message.name === 'childFailed')
-      return runner.unhandled(message, handlerOf(this.#background?.firstHandlers ?? {}, message.name) !== undefined)
-    if (roleOf(handler) === 'job') return this.#startJob(message, handler)
-    const { types } = activation.shard.region
-    const run = (): unknown => this.#run(message, handler, message.payload(types), ticket)
-    return message.trace === undefined
-      ? run()
-      : types.carrier.callTraced(message.name, activation.path, message.trace, run)
-  }
-
-  #startJob(message: Inbound, handler: JobHandler): void {
-    if (!(message instanceof DueAlarm)) {
-      this.runner.unhandled(message, true, 'the handler is a job, which only ctx.job and ctx.alarm can start')
-      return
-    }
-    this.background.jobs ??= new Jobs(this)
-    try {
-      this.background.jobs.start(message, handler)
-    } catch (error) {
-      this.ctx.log.error(`the job "${message.name}" cannot start`, error)
-      this.runner.failed(message, thrown(error))
-    }
-  }
-
-  /** Timers, pipes, notices and messages to `ctx.self`. */
-  #handleOwn(name: string, payload: unknown): unknown {
-    const { activation, ctx } = this
-    const handler = name === 'childFailed' ? handlerOf(this.handlers, name) : this.#handlerOf(name)
-    const origin = ctx.remainingMs === null ? null : spawnedActor.takeOrigin(ctx.self)
-    if (handler === undefined || roleOf(handler) === 'job') {
-      origin?.undelivered('unhandled')
-      const letter = { reason: 'unhandled', target: activation.path, message: name, payload } as const
-      if (name !== 'childFailed') activation.shard.region.types.carrier.deadLetter(letter)
-      return undefined
-    }
-    this.#declareHeldAlarms()
-    if (this.isSmallTurnDue(true)) this.#run(null, noop, undefined, null)
-    if (this.phase === 'over') return origin?.abandoned('stopped')
-    if (origin !== null) activation.opened()
-    this.#ownMessage = [name, payload]
-    return this.#run(origin && new DirectAsk(name, payload, origin), handler, payload, origin)
-  }
-
-  #declareHeldAlarms(): void {
-    const declarations = this.#background?.heldAlarms ?? null
-    if (declarations === null) return
-    this.background.heldAlarms = null
-    const fromNow = declarations.map(({ alarm, time }) => ({
-      alarm: { ...alarm, ...dueTime(time, this.activation.shard.region.clock) },
-      time,
-    }))
-    declareAlarms(this, fromNow)
+  become(handlers: object): void {
+    this.background.firstHandlers ??= this.handlers
+    this.handlers = handlers
   }
 
   /** @throws {NoMessageError} */
-  currentMessage(): readonly [name: string, payload: unknown] {
-    const { message, activation } = this
-    if (message !== null) return [message.name, message.payload(activation.shard.region.types)]
-    if (this.#ownMessage === null) throw new NoMessageError(activation.path, 'forward')
+  currentMessage(): Call {
+    const { message } = this
+    if (message !== null) return { name: message.name, payload: message.payload() }
+    if (this.#ownMessage === null) throw new NoMessageError(this.activation.path, 'forward')
     return this.#ownMessage
   }
-
-  #handlerFor(message: Inbound): Handler | undefined {
-    if (message instanceof FollowTurn) return () => this.background.followed(message)
-    return message instanceof JobTurn ? message.handler : this.#handlerOf(message.name)
-  }
-
-  #handlerOf(name: string): Handler | undefined {
-    const { handlers } = this
-    const { unhandled } = handlers as { readonly unhandled?: (name: string, payload: unknown) => unknown }
-    return handlerOf(handlers, name) ?? (unhandled && ((payload) => unhandled.call(handlers, name, payload)))
-  }
-
-  #run(message: Inbound | null, handler: Handler, payload: unknown, origin: Origin | null): unknown {
-    // A task may change the state while the handler waits. A followed message must not be blamed for that.
-    const isShared = this.isUnchecked
-    const isReadOnly = roleOf(handler) === 'query'
-    this.phase = 'running'
-    this.message = message
-    let promise: Promise<unknown> | null
-    try {
-      const result = handler.call(this.handlers, payload)
-      promise = promiseOf(result)
-      if (promise === null) return this.#commit(result, false, isReadOnly)
-    } catch (error) {
-      return this.#abort(error, origin)
-    }
-    return promise
-      .then((result) => this.#commit(result, isShared, isReadOnly))
-      .catch((error) => this.#abort(error, origin))
-  }
-
-  #commit(result: unknown, isShared = false, isReadOnly = false): void {
-    this.#isInterrupted = false
-    // The actor was restarted or has stopped while the handler waited.
-    if (this.phase === 'over') return
-    const { message, activation, runner } = this
-    this.#turn ??= new Turn()
-    const turn = this.#turn
-    if (turn.error !== null) throw turn.error
-    if (message !== null && !turn.results.has(message))
-      turn.results.set(message, encodeAnswer(activation, message, result))
-    // The turn of a query also carries the changes of a task that ran meanwhile, and those behind a reply that was settled.
-    const isQueryAlone = isReadOnly && !isShared && turn.results.size <= (message === null ? 0 : 1)
-    if (isQueryAlone && turn.hasEffects)
-      throw new InvalidOptionError(
-        `query of ${activation.path}`,
-        'handler',
-        'read-only; remove query(...) from a handler that changes or sends something',
-        message?.name ?? this.#ownMessage?.[0],
-      )
-    const ending = this.#background?.ending ?? null
-    if (ending !== null && message !== null && !(message instanceof Query)) turn[ending] = true
-    if (!isQueryAlone) this.state?.addTo(turn, activation)
-    if (message instanceof Query && turn.hasEffects) {
-      if (!isReadOnly) message.suspicion = isShared ? 1 : MAX_SUSPICION
-      if (!isShared) throw notReadOnly(message.name)
-    }
-    activation.commit(turn)
-    this.state?.committed(turn)
-    this.#replies?.committed(turn)
-    this.#idle()
-    if (turn.isForgotten || turn.isStopping) runner.retire('stopped')
-  }
-
-  /**
-   * Discards the turn. The state in memory may be partly changed, and then this incarnation ends. @throws `error`, for the
-   * supervision
-   */
-  #abort(error: unknown, origin: Origin | null): never {
-    this.#isInterrupted = false
-    if (this.phase === 'over') throw error
-    const { activation, runner } = this
-    const { region } = activation.shard
-    // The runtime does not restart an actor whose handler was interrupted by the caller's deadline.
-    const interruption = interruptionOf(error, origin, this.ctx.signal)
-    const failure: Failure =
-      interruption === null ? thrown(error) : { outcome: 'unknown', reason: interruption, cause: toError(error) }
-    const { message } = this
-    if (interruption === 'timeout' && this.#turn === null && !this.hasChanges()) {
-      this.#idle()
-      if (message !== null) runner.failed(message, failure)
-      throw error
-    }
-    if (this.#background?.isWorking === true)
-      region.warn(
-        `a handler of ${activation.path} failed: the entity's tasks are aborted, and their unsaved changes are discarded`,
-        'tasks',
-      )
-    this.end(failure, interruption !== 'stopped')
-    if (interruption === 'timeout') runner.renew()
-    throw error
-  }
-
-  #idle(): void {
-    this.#turn = null
-    this.phase = 'idle'
-    this.message = null
-    this.#ownMessage = null
-    this.isUnchecked = this.#isWorking
-  }
-
-  /**
-   * Ends the incarnation.
-   *
-   * @param failure the failure of the running handler
-   * @param isAttempt whether that handler has failed by itself, rather than by the end of its incarnation
-   */
-  end(failure: Failure | null = null, isAttempt = false): void {
-    if (this.phase === 'over') return
-    const { message, activation, runner } = this
-    const { region, isOver } = activation.shard
-    if (this.phase === 'idle' && (this.#turn?.hasEffects === true || (this.isUnchecked && this.hasChanges())))
-      region.warn(`${activation.path} stopped or moved before the latest changes of a task were saved`, 'task')
-    this.#isInterrupted = this.isRunning && failure === null && (isOver || region.isStopping)
-    this.phase = 'over'
-    this.message = null
-    this.#turn = null
-    this.#background?.jobs?.end()
-    if (isOver || region.isStopping) {
-      // Routers retry their requests on another node, but an ask to `ctx.self` is never retried.
-      for (const open of [message, ...(this.#replies?.deferred ?? [])])
-        if (open instanceof DirectAsk) open.respond(unknown('the entity has stopped or moved'), region.types)
-      return
-    }
-    if (message !== null)
-      runner.failed(message, failure ?? unknown('the entity restarted before its handler finished'), isAttempt)
-    for (const deferred of this.#replies?.deferred ?? []) {
-      const cause =
-        failure?.cause.message ?? 'the entity was stopped or deleted, or one of its tasks failed (see the log)'
-      activation.fail(deferred, unknown(`the entity restarted before it answered: ${cause}`))
-    }
-    // Stashed messages and running jobs are handled by the next incarnation.
-    activation.startJobs()
-    runner.mailbox.unstash()
-    if (runner.life === this) runner.wake()
-  }
-
-  // Outcomes
 
   /** Sets the turn's result for its message, unless it is already set. @returns the message; null if there is none */
   decide(result: Result): Inbound | null {
@@ -354,30 +344,102 @@ export class Life {
 
   /** @throws {StashFullError | NoMessageError} */
   stash(): void {
-    const { message, runner, activation } = this
-    if (message === null) {
-      this.ctx.stash()
-      return
-    }
-    const capacity = activation.shard.region.definition.options?.stashCapacity ?? Number.POSITIVE_INFINITY
-    if (runner.mailbox.stashed >= capacity) runner.dropExpired()
-    if (runner.mailbox.stashed >= capacity) throw new StashFullError(activation.path, capacity)
+    if (this.message === null) return void this.ctx.stash()
+    const { activation } = this
+    const capacity = activation.type.definition.options?.stashCapacity ?? Number.POSITIVE_INFINITY
+    if (activation.mailbox.stashed >= capacity) activation.dropExpired()
+    if (activation.mailbox.stashed >= capacity) throw new StashFullError(activation.path, capacity)
     this.decide('stashed')
   }
 
-  /** The background work; null if there has been none. */
-  get knownBackground(): Background | null {
-    return this.#background
-  }
+  // The end
 
   /** Drops expired deferred replies, and saves changes made outside of handlers. */
   tidy(): void {
-    if (this.phase !== 'idle') return
+    if (this.#phase !== 'idle') return
     this.#replies?.dropExpired(this.#turn)
     if (!this.isUnchecked) return
     this.isUnchecked = this.#isWorking
     if (this.hasChanges()) this.turnFor('a task')
   }
+
+  /** Whether an eviction would be unobservable. Unsaved changes get a small turn first. */
+  mayEnd(): boolean {
+    if (this.isOver) return true
+    if (this.#phase !== 'idle' || this.needsSmallTurn || this.#background?.preventsEviction === true) return false
+    const lasting = this.#background?.lasting ?? []
+    if (spawnedActor.resourcesOf(this.ctx.self).some((resource) => !lasting.includes(resource))) return false
+    if (!this.hasChanges()) return true
+    this.turnFor('a change')
+    return false
+  }
+
+  /**
+   * Ends the incarnation.
+   *
+   * @param failure the failure of the running handler
+   * @param isAttempt whether that handler has failed by itself, rather than by the end of its incarnation
+   */
+  end(failure: Failure | null = null, isAttempt = false): void {
+    if (this.isOver) return
+    const { message, activation, runner } = this
+    const isLeaving = activation.shard.isOver || activation.type.isStopping
+    if (this.#phase === 'idle' && (this.#turn?.hasEffects === true || (this.isUnchecked && this.hasChanges())))
+      activation.type.warn(`${activation.path} stopped or moved before the latest changes of a task were saved`, 'task')
+    this.#enter(this.#phase === 'running' && failure === null && isLeaving ? 'interrupted' : 'over')
+    this.message = null
+    this.#turn = null
+    activation.endIncarnation()
+    const deferred = this.#replies?.deferred ?? []
+    if (isLeaving) {
+      for (const open of [message, ...deferred]) open?.abandon()
+      return
+    }
+    message?.failed(failure ?? unknown('the entity restarted before its handler finished'), isAttempt)
+    const cause =
+      failure?.cause.message ?? 'the entity was stopped or deleted, or one of its tasks failed (see the log)'
+    for (const open of deferred) open.reject(unknown(`the entity restarted before it answered: ${cause}`))
+    // Stashed messages and running jobs are handled by the next incarnation.
+    activation.startJobs()
+    activation.unstash()
+    if (runner.life === this) runner.wake()
+  }
 }
 
 function noop(): void {}
+
+/** An ask to `ctx.self`, which is the entity's actor on this node. It is never retried. */
+class DirectAsk extends Inbound {
+  readonly #payload: unknown
+  readonly #origin: Origin
+
+  constructor(activation: Activation, name: string, payload: unknown, origin: Origin) {
+    super(activation, name, '')
+    this.#payload = payload
+    this.#origin = origin
+  }
+
+  override payload(): unknown {
+    return this.#payload
+  }
+
+  override caller(): Caller | null {
+    return this.#origin.caller ?? null
+  }
+
+  override get isRemote(): boolean {
+    return Channel.of(this.#origin) !== null
+  }
+
+  override remainingMs(): number {
+    return this.#origin.remainingMs() ?? 0
+  }
+
+  override abandon(): void {
+    this.answer(unknown('the entity has stopped or moved'))
+  }
+
+  protected override answer(outcome: Outcome | null): void {
+    if (outcome !== null) answerWith(outcome, this.#origin, this.activation.type.codec)
+  }
+}

@@ -12,14 +12,17 @@ const RETRY_MS = 1_000
 /** Wakes the entities of a shard at the times in its alarm index. It uses one timer for all of them. */
 export class AlarmClock {
   readonly #shard: ClaimedShard
+  readonly #wake: (key: string, atMs: number) => boolean
   #timer: Cancellable | null = null
   /** The wall time at which the timer fires. */
   #atMs = Number.POSITIVE_INFINITY
   /** Whether the rows at `AT_CLAIM` must be read. Each running job has one, and its entity stays in memory once it is woken. */
   #readsFromClaim = false
 
-  constructor(shard: ClaimedShard) {
+  /** @param wake returns whether it must be called again for that row */
+  constructor(shard: ClaimedShard, wake: (key: string, atMs: number) => boolean) {
     this.#shard = shard
+    this.#wake = wake
   }
 
   /** Called when the index gets a row for that time. */
@@ -33,7 +36,7 @@ export class AlarmClock {
       this.#atMs = Number.POSITIVE_INFINITY
       if (atMs > this.#wallMs) return this.set(atMs)
       this.#fire().catch((error) => {
-        this.#shard.region.retries(`read the alarms of shard ${this.#shard.number}`, error)
+        this.#shard.type.retries(`read the alarms of shard ${this.#shard.number}`, error)
         this.#readsFromClaim = true
         this.set(this.#wallMs + RETRY_MS)
       })
@@ -41,7 +44,7 @@ export class AlarmClock {
   }
 
   get #wallMs(): number {
-    return this.#shard.region.clock.wall()
+    return this.#shard.type.clock.wall()
   }
 
   /** Wakes the entities that are due, repeatedly until their index rows are deleted, and then waits for the next one. */
@@ -52,7 +55,7 @@ export class AlarmClock {
     for await (const [row] of this.#shard.rows(start, `${ALARMS}\uffff`)) {
       const atMs = numberAt(row, 1)
       if (atMs > nowMs) return this.set(atMs)
-      if (!this.#shard.activationOf(keyOf(row)).fire(atMs)) continue
+      if (!this.#wake(keyOf(row), atMs)) continue
       if (atMs === AT_CLAIM) this.#readsFromClaim = true
       this.set(nowMs + RETRY_MS)
     }

@@ -1,21 +1,17 @@
-import type { Cancellable } from '@troupe/core'
+import type { Cancellable, Ref } from '@troupe/core'
 import { EngineError } from '../../rows/errors.ts'
 import type { Batch, Listing, Page, Span, StoredRow } from '../../rows/operations.ts'
 import { isIn } from '../../rows/ownership.ts'
-import type { WriteResult } from '../../shards/shards.ts'
-import { bytesOfChange } from '../../shards/shards.ts'
+import { bytesOfChange, type WriteResult } from '../../shards/shards.ts'
 import { sleep } from '../../time/sleep.ts'
-import { Activation } from '../activation/activation.ts'
-import { Stream } from '../activation/inbound.ts'
-import { MovedError } from '../format/region-protocol.ts'
+import { MovedError, type Region } from '../format/region-protocol.ts'
 import { generationOf, IDS, keyOf, OUTBOX, positionOf, SIDE_ROWS } from '../format/row-keys.ts'
-import type { RegionNode } from '../region/region.ts'
-import type { Deduplication } from '../row/deduplication.ts'
 import { AlarmClock } from './alarm-clock.ts'
 import { Backlog } from './backlog.ts'
 import { EvictionCache } from './eviction-cache.ts'
+import type { HostedType } from './hosted-type.ts'
 import { Outbox } from './outbox.ts'
-import type { OutputGate } from './output-gate.ts'
+import { Streams } from './streams.ts'
 
 type Row = readonly [key: string, row: StoredRow]
 
@@ -26,7 +22,24 @@ interface Load {
 }
 
 /** Waits for the result of its batch. */
-type Writer = Pick<OutputGate, 'batch' | 'saved' | 'conflicted'>
+export interface Writer {
+  /** The changes to save. They are taken when the write starts. */
+  batch(): Batch
+  saved(revision: number): void
+  /** Nothing was saved, because a row has this other revision. */
+  conflicted(revision: number): void
+}
+
+/** The region's side of a claim. */
+export interface ShardOwner {
+  /** Calls `flush` after the messages that the region has already received. */
+  flushSoon(shard: ClaimedShard): void
+  /** Wakes an entity whose row in the alarm index is due. @returns whether it must be called again */
+  fire(shard: ClaimedShard, key: string, atMs: number): boolean
+  lend(shard: ClaimedShard, region: Ref<Region>): void
+  /** @param moved the failure of requests that wait */
+  ended(shard: ClaimedShard, moved: Error): void
+}
 
 /** Batches share an operation up to this size. */
 const OPERATION_BYTES = 2 * 1024 * 1024
@@ -35,76 +48,82 @@ const BATCH_BYTES = 48
 /** The number of rows read or deleted together. With the longest keys that is at most 2.6 MiB. */
 const MAX_ROWS = 1_024
 const PAGE_ROWS = 1_000
-const SIDE_ROWS_PER_TIDY = 100
 const RETRY_MS = 50
 /** Deletions wait this long to share a write. */
 const DELETE_MS = 20
 
-/** A shard whose entities run on this node, until another claim. The storage requests of one turn of the region are batched. */
+/**
+ * A shard that this node has claimed. It is all that an entity sees of the storage: it loads rows, saves them with the claim's
+ * fencing token, and confirms that token. The requests of many entities share one operation.
+ *
+ * Invariant: once the claim is over, no load, write, confirmation or timer calls back. So an output that is not released by then
+ * never is, and the router resends its request to the next owner.
+ */
 export class ClaimedShard {
-  readonly region: RegionNode
+  readonly type: HostedType
   readonly number: number
   readonly fence: number
   /** The positions that the shard owns. They change only together with the fencing token. */
   readonly spans: readonly Span[]
   /** By the wall clock. */
   readonly claimedAtMs: number
-  /** By key. */
-  readonly activations: Map<string, Activation> = new Map()
-  /** The unsaved deduplication records of evicted entities, by key. */
-  readonly evicted: Map<string, Deduplication> = new Map()
-  /** The side rows of entities that are not loaded, by key. */
-  readonly sideRows: Map<string, Uint8Array> = new Map()
-  readonly evictionCache: EvictionCache = new EvictionCache(this)
-  /** By client. */
-  readonly streams: Map<string, Stream> = new Map()
-  readonly alarms: AlarmClock = new AlarmClock(this)
+  readonly streams: Streams = new Streams()
+  readonly evicted: EvictionCache = new EvictionCache()
+  readonly alarms: AlarmClock
   readonly outbox: Outbox
   readonly backlog: Backlog
-  /** Whether another node may run the entities. If so, no output since the last confirmation may be released. */
-  isOver = false
   /** The time at which the fencing token was last confirmed, in ms of the system's clock. */
   confirmedMs = 0
+  readonly #owner: ShardOwner
+  /** `awake`: requests are queued, and a flush follows. `over`: another node may run the entities. */
+  #phase: 'idle' | 'awake' | 'over' = 'idle'
   /** The revision of the latest successful write. */
   #revision: number
   #loads: Load[] = []
   #writers: Writer[] = []
-  #deletions: (readonly [row: string, done: () => void])[] = []
+  #deletions: { readonly row: string; readonly done: () => void }[] = []
   /** Outputs that wait for the fencing token to be confirmed: by the next confirmation, and by those in flight. */
   #outputs: (() => void)[] = []
   readonly #confirming: { readonly flush: number; readonly outputs: readonly (() => void)[] }[] = []
   #flushes = 0
-  #isAwake = false
   #versions = 0
 
-  /** Claims a shard, and reads its side rows and its outbox. Rejects if the storage is unreachable. */
-  static async claim(region: RegionNode, number: number): Promise<ClaimedShard> {
-    const fence = await region.shards.claim(number, region.claims.describe(number))
+  /**
+   * Claims a shard, which fences its previous owner, and reads its side rows and its outbox.
+   *
+   * @param description see `Shards.claim`
+   * @returns rejects if the storage is unreachable
+   */
+  static async claim(type: HostedType, owner: ShardOwner, number: number, description?: string): Promise<ClaimedShard> {
+    const fence = await type.shards.claim(number, description)
     const rows: Row[] = []
     for (let start = SIDE_ROWS; ; ) {
-      const listing = { start, end: IDS, reverse: false, limit: PAGE_ROWS }
-      const page = await region.shards.list(number, listing)
+      const page = await type.shards.list(number, { start, end: IDS, reverse: false, limit: PAGE_ROWS })
       rows.push(...page.rows)
-      if (page.next === null) return new ClaimedShard(region, number, fence, page.spans, rows)
+      if (page.next === null) return new ClaimedShard(type, owner, { number, fence, spans: page.spans }, rows)
       start = page.next
     }
   }
 
-  private constructor(region: RegionNode, number: number, fence: number, spans: readonly Span[], rows: readonly Row[]) {
-    this.region = region
+  private constructor(
+    type: HostedType,
+    owner: ShardOwner,
+    { number, fence, spans }: Pick<ClaimedShard, 'number' | 'fence' | 'spans'>,
+    rows: readonly Row[],
+  ) {
+    this.type = type
+    this.#owner = owner
     this.number = number
     this.fence = fence
     this.spans = spans
-    this.claimedAtMs = region.clock.wall()
+    this.claimedAtMs = type.clock.wall()
     this.#revision = fence
-    this.backlog = new Backlog(region.clock)
-    for (const [row, { value }] of rows) if (row < OUTBOX) this.sideRows.set(keyOf(row), value)
-    // Side rows show that an earlier claim saw a node of the first release, which may be restarting.
-    if (this.sideRows.size > 0) region.claims.sawOldMember()
-    this.outbox = new Outbox(
-      this,
-      rows.filter(([row]) => row >= OUTBOX),
-    )
+    this.alarms = new AlarmClock(this, (key, atMs) => owner.fire(this, key, atMs))
+    this.backlog = new Backlog(type.clock)
+    const messages = rows.filter(([row]) => row >= OUTBOX)
+    this.outbox = new Outbox(this, messages)
+    for (const [row, { value }] of rows) if (row < OUTBOX) this.evicted.sideRows.set(keyOf(row), value)
+    if (this.evicted.sideRows.size > 0) type.oldMembers.foundSideRows()
   }
 
   /** Starts delivering messages and alarms. */
@@ -113,24 +132,8 @@ export class ClaimedShard {
     this.alarms.set(0)
   }
 
-  /** Whether the shard has entities in memory, or something to clean up. */
-  get hasWork(): boolean {
-    return this.activations.size + this.evicted.size + this.sideRows.size > 0
-  }
-
-  /** Drops unneeded records and streams, and the side rows after a rolling update. */
-  tidy(wallMs: number): void {
-    let left = this.region.claims.hasOldMembers ? 0 : SIDE_ROWS_PER_TIDY
-    for (const key of this.sideRows.keys()) {
-      if (left-- === 0) break
-      this.activationOf(key).saveAgain()
-    }
-    for (const [key, requests] of this.evicted) {
-      requests.prune(wallMs, this.settledOf)
-      if (!requests.hasUnsaved) this.evicted.delete(key)
-    }
-    for (const { client, held } of this.streams.values())
-      if (held.size === 0 && this.region.router.regionOf(client) === undefined) this.streams.delete(client)
+  get isOver(): boolean {
+    return this.#phase === 'over'
   }
 
   owns(key: string): boolean {
@@ -138,27 +141,6 @@ export class ClaimedShard {
     for (const span of this.spans) if (isIn(span, position)) return true
     return false
   }
-
-  activationOf(key: string): Activation {
-    let activation = this.activations.get(key)
-    if (activation === undefined) {
-      activation = new Activation(this, key)
-      this.activations.set(key, activation)
-    }
-    return activation
-  }
-
-  streamOf(client: string): Stream {
-    let stream = this.streams.get(client)
-    if (stream === undefined) {
-      stream = new Stream(client)
-      this.streams.set(client, stream)
-    }
-    return stream
-  }
-
-  /** The number below which a client retries no request. */
-  readonly settledOf = (client: string): number => this.streams.get(client)?.settled ?? 0
 
   /** A string that no other activation of an entity has received, on any node. */
   nextVersion(): string {
@@ -172,21 +154,23 @@ export class ClaimedShard {
 
   /** Calls `task` later, unless the claim has ended. */
   after(delayMs: number, task: () => void): Cancellable {
-    return this.region.types.system.after(delayMs, () => {
+    return this.type.system.after(delayMs, () => {
       if (!this.isOver) task()
     })
   }
 
+  /** Makes another node claim the shard, which ends this claim. */
+  lendTo(region: Ref<Region>): void {
+    if (!this.isOver) this.#owner.lend(this, region)
+  }
+
   end(): void {
     if (this.isOver) return
-    this.isOver = true
+    this.#phase = 'over'
     this.alarms.end()
     const moved = new MovedError('the entity may have moved to another node')
-    for (const { held } of this.streams.values()) for (const request of held.values()) request.move(moved)
-    for (const activation of this.activations.values()) activation.end(moved)
-    this.activations.clear()
-    this.evictionCache.endAll()
-    this.region.claims.ended(this)
+    this.streams.moveAll(moved)
+    this.#owner.ended(this, moved)
   }
 
   // Storage
@@ -201,12 +185,12 @@ export class ClaimedShard {
   async *rows(start: string, end: string): AsyncGenerator<Row, void, undefined> {
     for (let next: string | null = start; next !== null; ) {
       const listing: Listing = { start: next, end, reverse: false, limit: PAGE_ROWS }
-      const page: Page | null = await this.region.shards.list(this.number, listing).catch((error) => {
+      const page: Page | null = await this.type.shards.list(this.number, listing).catch((error) => {
         if (error instanceof EngineError) return null
         throw error
       })
       if (page === null) {
-        await sleep(this.region.types.system, RETRY_MS)
+        await sleep(this.type.system, RETRY_MS)
         if (this.isOver) return
         continue
       }
@@ -222,7 +206,7 @@ export class ClaimedShard {
   page(key: string, listing: Listing): Promise<Page> {
     return new Promise((resolve) => {
       const attempt = (): void =>
-        void this.region.shards.list(this.number, listing, revision).then(
+        void this.type.shards.list(this.number, listing, revision).then(
           (page) => {
             // A transfer has ended the claim, or the storage has lost writes.
             const isOwned = page.spans.some((span) => isIn(span, positionOf(key)))
@@ -230,13 +214,18 @@ export class ClaimedShard {
             if (!this.isOver) resolve(page)
           },
           (error) => {
-            this.region.retries(`read rows of shard ${this.number}`, error)
+            this.type.retries(`read rows of shard ${this.number}`, error)
             this.after(RETRY_MS, attempt)
           },
         )
       const revision = this.#revision
       attempt()
     })
+  }
+
+  /** The expected time for a listing, if listings queue up; otherwise 0. */
+  get listBacklogMs(): number {
+    return this.type.shards.listBacklogMs?.(this.number) ?? 0
   }
 
   save(writer: Writer): void {
@@ -246,7 +235,7 @@ export class ClaimedShard {
 
   /** Deletes a row soon. */
   delete(row: string, done: () => void): void {
-    if (this.#deletions.push([row, done]) === 1) this.after(DELETE_MS, () => this.#wake())
+    if (this.#deletions.push({ row, done }) === 1) this.after(DELETE_MS, () => this.#wake())
   }
 
   /** Calls `output` if the claim is still valid at a moment after this call. Otherwise the claim ends. */
@@ -256,15 +245,15 @@ export class ClaimedShard {
   }
 
   #wake(): void {
-    if (this.#isAwake || this.isOver) return
-    this.#isAwake = true
-    this.region.flushSoon(this)
+    if (this.#phase !== 'idle') return
+    this.#phase = 'awake'
+    this.#owner.flushSoon(this)
   }
 
   /** Sends the requests queued since the last flush. */
   flush(): void {
-    this.#isAwake = false
     if (this.isOver) return
+    this.#phase = 'idle'
     const flush = ++this.#flushes
     for (const loads of chunksOf(this.#loads.splice(0))) this.#load(loads)
     if (this.#outputs.length > 0) {
@@ -274,12 +263,16 @@ export class ClaimedShard {
     }
     for (const deletions of chunksOf(this.#deletions.splice(0)))
       this.#writers.push({
-        batch: () => deletions.map(([key]) => ({ key, value: null })),
+        batch: () => deletions.map(({ row }) => ({ key: row, value: null })),
         saved: () => {
-          for (const [, done] of deletions) done()
+          for (const { done } of deletions) done()
         },
         conflicted: () => {},
       })
+    this.#writeAll(flush)
+  }
+
+  #writeAll(flush: number): void {
     let writers: Writer[] = []
     let batches: Batch[] = []
     let bytes = 0
@@ -302,7 +295,7 @@ export class ClaimedShard {
 
   #load(loads: readonly Load[]): void {
     const keys = loads.map(({ row }) => row)
-    this.region.shards.get(this.number, keys, this.#revision).then(
+    this.type.shards.get(this.number, keys, this.#revision).then(
       (found) => {
         if (this.isOver) return
         // A transfer has ended the claim.
@@ -318,7 +311,7 @@ export class ClaimedShard {
   #write(flush: number, writers: readonly Writer[], batches: readonly Batch[]): void {
     const ended = this.backlog.add(batches)
     const attempt = (): void =>
-      void this.region.shards.write(this.number, this.fence, batches).then(
+      void this.type.shards.write(this.number, this.fence, batches).then(
         (results) => {
           ended()
           this.#written(flush, writers, results)
@@ -339,15 +332,19 @@ export class ClaimedShard {
   }
 
   #confirm(flush: number): void {
-    this.region.shards.fence(this.number).then(
+    this.type.shards.fence(this.number).then(
       (fence) => (fence === this.fence ? this.#confirmed(flush) : this.end()),
-      () => this.after(RETRY_MS, () => (this.#confirming[0]?.flush ?? Infinity) <= flush && this.#confirm(flush)),
+      () =>
+        this.after(RETRY_MS, () => {
+          // A later write or confirmation may have released these outputs meanwhile.
+          if ((this.#confirming[0]?.flush ?? Infinity) <= flush) this.#confirm(flush)
+        }),
     )
   }
 
   /** A token that was valid after a flush was valid after all earlier ones. Releasing their outputs too preserves the order. */
   #confirmed(flush: number): void {
-    this.confirmedMs = this.region.clock.now()
+    this.confirmedMs = this.type.clock.now()
     while (!this.isOver && this.#confirming.length > 0 && this.#confirming[0]!.flush <= flush)
       for (const output of this.#confirming.shift()!.outputs) output()
   }

@@ -1,26 +1,20 @@
-import { DataCodec } from '@troupe/core'
 import { assert } from '../../rows/errors.ts'
 import type { Change, Span, StoredRow } from '../../rows/operations.ts'
 import { isIn } from '../../rows/ownership.ts'
-import { bytesOfChange } from '../../shards/shards.ts'
-import { pathOf, type Source, type Stamp } from '../format/region-protocol.ts'
-import { keyOf, OUTBOX, outboxRow, positionOf } from '../format/row-keys.ts'
-import type { DeliveryListener } from '../routing/route.ts'
-import { compareStamps } from '../row/inbox.ts'
+import {
+  bytesOfMessage,
+  compareStamps,
+  type DurableMessage,
+  decodeOutboxRow,
+  encodeOutboxRow,
+  type Source,
+  type Stamp,
+} from '../format/durable-message.ts'
+import { pathOf } from '../format/region-protocol.ts'
+import { keyOf, outboxRow, positionOf } from '../format/row-keys.ts'
+import type { DeliveryListener } from '../routing/pending.ts'
 import type { ClaimedShard } from './claimed-shard.ts'
-
-/** A message from `ctx.tell` to an entity. */
-export interface DurableMessage {
-  readonly type: string
-  readonly key: string
-  readonly name: string
-  /** Encoded. */
-  readonly payload: Uint8Array
-  /** Not stored. */
-  readonly trace: Uint8Array | undefined
-}
-
-type Stored = readonly [version: 1, stamp: Stamp, type: string, key: string, name: string, payload: Uint8Array]
+import { lend } from './lending.ts'
 
 /** A message that is not yet delivered. */
 export interface OutboxEntry {
@@ -65,13 +59,6 @@ const WINDOW_BYTES = 4 * 1024 * 1024
 /** The delay before a shard checks again for a node that has joined the receiver's type. */
 const UNJOINED_MS = 1_000
 
-const codec = /* @__PURE__ */ new DataCodec()
-
-/** The maximum size of a message in a write and in the outbox. */
-export function bytesOfMessage(sender: string, { type, key, name, payload }: DurableMessage): number {
-  return bytesOfChange(OUTBOX + sender, 52 + type.length + 3 * (key.length + name.length) + payload.length)
-}
-
 /**
  * The durable messages that the entities of one shard have sent. Each has a row, from the write of its turn until its receiver has
  * saved that it was handled.
@@ -95,11 +82,11 @@ export class Outbox {
   /** @param rows all rows of the shard's outbox */
   constructor(shard: ClaimedShard, rows: readonly (readonly [key: string, row: StoredRow])[]) {
     this.#shard = shard
-    const stored = rows.map(([row, { value }]) => [keyOf(row), codec.decode(value) as Stored] as const)
-    stored.sort(([, a], [, b]) => compareStamps(a[1], b[1]))
-    for (const [sender, [, stamp, type, key, name, payload]] of stored) {
-      this.#lastNumber = Math.max(this.#lastNumber, stamp[2])
-      this.#append(sender, { type, key, name, payload, trace: undefined }, stamp)
+    const stored = rows.map(([row, { value }]) => ({ sender: keyOf(row), ...decodeOutboxRow(value) }))
+    stored.sort((a, b) => compareStamps(a.stamp, b.stamp))
+    for (const { sender, stamp, message } of stored) {
+      this.#lastNumber = Math.max(this.#lastNumber, stamp.number)
+      this.#append(sender, message, stamp)
     }
   }
 
@@ -123,9 +110,8 @@ export class Outbox {
 
   /** Queues a message, and adds its row to a write. Call `saved` after that write. */
   add(sender: string, message: DurableMessage, changes: Change[]): OutboxEntry {
-    const stamp: Stamp = [this.#shard.fence, this.#shard.number, ++this.#lastNumber]
-    const stored: Stored = [1, stamp, message.type, message.key, message.name, message.payload]
-    changes.push({ key: outboxRow(sender, stamp[2]), value: codec.encode(stored).slice() })
+    const stamp: Stamp = { fence: this.#shard.fence, shard: this.#shard.number, number: ++this.#lastNumber }
+    changes.push({ key: outboxRow(sender, stamp.number), value: encodeOutboxRow(stamp, message) })
     return this.#append(sender, message, stamp)
   }
 
@@ -174,11 +160,11 @@ export class Outbox {
 
   #send(channel: Channel): void {
     const shard = this.#shard
-    const { types, type } = shard.region
+    const { types } = shard.type
     while (!shard.isOver && !channel.isPaused && channel.sent < WINDOW && channel.sentBytes < WINDOW_BYTES) {
       const entry = channel.unsent
       if (entry === null || entry.phase === 'unsaved' || entry.behind?.phase === 'saved') return
-      const { message, sender, stamp } = entry
+      const { message, sender } = entry
       const router = types.joined.get(message.type)?.router
       if (router === undefined) this.#awaitType(channel, sender, message.type)
       if (router?.isStopped !== false) return
@@ -186,11 +172,15 @@ export class Outbox {
       if (entry.phase === 'delivered') continue
       channel.sent++
       channel.sentBytes += message.payload.length
-      const position = positionOf(sender)
-      const { from, to } = shard.spans.find((span) => isIn(span, position)) as Span
-      const source: Source = [type, shard.region.claims.storage, from, to, sender, stamp, stamp[0] !== shard.fence]
-      router.deliver(message, message.trace, source, this.#listenerOf(entry))
+      router.deliver(message, this.#sourceOf(entry), this.#listenerOf(entry))
     }
+  }
+
+  #sourceOf({ sender, stamp }: OutboxEntry): Source {
+    const { type, spans, fence } = this.#shard
+    const position = positionOf(sender)
+    const { from, to } = spans.find((span) => isIn(span, position)) as Span
+    return { type: type.name, storage: type.storage, from, to, key: sender, stamp, isInherited: stamp.fence !== fence }
   }
 
   #listenerOf(entry: OutboxEntry): DeliveryListener {
@@ -211,12 +201,12 @@ export class Outbox {
   }
 
   #awaitType(channel: Channel, sender: string, type: string): void {
-    const { region } = this.#shard
+    const own = this.#shard.type
     this.#pause(channel)
-    void region.lend(this.#shard, sender, { type }).then((isLent) => {
+    void lend(this.#shard, sender, { type }).then((isLent) => {
       if (!isLent)
-        region.warn(
-          `messages to ${channel.receiver} are delayed: no node that runs "${region.type}" has joined "${type}"; ` +
+        own.warn(
+          `messages to ${channel.receiver} are delayed: no node that runs "${own.name}" has joined "${type}"; ` +
             'call entities(...) for both types on the same nodes',
           type,
         )
@@ -251,7 +241,7 @@ export class Outbox {
     const bytes = this.bytesOf(sender) - bytesOfMessage(sender, message)
     if (bytes === 0) this.#bytes.delete(sender)
     else this.#bytes.set(sender, bytes)
-    this.#shard.delete(outboxRow(sender, stamp[2]), () => {
+    this.#shard.delete(outboxRow(sender, stamp.number), () => {
       if (--channel.stored === 0) this.#channels.delete(channel.receiver)
     })
     for (const task of entry.asks ?? []) task()

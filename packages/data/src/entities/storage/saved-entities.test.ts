@@ -83,7 +83,7 @@ slowTest('a listing has each entity once, in several pages and while shards spli
   await cluster.during(Promise.all(keys.map((key) => cluster.send(key, 'set', 'on'))))
   const layouts = new Set()
   for (let round = 0; layouts.size < 3 && round < 40; round++) {
-    layouts.add(cluster.regionOf().router.layout.ranges.length)
+    layouts.add(cluster.regionOf().type.router.layout.ranges.length)
     t.is(String(await keysOf(cluster, { where: { status: 'on' } })), String(keys))
     t.is(String(await keysOf(cluster, { reverse: true })), String(keys.toReversed()))
     await cluster.world.advance(330)
@@ -127,7 +127,7 @@ test('a value that no index can hold fails its turn, and a wrong listing is refu
   t.throws(() => entity(protocol('run'), run, { index: { status: 'status' } }), { name: 'InvalidOptionError' })
 })
 
-test('a replica of the first release gives a row of an index the position of its entity', (t) => {
+test('a replica of bd99a459 gives a row of an index the position of its entity', (t) => {
   for (const key of ['', 'ada', 'a\0', '\uffff'.repeat(512)]) {
     const row = indexRow(termOf('test', 'status', 'on'), key)
     t.deepEqual([hashOf(row.slice(1)), byEntity.positionOf(row)], [hashOf(key), hashOf(key)])

@@ -1,5 +1,5 @@
 import { type AskOptions, checkOptions, InvalidOptionError, is } from '@troupe/core'
-import { onAbort, type SavedActor } from '@troupe/core/internal'
+import { Attempt, type SavedActor } from '@troupe/core/internal'
 import { ALL_POSITIONS, type MergedPage, pageOfAll } from '../../keyspace/client/pages.ts'
 import type { KeyRange } from '../../keyspace/keyspace.ts'
 import { isOverload, KeyspaceUnavailableError } from '../../rows/errors.ts'
@@ -7,7 +7,6 @@ import { withoutPrefix } from '../../rows/limits.ts'
 import type { Listing, StoredRow } from '../../rows/operations.ts'
 import { rangeAt } from '../../shards/shard-map.ts'
 import { sleep } from '../../time/sleep.ts'
-import type { IndexValue } from '../api/entity.ts'
 import { pendingOf } from '../context/alarms.ts'
 import { storedBound } from '../format/placed-keys.ts'
 import {
@@ -21,9 +20,9 @@ import {
   positionOf,
   stateRow,
 } from '../format/row-keys.ts'
-import type { RegionNode } from '../region/region.ts'
 import { EntityRow } from '../row/entity-row.ts'
-import { termOf } from '../row/indexes.ts'
+import { type IndexValue, termOf } from '../row/indexes.ts'
+import type { HostedType } from '../shard/hosted-type.ts'
 
 /** `timeoutMs` applies to each page of the listing, and defaults to 60 s. */
 export interface EntityListOptions extends KeyRange, AskOptions {
@@ -67,11 +66,11 @@ const SHOWN = 20
 
 /** Reads the entities of one type from the storage, on any node and without starting them. */
 export class SavedEntities {
-  readonly #region: RegionNode
+  readonly #type: HostedType
   readonly #stopped = new AbortController()
 
-  constructor(region: RegionNode) {
-    this.#region = region
+  constructor(type: HostedType) {
+    this.#type = type
   }
 
   /** Fails all current and future reads. */
@@ -87,7 +86,7 @@ export class SavedEntities {
     const prefix = term === null ? stateRow('') : indexRows(term)
     const boundOf = (key: string): string => storedBound(prefix + (term === null ? key : encodedRowKey(key)))
     const pageRows = term === null ? Math.min(PAGE_ROWS, Math.max(limit, INDEX_PAGE_ROWS)) : INDEX_PAGE_ROWS
-    const { types } = this.#region
+    const { codec } = this.#type
     let next: Listing | null = {
       start: boundOf(start),
       end: end === undefined ? after(prefix) : boundOf(end),
@@ -98,10 +97,10 @@ export class SavedEntities {
       const listing: Listing = next
       const page: MergedPage = await this.#retry(options, (untilMs) => this.#page(listing, term !== null, untilMs))
       for (const [row, stored] of page.rows) {
-        const { exists, terms, state, stateVersion } = new EntityRow(stored, types)
+        const { exists, terms, state, stateVersion } = new EntityRow(this.#type, keyOf(row), stored)
         // The entity may have changed since its index row was read.
         if (!exists || (term !== null && !terms.includes(term))) continue
-        yield { key: keyOf(row), state: state === null ? undefined : types.decode(state), stateVersion }
+        yield { key: keyOf(row), state: state === null ? undefined : codec.decode(state), stateVersion }
         if (--left === 0) return
       }
       next = page.next
@@ -109,7 +108,7 @@ export class SavedEntities {
   }
 
   #termOf(where: Readonly<Record<string, unknown>>): string {
-    const names = Object.keys(this.#region.definition.index ?? {})
+    const names = Object.keys(this.#type.definition.index ?? {})
     const [name = '', ...others] = Object.keys(where)
     if (names.includes(name) && others.length === 0) return termOf('list({ where })', name, where[name])
     const declared = names.length === 0 ? 'this entity type has no indexes' : names.join(', ')
@@ -118,7 +117,7 @@ export class SavedEntities {
 
   /** A page of entities' rows. @returns null if positions have moved between shards meanwhile */
   async #page(listing: Listing, isIndex: boolean, untilMs: number): Promise<MergedPage | null> {
-    const { shards, router } = this.#region
+    const { shards, router } = this.#type
     const { layout } = router
     const revisions = new Map<number, number>()
     const page = await pageOfAll(layout, listing, ALL_POSITIONS, async (shard, limit) => {
@@ -144,35 +143,35 @@ export class SavedEntities {
 
   /** The state, the alarms and the last rows of an entity, for consoles. @returns null if it has none of them */
   async inspect(key: string, options: AskOptions): Promise<SavedActor | null> {
-    const { types } = this.#region
+    const { codec } = this.#type
     const read = (start: string, end: string, reverse: boolean, limit: number): Promise<MergedPage['rows']> =>
       this.#retry(options, () =>
         this.#rowsOf(key, { start: storedBound(start), end: storedBound(end), reverse, limit }),
       )
-    const [stored] = await read(stateRow(key), `${stateRow(key)}\0`, false, 1)
-    const row = new EntityRow(stored?.[1] ?? null, types)
+    const stored = new Map(await read(stateRow(key), `${stateRow(key)}\0`, false, 1)).get(stateRow(key)) ?? null
+    const row = new EntityRow(this.#type, key, stored)
     if (!row.exists && row.alarms.length === 0) return null
     const collections: SavedActor['collections'][number][] = []
     const generation = row.collections?.generation ?? null
     if (generation !== null)
       for (let start = generationRows(key, generation); collections.length < SHOWN; ) {
-        const [first] = await read(start, after(generationRows(key, generation)), false, 1)
+        const [first] = new Map(await read(start, after(generationRows(key, generation)), false, 1)).keys()
         if (first === undefined) break
-        const name = partsOfRow(first[0])!.collection
+        const name = partsOfRow(first)!.collection
         start = after(collectionRows(key, generation, name))
-        const rows = await read(first[0], start, true, SHOWN)
+        const rows = await read(first, start, true, SHOWN)
         collections.push({
           name,
-          rows: rows.map(([one, { value }]) => ({ key: partsOfRow(one)!.key, value: types.decode(value) })),
+          rows: rows.map(([one, { value }]) => ({ key: partsOfRow(one)!.key, value: codec.decode(value) })),
         })
       }
-    const state = row.state === null ? undefined : types.decode(row.state)
-    return { state, alarms: row.alarms.map((alarm) => pendingOf(alarm, types)), collections }
+    const state = row.state === null ? undefined : codec.decode(row.state)
+    return { state, alarms: row.alarms.map((alarm) => pendingOf(alarm, codec)), collections }
   }
 
   /** @returns null if the entity's shard is not known, or has changed */
   async #rowsOf(key: string, listing: Listing): Promise<MergedPage['rows'] | null> {
-    const { shards, router } = this.#region
+    const { shards, router } = this.#type
     const position = positionOf(key)
     const span = { from: position, to: `${position}\0` }
     const page = await pageOfAll(router.layout, listing, span, (shard) => shards.list(shard, listing))
@@ -181,36 +180,27 @@ export class SavedEntities {
 
   /** Repeats a read until it returns a result. @returns rejects with {@link KeyspaceUnavailableError}, or the reason of the signal */
   #retry<T>({ timeoutMs = TIMEOUT_MS, signal }: AskOptions, read: (untilMs: number) => Promise<T | null>): Promise<T> {
-    const { types, type, router } = this.#region
-    const untilMs = types.system.clock.now() + timeoutMs
+    const { system, name, router } = this.#type
+    const untilMs = system.clock.now() + timeoutMs
+    const attempt = new Attempt()
     let cause: unknown
-    let isOver = false
-    const cleanUps: ((() => void) | null)[] = []
-    const result = new Promise<T>((resolve, reject) => {
-      for (const one of [this.#stopped.signal, signal]) {
-        one?.throwIfAborted()
-        if (one !== undefined) cleanUps.push(onAbort(one, () => reject(one.reason)))
+    const repeat = async (): Promise<T> => {
+      for (; !attempt.isAborted; await sleep(system, RETRY_MS)) {
+        const found = await read(untilMs).catch((error) => {
+          if (isOverload(error)) throw new KeyspaceUnavailableError('not-sent', error.message, error)
+          cause = error
+          return null
+        })
+        if (found !== null) return found
       }
-      const timer = types.system.after(timeoutMs, () => {
-        const what = `entity type "${type}" could not be listed within ${timeoutMs} ms, because a shard did not respond`
-        reject(new KeyspaceUnavailableError('not-sent', `${what}; ${router.problem() ?? router.stallReason}`, cause))
-      })
-      cleanUps.push(() => timer.cancel())
-      const attempts = async (): Promise<void> => {
-        for (; !isOver; await sleep(types.system, RETRY_MS)) {
-          const found = await read(untilMs).catch((error) => {
-            if (isOverload(error)) throw new KeyspaceUnavailableError('not-sent', error.message, error)
-            cause = error
-            return null
-          })
-          if (found !== null) return resolve(found)
-        }
-      }
-      attempts().catch(reject)
-    })
-    return result.finally(() => {
-      isOver = true
-      for (const cleanUp of cleanUps) cleanUp?.()
-    })
+      throw attempt.reason
+    }
+    const error = (): Error => {
+      const what = `entity type "${name}" could not be listed within ${timeoutMs} ms, because a shard did not respond`
+      return new KeyspaceUnavailableError('not-sent', `${what}; ${router.problem() ?? router.stallReason}`, cause)
+    }
+    attempt.follow(this.#stopped.signal)
+    if (signal !== undefined) attempt.follow(signal)
+    return attempt.run(repeat, { timers: system, timeoutMs, error })
   }
 }

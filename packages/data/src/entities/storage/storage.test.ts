@@ -3,6 +3,7 @@ import test from 'ava'
 import fc from 'fast-check'
 import { Notices, shardsContract } from '../../shards/shards.contract.ts'
 import { bytesOfChange } from '../../shards/shards.ts'
+import { unpackSource } from '../format/durable-message.ts'
 import { alarmRow, byEntity, eventRow, idRow, outboxRow, positionOf, sideRow, stateRow } from '../format/row-keys.ts'
 import { EventLog } from '../row/event-log.ts'
 import { Inbox } from '../row/inbox.ts'
@@ -72,17 +73,17 @@ test('an inbox knows the messages of a span that was split and merged again, by 
   const inbox = new Inbox()
   const keyAt = (digit) =>
     Array.from({ length: 200 }, (_, i) => `${i}`).find((key) => positionOf(key).startsWith(digit))
-  const source = (from, to, digit, stamp) => ['cart', 'first', from, to, keyAt(digit), stamp]
+  const source = (from, to, digit, stamp) => unpackSource(['cart', 'first', from, to, keyAt(digit), stamp])
   inbox.add(source('', null, '2', [1, 1, 5]))
   // After the split the upper half is ahead.
   inbox.add(source('8', null, '9', [1, 1, 9]))
   t.true(inbox.has(source('', '8', '3', [1, 1, 4])))
   t.false(inbox.has(source('', '8', '3', [1, 1, 6])))
   t.true(inbox.has(source('', null, 'a', [1, 1, 8])))
-  t.false(inbox.has(['order', 'first', '', null, 'a', [1, 1, 1]]))
+  t.false(inbox.has(unpackSource(['order', 'first', '', null, 'a', [1, 1, 1]])))
   inbox.add(source('', null, '3', [1, 1, 6]))
   t.true(inbox.has(source('', null, '9', [1, 1, 9])))
   inbox.add(source('', null, '3', [20, 1, 1]))
   t.is(inbox.marks.length, 1)
-  t.false(inbox.has(['cart', 'second', '', null, 'a', [1, 1, 1]]))
+  t.false(inbox.has(unpackSource(['cart', 'second', '', null, 'a', [1, 1, 1]])))
 })

@@ -1,122 +1,130 @@
+import type { Change } from '../../rows/operations.ts'
 import { MAX_WRITE_BYTES } from '../../shards/shards.ts'
-import type { Activation } from '../activation/activation.ts'
-import { Delivery, type Inbound, Request } from '../activation/inbound.ts'
-import { alarmEndedBy, alarmsAfter } from '../context/alarms.ts'
-import { bytesOfOutcome, type Failure, NO_ANSWER, type Outcome } from '../format/outcome.ts'
+import { bytesOfOutcome, type Outcome } from '../format/outcome.ts'
+import { MAX_ID_ANSWER_BYTES } from '../format/request-ids.ts'
+import { NONE } from '../format/row-format.ts'
 import { Collections } from '../row/collections.ts'
-import { Deduplication, pollSender } from '../row/deduplication.ts'
+import { Deduplication } from '../row/deduplication.ts'
 import type { EntityRow } from '../row/entity-row.ts'
 import { EventLog } from '../row/event-log.ts'
 import { Inbox } from '../row/inbox.ts'
-import { MAX_ID_ANSWER_BYTES } from '../row/request-ids.ts'
-import { RESERVED_BYTES, type Write } from '../shard/output-gate.ts'
-import { measure } from './limits.ts'
-import type { Result, Turn } from './turn.ts'
+import { measure, RESERVED_BYTES, type TurnSize } from './limits.ts'
+import { alarmsAfter } from './schedule.ts'
+import type { DeliveryReceipt, Receipt, RequestReceipt, Result, Turn } from './turn.ts'
 
-const NONE: readonly never[] = []
+/** One atomic write of an entity, which one or more turns share. It carries the row as it is when the write starts. */
+export interface Write {
+  /** The changes to other rows. */
+  readonly changes: Change[]
+  /** Callbacks that run when the write is durable. */
+  readonly outputs: (() => void)[]
+  /** The size of the row after the last turn, and the size of all other changes. */
+  readonly rowBytes: number
+  otherBytes: number
+}
+
+/** The time of a commit by the cluster's clock, and by the clock that is furthest ahead. */
+export interface CommitTime {
+  readonly wallMs: number
+  readonly latestWallMs: number
+}
 
 /**
- * Commits a turn. This is the only place where the state, rows, events, alarms and outbox of an entity change. It checks the limits
- * first, so that a turn fails atomically and affects no other. Then it applies the effects to the row in memory, adds them to the
- * entity's next write, and queues the outputs behind that write.
+ * Commits a turn. This is the only place where the state, rows, events and alarms of an entity change. It checks the limits first,
+ * so that a turn fails atomically and affects no other. Then it applies the effects to the row in memory.
  *
+ * The same write records the turn's messages and their outcomes. So if the node dies before it replies, the next owner of the entity
+ * finds either the effects together with the outcome, or neither.
+ *
+ * @param writeFor returns a write with room for the turn. It is called before the row changes, and only if the turn must be saved
  * @throws {KeyspaceLimitError} and then changes nothing
  */
-export function commit(activation: Activation, turn: Turn): void {
-  const row = activation.row!
-  const wallMs = activation.shard.region.clock.wall()
+export function commit(row: EntityRow, turn: Turn, now: CommitTime, writeFor: (size: TurnSize) => Write): void {
   let isSaved = turn.hasEffects
-  for (const [message, result] of turn.results) isSaved ||= mustSave(message, result)
-  const write = isSaved ? apply(activation, row, turn, wallMs) : null
-  for (const [message, result] of turn.results) {
-    if (message instanceof Delivery) markDelivered(activation, row, message, result)
-    if (isFailure(result) && alarmEndedBy(message) !== null) warnOfRejection(activation, message, result)
-    if (!(message instanceof Request)) continue
-    recordOutcome(activation, message, result, isSaved)
-    if (write !== null) saveId(message, result, write, activation.shard.region.clock.latestWall())
+  for (const [{ receipt }, result] of turn.results) isSaved ||= mustSave(receipt, result)
+  const write = isSaved ? apply(row, turn, now, writeFor) : null
+  for (const [{ receipt }, result] of turn.results) {
+    if (receipt?.kind === 'delivery') recordDelivery(row, receipt, result)
+    if (receipt?.kind !== 'request') continue
+    recordRequest(row, receipt, result, isSaved, now.latestWallMs)
+    if (write !== null) recordId(write, receipt, result, now.latestWallMs)
   }
   if (isSaved) row.requests?.persistDeferred()
-  if (turn.tells !== null) for (const tell of turn.tells) activation.release(tell)
-  if (turn.forward !== null) activation.release(turn.forward)
-  for (const [message, result] of turn.results) {
-    if (result === 'stashed') activation.runner.mailbox.stash(message)
-    else if (typeof result !== 'string') activation.respond(message, result)
-  }
-}
-
-function isFailure(result: Result): result is Failure {
-  return typeof result !== 'string' && !(result instanceof Uint8Array)
-}
-
-/** Nobody waits for the outcome of an alarm or a job. */
-function warnOfRejection({ shard, path }: Activation, { name }: Inbound, { cause }: Failure): void {
-  const line = `handler "${name}" of ${path} will not be retried, because it called ctx.replyError instead of throwing: ${cause.message}`
-  shard.region.warn(line, `rejected ${name}`)
 }
 
 /** Whether a turn without effects needs a write, because its message must not be handled again. */
-function mustSave(message: Inbound, result: Result): boolean {
-  if (message instanceof Delivery) return result !== 'stashed' || message.source !== null
-  if (alarmEndedBy(message) !== null) return result !== 'stashed'
-  return message instanceof Request && (result === 'forwarded' || (message.id !== null && result !== 'stashed'))
+function mustSave(receipt: Receipt | null, result: Result): boolean {
+  if (receipt === null) return false
+  switch (receipt.kind) {
+    case 'request':
+      return result === 'forwarded' || (receipt.id !== null && result !== 'stashed')
+    case 'delivery':
+      return result !== 'stashed' || receipt.source !== null
+    case 'alarm':
+      return result !== 'stashed'
+  }
 }
 
-function apply(activation: Activation, row: EntityRow, turn: Turn, wallMs: number): Write {
-  const alarms = turn.isForgotten ? NONE : alarmsAfter(row.alarms, turn, wallMs)
+function apply(row: EntityRow, turn: Turn, now: CommitTime, writeFor: (size: TurnSize) => Write): Write {
   // An entity whose turns have had no effects has no state yet.
   const hasState = turn.state !== null && turn.hasEffects
-  const state = turn.isForgotten ? null : hasState ? turn.state : row.state
-  const events = turn.isForgotten ? null : turn.events
+  const state = hasState ? turn.state : row.state
+  const alarms = turn.isForgotten ? NONE : alarmsAfter(row.alarms, turn, now.wallMs)
+  const write = writeFor(measure(row, turn, turn.isForgotten ? null : state, alarms))
 
-  const { rowBytes, otherBytes } = measure(activation, turn, state, alarms)
-  const write = activation.writeFor(rowBytes, otherBytes)
-  if (turn.messages !== null) {
-    const [from, count] = [write.messages.length, turn.messages.length]
-    for (const message of turn.messages) write.messages.push(message)
-    // This is the turn's first output, so that on one node the caller's next request finds the messages handled.
-    write.outputs.push(() => activation.shard.outbox.saved(write.entries!.slice(from, from + count)))
-  }
-  row.state = state
   if (hasState) row.stateVersion = turn.stateVersion
   row.alarms = alarms
-  row.declared = turn.isForgotten ? NONE : (turn.declared ?? row.declared)
-  row.deleted = turn.isForgotten ? NONE : (turn.deleted ?? row.deleted)
-  row.terms = turn.isForgotten ? NONE : (turn.terms ?? row.terms)
   if (turn.isForgotten) {
-    row.log?.clear()
-    row.collections?.clear()
-  } else if (turn.rows !== null) {
-    row.collections ??= new Collections()
-    row.collections.apply(turn.rows, write)
+    forget(row)
+    return write
   }
-  if (events !== null) {
+  row.state = state
+  row.declared = turn.declared ?? row.declared
+  row.deleted = turn.deleted ?? row.deleted
+  row.terms = turn.terms ?? row.terms
+  if (turn.rows !== null) {
+    row.collections ??= new Collections()
+    write.outputs.push(row.collections.apply(turn.rows, write.changes))
+  }
+  if (turn.events !== null) {
     row.log ??= new EventLog(0, turn.keptEvents)
-    row.log.add(events, turn.keptEvents)
+    row.log.add(turn.events, turn.keptEvents)
   }
   return write
 }
 
+function forget(row: EntityRow): void {
+  row.state = null
+  row.declared = NONE
+  row.deleted = NONE
+  row.terms = NONE
+  row.log?.clear()
+  row.collections?.clear()
+}
+
 /** Records the result of a request, in case its sender retries it. @param isSaved whether its turn is saved */
-export function recordOutcome(activation: Activation, request: Request, result: Result, isSaved: boolean): void {
-  const row = activation.row!
+export function recordRequest(
+  row: EntityRow,
+  request: RequestReceipt,
+  result: Result,
+  isSaved: boolean,
+  latestWallMs: number,
+): void {
   row.requests ??= new Deduplication()
   const session = row.requests.open(request.sender)
   // A stashed request runs again after a move.
   if (result === 'stashed') row.requests.hasStashed = true
   else {
-    request.record ??= session.add(
-      request.number,
-      Math.ceil(activation.shard.region.clock.latestWall() + request.repeatedMs),
-    )
+    request.record ??= session.add(request.number, Math.ceil(latestWallMs + request.repeatedMs))
     if (typeof result !== 'string') row.requests.settle(session, request.record, result, isSaved)
   }
   if (isSaved) session.persist()
-  if (session.records.length >= session.pollAt) pollSender(activation, session, false)
 }
 
-function saveId({ id, name }: Request, result: Result, write: Write, wallMs: number): void {
+function recordId(write: Write, { id, name }: RequestReceipt, result: Result, latestWallMs: number): void {
   if (id === null || result === 'stashed') return
-  write.changes.push(id.change(name, typeof result === 'string' ? null : keptForId(result, write), wallMs))
+  const outcome = typeof result === 'string' ? null : keptForId(result, write)
+  write.changes.push(id.change(name, outcome, latestWallMs))
 }
 
 function keptForId(outcome: Outcome, write: Write): Outcome | null {
@@ -127,16 +135,9 @@ function keptForId(outcome: Outcome, write: Write): Outcome | null {
   return outcome
 }
 
-function markDelivered(activation: Activation, row: EntityRow, delivery: Delivery, result: Result): void {
-  const { source, message } = delivery
-  activation.knownGuard?.survived(delivery)
+function recordDelivery(row: EntityRow, { source, message }: DeliveryReceipt, result: Result): void {
   row.inbox ??= new Inbox()
   if (source !== null) row.inbox.add(source)
-  delivery.source = null
-  if (result !== 'stashed') row.inbox.stashed.delete(message)
-  else if (source !== null) {
-    row.inbox.stashed.add(message)
-    // The sender can now delete the message.
-    activation.release(() => delivery.respond(NO_ANSWER, activation.shard.region.types))
-  }
+  if (result === 'stashed') row.inbox.stashed.add(message)
+  else row.inbox.stashed.delete(message)
 }

@@ -1,16 +1,15 @@
 import { NotSerializableError } from '@troupe/core'
 import { KeyspaceLimitError } from '../../rows/errors.ts'
 import { bytesOfChange, MAX_WRITE_BYTES } from '../../shards/shards.ts'
-import type { Activation } from '../activation/activation.ts'
-import { Delivery, Request } from '../activation/inbound.ts'
+import { type Alarm, isPlain } from '../format/alarm.ts'
+import { bytesOfMessage } from '../format/durable-message.ts'
 import { bytesOfOutcome } from '../format/outcome.ts'
-import { type Alarm, bytesOfRow, isPlain, storedAlarms } from '../format/row-format.ts'
+import { bytesOfRow, checkNesting } from '../format/row-format.ts'
 import { eventRow } from '../format/row-keys.ts'
 import { bytesOfCollections } from '../row/collections.ts'
 import { growthOfRecords } from '../row/deduplication.ts'
+import type { EntityRow } from '../row/entity-row.ts'
 import { bytesOfStashed } from '../row/inbox.ts'
-import { bytesOfMessage } from '../shard/outbox.ts'
-import { RESERVED_BYTES } from '../shard/output-gate.ts'
 import type { Turn } from './turn.ts'
 
 const MIB = 1024 * 1024
@@ -29,10 +28,16 @@ const MAX_ALARMS = 1_000
 /** These attempts take about 13 s. */
 const MAX_ATTEMPTS = 8
 
-/** Upper bounds of the stored size of an entity's row after a turn, and of the other rows that the turn changes. */
+/** Room in each write for the row's key and fields, the alarm index, and the deletion of some old events. */
+export const RESERVED_BYTES: number = 64 * 1024
+
+/** Upper bounds of stored sizes. */
 export interface TurnSize {
+  /** The entity's row after the turn. */
   readonly rowBytes: number
+  /** The other rows that the turn changes, including its messages. */
   readonly otherBytes: number
+  readonly messageBytes: number
 }
 
 /**
@@ -41,79 +46,71 @@ export interface TurnSize {
  * @param state the entity's state after the turn; `alarms` likewise
  * @throws {KeyspaceLimitError}
  */
-export function measure(
-  activation: Activation,
-  turn: Turn,
-  state: Uint8Array | null,
-  alarms: readonly Alarm[],
-): TurnSize {
-  const { key, shard } = activation
-  const row = activation.row!
-  check(activation, 'the state', state?.length ?? 0, MAX_STATE)
+export function measure(row: EntityRow, turn: Turn, state: Uint8Array | null, alarms: readonly Alarm[]): TurnSize {
+  check(row, 'the state', state?.length ?? 0, MAX_STATE)
+  if (turn.alarms !== null) checkAlarms(row, turn.alarms, alarms.length)
 
-  // Alarm payloads are nested deeper in a row than when they were encoded alone.
-  if (turn.alarms !== null) {
-    const { types } = shard.region
-    const added = [...turn.alarms.values()].filter((alarm) => alarm !== null)
-    encoded(activation, 'the alarms', () => types.carrier.storedCodec.encode([storedAlarms(added, types)]))
-    if (alarms.length > Math.max(MAX_ALARMS, row.alarms.length) && !added.every(isPlain))
-      throw new KeyspaceLimitError(
-        'value',
-        `${activation.path} has too many alarms and jobs (${alarms.length}); at most ${MAX_ALARMS} are allowed, ` +
-          'so store the deadlines in ctx.rows and set an alarm only for the earliest one',
-      )
-  }
-
-  let rowBytes =
-    bytesOfRow(state, alarms, turn.declared ?? row.declared, turn.deleted ?? row.deleted) + (row.inbox?.bytes ?? 0)
+  let rowBytes = bytesOfRow(state, alarms, turn.declared ?? row.declared, turn.deleted ?? row.deleted)
+  rowBytes += row.inbox?.bytes ?? 0
   rowBytes += bytesOfCollections(row.collections?.lastNumbers) + bytesOfCollections(turn.rows?.lastNumbers)
   rowBytes += row.bytesOfTerms(turn.terms ?? row.terms)
   let outcomeBytes = 0
   let idBytes = 0
-  for (const [message, result] of turn.results) {
-    if (message instanceof Delivery && result === 'stashed') rowBytes += bytesOfStashed(message.message)
-    if (!(message instanceof Request)) continue
+  for (const [{ receipt }, result] of turn.results) {
+    if (receipt?.kind === 'delivery' && result === 'stashed') rowBytes += bytesOfStashed(receipt.message)
+    if (receipt?.kind !== 'request') continue
+    const { id, name } = receipt
     if (typeof result !== 'string') outcomeBytes += bytesOfOutcome(result)
-    if (message.id !== null)
-      idBytes += bytesOfChange(message.id.row, 64 + 3 * (message.id.id.length + message.name.length))
+    if (id !== null) idBytes += bytesOfChange(id.row, 64 + 3 * (id.id.length + name.length))
   }
-  let otherBytes = 0
-  if (turn.messages !== null) for (const message of turn.messages) otherBytes += bytesOfMessage(key, message)
-  const outboxBytes = otherBytes === 0 ? 0 : shard.outbox.bytesOf(key) + otherBytes
+  let messageBytes = 0
+  if (turn.messages !== null) for (const message of turn.messages) messageBytes += bytesOfMessage(row.key, message)
+  let otherBytes = messageBytes
   if (turn.events !== null && !turn.isForgotten)
-    for (const event of turn.events.slice(-turn.keptEvents)) otherBytes += bytesOfChange(eventRow(key, 0), event.length)
+    for (const event of turn.events.slice(-turn.keptEvents))
+      otherBytes += bytesOfChange(eventRow(row.key, 0), event.length)
   if (turn.rows !== null && !turn.isForgotten) otherBytes += turn.rows.bytes
-  check(activation, 'the state, rows, alarms, events and messages of a turn', rowBytes + otherBytes, MAX_TURN)
-  check(activation, 'the undelivered messages', outboxBytes, MAX_OUTBOX, 'batch')
+  check(row, 'the state, rows, alarms, events and messages of a turn', rowBytes + otherBytes, MAX_TURN)
 
   rowBytes += (row.requests?.bytes ?? 0) + growthOfRecords(turn.results.size, outcomeBytes)
   otherBytes += idBytes
-  check(
-    activation,
-    'a turn and the deduplication records',
-    rowBytes + otherBytes + RESERVED_BYTES,
-    MAX_WRITE_BYTES / MIB,
-    'batch',
+  const writeBytes = rowBytes + otherBytes + RESERVED_BYTES
+  check(row, 'a turn and the deduplication records', writeBytes, MAX_WRITE_BYTES / MIB, 'batch')
+  return { rowBytes, otherBytes, messageBytes }
+}
+
+function checkAlarms(row: EntityRow, changes: ReadonlyMap<string, Alarm | null>, count: number): void {
+  const added = [...changes.values()].filter((alarm) => alarm !== null)
+  encoded(row, 'the alarms', () => checkNesting(added, row.type.codec))
+  if (count <= Math.max(MAX_ALARMS, row.alarms.length) || added.every(isPlain)) return
+  throw new KeyspaceLimitError(
+    'value',
+    `${row.path} has too many alarms and jobs (${count}); at most ${MAX_ALARMS} are allowed, ` +
+      'so store the deadlines in ctx.rows and set an alarm only for the earliest one',
   )
-  return { rowBytes, otherBytes }
 }
 
 /** @throws {KeyspaceLimitError} */
-export function checkAnswer(activation: Activation, answer: Uint8Array): void {
-  check(activation, 'the answer', answer.length, MAX_ANSWER)
+export function checkOutbox(row: EntityRow, bytes: number): void {
+  check(row, 'the undelivered messages', bytes, MAX_OUTBOX, 'batch')
 }
 
 /** @throws {KeyspaceLimitError} */
-export function checkRow(activation: Activation, what: string, value: Uint8Array): void {
-  check(activation, what, value.length, MAX_ROW)
+export function checkAnswer(row: EntityRow, answer: Uint8Array): void {
+  check(row, 'the answer', answer.length, MAX_ANSWER)
 }
 
 /** @throws {KeyspaceLimitError} */
-export function checkListed({ path }: Activation, collection: string, bytes: number): void {
+export function checkRow(row: EntityRow, what: string, value: Uint8Array): void {
+  check(row, what, value.length, MAX_ROW)
+}
+
+/** @throws {KeyspaceLimitError} */
+export function checkListed(row: EntityRow, collection: string, bytes: number): void {
   if (bytes <= MAX_LISTED * MIB) return
   throw new KeyspaceLimitError(
     'value',
-    `the result of listing "${collection}" of ${path} exceeds ${MAX_LISTED} MiB; read the rows in pages, with a smaller limit`,
+    `the result of listing "${collection}" of ${row.path} exceeds ${MAX_LISTED} MiB; read the rows in pages, with a smaller limit`,
   )
 }
 
@@ -125,11 +122,11 @@ export function attemptsAfter(error: Error): number {
 }
 
 /** Calls an encoder, and names the entity and the value in its error. @throws {NotSerializableError} */
-export function encoded(activation: Activation, what: string, encode: () => Uint8Array): Uint8Array {
+export function encoded<T>(row: EntityRow, what: string, encode: () => T): T {
   try {
     return encode()
   } catch (error) {
-    const subject = `${what} of ${activation.path} cannot be encoded: value`
+    const subject = `${what} of ${row.path} cannot be encoded: value`
     if (error instanceof NotSerializableError)
       error.message = error.message.replace(/^message ".*?" cannot be encoded: payload/s, () => subject)
     throw error
@@ -137,17 +134,11 @@ export function encoded(activation: Activation, what: string, encode: () => Uint
 }
 
 /** @param reason `batch` if the same turn may fit later */
-function check(
-  activation: Activation,
-  what: string,
-  bytes: number,
-  maxMiB: number,
-  reason: 'value' | 'batch' = 'value',
-): void {
+function check(row: EntityRow, what: string, bytes: number, maxMiB: number, reason: 'value' | 'batch' = 'value'): void {
   if (bytes <= maxMiB * MIB) return
   const limit = `at most ${Math.round(maxMiB)} MiB is allowed, so spread the data over several turns or keys`
   throw new KeyspaceLimitError(
     reason,
-    `the size of ${what} of ${activation.path} (${bytes} bytes) exceeds the limit; ${limit}`,
+    `the size of ${what} of ${row.path} (${bytes} bytes) exceeds the limit; ${limit}`,
   )
 }

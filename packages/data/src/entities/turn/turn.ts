@@ -1,14 +1,49 @@
-import type { Inbound } from '../activation/inbound.ts'
+import type { Alarm } from '../format/alarm.ts'
+import type { DurableMessage, EncodedMessage, Source } from '../format/durable-message.ts'
 import type { Outcome } from '../format/outcome.ts'
-import type { Alarm } from '../format/row-format.ts'
+import type { RequestId } from '../format/request-ids.ts'
 import type { RowChanges } from '../row/collections.ts'
-import type { DurableMessage } from '../shard/outbox.ts'
+import type { RequestRecord } from '../row/deduplication.ts'
 
 /** The result of a turn for a message: an outcome, a later answer, or another turn. */
 export type Result = Outcome | 'deferred' | 'forwarded' | 'stashed'
 
+/** A message that a turn has a result for. */
+export interface Handled {
+  /** Null if the message is never repeated, so that the row need not record it. */
+  readonly receipt: Receipt | null
+}
+
+/** The facts by which the row recognizes a message that it has handled. */
+export type Receipt = RequestReceipt | DeliveryReceipt | AlarmReceipt
+
+export interface RequestReceipt {
+  readonly kind: 'request'
+  readonly name: string
+  readonly sender: string
+  readonly number: number
+  readonly id: RequestId | null
+  /** How long its sender may retry it. */
+  readonly repeatedMs: number
+  /** Created by its first committed turn. */
+  record: RequestRecord | null
+}
+
+export interface DeliveryReceipt {
+  readonly kind: 'delivery'
+  readonly message: EncodedMessage
+  /** Null once the inbox has the message in its stash. */
+  readonly source: Source | null
+}
+
+/** The turn of an alarm, or the last turn of a job. */
+export interface AlarmReceipt {
+  readonly kind: 'alarm'
+  readonly alarm: Alarm
+}
+
 /** All effects of one turn. None of them happens before `commit` has accepted them all. Empty lists are null. */
-export class Turn {
+export class Turn<M extends Handled = Handled> {
   /** The encoded state after the turn, and its version; null if the entity has not called `ctx.state`. */
   state: Uint8Array | null = null
   stateVersion = 1
@@ -32,7 +67,7 @@ export class Turn {
   /** Forwards the request of the turn. */
   forward: (() => void) | null = null
   /** The results for the turn's message, and for the messages whose deferred replies it has settled. */
-  readonly results: Map<Inbound, Result> = new Map()
+  readonly results: Map<M, Result> = new Map()
   isForgotten = false
   /** Whether the actor stops after the turn. */
   isStopping = false
@@ -45,5 +80,16 @@ export class Turn {
     return (
       isStateChanged || isForgotten || (terms ?? rows ?? alarms ?? declared ?? events ?? messages ?? tells) !== null
     )
+  }
+
+  /** @param alarm null to delete it */
+  setAlarm(slot: string, alarm: Alarm | null): void {
+    this.alarms ??= new Map()
+    this.alarms.set(slot, alarm)
+  }
+
+  send(message: DurableMessage): void {
+    this.messages ??= []
+    this.messages.push(message)
   }
 }

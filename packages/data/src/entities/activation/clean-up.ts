@@ -1,0 +1,61 @@
+/** Frees the storage that an entity no longer needs, in the background. */
+import type { Span } from '../../rows/operations.ts'
+import { type Claim, isUpdated, REMEMBERED_MS } from '../format/region-protocol.ts'
+import { type Mark, NEVER } from '../format/row-format.ts'
+import { after, generationRows, rowsOfEntity } from '../format/row-keys.ts'
+import { PAGE_ROWS } from '../row/collections.ts'
+import type { HostedType } from '../shard/hosted-type.ts'
+import type { Activation } from './activation.ts'
+
+/** Deletes the rows of earlier generations, a page at a time. The next owner of the shard continues an interrupted sweep. */
+export async function sweepRows(activation: Activation): Promise<void> {
+  const { shard, key } = activation
+  const { collections } = activation.row
+  if (collections?.startSweep() !== true) return
+  const end = after(rowsOfEntity(key))
+  for (let clears = -1; clears !== collections.clears; ) {
+    clears = collections.clears
+    // Rows before this moment's generation are garbage only once the turn that ended theirs is saved.
+    await new Promise<void>((resolve) => activation.release(resolve))
+    for (let start: string | null = rowsOfEntity(key); start !== null; ) {
+      const page = await shard.page(key, { start, end, reverse: false, limit: PAGE_ROWS })
+      if (clears !== collections.clears) break
+      const live = collections.generation === null ? null : generationRows(key, collections.generation)
+      const isLive = (row: string): boolean => live !== null && row.startsWith(live)
+      const garbage = page.rows.filter(([row]) => !isLive(row))
+      await Promise.all(garbage.map(([row]) => new Promise<void>((resolve) => shard.delete(row, resolve))))
+      start = page.next !== null && isLive(page.next) ? after(live!) : page.next
+    }
+  }
+  collections.endSweep()
+  activation.saveAgain()
+}
+
+/** Lets the marks of a stateless entity expire once their senders have deleted the messages, so that its row can be deleted. */
+export async function releaseMarks(activation: Activation): Promise<void> {
+  const { shard, type, path, row } = activation
+  if (!row.isEmpty) return
+  const marks = row.inbox?.marks.filter(({ keptUntilMs }) => keptUntilMs === NEVER) ?? []
+  activation.opened()
+  const areDelivered = await Promise.all(marks.map((mark) => isDelivered(type, mark, path)))
+  activation.closed()
+  const released = marks.filter((_, i) => areDelivered[i])
+  // A replaced sender may retry a message for some time.
+  for (const mark of released) mark.keptUntilMs = Math.ceil(type.clock.latestWall()) + REMEMBERED_MS
+  if (released.length > 0 && !shard.isOver) activation.saveAgain()
+}
+
+/** Whether no outbox of a mark's span has a message for the entity at a path. False if that is unknown. */
+async function isDelivered(own: HostedType, { type, from, to }: Mark, receiver: string): Promise<boolean> {
+  const router = own.types.joined.get(type)?.router
+  for (let position: string | null = from; position !== null && (to === null || position < to); ) {
+    const claim: Claim | null | undefined = router?.claimAt(position)
+    if (!isUpdated(claim)) return false
+    const span: Span | null = await claim.region
+      .ask('$delivered', [claim.shard, position, receiver])
+      .catch((error) => own.retries(`ask whether ${receiver} still needs its deduplication records`, error))
+    if (span === null) return false
+    position = span.to
+  }
+  return true
+}

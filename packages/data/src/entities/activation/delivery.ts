@@ -1,0 +1,152 @@
+import type { Caller } from '@troupe/core'
+import { isPoison, poisonError, toleratedBy } from '@troupe/core/internal'
+import type { CrashRecord } from '../format/alarm.ts'
+import { plainName } from '../format/callers.ts'
+import { decodePayload, type EncodedMessage, hasCaller, type Source } from '../format/durable-message.ts'
+import { type Failure, NO_ANSWER, type Outcome, thrown } from '../format/outcome.ts'
+import { pathOf } from '../format/region-protocol.ts'
+import type { ReturnAddress } from '../shard/streams.ts'
+import { attemptsAfter } from '../turn/limits.ts'
+import type { DeliveryReceipt, Result } from '../turn/turn.ts'
+import type { Activation } from './activation.ts'
+import { admitGuarded, crashKeyOf, type Guarded } from './crash-guard.ts'
+import { Inbound } from './inbound.ts'
+import type { Admission } from './mailbox.ts'
+
+/** The number of attempts for a message that no node has a handler for. They take about a minute. */
+const MAX_UNHANDLED = 13
+/** A claim guards redelivered messages for this long. */
+const REDELIVERY_MS = 60_000
+
+/** The way of a message from an outbox. */
+export interface Transfer {
+  readonly source: Source
+  readonly address: ReturnAddress
+  readonly trace: Uint8Array | undefined
+  /** Whether it may have been sent to an earlier owner of the entity. */
+  readonly isRepeated: boolean
+}
+
+/** A durable message: from an outbox, or from the stash in the row. It is retried after a failure, and then is a dead letter. */
+export class Delivery extends Inbound implements DeliveryReceipt, Guarded {
+  readonly kind = 'delivery'
+  readonly message: EncodedMessage
+  source: Source | null
+  /** Null for a stashed message from the row. */
+  readonly #transfer: Transfer | null
+
+  constructor(activation: Activation, message: EncodedMessage, transfer: Transfer | null = null) {
+    super(activation, plainName(message.name), transfer === null ? '' : senderOf(transfer), transfer?.trace)
+    this.message = message
+    this.source = transfer?.source ?? null
+    this.#transfer = transfer
+  }
+
+  protected override admitOpen(): Admission {
+    const { activation, source } = this
+    if (source === null || activation.row.inbox?.has(source) !== true) return admitGuarded(activation, this)
+    activation.knownGuard?.survived(this.crashKey)
+    return this.skip(NO_ANSWER)
+  }
+
+  override payload(): unknown {
+    return decodePayload(this.message, this.activation.type.codec).payload
+  }
+
+  override caller(): Caller | null {
+    return hasCaller(this.message) ? decodePayload(this.message, this.activation.type.codec).caller : null
+  }
+
+  override get receipt(): DeliveryReceipt {
+    return this
+  }
+
+  override committed(result: Result): void {
+    const { activation } = this
+    activation.knownGuard?.survived(this.crashKey)
+    // The row has the message now, so the sender can delete it.
+    if (result === 'stashed' && this.source !== null) activation.release(() => this.answer(NO_ANSWER))
+    this.source = null
+    super.committed(result)
+  }
+
+  // Failures
+
+  protected override afterFailure(failure: Failure): void {
+    if (this.failures < attemptsAfter(failure.cause)) this.retry()
+    else this.settle(failure)
+  }
+
+  protected override afterUnhandled(failure: Failure, isKnown: boolean): void {
+    if (isKnown || this.#isMistake) this.settle(failure)
+    else this.awaitHandler('message')
+  }
+
+  /** Whether it has long had no handler although the sending program still runs. Otherwise its handler may be redeployed. */
+  get #isMistake(): boolean {
+    const { source } = this
+    const address = this.#transfer?.address
+    if (this.failures < MAX_UNHANDLED || source === null || address?.origin == null) return false
+    return !source.isInherited && this.activation.type.router.regionOf(address.stream.client) !== undefined
+  }
+
+  // Crashes
+
+  override get crashKey(): string | null {
+    return this.source && crashKeyOf(this.source)
+  }
+
+  get role(): 'message' {
+    return 'message'
+  }
+
+  get title(): string {
+    return `message "${this.name}"`
+  }
+
+  get mayHaveRun(): boolean {
+    if (this.failures > 0 || this.#transfer?.isRepeated !== true) return false
+    const { type, shard } = this.activation
+    return type.clock.wall() < shard.claimedAtMs + REDELIVERY_MS
+  }
+
+  giveUpIfPoison(record: CrashRecord): boolean {
+    const error = new Error(poisonError(record))
+    if (!isPoison(record, toleratedBy(attemptsAfter(error)))) return false
+    this.failures = record.count
+    this.settle(thrown(error))
+    return true
+  }
+
+  // The answer
+
+  override complete(outcome: Outcome | null): void {
+    if (outcome === null || outcome instanceof Uint8Array) return void super.complete(outcome)
+    // Report before the save, so that a crash repeats the report instead of losing it.
+    this.#reportDeadLetter(outcome)
+    super.complete(NO_ANSWER)
+  }
+
+  #reportDeadLetter({ reason, cause }: Failure): void {
+    const { name, failures } = this
+    const { type, path } = this.activation
+    const source = this.#transfer?.source
+    const from = source === undefined ? 'the stash' : pathOf(source.type, source.key)
+    const after = failures > 1 ? ` after ${failures} attempts` : ''
+    const line = `"${name}" from ${from} to ${path} is a dead letter${after}: ${cause.message}`
+    // A program may reject many messages deliberately, so those warnings are rate-limited. Every other dead letter is a loss.
+    if (failures === 0) type.warn(line, `rejected ${name}`)
+    else type.system.log.warn(line)
+    const why = reason === 'unhandled' ? reason : 'rejected'
+    type.carrier.deadLetter({ reason: why, target: path, message: name, payload: this.payload() })
+  }
+
+  protected override answer(outcome: Outcome | null): void {
+    this.#transfer?.address.answer(outcome, this.activation.type.codec)
+  }
+}
+
+/** Each sending span has its own name, so that a failure blocks neither the asks of its node nor the messages of other shards. */
+function senderOf({ address, source }: Transfer): string {
+  return `${address.stream.client}/${source.type}/${source.from}`
+}

@@ -1,0 +1,141 @@
+import { backoffMs, isPoison, poisonError, textsOf, toError, toleratedBy } from '@troupe/core/internal'
+import type { GivenUp } from '../api/entity.ts'
+import { type Alarm, type CrashRecord, DEFAULT_RETRY, isPlain, slotOf } from '../format/alarm.ts'
+import type { Failure, Outcome } from '../format/outcome.ts'
+import { nextOccurrence, timeAfter } from '../turn/schedule.ts'
+import { type AlarmReceipt, type Result, Turn } from '../turn/turn.ts'
+import type { Activation } from './activation.ts'
+import { admitGuarded, type Guarded } from './crash-guard.ts'
+import { Inbound } from './inbound.ts'
+import type { Admission } from './mailbox.ts'
+
+const MAX_ERROR_LENGTH = 1_000
+
+/** An alarm that is due, or a job that must start. */
+export class DueAlarm extends Inbound implements AlarmReceipt, Guarded {
+  readonly kind = 'alarm'
+  readonly slot: string
+  /** The alarm in that slot when the message was last admitted. */
+  alarm: Alarm
+
+  constructor(activation: Activation, alarm: Alarm) {
+    super(activation, alarm.name, `alarm/${slotOf(alarm)}`)
+    this.slot = slotOf(alarm)
+    this.alarm = alarm
+  }
+
+  protected override admitOpen(): Admission {
+    const { row, type } = this.activation
+    // The alarm may have been changed meanwhile.
+    const alarm = row.alarms.find((one) => slotOf(one) === this.slot)
+    if (alarm === undefined || !(alarm.isRunning || alarm.atMs <= type.clock.wall())) return this.skip(null)
+    this.alarm = alarm
+    return admitGuarded(this.activation, this)
+  }
+
+  override payload(): unknown {
+    return this.activation.type.codec.decode(this.alarm.payload)
+  }
+
+  override get receipt(): AlarmReceipt {
+    return this
+  }
+
+  override committed(result: Result): void {
+    warnOfRejection(this.activation, this.name, result)
+    super.committed(result)
+  }
+
+  override complete(outcome: Outcome | null): void {
+    this.activation.fired(this.slot)
+    super.complete(outcome)
+  }
+
+  /** The failures of an alarm without options are not saved. */
+  protected override afterFailure({ cause }: Failure, isAttempt: boolean): void {
+    if (isAttempt && !isPlain(this.alarm) && commitFailure(this.activation, this.alarm, cause)) this.complete(null)
+    else this.retry(DEFAULT_RETRY.minMs)
+  }
+
+  protected override afterUnhandled(): void {
+    this.awaitHandler('alarm')
+  }
+
+  // Crashes
+
+  override get crashKey(): string {
+    return this.slot
+  }
+
+  get role(): 'job' | 'alarm' {
+    return this.alarm.isRunning ? 'job' : 'alarm'
+  }
+
+  get title(): string {
+    const { name, id } = this.alarm
+    return `${this.role} "${name}"${id === null ? '' : ` with id "${id}"`}`
+  }
+
+  get mayHaveRun(): boolean {
+    return this.failures === 0 && !this.alarm.isRunning && this.alarm.atMs <= this.activation.shard.claimedAtMs
+  }
+
+  giveUpIfPoison(record: CrashRecord): boolean {
+    const { alarm } = this
+    const { attempts } = alarm.retry ?? DEFAULT_RETRY
+    if (!isPoison(record, toleratedBy(attempts - alarm.failures))) return false
+    if (!commitFailure(this.activation, { ...alarm, failures: attempts - 1 }, new Error(poisonError(record))))
+      return false
+    this.complete(null)
+    return true
+  }
+}
+
+/** Nobody waits for the outcome of an alarm or a job. */
+export function warnOfRejection({ type, path }: Activation, name: string, result: Result): void {
+  if (typeof result === 'string' || result instanceof Uint8Array) return
+  const why = `it called ctx.replyError instead of throwing: ${result.cause.message}`
+  type.warn(`handler "${name}" of ${path} will not be retried, because ${why}`, `rejected ${name}`)
+}
+
+/** Saves the failure of a turn that was discarded. @returns false if that exceeds a limit; the attempt then does not count */
+export function commitFailure(activation: Activation, alarm: Alarm, error: Error): boolean {
+  try {
+    const turn = new Turn<Inbound>()
+    addFailure(turn, activation, alarm, error)
+    activation.commit(turn)
+    return true
+  } catch (cause) {
+    const line = `cannot record that handler "${alarm.name}" of ${activation.path} failed: ${toError(cause).message}`
+    activation.type.warn(line, 'unsaved failure')
+    return false
+  }
+}
+
+/** Adds the failure of an attempt to a turn: the time of the next attempt, or else the message that reports the end. */
+export function addFailure(turn: Turn, { type, key, path }: Activation, alarm: Alarm, error: Error): void {
+  const { codec, clock } = type
+  const { name, id } = alarm
+  const { attempts, minMs, maxMs, onGiveUp } = alarm.retry ?? DEFAULT_RETRY
+  const failures = alarm.failures + 1
+  const text = String(textsOf(error).message).slice(0, MAX_ERROR_LENGTH)
+  const subject = `handler "${name}" of ${path}${id === null ? '' : ` for id "${id}"`}`
+  if (failures < attempts) {
+    const delayMs = backoffMs(minMs, maxMs, failures - 1)
+    turn.setAlarm(slotOf(alarm), { ...alarm, atMs: timeAfter(clock.latestWall(), delayMs), failures, isRunning: false })
+    type.warn(`${subject} failed (attempt ${failures}); retrying in ${delayMs} ms: ${text}`, `attempt ${name}`)
+    return
+  }
+  turn.setAlarm(slotOf(alarm), nextOccurrence(alarm, clock.wall()))
+  const payload = codec.decode(alarm.payload)
+  const line = `${subject} failed (attempt ${failures}); giving up: ${text}`
+  if (onGiveUp === null) {
+    // Report before the save, so that a crash repeats the report instead of losing it.
+    type.system.log.warn(line)
+    type.carrier.deadLetter({ reason: 'rejected', target: path, message: name, payload })
+    return
+  }
+  type.warn(line, `given up ${name}`)
+  const givenUp: GivenUp = { name, id, payload, error: text }
+  turn.send({ type: type.name, key, name: onGiveUp, payload: codec.encode(givenUp, onGiveUp), trace: undefined })
+}

@@ -1,0 +1,69 @@
+import { actor, alwaysResume, type Context, relayed } from '@troupe/core'
+import { type ActorRef, askingFor } from '@troupe/core/internal'
+import type { EntityTypes } from '../api/types.ts'
+import type { Router } from '../routing/router.ts'
+
+/** The number of refs that a node remembers having given to a client. */
+const MAX_FRONTS = 65_536
+
+/** A message of a client to an entity. */
+export interface ClientRequest {
+  readonly key: string
+  readonly name: string
+  readonly payload: unknown
+  readonly id?: string | undefined
+}
+
+/** The actors that forward the messages of clients. A client gets a proxy actor, or front, in place of a ref to an entity. */
+export class Fronts {
+  readonly #types: EntityTypes
+  readonly #router: Router
+  /** By key, the least recently used first. */
+  readonly #fronts = new Map<string, ActorRef<never>>()
+
+  constructor(types: EntityTypes, router: Router) {
+    this.#types = types
+    this.#router = router
+  }
+
+  /** @throws {SystemStoppedError} */
+  of(key: string): ActorRef<never> {
+    const front = this.#fronts.get(key) ?? this.#spawn(key)
+    this.#fronts.delete(key)
+    this.#fronts.set(key, front)
+    for (const [oldestKey, oldest] of this.#fronts) {
+      if (this.#fronts.size <= MAX_FRONTS) break
+      this.#fronts.delete(oldestKey)
+      void this.#types.system.stop(oldest)
+    }
+    return front
+  }
+
+  #spawn(key: string): ActorRef<never> {
+    const types = this.#types
+    const { type } = this.#router
+    const definition = actor<object>(
+      { id: `entities/${type}/front` },
+      (ctx) => ({ unhandled: (name: string, payload: unknown) => this.pass(ctx, { key, name, payload }) }),
+      { supervise: alwaysResume },
+    )
+    const front = types.system.spawn(definition) as unknown as ActorRef<never>
+    types.relays.set(front, types.relayTo(type, key))
+    return front
+  }
+
+  /** Forwards the current message of an actor in the name of its caller. */
+  pass(
+    ctx: Pick<Context<object>, 'caller' | 'remainingMs' | 'reply'>,
+    { key, name, payload, id }: ClientRequest,
+  ): unknown {
+    const { caller, remainingMs: timeoutMs } = ctx
+    const entity = this.#types.refTo<Record<string, (payload: unknown) => unknown>>(this.#router.type, key)
+    if (timeoutMs === null) return this.#router.tell(entity, name, payload, caller)
+    const reply = ctx.reply<unknown>()
+    entity
+      .ask(name, payload, askingFor(caller, id === undefined ? { timeoutMs } : { timeoutMs, id }))
+      .then(reply.resolve, (error) => reply.reject(relayed(error)))
+    return reply
+  }
+}

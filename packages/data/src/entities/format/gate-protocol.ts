@@ -1,0 +1,64 @@
+/** The messages between a client and the gateway of its server. */
+import type { Protocol, Ref } from '@troupe/core'
+import { type Cursor, type PackedShown, type Seen, unpackCursor } from './following.ts'
+
+/** The messages by which clients reach entities through a node. */
+export interface EntityGate {
+  request: (request: readonly [key: string, name: string, payload: unknown]) => unknown
+  /** A separate message, so that a server of bd99a459 rejects it instead of ignoring the id. */
+  requestOnce: (request: readonly [key: string, name: string, payload: unknown, id: string]) => unknown
+  /**
+   * Pushes values to the inbox, and returns null when the client must ask again. For a client or a server of bd99a459 it is a long
+   * poll, which returns the next value, or null after a while.
+   */
+  follow: (request: PackedFollow) => PackedShown | null
+}
+
+/** The actor of a client that receives the values of one subscription. */
+export interface ClientInbox {
+  push: (shown: PackedShown) => void
+  /** Answers when the consumer has taken all earlier values. */
+  drain: () => void
+}
+
+export type PackedFollow = readonly [
+  key: string,
+  name: string,
+  payload: unknown,
+  seen: Seen | null,
+  inbox?: Ref<ClientInbox>,
+  number?: number,
+  isStream?: boolean,
+]
+
+/** A subscription that a client asks for. */
+export interface Follow {
+  readonly key: string
+  readonly name: string
+  readonly payload: unknown
+  readonly cursor: Cursor | null
+  /** Undefined for a long poll. */
+  readonly inbox: Ref<ClientInbox> | undefined
+  /** Identifies the subscription among those of the client. */
+  readonly number: number | undefined
+  readonly isStream: boolean
+}
+
+export function gateOf(type: string): Protocol<EntityGate> {
+  return { id: `entities/${type}/gate` }
+}
+
+/** A client is not trusted, so a malformed cursor counts as none. */
+export function unpackFollow([key, name, payload, seen, inbox, number, isStream]: PackedFollow): Follow {
+  const isPart = (part: unknown): boolean => part === null || (typeof part === 'string' && part.length <= 256)
+  const isValid = Array.isArray(seen) && seen.length <= 4 && seen.every(isPart)
+  return {
+    key,
+    name,
+    payload,
+    cursor: isValid ? unpackCursor(seen!) : null,
+    inbox,
+    number,
+    isStream: isStream === true,
+  }
+}

@@ -1,0 +1,172 @@
+import type { KeyedActor, SuspectView } from '@troupe/core/internal'
+import { sleep } from '../../time/sleep.ts'
+import type { Activation } from '../activation/activation.ts'
+import type { Runner } from '../runner/runner.ts'
+import type { HostedType } from '../shard/hosted-type.ts'
+import type { ShardEntities } from './shard-entities.ts'
+
+export interface MemoryLimits {
+  /** How long an idle entity stays in memory. */
+  readonly idleMs: number
+  /** The number of entities above which the least recently used ones are evicted. */
+  readonly maxActive: number
+}
+
+/** The entities of one type on one node, for metrics. */
+export interface EntityCounts {
+  /** Entities in memory. */
+  readonly active: number
+  /** Alarms that have been due for more than 5 s. */
+  readonly overdueAlarms: number
+  /** The undelivered durable messages of these entities. */
+  readonly undelivered: number
+  /** Entities in memory whose latest start failed because of a newer state, `migrate` or the setup. */
+  readonly failing: number
+}
+
+/** A node that stops waits this long for the last writes of its jobs. */
+export const SAVE_MS = 2_000
+const POLL_MS = 20
+/** How often expired requests and records are dropped. */
+const TIDY_MS = 1_000
+/** Entities that cannot be evicted this long after their last message are reported. */
+const HELD_MS = 1_000
+const OVERDUE_MS = 5_000
+const SHOWN_SUSPECTS = 10
+
+/** The entities of one type that are in the memory of this node, across its shards. */
+export class Residents {
+  readonly #type: HostedType
+  readonly #shards: ReadonlyMap<number, ShardEntities>
+  readonly #limits: MemoryLimits
+  #tidiedMs = 0
+
+  constructor(type: HostedType, shards: ReadonlyMap<number, ShardEntities>, limits: MemoryLimits) {
+    this.#type = type
+    this.#shards = shards
+    this.#limits = limits
+  }
+
+  runnerOf(key: string): Runner | undefined {
+    for (const { runners } of this.#shards.values()) if (runners.has(key)) return runners.get(key)
+    return undefined
+  }
+
+  *#runners(): Generator<Runner> {
+    for (const { runners } of this.#shards.values()) yield* runners.values()
+  }
+
+  // Eviction
+
+  /** How often `sweep` must be called while `hasWork` is true. */
+  get sweepMs(): number {
+    return Math.min(this.#limits.idleMs / 4, TIDY_MS)
+  }
+
+  get hasWork(): boolean {
+    return [...this.#shards.values()].some(({ hasWork }) => hasWork)
+  }
+
+  /** Evicts idle entities, and the least recently used ones if there are too many. */
+  sweep(): void {
+    const { clock, eventLoop } = this.#type
+    const nowMs = clock.now()
+    eventLoop.tick()
+    // The timer may be a little early.
+    const isTidying = nowMs - this.#tidiedMs >= TIDY_MS - 10
+    if (isTidying) this.#tidiedMs = nowMs
+    let count = 0
+    for (const entities of this.#shards.values()) {
+      if (isTidying) entities.tidy(nowMs, clock.wall())
+      for (const runner of entities.runners.values())
+        if (runner.activation.usedMs <= nowMs - this.#limits.idleMs) entities.evict(runner)
+      count += entities.runners.size
+    }
+    if (count > this.#limits.maxActive) this.#evictOldest(count - this.#limits.maxActive, nowMs)
+  }
+
+  #evictOldest(excess: number, nowMs: number): void {
+    const held: Activation[] = []
+    let left = excess
+    for (const runner of [...this.#runners()].sort((a, b) => a.activation.usedMs - b.activation.usedMs)) {
+      if (left === 0) return
+      const { activation } = runner
+      if (this.#shards.get(activation.shard.number)?.evict(runner) === true) left--
+      // An entity that is only busy with messages can be evicted soon.
+      else if (activation.usedMs <= nowMs - HELD_MS) held.push(activation)
+    }
+    if (held.length <= this.#limits.maxActive) return
+    const why = 'they cannot be evicted while they use tasks, jobs, followers, timers, children, watches or ctx.become'
+    const way = 'release these resources, use ctx.alarm and ctx.state instead, or raise maxActive'
+    this.#type.warn(
+      `${held.length} idle entities such as ${held[0]!.path} keep this node above maxActive: ${why}; ${way}`,
+      'maxActive',
+    )
+  }
+
+  // Stopping
+
+  /** Lets the running jobs finish, and leaves longer ones to the next owner, which then does not count a crash. */
+  async stopJobs(timeoutMs: number): Promise<void> {
+    this.#type.startsJobs = false
+    const working = [...this.#runners()].map(({ activation }) => activation).filter(({ jobs }) => jobs !== null)
+    await this.#until(timeoutMs, () => working.every(({ jobs }) => jobs?.isRunning !== true))
+    for (const { jobs } of working) jobs?.interrupt(timeoutMs)
+    // A job that was due meanwhile has saved that it is not running.
+    const saving = [...this.#runners()].filter(({ activation }) => activation.jobs !== null)
+    await this.#until(SAVE_MS, () => saving.every(({ activation }) => activation.jobs === null || activation.isSaved))
+  }
+
+  async #until(timeoutMs: number, isDone: () => boolean): Promise<void> {
+    const { system } = this.#type
+    const untilMs = system.clock.now() + timeoutMs
+    while (!isDone() && system.clock.now() < untilMs) await sleep(system, POLL_MS)
+  }
+
+  // Reports
+
+  counts(): EntityCounts {
+    const counts = { active: 0, overdueAlarms: 0, undelivered: 0, failing: 0 }
+    const overdueMs = this.#type.clock.wall() - OVERDUE_MS
+    for (const { shard } of this.#shards.values()) counts.undelivered += shard.outbox.size
+    // An entity with a due alarm is in memory.
+    for (const { activation, isFailing } of this.#runners()) {
+      counts.active++
+      if (isFailing) counts.failing++
+      if (!activation.isLoaded) continue
+      for (const { atMs, isRunning } of activation.row.alarms)
+        if (atMs < overdueMs && !isRunning) counts.overdueAlarms++
+    }
+    return counts
+  }
+
+  /** The jobs, alarms and messages that were running in the most crashes. */
+  suspects(): readonly SuspectView[] {
+    const all: SuspectView[] = []
+    for (const { activation } of this.#runners()) all.push(...(activation.knownGuard?.suspects() ?? []))
+    return all.sort((a, b) => b.crashes - a.crashes).slice(0, SHOWN_SUSPECTS)
+  }
+
+  /** The entities with a key prefix, for consoles. It keeps few at a time, because there may be 100,000. */
+  find(prefix: string, limit: number): readonly KeyedActor[] {
+    const found: Runner[] = []
+    for (const runner of this.#runners()) {
+      const { key, usedMs } = runner.activation
+      if (!key.startsWith(prefix) || key === prefix) continue
+      if (found.length >= limit && usedMs <= found.at(-1)!.activation.usedMs) continue
+      const at = found.findIndex(({ activation }) => activation.usedMs < usedMs)
+      found.splice(at < 0 ? found.length : at, 0, runner)
+      if (found.length > limit) found.pop()
+    }
+    const exact = this.runnerOf(prefix)
+    if (exact !== undefined) found.unshift(exact)
+    const nowMs = this.#type.clock.now()
+    return found.slice(0, limit).map(({ activation, actor }) => ({
+      key: activation.key,
+      path: actor === null ? null : activation.path,
+      shard: activation.shard.number,
+      idleMs: Math.round(nowMs - activation.usedMs),
+      waiting: activation.openMessages,
+    }))
+  }
+}

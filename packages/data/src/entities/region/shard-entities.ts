@@ -1,0 +1,100 @@
+import type { AnyRef } from '@troupe/core'
+import type { ActorRef } from '@troupe/core/internal'
+import type { Activation } from '../activation/activation.ts'
+import type { Acquittal } from '../format/region-protocol.ts'
+import { Addresses } from '../runner/addresses.ts'
+import { Deadlocks } from '../runner/deadlocks.ts'
+import { Runner, type RunnerHost } from '../runner/runner.ts'
+import type { ClaimedShard } from '../shard/claimed-shard.ts'
+
+const SIDE_ROWS_PER_TIDY = 100
+
+export type EntityActors = Pick<RunnerHost, 'spawn' | 'stop'>
+
+/** The entities of one claimed shard that are in memory. */
+export class ShardEntities implements RunnerHost {
+  readonly shard: ClaimedShard
+  readonly addresses: Addresses
+  readonly deadlocks: Deadlocks = new Deadlocks()
+  readonly spawn: (runner: Runner) => ActorRef<never>
+  readonly stop: (actor: AnyRef) => void
+  readonly #runners = new Map<string, Runner>()
+
+  constructor(shard: ClaimedShard, { spawn, stop }: EntityActors) {
+    this.shard = shard
+    this.spawn = spawn
+    this.stop = stop
+    this.addresses = new Addresses(shard.type, this.#runners, (key, started) => {
+      const runner = this.#runnerOf(key)
+      runner.activation.whenLoadEnds(() => started(runner.start()))
+    })
+  }
+
+  /** By key. */
+  get runners(): ReadonlyMap<string, Runner> {
+    return this.#runners
+  }
+
+  /** The entity with a key, which starts to load if it is not in memory. */
+  activationOf(key: string): Activation {
+    return this.#runnerOf(key).activation
+  }
+
+  #runnerOf(key: string): Runner {
+    let runner = this.#runners.get(key)
+    if (runner === undefined) {
+      runner = new Runner(this, key)
+      this.#runners.set(key, runner)
+    }
+    return runner
+  }
+
+  /** Whether the shard has entities in memory, or something to clean up. */
+  get hasWork(): boolean {
+    return this.#runners.size > 0 || this.shard.evicted.needsTidying
+  }
+
+  /** Drops expired requests, records and streams, and the side rows after a rolling update. */
+  tidy(nowMs: number, wallMs: number): void {
+    const { type, evicted, streams } = this.shard
+    for (const { activation, life } of this.#runners.values()) {
+      activation.tidy(nowMs, wallMs)
+      life?.tidy()
+    }
+    let left = type.oldMembers.mayExist ? 0 : SIDE_ROWS_PER_TIDY
+    for (const key of evicted.sideRows.keys()) {
+      if (left-- === 0) break
+      this.activationOf(key).saveAgain()
+    }
+    evicted.prune(wallMs, streams.settledOf)
+    streams.prune((client) => type.router.regionOf(client) === undefined)
+  }
+
+  /** Evicts an entity, unless that would be observable. */
+  evict(runner: Runner): boolean {
+    const { activation } = runner
+    if (!activation.isIdle || !runner.mayStop()) return false
+    this.#runners.delete(activation.key)
+    activation.evict(runner.life?.state?.unsavedFields(activation) ?? null)
+    this.addresses.evicted(activation.key)
+    runner.stop()
+    return true
+  }
+
+  /** Stops all entities, because the claim has ended. @returns the reports for their next owner */
+  move(moved: Error): readonly Acquittal[] {
+    const acquittals: Acquittal[] = []
+    for (const runner of this.#runners.values()) {
+      const { activation } = runner
+      const survivors = activation.move(moved)
+      if (survivors.length > 0) {
+        const wasBlocked = activation.type.eventLoop.wasBlockedSince(activation.jobs?.sinceMs ?? activation.usedMs)
+        acquittals.push({ key: activation.key, survivors, wasBlocked })
+      }
+      runner.stop()
+    }
+    this.#runners.clear()
+    this.addresses.endAll()
+    return acquittals
+  }
+}

@@ -1,0 +1,130 @@
+import { type ActorSystem, AskError, type Clock } from '@troupe/core'
+import { type Carrier, warnLimited } from '@troupe/core/internal'
+import { EngineError } from '../../rows/errors.ts'
+import type { Shards } from '../../shards/shards.ts'
+import { type ClusterClock, clusterClockOf } from '../../time/cluster-clock.ts'
+import type { Entity } from '../api/entity.ts'
+import type { EntityTypes } from '../api/types.ts'
+import type { EntityCodec } from '../format/codec.ts'
+import type { Router } from '../routing/router.ts'
+
+/** The region's timer fires at least once a second, so a longer gap means that the process was blocked or paused. */
+const BLOCKED_MS = 2_000
+/** A node of bd99a459 counts as a member for this long after it has left, because it may restart with the same program. */
+const OLD_MEMBER_MS = 15 * 60_000
+
+/** One entity type on this node: what all of its shards and entities share. */
+export class HostedType {
+  readonly name: string
+  readonly definition: Entity<never>
+  readonly shards: Shards
+  readonly router: Router
+  /** All entity types of the node. */
+  readonly types: EntityTypes
+  readonly system: ActorSystem
+  readonly carrier: Carrier
+  readonly codec: EntityCodec
+  readonly clock: ClusterClock
+  readonly eventLoop: EventLoopWatch
+  readonly oldMembers: OldMembers
+  /** The name of the storage; empty before its first layout. */
+  storage = ''
+  /** False once the node is stopping. */
+  startsJobs = true
+  /** The signal of the region's actor; null before it starts. */
+  #signal: AbortSignal | null = null
+  #fields: readonly string[] = []
+
+  constructor(types: EntityTypes, definition: Entity<never>, router: Router, shards: Shards) {
+    this.name = router.type
+    this.definition = definition
+    this.shards = shards
+    this.router = router
+    this.types = types
+    this.system = types.system
+    this.carrier = types.carrier
+    this.codec = types.codec
+    this.clock = clusterClockOf(types.system)
+    this.eventLoop = new EventLoopWatch(this.clock)
+    this.oldMembers = new OldMembers(this.clock)
+  }
+
+  runUntil(signal: AbortSignal): void {
+    this.#signal = signal
+  }
+
+  get isStopping(): boolean {
+    return this.#signal?.aborted !== false
+  }
+
+  get hasPeers(): boolean {
+    return this.router.regions.length > 0
+  }
+
+  /** Interns an array of field names, because most entities have the same fields. */
+  fieldsOf(names: readonly string[]): readonly string[] {
+    const known = this.#fields
+    if (names.length !== known.length || names.some((name, i) => name !== known[i])) this.#fields = names
+    return this.#fields
+  }
+
+  /** Logs only the 1st, 2nd, 4th consecutive line of a kind, and so on. */
+  warn(line: string, kind: string): void {
+    warnLimited(this.system, line, undefined, `${this.name} ${kind}`)
+  }
+
+  /** Logs a failure that the caller recovers from. Failed asks are normal in a failover, and an engine logs its own errors. */
+  retries(what: string, error: unknown): null {
+    const line = `entity type "${this.name}" could not ${what}; retrying`
+    if (error instanceof AskError || error instanceof EngineError || this.isStopping) this.system.log.debug(line, error)
+    else warnLimited(this.system, line, error, `${this.name} retry`)
+    return null
+  }
+}
+
+/** Notices that the process was blocked. Times are in ms of the system's clock. */
+class EventLoopWatch {
+  readonly #clock: Clock
+  #aliveMs = 0
+  #unblockedMs = Number.NEGATIVE_INFINITY
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  /** Called regularly while an entity is in memory. */
+  tick(): void {
+    const nowMs = this.#clock.now()
+    if (nowMs - this.#aliveMs > BLOCKED_MS) this.#unblockedMs = nowMs
+    this.#aliveMs = nowMs
+  }
+
+  wasBlockedSince(sinceMs: number): boolean {
+    this.tick()
+    return this.#unblockedMs > sinceMs
+  }
+}
+
+/** Tracks whether a node of bd99a459 may run one of the shards next. Entities then write side rows. */
+class OldMembers {
+  readonly #clock: Clock
+  #untilMs = Number.NEGATIVE_INFINITY
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  get mayExist(): boolean {
+    return this.#untilMs > this.#clock.now()
+  }
+
+  /** Called when the list of regions has changed. */
+  listed(hasOldRegion: boolean): void {
+    this.#untilMs = hasOldRegion ? Number.POSITIVE_INFINITY : Math.min(this.#untilMs, this.#clock.now() + OLD_MEMBER_MS)
+  }
+
+  /** Side rows show that an earlier claim saw such a node, which may be restarting. */
+  foundSideRows(): void {
+    this.#untilMs = Math.max(this.#untilMs, this.#clock.now() + OLD_MEMBER_MS)
+  }
+}

@@ -1,0 +1,45 @@
+/** Computes when the alarms of an entity are due. */
+import { Cron } from 'croner'
+import { type Alarm, type Repetition, slotOf } from '../format/alarm.ts'
+import type { Turn } from './turn.ts'
+
+/** The turn of an alarm, or the last turn of a job, deletes or reschedules it, unless the handler has replaced it. */
+export function alarmsAfter(alarms: readonly Alarm[], turn: Turn, wallMs: number): readonly Alarm[] {
+  let changes = turn.alarms
+  for (const [{ receipt }, result] of turn.results) {
+    if (receipt?.kind !== 'alarm' || result === 'stashed') continue
+    const slot = slotOf(receipt.alarm)
+    if (changes?.has(slot) !== true) changes = new Map(changes).set(slot, nextOccurrence(receipt.alarm, wallMs))
+  }
+  return withChanges(alarms, changes)
+}
+
+export function withChanges(alarms: readonly Alarm[], changes: Turn['alarms']): readonly Alarm[] {
+  if (changes === null) return alarms
+  const kept = alarms.filter((alarm) => !changes.has(slotOf(alarm)))
+  const added = [...changes.values()].filter((alarm) => alarm !== null)
+  return [...kept, ...added].sort((a, b) => a.atMs - b.atMs)
+}
+
+/** @returns null if there is none */
+export function nextOccurrence(alarm: Alarm, wallMs: number): Alarm | null {
+  const atMs = alarm.repetition === null ? null : nextTime(alarm.repetition, Math.max(wallMs, alarm.atMs))
+  return atMs === null ? null : { ...alarm, atMs, failures: 0, isRunning: false }
+}
+
+/** @returns null if there is none */
+export function nextTime({ pattern, timeZone }: Repetition, afterMs: number): number | null {
+  return new Cron(pattern, { timezone: timeZone }).nextRun(new Date(afterMs))?.getTime() ?? null
+}
+
+/** @returns null for a valid schedule */
+export function problemOf({ pattern, timeZone }: Repetition): string | null {
+  // Croner would treat it as a date, which fires only once.
+  if (pattern.includes(':')) return 'for a single date, use `at`'
+  const result: { readonly valid: boolean; readonly message?: string } = Cron.validate(pattern, { timezone: timeZone })
+  return result.valid ? null : String(result.message)
+}
+
+export function timeAfter(latestWallMs: number, delayMs: number): number {
+  return Math.min(Number.MAX_SAFE_INTEGER, Math.ceil(latestWallMs + delayMs))
+}
