@@ -139,9 +139,6 @@ const FLOORS: readonly (readonly string[])[] = [
   ['.'],
 ]
 
-/** TEMPORARY: circles between the directories inside this one are not reported. */
-const UNSORTED = `${DATA}/entities/`
-
 /** Circles of imports between files, and in packages/data also between directories. */
 export function cycles(sources: readonly Source[]): string[] {
   const data = sources.filter(({ path }) => path.startsWith(`${DATA}/`) && !isTest(path))
@@ -177,12 +174,10 @@ function directoryCycles(sources: readonly Source[]): string[] {
         targets.set(to, `${source.path}:${line} imports ${specifier}`)
     }
   }
-  return circlesOf(imports.keys(), (directory) => imports.get(directory)?.keys() ?? [])
-    .filter((circle) => !circle.every((directory) => `${directory}/`.startsWith(UNSORTED)))
-    .map((circle) => {
-      const steps = circle.slice(1).map((to, i) => imports.get(circle[i]!)!.get(to))
-      return `circle of directories: ${steps.join(', ')}; move a file, or what both directories need`
-    })
+  return circlesOf(imports.keys(), (directory) => imports.get(directory)?.keys() ?? []).map((circle) => {
+    const steps = circle.slice(1).map((to, i) => imports.get(circle[i]!)!.get(to))
+    return `circle of directories: ${steps.join(', ')}; move a file, or what both directories need`
+  })
 }
 
 /**

@@ -343,7 +343,7 @@ slowTest('an alarm at a time of ctx.clock is punctual on a node with a wrong clo
       read: () => state.lateMs,
     }
   }
-  const cluster = await EntityCluster.start({ timer }, { nodes: ['a', 'b'], shards: 2 })
+  const cluster = await EntityCluster.start({ timer }, { nodes: ['a', 'b'], shards: 2, spread: true })
   cluster.world.setClock('a', { stepMs: 3_600_000 })
   const keys = [...'stuvwxyz']
   await cluster.during(Promise.all(keys.map((key) => cluster.send(key, 'set'))))
