@@ -81,7 +81,7 @@ function proseOf(page: string, withoutInline = true): string {
 }
 
 test('every error code has a heading in docs/errors.md, and every heading of a code an error', (t) => {
-  const codes = allSources()
+  const codes = librarySources()
     .flatMap(
       (text) =>
         text.match(
@@ -96,15 +96,18 @@ test('every error code has a heading in docs/errors.md, and every heading of a c
 })
 
 test('every error class has a brand, by which instanceof knows errors of other copies of Troupe', (t) => {
-  const classes = allSources().flatMap((text) => [...text.matchAll(/class (\w+) extends TroupeError \{\n(.*)\n/g)])
+  const classes = librarySources().flatMap((text) => [...text.matchAll(/class (\w+) extends TroupeError \{\n(.*)\n/g)])
 
   t.true(classes.length > 50)
   for (const [, name, line] of classes)
     t.is(line, `  static override readonly brand: symbol = Symbol.for('troupe.${name}')`)
 })
 
-function allSources(): string[] {
-  return readdirSync(join(root, 'packages')).flatMap((name) => sources(join(root, 'packages', name, 'src')))
+/** Without the demonstration, which is an application with errors of its own. */
+function librarySources(): string[] {
+  return readdirSync(join(root, 'packages'))
+    .filter((name) => name !== 'demo')
+    .flatMap((name) => sources(join(root, 'packages', name, 'src')))
 }
 
 function sources(folder: string): string[] {
