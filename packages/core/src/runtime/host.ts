@@ -6,18 +6,24 @@ import { hostSignals } from './signals.ts'
 /** Taken once: tests replace the globals by fake timers, which hold up whatever waits for them. */
 const { queueMicrotask, setImmediate } = globalThis
 
+interface HostPerformance {
+  now(): number
+  /** Browsers do not measure it. */
+  eventLoopUtilization?(): { readonly active: number }
+}
+
 /** The host's clock, event loop, random numbers and signals. This is the default of a system. */
 export function realRuntime(): Runtime {
   const random = new HostRandom()
   const signals = hostSignals()
   // Looked up once: the global is a getter, and costs as much as the clock itself.
-  const { performance } = globalThis
+  const performance: HostPerformance = globalThis.performance
+  const utilization = performance.eventLoopUtilization?.bind(performance)
   return {
     clock: {
       now: () => performance.now(),
       wall: () => Date.now(),
-      // Browsers do not measure it.
-      ...('eventLoopUtilization' in performance && { busyMs: () => performance.eventLoopUtilization().active }),
+      ...(utilization !== undefined && { busyMs: () => utilization().active }),
     },
     scheduler: new HostScheduler(),
     random,
