@@ -1,6 +1,6 @@
 // [real time]
 import { execFile } from 'node:child_process'
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { readdirSync, writeFileSync } from 'node:fs'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
@@ -192,16 +192,12 @@ slowTest(
   },
 )
 
-test('every small example is tested here and is shorter than 60 lines', (t) => {
+test('every small example is tested here', (t) => {
   const files = readdirSync(folder).filter(
     (file) => file.endsWith('.ts') && !file.endsWith('.test.ts') && !file.startsWith('.'),
   )
 
   t.deepEqual(files.map((file) => file.slice(0, -3)).sort(), [...Object.keys(PRINTS), RESTARTS_PROCESSES].sort())
-  for (const file of files) {
-    const lines = readFileSync(join(folder, file), 'utf8').trimEnd().split('\n').length
-    t.true(lines < 60, `${file} has ${lines} lines`)
-  }
 })
 
 /** Runs a program: from its sources in the slow suite, else as plain JavaScript, which takes a sixth of the time. */

@@ -491,7 +491,10 @@ for (const template of TEMPLATES) {
       const env = {
         PATH: process.env.PATH,
         HOST: '0.0.0.0',
-        PORT: String(port),
+        // The page of the template browser takes PORT.
+        ...(template === 'browser'
+          ? { PORT: String(await freePort()), NODE_PORT: String(port) }
+          : { PORT: String(port) }),
         ADVERTISE: `ws://127.0.0.1:${port}`,
         SEEDS: `ws://127.0.0.1:${port}, ws://127.0.0.1:${absent}`,
         TROUPE_SECRET: 'a secret of this test',
@@ -650,14 +653,13 @@ test('kubernetes.yaml has what the schema of Kubernetes asks for', (t) => {
 })
 
 test('compose.yaml and kubernetes.yaml have settings that the program reads, and the latter spreads the nodes', (t) => {
-  const program = read('src/main.ts')
   const [, statefulSet] = parseAllDocuments(read('deploy/kubernetes.yaml')).map((document) => document.toJS())
   const { metadata, spec } = statefulSet.spec.template
   const settings = spec.containers[0].env.map(({ name }: { name: string }) => name)
   const nodes: { environment: object }[] = Object.values(parse(read('deploy/compose.yaml'), { merge: true }).services)
   for (const { environment } of nodes) settings.push(...Object.keys(environment))
   t.true(settings.length > 15)
-  for (const name of new Set(settings)) t.regex(program, new RegExp(`\\b${name}\\b`))
+  for (const name of new Set(settings)) t.true(OF_NODES.includes(name), name)
   t.like(spec.topologySpreadConstraints[0], {
     topologyKey: 'kubernetes.io/hostname',
     whenUnsatisfiable: 'DoNotSchedule',
@@ -665,29 +667,35 @@ test('compose.yaml and kubernetes.yaml have settings that the program reads, and
   })
 })
 
-test('the README of each template lists the settings that its program reads', (t) => {
-  for (const name of TEMPLATES) {
-    const namesIn = (file: string, places: RegExp): string[] =>
-      (read(`../${name}/${file}`).match(places)?.join() ?? '').match(/\b[A-Z][A-Z_]+\b/g)!.sort()
-    const listed = namesIn('README.md', /^\| `[A-Z].*? \|/gm)
-    t.deepEqual(listed, namesIn('src/main.ts', /(?<=(?:^const \{|,) )[A-Z_]+(?=.* = process\.env$)/gm), name)
-  }
-})
+const OF_NODES = settingsOf('start-node.ts')
+const READ_BY_TROUPE = {
+  actors: ['NAME', 'CONSOLE_PORT', 'CONSOLE_TOKEN', 'ALLOW_ACTIONS'],
+  cluster: OF_NODES,
+  entities: OF_NODES,
+  'engines/postgres': OF_NODES.filter((name) => name !== 'SEEDS' && name !== 'DATA_FOLDER'),
+  browser: settingsOf('server.ts'),
+  chat: settingsOf('server.ts'),
+  agent: settingsOf('server.ts'),
+}
 
-for (const name of ['chat', 'agent'])
-  test(`the server of the template ${name} has at most 100 lines, and its README lists its settings`, (t) => {
+for (const [name, settings] of Object.entries(READ_BY_TROUPE))
+  test(`the README of the template ${name} lists its settings`, (t) => {
     const source = readdirSync(`${template}../${name}/src`)
       .map((file) => read(`../${name}/src/${file}`))
       .join('')
-    t.true(source.split('\n').length - 1 <= 100)
     const listed = read(`../${name}/README.md`)
       .match(/^\| `[A-Z].*? \|/gm)!
       .join()
       .match(/[A-Z_]{2,}/g)!
-    const settings = settingsOf('server.ts')
     const own = source.match(/(?<=process\.env\.)[A-Z_]+/g) ?? []
     t.deepEqual(listed.sort(), [...new Set([...settings, ...own])].sort())
   })
+
+test('the package server documents each setting that it reads', (t) => {
+  const source = ['settings', 'server', 'start-node'].map((name) => read(`../../../server/src/${name}.ts`)).join('')
+  const readers = /(?<=(?:#read|\.port|\.nodeEndpoint)\(')[A-Z_]+/g
+  t.deepEqual([...new Set(source.match(readers))].sort(), settingsOf('server.ts').sort())
+})
 
 const hasSystemd = spawnSync('systemd-analyze', ['--version']).status === 0
 

@@ -1,18 +1,12 @@
-import { hostname } from 'node:os'
-import { alwaysRestart, createSystem } from 'troupe'
-import { serveConsole } from 'troupe/console'
+import { startNode } from 'troupe/server'
 import { Stock, stock } from './stock.ts'
 
-// README.md lists these settings.
-const { NAME = `${hostname()}-${process.pid}`, CONSOLE_PORT = '0', CONSOLE_TOKEN, ALLOW_ACTIONS } = process.env
-const system = await createSystem({ name: NAME, supervise: alwaysRestart, stopOnSignals: true })
+// This starts a system and its console, with the settings that README.md lists. A local node joins no cluster.
+const system = await startNode({ local: true })
+
+// A ref is the only way to reach an actor. Registering it lets others find it by its protocol.
 const ref = system.spawn(stock, { name: 'stock' })
 system.register(Stock, ref)
 
-const { url } = await serveConsole(system, {
-  port: Number(CONSOLE_PORT),
-  ...(CONSOLE_TOKEN && { host: '0.0.0.0', token: CONSOLE_TOKEN }),
-  allowActions: ALLOW_ACTIONS === 'yes',
-})
-console.log(`dashboard: ${url}`)
-console.log(`teas: ${await ref.ask('add', { name: 'tea', count: 3 })}`)
+const teas = await ref.ask('add', { name: 'tea', count: 3 })
+console.log(`teas: ${teas}`)

@@ -61,7 +61,14 @@ export function Admin() {
               </label>
             ))}
           </fieldset>
-          <Table key={`${status} ${before}`} {...{ token, status, before }} onPage={setBefore} onRefused={refuse} />
+          <Table
+            key={`${status} ${before}`}
+            token={token}
+            status={status}
+            before={before}
+            onPage={setBefore}
+            onRefused={refuse}
+          />
         </>
       )}
     </main>
@@ -78,10 +85,13 @@ interface TableProps {
 }
 
 function Table({ token, status, before, onPage, onRefused }: TableProps) {
-  const path = `/api/admin/${status}${before && `?${new URLSearchParams({ before })}`}`
-  const { value: rows, error } = usePolled(
-    useCallback(() => fetchJson<Listed[]>(path, { headers: { authorization: `Bearer ${token}` } }), [path, token]),
-  )
+  const search = before === '' ? '' : `?${new URLSearchParams({ before })}`
+  const path = `/api/admin/${status}${search}`
+  const load = useCallback(() => {
+    const headers = { authorization: `Bearer ${token}` }
+    return fetchJson<Listed[]>(path, { headers })
+  }, [path, token])
+  const { value: rows, error } = usePolled(load)
   useEffect(() => {
     if (error?.cause === 400 || error?.cause === 401) onRefused()
   }, [error, onRefused])

@@ -6,6 +6,16 @@ export interface Listed {
   state: Summary
 }
 
+export interface Mine {
+  visitor: string
+  conversations: Listed[]
+}
+
+export interface Polled<T> {
+  value?: T
+  error?: Error
+}
+
 export const LABELS: Record<Status, string> = {
   answering: 'Answering',
   done: 'Done',
@@ -16,7 +26,7 @@ export const LABELS: Record<Status, string> = {
 const POLL_MS = 3_000
 
 /** The first call gets the cookie. It is a PUT, so that no proxy caches it, and no other site can replace the cookie. */
-export function fetchMine(): Promise<{ visitor: string; conversations: Listed[] }> {
+export function fetchMine(): Promise<Mine> {
   return fetchJson('/api/mine', { method: 'PUT' })
 }
 
@@ -28,15 +38,18 @@ export async function fetchJson<T>(path: string, init: RequestInit): Promise<T> 
 }
 
 /** Calls `load` whenever it changes, and then periodically while the tab is visible. An error keeps the last value. */
-export function usePolled<T>(load: () => Promise<T>): { value?: T; error?: Error } {
-  const [result, setResult] = useState<{ value?: T; error?: Error }>({})
+export function usePolled<T>(load: () => Promise<T>): Polled<T> {
+  const [result, setResult] = useState<Polled<T>>({})
   useEffect(() => {
     let isCurrent = true
     let timer = 0
     const poll = async () => {
       try {
-        const value = timer === 0 || !document.hidden ? await load() : undefined
-        if (isCurrent && value !== undefined) setResult({ value })
+        const isFirst = timer === 0
+        if (isFirst || !document.hidden) {
+          const value = await load()
+          if (isCurrent) setResult({ value })
+        }
       } catch (error) {
         if (isCurrent) setResult((last) => ({ ...last, error: error as Error }))
       }

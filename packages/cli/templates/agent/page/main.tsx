@@ -8,7 +8,9 @@ import { fetchMine } from './lists.ts'
 const root = createRoot(document.querySelector('#root')!)
 
 if (new URLSearchParams(location.search).has('admin')) root.render(<Admin />)
-else
+else await showHome()
+
+async function showHome(): Promise<void> {
   try {
     // The first request gets the cookie, by which the server admits the WebSocket.
     const { visitor } = await fetchMine()
@@ -18,7 +20,10 @@ else
       seeds: [`${location.origin.replace('http', 'ws')}/troupe`],
     })
     addEventListener('pagehide', () => void system.stop())
-    addEventListener('pageshow', ({ persisted }) => persisted && location.reload())
+    addEventListener('pageshow', (event) => {
+      // A page from the back/forward cache has a stopped system.
+      if (event.persisted) location.reload()
+    })
     root.render(<Home system={system} visitor={visitor} />)
   } catch (error) {
     root.render(
@@ -28,3 +33,4 @@ else
       </main>,
     )
   }
+}

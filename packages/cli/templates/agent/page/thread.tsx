@@ -1,7 +1,7 @@
 import { useEffect, useLayoutEffect, useRef, useState } from 'react'
 import type { FollowedRef } from 'troupe/data/client'
 import { useFollow, useStream } from 'troupe/react'
-import type { Conversation, Delta } from '../shared/protocol.ts'
+import type { Conversation, Delta, NumberedDelta } from '../shared/protocol.ts'
 
 const SUGGESTIONS = [
   ['What happens if the server crashes?', 'Streams an answer'],
@@ -22,6 +22,22 @@ interface ThreadProps {
   onStatus: () => void
 }
 
+interface RequestOptions {
+  id: string
+  timeoutMs: number
+}
+
+/** The state of the latest ask. It is empty after a success. */
+interface RequestState {
+  isPending?: boolean
+  error?: string
+}
+
+/** A prompt or a whole answer, with the key of its first entry in the log. */
+interface ShownMessage extends Delta {
+  key: number
+}
+
 /** One conversation: its log as it grows, and the field for the next prompt. */
 export function Thread({ conversation, isNew, onStatus }: ThreadProps) {
   const log = useStream(conversation, 'log')
@@ -31,7 +47,9 @@ export function Thread({ conversation, isNew, onStatus }: ThreadProps) {
   const isAnswering = status === 'answering'
   const failures = useFollow(isAnswering ? conversation : null, 'failures').value ?? 0
   const progress = failures > 0 ? `The model failed. Attempt ${failures + 1} …` : 'Answering …'
-  useEffect(() => void (status && onStatus()), [status, onStatus])
+  useEffect(() => {
+    if (status !== undefined) onStatus()
+  }, [status, onStatus])
 
   // The draft outlives a reload.
   const [draft, setDraft] = useState(() => sessionStorage.getItem(conversation.key) ?? '')
@@ -46,7 +64,9 @@ export function Thread({ conversation, isNew, onStatus }: ThreadProps) {
   const isAtEnd = useRef(true)
   const lastTop = useRef(0)
   useLayoutEffect(() => {
-    const follow = () => isAtEnd.current && scroller.current?.scrollTo(0, scroller.current.scrollHeight)
+    function follow() {
+      if (isAtEnd.current) scroller.current?.scrollTo(0, scroller.current.scrollHeight)
+    }
     follow()
     // A phone's keyboard makes the view smaller.
     const observer = new ResizeObserver(follow)
@@ -54,8 +74,8 @@ export function Thread({ conversation, isNew, onStatus }: ThreadProps) {
     return () => observer.disconnect()
   })
 
-  const [request, setRequest] = useState<{ isPending?: boolean; error?: string } | null>(null)
-  async function send(ask: (options: { id: string; timeoutMs: number }) => Promise<void>, id = newRequestId()) {
+  const [request, setRequest] = useState<RequestState | null>(null)
+  async function send(ask: (options: RequestOptions) => Promise<void>, id = newRequestId()) {
     if (request?.isPending) return
     setRequest({ isPending: true })
     isAtEnd.current = true
@@ -73,7 +93,7 @@ export function Thread({ conversation, isNew, onStatus }: ThreadProps) {
   const unsure = useRef<{ text: string; id: string } | null>(null)
   function prompt(text: string) {
     if (isAnswering || request?.isPending || text.trim() === '') return
-    const { id } = unsure.current?.text === text ? unsure.current : { id: newRequestId() }
+    const id = unsure.current?.text === text ? unsure.current.id : newRequestId()
     unsure.current = { text, id }
     void send(async (options) => {
       await conversation.ask('prompt', text, options).catch((error) => {
@@ -88,11 +108,12 @@ export function Thread({ conversation, isNew, onStatus }: ThreadProps) {
   const resume = () => void send((options) => conversation.ask('resume', undefined, options))
 
   // Screen readers hear the whole answer once, not each token.
-  const announcement = isAnswering
-    ? progress
-    : status === 'done'
-      ? `Answer: ${last?.content}`
-      : status && ENDINGS[status]
+  function announcement(): string | undefined {
+    if (status === undefined) return undefined
+    if (status === 'answering') return progress
+    if (status === 'done') return `Answer: ${last?.content}`
+    return ENDINGS[status]
+  }
 
   return (
     <>
@@ -138,7 +159,7 @@ export function Thread({ conversation, isNew, onStatus }: ThreadProps) {
         ))}
       </section>
       <p className="unseen" aria-live="polite">
-        {request !== null && announcement}
+        {request !== null && announcement()}
       </p>
       <p className="error" role="alert">
         {log.error ? String(log.error) : request?.error}
@@ -150,7 +171,9 @@ export function Thread({ conversation, isNew, onStatus }: ThreadProps) {
           if (isAnswering) stop()
           else prompt(draft)
         }}
-        onKeyDown={({ key }) => key === 'Escape' && isAnswering && stop()}
+        onKeyDown={(event) => {
+          if (event.key === 'Escape' && isAnswering) stop()
+        }}
       >
         <textarea
           ref={field}
@@ -178,12 +201,16 @@ export function Thread({ conversation, isNew, onStatus }: ThreadProps) {
 }
 
 /** Joins the tokens of each answer. */
-function messagesOf(log: readonly { key: number; value: Delta }[]) {
-  const messages: (Delta & { key: number })[] = []
+function messagesOf(log: readonly NumberedDelta[]): ShownMessage[] {
+  const messages: ShownMessage[] = []
   for (const { key, value } of log) {
     const last = messages.at(-1)
-    if (last?.role === value.role) Object.assign(last, value, { content: last.content + value.content })
-    else messages.push({ key, ...value })
+    if (last?.role === value.role) {
+      last.content += value.content
+      if (value.status !== undefined) last.status = value.status
+    } else {
+      messages.push({ key, ...value })
+    }
   }
   return messages
 }

@@ -12,6 +12,11 @@ export interface Delta extends Message {
   status?: Status
 }
 
+export interface NumberedDelta {
+  key: number
+  value: Delta
+}
+
 /** Streams the next answer, token by token. If the last message is the assistant's, the model continues that message. */
 export type Model = (messages: Message[], signal: AbortSignal) => AsyncIterable<string>
 
@@ -28,7 +33,7 @@ export interface Conversation {
   stop: () => void
   /** Continues an answer that was stopped or has failed. */
   resume: () => void
-  log: (after: number) => { key: number; value: Delta }[]
+  log: (after: number) => NumberedDelta[]
   /** The number of failed attempts at the current answer. */
   failures: () => number
   // Pages cannot send these two.

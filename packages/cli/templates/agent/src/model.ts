@@ -7,10 +7,16 @@ Reload the page while I write, or end the server with kill -9 and start it again
 /** A local stand-in; README.md shows a real model. It fails once on a "hiccup", and always during an "outage". */
 export async function* model(messages: Message[], signal: AbortSignal): AsyncIterable<string> {
   const prompt = messages.findLast(({ role }) => role === 'user')?.content ?? ''
-  const written = messages.at(-1)?.role === 'assistant' ? messages.at(-1)!.content : ''
-  const tokens = `You asked: “${prompt}”\n\n${REPLY}`.slice(written.length).match(/\s*\S+/g) ?? []
+  const last = messages.at(-1)
+  const written = last?.role === 'assistant' ? last.content : ''
+  const answer = `You asked: “${prompt}”\n\n${REPLY}`
+  const tokens = answer.slice(written.length).match(/\s*\S+/g) ?? []
+  const pauseMs = Number(process.env.TOKEN_MS ?? 150)
+
   for (const [i, token] of tokens.entries()) {
-    if (/outage/.test(prompt) || (/hiccup/.test(prompt) && !written && i === 20)) throw new Error('overloaded')
-    yield await sleep(Number(process.env.TOKEN_MS ?? 150), token, { signal })
+    const isHiccup = prompt.includes('hiccup') && written === '' && i === 20
+    if (isHiccup || prompt.includes('outage')) throw new Error('overloaded')
+    await sleep(pauseMs, undefined, { signal })
+    yield token
   }
 }

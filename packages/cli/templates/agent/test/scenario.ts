@@ -25,7 +25,8 @@ function modelOf({ system, random }: SimulatedNode): Model {
 function faultOf(seen: readonly Delta[], stored: readonly Delta[], isAcknowledged: boolean): string | null {
   if (JSON.stringify(seen) !== JSON.stringify(stored.slice(0, seen.length))) return 'the page saw another log'
   if (stored.length === 0) return isAcknowledged ? 'the prompt is lost' : null
-  const [, ...answer] = stored
+  // The first entry is the prompt.
+  const answer = stored.slice(1)
   const text = answer.map(({ content }) => content).join('')
   const statuses = answer.flatMap(({ status }) => status ?? []).join()
   if (!ANSWER.startsWith(text) || (statuses.endsWith('done') && text !== ANSWER)) return `the answer is "${text}"`
@@ -75,7 +76,8 @@ export const answers: Scenario = scenario({
     await client.operation('watch', { key, read: true }, async () => {
       const seen: Delta[] = []
       for await (const { value } of own.stream('log')) {
-        if (seen.push(value) === stopAt) own.tell('stop')
+        seen.push(value)
+        if (seen.length === stopAt) own.tell('stop')
         if (value.status !== undefined && value.status !== 'answering') break
       }
       return seen
@@ -86,9 +88,11 @@ export const answers: Scenario = scenario({
     await cluster.sleep(10_000)
     const all = entitiesFrom([...cluster.nodes.values()][0]!.system, Conversation)
     for (const { f, key } of operations(cluster.history)) {
-      const read = async () =>
-        (await all.get(String(key)).ask('log', 0, { timeoutMs: 30_000 })).map(({ value }) => value)
-      if (f === 'prompt') await cluster.operation('audit', { key: String(key), read: true }, read)
+      if (f !== 'prompt') continue
+      await cluster.operation('audit', { key: String(key), read: true }, async () => {
+        const log = await all.get(String(key)).ask('log', 0, { timeoutMs: 30_000 })
+        return log.map((row) => row.value)
+      })
     }
   },
   checkers: [everyTokenOnce],

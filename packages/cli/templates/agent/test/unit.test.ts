@@ -15,7 +15,10 @@ async function start(misbehave?: () => Promise<never>) {
     calls.push({ messages, signal })
     await misbehave?.()
     const written = messages.at(-1)!.role === 'assistant' ? messages.at(-1)!.content : ''
-    for (const token of 'abc'.slice(written.length)) yield await world.sleep(1_000).then(() => token)
+    for (const token of 'abc'.slice(written.length)) {
+      await world.sleep(1_000)
+      yield token
+    }
   }
   let all!: Entities<Conversation>
   let page!: ClientEntities<Conversation>
@@ -54,7 +57,8 @@ test('stop aborts the model, resume continues the answer, and the next prompt ha
   await run(own.ask('stop'))
   assert.equal(await logAfter(5_000), 'hi[answering]a[stopped]')
   assert.ok(calls[0]!.signal.aborted)
-  assert.deepEqual([await run(keysWith('answering')), await run(keysWith('stopped'))], [[], ['ada/1']])
+  assert.deepEqual(await run(keysWith('answering')), [])
+  assert.deepEqual(await run(keysWith('stopped')), ['ada/1'])
 
   await run(own.ask('resume'))
   assert.equal(await logAfter(5_000), 'hi[answering]a[stopped][answering]bc[done]')
@@ -93,5 +97,6 @@ test('a page reaches only its own conversations, with valid messages', async () 
   for (const text of [' ', 'x'.repeat(4_001)]) await assert.rejects(run(own.ask('prompt', text)), /invalid payload/)
   await assert.rejects(run(own.ask('answer')), /not listed/)
   await assert.rejects(run(own.ask('$failed', null)))
-  assert.deepEqual([await logAfter(100), calls], ['', []])
+  assert.equal(await logAfter(100), '')
+  assert.deepEqual(calls, [])
 })

@@ -3,7 +3,9 @@ import { entities } from 'troupe/data/client'
 import { browserTransport } from 'troupe/transport-ws/browser'
 import { Board, type Note } from '../src/messages.ts'
 
-const key = await (await fetch('/me')).text()
+// The server answers with the key of this visitor's board, and sets the cookie that admits the WebSocket.
+const me = await fetch('/me')
+const key = await me.text()
 const system = await createSystem({
   name: 'page',
   transport: browserTransport(),
@@ -11,39 +13,50 @@ const system = await createSystem({
 })
 const board = entities(system, Board).get(key)
 
-const [form, input, output, list] = ['form', 'input', 'output', 'ul'].map((name) => document.querySelector(name)!)
+const form = document.querySelector('form')!
+const input = document.querySelector('input')!
+const output = document.querySelector('output')!
+const list = document.querySelector('ul')!
+
 // Emits after each change, from any tab.
 board.follow('notes').subscribe({
-  next: (notes) => {
-    const items = notes.map(({ text }) => Object.assign(document.createElement('li'), { textContent: text }))
-    list!.replaceChildren(...items)
-  },
-  error: (error) => output!.replaceChildren(String(error)),
+  next: (notes) => list.replaceChildren(...notes.map(itemOf)),
+  error: (error) => output.replaceChildren(String(error)),
 })
 
+function itemOf(note: Note): HTMLLIElement {
+  const item = document.createElement('li')
+  item.textContent = note.text
+  return item
+}
+
 let written = 0
-form!.addEventListener('submit', (event) => {
+form.addEventListener('submit', (event) => {
   event.preventDefault()
-  const field = input as HTMLInputElement
-  void save({ id: `${system.uid}-${++written}`, text: field.value })
-  field.value = ''
+  written++
+  void save({ id: `${system.uid}-${written}`, text: input.value })
+  input.value = ''
 })
 
 /** Retries until the note is saved. Its id prevents duplicates. */
 async function save(note: Note): Promise<void> {
-  output!.textContent = 'saving …'
+  output.textContent = 'saving …'
   try {
     await board.ask('write', note)
-    output!.textContent = ''
+    output.textContent = ''
   } catch (error) {
     const { outcome } = error as { readonly outcome?: string }
     if (outcome === 'unknown' || outcome === 'not-sent') return save(note)
-    output!.textContent = String(error)
+    output.textContent = String(error)
   }
 }
 
 addEventListener('pagehide', () => void system.stop())
-// A page from the back/forward cache has a stopped system.
-addEventListener('pageshow', ({ persisted }) => persisted && location.reload())
-// The page is out of date: a deploy is incompatible with it, or the visitor is another one.
-system.events.subscribe((event) => event.type === 'link-refused' && event.code === 'quarantined' && location.reload())
+addEventListener('pageshow', (event) => {
+  // A page from the back/forward cache has a stopped system.
+  if (event.persisted) location.reload()
+})
+system.events.subscribe((event) => {
+  // The page is out of date: a deploy is incompatible with it, or the visitor is another one.
+  if (event.type === 'link-refused' && event.code === 'quarantined') location.reload()
+})

@@ -16,5 +16,6 @@ export function newCookie(): string {
 /** @returns null without a valid cookie. The id is a hash, because keys appear in logs and in the dashboard */
 export function callerOf(cookies = ''): Caller | null {
   const secret = /(?:^|; *)visitor=([0-9a-f]{64})(?:;|$)/.exec(cookies)?.[1]
-  return secret === undefined ? null : { id: createHash('sha256').update(secret).digest('hex') }
+  if (secret === undefined) return null
+  return { id: createHash('sha256').update(secret).digest('hex') }
 }

@@ -1,59 +1,57 @@
 import { readFile } from 'node:fs/promises'
-import { createServer } from 'node:http'
-import { hostname } from 'node:os'
-import { alwaysRestart, createSystem } from 'troupe'
-import { serveConsole } from 'troupe/console'
+import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import { entities } from 'troupe/data'
-import { nodeDisk } from 'troupe/node-disk'
-import { webSocketTransport } from 'troupe/transport-ws'
+import { startServer } from 'troupe/server'
 import { callerOf, expose, newCookie } from './access.ts'
 import { board } from './board.ts'
 
-// README.md lists these settings.
-const { HOST = '127.0.0.1', PORT = '8080', CONSOLE_PORT = '0', CONSOLE_TOKEN } = process.env
-const { NAME = `${hostname()}-${PORT}`, ORIGIN = `http://localhost:${PORT}`, DATA_FOLDER = 'data' } = process.env
-const page = new URL(ORIGIN)
-const origins = page.hostname === 'localhost' ? [page.origin, `http://127.0.0.1:${PORT}`] : [page.origin]
+interface PageFile {
+  readonly name: string
+  readonly type: string
+}
 
-const FILES = new Map([
-  ['/', { type: 'text/html; charset=utf-8', name: 'index.html' }],
-  ['/page.js', { type: 'text/javascript; charset=utf-8', name: 'page.js' }],
+const FILES = new Map<string, PageFile>([
+  ['/', { name: 'index.html', type: 'text/html; charset=utf-8' }],
+  ['/page.js', { name: 'page.js', type: 'text/javascript; charset=utf-8' }],
 ])
-const server = createServer(async (request, response) => {
-  const [path = '/'] = request.url?.split('?') ?? []
-  // The page asks for the key of its board. A new visitor gets a cookie.
-  if (path === '/me') {
-    const cookie = callerOf(request.headers.cookie) === null ? newCookie() : null
-    const flags = `Max-Age=31536000; HttpOnly; SameSite=Lax${page.protocol === 'https:' ? '; Secure' : ''}`
-    response.writeHead(200, { 'cache-control': 'no-store', ...(cookie && { 'set-cookie': `${cookie}; ${flags}` }) })
-    return void response.end(callerOf(cookie ?? request.headers.cookie)?.id)
-  }
+
+// This reads the settings that README.md lists. Pages open their WebSocket on the same port, at /troupe.
+const system = await startServer({
+  server: createServer(route),
+  admit: ({ headers }) => callerOf(headers.cookie),
+  expose,
+})
+entities(system, board)
+
+async function route(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  const path = request.url?.split('?')[0] ?? '/'
   const file = FILES.get(path)
-  if (file === undefined) return void response.writeHead(404).end()
+  if (path === '/me') sendKey(request, response)
+  else if (file !== undefined) await sendFile(file, response)
+  else response.writeHead(404).end()
+}
+
+/** Tells the page the key of its board. A new visitor gets a cookie. */
+function sendKey(request: IncomingMessage, response: ServerResponse): void {
+  let caller = callerOf(request.headers.cookie)
+  if (caller === null) {
+    const cookie = newCookie()
+    const secure = process.env.ORIGIN?.startsWith('https:') ? '; Secure' : ''
+    response.setHeader('set-cookie', `${cookie}; Max-Age=31536000; HttpOnly; SameSite=Lax${secure}`)
+    caller = callerOf(cookie)
+  }
+  response.setHeader('cache-control', 'no-store')
+  response.end(caller?.id)
+}
+
+async function sendFile(file: PageFile, response: ServerResponse): Promise<void> {
   try {
     const content = await readFile(new URL(`../page/${file.name}`, import.meta.url))
-    const policy = "default-src 'self'"
-    response.writeHead(200, { 'content-type': file.type, 'content-security-policy': policy }).end(content)
+    response.setHeader('content-type', file.type)
+    response.setHeader('content-security-policy', "default-src 'self'")
+    response.end(content)
   } catch (error) {
     system.log.error(`cannot read page/${file.name}; run "npm run build"`, error)
     response.writeHead(500).end()
   }
-})
-
-const system = await createSystem({
-  name: NAME,
-  // Pages connect at /troupe. Without a `port`, no other node can join.
-  transport: webSocketTransport({ clients: { server }, origins }),
-  admit: ({ headers }) => callerOf(headers.cookie),
-  expose,
-  supervise: alwaysRestart,
-  stopOnSignals: true,
-})
-entities(system, board, { disk: nodeDisk(DATA_FOLDER) })
-server.listen(Number(PORT), HOST, () => console.log(`page: ${page.origin}`))
-
-const { url } = await serveConsole(system, {
-  port: Number(CONSOLE_PORT),
-  ...(CONSOLE_TOKEN && { host: '0.0.0.0', token: CONSOLE_TOKEN }),
-})
-console.log(`dashboard: ${url}`)
+}

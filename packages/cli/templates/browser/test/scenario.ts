@@ -27,8 +27,12 @@ export const pages: Scenario = scenario({
     if (client.random.below(2) === 0) {
       const value = client.unique()
       await client.operation('add', { value }, () => own.ask('write', { id: String(value), text: 'hello' }))
-    } else
-      await client.operation('read', { read: true }, async () => (await own.ask('notes')).map(({ id }) => Number(id)))
+    } else {
+      await client.operation('read', { read: true }, async () => {
+        const notes = await own.ask('notes')
+        return notes.map((note) => Number(note.id))
+      })
+    }
   },
   checkers: [setFull()],
 })

@@ -27,7 +27,8 @@ test('a tab sees what another one writes, once, and another visitor does not', a
   const [first, second, stranger] = pages.map((page) => entitiesFrom(page, Board).get(callerOf(cookie)!.id))
 
   const note = { id: '1', text: 'hello' }
-  for (const _ of [1, 2]) await first!.ask('write', note, { timeoutMs: 60_000 })
+  await first!.ask('write', note, { timeoutMs: 60_000 })
+  await first!.ask('write', note, { timeoutMs: 60_000 })
   for await (const notes of second!.follow('notes')) {
     assert.deepEqual(notes, [note])
     break

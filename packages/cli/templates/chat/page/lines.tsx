@@ -21,9 +21,8 @@ export function Lines({ chat, room }: { readonly chat: Chat; readonly room: stri
 
   // The stream can deliver a line before the reply to its request arrives.
   const saved = new Set(all.flatMap(({ value }) => (value.by === user.key ? value.id : [])))
-  const pending = useSyncExternalStore(outbox.subscribe, outbox.lines).filter(
-    (line) => line.room === room && !saved.has(line.id),
-  )
+  const unconfirmed = useSyncExternalStore(outbox.subscribe, outbox.lines)
+  const pending = unconfirmed.filter((line) => line.room === room && !saved.has(line.id))
   const views = all.map(({ key, value }, i) => (
     <LineView key={key} line={value} previous={all[i - 1]?.value} isOwn={value.by === user.key} />
   ))
@@ -50,16 +49,27 @@ export function Lines({ chat, room }: { readonly chat: Chat; readonly room: stri
   )
 }
 
-/** Loads the latest page of a room, and earlier pages on demand. The lines are oldest first. */
-function useHistory({ system, rooms }: Chat, room: string) {
+interface History {
+  /** Oldest first. Undefined until the latest page has arrived. */
+  readonly lines: readonly NumberedLine[] | undefined
+  readonly error: unknown
+  readonly loadEarlier: () => void
+}
+
+/** Loads the latest page of a room, and earlier pages on demand. */
+function useHistory({ system, rooms }: Chat, room: string): History {
   const [lines, setLines] = useState<readonly NumberedLine[]>()
   const [before, setBefore] = useState<number>()
   const [error, setError] = useState<unknown>()
   useEffect(() => {
     let isWanted = true
     retried(system, async () => (isWanted ? rooms.get(room).ask('history', before) : [])).then(
-      (page) => isWanted && setLines((later = []) => [...page.toReversed(), ...later]),
-      (error) => isWanted && setError(error),
+      (page) => {
+        if (isWanted) setLines((later = []) => [...page.toReversed(), ...later])
+      },
+      (error) => {
+        if (isWanted) setError(error)
+      },
     )
     return () => {
       isWanted = false

@@ -4,7 +4,7 @@ import { createSystem } from 'troupe/client'
 import { entities } from 'troupe/data/client'
 import { browserTransport } from 'troupe/transport-ws/browser'
 import { Room, User } from '../shared/protocol.ts'
-import { App } from './app.tsx'
+import { App, type Chat } from './app.tsx'
 import { Outbox } from './outbox.ts'
 import { SignIn } from './sign-in.tsx'
 
@@ -22,11 +22,15 @@ async function signedInName(): Promise<string | null> {
 }
 
 /** The browser sends the session cookie with each connection attempt. */
-async function connect(name: string) {
+async function connect(name: string): Promise<Chat> {
   const seeds = [`${location.origin.replace('http', 'ws')}/troupe`]
   const system = await createSystem({ name, transport: browserTransport(), seeds })
-  addEventListener('pagehide', () => void system.stop()) // so that the others see the user leave immediately
-  addEventListener('pageshow', ({ persisted }) => persisted && location.reload())
+  // Stopping lets the others see immediately that the user has left.
+  addEventListener('pagehide', () => void system.stop())
+  addEventListener('pageshow', (event) => {
+    // A page from the back/forward cache has a stopped system.
+    if (event.persisted) location.reload()
+  })
   const rooms = entities(system, Room)
   return {
     system,

@@ -51,8 +51,11 @@ export class Outbox {
 
   /** @throws if the storage is full */
   add(room: string, text: string): void {
-    const atMs = Math.max(this.#system.clock.wall(), (this.#lines.at(-1)?.atMs ?? 0) + 1)
-    const line = { id: `${this.#system.uid}-${++this.#count}`, room, text, atMs }
+    // The times order the lines after a reload, so they must increase even if the clock does not.
+    const previousMs = this.#lines.at(-1)?.atMs ?? 0
+    const atMs = Math.max(this.#system.clock.wall(), previousMs + 1)
+    this.#count++
+    const line: Pending = { id: `${this.#system.uid}-${this.#count}`, room, text, atMs }
     this.#storage.setItem(this.#prefix + line.id, JSON.stringify(line))
     this.#show([...this.#lines, line])
     this.#enqueue(line)

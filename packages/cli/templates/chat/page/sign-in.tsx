@@ -17,12 +17,15 @@ export function SignIn() {
     event.preventDefault()
     if (isBusy) return
     const form = new FormData(event.currentTarget)
-    const [name, password] = [String(form.get('name')).toLowerCase(), String(form.get('password'))]
+    const name = String(form.get('name')).toLowerCase()
+    const password = String(form.get('password'))
     setBusy(true)
     setProblem('')
     // Browsers do not let other sites send a PUT, so the request needs no CSRF token.
     const body = new URLSearchParams({ name, password, isNew: String(isNew) })
-    const verdict = await fetch('/session', { method: 'PUT', body }).then((response) => response.text(), String)
+    const verdict = await fetch('/session', { method: 'PUT', body })
+      .then((response) => response.text())
+      .catch(() => 'unreachable')
     if (verdict === 'ok') return location.reload()
     setProblem(PROBLEMS.get(verdict) ?? 'The server did not answer. Try again.')
     setBusy(false)

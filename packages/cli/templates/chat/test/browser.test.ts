@@ -51,7 +51,8 @@ test('two users chat in a browser', { skip: noBrowser }, async (t) => {
   })
 
   await t.test('signing out ends the session in all its tabs, and only the password starts a new one', async () => {
-    const [cookie, otherTab] = [await cookieOf(ada), await ada.context().newPage()]
+    const cookie = await cookieOf(ada)
+    const otherTab = await ada.context().newPage()
     await otherTab.goto(ada.url())
     await linesOf(otherTab, 50)
     await ada.getByRole('button', { name: 'Sign out' }).click()

@@ -13,12 +13,21 @@ const ROUNDS = 12
 /** Every message of the two entity types, with a valid payload. */
 const MESSAGES = {
   room: {
-    ...{ say: { id: '1', text: 'intrusion' }, lines: 0, history: undefined, people: undefined },
-    ...{ invite: 'eve', setMember: { name: 'eve', isIn: true } },
+    say: { id: '1', text: 'intrusion' },
+    lines: 0,
+    history: undefined,
+    people: undefined,
+    invite: 'eve',
+    setMember: { name: 'eve', isIn: true },
   },
   user: {
-    ...{ salt: undefined, signIn: {} },
-    ...{ create: 'tea', invited: ROOM, leave: ROOM, isIn: ROOM, rooms: undefined },
+    salt: undefined,
+    signIn: {},
+    create: 'tea',
+    invited: ROOM,
+    leave: ROOM,
+    isIn: ROOM,
+    rooms: undefined,
   },
 }
 
@@ -43,8 +52,10 @@ test('three processes serve one address', { skip: noBrowser }, async (t) => {
       }),
     )
     const lines = await linesOf(ada, 2 * ROUNDS)
-    const [ofAda, ofBob] = ['ada', 'bob'].map((name) => lines.filter((text) => text.startsWith(name)))
-    assert.deepEqual([ofAda, ofBob], [textsOf('ada'), textsOf('bob')])
+    for (const name of ['ada', 'bob']) {
+      const own = lines.filter((text) => text.startsWith(name))
+      assert.deepEqual(own, textsOf(name))
+    }
     assert.deepEqual(await linesOf(bob, 2 * ROUNDS), lines)
     assert.notEqual(await app.nodeOf('room', ROOM), node)
     await bob.reload()

@@ -3,7 +3,9 @@ import { entities as clientEntities } from 'troupe/data/client'
 import { type Checker, operations, type Scenario, scenario } from 'troupe/testkit'
 import { retried } from '../page/outbox.ts'
 import { type NumberedLine, Room, User } from '../shared/protocol.ts'
-import { room, rules, user } from '../src/chat.ts'
+import { rules } from '../src/access.ts'
+import { room } from '../src/room.ts'
+import { user } from '../src/user.ts'
 
 /** The final history has each confirmed line once, and each stream has shown a gapless part of that history. */
 const linesAreExact: Checker = {
@@ -18,7 +20,8 @@ const linesAreExact: Checker = {
     for (const { f, input, output } of all) {
       if (f === 'say' && ids[(output as number) - 1] !== input) return illegal(`${input} is not line ${output}`)
       if (f !== 'stream') continue
-      const [after, seen] = [input as number, output as string[]]
+      const after = input as number
+      const seen = output as string[]
       if (seen.some((id, i) => id !== ids[after + i])) return illegal(`the stream after ${after} has shown ${seen}`)
     }
     return { verdict: 'ok' }

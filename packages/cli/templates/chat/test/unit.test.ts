@@ -7,7 +7,9 @@ import { entities as clientEntities } from 'troupe/data/client'
 import { memoryNetwork, memoryTransport } from 'troupe/transport-memory'
 import { Outbox } from '../page/outbox.ts'
 import { Room, User } from '../shared/protocol.ts'
-import { room, rules, user } from '../src/chat.ts'
+import { rules } from '../src/access.ts'
+import { room } from '../src/room.ts'
+import { user } from '../src/user.ts'
 
 const password = (byte: number) => ({ salt: new Uint8Array(16), hash: new Uint8Array(32).fill(byte) })
 

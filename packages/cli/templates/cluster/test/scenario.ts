@@ -1,5 +1,6 @@
+import { store } from 'troupe/data'
 import { operations, type Scenario, scenario } from 'troupe/testkit'
-import { Desk, deskOf, seatsOf } from '../src/seats.ts'
+import { Desk, deskOf, type Reservation, seatsOf } from '../src/seats.ts'
 
 /** Guests want the same few seats, while nodes crash and come back, and the network is partitioned. */
 export const theatre: Scenario = scenario({
@@ -10,7 +11,9 @@ export const theatre: Scenario = scenario({
   faults: { kinds: ['crash', 'partition'] },
   async start(node) {
     const system = await node.createSystem({ seeds: node.others, membership: { minMembers: 2 } })
-    system.register(Desk, system.spawn(deskOf(seatsOf(system, node.disk))))
+    store(system, { disk: node.disk })
+    const desk = system.spawn(deskOf(seatsOf(system)))
+    system.register(Desk, desk)
   },
   async client(client) {
     const desk = await client.system.find(Desk, { timeoutMs: 1_000 })
@@ -19,7 +22,7 @@ export const theatre: Scenario = scenario({
   },
   invariant({ history }) {
     const given = operations(history).filter(({ output }) => output === true)
-    const seats = given.map(({ input }) => (input as { readonly seat: string }).seat)
+    const seats = given.map(({ input }) => (input as Reservation).seat)
     return new Set(seats).size === seats.length ? null : `a seat was given away twice: ${seats.sort().join(' ')}`
   },
 })

@@ -1,12 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createSystem } from 'troupe'
-import { keyspace } from 'troupe/data'
-import { deskOf, type Seat } from '../src/seats.ts'
+import { deskOf, seatsOf } from '../src/seats.ts'
 
 test('a seat is given to the first guest only', async () => {
   const system = await createSystem({ name: 'test' })
-  const desk = system.spawn(deskOf(keyspace<Seat>(system, 'seats')))
+  const desk = system.spawn(deskOf(seatsOf(system)))
   assert.equal(await desk.ask('reserve', { seat: 'row1/a', guest: 'ada' }), true)
   assert.equal(await desk.ask('reserve', { seat: 'row1/a', guest: 'bob' }), false)
   await system.stop()

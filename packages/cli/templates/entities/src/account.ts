@@ -16,12 +16,17 @@ export interface Account {
 }
 export const Account: Protocol<Account> = protocol<Account>('account')
 
+interface AccountState {
+  cents: number
+}
+
 /** The balance of a new account. */
 export const OPENING_CENTS = 10_000
 
 /** One account. The cluster has one for each key, and its state outlives any node. */
 export const account: Entity<Account> = entity(Account, (ctx) => {
-  const state = ctx.state({ cents: OPENING_CENTS })
+  // Troupe saves the changes of the state before it sends a handler's reply.
+  const state = ctx.state<AccountState>({ cents: OPENING_CENTS })
   return {
     transfer: ({ to, cents }) => {
       if (!Number.isInteger(cents) || cents <= 0 || cents > state.cents) return false

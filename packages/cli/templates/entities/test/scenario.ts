@@ -18,7 +18,8 @@ const moneyIsConserved: Checker = {
 
     const transfers = all.filter(({ f, output }) => f === 'transfer' && output !== false)
     for (const [i, owner] of OWNERS.entries()) {
-      let [least, most] = [OPENING_CENTS, OPENING_CENTS]
+      let least = OPENING_CENTS
+      let most = OPENING_CENTS
       for (const { key, input, outcome } of transfers) {
         const { to, cents } = input as Transfer
         const change = (to === owner ? cents : 0) - (key === owner ? cents : 0)
@@ -52,7 +53,8 @@ export const bank: Scenario = scenario({
   },
   async client(client) {
     const anyOwner = (): string => OWNERS[client.random.below(OWNERS.length)]!
-    const [key, value] = [anyOwner(), { to: anyOwner(), cents: 1 + client.random.below(100) }]
+    const key = anyOwner()
+    const value = { to: anyOwner(), cents: 1 + client.random.below(100) }
     const payer = clientEntities(client.system, Account).get(key)
     await client.operation('transfer', { key, value }, () => payer.ask('transfer', value, { timeoutMs: 1_000 }))
   },

@@ -12,6 +12,8 @@ test('a transfer moves money, unless the balance is too low', async () => {
   assert.equal(await ada.ask('transfer', { to: 'bob', cents: OPENING_CENTS }), false)
   assert.equal(await ada.ask('balance'), OPENING_CENTS - 250)
   // The credit arrives after the answer.
-  for await (const cents of accounts.get('bob').follow('balance')) if (cents === OPENING_CENTS + 250) break
+  for await (const cents of accounts.get('bob').follow('balance')) {
+    if (cents === OPENING_CENTS + 250) break
+  }
   await system.stop()
 })

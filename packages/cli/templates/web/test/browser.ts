@@ -76,14 +76,26 @@ export async function startApp(t: TestContext, { nodes: count = 1, env = {} } = 
   const balancer = await listening(createServer(roundRobin(ready)))
   const url = `http://127.0.0.1:${portOf(balancer)}`
   const ports = await freePorts(3 * count)
-  const seeds = ports.slice(0, count).map((port) => `ws://127.0.0.1:${port}`)
+  const nodePorts = ports.slice(0, count)
+  const httpPorts = ports.slice(count, 2 * count)
+  const consolePorts = ports.slice(2 * count)
+  const seeds = nodePorts.map((port) => `ws://127.0.0.1:${port}`)
 
   const nodes = seeds.map((_, i): AppNode => {
-    const [name, port, consolePort] = [`node-${i + 1}`, ports[count + i]!, ports[2 * count + i]!]
+    const name = `node-${i + 1}`
+    const port = httpPorts[i]!
+    const consolePort = consolePorts[i]!
     const settings = {
-      ...{ NAME: name, HOST: '127.0.0.1', PORT: `${port}`, ORIGIN: url, DATA_FOLDER: join(folder, name) },
-      ...{ SEEDS: count > 1 ? seeds.join() : '', NODE_PORT: `${ports[i]}`, ADVERTISE: '' },
-      ...{ CONSOLE_PORT: `${consolePort}`, CONSOLE_TOKEN: '' },
+      NAME: name,
+      HOST: '127.0.0.1',
+      PORT: `${port}`,
+      ORIGIN: url,
+      DATA_FOLDER: join(folder, name),
+      SEEDS: count > 1 ? seeds.join() : '',
+      NODE_PORT: `${nodePorts[i]}`,
+      ADVERTISE: '',
+      CONSOLE_PORT: `${consolePort}`,
+      CONSOLE_TOKEN: '',
     }
     let child: ChildProcess | undefined
     const isRunning = (): boolean => child?.exitCode === null && child.signalCode === null
@@ -104,7 +116,9 @@ export async function startApp(t: TestContext, { nodes: count = 1, env = {} } = 
       },
       async kill() {
         ready.delete(port)
-        if (isRunning() && child!.kill('SIGKILL')) await once(child!, 'exit')
+        if (!isRunning()) return
+        child!.kill('SIGKILL')
+        await once(child!, 'exit')
       },
     }
   })
@@ -117,7 +131,7 @@ export async function startApp(t: TestContext, { nodes: count = 1, env = {} } = 
 
   async function nodeOf(name: string, key: string): Promise<AppNode> {
     if (count === 1) return nodes[0]!
-    const { console } = nodes.find((_, i) => ready.has(ports[count + i]!))!
+    const { console } = nodes.find((_, i) => ready.has(httpPorts[i]!))!
     const read = async (path: string) => (await fetch(console + path)).json()
     const entity: { node?: string } = await read(`/entity?${new URLSearchParams({ name, key })}`)
     const members: { uid: string; name: string }[] = await read('/cluster/members')
@@ -133,7 +147,9 @@ function roundRobin(ports: ReadonlySet<number>): (socket: Socket) => void {
   let next = 0
   return (socket) => {
     if (ports.size === 0) return void socket.destroy()
-    const upstream = connect([...ports][next++ % ports.size]!, '127.0.0.1')
+    const port = [...ports][next % ports.size]!
+    next++
+    const upstream = connect(port, '127.0.0.1')
     // Tests break connections on purpose, so an error only closes both sockets.
     pipeline(socket, upstream, socket, () => {
       socket.destroy()
