@@ -11,7 +11,7 @@ import {
   type Ref,
   TroupeError,
 } from '@troupe/core'
-import { actorAt, nodeOf, type StoreActions, stopAsSignalled, storeActions, textsOf } from '@troupe/core/internal'
+import { internalsOf, nodeOf, type StoreActions, storeActions, textsOf } from '@troupe/core/internal'
 import { entityAt } from './entities.ts'
 import { BACKUP_TYPE, receiveBackup, sendBackup } from './store-routes.ts'
 
@@ -27,8 +27,8 @@ const ActionAgent: Protocol<ActionAgent> = protocol<ActionAgent>('troupe/console
 const actionAgent: Extension<Ref<ActionAgent>> = extension('console-actions', (system) => {
   const behaviour = actor(ActionAgent, () => ({
     // Actors of the runtime take messages of the runtime alone.
-    actor: (path) => (path.startsWith('/user/') ? actorAt(system, path) : entityAt(system, path)),
-    stop: () => stopAsSignalled(system),
+    actor: (path) => (path.startsWith('/user/') ? internalsOf(system).actorAt(path) : entityAt(system, path)),
+    stop: () => internalsOf(system).stopAsSignalled(),
   }))
   const ref = system.spawn(behaviour, { name: 'troupe-console-actions', supervise: alwaysResume })
   system.register(ActionAgent, ref)

@@ -13,17 +13,7 @@ import {
   type Protocol,
   protocol,
 } from '@troupe/core'
-import {
-  type ActorLoad,
-  actorAt,
-  hasMemberTable,
-  type KeyedActor,
-  type LoadMeter,
-  measureLoad,
-  stopPhasesOf,
-  textsOf,
-  uptimeOf,
-} from '@troupe/core/internal'
+import { type ActorLoad, internalsOf, type KeyedActor, LoadMeter, textsOf } from '@troupe/core/internal'
 import { type EntityQuery, ownEntities } from './entities.ts'
 import { VERSION } from './files.ts'
 import { History } from './history.ts'
@@ -86,7 +76,7 @@ export class NodeAgent {
 
   /** Whether the system is about to stop. */
   get isStopping(): boolean {
-    return stopPhasesOf(this.#system).passed !== null
+    return internalsOf(this.#system).stopPhases.passed !== null
   }
 
   /** @param partMs how long each keyspace may take for its status */
@@ -98,7 +88,7 @@ export class NodeAgent {
     this.#measurement ??= new Measurement(system, () => this.#endMeasurement())
     const { loads, tookMs, messages, process } = this.#measurement.take(stats.messagesHandled)
     const nodes = system.peers.filter(({ role }) => role !== 'client')
-    const onDemand = hasMemberTable(system)
+    const onDemand = internalsOf(system).hasMemberTable
       ? system.members.filter(({ uid, state, reachable }) => uid !== system.uid && state !== 'down' && reachable)
       : []
     return {
@@ -108,7 +98,7 @@ export class NodeAgent {
       atMs: system.clock.wall(),
       version: VERSION,
       runtime: RUNTIME,
-      uptimeMs: uptimeOf(system),
+      uptimeMs: system.clock.now() - internalsOf(system).startedMs,
       isStopping: this.isStopping,
       process,
       messagesPerSecond: (1_000 * messages) / tookMs,
@@ -146,7 +136,7 @@ export class NodeAgent {
   }
 
   actor(path: string): ActorSnapshot | null {
-    const ref = actorAt(this.#system, path)
+    const ref = internalsOf(this.#system).actorAt(path)
     return ref === null ? null : this.#system.snapshot(ref)
   }
 
@@ -189,7 +179,7 @@ class Measurement {
   constructor(system: ActorSystem, onIdle: () => void) {
     this.#system = system
     this.#onIdle = onIdle
-    this.#load = measureLoad(system)
+    this.#load = new LoadMeter(system)
     this.#delay.enable()
     this.#idle = system.after(IDLE_MS, onIdle)
     this.#sinceMs = system.clock.now()

@@ -11,7 +11,7 @@ import { text } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import { type ActorSystem, actor, alwaysRestart, alwaysResume, createSystem, protocol, type Ref } from '@troupe/core'
-import { actorAt, statusParts } from '@troupe/core/internal'
+import { internalsOf, statusParts } from '@troupe/core/internal'
 import { nodeDisk } from '@troupe/core/node-disk'
 import { manualRuntime } from '@troupe/core/testing'
 import { type Entities, entities, entity, keyspace } from '@troupe/data'
@@ -406,7 +406,7 @@ test('a node or a keyspace that does not answer delays no route for long, and is
   for (const system of [b, c]) appearInConsole(system)
   await passing(Promise.all([b.connect(a.address), c.connect(a.address)]))
   await runtime.advance(1_000)
-  b.suspend(actorAt(b, '/user/troupe-console'))
+  b.suspend(internalsOf(b).actorAt('/user/troupe-console'))
   for (const system of [a, c])
     system.extension(statusParts).add({ kind: 'keyspace', name: 'seats', read: () => new Promise(() => {}) })
 

@@ -1,6 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { ActorSystem } from '@troupe/core'
-import { isInternal, type TracedMessage, type Tracer, traceMessages } from '@troupe/core/internal'
+import { internalsOf, isInternal, type TracedMessage, type Tracer } from '@troupe/core/internal'
 
 /** A recording ends when no console has asked for it for so long, in ms. */
 const IDLE_MS = 3_000
@@ -96,7 +96,7 @@ export class Recorder implements Tracer {
     if (this.#requests.size >= MAX_RECORDINGS) this.end(this.#requests.keys().next().value!)
     const begun = new Request(awaited)
     this.#requests.set(request, begun)
-    this.#stop ??= traceMessages(this.#system, this)
+    this.#stop ??= internalsOf(this.#system).trace(this)
     return begun
   }
 

@@ -32,22 +32,8 @@ export { renewed } from './runtime/renewed.ts'
 export { warnLimited } from './system/actor-log.ts'
 export { Carrier, spawnedActor } from './system/carrier.ts'
 export { copyState } from './system/inspector.ts'
-export {
-  type ActorLoad,
-  actorAt,
-  askTimeoutOf,
-  declareStore,
-  hasMemberTable,
-  holdsData,
-  isOutsider,
-  type LoadMeter,
-  measureLoad,
-  missesSeeds,
-  stopAsSignalled,
-  stopPhasesOf,
-  traceMessages,
-  uptimeOf,
-} from './system/observation.ts'
+export { internalsOf } from './system/internals.ts'
+export { type ActorLoad, LoadMeter } from './system/load-meter.ts'
 export {
   type Crashes,
   crashed,
@@ -60,7 +46,6 @@ export {
   type RestartScheduler,
   type Resumable,
   restartScheduler,
-  SUSPECT_CRASHES,
   type SuspectView,
   toleratedBy,
 } from './system/poison.ts'

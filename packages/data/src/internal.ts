@@ -1,3 +1,11 @@
 // For the console: these types may change with any version.
 
-export type * from './shards/views.ts'
+export type {
+  Durations,
+  EntitiesView,
+  KeyspaceNode,
+  KeyspaceView,
+  ReplicaView,
+  RequestCounts,
+  ShardLoadView,
+} from './shards/views.ts'

@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Server } from 'node:net'
 import type { ActorSystem } from '@troupe/core'
-import { stopPhasesOf } from '@troupe/core/internal'
+import { internalsOf } from '@troupe/core/internal'
 
 /**
  * Makes the stop of a system begin with an HTTP server: it accepts no more connections, and finishes its requests while the
@@ -49,7 +49,7 @@ export function drainOnStop(system: ActorSystem, server: Server, timeoutMs: numb
       for (const response of open) endKeepAlive(response)
       onEnd()
     })
-  stopPhasesOf(system).addOwn('requests', 'HTTP server', drain, timeoutMs + 1_000)
+  internalsOf(system).stopPhases.addOwn('requests', 'HTTP server', drain, timeoutMs + 1_000)
 }
 
 /** Its response never ends, and the browser reconnects by itself. */

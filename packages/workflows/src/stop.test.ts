@@ -1,5 +1,5 @@
 // The section "Graceful stop" of docs/operations.md, and the leases of docs/queues.md, on virtual time.
-import { stopPhasesOf } from '@troupe/core/internal'
+import { internalsOf } from '@troupe/core/internal'
 import { slowTest } from '../../../scripts/testing/slow-suite.ts'
 import { Site } from './testing/site.ts'
 
@@ -30,7 +30,7 @@ for (const hasEngine of [false, true]) {
       await tasks.add({ name: 'mail', ms: 5_000 })
       await flows.run('x', { name: 'payment', ms: 500 })
     }
-    stopPhasesOf(system).addOwn('requests', 'HTTP server', request, 15_000)
+    internalsOf(system).stopPhases.addOwn('requests', 'HTTP server', request, 15_000)
     await stopAll(site, names)
     t.deepEqual(site.finished, ['payment', 'mail'])
   })

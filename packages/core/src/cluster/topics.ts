@@ -9,7 +9,7 @@ import { encodePayload } from '../remoting/wire/envelopes.ts'
 import { alwaysRestart } from '../supervision/strategies.ts'
 import type { ActorSystem, Extension } from '../system/actor-system.ts'
 import { extension } from '../system/extensions.ts'
-import { localOf } from '../system/observation.ts'
+import { localOf } from '../system/internals.ts'
 import { reachableServices } from './reachable-services.ts'
 
 /** A subject that publishers and subscribers share, with the type of its values. */
@@ -88,7 +88,7 @@ class NodeTopics implements Topics {
       args: this.#subscriptions,
       supervise: alwaysRestart,
     })
-    if (localOf(system).registry.table !== null) system.onStop('actors-stopped', 'topics', () => this.#dropWaiting())
+    if (localOf(system).hasMemberTable) system.onStop('actors-stopped', 'topics', () => this.#dropWaiting())
   }
 
   publish<T>(topic: Topic<T>, value: T): number {

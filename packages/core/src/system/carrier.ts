@@ -17,8 +17,8 @@ import { DataCodec, type ResolveRef } from '../codec/cbor.ts'
 import { MalformedFrameError } from '../errors.ts'
 import type { Access } from '../remoting/clients/access.ts'
 import type { ActorSystem } from './actor-system.ts'
+import { localOf } from './internals.ts'
 import type { LocalSystem } from './local-system.ts'
-import { localOf } from './observation.ts'
 
 /**
  * For packages that carry the messages of users inside their own messages, as entities do. It gives those messages what others get

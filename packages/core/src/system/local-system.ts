@@ -19,7 +19,7 @@ import { ActorRef, type AnyRef, type Ref } from '../actor/ref.ts'
 import { checkActor, checkSpawnOptions } from '../actor/spawn-options.ts'
 import { bindOnAccess } from '../bind-on-access.ts'
 import type { Member } from '../cluster/membership/member.ts'
-import { PLAIN, type Stake } from '../cluster/membership/stake.ts'
+import { HOLDER, PLAIN, type Stake, WORKER } from '../cluster/membership/stake.ts'
 import { Cbor, type RefParts } from '../codec/cbor.ts'
 import { InvalidOptionError, SystemStoppedError, toError } from '../errors.ts'
 import { delayOf, timeoutOf } from '../options.ts'
@@ -232,10 +232,21 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     this.uid = returnedUid(this.firstUid, ++this.#rejoins)
   }
 
-  raiseStake(stake: Stake): void {
+  /** The node has a store, so it rejoins when it is marked as down. Unless it holds data, its vote only breaks ties. */
+  declareStore(holdsData: boolean): void {
+    const stake = holdsData ? HOLDER : WORKER
     if (stake <= this.stake) return
     this.stake = stake
     this.#remote?.stakeChanged()
+  }
+
+  get holdsData(): boolean {
+    return this.stake === HOLDER
+  }
+
+  /** Whether a database lists the members. Then links open on demand, and a message to every node is expensive. */
+  get hasMemberTable(): boolean {
+    return this.registry.table !== null
   }
 
   get peers(): readonly Peer[] {
@@ -252,7 +263,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
 
   get isolation(): string | null {
     if (this.#remote === null) return 'register one on this system, or set `transport`'
-    if (this.registry.table !== null || this.#remote.peers.some(({ role }) => role !== 'client')) return null
+    if (this.hasMemberTable || this.#remote.peers.some(({ role }) => role !== 'client')) return null
     const failure = this.clientKey === null ? null : this.#remote.lastFailure
     if (failure !== null) return `this system is not connected to any other node: ${failure}`
     return `this system is not connected to any other node: ${this.#hasSeeds ? SEEDS_SILENT : NO_SEEDS}`
@@ -402,6 +413,10 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   cellAt(path: string): Cell | null {
     const ref = this.clusterRefs.actorAt(path)
     return ref === null ? this.#root.descendant(path) : this.#living('system.inspect', ref)
+  }
+
+  actorAt(path: string): AnyRef | null {
+    return this.cellAt(path)?.ref ?? null
   }
 
   inspect(options?: InspectOptions): Inspection {

@@ -2,7 +2,7 @@ import { isInternal, type TracedMessage, type Tracer } from '../actor/cell/traci
 import { bytesOf, textOf } from '../codec/text.ts'
 import { InvalidOptionError } from '../errors.ts'
 import type { ActorSystem } from './actor-system.ts'
-import { traceMessages } from './observation.ts'
+import { internalsOf } from './internals.ts'
 
 /** The parts of the module `@opentelemetry/api` that a system uses. */
 export interface OpenTelemetryApi {
@@ -84,7 +84,7 @@ export function traceWith(system: ActorSystem, api: OpenTelemetryApi): () => voi
     const wayOut = "the module @opentelemetry/api, as in import * as api from '@opentelemetry/api'"
     throw new InvalidOptionError('traceWith', 'api', wayOut, api)
   }
-  return traceMessages(system, new OpenTelemetryTracer(api))
+  return internalsOf(system).trace(new OpenTelemetryTracer(api))
 }
 
 // Numbers of enums of OpenTelemetry.

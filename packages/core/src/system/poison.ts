@@ -26,7 +26,7 @@ export interface SuspectView {
 }
 
 /** Work is a suspect from this number of crashes on. */
-export const SUSPECT_CRASHES = 2
+const SUSPECT_CRASHES = 2
 const SOLITARY_CRASHES = 2
 const MIN_HOLD_MS = 2_000
 const MAX_HOLD_MS = 10 * 60_000
@@ -53,7 +53,7 @@ export function isPoison({ count, alone }: Crashes, tolerated: number): boolean 
 }
 
 /** Whether the next run must be solitary. With a low limit that begins earlier, so that the limit still applies. */
-export function isSuspect({ count }: Crashes, tolerated: number): boolean {
+export function isSuspect({ count }: Crashes, tolerated: number = Number.POSITIVE_INFINITY): boolean {
   return count >= (tolerated > SUSPECT_CRASHES ? SUSPECT_CRASHES : 1)
 }
 

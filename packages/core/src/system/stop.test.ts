@@ -9,7 +9,7 @@ import { InvalidOptionError, SystemStoppedError } from '../errors.ts'
 import { manualRuntime } from '../runtime/manual.ts'
 import { ProcessSignals, type SignalledProcess } from '../runtime/signals.ts'
 import type { SystemEvent } from './events.ts'
-import { localOf } from './observation.ts'
+import { localOf } from './internals.ts'
 import type { StopPhase } from './stop-phases.ts'
 import type { CreateSystemOptions } from './system-options.ts'
 

@@ -19,7 +19,7 @@ import {
   type SystemEvent,
   traceWith,
 } from '@troupe/core'
-import { type Tracer, traceMessages } from '@troupe/core/internal'
+import { internalsOf, type Tracer } from '@troupe/core/internal'
 import { behaviourContract, behaviourProtocols as expose, patient } from '@troupe/core/testing'
 import { memoryNetwork, memoryTransport } from '@troupe/transport-memory'
 import test, { type ExecutionContext } from 'ava'
@@ -38,7 +38,7 @@ behaviourContract(
   'one node, traced',
   async () => {
     const system = await createSystem({ ...patient, name: 'one' })
-    traceMessages(system, everything)
+    internalsOf(system).trace(everything)
     return { here: system, there: system, close: () => system.stop() }
   },
   { oneNode: true },
@@ -49,7 +49,7 @@ behaviourContract(test, 'two nodes, traced', async () => {
   const start = (name: string): Promise<ActorSystem> =>
     createSystem({ ...patient, name, transport: memoryTransport({ network, address: `memory://${name}` }), expose })
   const [here, there] = [await start('here'), await start('there')]
-  for (const system of [here, there]) traceMessages(system, everything)
+  for (const system of [here, there]) internalsOf(system).trace(everything)
   await here.connect(there.address)
   return { here, there, close: () => Promise.all([here.stop(), there.stop()]).then(() => {}) }
 })
@@ -215,15 +215,15 @@ test('a tracer that throws is reported, and each message is handled once', async
   const ref = system.spawn(actor(Count, () => ({ count: () => ++handled })))
 
   const ends = [
-    traceMessages(system, { ...everything, handle: fails }),
-    traceMessages(system, {
+    internalsOf(system).trace({ ...everything, handle: fails }),
+    internalsOf(system).trace({
       ...everything,
       handle: (_message, _context, call) => {
         call(fails)
         fails()
       },
     }),
-    traceMessages(system, { ...everything, sent: fails }),
+    internalsOf(system).trace({ ...everything, sent: fails }),
   ]
   t.is(await ref.ask('count'), 1)
   t.deepEqual(
@@ -238,7 +238,7 @@ test('a tracer that throws is reported, and each message is handled once', async
 test('a traced tell to a full mailbox returns false, and an unhandled one is passed to onUndelivered', async (t) => {
   const system = await createSystem({ name: 'a', log: false })
   t.teardown(() => system.stop())
-  traceMessages(system, everything)
+  internalsOf(system).trace(everything)
   const returned: string[] = []
   const Slow = protocol<{ wait: () => Promise<void> }>('slow')
   const ref = system.spawn(

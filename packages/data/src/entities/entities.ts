@@ -7,7 +7,7 @@ import {
   is,
   SystemStoppedError,
 } from '@troupe/core'
-import { defined, statusParts, stopPhasesOf } from '@troupe/core/internal'
+import { defined, internalsOf, statusParts } from '@troupe/core/internal'
 import { checkNoReplicaOptions, type EngineNode } from '../engine/node/engine-node.ts'
 import { EngineShards } from '../engine/node/engine-shards.ts'
 import type { KeyspaceOptions } from '../keyspace/keyspace.ts'
@@ -126,7 +126,7 @@ export function joinEntities<P>(
   const fronts = new Fronts(types, router)
   router.self = system.spawn(region.actor(), { name: `entities-${name}` })
   system.spawn(gateway(types, router, feeds, fronts), { name: `entities-${name}-gate` })
-  const phases = stopPhasesOf(system)
+  const phases = internalsOf(system).stopPhases
   phases.addOwn('jobs', `jobs of ${name}`, () => residents.stopJobs(stopTimeoutMs), stopTimeoutMs + 2 * SAVE_MS)
   phases.addOwn('tells', `tells to ${name}`, () => router.tells.drain(system))
   system.onStop('actors-stopped', `asks to ${name}`, () => {

@@ -1,5 +1,5 @@
 import { type ActorSystem, checkOptions, InvalidOptionError, is, NameTakenError, type Ref } from '@troupe/core'
-import { declareStore, isOutsider, privateData, statusParts, stopPhasesOf } from '@troupe/core/internal'
+import { internalsOf, privateData, statusParts } from '@troupe/core/internal'
 import type { LeaderOptions } from '../embedded/control/leader-placement.ts'
 import type { ShardLoad } from '../embedded/control/split-merge.ts'
 import { nodeWitness } from '../embedded/folder/witness.ts'
@@ -136,10 +136,11 @@ export function joinKeyspace<V>(
   system.extension(nodeWitness).add(disk, name)
   const admit = (): void => watches.open()
   const ref = system.spawn(host(system, settings, { follow, admit, refuse }), { name: `keyspace-host-${name}` })
-  declareStore(system, settings.holdsCopies)
+  const internals = internalsOf(system)
+  internals.declareStore(settings.holdsCopies)
   stopWithCluster(system)
-  if (isOutsider(system) && disk === null) system.extension(privateData).add(name)
-  if (isOutsider(system))
+  if (internals.isOutsider && disk === null) system.extension(privateData).add(name)
+  if (internals.isOutsider)
     system.log.warn(
       `${titleOf({ name, kind })} is private to this process, because its system is not a member of a cluster; to share the data, ` +
         `create a node with "membership", or use the entities of a server through troupe/data/client`,
@@ -160,7 +161,7 @@ export function joinKeyspace<V>(
       disk: (await settings.diskMeter?.view()) ?? null,
     }),
   })
-  stopPhasesOf(system).addOwn('shards', `keyspace ${name}`, () =>
+  internals.stopPhases.addOwn('shards', `keyspace ${name}`, () =>
     ref.ask('leave', undefined, { timeoutMs: LEAVE_MS }).catch(() => {
       system.log.warn(
         `this node is stopping before other nodes have taken over its replicas of "${name}"; check "troupe status"`,

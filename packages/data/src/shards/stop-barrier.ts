@@ -8,7 +8,7 @@ import {
   protocol,
   type Ref,
 } from '@troupe/core'
-import { type ActorRef, holdsData, stopPhasesOf } from '@troupe/core/internal'
+import { type ActorRef, internalsOf } from '@troupe/core/internal'
 import { sleep } from '../time/sleep.ts'
 
 interface Stopping {
@@ -36,10 +36,10 @@ class StopBarrier {
   readonly #self: Ref<Stopping>
 
   constructor(system: ActorSystem) {
-    const phases = stopPhasesOf(system)
+    const phases = internalsOf(system).stopPhases
     const progress = actor(Stopping, (ctx) => {
       ctx.register(Stopping)
-      return { $progress: () => ({ passed: phases.passed, holdsData: holdsData(system) }) }
+      return { $progress: () => ({ passed: phases.passed, holdsData: internalsOf(system).holdsData }) }
     })
     this.#system = system
     this.#self = system.spawn(progress, { name: 'keyspace:stop', supervise: alwaysResume })
@@ -54,7 +54,7 @@ class StopBarrier {
     const answers = await Promise.all(this.#others().map((other) => this.#progressOf(other)))
     const holders = answers.filter((answer) => answer.holdsData)
     const staying = holders.filter((answer) => answer.passed === null && answer.isHeard).length
-    if (2 * staying > holders.length + (holdsData(this.#system) ? 1 : 0)) return false
+    if (2 * staying > holders.length + (internalsOf(this.#system).holdsData ? 1 : 0)) return false
     return answers.some((answer) => answer.passed !== null && answer.passed < passed)
   }
 

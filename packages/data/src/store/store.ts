@@ -1,5 +1,5 @@
 import { type ActorSystem, type AskOptions, checkOptions, InvalidOptionError, is } from '@troupe/core'
-import { declareStore, storeActions } from '@troupe/core/internal'
+import { internalsOf, storeActions } from '@troupe/core/internal'
 import { type BackupOptions, backup } from '../backup/backup.ts'
 import type { BackupChunks, BackupSummary } from '../backup/format.ts'
 import { restore } from '../backup/restore.ts'
@@ -64,7 +64,7 @@ export function store(system: ActorSystem, options?: StoreOptions): Store {
       engine.name,
     )
   data.defaults = { ...options }
-  declareStore(system, false)
+  internalsOf(system).declareStore(false)
   if (engine !== undefined) {
     data.engine = new EngineNode(system, engine)
     offerStore(system)

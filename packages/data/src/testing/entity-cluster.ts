@@ -1,6 +1,6 @@
 import { type ActorSystem, type CreateSystemOptions, protocol, type Ref, type SystemEvent } from '@troupe/core'
 import type { ClientOptions, ClientSystem } from '@troupe/core/client'
-import { actorAt } from '@troupe/core/internal'
+import { internalsOf } from '@troupe/core/internal'
 import { type SimulatedNode, World } from '@troupe/testkit'
 import { entityTypesOf } from '../entities/api/types.ts'
 import type { RegionNode } from '../entities/region/region.ts'
@@ -160,7 +160,7 @@ export class EntityCluster {
     const system = this.systems.get('a')!
     const { actors } = system.inspect({ below: `/user/keyspace-host-${name}`, depth: 1 })
     const replicas = actors.filter(({ path }) => /\/copy-(?!0\b)/.test(path))
-    const refs = replicas.map(({ path }) => actorAt(system, path) as Ref<RowsClient>)
+    const refs = replicas.map(({ path }) => internalsOf(system).actorAt(path) as Ref<RowsClient>)
     return (await this.during(Promise.all(refs.map((ref) => ref.ask('staleRead', { kind: 'load' }))))) as Load[]
   }
 

@@ -10,7 +10,7 @@ import {
   protocol,
   type Ref,
 } from '@troupe/core'
-import { hasMemberTable } from '@troupe/core/internal'
+import { internalsOf } from '@troupe/core/internal'
 import { sleep } from './sleep.ts'
 
 /** Wall clocks that differ by less count as equal. */
@@ -77,7 +77,7 @@ export class ClusterClock implements Clock {
   constructor(system: ActorSystem) {
     this.#system = system
     this.#clock = system.clock
-    this.#hasTable = hasMemberTable(system)
+    this.#hasTable = internalsOf(system).hasMemberTable
     this.#own = this.#clock.wall() - this.#clock.now()
     this.#ownBefore = this.#own
     const token: Protocol<Inner> = protocol<Inner>('troupe.cluster-clock')

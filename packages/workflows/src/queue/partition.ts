@@ -1,5 +1,5 @@
 import type { Handlers } from '@troupe/core'
-import { crashed, holdMs, isPoison, isSuspect, renewed, SUSPECT_CRASHES, type SuspectView } from '@troupe/core/internal'
+import { crashed, holdMs, isPoison, isSuspect, renewed, type SuspectView } from '@troupe/core/internal'
 import { query } from '@troupe/data'
 import { retryDelayMs } from '../options.ts'
 import type { QueueTotals } from '../views.ts'
@@ -255,7 +255,7 @@ export function partition(ctx: QueueContext, local: Settings, host: PartitionHos
     const times = count === 1 ? 'once' : `${count} times`
     const error = `the job has stalled ${times}: its worker crashed, was cut off, or was blocked for longer than leaseMs`
     if (isPoison(crashes, settings().maxStalls)) return requeue(job, error, null)
-    if (count >= SUSPECT_CRASHES) {
+    if (isSuspect(crashes)) {
       const suspect = { key: keyOf(job), name: titleOf(job, local.name), crashes: count, atMs: ctx.clock.wall() }
       state.suspects = [suspect, ...state.suspects].sort((a, b) => b.crashes - a.crashes).slice(0, KEPT_SUSPECTS)
     }

@@ -1,5 +1,5 @@
 import { type ActorSystem, type Cancellable, checkOptions, InvalidOptionError, is } from '@troupe/core'
-import { Attempt, renewed, stopPhasesOf, textsOf, toError, warnLimited, withSignal } from '@troupe/core/internal'
+import { Attempt, internalsOf, renewed, textsOf, toError, warnLimited, withSignal } from '@troupe/core/internal'
 import type { Entities, EntityRef } from '@troupe/data'
 import { codec } from '../codec.ts'
 import {
@@ -146,7 +146,7 @@ export class Worker {
     const { stopTimeoutMs = 25_000, leaseMs = 30_000 } = options
     const task = `worker of queue "${queue.name}"`
     const limitMs = stopTimeoutMs + SAVE_MS + RETRY_MS
-    this.#removeStopTask = stopPhasesOf(queue.system).addOwn(
+    this.#removeStopTask = internalsOf(queue.system).stopPhases.addOwn(
       'workers',
       task,
       () => this.#shutDown(stopTimeoutMs),

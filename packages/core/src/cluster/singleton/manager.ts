@@ -7,7 +7,7 @@ import type { Terminated } from '../../actor/watcher.ts'
 import { alwaysRestart } from '../../supervision/strategies.ts'
 import { STOP, type Supervision, type Supervisor } from '../../supervision/supervision.ts'
 import type { ActorSystem } from '../../system/actor-system.ts'
-import { hasMemberTable } from '../../system/observation.ts'
+import { internalsOf } from '../../system/internals.ts'
 import { Campaign, Candidates, isRefusal, isTenure } from './election.ts'
 import { Departure, HandOver, Tenure } from './hand-over.ts'
 import {
@@ -55,7 +55,7 @@ export function singletonManager<P>(settings: SingletonSettings<P>, post: Single
     let reviewed: unknown = null
     const changed = (isDown: boolean): void => {
       // A member table reports many changes with one list, and each review scans that list.
-      if (hasMemberTable(post.system)) {
+      if (internalsOf(post.system).hasMemberTable) {
         if (!isDown && post.system.members === reviewed) return
         reviewed = post.system.members
       }
@@ -71,7 +71,7 @@ export function singletonManager<P>(settings: SingletonSettings<P>, post: Single
     })
     context.register(token)
     // With a member table, only a node that is to host the singleton needs the other managers.
-    if (!hasMemberTable(post.system)) context.subscribe(token, 'peers')
+    if (!internalsOf(post.system).hasMemberTable) context.subscribe(token, 'peers')
     context.every(RETRY_MS, 'tick')
     return manager
   })
@@ -103,7 +103,7 @@ class Managing {
     this.#context = context
     this.#settings = settings
     this.#post = post
-    this.#followsPeers = !hasMemberTable(system)
+    this.#followsPeers = !internalsOf(system).hasMemberTable
     this.#candidates = new Candidates(system, settings.role)
     this.#peers = new Peers(context.self, this.#candidates)
     this.#campaign = new Campaign(context, settings.name, system, this.#peers)
@@ -145,7 +145,7 @@ class Managing {
       this.#tracker.found(service, tenure, from as ActorRef<SingletonManager>)
       this.#proceedDeparture()
     }
-    if (hasMemberTable(this.#post.system) && !this.#tracker.isNew(tenure))
+    if (internalsOf(this.#post.system).hasMemberTable && !this.#tracker.isNew(tenure))
       from.tell('hosted', { ...this.#peers.status, tenure })
     this.#review()
   }

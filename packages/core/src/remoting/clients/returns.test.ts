@@ -1,7 +1,7 @@
 // Tests of clients that return after they, or their server, were marked as down.
 import { actor, protocol } from '@troupe/core'
 import { consumer, producer } from '@troupe/core/cluster'
-import { declareStore } from '@troupe/core/internal'
+import { internalsOf } from '@troupe/core/internal'
 import test from 'ava'
 import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { clientOf } from '../../testing/network/raw-peer.ts'
@@ -195,7 +195,7 @@ test('a client of an earlier release returns to a server that has rejoined its c
   const seeds = ['memory://a', 'memory://b', 'memory://server']
   const options = { seeds, membership: { minMembers: 2 }, admit: bySession }
   const [{ system }] = await Promise.all(['server', 'a', 'b'].map((name) => world.node(name, options)))
-  declareStore(system, true)
+  internalsOf(system).declareStore(true)
   await world.time.advance(3_000)
   const raw = await world.raw('raw')
   const join = (token, key) => raw.join(system.address, { ...clientOf(key), token })

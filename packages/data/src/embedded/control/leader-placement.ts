@@ -1,5 +1,5 @@
 import { type ActorSystem, type Extension, extension } from '@troupe/core'
-import { stopPhasesOf } from '@troupe/core/internal'
+import { internalsOf } from '@troupe/core/internal'
 import type { Replica, ShardMap } from '../../shards/shard-map.ts'
 import { groupName } from '../../shards/shard-map.ts'
 import type { Replication } from '../replication/replication.ts'
@@ -108,7 +108,7 @@ export class LeaderPlacement {
   /** Makes the next moves. It runs on the controller. */
   async rebalance(map: ShardMap, loads: readonly LedShard[]): Promise<void> {
     // All nodes may be stopping, and a move would interrupt the jobs that they wait for.
-    if (stopPhasesOf(this.#system).isFinishing) return
+    if (internalsOf(this.#system).stopPhases.isFinishing) return
     if (this.#options.leaders === 'by-need') this.#observeLoad(map, loads)
     return this.#move(map, this.#moves(map, loads))
   }

@@ -1,5 +1,5 @@
 import type { AskError, Ref } from '@troupe/core'
-import { actorAt, statusParts } from '@troupe/core/internal'
+import { internalsOf, statusParts } from '@troupe/core/internal'
 import type { RaftGroup } from '@troupe/strategies/consensus'
 import type { World } from '@troupe/testkit'
 import test from 'ava'
@@ -210,7 +210,9 @@ async function leadersOf({ world }: { readonly world: World }): Promise<readonly
   for (const [name, { system }] of world.nodes)
     for (const { path } of system.inspect({ below: '/user/keyspace-host-rows', depth: 1 }).actors) {
       if (!path.includes('/copy-')) continue
-      const { role, term } = await world.during((actorAt(system, path) as Ref<RaftGroup<0, 0, 0, 0>>).ask('status'))
+      const { role, term } = await world.during(
+        (internalsOf(system).actorAt(path) as Ref<RaftGroup<0, 0, 0, 0>>).ask('status'),
+      )
       if (role === 'leader') leaders.push(`${path.split('/').at(-1)} ${name} ${term}`)
     }
   return leaders.sort()

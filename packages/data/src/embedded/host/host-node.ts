@@ -7,7 +7,7 @@ import {
   type Ref,
   relayed,
 } from '@troupe/core'
-import { missesSeeds } from '@troupe/core/internal'
+import { internalsOf } from '@troupe/core/internal'
 import { KeyspaceFolderError, KeyspaceOptionsError, notInitialized, titleOf } from '../../rows/errors.ts'
 import { type Group, groupName, isChanging, type ShardMap, withDraining, withLeaving } from '../../shards/shard-map.ts'
 import { refusalOf, type Storage } from '../../shards/storage.ts'
@@ -278,7 +278,7 @@ export class HostNode {
     }
     const first = this.#bootstrap.propose(hosts, termsOf(this.#options.partition, this.#options.replicate))
     if (first === null) return
-    if (missesSeeds(this.#system))
+    if (internalsOf(this.#system).missesSeeds)
       this.#system.log.warn(
         `${titleOf(this.#options)} is created on this node alone, because none of its seeds has responded; ` +
           'if the cluster already exists, this is a separate copy, so set membership.minMembers',

@@ -8,7 +8,7 @@ import {
   type Protocol,
   protocol,
 } from '@troupe/core'
-import { type ActorRef, declareStore, statusParts, stopPhasesOf } from '@troupe/core/internal'
+import { type ActorRef, internalsOf, statusParts } from '@troupe/core/internal'
 import { titleOf } from '../../rows/errors.ts'
 import type { Operations } from '../../shards/status.ts'
 import { stopWithCluster } from '../../shards/stop-barrier.ts'
@@ -84,7 +84,7 @@ export class EngineNode {
     system.events.subscribe((event) => {
       if (event.type === 'member-down') void this.refresh()
     })
-    stopPhasesOf(system).addOwn('shards', 'hand-over of shards', () => this.#handOver())
+    internalsOf(system).stopPhases.addOwn('shards', 'hand-over of shards', () => this.#handOver())
     system.onStop('actors-stopped', 'lease of shards', () => this.#leave())
   }
 
@@ -110,7 +110,7 @@ export class EngineNode {
     const taken = this.spaces.get(name)
     if (taken !== undefined) throw new NameTakenError(titleOf(taken))
     this.spaces.set(name, space)
-    declareStore(system, holdsData)
+    internalsOf(system).declareStore(holdsData)
     stopWithCluster(system)
     system.extension(statusParts).add({ kind: 'keyspace', name, read: () => space.view() })
     void this.refresh()

@@ -1,5 +1,5 @@
 import type { ActorSystem } from '@troupe/core'
-import { hasMemberTable } from '@troupe/core/internal'
+import { internalsOf } from '@troupe/core/internal'
 import { type ClusterClock, clusterClockOf } from '../../time/cluster-clock.ts'
 import { type Breakers, breakersOf } from '../breakers.ts'
 import type { Engine, Leases } from '../engine.ts'
@@ -39,7 +39,7 @@ export class Lease {
   constructor(system: ActorSystem, engine: Engine) {
     this.system = system
     this.engine = engine
-    this.hasTable = hasMemberTable(system)
+    this.hasTable = internalsOf(system).hasMemberTable
     this.clock = clusterClockOf(system)
     this.breakers = breakersOf(system, engine)
     this.peers = new Peers(system, engine)

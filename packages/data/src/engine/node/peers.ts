@@ -1,5 +1,5 @@
 import type { ActorSystem, Member } from '@troupe/core'
-import { hasMemberTable } from '@troupe/core/internal'
+import { internalsOf } from '@troupe/core/internal'
 import type { Engine, Leases, NodeLease } from '../engine.ts'
 
 /** The nodes of the engine, compared with the members of the cluster. */
@@ -41,7 +41,7 @@ export class Peers {
   constructor(system: ActorSystem, engine: Engine) {
     this.#system = system
     this.#engine = engine
-    this.#hasTable = hasMemberTable(system)
+    this.#hasTable = internalsOf(system).hasMemberTable
     this.#connectedMs = system.clock.now()
     system.events.subscribe((event) => {
       if (event.type === 'member-down' || event.type === 'member-reachable') this.#mismatched.delete(event.member.uid)

@@ -7,7 +7,6 @@ import {
   type Restart,
   type RestartScheduler,
   restartScheduler,
-  SUSPECT_CRASHES,
   type SuspectView,
 } from '@troupe/core/internal'
 import { type Alarm, type CrashRecord, slotOf } from '../format/alarm.ts'
@@ -131,10 +130,9 @@ export class CrashGuard {
     watch.timer = shard.after(Math.max(0, delayMs), judge)
     if (delayMs <= 0 || !warns) return
     // A blocked process acquits its jobs only later, so the latest crashes may still turn out to be blocks.
-    const cause =
-      record.count >= SUSPECT_CRASHES
-        ? `its process crashed or was blocked in its last ${record.count} runs; fix or cancel it`
-        : `its process was blocked ${record.blocks} times; move blocking code to a queue or a worker thread`
+    const cause = isSuspect(record)
+      ? `its process crashed or was blocked in its last ${record.count} runs; fix or cancel it`
+      : `its process was blocked ${record.blocks} times; move blocking code to a queue or a worker thread`
     type.warn(`${record.title ?? title} of ${path} is held back for ${delayMs} ms: ${cause}`, `held ${title}`)
   }
 
@@ -144,7 +142,7 @@ export class CrashGuard {
     watch.phase = 'held'
     watch.restart = {
       crashes: record.count,
-      isSuspect: isSuspect(record, Number.POSITIVE_INFINITY),
+      isSuspect: isSuspect(record),
       start: (isAlone) => this.#start(key, watch, isAlone),
       share: (saved) => this.#save(key, { phase: 'shared' }, saved),
     }
@@ -258,8 +256,9 @@ export class CrashGuard {
 
   *suspects(): Generator<SuspectView> {
     for (const [key, watch] of this.#watches) {
-      const { count, title, phase } = this.#records.get(key)!
-      if (count < SUSPECT_CRASHES) continue
+      const record = this.#records.get(key)!
+      if (!isSuspect(record)) continue
+      const { count, title, phase } = record
       yield { name: `${title ?? watch.title} of ${this.#activation.path}`, crashes: count, isRunning: phase !== 'idle' }
     }
   }

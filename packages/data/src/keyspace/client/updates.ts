@@ -1,5 +1,5 @@
 import { type ActorSystem, AskError, type AskOptions, DataCodec } from '@troupe/core'
-import { askTimeoutOf, onAbort } from '@troupe/core/internal'
+import { internalsOf, onAbort } from '@troupe/core/internal'
 import { RevisionConflictError } from '../../rows/errors.ts'
 import type { Versioned } from '../../rows/keyspace-messages.ts'
 import { encodedValue } from '../../rows/limits.ts'
@@ -66,7 +66,7 @@ export class Updates<V> {
       update.stopWaiting()
       void this.#round(key, update, new Set()).then((again) => again.forEach((one) => void this.#add(key, one)))
     }
-    const { timeoutMs = askTimeoutOf(this.#system), signal } = update.options
+    const { timeoutMs = internalsOf(this.#system).askTimeoutMs, signal } = update.options
     try {
       const timer = this.#system.after(timeoutMs, leave)
       queue.add(update)

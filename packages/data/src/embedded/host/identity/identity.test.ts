@@ -1,5 +1,5 @@
 import { AskError, createSystem, type Disk, protocol, type Ref } from '@troupe/core'
-import { actorAt } from '@troupe/core/internal'
+import { internalsOf } from '@troupe/core/internal'
 import type { RaftGroup } from '@troupe/strategies/consensus'
 import test from 'ava'
 import { slowTest } from '../../../../../../scripts/testing/slow-suite.ts'
@@ -370,7 +370,7 @@ async function withOldFolder(miss: (cluster: StoreCluster) => void): Promise<Sto
   const replica = (node: string) => {
     const { actors } = cluster.system(node).inspect({ below: '/user/keyspace-host-rows', depth: 1 })
     const { path } = actors.find(({ path }) => /copy-[1-9]/.test(path))!
-    return actorAt(cluster.system(node), path) as Ref<RaftGroup<0, 0, 0, 0>>
+    return internalsOf(cluster.system(node)).actorAt(path) as Ref<RaftGroup<0, 0, 0, 0>>
   }
   const old = world.files('a')
   for (const next of 'ba') {

@@ -1,0 +1,29 @@
+import { InvalidOptionError } from '../errors.ts'
+import type { ActorSystem } from './actor-system.ts'
+import { LocalSystem } from './local-system.ts'
+
+/** The members of a system that the other packages may use, beside its public ones. */
+export type SystemInternals = Pick<
+  LocalSystem,
+  | 'actorAt'
+  | 'askTimeoutMs'
+  | 'declareStore'
+  | 'hasMemberTable'
+  | 'holdsData'
+  | 'isOutsider'
+  | 'missesSeeds'
+  | 'startedMs'
+  | 'stopAsSignalled'
+  | 'stopPhases'
+  | 'trace'
+>
+
+export function internalsOf(system: ActorSystem): SystemInternals {
+  return localOf(system)
+}
+
+/** The whole system, for core only. */
+export function localOf(system: ActorSystem): LocalSystem {
+  if (system instanceof LocalSystem) return system
+  throw new InvalidOptionError('console', 'system', 'a system returned by createSystem', system)
+}
