@@ -1,3 +1,4 @@
+import { Attempt } from '../../actor/ask/attempt.ts'
 import { toError } from '../../errors.ts'
 import type { Remoting } from '../../remoting/remoting.ts'
 import type { Random } from '../../runtime/random.ts'
@@ -120,7 +121,7 @@ export class SeedFinder {
   readonly #discovery: Discovery
   readonly #timers: TimerQueue
   readonly #options: SeedFinderOptions
-  #abort: AbortController | null = null
+  #lookup: Attempt | null = null
   #next: Deadline | null = null
   #isStopped = false
 
@@ -137,28 +138,32 @@ export class SeedFinder {
   stop(): void {
     this.#isStopped = true
     this.#next?.cancel()
-    this.#abort?.abort()
+    this.#release()
   }
 
   #lookUp(): void {
     if (this.#isStopped) return
-    const abort = new AbortController()
-    this.#abort = abort
-    const late = new Error(`no answer within ${LOOKUP_TIMEOUT_MS} ms`)
-    this.#next = this.#timers.after(LOOKUP_TIMEOUT_MS, () => this.#ended(abort, null, late))
-    // Inside a promise, so that a lookup that throws counts as failed, too.
-    new Promise<readonly string[]>((resolve) => resolve(this.#discovery.lookup(abort.signal))).then(checked).then(
-      (addresses) => this.#ended(abort, addresses, null),
-      (error: unknown) => this.#ended(abort, null, error),
-    )
+    const lookup = new Attempt()
+    this.#lookup = lookup
+    const error = (): Error => new Error(`no answer within ${LOOKUP_TIMEOUT_MS} ms`)
+    lookup
+      .run(() => this.#discovery.lookup(lookup.signal), { timers: this.#timers, timeoutMs: LOOKUP_TIMEOUT_MS, error })
+      .then(checked)
+      .then(
+        (addresses) => this.#ended(addresses, null),
+        (failure: unknown) => this.#ended(null, failure),
+      )
   }
 
-  #ended(abort: AbortController, addresses: readonly string[] | null, failure: unknown): void {
-    // Ignores the answer of a lookup that took too long.
-    if (this.#isStopped || this.#abort !== abort) return
-    this.#abort = null
-    this.#next?.cancel()
-    abort.abort()
+  /** Aborts the signal of the lookup, also after its answer, so that the discovery frees what it still holds. */
+  #release(): void {
+    this.#lookup?.giveUp(() => new Error('the lookup has ended'))
+    this.#lookup = null
+  }
+
+  #ended(addresses: readonly string[] | null, failure: unknown): void {
+    if (this.#isStopped) return
+    this.#release()
     this.#options.found(addresses, failure)
     if (this.#isStopped) return
     const { periodMs, random } = this.#options

@@ -1,3 +1,4 @@
+import { Attempt } from '../../actor/ask/attempt.ts'
 import type { Caller } from '../../actor/ask/caller.ts'
 import type { LocalTarget } from '../../actor/cell/cell-host.ts'
 import type { Deadline } from '../../runtime/timer-queue.ts'
@@ -148,10 +149,8 @@ export class Session {
     if (!(verdict instanceof Promise)) return void decided(verdict)
     const { timers, askTimeoutMs } = this.#remoting.node
     const pending = verdict
-    void new Promise<Verdict>((resolve, reject) => {
-      const limit = timers.after(askTimeoutMs, () => reject(new Error(`no result within ${askTimeoutMs} ms`)))
-      void pending.then(resolve, reject).finally(() => limit.cancel())
-    }).then(decided, (thrown) => decided(this.#failed(thrown)))
+    const limit = { timers, timeoutMs: askTimeoutMs, error: () => new Error(`no result within ${askTimeoutMs} ms`) }
+    void new Attempt().run(() => pending, limit).then(decided, (thrown) => decided(this.#failed(thrown)))
   }
 
   /** The client does not learn the cause. */

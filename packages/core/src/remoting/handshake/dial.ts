@@ -1,3 +1,4 @@
+import { Attempt } from '../../actor/ask/attempt.ts'
 import { toError } from '../../errors.ts'
 import { RefusedError } from '../../transport/link-errors.ts'
 import type { Link, Transport } from '../../transport/transport.ts'
@@ -93,11 +94,8 @@ export class Dialer {
   }
 
   #token(read: () => string | undefined | Promise<string | undefined>): Promise<string | undefined> {
-    return new Promise((resolve, reject) => {
-      const result = Promise.resolve(read())
-      const limit = this.#remoting.node.timers.after(TOKEN_MS, () => reject(new Error('`token` timed out')))
-      void result.then(resolve, reject).finally(() => limit.cancel())
-    })
+    const { timers } = this.#remoting.node
+    return new Attempt().run(read, { timers, timeoutMs: TOKEN_MS, error: () => new Error('`token` timed out') })
   }
 
   async #link(address: string): Promise<Link> {
