@@ -76,9 +76,10 @@ export interface DiskFile {
   /**
    * Appends `bytes`. Do not change them before the call has settled.
    *
+   * @param isBeforeSync a hint that `sync` is called next, so that the disk may do both in one step. It guarantees nothing
    * @returns rejects with {@link DiskFullError} or {@link DiskFailedError}; then the file keeps its length
    */
-  append(bytes: Uint8Array): Promise<void>
+  append(bytes: Uint8Array, isBeforeSync?: boolean): Promise<void>
   /**
    * Reads `length` bytes from `offset`, or fewer at the end of the file.
    *

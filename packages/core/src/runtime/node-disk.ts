@@ -30,8 +30,8 @@ import {
  * ```ts
  * const runtime = { ...realRuntime(), disk: nodeDisk('/var/lib/store') }
  * ```
- * A sync is an `fdatasync`; on macOS it is a full one. Windows cannot sync folders, so there the file system decides when
- * names are durable.
+ * A sync is an `fdatasync`; on macOS it is a full one. On Linux, an append before a sync may use `O_DSYNC` instead. Windows cannot
+ * sync folders, so there the file system decides when names are durable.
  *
  * @throws {InvalidOptionError} for an empty path
  */
@@ -153,6 +153,10 @@ class NodeFile implements DiskFile {
   #closed: Promise<void> | null = null
   /** The failure after which the contents of the file are unknown. */
   #broken: Error | null = null
+  /** Whether all of the file is known to be durable. */
+  #isSynced = false
+  /** A second handle, whose writes are durable when they return. Undefined until it is needed, and null if there is none. */
+  #syncing: FileHandle | null | undefined
 
   constructor(name: string, handle: FileHandle, sizeBytes: number, onClose: () => void) {
     this.name = name
@@ -161,11 +165,18 @@ class NodeFile implements DiskFile {
     this.#onClose = onClose
   }
 
-  append(bytes: Uint8Array): Promise<void> {
+  append(bytes: Uint8Array, isBeforeSync = false): Promise<void> {
     return this.#call('append to', true, async () => {
+      // `O_DSYNC` covers only the bytes of its own write.
+      const maySync = isBeforeSync && this.#isSynced
+      if (maySync && this.#syncing === undefined) this.#syncing = await reopenSyncing(this.#handle)
+      const syncing = maySync ? this.#syncing : null
+      this.#isSynced = false
       try {
-        await this.#write(bytes)
+        await this.#write(syncing ?? this.#handle, bytes)
       } catch (error) {
+        // The part that has failed may be the sync.
+        if (syncing && error instanceof DiskFailedError) this.#broken = error
         // A part may have been written.
         await attempt('truncate', this.name, () => this.#handle.truncate(this.sizeBytes)).catch((failure: Error) => {
           this.#broken = failure
@@ -173,14 +184,15 @@ class NodeFile implements DiskFile {
         throw error
       }
       this.sizeBytes += bytes.byteLength
+      if (syncing) this.#isSynced = true
     })
   }
 
-  async #write(bytes: Uint8Array): Promise<void> {
+  async #write(handle: FileHandle, bytes: Uint8Array): Promise<void> {
     for (let written = 0; written < bytes.byteLength; ) {
       const at = this.sizeBytes + written
       const { bytesWritten } = await attempt('append to', this.name, () =>
-        this.#handle.write(bytes, written, bytes.byteLength - written, at),
+        handle.write(bytes, written, bytes.byteLength - written, at),
       )
       written += bytesWritten
     }
@@ -207,6 +219,7 @@ class NodeFile implements DiskFile {
   truncate(sizeBytes: number): Promise<void> {
     return this.#call('truncate', true, async () => {
       checkExtent('truncate', 'sizeBytes', sizeBytes, this.sizeBytes)
+      this.#isSynced = false
       await attempt('truncate', this.name, () => this.#handle.truncate(sizeBytes))
       this.sizeBytes = sizeBytes
     })
@@ -214,17 +227,19 @@ class NodeFile implements DiskFile {
 
   sync(): Promise<void> {
     return this.#call('sync', true, async () => {
+      if (this.#isSynced && this.#syncing) return
       await attempt('sync', this.name, () => this.#handle.datasync()).catch((failure: Error) => {
         this.#broken = failure
         throw failure
       })
+      this.#isSynced = true
     })
   }
 
   close(): Promise<void> {
     this.#closed ??= this.#calls.run(async () => {
       this.#onClose()
-      await attempt('close', this.name, () => this.#handle.close())
+      await attempt('close', this.name, () => Promise.all([this.#handle.close(), this.#syncing?.close()]))
     })
     return this.#closed
   }
@@ -237,6 +252,19 @@ class NodeFile implements DiskFile {
       return work()
     })
   }
+}
+
+/**
+ * Opens a file again with `O_DSYNC`, so that a write and its sync take one trip to the thread pool instead of two
+ * (`npm run bench -- entities --only=lone`). The descriptor's link in /proc finds the file even while it is renamed.
+ * On macOS this flag does not flush the cache of the drive, as Node's `datasync` does.
+ *
+ * @returns null if that is not possible; then syncs are separate calls
+ * @see open(2): "as though each write(2) was followed by a call to fdatasync(2)"
+ */
+async function reopenSyncing({ fd }: FileHandle): Promise<FileHandle | null> {
+  if (process.platform !== 'linux') return null
+  return open(`/proc/self/fd/${fd}`, constants.O_WRONLY | constants.O_DSYNC).catch(() => null)
 }
 
 /**

@@ -1,7 +1,18 @@
 import { existsSync } from 'node:fs'
-import { mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises'
+import {
+  type FileHandle,
+  mkdir,
+  mkdtemp,
+  open,
+  readdir,
+  readFile,
+  readlink,
+  rm,
+  symlink,
+  writeFile,
+} from 'node:fs/promises'
 import { hostname, tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import test from 'ava'
 import fc from 'fast-check'
@@ -438,6 +449,41 @@ onLinux('a host without room is DISK_FULL, and where the file cannot be cut back
     await t.throwsAsync(call, { instanceOf: DiskFailedError, message: /an earlier operation on the file failed/ })
   t.deepEqual(await file.read(0, 9), new Uint8Array(0))
   await file.close()
+})
+
+onLinux('an append replaces the sync after it only if the rest of the file is durable', async (t) => {
+  const folder = await newFolder()
+  t.teardown(() => rm(folder, { recursive: true }))
+  const disk = nodeDisk(folder)
+  const file = await disk.open('log')
+  const probe = await open(folder)
+  const handles = Object.getPrototypeOf(probe) as FileHandle
+  await probe.close()
+  const { datasync } = handles
+  let syncs = 0
+  handles.datasync = async function (this: FileHandle) {
+    if ((await readlink(`/proc/self/fd/${this.fd}`)).includes(basename(folder))) syncs++
+    return datasync.call(this)
+  }
+  t.teardown(() => {
+    handles.datasync = datasync
+  })
+  const syncsAfterAppend = async (byte: number): Promise<number> => {
+    await file.append(Uint8Array.of(byte), true)
+    await file.sync()
+    return syncs
+  }
+
+  t.is(await syncsAfterAppend(1), 1)
+  await disk.rename('log', 'renamed')
+  t.is(await syncsAfterAppend(2), 1)
+  await file.append(Uint8Array.of(3))
+  t.is(await syncsAfterAppend(4), 2)
+  await file.truncate(3)
+  t.is(await syncsAfterAppend(5), 3)
+  t.is(await syncsAfterAppend(6), 3)
+  await file.close()
+  t.deepEqual([...(await readFile(join(folder, 'renamed')))], [1, 2, 3, 5, 6])
 })
 
 onLinux('after a failed sync a file is still read and takes nothing more', async (t) => {

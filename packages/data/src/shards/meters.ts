@@ -77,7 +77,7 @@ export class DiskMeter {
       list: () => this.#timed(real.list()),
       rename: (from, to) => this.#timed(real.rename(from, to)),
       remove: (name) => this.#timed(real.remove(name)),
-      sync: () => this.#timed(real.sync(), this.#syncs),
+      sync: () => this.#timed(real.sync(), this.#system.clock.now()),
       ...(real.lock !== undefined && { lock: (name, handOver) => real.lock!(name, handOver) }),
     }
   }
@@ -117,25 +117,35 @@ export class DiskMeter {
   }
 
   #timedFile(file: DiskFile): DiskFile {
+    const { clock } = this.#system
+    // A disk may sync as part of the append before, so the time of that sync starts with the append.
+    let syncSinceMs: number | undefined
     return {
       get sizeBytes() {
         return file.sizeBytes
       },
-      append: (bytes) => this.#timed(file.append(bytes)),
+      append: (bytes, isBeforeSync) => {
+        syncSinceMs = isBeforeSync === true ? clock.now() : undefined
+        return this.#timed(file.append(bytes, isBeforeSync))
+      },
       read: (offset, length) => file.read(offset, length),
       truncate: (sizeBytes) => this.#timed(file.truncate(sizeBytes)),
-      sync: () => this.#timed(file.sync(), this.#syncs),
+      sync: () => {
+        const sinceMs = syncSinceMs ?? clock.now()
+        syncSinceMs = undefined
+        return this.#timed(file.sync(), sinceMs)
+      },
       close: () => file.close(),
     }
   }
 
-  #timed<T>(result: Promise<T>, durations?: Histogram): Promise<T> {
+  /** @param syncSinceMs the start of the call, if it is a sync */
+  #timed<T>(result: Promise<T>, syncSinceMs?: number): Promise<T> {
     const { clock } = this.#system
     const call = { tick: this.#ticks }
-    const sinceMs = durations === undefined ? 0 : clock.now()
     const end = (): void => {
       this.#calls.delete(call)
-      durations?.add(clock.now() - sinceMs)
+      if (syncSinceMs !== undefined) this.#syncs.add(clock.now() - syncSinceMs)
     }
     this.#calls.add(call)
     if (!this.#isTicking) this.#tickLater()

@@ -121,7 +121,7 @@ export class Folder {
       get sizeBytes(): number {
         return file.sizeBytes
       },
-      append: (bytes) => file.append(bytes),
+      append: (bytes, isBeforeSync) => file.append(bytes, isBeforeSync),
       read: (offset, length) => file.read(offset, length),
       truncate: (sizeBytes) => file.truncate(sizeBytes),
       close: () => file.close(),

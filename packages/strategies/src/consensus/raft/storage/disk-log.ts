@@ -409,7 +409,7 @@ class OpenLog {
       records.push(record)
       end += record.length
     }
-    await file.append(records.length === 1 ? records[0]! : concat(records, end - file.sizeBytes))
+    await file.append(records.length === 1 ? records[0]! : concat(records, end - file.sizeBytes), sync)
     for (const step of steps) {
       const log = this.#groups.get(step.group) ?? new GroupLog()
       this.#groups.set(step.group, log)
