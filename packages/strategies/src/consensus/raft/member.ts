@@ -176,8 +176,10 @@ export class Member {
   readonly #proposals: Proposals
   readonly #clients: Map<string, Ref<LeaderListener>>
   #isAwake = false
-  /** A new commit index. It is written with the next entries, or at the next tick. */
+  /** A new commit index. It is written with the next entries, or at a later tick. */
   #unsaved: Persist | null = null
+  /** Whether entries were written since the last tick. */
+  #hasWritten = false
   #tickAtMs = Infinity
   /** Whether the last tick was put off. */
   #isDelayed = false
@@ -234,7 +236,7 @@ export class Member {
     return this.#proposal(this.#core.propose(data.slice()), request)
   }
 
-  /** @param name of the request; clients of the first release send none */
+  /** @param name of the request; clients of bd99a459 send none */
   open(name: string | undefined): Deferred<unknown> | Forwarded {
     if (typeof name !== 'string') return this.write([OPEN])
     const opened = this.#proposals.openedBy(OPENING + name)
@@ -508,8 +510,10 @@ export class Member {
     // whose timers are always late has to begin elections too.
     this.#isDelayed = isLate && !this.#isDelayed && this.#core.role !== 'leader'
     if (this.#isDelayed) return void this.#tickAfter(this.#heartbeatMs, nowMs)
-    this.#saveCommit()
     const { leadership, deadline } = this.#core
+    // A busy leader writes the commit index with its next entries. It has further ticks before it rests.
+    if (leadership === null || !this.#hasWritten) this.#saveCommit()
+    this.#hasWritten = false
     if (leadership === null && nowMs >= deadline && !this.#writes.mayCampaign(nowMs)) {
       const [least, most] = this.#electionMs
       this.#tickAfter(this.#heartbeatMs + this.#ctx.random.below(most - least), nowMs)
@@ -574,6 +578,7 @@ export class Member {
     const write = this.#writes.add(persist.token, promises, this.#clock.now())
     const unsaved = this.#unsaved
     this.#unsaved = null
+    this.#hasWritten = true
     const whole = persist.hard === null && unsaved !== null ? { ...persist, hard: unsaved.hard } : persist
     this.#ctx.task(async () => {
       await this.#storage.write(whole)

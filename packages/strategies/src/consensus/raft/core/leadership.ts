@@ -265,7 +265,9 @@ export class Leadership {
     if (!this.#accepted(progress, index)) return
     const { log, id } = this.#core
     // A change of the members may remove some that have to learn of it.
-    const mayWait = this.#options.commitDelayMs > 0 && this.#changeIndex <= log.applied
+    const isChanging = this.#changeIndex > log.applied
+    // The only member has nobody to tell, and needs no timer.
+    const mayWait = this.#options.commitDelayMs > 0 && !isChanging && this.progress.size > 1
     if (this.#commit()) mayWait ? this.#sendCommitLater(nowMs) : this.sendToAll()
     else if (from !== id && progress.mayCommitMore(log.committed))
       mayWait ? this.#sendCommitLater(nowMs) : this.#send(from, progress, true)
