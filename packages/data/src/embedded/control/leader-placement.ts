@@ -14,7 +14,7 @@ export interface LeaderOptions {
   readonly leaders: 'spread' | 'together' | 'by-need'
   /**
    * A node takes leadership from nodes with a lower priority, and never transfers it to them. So a rolling update can prefer the
-   * updated nodes. Hosts of the first release have priority 0.
+   * updated nodes. Hosts of bd99a459 have priority 0.
    */
   readonly priority: number
 }

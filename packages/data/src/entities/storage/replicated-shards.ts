@@ -19,6 +19,14 @@ export interface ReplicatedShardsOptions extends ConsensusOptions {
   readonly spread: boolean | undefined
 }
 
+/** The Raft clients of a shard. */
+interface ShardClients {
+  /** Its `read` asks the leader. */
+  readonly leader: Ref<RowsClient>
+  /** Its `read` asks the replica on this node. */
+  readonly nearest: Ref<RowsClient>
+}
+
 /** The size of an answer to `get`. */
 const MAX_READ_BYTES = 2 * 1024 * 1024
 
@@ -39,8 +47,7 @@ export class ReplicatedShards implements Shards {
   #map: ShardMap | null = null
   #refusal: Error | null = null
   readonly #led = new Set<number>()
-  /** By shard: a client whose `read` asks the leader, and one whose `read` asks the replica on this node. */
-  readonly #clients = new Map<number, readonly [leader: Ref<RowsClient>, nearest: Ref<RowsClient>]>()
+  readonly #clients = new Map<number, ShardClients>()
 
   constructor(system: ActorSystem, name: string, { keyspace, spread, ...replicas }: ReplicatedShardsOptions) {
     this.#system = system
@@ -65,7 +72,7 @@ export class ReplicatedShards implements Shards {
           this.#listener?.assigned(shard, isLeading)
         },
         leaders: leadersOf(spread),
-        // Nodes of the first release, with priority 0, do not deliver durable messages.
+        // Nodes of bd99a459, with priority 0, do not deliver durable messages.
         priority: 1,
       },
     )
@@ -86,15 +93,16 @@ export class ReplicatedShards implements Shards {
   #apply(map: ShardMap): void {
     this.#map = map
     const numbers = map.shards.map(({ number }) => number)
-    for (const [number, clients] of this.#clients) {
+    for (const [number, { leader, nearest }] of this.#clients) {
       if (numbers.includes(number)) continue
       this.#clients.delete(number)
-      for (const client of clients) void this.#system.stop(client)
+      void this.#system.stop(leader)
+      void this.#system.stop(nearest)
     }
     this.#listener?.layout(map.id, numbers, map.ranges)
   }
 
-  #clientsOf(shard: number): readonly [leader: Ref<RowsClient>, nearest: Ref<RowsClient>] {
+  #clientsOf(shard: number): ShardClients {
     const known = this.#clients.get(shard)
     if (known !== undefined) return known
     const ctx = this.#ctx
@@ -103,7 +111,7 @@ export class ReplicatedShards implements Shards {
     const group = raftGroup(groupName(this.#name, this.#map, shard))
     const client = (reads: 'read' | 'staleRead'): Ref<RowsClient> =>
       ctx.spawn(raftClient(group, { reads })) as unknown as Ref<RowsClient>
-    const clients = [client('read'), client('staleRead')] as const
+    const clients = { leader: client('read'), nearest: client('staleRead') }
     this.#clients.set(shard, clients)
     return clients
   }
@@ -111,21 +119,21 @@ export class ReplicatedShards implements Shards {
   async claim(shard: number): Promise<number> {
     // The owner of a shard decides when alarms are due, and when ids expire.
     if (!this.#clock.isCompared) await this.#clock.compared()
-    return (await this.#clientsOf(shard)[0].ask('write', { kind: 'claim' }, LONG_TIMEOUT)) as number
+    return (await this.#clientsOf(shard).leader.ask('write', { kind: 'claim' }, LONG_TIMEOUT)) as number
   }
 
   async fence(shard: number): Promise<number> {
-    return (await this.#clientsOf(shard)[0].ask('read', { kind: 'fence' })) as number
+    return (await this.#clientsOf(shard).leader.ask('read', { kind: 'fence' })) as number
   }
 
   async write(shard: number, fence: number, batches: readonly Batch[]): Promise<readonly BatchResult[]> {
     if (this.#pause.ended !== null) await this.#pause.ended
     const operation = { kind: 'write', nowMs: this.#clock.wall(), batches, fence } as const
-    return (await this.#clientsOf(shard)[0].ask('write', operation, LONG_TIMEOUT)) as readonly BatchResult[]
+    return (await this.#clientsOf(shard).leader.ask('write', operation, LONG_TIMEOUT)) as readonly BatchResult[]
   }
 
   async get(shard: number, keys: readonly string[], revision: number): Promise<Found> {
-    const [leader, nearest] = this.#clientsOf(shard)
+    const { leader, nearest } = this.#clientsOf(shard)
     const question = { kind: 'get', keys, maxBytes: MAX_READ_BYTES, withRevision: true } as const
     if (this.#led.has(shard)) {
       const found = (await nearest.ask('read', question)) as Found
@@ -135,7 +143,7 @@ export class ReplicatedShards implements Shards {
   }
 
   async list(shard: number, listing: Listing, revision?: number): Promise<Page> {
-    const [leader, nearest] = this.#clientsOf(shard)
+    const { leader, nearest } = this.#clientsOf(shard)
     const question = { kind: 'list', ...listing } as const
     if (revision !== undefined && this.#led.has(shard)) {
       const page = (await nearest.ask('read', question)) as Page
