@@ -17,6 +17,7 @@ import type { SimulatedNode } from '@troupe/testkit'
 import { checkReadiness } from '../../packages/console/src/readiness.ts'
 import { Consensus } from '../../packages/data/src/embedded/replication/consensus.ts'
 import { HALF_DEFAULTS } from '../checks/members.ts'
+import { spreadOf } from '../faults/cpu-load.ts'
 import { ACCOUNTS, type Account, account, type Statement } from './bank.ts'
 import type { Ledger, Write } from './ledger.ts'
 import { Site } from './site.ts'
@@ -87,7 +88,7 @@ export class Application {
           : new Consensus(copies, 'index', BALLAST[ballast].snapshotEvery),
     }
     this.#rows = keyspace<number>(system, 'rows', options)
-    this.#accounts = entities(system, account(site.ledger, node.name), { shards })
+    this.#accounts = entities(system, account(site.ledger, node.name), { shards, ...spreadOf(node) })
     this.#rows.watch({ prefix: 'row/', initial: true, onLost: () => this.watched.clear() }, (change) =>
       this.#onChange(change),
     )

@@ -4,6 +4,7 @@ import { entities, entitiesOf, entity } from '@troupe/data'
 import { entities as clientEntities } from '@troupe/data/client'
 import { type SimulatedClient, type SimulatedNode, scenario } from '@troupe/testkit'
 import { agree, join } from '../checks/members.ts'
+import { spreadOf } from '../faults/cpu-load.ts'
 import { SITE } from '../faults/network.ts'
 
 /** Each line names its author, so that a handler can compare `ctx.caller` with the truth. */
@@ -58,7 +59,7 @@ export const callers = scenario({
     const allow = async ({ id }: Caller, key: string): Promise<boolean> => key === HALL || key === id
     const expose = [entitiesOf(Room, { messages: ['say', 'pass', 'mine'], allow })]
     const system = await join(node, { foundAfterMs: 100 }, { admit, expose })
-    entities(system, room(records), { disk: node.disk, shards: 2, idleMs: 500 })
+    entities(system, room(records), { disk: node.disk, shards: 2, idleMs: 500, ...spreadOf(node) })
     system.after(4_000 + node.random.below(12_000), () => revoke(node, records))
   },
   client: visit,

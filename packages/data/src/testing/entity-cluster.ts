@@ -34,7 +34,10 @@ export interface ClusterOptions extends EntitiesOptions {
   readonly system?: Partial<CreateSystemOptions> | ((node: string) => Partial<CreateSystemOptions>)
 }
 
-/** Nodes with several types of entities on virtual time. Entities are named `type/key`, or by a key of the first type. */
+/**
+ * Nodes with several types of entities on virtual time. Entities are named `type/key`, or by a key of the first type.
+ * `spread` is true by default, so that messages between types cross the network.
+ */
 export class EntityCluster {
   readonly world: World
   /** The warnings and errors of all nodes. */
@@ -68,7 +71,7 @@ export class EntityCluster {
         ([type, setUp]) => {
           const definition = entity(protocol<AnyProtocol>(type), (ctx) => setUp(ctx, node.name) as never, actor)
           const own = node.name === FRONT ? { runsEntities: false } : inMemory.includes(type) ? {} : { disk: node.disk }
-          return [type, entities(system, definition, { shards: 1, ...own, ...options })] as const
+          return [type, entities(system, definition, { shards: 1, spread: true, ...own, ...options })] as const
         },
       )
       cluster.systems.set(node.name, system)
