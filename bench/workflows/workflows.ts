@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { freePort } from '../../scripts/testing/free-port.ts'
 import { type Bench, chosen, listOf, median, type RunOptions, rotated } from '../bench.ts'
-import { bundle } from '../bundle.ts'
+import { type Bundle, bundle, COMMIT } from '../bundle.ts'
 import { answerOf, killAll, start } from '../replication/processes.ts'
 import { PEERS, type PeerName, startPeer } from './peers.ts'
 import { IN_FLIGHT, type Works } from './work.ts'
@@ -17,12 +17,25 @@ const COLUMNS = {
   three: ['workflows', 'jobs'],
   sleeping: ['workflows'],
   waiting: ['jobs'],
+  troupeBefore: ['workflows', 'jobs'],
+  threeBefore: ['workflows', 'jobs'],
+  sleepingBefore: ['workflows'],
+  waitingBefore: ['jobs'],
   dbos: ['workflows'],
   restate: ['workflows'],
   bullmq: ['jobs'],
 } as const satisfies Record<string, readonly Load[]>
 type Column = keyof typeof COLUMNS
-const NAMES = Object.keys(COLUMNS) as Column[]
+
+/** `--before` repeats each of these columns with the packages of another commit. */
+const BEFORE: Readonly<Partial<Record<Column, Column>>> = {
+  troupe: 'troupeBefore',
+  three: 'threeBefore',
+  sleeping: 'sleepingBefore',
+  waiting: 'waitingBefore',
+}
+const isBefore = (name: Column): boolean => Object.values(BEFORE).includes(name)
+const NAMES = (Object.keys(COLUMNS) as Column[]).filter((name) => !isBefore(name))
 
 /** The rate of one column divided by that of another, and its target. */
 const RATIOS: readonly (readonly [figure: string, load: Load, of: Column, to: Column, least: number])[] = [
@@ -33,6 +46,12 @@ const RATIOS: readonly (readonly [figure: string, load: Load, of: Column, to: Co
   ['sleepingVsNone', 'workflows', 'sleeping', 'troupe', 0.8],
   ['jobsVsBullMq', 'jobs', 'troupe', 'bullmq', 2],
   ['waitingVsNone', 'jobs', 'waiting', 'troupe', 0.8],
+  ['troupeRunsVsBefore', 'workflows', 'troupe', 'troupeBefore', 0.9],
+  ['troupeJobsVsBefore', 'jobs', 'troupe', 'troupeBefore', 0.9],
+  ['threeRunsVsBefore', 'workflows', 'three', 'threeBefore', 0.9],
+  ['threeJobsVsBefore', 'jobs', 'three', 'threeBefore', 0.9],
+  ['sleepingRunsVsBefore', 'workflows', 'sleeping', 'sleepingBefore', 0.9],
+  ['waitingJobsVsBefore', 'jobs', 'waiting', 'waitingBefore', 0.9],
 ]
 
 const SAMPLE_MS = 3_000
@@ -44,14 +63,18 @@ const IDLE_WINDOW_MS = 10_000
 
 export const workflows: Bench = {
   name: 'workflows',
-  about: 'workflows and queues beside DBOS, Restate and BullMQ, also with many that sleep or wait',
+  about:
+    'workflows and queues beside DBOS, Restate and BullMQ, also with many that sleep or wait; [--only=NAME,...] [--before=COMMIT]',
   rounds: 5,
-  extra: { only: listOf(NAMES) },
+  extra: { only: listOf(NAMES), before: COMMIT },
   async run(options) {
+    const { only, before: commit } = options.extra
+    const before = commit === undefined ? null : await bundle('workflows/node-main.ts', commit)
     const [nodes, peers] = await Promise.all([bundle('workflows/node-main.ts'), bundle('workflows/peer-main.ts')])
-    const contest = new Contest(nodes.dir, peers.dir, options)
+    const contest = new Contest({ nodes, before, peers }, options)
     try {
-      const names = chosen(NAMES, options.extra.only)
+      const names = [...chosen(NAMES, only)]
+      if (before !== null) names.push(...names.flatMap((name) => BEFORE[name] ?? []))
       const idle = await contest.measureIdle(names)
       for (const name of names) await contest.start(name)
       const { rates, ratios, missed } = await contest.measureRates()
@@ -64,24 +87,30 @@ export const workflows: Bench = {
       }
     } finally {
       await contest.stop()
-      for (const built of [nodes, peers]) built.remove()
+      for (const built of [nodes, before, peers]) built?.remove()
     }
   },
 }
 
+/** The programs of the columns. */
+interface Bundles {
+  readonly nodes: Bundle
+  /** Null without `--before`. */
+  readonly before: Bundle | null
+  readonly peers: Bundle
+}
+
 /** The processes of all columns. */
 class Contest {
-  readonly #dir: string
-  readonly #peerDir: string
+  readonly #bundles: Bundles
   readonly #options: RunOptions
   /** The process that sends the load of each column. */
   readonly #columns = new Map<Column, ChildProcess>()
   readonly #children: ChildProcess[] = []
   readonly #stops: (() => Promise<void>)[] = []
 
-  constructor(dir: string, peerDir: string, options: RunOptions) {
-    this.#dir = dir
-    this.#peerDir = peerDir
+  constructor(bundles: Bundles, options: RunOptions) {
+    this.#bundles = bundles
     this.#options = options
   }
 
@@ -90,28 +119,29 @@ class Contest {
     if (this.#columns.has(name)) return
     if (PEERS.includes(name as PeerName)) return this.#startPeer(name as PeerName)
     const { quick } = this.#options
-    const ports = name === 'three' ? [await freePort(), await freePort(), await freePort()] : [null]
+    const { dir } = isBefore(name) ? this.#bundles.before! : this.#bundles.nodes
+    const ports = name.startsWith('three') ? [await freePort(), await freePort(), await freePort()] : [null]
     const nodes = await Promise.all(
       ports.map((port, i) => {
-        const folder = join(this.#dir, `${name}-${i}`)
+        const folder = join(dir, `${name}-${i}`)
         mkdirSync(folder)
         const cluster = port === null ? [] : [String(port), ...ports.map((seed) => `ws://127.0.0.1:${seed}`)]
-        return this.#fork(join(this.#dir, 'node-main.js'), folder, ...cluster)
+        return this.#fork(join(dir, 'node-main.js'), folder, ...cluster)
       }),
     )
     this.#columns.set(name, nodes[0]!)
     await this.#ask(name, 'settle', nodes.length)
-    if (name === 'sleeping') await this.#ask(name, 'sleep', quick ? 100 : 100_000)
-    if (name === 'waiting') await this.#ask(name, 'fill', quick ? 1_000 : 1_000_000)
+    if (name.startsWith('sleeping')) await this.#ask(name, 'sleep', quick ? 100 : 100_000)
+    if (name.startsWith('waiting')) await this.#ask(name, 'fill', quick ? 1_000 : 1_000_000)
   }
 
   async #startPeer(name: PeerName): Promise<void> {
-    const server = await startPeer(name, join(this.#dir, name))
+    const server = await startPeer(name, join(this.#bundles.nodes.dir, name))
     if (typeof server === 'string') return console.error(`${name} is skipped: it ${server}`)
     this.#stops.push(server.stop)
     // Restate's SDK logs each invocation.
     process.env.RESTATE_LOGGING = 'ERROR'
-    this.#columns.set(name, await this.#fork(join(this.#peerDir, 'peer-main.js'), ...server.args))
+    this.#columns.set(name, await this.#fork(join(this.#bundles.peers.dir, 'peer-main.js'), ...server.args))
   }
 
   async #fork(program: string, ...args: readonly string[]): Promise<ChildProcess> {
@@ -130,8 +160,8 @@ class Contest {
   /** Measures the single nodes at the same time, before the other columns start. */
   async measureIdle(chosen: readonly Column[]): Promise<Record<string, number>> {
     const { quick } = this.#options
-    const names = chosen.filter((name) => ['troupe', 'sleeping', 'waiting'].includes(name))
-    if (names.every((name) => name === 'troupe')) return {}
+    const names = chosen.filter((name) => /^(troupe|sleeping|waiting)/.test(name))
+    if (names.every((name) => name.startsWith('troupe'))) return {}
     for (const name of names) await this.start(name)
     await sleep(quick ? 0 : QUIET_MS)
     const figures = names.map(async (name) => {
