@@ -245,10 +245,8 @@ slowTest('real actors over links with a slow node gain as much by reported load 
     const latenciesMs = await runActors(farm, strategyOf)
     return latenciesMs[Math.floor(0.99 * latenciesMs.length)]!
   }
-  const [informed, alone] = [
-    await p99Ms((random) => new LeastLoaded(random)),
-    await p99Ms(() => new LeastConnections()),
-  ]
+  const informed = await p99Ms((random) => new LeastLoaded(random))
+  const alone = await p99Ms(() => new LeastConnections())
 
   t.true(informed < 0.7 * alone, `${informed} and ${alone} ms`)
 })

@@ -41,7 +41,8 @@ function nearest(name, names) {
 function isNear(a, b, edits) {
   if (edits < 0) return false
   if (a === '' || b === '') return a.length + b.length <= edits
-  const [restOfA, restOfB] = [a.slice(1), b.slice(1)]
+  const restOfA = a.slice(1)
+  const restOfB = b.slice(1)
   if (a[0] === b[0]) return isNear(restOfA, restOfB, edits)
   return isNear(restOfA, restOfB, edits - 1) || isNear(restOfA, b, edits - 1) || isNear(a, restOfB, edits - 1)
 }

@@ -198,7 +198,10 @@ function conclude(status) {
 
 /** Prints a line for each kind of reason, and the command that installs the missing programs. */
 function showSkipped() {
-  const [programs, variables, needs, others] = [[], [], [], []]
+  const programs = []
+  const variables = []
+  const needs = []
+  const others = []
   for (const title of skippedTitles) {
     const [, need, program] = NEEDS.exec(title) ?? []
     const variable = UNSET.exec(title)?.[1]

@@ -57,7 +57,8 @@ function read(args: readonly string[]): { readonly frames: number; readonly seed
   let frames = 50_000
   let seed: number | string = 0
   for (let i = 0; i < args.length; i += 2) {
-    const [name, value] = [args[i], args[i + 1]]
+    const name = args[i]
+    const value = args[i + 1]
     if (name === '--frames' && value !== undefined && /^[1-9]\d{0,8}$/.test(value)) frames = Number(value)
     else if (name === '--from' && value !== undefined) seed = parseSeed(value)
     else return null

@@ -675,10 +675,8 @@ test('correct replacement parts change no run', async (t) => {
     faultyLinks(() => ({})),
   )
 
-  const [sound, equipped] = [
-    await simulate({ scenario: remoteAsks, seed: 1 }),
-    await simulate({ scenario: planted, seed: 1 }),
-  ]
+  const sound = await simulate({ scenario: remoteAsks, seed: 1 })
+  const equipped = await simulate({ scenario: planted, seed: 1 })
 
   t.deepEqual(equipped.violations, [])
   t.is(equipped.hash, sound.hash)

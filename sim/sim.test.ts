@@ -679,7 +679,8 @@ test('fuzz prints its usage if its arguments are wrong', async (t) => {
 })
 
 async function fuzzed(...args: readonly string[]): Promise<{ status: number; out: string; err: string }> {
-  const [out, err]: [string[], string[]] = [[], []]
+  const out: string[] = []
+  const err: string[] = []
   const printer = { out: (line: string) => out.push(line), err: (text: string) => err.push(text), isTerminal: true }
   const status = await fuzz(args, printer)
   return { status, out: out.join('\n'), err: err.join('') }

@@ -59,7 +59,9 @@ function figuresOf(farm: Omit<Farm, 'seed'>, seeds: number): Record<string, Figu
       const mean = (figure: (run: (typeof runs)[number]) => number): number =>
         Number((runs.reduce((sum, run) => sum + figure(run), 0) / seeds).toFixed(2))
       const quantile = (part: number): number => mean(({ latenciesMs }) => quantileOf(latenciesMs, part))
-      const [p50Ms, p99Ms, p999Ms] = [quantile(0.5), quantile(0.99), quantile(0.999)]
+      const p50Ms = quantile(0.5)
+      const p99Ms = quantile(0.99)
+      const p999Ms = quantile(0.999)
       return [
         name,
         { p50Ms, p99Ms, p999Ms, probes: mean(({ probes }) => probes), turnedDown: mean((run) => run.turnedDown) },

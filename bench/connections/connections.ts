@@ -107,7 +107,8 @@ interface Floors {
 function report(idle: Measured, hall: Measured, { net, http, bare, hand }: Floors, quick: boolean): Report {
   const idleBytes = idle.open.rssBytes - idle.before.rssBytes
   const each = (idleBytes / idle.count / 1024).toFixed(1)
-  const [ours, floor] = [costOf(hall), costOf(bare)]
+  const ours = costOf(hall)
+  const floor = costOf(bare)
   const timesBare = ours.allMs / floor.allMs
   const text = [
     `${idle.count} idle connections: ${mib(idleBytes)} more resident memory, ${each} KiB each; ${mib(idle.open.rssBytes)} in all`,

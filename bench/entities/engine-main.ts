@@ -39,7 +39,8 @@ if (mode === 'node') {
 async function measure(quick: boolean): Promise<Readonly<Record<string, readonly number[]>>> {
   const server = await PostgresServer.start()
   const newPool = (): pg.Pool => new pg.Pool({ connectionString: server.url, idleTimeoutMillis: 0 })
-  const [plain, own] = [newPool(), newPool()]
+  const plain = newPool()
+  const own = newPool()
   const system = await createSystem({ name: 'a', askTimeoutMs: 60_000, log: false })
   try {
     store(system, { engine: postgres(own) })
@@ -142,7 +143,8 @@ async function failovers(connectionString: string, leaseMs: number): Promise<Rea
     return result
   }
   try {
-    const [stopped, killed] = [await through('SIGTERM', 3), await through('SIGKILL', 2)]
+    const stopped = await through('SIGTERM', 3)
+    const killed = await through('SIGKILL', 2)
     return {
       engineStopFailed: stopped.failed,
       engineStopWaitMs: stopped.longestMs,

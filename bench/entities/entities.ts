@@ -35,7 +35,8 @@ const MEASUREMENTS: Readonly<Record<string, Measurement>> = {
       const count = quick ? 1_000 : 100_000
       const activate = (message: 'get' | 'add') =>
         variant.alone(() => variant.ask('alone', 'activate', { count, message }))
-      const [read, saved] = [await activate('get'), await activate('add')]
+      const read = await activate('get')
+      const saved = await activate('add')
       return {
         activatedSeconds: read.ms / 1_000,
         activatedCpuSeconds: read.cpuMs / 1_000,
@@ -53,7 +54,8 @@ const MEASUREMENTS: Readonly<Record<string, Measurement>> = {
         const changeMs = (followers: number): Promise<number> =>
           variant.ask('alone', 'followed', { followers, changes: quick ? 1 : 4 })
         await changeMs(1)
-        const [one, fifty]: [number[], number[]] = [[], []]
+        const one: number[] = []
+        const fifty: number[] = []
         for (let i = 0; i < (quick ? 1 : 3); i++) {
           one.push(await changeMs(1))
           fifty.push(await changeMs(50))
@@ -132,7 +134,9 @@ const MEASUREMENTS: Readonly<Record<string, Measurement>> = {
     async run(variant, quick) {
       const many = await load(variant, 'get', 256, quick)
       const single = async (what: Request): Promise<number> => (await load(variant, what, 1, quick)).perSecond
-      const [actor, entity, leased] = [await single('actor'), await single('entity'), await single('leased')]
+      const actor = await single('actor')
+      const entity = await single('entity')
+      const leased = await single('leased')
       return {
         readsPerSecond: many.perSecond,
         readCpuUs: many.cpuUs,

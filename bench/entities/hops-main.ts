@@ -26,7 +26,8 @@ for (const name of ['a', 'b', 'c', 'client'])
 await world.start()
 await world.advance(15_000)
 
-const [first, later]: [number[], number[]] = [[], []]
+const first: number[] = []
+const later: number[] = []
 for (let i = 0; i < 21; i++)
   for (const hops of [first, later]) {
     const startMs = world.nowMs

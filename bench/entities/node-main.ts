@@ -94,7 +94,9 @@ const works: Works = {
   counters: async () => ({ ...counted, cpuMs: cpuMs() }),
   async activate({ count, message }) {
     await all.get('first').ask('get', undefined, PATIENT)
-    const [bytes, startMs, startCpuMs] = [liveBytes(), performance.now(), cpuMs()]
+    const bytes = liveBytes()
+    const startMs = performance.now()
+    const startCpuMs = cpuMs()
     for (let i = 0; i < count; i += 1_000)
       await Promise.all(keys(1_000).map((key) => all.get(`${message} ${i} ${key}`).ask(message, 1 as never, PATIENT)))
     const took = { ms: performance.now() - startMs, cpuMs: cpuMs() - startCpuMs, rssBytes: process.memoryUsage().rss }
@@ -111,7 +113,8 @@ const works: Works = {
     return done
   },
   async firstWrites({ count }) {
-    const [first, later]: [number[], number[]] = [[], []]
+    const first: number[] = []
+    const later: number[] = []
     for (let i = 0; i < count; i++) {
       const ref = all.get(`new ${counted.newKeys++}`)
       for (const times of [first, later]) {

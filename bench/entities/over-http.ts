@@ -150,7 +150,8 @@ async function load(
   const sockets = Array.from({ length: inFlight }, () => connect({ port, host: '127.0.0.1', noDelay: true }))
   await Promise.all(sockets.map((socket) => once(socket, 'connect')))
   const startMs = performance.now()
-  let [sent, done] = [0, 0]
+  let sent = 0
+  let done = 0
   const finished = sockets.map(
     (socket) =>
       new Promise<void>((resolve, reject) => {

@@ -63,7 +63,8 @@ export function measureScale(members: number, seed: number, membership: Membersh
 
 /** Returns the records per message in the next `ms`, in hundredths. */
 function settledFor(loop: GossipLoop, ms: number): number {
-  const [messages, records] = [loop.messages, loop.records]
+  const messages = loop.messages
+  const records = loop.records
   loop.run(ms)
   return ((loop.records - records) * 100) / Math.max(1, loop.messages - messages)
 }

@@ -48,9 +48,11 @@ const HEADS = ['', 'nodes', 'msgs/s', 'most/s', 'queries/s', 'rows/s', 'links', 
 
 function rowOf(kind: string): (figures: Figures) => readonly string[] {
   return (figures) => [
-    ...[kind, String(figures.nodes)],
+    kind,
+    String(figures.nodes),
     ...RATES.map((rate) => figures[rate].toFixed(1)),
-    ...[String(figures.links), String(figures.hosts)],
+    String(figures.links),
+    String(figures.hosts),
     ...[figures.startMs, figures.failoverMs, figures.joinMs].map((ms) => (ms / 1_000).toFixed(2)),
   ]
 }

@@ -58,10 +58,16 @@ export async function runProcesses(program: string, size: number, quick: boolean
     const listed = await run(last, 'listed')
     if (listed !== size) throw new Error(`the status lists ${listed} of ${size} nodes`)
     return {
-      ...{ nodes: size, messages: rate('frames'), queries: rate('queries'), rows: rate('rows') },
+      nodes: size,
+      messages: rate('frames'),
+      queries: rate('queries'),
+      rows: rate('rows'),
       mostMessages: Math.max(...counts.map(({ frames }) => frames)) / seconds,
       links: Math.max(...counts.map(({ links }) => links)),
-      ...{ hosts: hosts.size, startMs, failoverMs, joinMs },
+      hosts: hosts.size,
+      startMs,
+      failoverMs,
+      joinMs,
     }
   } finally {
     for (const child of running.values()) child.kill('SIGKILL')

@@ -14,7 +14,10 @@ const PATIENT = { timeoutMs: 60_000 }
 export async function simulate(size: number): Promise<Figures> {
   const frames = new Map<string, number>()
   const world = new World({
-    ...{ seed: 1, mode: 'fifo', trap: false, turnLimitMs: 600_000 },
+    seed: 1,
+    mode: 'fifo',
+    trap: false,
+    turnLimitMs: 600_000,
     observe: ({ kind, from }) => void (kind === 'sent' && frames.set(from, (frames.get(from) ?? 0) + 1)),
   })
   const queries = new Queries()

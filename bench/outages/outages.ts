@@ -140,7 +140,8 @@ async function partition(): Promise<Part> {
   try {
     cluster = await Cluster.start(SIZE, spaces)
     const { members } = cluster
-    const [here, there] = [members.slice(0, 3), members.slice(3)]
+    const here = members.slice(0, 3)
+    const there = members.slice(3)
     const sinceMs = sharedNowMs()
     spaces.part([3, 4])
     await Promise.all(there.map(({ exited }) => exited))

@@ -140,7 +140,10 @@ async function write(rows: Keyspace<string>, keys: number, end: Promise<unknown>
   })
   const writes: Promise<unknown>[] = []
   const beganMs = performance.now()
-  let [failed, pauseMs, slowestMs, lastMs] = [0, 0, 0, beganMs]
+  let failed = 0
+  let pauseMs = 0
+  let slowestMs = 0
+  let lastMs = beganMs
   const acknowledged = (sentMs: number): void => {
     const nowMs = performance.now()
     pauseMs = Math.max(pauseMs, nowMs - lastMs)

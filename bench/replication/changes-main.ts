@@ -190,7 +190,8 @@ async function write(rows: Keyspace<string>, end: Promise<unknown>): Promise<Lat
   const beganMs = performance.now()
   const acknowledgedMs = new Array<number>(8).fill(beganMs)
   const acknowledged = (key: string, atMs: number): void => {
-    const [nowMs, eighth] = [performance.now(), hash32(key) >>> 29]
+    const nowMs = performance.now()
+    const eighth = hash32(key) >>> 29
     timesMs.push(nowMs - atMs)
     closed = Math.max(closed, nowMs - acknowledgedMs[eighth]!)
     acknowledgedMs[eighth] = nowMs

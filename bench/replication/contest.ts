@@ -132,7 +132,8 @@ export class Results {
 
   /** Returns the requests per second of `one` over those of `other`; null if one was skipped. */
   ratio(kind: Kind, inFlight: number, one: Column, other: Column): number | null {
-    const [a, b] = [this.figure(kind, inFlight, one), this.figure(kind, inFlight, other)]
+    const a = this.figure(kind, inFlight, one)
+    const b = this.figure(kind, inFlight, other)
     return a === null || b === null ? null : a.perSecond / b.perSecond
   }
 

@@ -29,7 +29,8 @@ const PROBES = 100
 
 async function perform({ kind, rows: count, rowsIn, lists = false, settles = false }: Work): Promise<Figures> {
   const folder = process.argv[2]!
-  const [startMs, startCpuMs] = [performance.now(), cpuMs()]
+  const startMs = performance.now()
+  const startCpuMs = cpuMs()
   const system = await createSystem({ name: 'a', log: false })
   const tables = rowsIn === 'lmdb' && { rows: await lmdbRows({ path: join(folder, 'rows') }) }
   const rows = keyspace<string>(system, 'bench', { disk: nodeDisk(join(folder, 'log')), ...tables })
@@ -43,7 +44,8 @@ async function perform({ kind, rows: count, rowsIn, lists = false, settles = fal
   const probes = keysOf(count - PROBES, PROBES)
   const found = await Promise.all(probes.map((key) => rows.get(key, PATIENT)))
   if (found.some((row, i) => row?.value !== valueFor(probes[i]!))) throw new Error('a row is lost')
-  const [readyMs, readyCpuMs] = [performance.now(), cpuMs()]
+  const readyMs = performance.now()
+  const readyCpuMs = cpuMs()
   const figures = { restartMs: readyMs - startMs, restartCpuMs: readyCpuMs - startCpuMs }
   if (settles) await idle()
   if (!lists) return figures

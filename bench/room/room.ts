@@ -19,7 +19,8 @@ export const room: Bench = {
   extra: { pages: /^[1-9]\d*$/ },
   async run({ rounds, quick, extra }: RunOptions): Promise<Report> {
     const count = Number(extra.pages ?? (quick ? 20 : 5_000))
-    const [server, pages] = [await bundle('room/server-main.ts'), await bundle('room/pages-main.ts')]
+    const server = await bundle('room/server-main.ts')
+    const pages = await bundle('room/pages-main.ts')
     const rooms = KINDS.map((kind) => new Room(kind, join(server.dir, 'server-main.js')))
     try {
       const joinMs: number[] = []

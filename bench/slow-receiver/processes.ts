@@ -83,7 +83,11 @@ async function send(forSeconds: number): Promise<void> {
   const startMs = performance.now()
   const startBytes = liveBytes()
   const pings: number[] = []
-  let [told, offered, mostQueuedBytes, mostBytes, mostWaiting] = [0, 0, 0, 0, 0]
+  let told = 0
+  let offered = 0
+  let mostQueuedBytes = 0
+  let mostBytes = 0
+  let mostWaiting = 0
   let isOver = false
   // Offers begin after half of the time. They wait for room, and no later tell may overtake them.
   const offering = (async () => {

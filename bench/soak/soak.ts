@@ -46,7 +46,8 @@ async function looks(file: string, seconds: number, show: boolean): Promise<Look
 }
 
 function report(found: readonly Look[]): Report {
-  const [first, last] = [found[0]!, found.at(-1)!]
+  const first = found[0]!
+  const last = found.at(-1)!
   const grownBytes = last.heapBytes - first.heapBytes
   const operations = last.operations - first.operations
   const text = `${operations} operations; live heap ${mib(first.heapBytes)} at the start, ${mib(last.heapBytes)} at the end`

@@ -71,7 +71,9 @@ async function redis(dir: string): Promise<Started> {
 
 /** Restate syncs its log by default. */
 async function restate(dir: string): Promise<Started> {
-  const [ingress, admin, fabric] = [await freePort(), await freePort(), await freePort()]
+  const ingress = await freePort()
+  const admin = await freePort()
+  const fabric = await freePort()
   const program = `@restatedev/restate-server-${process.platform}-${process.arch}/bin/restate-server`
   const env = {
     ...process.env,

@@ -171,7 +171,8 @@ else
     let old = await start('ab')
     for (const env of [{ ...process.env, BANK_DATABASE_URL: database.url }, process.env]) {
       const sentOf = async ({ accounts }) => (await accounts.get('0').ask('statement', undefined, PATIENT)).sent
-      const [least, stop] = [(await sentOf(old)) + 10, transferring(old.accounts)]
+      const least = (await sentOf(old)) + 10
+      const stop = transferring(old.accounts)
       while ((await sentOf(old)) < least) await sleep(20)
       const file = join(old.folder, 'bank.backup')
       await troupe('backup', file, '--url', old.url)

@@ -24,13 +24,11 @@ test('pages of three servers share notes and guests, and go on when a server sto
   const addresses: string[] = []
   const start = async (name: string): Promise<readonly [ActorSystem, Entities<Board>]> => {
     const system = await createSystem({
-      ...{
-        name,
-        log: false,
-        transport: network.transport(),
-        seeds: [...addresses],
-        expose: [entitiesOf(Board), Lobby],
-      },
+      name,
+      log: false,
+      transport: network.transport(),
+      seeds: [...addresses],
+      expose: [entitiesOf(Board), Lobby],
       membership: { minMembers: 2, foundAfterMs: 100 },
     })
     t.teardown(() => system.stop())
@@ -99,7 +97,10 @@ test('an outbox sends changes until the board has them, and keeps them over a re
   const retries: (() => void)[] = []
   const open = (): Outbox =>
     new Outbox({
-      ...{ store, key: 'main', now: () => 0, isFinal: (error) => String(error).includes('full') },
+      store,
+      key: 'main',
+      now: () => 0,
+      isFinal: (error) => String(error).includes('full'),
       send: async ({ note }: Change) => {
         if (!isOnline) throw new Error('offline')
         if (note.text === 'too much') throw new Error('full')

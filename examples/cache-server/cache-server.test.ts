@@ -237,7 +237,8 @@ function randomRequest(place: number, random: SeededRandom): string[] {
     pick('', pick(...list), `${pick(...list)} ${pick(...list)}`)
       .split(' ')
       .filter((word) => word !== '')
-  const [key, value] = [pick(...KEYS), pick(...VALUES)]
+  const key = pick(...KEYS)
+  const value = pick(...VALUES)
   const shapes = [
     [pick('get', 'GET', 'getdel', 'strlen', 'type', 'exists', 'persist', 'ttl', 'incr', 'decr', 'touch'), key],
     ['set', key, value, ...some([...OPTIONS, `EX ${seconds}`, `px ${millis}`])],
@@ -747,7 +748,8 @@ slowTest('a killed node loses its keys only, and is replaced', async (t) => {
   const pids = [...text.matchAll(/process (\d+)/g)].map(([, pid]) => Number(pid))
   const client = await RawClient.connect(Number(/127\.0\.0\.1:(\d+)/.exec(text)![1]))
   const written = await writeAll(client)
-  const [size, all] = [await replied(client, ['dbsize']), await replied(client, ['mget', ...MANY_KEYS])]
+  const size = await replied(client, ['dbsize'])
+  const all = await replied(client, ['mget', ...MANY_KEYS])
 
   process.kill(pids[1]!, 'SIGKILL')
   while (!text.includes('ended')) await once(server.stdout, 'data')
@@ -849,7 +851,8 @@ slowTest('each request of a pipeline gets one reply, in order, while shards stop
 
 /** Returns a request, and its expected reply, which contains a mark or key if the command allows it. */
 function requestAndReply(i: number, random: SeededRandom): { request: string[]; expected: string } {
-  const [a, b] = [drawBelow(20, random), drawBelow(20, random)]
+  const a = drawBelow(20, random)
+  const b = drawBelow(20, random)
   const value = (key: number): string => `\\$-1\\r\\n|\\$\\d+\\r\\nof ${key}\\r\\n`
   const kinds = [
     { request: ['echo', `mark ${i}`], expected: `\\$\\d+\\r\\nmark ${i}\\r\\n` },

@@ -14,7 +14,8 @@ import { openShop, type Shop } from './shop.ts'
 const options = { timeoutMs: 60_000 }
 
 test('an order that is sent twice takes one tea, also while a server leaves', async (t) => {
-  const [seeds, network] = [memorySeeds(), memoryNetwork()]
+  const seeds = memorySeeds()
+  const network = memoryNetwork()
   const start = async (name: string): Promise<{ system: ActorSystem; shop: Shop }> => {
     const membership = { minMembers: 2, foundAfterMs: 100 }
     const system = await createSystem({ name, transport: network.transport(), seeds, membership, log: false })

@@ -72,13 +72,21 @@ export class PostgresServer {
 
   /** Starts a PgBouncer in transaction mode, with two connections to this server. @returns its URL */
   async pgBouncer(): Promise<string> {
-    const [port, file] = [await freePort(), join(this.#folder, 'pgbouncer.ini')]
+    const port = await freePort()
+    const file = join(this.#folder, 'pgbouncer.ini')
     const lines = [
-      ...['[databases]', `postgres = host=127.0.0.1 port=${this.port} user=troupe`],
-      ...['[pgbouncer]', 'listen_addr = 127.0.0.1', `listen_port = ${port}`, 'unix_socket_dir ='],
-      ...['auth_type = any', 'pool_mode = transaction', 'default_pool_size = 2'],
+      '[databases]',
+      `postgres = host=127.0.0.1 port=${this.port} user=troupe`,
+      '[pgbouncer]',
+      'listen_addr = 127.0.0.1',
+      `listen_port = ${port}`,
+      'unix_socket_dir =',
+      'auth_type = any',
+      'pool_mode = transaction',
+      'default_pool_size = 2',
       // Anything that relied on the state of a session would fail.
-      ...['server_reset_query = DISCARD ALL', 'server_reset_query_always = 1'],
+      'server_reset_query = DISCARD ALL',
+      'server_reset_query_always = 1',
     ]
     writeFileSync(file, `${lines.join('\n')}\n`)
     await this.#run('pgbouncer', [file], /process up/)

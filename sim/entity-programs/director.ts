@@ -51,7 +51,8 @@ function joinEntities(node: SimulatedNode): void {
   const journal = node.outside(journalOf)
   const { program, messages } = journal
   const receiver = actor(PROTOCOLS.cell!, () => ({ run: ({ id }: Payload) => messages[id]!.received++ }) as never)
-  const [plain, stopped] = [system.spawn(receiver), system.spawn(receiver)]
+  const plain = system.spawn(receiver)
+  const stopped = system.spawn(receiver)
   void system.stop(stopped)
   system.register(Plain, plain)
   system.events.subscribe((event) => {

@@ -142,8 +142,13 @@ export function drawProgram(random: Random, nodes: number, hasEngine = false): P
   const only = (ops: readonly Op[]): Feature[] => steps.filter(([op]) => ops.includes(op))
   // Independent of `nodes`, so that a failure can shrink to fewer nodes.
   const anyNode = (): number => random.below(12)
-  const [keys, calls, steps, endings] = [[...pick(KEYS)], some(CALLS), some(STEPS), some(ENDINGS)]
-  const [hasPage, hasHang, addsType] = [chance(20), chance(8), chance(10)]
+  const keys = [...pick(KEYS)]
+  const calls = some(CALLS)
+  const steps = some(STEPS)
+  const endings = some(ENDINGS)
+  const hasPage = chance(20)
+  const hasHang = chance(8)
+  const addsType = chance(10)
   // A drained node needs a successor. It could also be the only updated node.
   const drawn = some(hasEngine ? [...FAULTS, ...ENGINE_FAULTS] : FAULTS).filter(
     ([op]) => (op !== 'drain' || (nodes > 3 && !addsType)) && (op !== 'cut page' || hasPage),

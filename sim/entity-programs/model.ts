@@ -117,7 +117,9 @@ function afterFailure(before: Snapshot, { message }: Turn): Snapshot[] {
 }
 
 function applied({ program }: Journal, before: Snapshot, turn: Turn): Snapshot {
-  const [writes, events, rows] = [[...before.writes], [...before.events], [...before.rows]]
+  const writes = [...before.writes]
+  const events = [...before.events]
+  const rows = [...before.rows]
   const alarms = { ...before.alarms }
   let { padBytes, hasField, token } = before
   const repeated = (message: Message | null, periodMs: number, afterMs: number): Alarm => ({
@@ -152,7 +154,8 @@ function applied({ program }: Journal, before: Snapshot, turn: Turn): Snapshot {
 /** Compares what a turn found and answered with the model. */
 function mismatch(journal: Journal, model: Snapshot, turn: Turn): Complaint | null {
   const differs = (rule: string, found: unknown, expected: unknown): Complaint | null => {
-    const [a, b] = [JSON.stringify(found), JSON.stringify(expected)]
+    const a = JSON.stringify(found)
+    const b = JSON.stringify(expected)
     return a === b ? null : { rule, detail: `turn ${turn.id} of ${turn.key} has ${a}, the model ${b}` }
   }
   const { seen, message } = turn

@@ -111,7 +111,8 @@ export class Member {
 
   /** `1/3 EntryNormal "data"`, a line for each entry on disk. */
   logText(): string {
-    const [first, last] = [this.#baseIndex + 1, this.#baseIndex + this.entries.length]
+    const first = this.#baseIndex + 1
+    const last = this.#baseIndex + this.entries.length
     if (this.entries.length === 0) return `log is empty: first index=${first}, last index=${last}`
     return this.entries.map(entryText).join('\n')
   }

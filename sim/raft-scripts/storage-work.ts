@@ -47,7 +47,9 @@ export class StorageWork {
 
   #appendOf({ persist, afterPersist }: Ready): Work {
     const { core } = this.#member
-    const [hard, entries, snapshot] = [persist?.hard ?? null, persist?.entries ?? [], persist?.snapshot ?? null]
+    const hard = persist?.hard ?? null
+    const entries = persist?.entries ?? []
+    const snapshot = persist?.snapshot ?? null
     const isWriting = core.log.persisted < core.log.lastIndex
     const replies = afterPersist.map(mailOf)
     if (isWriting || snapshot !== null) {

@@ -57,7 +57,8 @@ export const rewindEngine = scenario({
     const { random } = node
     const ledger = node.outside(ledgerOf)
     store(system, { engine })
-    const [lists, rows] = [entities(system, list, { shards: 4 }), keyspace<number>(system, 'rows', { shards: 2 })]
+    const lists = entities(system, list, { shards: 4 })
+    const rows = keyspace<number>(system, 'rows', { shards: 2 })
     const mirror = new Map<string, number>()
     rows.watch({ initial: true, onLost: () => mirror.clear() }, ({ key, value }) =>
       value === undefined ? mirror.delete(key) : mirror.set(key, value),
@@ -65,7 +66,8 @@ export const rewindEngine = scenario({
     ledger.nodes.set(node.name, { lists, rows, mirror })
     const write = (): void => {
       if (ledger.isOver) return
-      const [key, id] = [KEYS[random.below(KEYS.length)]!, ++ledger.lastEvent]
+      const key = KEYS[random.below(KEYS.length)]!
+      const id = ++ledger.lastEvent
       const appended = lists.get(key).ask('append', id)
       // A request that fails may or may not have had its effect, and the checks allow both.
       void Promise.allSettled([
@@ -114,7 +116,9 @@ function scheduleRewind(node: SimulatedNode): void {
   const { random, system } = node
   const ledger = node.outside(ledgerOf)
   system.after(1_000 + random.below(DURATION_MS / 2), () => {
-    const [from, earlier, rewind] = [++ledger.lastEvent, ledger.rewinds.length, node.outside(memoryEngine).snapshot()]
+    const from = ++ledger.lastEvent
+    const earlier = ledger.rewinds.length
+    const rewind = node.outside(memoryEngine).snapshot()
     system.after(random.below(4_000), () => {
       // A standby never has writes that its primary has lost.
       if (ledger.isOver || ledger.rewinds.length > earlier) return

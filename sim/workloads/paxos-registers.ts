@@ -118,7 +118,8 @@ async function act(client: SimulatedClient): Promise<void> {
     await client.operation('write', { key, value }, () => register.write(key, value).then(() => value))
     seen.set(key, value)
   } else if (one < 9) {
-    const [from, to] = [seen.get(key) ?? null, client.unique()]
+    const from = seen.get(key) ?? null
+    const to = client.unique()
     const set = (): Promise<boolean> => register.compareAndSet(key, from ?? undefined, to)
     if (await client.operation('cas', { key, value: [from, to] }, set)) seen.set(key, to)
   } else {

@@ -49,8 +49,11 @@ export async function startQueue(node: SimulatedNode): Promise<void> {
     terms.hasEngine = random.below(2) === 0
     ledger.hasRateLimit = random.below(3) === 0
     terms.options = {
-      ...{ attempts: ATTEMPTS, backoff: BACKOFF, maxStalls: 1 + random.below(3) },
-      ...{ shards: 1 + random.below(2), idleMs: 50 + random.below(2_000) },
+      attempts: ATTEMPTS,
+      backoff: BACKOFF,
+      maxStalls: 1 + random.below(3),
+      shards: 1 + random.below(2),
+      idleMs: 50 + random.below(2_000),
       ...(ledger.hasRateLimit && { rateLimit: RATE_LIMIT }),
     }
   }

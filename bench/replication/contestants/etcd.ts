@@ -53,7 +53,8 @@ export const contestant: Contestant = {
     const ports = await Promise.all(names.map(async () => ({ client: await freePort(), peer: await freePort() })))
     const peers = names.map((name, i) => `${name}=http://127.0.0.1:${ports[i]!.peer}`).join(',')
     const members = names.map((name, i) => {
-      const [client, peer] = [`http://127.0.0.1:${ports[i]!.client}`, `http://127.0.0.1:${ports[i]!.peer}`]
+      const client = `http://127.0.0.1:${ports[i]!.client}`
+      const peer = `http://127.0.0.1:${ports[i]!.peer}`
       const options = {
         name,
         'data-dir': join(folder, name),

@@ -44,7 +44,14 @@ const outbox = new Outbox({
 const root = document.createElement('div')
 document.body.append(root)
 createRoot(root).render(
-  <BoardPage {...{ board, outbox, connection, name, problems }} newId={() => `${system.uid} ${system.clock.wall()}`} />,
+  <BoardPage
+    board={board}
+    outbox={outbox}
+    connection={connection}
+    name={name}
+    problems={problems}
+    newId={() => `${system.uid} ${system.clock.wall()}`}
+  />,
 )
 
 // The first server that is connected is the one that the page uses.

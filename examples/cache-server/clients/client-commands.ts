@@ -69,7 +69,8 @@ function described(session: Session): string {
   const { id, name, isSpared, command, resp, link, libraryName, libraryVersion } = session
   const nowMs = performance.now()
   const unread = link?.writableLength ?? 0
-  const [age, idle] = [session.startedMs, session.heardMs].map((ms) => Math.floor((nowMs - ms) / 1_000))
+  const age = Math.floor((nowMs - session.startedMs) / 1_000)
+  const idle = Math.floor((nowMs - session.heardMs) / 1_000)
   return [
     `id=${id} addr=${session.address} laddr=${session.localAddress} fd=-1 name=${name} age=${age} idle=${idle}`,
     `flags=${isSpared ? 'e' : 'N'} db=0 sub=0 psub=0 ssub=0 multi=-1 qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0`,
@@ -86,7 +87,8 @@ function kill(session: Session, [, , ...filters]: readonly string[]): string {
   let sparesItself = !isOld
   if (isOld) matches.push(({ address }) => address === filters[0])
   for (let i = 0; !isOld && i < filters.length; i += 2) {
-    const [filter, value] = [filters[i]!.toLowerCase(), filters[i + 1]]
+    const filter = filters[i]!.toLowerCase()
+    const value = filters[i + 1]
     const wrong = value === undefined ? SYNTAX_ERROR : wrongValue(filter, value)
     if (wrong !== null) return wrong
     if (filter === 'skipme') sparesItself = value!.toLowerCase() === 'yes'

@@ -44,8 +44,13 @@ export function allDescribed(resp: Resp): string {
 function described(command: Command, resp: Resp): string {
   const { name, arity, flags, keys, categories, tips, subcommands } = command
   return array([
-    ...[bulk(name), integer(arity), set(words(flags).map(simple), resp), ...keys.map(integer)],
-    ...[set(categories.map(simple), resp), set(words(tips).map(bulk), resp), set(keySpecs(command, resp), resp)],
+    bulk(name),
+    integer(arity),
+    set(words(flags).map(simple), resp),
+    ...keys.map(integer),
+    set(categories.map(simple), resp),
+    set(words(tips).map(bulk), resp),
+    set(keySpecs(command, resp), resp),
     set(
       subcommands.map((each) => described(each, resp)),
       resp,

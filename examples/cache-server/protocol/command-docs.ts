@@ -62,7 +62,10 @@ const HELLO = group(
   'block',
   argument('protover', 'integer'),
   {
-    ...{ name: 'username_password', type: 'block', token: 'AUTH', flags: ['optional'] },
+    name: 'username_password',
+    type: 'block',
+    token: 'AUTH',
+    flags: ['optional'],
     arguments: [argument('username'), argument('password')],
   },
   optional(argument('clientname', 'string', 'SETNAME')),
@@ -146,7 +149,10 @@ const ROWS: Readonly<Record<string, Row>> = {
   'command|list': [
     ...(['7.0.0', 'server', 'Returns the names of commands'] as const),
     {
-      ...{ name: 'filterby', type: 'oneof', token: 'FILTERBY', flags: ['optional'] },
+      name: 'filterby',
+      type: 'oneof',
+      token: 'FILTERBY',
+      flags: ['optional'],
       arguments: [
         argument('module-name', 'string', 'MODULE'),
         argument('category', 'string', 'ACLCAT'),

@@ -273,7 +273,8 @@ async function pair(t: ExecutionContext, isSecondOpen: boolean) {
     system.spawn(stock, { name: 'stock' })
     return system
   }
-  const [a, b] = [await start('a'), await start('b')]
+  const a = await start('a')
+  const b = await start('b')
   await b.ready()
   const { url } = await serveConsole(a, { token: 'secret', allowActions: true })
   const second = await serveConsole(b, { allowActions: isSecondOpen })
@@ -487,7 +488,8 @@ for (const template of TEMPLATES) {
   slowTest(
     `the template ${template} can listen on all interfaces, and stops gracefully while it is alone`,
     async (t) => {
-      const [port, absent] = [await freePort(), await freePort()]
+      const port = await freePort()
+      const absent = await freePort()
       const env = {
         PATH: process.env.PATH,
         HOST: '0.0.0.0',

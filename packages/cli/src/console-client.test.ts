@@ -210,7 +210,8 @@ test('a name that several nodes have is refused as a target, and a uid is accept
     t.teardown(() => system.stop())
     return { system, url: (await serveConsole(system, { allowActions: true })).url }
   }
-  const [first, second] = [await start('memory://1'), await start('memory://2')]
+  const first = await start('memory://1')
+  const second = await start('memory://2')
   const env = { TROUPE_CONSOLE: first.url }
   while (JSON.parse((await called(['status', '--json'], { env })).out).nodes.length < 2) await sleep(10)
 

@@ -14,7 +14,8 @@ export class TextFileError extends Error {
 export function readTextFile(path: string): string {
   const { size } = statSync(path)
   if (size > constants.MAX_STRING_LENGTH) {
-    const [given, limit] = [size, constants.MAX_STRING_LENGTH].map((bytes) => Math.floor(bytes / 2 ** 20))
+    const given = Math.floor(size / 2 ** 20)
+    const limit = Math.floor(constants.MAX_STRING_LENGTH / 2 ** 20)
     throw new TextFileError(`${path} is ${given} MiB, but the limit is ${limit} MiB. Split the file.`)
   }
   return decodeText(readFileSync(path), path)

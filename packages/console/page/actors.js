@@ -131,7 +131,8 @@ function percentOf({ load }) {
  * @param {() => void} draw
  */
 function details({ nodes }, query, link, draw) {
-  const [path, node] = [query.get('path'), query.get('at')]
+  const path = query.get('path')
+  const node = query.get('at')
   if (path === null || node === null) return null
   const key = `actor?${new URLSearchParams({ node, path })}`
   if (detail.key !== key) {

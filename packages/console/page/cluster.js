@@ -23,7 +23,8 @@ const WIDTH = 480
 const HEIGHT = 330
 const RADIUS = 27
 /** Half the axes of the ellipse on which the nodes stand. */
-const [ACROSS, DOWN] = [175, 115]
+const ACROSS = 175
+const DOWN = 115
 /** With more nodes names would be too small to read, and the links would cover everything. */
 const MAX_NAMED = 16
 

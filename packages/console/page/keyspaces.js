@@ -32,12 +32,10 @@ export function together(keyspaces) {
   const ready = keyspaces.filter(({ isReady }) => isReady)
   /** @param {'missing' | 'moving' | 'withoutMajority' | 'atRisk'} name */
   const sum = (name) => ready.reduce((total, status) => total + (status[name] ?? 0), 0)
-  const [missing, moving, withoutMajority, atRisk] = [
-    sum('missing'),
-    sum('moving'),
-    sum('withoutMajority'),
-    sum('atRisk'),
-  ]
+  const missing = sum('missing')
+  const moving = sum('moving')
+  const withoutMajority = sum('withoutMajority')
+  const atRisk = sum('atRisk')
   // Lost replicas are more urgent than a keyspace that is not initialized.
   const isReady = ready.length === keyspaces.length || missing > 0
   return {

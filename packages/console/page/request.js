@@ -16,7 +16,8 @@ const followed = {
 
 /** Follows the request that the address asks for, and no other. @param {URLSearchParams} query @param {() => void} draw */
 export function followFrom(query, draw) {
-  const [path, node] = [query.get('path'), query.get('at')]
+  const path = query.get('path')
+  const node = query.get('at')
   const key =
     query.has('follow') && path !== null && node !== null ? `follow?${new URLSearchParams({ node, path })}` : ''
   if (key !== followed.key) follow(key, draw)

@@ -20,7 +20,8 @@ const AXIS = 72
 const HEAD = 44
 const ROW = 22
 /** Minimum and maximum distance between lanes: few of them use the width of the page. */
-const [MIN_LANE, MAX_LANE] = [104, 240]
+const MIN_LANE = 104
+const MAX_LANE = 240
 /** Width of a character. */
 const LETTER = 7.5
 /** Distance between the lanes of the diagram that is being drawn. */
@@ -119,7 +120,8 @@ function arrow({ message, from, to, sent, begun, ended }) {
   const { name, isAsk, error, lost } = message
   const isSelf = from === to
   const side = to > from ? -1 : 1
-  const [x1, y1] = [x(from) - (isSelf ? -4 : side * 4), y(sent)]
+  const x1 = x(from) - (isSelf ? -4 : side * 4)
+  const y1 = y(sent)
   // One that was not handled ends half way.
   const [x2, y2] = begun === null ? [(x(from) + x(to)) / 2, y1 + ROW / 2] : [x(to) + (isSelf ? 4 : side * 5), y(begun)]
   const bend = isSelf ? `C ${x1 + 34} ${y1}, ${x2 + 34} ${y2}, ${x2} ${y2}` : `L ${x2} ${y2}`

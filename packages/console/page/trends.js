@@ -39,13 +39,15 @@ export function figure(name, value, about, isBad) {
  */
 export function trend(name, about, format, minTop) {
   const samples = kept.get(name) ?? []
-  const [first, last] = [samples[0], samples.at(-1)]
+  const first = samples[0]
+  const last = samples.at(-1)
   if (first === undefined || last === undefined) return null
   const top = roundedUp(Math.max(minTop, ...samples.map(({ value }) => value)))
   const spanMs = Math.max(10_000, last.atMs - first.atMs)
   const path = samples.map(({ atMs, value }, i) => {
     const isJoined = atMs - (samples[i - 1]?.atMs ?? -Infinity) <= GAP_MS
-    const [x, y] = [100 - (100 * (last.atMs - atMs)) / spanMs, 100 - (100 * value) / top]
+    const x = 100 - (100 * (last.atMs - atMs)) / spanMs
+    const y = 100 - (100 * value) / top
     return `${isJoined ? 'L' : 'M'}${x.toFixed(1)},${y.toFixed(1)}`
   })
   return html`<div class="figure">

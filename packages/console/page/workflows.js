@@ -20,7 +20,8 @@ export function workflowsPage(view, search, draw) {
   const { name, tabs } = typeTabs(view, 'workflows', 'workflows', search)
   if (name === undefined)
     return html`<section><p class="notice">No node has workflows. See "Workflows" in the manual of Troupe.</p></section>`
-  const [status, id] = [search.get('status'), search.get('id')]
+  const status = search.get('status')
+  const id = search.get('id')
   const filter = { name, ...(status !== null && { status }) }
   const part = { kind: 'workflows', name }
   if (id !== null && id !== shown) showSoon('.detail')

@@ -247,7 +247,8 @@ test('/statusz shows each node that appears in consoles, and a node that blocks 
     t.teardown(() => system.stop())
     return system
   }
-  const [a, b] = [await start('a'), await start('b')]
+  const a = await start('a')
+  const b = await start('b')
   const { url } = await serveConsole(a)
   appearInConsole(b)
   await b.connect(a.address)
@@ -261,7 +262,8 @@ test('/statusz shows each node that appears in consoles, and a node that blocks 
       ['b', [a.uid]],
     ],
   )
-  const [quick, slow] = [b.spawn(worker, { name: 'quick' }), b.spawn(worker, { name: 'slow' })]
+  const quick = b.spawn(worker, { name: 'quick' })
+  const slow = b.spawn(worker, { name: 'slow' })
   // The rank of the slow actor. A report may be older than its message.
   await anyOf(t, 1, async () => {
     quick.tell('block', 1)
@@ -365,7 +367,8 @@ test('ids of events grow across a restart, so a reader of the earlier run misses
     for (let i = 0; i < 3; i++) history.add({ type: 'actor-restarted', path: '/user/a', restarts: i })
     return history
   }
-  const [earlier, later] = [run(1_800_000_000_000), run(1_800_000_000_001)]
+  const earlier = run(1_800_000_000_000)
+  const later = run(1_800_000_000_001)
   for (const { id } of earlier.after(0)) t.deepEqual([later.isOwn(id), later.after(id).length], [false, 3])
 })
 
@@ -613,7 +616,8 @@ async function* pictures(url: string): AsyncGenerator<FollowedRequest> {
 
 test('/follow shows the way of the next request over nodes and actors', async (t) => {
   const network = memoryNetwork()
-  const [a, b] = [await node(t, 'a', network), await node(t, 'b', network)]
+  const a = await node(t, 'a', network)
+  const b = await node(t, 'b', network)
   await a.connect(b.address)
   b.register(Shop, b.spawn(shop(b.spawn(shop(), { name: 'book' })), { name: 'stock' }))
   const orders = a.spawn(shop(await a.find(Shop)), { name: 'orders' })
@@ -720,7 +724,8 @@ slowTest('/follow shows the next request to an entity, from whichever node it co
   const b = await start('b', [a.address])
   const Cart = protocol<{ add: (item: string) => string }>('carts')
   const cart = entity(Cart, () => ({ add: (item) => item }))
-  const [carts, others] = [entities(a, cart), entities(b, cart)]
+  const carts = entities(a, cart)
+  const others = entities(b, cart)
   await carts.get('ada').ask('add', 'tea', { timeoutMs: 60_000 })
   const { url } = await serveConsole(a)
   while (((await (await fetch(`${url}/statusz`)).json()) as { nodes: unknown[] }).nodes.length < 2) await sleep(10)

@@ -284,7 +284,8 @@ class Routes {
   async #answerActors(response: ServerResponse, query: URLSearchParams): Promise<void> {
     const agent = this.#agentOf(query.get('node'))
     if (agent === null) return json(response, 404, { error: NO_NODE })
-    const [below, after] = [query.get('below'), query.get('after')]
+    const below = query.get('below')
+    const after = query.get('after')
     const options = { ...(below !== null && { below }), ...(after !== null && { after }) }
     json(response, 200, await agent.ask('actors', options, QUERY))
   }
@@ -298,7 +299,8 @@ class Routes {
   }
 
   async #answerSaved(response: ServerResponse, query: URLSearchParams): Promise<void> {
-    const [search, value] = [entityQuery(query, 'prefix'), query.get('value') ?? '']
+    const search = entityQuery(query, 'prefix')
+    const value = query.get('value') ?? ''
     if (value.length > 256) return json(response, 400, { error: 'The index value must be at most 256 characters.' })
     const saved = await listEntities(this.#system, search, query.get('index'), value)
     if (saved === undefined) return json(response, 504, { error: 'A shard of this entity type did not answer.' })

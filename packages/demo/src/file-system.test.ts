@@ -306,7 +306,8 @@ slowTest('a cluster starts although the names of a node are damaged, and status 
 slowTest('a node is replaced while files are read: status, scrub, replace and drain of the command', async (t) => {
   const { cluster, client, view, folder } = await testCluster(t, undefined, { periodMs: 1_000 })
   const fs = async (...args: string[]) => {
-    const [out, err] = [new Captured(), new Captured()]
+    const out = new Captured()
+    const err = new Captured()
     const status = await cli(['--gateway', cluster.url, ...args], out, err)
     return { status, text: out.text, error: err.text }
   }
@@ -440,7 +441,8 @@ test('put and get of the command copy a folder unchanged; ls, stat and rm show a
   const contents = { 'a.txt': 'one', 'sub/b c.txt': 'two', 'sub/ü.json': '{}', empty: '' }
   for (const [name, text] of Object.entries(contents)) await writeFile(join(folder, 'tree', name), text)
   const fs = async (...args: string[]) => {
-    const [out, err] = [new Captured(), new Captured()]
+    const out = new Captured()
+    const err = new Captured()
     const status = await cli(['--gateway', cluster.url, ...args], out, err)
     return { status, out, err }
   }

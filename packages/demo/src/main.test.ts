@@ -33,7 +33,8 @@ test.after.always(() => programs.remove())
 
 test('a command called wrongly ends with status 2 and the usage', async (t) => {
   for (const args of [[], ['demo', '--in-proces'], ['demo', '--generate-mib', 'x'], ['serve', '--port', '70000']]) {
-    const [out, err] = [new Captured(), new Captured()]
+    const out = new Captured()
+    const err = new Captured()
     t.is(await main(args, out, err), 2)
     t.regex(`${out.text}${err.text}`, /usage: npm start/)
   }
@@ -41,7 +42,8 @@ test('a command called wrongly ends with status 2 and the usage', async (t) => {
 
 test('both commands print their usage for --help, with status 0', async (t) => {
   for (const args of [['--help'], ['demo', '--help'], ['serve', '--port', '0', '--help']]) {
-    const [out, err] = [new Captured(), new Captured()]
+    const out = new Captured()
+    const err = new Captured()
     t.is(await main(args, out, err), 0)
     t.regex(out.text, /^usage: npm start/)
     t.is(err.text, '')
@@ -223,7 +225,8 @@ test('a data folder in use is rejected with the process id until that process re
 })
 
 test('a PUT that replaces a file is answered with 200, but with 201 on a folder of an earlier release', async (t) => {
-  const [fresh, earlier] = [await scratch(t), await scratch(t)]
+  const fresh = await scratch(t)
+  const earlier = await scratch(t)
   await writeFile(join(earlier, 'cluster.json'), '{"format":3,"size":3}')
   for (const [folder, status] of [
     [fresh, 200],
@@ -365,9 +368,13 @@ test('a packed set of ids behaves like a set', (t) => {
   )
   fc.assert(
     fc.property(fc.array(fc.tuple(fc.boolean(), id), { maxLength: 60 }), (steps) => {
-      const [packed, set] = [new PackedSet(), new Set<string>()]
+      const packed = new PackedSet()
+      const set = new Set<string>()
       for (const [isAdded, id] of steps) {
-        for (const ids of [packed, set]) isAdded ? ids.add(id) : ids.delete(id)
+        for (const ids of [packed, set]) {
+          if (isAdded) ids.add(id)
+          else ids.delete(id)
+        }
         if (packed.has(id) !== isAdded || packed.size !== set.size) return false
       }
       return unpackIds(packed.packed()).sort().join() === [...set].sort().join()

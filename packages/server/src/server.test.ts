@@ -25,7 +25,8 @@ const optionsWith = (env) => ({
 })
 
 slowTest('startServer serves the application and its pages on one port, and ignores empty settings', async (t) => {
-  const [port, folder] = [await freePort(), emptyFolder(t)]
+  const port = await freePort()
+  const folder = emptyFolder(t)
   const options = optionsWith({ PORT: ` ${port}\r`, DATA_FOLDER: folder, SEEDS: '', NAME: '', TROUPE_SECRET: '' })
   const system = await startServer(options)
   entities(
@@ -45,7 +46,8 @@ slowTest('startServer serves the application and its pages on one port, and igno
 
 slowTest('a stop finishes the HTTP requests in progress, which can still use entities and spawn actors', async (t) => {
   const port = await freePort()
-  const [begun, released] = [new EventEmitter(), new EventEmitter()]
+  const begun = new EventEmitter()
+  const released = new EventEmitter()
   const server = createServer(async ({ url }, response) => {
     if (url === '/quick') return void response.end()
     begun.emit(url)
@@ -63,7 +65,8 @@ slowTest('a stop finishes the HTTP requests in progress, which can still use ent
   )
   const get = (path, headers) => fetch(`http://127.0.0.1:${port}${path}`, { headers })
   await get('/events', { accept: 'text/event-stream' })
-  const [answer] = [get('/pay'), await once(begun, '/pay')]
+  const answer = get('/pay')
+  await once(begun, '/pay')
   await (await get('/quick')).text()
 
   const stopped = system.stop()
@@ -76,7 +79,8 @@ slowTest('a stop finishes the HTTP requests in progress, which can still use ent
 })
 
 slowTest('a stop continues after drainTimeoutMs, and reports the unfinished requests', async (t) => {
-  const [port, log] = [await freePort(), []]
+  const port = await freePort()
+  const log = []
   const server = createServer((_, response) => response.flushHeaders())
   t.teardown(() => server.closeAllConnections())
   const options = { ...optionsWith({ PORT: `${port}`, DATA_FOLDER: emptyFolder(t) }), server, drainTimeoutMs: 50 }
@@ -119,7 +123,8 @@ slowTest('startServer names the setting of a port that is in use', async (t) => 
   const other = createServer().listen(0, '127.0.0.1')
   t.teardown(() => other.close())
   await once(other, 'listening')
-  const [port, nodePort] = [await freePort(), await freePort()]
+  const port = await freePort()
+  const nodePort = await freePort()
   const env = { PORT: `${port}`, NODE_PORT: `${nodePort}`, SEEDS: `ws://127.0.0.1:${nodePort}` }
   for (const name of ['PORT', 'NODE_PORT', 'CONSOLE_PORT'])
     await t.throwsAsync(
@@ -130,7 +135,8 @@ slowTest('startServer names the setting of a port that is in use', async (t) => 
 })
 
 slowTest('servers with an engine form a cluster without seeds, and write no files', async (t) => {
-  const [folder, counters] = [emptyFolder(t), []]
+  const folder = emptyFolder(t)
+  const counters = []
   const counter = entity(Echo, (ctx) => {
     const state = ctx.state({ n: 0 })
     return { add: () => ++state.n }

@@ -20,7 +20,8 @@ const IDS = ['a', 'b', 'c']
 const VALUE = 'x'.repeat(100)
 
 const machine = () => {
-  let [count, last] = [0, '']
+  let count = 0
+  let last = ''
   return {
     apply: (value: string) => {
       last = value
@@ -115,7 +116,8 @@ async function main(where = '.', groups = 1_000, idleSeconds = 20, inFlight = 25
     console.log(`${groups} groups: led after ${Math.round(startMs)} ms, ${Math.round(startCpu)} ms of CPU`)
     // V8 shrinks the heap once in the first half minute of a process, which takes as much CPU time as 20 s of idleness.
     await pause(40_000)
-    const [before, sinceMs] = [await all('cpu'), performance.now()]
+    const before = await all('cpu')
+    const sinceMs = performance.now()
     await pause(idleSeconds * 1_000)
     const cpu = sum(await all('cpu')) - sum(before)
     console.log(`idle: ${((100 * cpu) / (performance.now() - sinceMs)).toFixed(1)} % of a core for all three`)

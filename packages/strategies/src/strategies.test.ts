@@ -272,7 +272,13 @@ const holders: Record<string, readonly [Actor<never>, put: readonly unknown[], g
 
 /** Keys that cannot be compared, numbers that compare with nothing or with anything, and what is no request at all. */
 const nonsense: readonly unknown[] = [
-  ...[undefined, null, 7, 'x', [], { key: null }, { epoch: 1 }],
+  undefined,
+  null,
+  7,
+  'x',
+  [],
+  { key: null },
+  { epoch: 1 },
   { key: { toString: 1, valueOf: 1 }, value: 1, columns: {}, entry: { counter: 1, writer: 'w' } },
   { key: 'other', entry: { counter: Number.NaN, writer: 'w' } },
   { epoch: Number.NaN, payload: { key: 'k', value: 2 } },
@@ -661,7 +667,8 @@ test('a fence admits equal and higher epochs, and rejects lower ones with STALE_
 
 test('one candidate is active, and another one takes over within 4/3 of the lease time when it stops', async (t) => {
   const { runtime, system, candidate } = await pair()
-  const [a, b] = [candidate('a'), candidate('b')]
+  const a = candidate('a')
+  const b = candidate('b')
   await runtime.settle()
   t.like(await within(runtime, a.ask('$status')), { active: true, epoch: 1 })
   t.like(await within(runtime, b.ask('$status')), { active: false })
@@ -690,7 +697,8 @@ test('a candidate that cannot renew its lease stops its service when the lease e
 
 test('a fenced resource rejects a candidate that was paused past the end of its lease', async (t) => {
   const { runtime, resource, candidate, guard, unpause } = await pair()
-  const [a, b] = [candidate('a'), candidate('b')]
+  const a = candidate('a')
+  const b = candidate('b')
   await runtime.settle()
   const paused = a.ask('saveLate', 'from the old one', { timeoutMs: 60_000 })
   await runtime.settle()
@@ -807,7 +815,8 @@ test('rendezvous: a new shard takes its share of the keys, and no other key move
       return some.every((key) => after.owner(key) === before.owner(key) || after.owner(key) === `shard-${count}`)
     }),
   )
-  const [nine, ten] = [new RendezvousSharding(ids(9)), new RendezvousSharding(ids(10))]
+  const nine = new RendezvousSharding(ids(9))
+  const ten = new RendezvousSharding(ids(10))
   const moved = keys(20_000).filter((key) => nine.owner(key) !== ten.owner(key))
   t.true(Math.abs(moved.length / 2_000 - 1) < 0.1, `${moved.length} of 20,000 moved, 2,000 would be ideal`)
 })
@@ -952,7 +961,8 @@ test('column: a projection sends one message to each group with a requested colu
 
 test('column: a write that reaches only some of its groups fails with the outcome failed, not not-sent', async (t) => {
   const { runtime, system } = await stage()
-  const [names, rest] = [system.spawn(columnGroup()), system.spawn(columnGroup())]
+  const names = system.spawn(columnGroup())
+  const rest = system.spawn(columnGroup())
   const table = system.spawn(columnTable(new ColumnSharding({ names: ['first'] }, 'rest'), { names, rest }))
   await within(runtime, system.stop(rest))
 

@@ -136,7 +136,9 @@ test('expectTerminated sees the end of an actor, with the reason if it was watch
       throw new Error('on purpose')
     },
   }))
-  const [stopping, failing, gone] = [system.spawn(short), system.spawn(short), system.spawn(short)]
+  const stopping = system.spawn(short)
+  const failing = system.spawn(short)
+  const gone = system.spawn(short)
   await fails(t, seen.expectTerminated(stopping, 20), `${stopping.path} did not terminate within 20 ms`)
   stopping.tell('end')
   t.like(await seen.expectTerminated(stopping), { reason: 'stopped' })

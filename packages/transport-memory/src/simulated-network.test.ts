@@ -404,7 +404,8 @@ test('a crashed node dials no more, and its pending dials stay pending', async (
 
 test('partition cuts the directions between groups, or only one of them, until heal', async (t) => {
   const stage = new Stage({ model: EXACT })
-  const [ab, bc] = [await stage.link('a', 'b'), await stage.link('b', 'c')]
+  const ab = await stage.link('a', 'b')
+  const bc = await stage.link('b', 'c')
   const sendBoth = async (): Promise<number[]> => {
     for (const { near, far } of [ab, bc]) for (const end of [near, far]) end.link.send(numbered(1))
     await stage.time.advance(10)
@@ -569,7 +570,8 @@ test('a model applies to one direction, to a node or to all, and the last that f
   stage.network.setModel(slow(20), 'a')
   stage.network.setModel(slow(30), undefined, 'c')
   stage.network.setModel(slow(40), 'b', 'a')
-  const [ab, ac] = [await stage.link('a', 'b'), await stage.link('a', 'c')]
+  const ab = await stage.link('a', 'b')
+  const ac = await stage.link('a', 'c')
   for (const { near, far } of [ab, ac]) for (const end of [near, far]) end.link.send(numbered(1))
   const startMs = stage.time.clock.now()
   await stage.time.advance(100)
@@ -617,7 +619,8 @@ test('the clock of a network may differ from those of its nodes', async (t) => {
   const stopped = { ...time, clock: { ...time.clock, now: () => 0 } }
   const network = simulatedNetwork({ random: new SeededRandom(1), model: EXACT, clock: time.clock })
   const got: number[] = []
-  const [a, b] = [network.transport('a'), network.transport('b')]
+  const a = network.transport('a')
+  const b = network.transport('b')
   await a.listen(() => {}, stopped)
   await b.listen((link) => link.open({ frame: ([n]) => got.push(n!), drain() {}, close() {} }), stopped)
   const dialled = a.dial('sim://b', new AbortController().signal)
@@ -694,10 +697,8 @@ slowTest(
 )
 
 test('a frame of an ordered link takes its own latency, or arrives with the one before it', async (t) => {
-  const [datagrams, ordered] = [
-    new Stage({ model: { ...LONG_TAIL, kind: 'datagram' } }),
-    new Stage({ model: LONG_TAIL }),
-  ]
+  const datagrams = new Stage({ model: { ...LONG_TAIL, kind: 'datagram' } })
+  const ordered = new Stage({ model: LONG_TAIL })
   for (const stage of [datagrams, ordered]) await stream(stage, await stage.link(), 300)
   const alone = latenciesUs(datagrams)
 
@@ -761,7 +762,8 @@ test('frames stay in order however the events of one instant are permuted', asyn
   for (let seed = 1; seed <= 10; seed++) {
     const time = new ShuffledTime(new SeededRandom(seed))
     const network = simulatedNetwork({ random: new SeededRandom(seed), model: LONG_TAIL })
-    const [a, b] = [network.transport('a'), network.transport('b')]
+    const a = network.transport('a')
+    const b = network.transport('b')
     const got: number[] = []
     await a.listen(() => {}, time)
     await b.listen((link) => {
@@ -817,7 +819,8 @@ test('an ordered link delivers a prefix of the sent frames, and all of them unle
       }
       stage.network.heal()
       await stage.time.advance(10_000)
-      const [atFar, atNear] = [numbersOf(ends.far), numbersOf(ends.near)]
+      const atFar = numbersOf(ends.far)
+      const atNear = numbersOf(ends.near)
       const inOrder = [atFar, atNear].every((numbers) => numbers.every((n, i) => n === i))
       const complete = !isWhole || (atFar.length === sent.near && atNear.length === sent.far)
       const once = [ends.near, ends.far].every(

@@ -150,7 +150,9 @@ export class Broker {
 
   /** Any message counts as a sign of life. A stall of this process counts as one interval, however long it is. */
   #watch(connection: NatsConnection, server: Server): void {
-    let [pongs, heard, silent] = [0, 0, 0]
+    let pongs = 0
+    let heard = 0
+    let silent = 0
     const check = (): void => {
       const count = pongs + connection.stats().inMsgs
       silent = count === heard ? silent + 1 : 0

@@ -204,7 +204,8 @@ async function rawLink(t: ExecutionContext) {
   const { accepted } = await endpoint(t, { ...options, name: 'a' })
   const client = await connect({ servers: shared.url })
   t.teardown(() => client.close())
-  const [toNode, reply] = [`${options.prefix}.node.a`, `${options.prefix}.link.raw`]
+  const toNode = `${options.prefix}.node.a`
+  const reply = `${options.prefix}.link.raw`
   const answers = client.subscribe(reply)[Symbol.asyncIterator]()
   const open = (version = VERSION) => client.publish(toNode, encode(Kind.open, version, integers(MIB)), { reply })
   open()
@@ -338,7 +339,8 @@ for (const verb of ['subscribe', 'publish'])
       `authorization { timeout: 30, users = [{user: u, password: p, permissions: {${permissions}}}] }`
     const server = await serverFor(t, config(`${verb}: "troupe.>"`))
     const login = { servers: server.url, user: 'u', password: 'p' }
-    const [a, b] = [await endpoint(t, login), await endpoint(t, login)]
+    const a = await endpoint(t, login)
+    const b = await endpoint(t, login)
 
     await server.reload(config(`${verb}: "other.>"`))
     await t.throwsAsync(a.dial(b.address), { message: /Permissions Violation/ })
@@ -446,7 +448,8 @@ ava('a node needs a secret on a remote server without credentials', (t) => {
 
 test('links end when the server dies, dials say why, and both work again after its restart', async (t) => {
   const server = await serverFor(t)
-  const [a, b] = [await endpoint(t, { servers: server.url }), await endpoint(t, { servers: server.url })]
+  const a = await endpoint(t, { servers: server.url })
+  const b = await endpoint(t, { servers: server.url })
   const link = await a.dial(b.address)
   const dialFails = (why: RegExp) =>
     until(() =>

@@ -101,7 +101,8 @@ slowTest('two processes ask each other at the same time, and each answer is righ
   const node = await here(undefined, calm)
   await node.system.connect(a.address)
   await node.system.connect(b.address)
-  const [ofA, ofB] = [await node.system.find(counterOf('a')), await node.system.find(counterOf('b'))]
+  const ofA = await node.system.find(counterOf('a'))
+  const ofB = await node.system.find(counterOf('b'))
 
   const sums = await Promise.all([
     ofA.ask('askOther', { other: 'b', times: 1_000 }),
@@ -261,7 +262,8 @@ slowTest('sockets that send random bytes are closed, and the process keeps servi
 
 slowTest('two systems that dial each other over sockets at the same time keep one link', async (t) => {
   for (let round = 0; round < 10; round++) {
-    const [a, b] = [await here(0), await here(0)]
+    const a = await here(0)
+    const b = await here(0)
     const peers = await Promise.all([a.system.connect(b.system.address), b.system.connect(a.system.address)])
     a.system.register(counterOf('x'), a.system.spawn(counter('x')))
     const ref = await b.system.find(counterOf('x'))
@@ -287,9 +289,11 @@ slowTest('megabytes in both directions arrive equal and in order', async (t) => 
     let next = 0
     return { take: (bytes) => (bytes[0] === next++ % 256 && bytes.length === 65_536 ? next : -1) }
   })
-  const [a, b] = [await here(0), await here(0)]
+  const a = await here(0)
+  const b = await here(0)
   await b.system.connect(a.system.address)
-  const [Ca, Cb] = [protocol<Sink>('sink-a'), protocol<Sink>('sink-b')]
+  const Ca = protocol<Sink>('sink-a')
+  const Cb = protocol<Sink>('sink-b')
   a.system.register(Ca, a.system.spawn(sink))
   b.system.register(Cb, b.system.spawn(sink))
   const refs = [await b.system.find(Ca), await a.system.find(Cb)]
@@ -313,7 +317,8 @@ test.serial('small frames that wait in a socket are not overwritten by later one
   const narrow = (port?: number): Partial<CreateSystemOptions> => ({
     transport: webSocketTransport({ ...(port === undefined ? {} : { port }), highWaterBytes: 1 }),
   })
-  const [a, b] = [await here(0, narrow(0)), await here(undefined, narrow())]
+  const a = await here(0, narrow(0))
+  const b = await here(undefined, narrow())
   await b.system.connect(a.system.address)
   a.system.register(Echo, a.system.spawn(actor(Echo, () => ({ echo: (bytes) => bytes }))))
   const ref = await b.system.find(Echo)
@@ -332,7 +337,8 @@ test.serial('small frames that wait in a socket are not overwritten by later one
 test.serial('a proxy that damages frames loses the connection, and nothing damaged is delivered', async (t) => {
   const node = await here(0)
   node.system.register(counterOf('a'), node.system.spawn(counter('a')))
-  let [isDamaging, damaged] = [false, 0]
+  let isDamaging = false
+  let damaged = 0
   const proxy = createServer((socket) => {
     const wire = connect(Number(new URL(node.system.address).port), '127.0.0.1')
     for (const end of [socket, wire]) end.on('error', () => end.destroy())

@@ -118,7 +118,8 @@ export function upgrader(
       // the host of the request proves nothing, as the owner of the page controls its DNS.
       if (origin !== undefined && !options.origins.includes(origin)) {
         counters.originRefused++
-        const [page, allowed] = [JSON.stringify(origin.slice(0, 200)), options.origins.join(', ') || 'none']
+        const page = JSON.stringify(origin.slice(0, 200))
+        const allowed = options.origins.join(', ') || 'none'
         const wayOut = `if you trust this origin, add it to "origins" (ORIGIN for startServer). Allowed: ${allowed}`
         options.warn('origin', `refused a connection from the origin ${page}; ${wayOut}`)
         decide(false, 403)

@@ -171,7 +171,8 @@ test('the path for clients rejects other origins, and leaves the reserved connec
 
 test('a handshake whose Upgrade header a proxy has removed reaches the application, and logs a warning', async (t) => {
   const server = createServer((_, response) => response.end('page')).listen(0, '127.0.0.1')
-  const [address, warnings] = [await listening(t, server), []]
+  const address = await listening(t, server)
+  const warnings = []
   await start(t, server, {}, { log: (level, _, line) => void (level === 'warn' && warnings.push(line)) })
   const get = async (path, headers) =>
     text((await once(httpRequest(`http://${address}${path}`, { headers }).end(), 'response'))[0])

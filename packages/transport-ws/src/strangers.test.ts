@@ -219,7 +219,8 @@ tlsTest('with requestClientCert a dial needs a certificate of that authority', a
 
 tlsTest('a TLS port closes sockets that are silent or send plain text', async (t, ours) => {
   const a = await node(t, { port: 0, tls: ours, handshakeTimeoutMs: 100 })
-  const [silent, plain] = [await raw(t, a), await raw(t, a)]
+  const silent = await raw(t, a)
+  const plain = await raw(t, a)
   plain.write(upgrade)
 
   await Promise.all([closed(silent), closed(plain)])

@@ -351,7 +351,8 @@ test('both ends of a wire within one machine have the same name for it, unless t
     return [client.link.sureWire, server.link.sureWire]
   }
 
-  const [first, second] = [await nameAtBoth(address), await nameAtBoth(address)]
+  const first = await nameAtBoth(address)
+  const second = await nameAtBoth(address)
   const proxied = await nameAtBoth(`ws://127.0.0.1:${await listenOn(proxy)}`)
 
   t.is(typeof first[0], 'string')

@@ -9,9 +9,18 @@ export const MAX_DELAY_MS: number = 36_525 * 86_400_000
 
 /** The options that workflows and queues pass to `entities`, which checks their values. */
 export const STORAGE_OPTIONS: Record<keyof Omit<EntitiesOptions, 'name'>, OptionCheck> = {
-  ...{ disk: is.anything, copies: is.anything, rows: is.anything, replaceAfterMs: is.anything, reads: is.anything },
-  ...{ runsEntities: is.anything, shards: is.anything, maxShardBytes: is.anything, spread: is.anything },
-  ...{ idleMs: is.anything, maxActive: is.anything, stopTimeoutMs: is.anything },
+  disk: is.anything,
+  copies: is.anything,
+  rows: is.anything,
+  replaceAfterMs: is.anything,
+  reads: is.anything,
+  runsEntities: is.anything,
+  shards: is.anything,
+  maxShardBytes: is.anything,
+  spread: is.anything,
+  idleMs: is.anything,
+  maxActive: is.anything,
+  stopTimeoutMs: is.anything,
 }
 
 export interface Backoff {

@@ -89,7 +89,8 @@ class BadDay {
 
   /** Adds to an account, directly or by a job. */
   async deposit(route: 'add' | 'pay', blocksMs = 0): Promise<void> {
-    const [key, cents] = [this.#oneOf(KEYS), 1 + this.#random.below(100)]
+    const key = this.#oneOf(KEYS)
+    const cents = 1 + this.#random.below(100)
     this.sums.set(key, this.sums.get(key)! + cents)
     await this.ask(`/${route}?id=${randomUUID()}&key=${key}&cents=${cents}&ms=${blocksMs}`)
     this.requests++
@@ -203,7 +204,8 @@ async function main({ hasPostgres, seconds, seed, isVerbose }: Options): Promise
 
 /** @returns null for wrong arguments */
 function read(args: readonly string[]): Options | null {
-  const [text, flag] = [{ type: 'string' }, { type: 'boolean' }] as const
+  const text = { type: 'string' } as const
+  const flag = { type: 'boolean' } as const
   try {
     const options = { postgres: flag, seconds: text, seed: text, verbose: flag }
     const { values } = parseArgs({ args: [...args], options })

@@ -71,8 +71,10 @@ payments.work(
 )
 
 async function answer({ pathname, searchParams }: URL): Promise<unknown> {
-  const [id, key] = [searchParams.get('id')!, searchParams.get('key')!]
-  const [cents, ms] = [Number(searchParams.get('cents')), Number(searchParams.get('ms'))]
+  const id = searchParams.get('id')!
+  const key = searchParams.get('key')!
+  const cents = Number(searchParams.get('cents'))
+  const ms = Number(searchParams.get('ms'))
   switch (pathname) {
     case '/add':
       return accounts.get(key).ask('add', cents, { id })

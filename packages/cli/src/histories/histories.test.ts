@@ -71,7 +71,8 @@ for (const format of FORMATS) {
   })
 
   test(`check tells 64-bit integers apart in ${format}`, async (t) => {
-    const [a, b] = ['9223372036854775806', '9223372036854775807']
+    const a = '9223372036854775806'
+    const b = '9223372036854775807'
     t.is((await checked(t, textOf(format, writes(a, b, b)))).out, 'ok')
     const stale = await checked(t, textOf(format, writes(a, b, a)), '--model', 'register', '--json')
     t.is(stale.status, 1)
@@ -91,7 +92,8 @@ test('check orders 64-bit times, fencing tokens and versions exactly', async (t)
   )
   t.is((await checked(t, timed.toReversed().join('\n'))).status, 1)
 
-  const [low, high] = ['1798259804140000100', '1798259804140000101']
+  const low = '1798259804140000100'
+  const high = '1798259804140000101'
   for (const [first, second, status] of [
     [low, high, 0],
     [high, low, 1],
@@ -157,13 +159,18 @@ test('the EDN reader converts values to those of JavaScript', (t) => {
     { f: 'read', a: null, '[1]': 2 },
     [1, -2.5, 3],
     [true, false],
-    ...['x "y";\\', 'word', '(', 'a', '##Inf'],
+    'x "y";\\',
+    'word',
+    '(',
+    'a',
+    '##Inf',
   ])
   t.deepEqual(valuesOf('#{2 1} #inst "2026" #x.Op{:a #{}} [1;c\n2 #_ #_ 3 4] , '), [[1, 2], '2026', { a: [] }, [1, 2]])
 })
 
 test('an error names the line of the file and the problem', (t) => {
-  const [edn, log] = [textOf('edn', done('write', '1')), textOf('jepsen-log', done('write', '1'))]
+  const edn = textOf('edn', done('write', '1'))
+  const log = textOf('jepsen-log', done('write', '1'))
   for (const [format, text, message] of [
     ['edn', `${edn}${edn.split('\n')[1]}`, /^line 3: process 0 completes an operation that it has not invoked/],
     ['edn', `\n[${edn}`, /^line 2: invalid EDN: \[ is not closed/],

@@ -110,7 +110,8 @@ slowTest(
   '100,000 messages told at once are handled in order, and an actor that floods itself delays no timer (laws 1 and 3)',
   async (t) => {
     const system = await createSystem({ name: 'page', runtime: pageRuntime(), log: false })
-    const [busy, restless] = [system.spawn(counter), system.spawn(counter)] as [Ref<Counter>, Ref<Counter>]
+    const busy = system.spawn(counter) as Ref<Counter>
+    const restless = system.spawn(counter) as Ref<Counter>
     restless.tell('spin')
     for (let n = 1; n <= 100_000; n++) busy.tell('add', n)
 
@@ -147,7 +148,8 @@ for (const [step, handler] of [
         const ref = system.spawn(worker, { supervise: alwaysRestart })
         for (let i = 0; i < queued; i++) ref.tell('work')
         await runtime.advance(10)
-        const [before, beganMs] = [handled, performance.now()]
+        const before = handled
+        const beganMs = performance.now()
         await runtime.advance(500)
         const tookMs = performance.now() - beganMs
         if (handled - before < 400) throw new Error(`only ${handled - before} messages were handled`)

@@ -31,7 +31,9 @@ test('a delivery log of a newer format is rejected with NEWER_FORMAT, even if th
   t.teardown(() => rmSync(folder, { recursive: true }))
   const begun = seal(new Cbor(), ['begun', 0, 'a session', 2], 'log')
   const bytes = Buffer.alloc(16 + 4 + begun.length)
-  const [mark, durableBytes, sizeBytes] = [0xf1d3a96b, 0, 4 + begun.length + 9]
+  const mark = 0xf1d3a96b
+  const durableBytes = 0
+  const sizeBytes = 4 + begun.length + 9
   const check = mixed(mixed(mixed(mark, 0), durableBytes), sizeBytes) >>> 0
   for (const [i, word] of [mark, durableBytes, sizeBytes, check, begun.length].entries())
     bytes.writeUInt32BE(word, 4 * i)
@@ -186,8 +188,15 @@ test('a lookup may find 4,096 addresses; with more it counts as failed', async (
 })
 
 const member = (upNumber: number, role: string): Member => ({
-  ...{ uid: `u${upNumber}`, name: '', address: '', roles: [role], appVersion: '' },
-  ...{ state: 'up', upNumber, reachable: true, suspected: false },
+  uid: `u${upNumber}`,
+  name: '',
+  address: '',
+  roles: [role],
+  appVersion: '',
+  state: 'up',
+  upNumber,
+  reachable: true,
+  suspected: false,
 })
 
 /** Whether each of two sides continues. */
@@ -231,7 +240,9 @@ test('staticQuorum lets at most one of two sides continue, also with more member
 })
 
 test('staticQuorum does not count members that have ended', (t) => {
-  const [first, second, third] = [member(1, 'a'), member(2, 'a'), member(3, 'a')]
+  const first = member(1, 'a')
+  const second = member(2, 'a')
+  const third = member(3, 'a')
   const ended = { ...member(4, 'a'), state: 'down', reachable: false } as const
 
   const view = { self: first, reachable: [first, second], unreachable: [third, ended] }
@@ -243,14 +254,17 @@ test('staticQuorum rejects a size of 0', (t) => {
 })
 
 test('keepOldest stops the oldest member if it is alone against several', (t) => {
-  const [first, second, third] = [member(1, 'a'), member(2, 'a'), member(3, 'a')]
+  const first = member(1, 'a')
+  const second = member(2, 'a')
+  const third = member(3, 'a')
 
   t.deepEqual(sides(keepOldest(), [first], [second, third]), [false, true])
   t.deepEqual(sides(keepOldest(), [first], [second]), [true, false])
 })
 
 test('keepMajority lets the half with the oldest member continue', (t) => {
-  const [first, second] = [member(1, 'a'), member(2, 'a')]
+  const first = member(1, 'a')
+  const second = member(2, 'a')
 
   t.is(keepMajority().decide({ self: first, reachable: [first], unreachable: [second] }), 'down-unreachable')
   t.is(keepMajority().decide({ self: second, reachable: [second], unreachable: [first] }), 'down-reachable')

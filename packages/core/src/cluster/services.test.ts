@@ -466,7 +466,8 @@ test('a node gets one copy of a published message, and none without subscribers'
 test('a subscription ends with unsubscribe, and with its subscriber', async (t) => {
   const world = new World()
   const [a, b] = await world.pair()
-  const [left, ended] = [screen(b), screen(b)]
+  const left = screen(b)
+  const ended = screen(b)
   const leave = topics(b.system).subscribe(Prices, left.ref, 'show')
   topics(b.system).subscribe(Prices, ended.ref, 'show')
   await world.time.advance(50)
@@ -525,7 +526,8 @@ test('topic rejects a name without a protocol', async (t) => {
 test('publish throws for a message without a CBOR form, and no subscriber gets it', async (t) => {
   const world = new World()
   const [a, b] = await world.pair()
-  const [here, there] = [screen(a), screen(b)]
+  const here = screen(a)
+  const there = screen(b)
   topics(a.system).subscribe(Prices, here.ref, 'show')
   topics(b.system).subscribe(Prices, there.ref, 'show')
   await world.time.advance(50)
@@ -664,7 +666,8 @@ test('tellAll gives each client the refs in the payload', async (t) => {
 test('tellAll sends the same object within a node, and returns the refs that have rejected it', async (t) => {
   const world = new World()
   const [a, b] = await world.pair()
-  const [open, full] = [board(a), board(a, true)]
+  const open = board(a)
+  const full = board(a, true)
   const remote = await world.lend(board(b).ref, b, a)
   full.ref.tell('post', { text: 'first' })
 
@@ -883,7 +886,8 @@ test('a consumer ends with its target, and producers take another', async (t) =>
   const world = new World()
   const lines: string[] = []
   const log: LogSink = (level, path, message) => void lines.push(`${level} ${path} ${message}`)
-  const [shopAt, buyerAt] = [await world.node('a', { log }), await world.node('b')]
+  const shopAt = await world.node('a', { log })
+  const buyerAt = await world.node('b')
   await world.connect(buyerAt, shopAt)
   const handled: string[] = []
   const open = (name: string, fails: boolean): void => {
@@ -916,7 +920,8 @@ test('a consumer logs once which producers have the same id', async (t) => {
   const world = new World()
   const errors: string[] = []
   const log: LogSink = (level, _path, message) => void (level === 'error' && errors.push(message))
-  const [shopAt, buyerAt] = [await world.node('a', { log }), await world.node('b')]
+  const shopAt = await world.node('a', { log })
+  const buyerAt = await world.node('b')
   await world.connect(buyerAt, shopAt)
   const target = shopAt.system.spawn(actor(Shop, () => ({ order: () => {} })))
   shopAt.system.register(Orders, shopAt.system.spawn(consumer({ target, message: 'order' })))

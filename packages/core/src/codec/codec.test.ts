@@ -456,7 +456,8 @@ slowTest(
   (t) => {
     const numbers = (count: number, of: (i: number) => unknown = (i) => i + 2 ** 24) =>
       Array.from({ length: count }, (_, i) => of(i))
-    const [some, many] = [numbers(4_096), numbers(4_097)]
+    const some = numbers(4_096)
+    const many = numbers(4_097)
     const strange = (value: unknown) => cbor.decode(cbor.encode(value, 'm'), noRef, true)
 
     t.is((strange([new Set(some), many, new Map([['a', many]])]) as unknown[]).length, 3)

@@ -54,7 +54,8 @@ function textWithHalves(bytes: Uint8Array): string {
   let text = ''
   let done = 0
   for (let i = 0; i + 2 < bytes.length; i++) {
-    const [second, third] = [bytes[i + 1]!, bytes[i + 2]!]
+    const second = bytes[i + 1]!
+    const third = bytes[i + 2]!
     if (bytes[i] !== 0xed || second >> 5 !== 0b101 || third >> 6 !== 0b10) continue
     if (done < i) text += decoder.decode(bytes.subarray(done, i))
     text += String.fromCharCode(0xd000 | ((second & 63) << 6) | (third & 63))

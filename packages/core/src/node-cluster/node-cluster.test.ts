@@ -225,7 +225,8 @@ test('two leases in one folder are independent, and leave no other files', async
   const parent = mkdtempSync(join(tmpdir(), 'troupe-lease-'))
   t.teardown(() => rmSync(parent, { recursive: true }))
   const folder = join(parent, 'new')
-  const [one, two] = [fileLease({ folder, name: 'one' }), fileLease({ folder, name: 'two' })]
+  const one = fileLease({ folder, name: 'one' })
+  const two = fileLease({ folder, name: 'two' })
 
   t.true(await one.acquire('a', 1_000))
   t.true(await two.acquire('b', 1_000))

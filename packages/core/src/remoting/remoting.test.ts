@@ -81,7 +81,8 @@ function decoded(frame: Uint8Array): readonly Envelope[] {
 test('the envelopes of a frame arrive equal and in order', (t) => {
   fc.assert(
     fc.property(fc.array(fc.array(envelope, { maxLength: 20 }), { maxLength: 4 }), (batches) => {
-      const [ours, theirs] = [new SentNames(), new ReceivedNames()]
+      const ours = new SentNames()
+      const theirs = new ReceivedNames()
       for (const sent of batches) t.deepEqual(plain(decodeBatch(encodeBatch(sent, ours), theirs)), plain(sent))
     }),
     { numRuns: times(50, 300) },
@@ -163,7 +164,8 @@ test('a lone message to a known actor takes 7 bytes besides its payload, and 9 f
 })
 
 test('names and paths that do not fit into the table of a connection are sent in full', (t) => {
-  const [ours, theirs] = [new SentNames(), new ReceivedNames()]
+  const ours = new SentNames()
+  const theirs = new ReceivedNames()
   const payload = encodePayload(cbor, null, 'm')
   const text = fc.oneof(
     fc.nat(400).map((n) => `name ${n}`),
@@ -512,10 +514,8 @@ test('both sides keep the same one of two simultaneous links, whichever they see
     [1, 2],
     [3, 2],
   ] as const) {
-    const [a, b] = [
-      { epoch: epochs[0], dialler: 'a' },
-      { epoch: epochs[1], dialler: 'b' },
-    ]
+    const a = { epoch: epochs[0], dialler: 'a' }
+    const b = { epoch: epochs[1], dialler: 'b' }
 
     t.deepEqual(kept([a, b]), kept([b, a]))
     t.deepEqual(kept([a, b]), epochs[0] >= epochs[1] ? a : b)

@@ -133,7 +133,8 @@ export class Remoting {
 
   stats(): RemoteStats {
     const { sent, received } = this.traffic
-    let [queued, queuedBytes] = [0, 0]
+    let queued = 0
+    let queuedBytes = 0
     for (const { queued: waiting } of this.runs.book.all) {
       queued += waiting.messages
       queuedBytes += waiting.bytes

@@ -53,7 +53,8 @@ test.serial('a sync handler creates no promise, and a burst is handled in one mi
 
 test('an actor handles up to 128 messages before the next one has a turn', (t) => {
   const { host, work } = hosted()
-  const [flood, other] = [work('flood'), work('other')]
+  const flood = work('flood')
+  const other = work('other')
   flood.add(300)
   other.add(200)
 
@@ -64,7 +65,8 @@ test('an actor handles up to 128 messages before the next one has a turn', (t) =
 
 test('an actor with slow handlers has a turn of 2 ms and one handler at most', (t) => {
   const { host, work } = hosted()
-  const [slow, other] = [work('slow', 0.3), work('other', 0.3)]
+  const slow = work('slow', 0.3)
+  const other = work('other', 0.3)
   slow.add(100)
   other.add(100)
 
@@ -131,7 +133,8 @@ slowTest('timers and sockets have a turn every 5 ms while an actor always has 10
 
 test('a slice with handlers of 1 ms lasts 5 ms and at most two handlers', (t) => {
   const { host, work } = hosted()
-  const [a, b] = [work('a', 1), work('b', 1)]
+  const a = work('a', 1)
+  const b = work('b', 1)
   a.add(60)
   b.add(60)
 

@@ -21,9 +21,31 @@ import { LocalSystem } from './local-system.ts'
 
 const WORKERS = 3
 const JOBS = [
-  ...['work', 'work', 'wait', 'wait', 'waitLong', 'crash', 'crashLater', 'stop', 'stopAndWait', 'drain'],
-  ...['stash', 'stash', 'stashLater', 'stashAndUnstash', 'unstash', 'unstash', 'become', 'forward', 'relay'],
-  ...['pipe', 'tick', 'owe', 'spawn', 'suspend', 'askNext'],
+  'work',
+  'work',
+  'wait',
+  'wait',
+  'waitLong',
+  'crash',
+  'crashLater',
+  'stop',
+  'stopAndWait',
+  'drain',
+  'stash',
+  'stash',
+  'stashLater',
+  'stashAndUnstash',
+  'unstash',
+  'unstash',
+  'become',
+  'forward',
+  'relay',
+  'pipe',
+  'tick',
+  'owe',
+  'spawn',
+  'suspend',
+  'askNext',
 ] as const
 interface Job {
   readonly id: number
@@ -79,14 +101,21 @@ const step = fc.oneof(
     weight: 7,
     arbitrary: fc.record({
       act: fc.constantFrom('ask' as const, 'offer' as const),
-      ...{ name, job: someJob, at: worker, other: worker, limitMs },
+      name,
+      job: someJob,
+      at: worker,
+      other: worker,
+      limitMs,
     }),
   },
   {
     weight: 1,
     arbitrary: fc.record({
       act: fc.constant('burst' as const),
-      ...{ job: someJob, at: worker, other: worker, count: fc.constantFrom(5, 130, 300) },
+      job: someJob,
+      at: worker,
+      other: worker,
+      count: fc.constantFrom(5, 130, 300),
     }),
   },
   { weight: 2, arbitrary: fc.record({ act: fc.constantFrom('suspend' as const, 'resume' as const), at: worker }) },
@@ -97,7 +126,8 @@ const setting = fc.record({
   seed: fc.nat(1_000_000),
   quantum: fc.constantFrom(0, 0, 1, 3),
   mailboxes: fc.array(fc.constantFrom('none', 'none', 'priority', 'reject', 'drop-oldest', 'drop-newest', 'fail'), {
-    ...{ minLength: WORKERS, maxLength: WORKERS },
+    minLength: WORKERS,
+    maxLength: WORKERS,
   }),
   supervision: fc.constantFrom('stop', 'one', 'all', 'rest'),
   restart: fc.constantFrom('permanent' as const, 'transient' as const, 'temporary' as const),

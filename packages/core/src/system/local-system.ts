@@ -567,8 +567,22 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
 
 /** Programs take a system apart: `const { spawn } = system`, `work.finally(system.stop)`. Pages allow it as well. */
 bindOnAccess(LocalSystem.prototype, [
-  ...['spawn', 'register', 'find', 'findAll', 'connect', 'ready', 'after', 'stop', 'onStop', 'extension'],
-  ...['inspect', 'snapshot', 'suspend', 'resume', 'stats', 'revoke'],
+  'spawn',
+  'register',
+  'find',
+  'findAll',
+  'connect',
+  'ready',
+  'after',
+  'stop',
+  'onStop',
+  'extension',
+  'inspect',
+  'snapshot',
+  'suspend',
+  'resume',
+  'stats',
+  'revoke',
 ])
 
 /** The system has this many times as long to stop as one actor. */

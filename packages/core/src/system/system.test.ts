@@ -635,7 +635,8 @@ async function two(lose: (name: string, payload: unknown) => boolean) {
   const system = await createSystem({ name: 'a', runtime, log: false })
   const near = { isReachable: () => true, isolation: null }
   const timers = new TimerQueue(runtime.clock, runtime.scheduler)
-  const [here, there] = [new Receptionist(timers, near), new Receptionist(timers, near)]
+  const here = new Receptionist(timers, near)
+  const there = new Receptionist(timers, near)
   const visibility = { role: 'node', exposed: new Set<string>() } as const
   const names: string[] = []
   // Both say they are the system, as an actor of another node would not be listed for it.

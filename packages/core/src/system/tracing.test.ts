@@ -48,7 +48,8 @@ behaviourContract(test, 'two nodes, traced', async () => {
   const network = memoryNetwork()
   const start = (name: string): Promise<ActorSystem> =>
     createSystem({ ...patient, name, transport: memoryTransport({ network, address: `memory://${name}` }), expose })
-  const [here, there] = [await start('here'), await start('there')]
+  const here = await start('here')
+  const there = await start('there')
   for (const system of [here, there]) internalsOf(system).trace(everything)
   await here.connect(there.address)
   return { here, there, close: () => Promise.all([here.stop(), there.stop()]).then(() => {}) }
@@ -110,7 +111,8 @@ async function within<T>(task: () => Promise<T>): Promise<{ readonly traceId: st
 
 test('a trace of OpenTelemetry continues on another node, and after an await', async (t) => {
   const network = memoryNetwork()
-  const [a, b] = [await node(t, 'a', network), await node(t, 'b', network)]
+  const a = await node(t, 'a', network)
+  const b = await node(t, 'b', network)
   await a.connect(b.address)
   a.register(Shop, a.spawn(shop(), { name: 'notes' }))
   const notes = await b.find(Shop)
@@ -163,7 +165,8 @@ test('tracestate travels with the context', async (t) => {
 
 test('messages that are sent outside of a span belong to no trace, even if the process has active spans', async (t) => {
   const system = await node(t, 'a')
-  const [one, other] = [system.spawn(shop()), system.spawn(shop())]
+  const one = system.spawn(shop())
+  const other = system.spawn(shop())
   // Both are handled in one drain, which the first of them begins.
   const inside = within(() => one.ask('span'))
   const outside = other.ask('span')

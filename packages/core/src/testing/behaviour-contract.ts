@@ -699,7 +699,8 @@ const anywhere: Promises = {
         return {}
       }),
     )
-    const [one, other] = [await stage.here.find(Subject), await stage.here.find(Sibling)]
+    const one = await stage.here.find(Subject)
+    const other = await stage.here.find(Sibling)
     const watching = stage.watcher()
     for (const ref of [one, other]) await watching.ref.ask('watch', ref)
     await other.ask('keep', 'before')

@@ -345,7 +345,8 @@ async function tree(t: ExecutionContext): Promise<string> {
 }
 
 withProgram('rclone', slowTest)('rclone stores, lists and fetches a folder over WebDAV', async (t) => {
-  const [source, copy] = [await tree(t), await scratch(t)]
+  const source = await tree(t)
+  const copy = await scratch(t)
   const rclone = (...args: string[]): Promise<string> =>
     printed(t, 'rclone', ['--quiet', '--config', join(copy, 'none'), '--webdav-url', shared.cluster.url, ...args])
 
@@ -359,7 +360,8 @@ withProgram('rclone', slowTest)('rclone stores, lists and fetches a folder over 
 })
 
 withProgram('cadaver', slowTest)('cadaver stores, lists, renames and fetches files', async (t) => {
-  const [source, copy] = [await tree(t), await scratch(t)]
+  const source = await tree(t)
+  const copy = await scratch(t)
   const commands = [
     'mkcol cadaver',
     'cd cadaver',

@@ -163,7 +163,8 @@ export class Names {
     const { parent, part } = split(name)
     return this.#attempt(async (closed) => {
       const { id, changes } = await this.#folderFor(parent, closed, makeFolders)
-      const [key, file] = [folderKey(id, part), fileKey(id, part)]
+      const key = folderKey(id, part)
+      const file = fileKey(id, part)
       if ((await this.#get(key)) !== undefined || (await this.#get(file)) !== undefined) throw alreadyExists(name)
       const row: FolderRow = { ...newFolder(), isLasting: true }
       return folderOf(
@@ -378,7 +379,10 @@ function folderOf(name: string, { modifiedMs, properties }: FolderRow, revision:
 
 function changed(now: Properties = [], change: Readonly<Record<string, string | null>>): Properties {
   const next = new Map(now)
-  for (const [name, text] of Object.entries(change)) text === null ? next.delete(name) : next.set(name, text)
+  for (const [name, text] of Object.entries(change)) {
+    if (text === null) next.delete(name)
+    else next.set(name, text)
+  }
   const length = lengthOf([...next])
   if (length > MAX_PROPERTIES)
     throw badRequest(`properties of ${length} characters`, `Keep all of one name below ${MAX_PROPERTIES} characters.`)

@@ -26,7 +26,8 @@ const Desk = protocol<Desk>('desk')
 
 test('a target that fails five times in a row gets nothing for 30 s, then one trial, then a growing share', async (t) => {
   const { runtime, desk, front, ask } = await stage()
-  const [a, b] = [desk('a'), desk('b')]
+  const a = desk('a')
+  const b = desk('b')
   const ref = front({ targets: [a.ref, b.ref], slowStart: { windowMs: 60_000 } })
   a.how = 'ill'
 
@@ -87,7 +88,8 @@ test('a target that fails behind a node is ejected as well, on this node or anot
   t.teardown(() => system.stop())
   const there = await at('there', [])
   const here = await at('here', [there.address])
-  const [ill, well] = [desk('ill'), desk('well')]
+  const ill = desk('ill')
+  const well = desk('well')
   ill.how = 'ill'
   const supervise = oneForOne({ decide: () => 'resume' })
   const local = system.spawn(node(ill.definition, { supervise }))
@@ -165,7 +167,8 @@ test('a balancer tries a full node with one more request at a time, not with the
 test('idempotent requests are sent again within a budget that balancers can share; beyond it they fail with ASK_UNKNOWN', async (t) => {
   const { runtime, system, desk, front } = await stage()
   const budget = new RetryBudget({ perSecond: 0.2, share: 0 })
-  const [a, b] = [desk('a'), desk('b')]
+  const a = desk('a')
+  const b = desk('b')
   const fronts = [1, 2].map(() => front({ targets: [a.ref, b.ref], idempotent: 'all', retry: budget }))
   a.how = 'busy'
   const answers = fronts.map((ref) => ref.ask('work', 'x'))
@@ -189,7 +192,9 @@ test('idempotent requests are sent again within a budget that balancers can shar
 
 test('hundreds of idempotent requests of a lost target are handled by the two others', async (t) => {
   const { runtime, system, desk, front } = await stage()
-  const [a, b, c] = [desk('a'), desk('b'), desk('c')]
+  const a = desk('a')
+  const b = desk('b')
+  const c = desk('c')
   const ref = front({ targets: [a.ref, b.ref, c.ref], idempotent: 'all' })
   await runtime.advance(2_000)
   a.how = 'busy'
@@ -274,7 +279,8 @@ test('a request with a long timeout waits in the queue until 3 s before its dead
 
 test('an idempotent request is sent to a second target when it takes longer than 95 % of the others; the first answer counts', async (t) => {
   const { runtime, desk, front, ask } = await stage()
-  const [a, b] = [desk('a'), desk('b')]
+  const a = desk('a')
+  const b = desk('b')
   const ref = front({ targets: [a.ref, b.ref], idempotent: ['work'], hedge: { minDelayMs: 10 } })
   await ask(ref, 20)
   a.how = 'busy'
@@ -297,7 +303,8 @@ test('an idempotent request is sent to a second target when it takes longer than
 
 test('a strategy picks no second target while the retry budget is used up', async (t) => {
   const { runtime, desk, front, ask } = await stage()
-  const [a, b] = [desk('a'), desk('b')]
+  const a = desk('a')
+  const b = desk('b')
   let picks = 0
   const strategy = { name: 'counting', pick: <T>(targets: readonly T[]) => targets[picks++ % targets.length] }
   const retry = { share: 0, perSecond: 0 }
@@ -314,7 +321,8 @@ test('a strategy picks no second target while the retry budget is used up', asyn
 
 test('a request that is not idempotent is neither hedged nor sent again after an unknown outcome', async (t) => {
   const { runtime, system, desk, front, ask } = await stage()
-  const [a, b] = [desk('a'), desk('b')]
+  const a = desk('a')
+  const b = desk('b')
   const ref = front({ targets: [a.ref, b.ref], hedge: { minDelayMs: 1 } })
   await ask(ref, 20)
   a.how = 'busy'
@@ -513,7 +521,8 @@ test('a drained target gets no new requests, answers the ones it has, and is rem
 
 test('a target that replaces an ended one begins with a tenth of its share', async (t) => {
   const { runtime, system, desk, front, ask } = await stage()
-  const [a, b] = [desk('a'), desk('b')]
+  const a = desk('a')
+  const b = desk('b')
   const ref = front({ targets: [a.ref, b.ref] })
   t.like(await report(ref), { targets: [{ share: 1 }, { share: 1 }] }, 'nobody starts slowly when all start')
 
@@ -527,7 +536,8 @@ test('a target that replaces an ended one begins with a tenth of its share', asy
 
 test('a strategy that learns from reports gets the load of a node with each answer, and when it probes', async (t) => {
   const { runtime, system, desk, front, ask } = await stage()
-  const [a, b] = [desk('a'), desk('b')]
+  const a = desk('a')
+  const b = desk('b')
   const served = system.spawn(node(a.definition, { maxInFlight: 1 }))
   const reports: { id: string; requests: number }[] = []
   const ended: [string, boolean][] = []

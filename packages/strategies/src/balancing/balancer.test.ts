@@ -101,7 +101,8 @@ test("a node passes on the asker's deadline and the error code of its service", 
 
 test('a balancer sends asks and tells to its targets in turn', async (t) => {
   const { runtime, system, worker } = await stage()
-  const [a, b] = [worker('a'), worker('b')]
+  const a = worker('a')
+  const b = worker('b')
   const ref = system.spawn(balancer<Work>({ strategy: new RoundRobin(), targets: [a.spawn(), b.spawn()] }))
 
   const answers = await within(runtime, Promise.all([1, 2, 3, 4].map(() => ref.ask('who'))))
@@ -155,7 +156,8 @@ test('a request is refused when its key or priority function throws, and numbers
 
 test('least connections avoids the busy target, as requests in flight are counted', async (t) => {
   const { runtime, system, worker } = await stage()
-  const [a, b] = [worker('a'), worker('b')]
+  const a = worker('a')
+  const b = worker('b')
   const ref = system.spawn(balancer<Work>({ strategy: new LeastConnections(), targets: [a.spawn(), b.spawn()] }))
 
   void ref.ask('run', 'long').catch(() => {})
@@ -200,8 +202,10 @@ test('a full queue refuses with QUEUE_FULL, and a request that waits too long fa
 
 test('requests that an ended target never handled go to another one', async (t) => {
   const { runtime, system, worker } = await stage()
-  const [a, b] = [worker('a'), worker('b')]
-  const [first, second] = [a.spawn(), b.spawn()]
+  const a = worker('a')
+  const b = worker('b')
+  const first = a.spawn()
+  const second = b.spawn()
   const ref = system.spawn(balancer<Work>({ strategy: new RoundRobin(), targets: [first, second] }))
   await within(runtime, system.stop(first))
 
@@ -211,7 +215,8 @@ test('requests that an ended target never handled go to another one', async (t) 
 
 test('requests that a stopped node has not begun go to another one', async (t) => {
   const { runtime, system, worker } = await stage()
-  const [a, b] = [worker('a'), worker('b')]
+  const a = worker('a')
+  const b = worker('b')
   const first = system.spawn(node(a.definition, { maxInFlight: 1 }))
   const ref = system.spawn(balancer<Work>({ strategy: new RoundRobin(), targets: [first] }))
   const answers = ['begun', 'queued', 'queued too'].map((job) => ref.ask('run', job))
@@ -244,7 +249,8 @@ test('requests in the mailbox of a service that ends go to another target', asyn
   const first = system.spawn(node(blocking))
   const ref = system.spawn(balancer<Work>({ strategy: new RoundRobin(), targets: [first] }))
   const answers = [1, 2, 3].map(() => ref.ask('who'))
-  const [running, ...behind] = [ref.ask('run', 'x'), ref.ask('who'), ref.ask('who')]
+  const running = ref.ask('run', 'x')
+  const behind = [ref.ask('who'), ref.ask('who')]
   t.deepEqual(await within(runtime, Promise.all(answers)), ['a', 'a', 'a'])
 
   const stopped = system.stop(first)
@@ -257,7 +263,8 @@ test('requests in the mailbox of a service that ends go to another target', asyn
 test('a request of unknown outcome is not sent again, unless it is idempotent', async (t) => {
   for (const idempotent of [[], ['run']] as const) {
     const { runtime, system, worker } = await stage()
-    const [a, b] = [worker('a'), worker('b')]
+    const a = worker('a')
+    const b = worker('b')
     const targets = [a.spawn(), b.spawn()]
     const ref = system.spawn(balancer<Work>({ strategy: new RoundRobin(), targets, idempotent }))
     const answer = ref.ask('run', 'job')
@@ -275,7 +282,8 @@ test('a request of unknown outcome is not sent again, unless it is idempotent', 
 
 test('requests refused by a full or draining node go to another one', async (t) => {
   const { runtime, system, worker } = await stage()
-  const [a, b] = [worker('a'), worker('b')]
+  const a = worker('a')
+  const b = worker('b')
   const full = system.spawn(node(a.definition, { maxInFlight: 1, maxQueued: 0 }))
   const ref = system.spawn(balancer<Work>({ strategy: new RoundRobin(), targets: [full, b.spawn()] }))
   void full.ask('run', 'long').catch(() => {})
@@ -324,7 +332,8 @@ test('a followed target that was removed or drained stays out when others regist
 
 test('an error that a handler answers with goes to the asker, and to no other target', async (t) => {
   const { runtime, system, worker } = await stage()
-  const [a, b] = [worker('a'), worker('b')]
+  const a = worker('a')
+  const b = worker('b')
   const ref = system.spawn(balancer<Work>({ strategy: new RoundRobin(), targets: [a.spawn(), b.spawn()] }))
 
   const error = await t.throwsAsync(within(runtime, ref.ask('fail')))

@@ -51,7 +51,8 @@ test('balanced sends each message to the actor that the strategy picks, with no 
   const byKey = balanced(desks, new HashBalancing(), owner)
 
   const answers = [1, 2, 3, 4].map(() => inTurn.ask('work', 'job'))
-  const [first, second] = [byKey.ask('work', 'key'), byKey.ask('work', 'key')]
+  const first = byKey.ask('work', 'key')
+  const second = byKey.ask('work', 'key')
   t.true(inTurn.tell('note', 'x'))
 
   t.deepEqual(await within(runtime, Promise.all(answers)), [0, 1, 2, 0])
@@ -187,7 +188,8 @@ interface Table {
 }
 
 test('service time is busy time divided by answers, for one request at a time and for four', (t) => {
-  const [single, fourfold] = [new ServiceMeter(), new ServiceMeter()]
+  const single = new ServiceMeter()
+  const fourfold = new ServiceMeter()
   t.is(single.meanMs, null)
 
   single.began(100)

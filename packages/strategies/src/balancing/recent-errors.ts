@@ -65,7 +65,8 @@ export class ErrorLoad {
   /** A target has returned an error, or did not answer. @returns the duration that this counts as, in ms */
   failed({ recent }: Recorded, tookMs: number, nowMs: number): number {
     this.#count(recent, 1)
-    const [answers, errors] = [this.#answers - recent.answers, this.#errors - recent.errors]
+    const answers = this.#answers - recent.answers
+    const errors = this.#errors - recent.errors
     // A single error is weak evidence, and an error that other targets return too is none.
     const excess = recent.errors / (recent.answers + 2) - (answers > 0 ? errors / answers : 0)
     if (excess > 0) {

@@ -21,7 +21,8 @@ const calls = fc.array(fc.tuple(targets, fc.option(fc.string(), { nil: undefined
 const promises: Record<string, (t: Assertions, make: () => BalancingStrategy) => void> = {
   'picks one of the targets, the same one for the same calls, and changes neither list nor targets': (t, make) => {
     const property = fc.property(calls, (asked) => {
-      const [one, other] = [make(), make()]
+      const one = make()
+      const other = make()
       for (const [targets, key] of asked) {
         const given: readonly Target[] = Object.freeze(targets.map((each) => Object.freeze({ ...each })))
         const picked = one.pick(given, key, 0)

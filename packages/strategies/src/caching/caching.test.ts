@@ -148,8 +148,13 @@ test('a get is a miss when the store fails', async (t) => {
   const { runtime, system } = await stage()
   const broken = (): Promise<never> => Promise.reject(new Error('disk gone'))
   const store: CacheStore = {
-    ...{ name: 'broken', time: 'monotonic' },
-    ...{ get: broken, set: broken, delete: broken, clear: broken, size: () => 0 },
+    name: 'broken',
+    time: 'monotonic',
+    get: broken,
+    set: broken,
+    delete: broken,
+    clear: broken,
+    size: () => 0,
   }
   const ref = system.spawn(cache(store, { load: (key) => `loaded ${key}` }))
 
@@ -216,7 +221,8 @@ async function machine() {
   const system = await createSystem({ name: 'a', runtime: { ...time, clock }, log: false })
   const memory = new MemoryStore()
   const store: CacheStore = {
-    ...{ name: 'disk', time: 'wall' },
+    name: 'disk',
+    time: 'wall',
     get: (key, now) => memory.get(key, now),
     set: (key, value, untilMs, now) => memory.set(key, value, untilMs, now),
     delete: (key) => memory.delete(key),
@@ -348,8 +354,14 @@ test('a cache keeps running when its loader, store or listener fails', async (t)
 
   for (const broken of [fails, rejects]) {
     const store: CacheStore = {
-      ...{ name: 'broken', time: 'monotonic' },
-      ...{ get: broken, getMany: broken, set: broken, delete: broken, clear: broken, size: broken },
+      name: 'broken',
+      time: 'monotonic',
+      get: broken,
+      getMany: broken,
+      set: broken,
+      delete: broken,
+      clear: broken,
+      size: broken,
     }
     const reads = { name: 'broken', keepMs: 0, judge: fails }
     const ref = system.spawn(cache<string>(store, { load: (key) => `loaded ${key}`, onEvent: broken, reads }))

@@ -41,7 +41,8 @@ import { memoryRaftStorage } from './raft/storage/memory.ts'
 
 test('every proposer reads what another one writes, changes or deletes', async (t) => {
   const { runtime, proposer } = await cluster(3)
-  const [a, b] = [proposer<number>('a'), proposer<number>('b')]
+  const a = proposer<number>('a')
+  const b = proposer<number>('b')
 
   await within(runtime, a.write('k', 1))
   const changed = await within(
@@ -93,7 +94,8 @@ test('every operation fails with NO_MAJORITY and changes nothing while a majorit
 
 test('a change costs one round trip if its proposer made the last one, otherwise two; a read costs one', async (t) => {
   const { runtime, proposer, rounds } = await cluster(3)
-  const [a, b] = [proposer<number>('a'), proposer<number>('b')]
+  const a = proposer<number>('a')
+  const b = proposer<number>('b')
   const costs = async (work: () => Promise<unknown>): Promise<string> => {
     rounds.length = 0
     await within(runtime, work())
@@ -580,7 +582,8 @@ test('a group goes on when its state cannot be encoded for a snapshot [real time
 
 slowTest('a member that was away gets a snapshot of many pieces [real time]', async (t) => {
   const systems = await nodes(t, MEMBERS)
-  const [first] = [start(systems[0]!, { snapshotEvery: 2 }), start(systems[1]!, { snapshotEvery: 2 })]
+  const first = start(systems[0]!, { snapshotEvery: 2 })
+  start(systems[1]!, { snapshotEvery: 2 })
   for (let i = 0; i < 8; i++) await first!.ask('write', 'x'.repeat(200_000))
 
   const late = start(systems[2]!)

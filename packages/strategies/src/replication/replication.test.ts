@@ -454,7 +454,8 @@ slowTest('diskEntries: after any crash and failed sync each key has its last sav
       )
       for (const [key, least] of saved) t.true(loaded === null || loaded.get(key)! >= least, `seed ${seed}: ${key}`)
       for (let i = random.below(30); i > 0 && loaded !== null; i--) {
-        const [key, value] = [`k${random.below(5)}`, ++n]
+        const key = `k${random.below(5)}`
+        const value = ++n
         Promise.resolve(entries.save(key, value)).then(
           () => saved.set(key, Math.max(value, saved.get(key) ?? 0)),
           () => {},
@@ -523,7 +524,8 @@ function stage(seed: number, model: Partial<DiskModel> = {}) {
 
 test('every client reads the last write or delete, and keys lists the keys that have a value', async (t) => {
   const { runtime, replicas, client } = await cluster(3)
-  const [a, b] = [client('a'), client('b')]
+  const a = client('a')
+  const b = client('b')
 
   await within(runtime, a.write('/x/1', 'one'))
   await within(runtime, b.write('/x/2', { size: 2 }))

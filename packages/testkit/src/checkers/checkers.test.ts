@@ -185,7 +185,8 @@ test('counterInterval: the verdict equals that of a simple sum for each read', (
 function isPossible(history: readonly HistoryEvent[], end: number): boolean {
   const { process, value } = history[end]!
   const begin = history.findLastIndex((event, at) => at < end && event.process === process)
-  let [low, high] = [0, 0]
+  let low = 0
+  let high = 0
   history.slice(0, end).forEach((event, at) => {
     if (event.type !== 'invoke' || event.f !== 'add') return
     const ended = history.findIndex((other, later) => later > at && other.process === event.process)

@@ -61,7 +61,8 @@ function diverged(history: readonly HistoryEvent[], final: readonly Operation[])
   const digest = digestOf(first!.output)
   const other = others.find(({ output }) => digestOf(output) !== digest)
   if (other === undefined) return null
-  const [one, two] = [contentsOf(first!.output), contentsOf(other.output)]
+  const one = contentsOf(first!.output)
+  const two = contentsOf(other.output)
   const keys =
     one === null || two === null
       ? []

@@ -56,13 +56,15 @@ function firstWrong(all: readonly Operation[], initial: number, which: 'all' | '
   const endOfAll = ended.reduce((latest, { returnedAt }) => Math.max(latest, returnedAt), -1)
   const gain = (add: Operation): number => Math.max(0, deltaOf(add))
   const loss = (add: Operation): number => Math.min(0, deltaOf(add))
-  const [possibleGain, possibleLoss] = [gain, loss].map((of) => new RunningSum(adds, 'calledAt', of))
-  const [certainGain, certainLoss] = [gain, loss].map((of) => new RunningSum(ended, 'returnedAt', of))
+  const possibleGain = new RunningSum(adds, 'calledAt', gain)
+  const possibleLoss = new RunningSum(adds, 'calledAt', loss)
+  const certainGain = new RunningSum(ended, 'returnedAt', gain)
+  const certainLoss = new RunningSum(ended, 'returnedAt', loss)
   for (const read of all) {
     if (read.f !== 'read' || read.outcome !== 'ok' || (which === 'last' && read.calledAt < endOfAll)) continue
     // Possible adds include the certain ones. The maximum counts every possible gain and every certain loss.
-    const high = initial + possibleGain!.before(read.returnedAt) + certainLoss!.before(read.calledAt)
-    const low = initial + possibleLoss!.before(read.returnedAt) + certainGain!.before(read.calledAt)
+    const high = initial + possibleGain.before(read.returnedAt) + certainLoss.before(read.calledAt)
+    const low = initial + possibleLoss.before(read.returnedAt) + certainGain.before(read.calledAt)
     if (typeof read.output !== 'number' || read.output < low || read.output > high) return { read, low, high }
   }
   return null

@@ -135,9 +135,10 @@ class Lanes {
 
 /** Sorts c2 before c10. */
 function byNumber(a: string, b: string): number {
-  const [x, y] = [a, b].map((name) => Number(/\d+$/.exec(name)?.[0] ?? 0)) as [number, number]
-  const [p, q] = [a, b].map((name) => name.replace(/\d+$/, '')) as [string, string]
-  return p < q ? -1 : p > q ? 1 : x - y
+  const stemOf = (name: string): string => name.replace(/\d+$/, '')
+  const numberOf = (name: string): number => Number(/\d+$/.exec(name)?.[0] ?? 0)
+  if (stemOf(a) === stemOf(b)) return numberOf(a) - numberOf(b)
+  return stemOf(a) < stemOf(b) ? -1 : 1
 }
 
 function messagesOf(run: Run, lanes: Lanes): DiagramMessage[] {

@@ -213,7 +213,8 @@ canvas.onpointerdown = (event) => {
 canvas.onpointermove = (event) => {
   const [px, py] = point(event)
   if (drag !== null) {
-    const [dx, dy] = [px - drag.from[0], py - drag.from[1]]
+    const dx = px - drag.from[0]
+    const dy = py - drag.from[1]
     if (Math.hypot(dx, dy) > 3) drag.hasMoved = true
     if (!drag.hasMoved) return
     canvas.classList.add('dragging')

@@ -200,11 +200,9 @@ test('the seed can choose the number of nodes, and a scenario their names', asyn
 })
 
 slowTest('a text of digits is the same seed as the number, and any other text is a seed too', async (t) => {
-  const [number, digits, text] = [
-    await counted(7),
-    await counted(7, { seed: '7' }),
-    await counted(7, { seed: 'seven' }),
-  ]
+  const number = await counted(7)
+  const digits = await counted(7, { seed: '7' })
+  const text = await counted(7, { seed: 'seven' })
 
   t.is(digits.hash, number.hash)
   t.not(text.hash, number.hash)
@@ -229,7 +227,8 @@ test('in fifo mode events due at the same time happen in the order in which they
 })
 
 test('a recorded run has all events, and any other only the hash', async (t) => {
-  const [recorded, bare] = [await counted(1, { record: true }), await counted(1)]
+  const recorded = await counted(1, { record: true })
+  const bare = await counted(1)
 
   const kinds = new Set(recorded.trace.map(({ kind }) => kind))
   t.is(recorded.hash, bare.hash)

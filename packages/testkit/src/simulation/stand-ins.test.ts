@@ -61,7 +61,9 @@ for (const [name, draw] of Object.entries(DRAWS)) {
   test(`${name} differs from call to call, and depends on the seed alone`, async (t) => {
     const twice = async () => [await draw(), await draw()]
 
-    const [first, again, other] = [await resultOf(twice), await resultOf(twice), await resultOf(twice, 2)]
+    const first = await resultOf(twice)
+    const again = await resultOf(twice)
+    const other = await resultOf(twice, 2)
 
     t.deepEqual(again, first)
     t.is(new Set([...first, ...other]).size, 4)

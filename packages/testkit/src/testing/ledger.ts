@@ -39,7 +39,8 @@ const counted: Checker = {
       history.filter((event) => event.f === f && event.type === type).length
     const final = history.findLast(({ f, type }) => f === 'count' && type === 'ok')?.value
     if (typeof final !== 'number') return { verdict: 'unknown', message: 'the entries were never counted' }
-    const [least, most] = [of('append', 'ok'), of('append', 'invoke') - of('append', 'fail')]
+    const least = of('append', 'ok')
+    const most = of('append', 'invoke') - of('append', 'fail')
     if (final >= least && final <= most) return { verdict: 'ok' }
     return { verdict: 'illegal', message: `${final} entries, expected ${least} to ${most}`, conflict: [] }
   },

@@ -76,8 +76,16 @@ const REPORTED_MS = 3_600_000
 export function partition(ctx: QueueContext, local: Settings, host: PartitionHost): Handlers<PartitionMessages> {
   const state = ctx.state<State>({
     counts: { blocked: 0, delayed: 0, ready: 0, dead: 0, completed: 0 },
-    ...{ bytes: 0, lastNumber: 0, priority: NO_JOB, wakeMs: Number.POSITIVE_INFINITY },
-    ...{ holders: [], next: [NO_JOB, 0], completed: 0, failures: 0, options: null, suspects: [] },
+    bytes: 0,
+    lastNumber: 0,
+    priority: NO_JOB,
+    wakeMs: Number.POSITIVE_INFINITY,
+    holders: [],
+    next: [NO_JOB, 0],
+    completed: 0,
+    failures: 0,
+    options: null,
+    suspects: [],
   })
   host.suspects.add(suspects)
   ctx.onStop(() => void host.suspects.delete(suspects))

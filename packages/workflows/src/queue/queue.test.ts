@@ -13,7 +13,11 @@ const DAY_MS = 86_400_000
 /** Nodes with the queue `jobs`. `runs` has each start of a handler of `work`. */
 async function start(options = {}, { nodes = ['a'], hasEngine = false, byNode = {} } = {}) {
   const world = new World({ seed: 1, mode: 'fifo', turnLimitMs: 60_000 })
-  const [queues, stores, systems, log, runs] = [{}, {}, {}, [], []]
+  const queues = {}
+  const stores = {}
+  const systems = {}
+  const log = []
+  const runs = []
   for (const name of nodes)
     world.add(name, async (node) => {
       const engine = hasEngine ? node.outside(memoryEngine) : null
@@ -31,7 +35,15 @@ async function start(options = {}, { nodes = ['a'], hasEngine = false, byNode = 
   const sleep = (ms, node = 'a') => new Promise((resolve) => systems[node].after(ms, resolve))
   const call = (method, ...args) => during(queues.a[method](...args))
   return {
-    ...{ world, queues, stores, systems, log, runs, during, sleep, call },
+    world,
+    queues,
+    stores,
+    systems,
+    log,
+    runs,
+    during,
+    sleep,
+    call,
     add: (...jobs) => during(Promise.all(jobs.map(([payload, more]) => queues.a.add(payload, more)))),
     counts: async () => (await call('status')).counts,
     all: async (method) => {

@@ -108,7 +108,8 @@ export class SharedOptions {
 /** Describes each option in which two settings differ. */
 export function differencesOf(own: Settings, stored: Settings): readonly string[] {
   return (Object.keys(own) as (keyof Settings)[]).flatMap((name) => {
-    const [here, there] = [textOf(own[name]), textOf(stored[name])]
+    const here = textOf(own[name])
+    const there = textOf(stored[name])
     return here === there ? [] : `"${name}" is ${here} here, and ${there} in the store`
   })
 }

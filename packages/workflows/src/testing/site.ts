@@ -118,7 +118,8 @@ export class Site {
     const storage = { shards: 1, runsEntities }
     const tasks = queue<Task>(system, 'tasks', { ...storage, ...options.queue?.(node.name) })
     if (workers.includes(node.name)) tasks.work(perform, { concurrency: 100, leaseMs })
-    const [desks, flows] = [entities(system, desk, storage), workflows(system, flow, storage)]
+    const desks = entities(system, desk, storage)
+    const flows = workflows(system, flow, storage)
     this.nodes.set(node.name, { system, desks, flows, tasks })
   }
 

@@ -167,7 +167,8 @@ export class Replay {
   ended(entry: Entry): void {
     if (entry.kind === 'undo' || entry.phase === 'stopping' || this.#missing.has(entry)) return
     // A binary search, because the replay of parallel steps queues thousands of results at once.
-    let [low, high] = [0, this.#ready.length]
+    let low = 0
+    let high = this.#ready.length
     while (low < high) {
       const middle = (low + high) >>> 1
       if (this.#ready[middle]!.order > entry.order) low = middle + 1

@@ -94,7 +94,8 @@ class Run {
   }
 
   handlers(): Handlers<RunMessages> {
-    const [ctx, state] = [this.#ctx, this.#state]
+    const ctx = this.#ctx
+    const state = this.#state
     return {
       $start: ({ input, parent }) =>
         state.status === null ? this.#start(input, parent) : parent !== null && this.#rejoin(),
@@ -249,7 +250,8 @@ class Run {
   }
 
   #block(error: RunError): void {
-    const [ctx, state] = [this.#ctx, this.#state]
+    const ctx = this.#ctx
+    const state = this.#state
     if (state.block === null) ctx.log.warn(`the run is blocked: ${error.message}`)
     state.block = { error, sinceMs: state.block?.sinceMs ?? this.#nowMs }
     state.status = 'blocked'
@@ -260,7 +262,8 @@ class Run {
 
   /** @returns the error that blocks the run */
   async #advance(): Promise<RunError | null> {
-    const [state, history] = [this.#state, this.#history]
+    const state = this.#state
+    const history = this.#history
     const { system, id, version, code } = this.#host
     if (state.error !== null) for (const entry of history.open) if (!entry.isLate) this.#stop(entry, true)
     if (state.version > version)
@@ -339,7 +342,9 @@ class Run {
 
   /** @throws {WorkflowError} before any effect, if the history is full */
   #startCall({ kind, name, target, after, options, time, input }: Call, isLate: boolean): Entry {
-    const [ctx, history, { uid, round }] = [this.#ctx, this.#history, this.#state]
+    const ctx = this.#ctx
+    const history = this.#history
+    const { uid, round } = this.#state
     const refusal = history.refusalOfEntry(kind)
     if (refusal !== null) throw refusal
     const hasUndo = options.undo !== undefined
@@ -535,7 +540,9 @@ class Run {
   }
 
   #finish(status: 'completed' | 'failed' | 'cancelled'): null {
-    const [ctx, state, { keepMs, counts }] = [this.#ctx, this.#state, this.#host]
+    const ctx = this.#ctx
+    const state = this.#state
+    const { keepMs, counts } = this.#host
     if (state.block !== null) ctx.cancel('$advance')
     Object.assign(state, { status, endedMs: this.#nowMs, block: null })
     counts[status]++

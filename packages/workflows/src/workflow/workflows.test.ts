@@ -170,7 +170,8 @@ test('a race keeps its winner in a replay, however long the chains of promises a
 })
 
 test('a step is retried with backoff, also after a timeout, and then fails with its cause', async (t) => {
-  const [starts, aborts]: [number[], string[]] = [[], []]
+  const starts: number[] = []
+  const aborts: string[] = []
   const stage: Stage = await Stage.start((ctx) =>
     ctx.step(
       'flaky',
@@ -408,7 +409,8 @@ test('retry of a parent retries its failed child, and repeats no completed one',
 })
 
 test('retry of a parent starts a new child if the input of the child has changed', async (t) => {
-  let [seat, isDown] = [0, true]
+  let seat = 0
+  let isDown = true
   const stage = await begun(
     async (ctx) => ctx.child('print', Child, await ctx.step('reserve', () => ++seat, { undo: () => {} })),
     (ctx, input) => ctx.step('print', () => (isDown ? fail('down') : `seat ${input}`), ONCE),

@@ -330,7 +330,8 @@ function writeHead(bytes: Uint8Array, at: number, { durableBytes, sizeBytes }: H
 /** @returns null if there is no head at `at` */
 function headAt(file: DataView, at: number): Head | null {
   if (at + HEAD_BYTES > file.byteLength || file.getUint32(at) !== MARK) return null
-  const [durableBytes, sizeBytes] = [file.getUint32(at + 4), file.getUint32(at + 8)]
+  const durableBytes = file.getUint32(at + 4)
+  const sizeBytes = file.getUint32(at + 8)
   return file.getUint32(at + 12) === checkOf(at, durableBytes, sizeBytes) ? { durableBytes, sizeBytes } : null
 }
 

@@ -654,8 +654,8 @@ test('both nodes warn once if only one of them has the option membership', async
     t.deepEqual(
       warnings.toSorted(),
       [
-        ...[`${member}: ${other} at memory://${other} lacks the "membership" option: `],
-        ...[`${other}: ${member} at memory://${member} has the "membership" option, but this node does not: `],
+        `${member}: ${other} at memory://${other} lacks the "membership" option: `,
+        `${other}: ${member} at memory://${member} has the "membership" option, but this node does not: `,
       ]
         .map(
           (line) => `${line}the nodes are connected but do not form a cluster; set membership on all nodes or on none`,

@@ -112,7 +112,8 @@ export function merge(ours: MemberRecord, theirs: MemberRecord): MemberRecord {
 function compareOpinions(a: MemberRecord, b: MemberRecord): number {
   const isOver = a.state >= DOWN
   if (isOver !== b.state >= DOWN) return isOver ? 1 : -1
-  const [byIncarnation, byOpinion] = [a.incarnation - b.incarnation, a.opinion - b.opinion]
+  const byIncarnation = a.incarnation - b.incarnation
+  const byOpinion = a.opinion - b.opinion
   return isOver ? byOpinion || byIncarnation : byIncarnation || byOpinion
 }
 

@@ -501,7 +501,8 @@ test('merge lets a later incarnation replace an older opinion', (t) => {
 test('PartDigests differ in the part of a record that only one node has', (t) => {
   fc.assert(
     fc.property(fc.uniqueArray(fc.string(), { minLength: 1, maxLength: 200 }), fc.nat(), (uids, at) => {
-      const [a, b] = [new PartDigests(), new PartDigests()]
+      const a = new PartDigests()
+      const b = new PartDigests()
       const alone = uids[at % uids.length]!
       for (const uid of uids) {
         a.toggle(uid, 5)
@@ -515,7 +516,8 @@ test('PartDigests differ in the part of a record that only one node has', (t) =>
 })
 
 test('PartDigests of equal lists do not differ, and all parts differ from an empty text', (t) => {
-  const [a, b] = [new PartDigests(), new PartDigests()]
+  const a = new PartDigests()
+  const b = new PartDigests()
   for (const uid of ['x', 'y', 'z']) a.toggle(uid, 7)
   for (const uid of ['z', 'y', 'x', 'w']) b.toggle(uid, 7)
   b.toggle('w', 7)
@@ -529,7 +531,10 @@ test('PartDigests of equal lists do not differ, and all parts differ from an emp
 
 const record = {
   info: { uid: 'u', name: 'n', address: 'ws://a', roles: ['db'], appVersion: '2' },
-  ...{ state: 1, upNumber: 3, incarnation: 4, opinion: 1 },
+  state: 1,
+  upNumber: 3,
+  incarnation: 4,
+  opinion: 1,
 }
 const noRef = (): never => {
   throw new Error('no ref')

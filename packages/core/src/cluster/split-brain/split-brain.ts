@@ -92,7 +92,8 @@ export function keepOldest(): SplitBrainStrategy {
   return {
     name: 'keep-oldest',
     decide({ reachable, unreachable }: SplitView): SplitDecision {
-      const [here, there] = [reachable[0], unreachable[0]]
+      const here = reachable[0]
+      const there = unreachable[0]
       if (here === undefined) return 'down-reachable'
       if (there === undefined) return 'down-unreachable'
       const isHere = isOlder(here, there)

@@ -30,7 +30,8 @@ function desk(seen, options = {}) {
 async function setUp(t, options = {}, definitionOf = desk) {
   const world = new World()
   t.teardown(() => world.stop())
-  const [seen, log] = [[], []]
+  const seen = []
+  const log = []
   const write = (_level, _path, line) => void log.push(line)
   const server = await world.node('server', { admit: byToken, expose: [Desk], log: write, ...options })
   const ref = server.system.spawn(definitionOf(seen))
@@ -191,7 +192,8 @@ for (const messages of ['by-reference', 'encoded'])
     const other = await world.node('other', { messages })
     await world.connect(other, server)
     const far = await world.lend(other.system.spawn(desk(seen)), other, server)
-    const [ada, bob] = [await visit('ada'), await visit('bob')]
+    const ada = await visit('ada')
+    const bob = await visit('bob')
     ada.found.tell('who')
     const asked = ada.found.ask('who', 1)
     await world.time.advance(10)
@@ -255,7 +257,8 @@ test('after an await ctx.caller throws if other code of the actor may be reading
     slow: () => ctx.sleep(20),
   }))
   const { world, visit } = await setUp(t, {}, () => plain)
-  const [ada, bob] = [await visit('ada'), await visit('bob')]
+  const ada = await visit('ada')
+  const bob = await visit('bob')
   await ada.ask('who')
   await ada.ask('task')
   await bob.ask('slow')
@@ -264,7 +267,8 @@ test('after an await ctx.caller throws if other code of the actor may be reading
 
   const handlers = (ctx) => ({ who: reading(ctx), now: () => ctx.caller.id, slow: () => ctx.sleep(50) })
   const second = await setUp(t, {}, () => actor(Desk, handlers, { interleave: ['who', 'now'] }))
-  const [cy, dee] = [await second.visit('cy'), await second.visit('dee')]
+  const cy = await second.visit('cy')
+  const dee = await second.visit('dee')
   cy.found.tell('slow')
   await second.world.time.advance(1)
   t.is(await dee.ask('now'), 'dee')
@@ -302,7 +306,8 @@ test('exposed lists messages and decides by caller, also for other actors of the
   const giving = () => actor(protocol('other'), () => ({ give: () => unregistered, secret: () => seen.push('secret') }))
   const { world, server, seen, visit } = await setUp(t, { expose: [exposed(Desk, rules)] }, giving)
   const unregistered = server.system.spawn(desk(seen))
-  const [ada, bob] = [await visit('ada'), await visit('bob')]
+  const ada = await visit('ada')
+  const bob = await visit('bob')
   t.like(await ada.ask('secret'), { outcome: 'failed', reason: 'refused', retryable: false })
   const outcomes = []
   for (const client of [ada, bob]) {
@@ -320,7 +325,8 @@ test('a slow allow keeps the order of its client, and delays no other client', a
   const { world, server, seen, visit } = await setUp(t, {
     expose: [exposed(Desk, { messages: ['who', 'say'], allow })],
   })
-  const [ada, bob] = [await visit('ada'), await visit('bob')]
+  const ada = await visit('ada')
+  const bob = await visit('bob')
   for (const name of ['say', 'who']) ada.found.tell(name)
   await bob.ask('who')
   t.deepEqual(seen, ['who bob'])
@@ -376,7 +382,8 @@ test('createSystem rejects rules that would leave something open', async (t) => 
 
 test('the connections of a caller share a rate limit, which a new connection does not reset', async (t) => {
   const { world, seen, visit } = await setUp(t, { clientRate: { perSecond: 1, burst: 3 } })
-  const [first, bob] = [await visit('ada'), await visit('bob')]
+  const first = await visit('ada')
+  const bob = await visit('bob')
   for (const _ of [1, 2]) await first.ask('who')
   await world.during(first.system.stop())
   const second = await visit('ada')
@@ -392,7 +399,8 @@ test('the connections of a caller share a rate limit, which a new connection doe
 
 slowTest('a flood reaches no mailbox beyond the default burst, and its sender has to wait', async (t) => {
   const { world, server, seen, visit } = await setUp(t)
-  const [eve, bob] = [await visit('eve'), await visit('bob')]
+  const eve = await visit('eve')
+  const bob = await visit('bob')
   for (let round = 0; round < 8; round++) {
     for (let i = 0; i < 1_000; i++) eve.found.tell('say')
     await world.time.advance(1)

@@ -545,7 +545,8 @@ test('a node that dials requires the secret of nodes, not that of clients (law 1
 
 test('nodes that dial each other at the same time prove the secret on both links and keep one', async (t) => {
   const world = new World()
-  const [a, b] = [await world.node('a', { secret: SECRET }), await world.node('b', { secret: SECRET })]
+  const a = await world.node('a', { secret: SECRET })
+  const b = await world.node('b', { secret: SECRET })
   await Promise.all([world.connect(a, b), world.connect(b, a)])
 
   t.deepEqual([a.system.peers.length, b.system.peers.length], [1, 1])
@@ -558,7 +559,8 @@ test('a peer made by hand connects with challenge, proof of the hello and proof 
   const link = await acceptedLink(world, raw, a)
 
   const answer = link.frames[1] as { greeting: Uint8Array; proof: Uint8Array }
-  const [theirs, ours] = [link.received[0]!, sealed(hello(raw))]
+  const theirs = link.received[0]!
+  const ours = sealed(hello(raw))
   t.deepEqual(answer.proof, proofOf(SECRET, 'answer', [sealed(challenge(NONCE)), theirs, ours, answer.greeting]))
   t.like(unsealed(answer.greeting) as object, { troupe: 'welcome', version: 1, name: 'a' })
   t.is(a.system.peers[0]?.name, 'raw')
@@ -722,7 +724,8 @@ slowTest('at most 256 links without an introduction are kept; then the oldest is
 test('a flood of links from one host closes only links of that host', async (t) => {
   const world = new World()
   const a = await world.node('a', { secret: SECRET })
-  const [slow, fast] = [await world.raw('slow'), await world.raw('fast')]
+  const slow = await world.raw('slow')
+  const fast = await world.raw('fast')
   const first = await slow.dial(a.system.address)
   const flood: RawLink[] = []
   for (let i = 0; i < 500; i++) flood.push(await fast.dial(a.system.address))
@@ -976,7 +979,8 @@ for (const kind of KINDS)
     })
 
     test(`${kind}, ${way}: a client whose secret no longer holds after a deploy is told that it is quarantined`, async (t) => {
-      const [before, after] = ['the first client secret', 'the second client secret']
+      const before = 'the first client secret'
+      const after = 'the second client secret'
       for (const clientSecret of [after, [after, before]]) {
         const world = new World()
         const secret = 'sixteen bytes or more'

@@ -126,7 +126,8 @@ slowTest('a slow actor of a server delays only its own messages beyond 4,096', a
   const world = new World()
   const server = await world.node('server', { expose: [Recorder] })
   const page = await world.page('page')
-  const [slow, quick] = [recorder(server), recorder(server)]
+  const slow = recorder(server)
+  const quick = recorder(server)
   for (const { ref } of [slow, quick]) server.system.register(Recorder, ref)
   await world.connect(page, server)
   await world.until('both', () => page.system.findAll(Recorder).length === 2)
@@ -198,7 +199,8 @@ slowTest(
 )
 
 test('a page proves the secret of clients, and is rejected with another one, with none, and by a server without one', async (t) => {
-  const [secret, clientSecret] = ['correct horse battery staple', 'what may stand in a page']
+  const secret = 'correct horse battery staple'
+  const clientSecret = 'what may stand in a page'
   const world = new World()
   const server = await world.node('server', { secret, clientSecret, expose: [Recorder] })
   const open = await world.node('open')

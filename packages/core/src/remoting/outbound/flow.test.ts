@@ -357,7 +357,8 @@ slowTest(
     const a = await world.node('a', options)
     const b = await world.node('b', { ...options, seeds: [a.system.address] })
     await world.until('both up', () => b.system.members.filter(({ state }) => state === 'up').length === 2)
-    let [handled, answered] = [0, 0]
+    let handled = 0
+    let answered = 0
     const slow = a.system.spawn(
       actor(SlowMotion, () => ({
         work: async () => {
@@ -370,8 +371,15 @@ slowTest(
     const remote = await world.lend(slow, a, b)
     const quick = recorder(a)
     const toQuick = await world.lend(quick.ref, a, b)
-    let [told, offered, asks, full, late] = [0, 0, 0, 0, 0]
-    let [mostQueued, mostBytes, mostWaiting, mostPingMs] = [0, 0, 0, 0]
+    let told = 0
+    let offered = 0
+    let asks = 0
+    let full = 0
+    let late = 0
+    let mostQueued = 0
+    let mostBytes = 0
+    let mostWaiting = 0
+    let mostPingMs = 0
     const startMs = world.time.clock.now()
     const isOver = (): boolean => world.time.clock.now() - startMs >= SECONDS * 1_000
     const offering = async (): Promise<void> => {

@@ -132,7 +132,8 @@ test('asks and answers have the same bytes in the next frame as those from the q
 test('an ask that times out before its frame is sent has no time left there, and was never sent', (t) => {
   const batch = new OpenFrame()
   for (const leftMs of [1, 23, 24, 255, 256, 5_000, 65_536, 2 ** 31]) {
-    const [over, open] = [asked(leftMs), asked(leftMs)]
+    const over = asked(leftMs)
+    const open = asked(leftMs)
     batch.tell(1, target('/a'), 0, 'over', MOST, over, 7)
     batch.tell(1, target('/a'), 0, 'open', MOST, open, 8)
     over.settle('answered by somebody else')
@@ -192,7 +193,8 @@ test('a payload that is not encodable, is too large, or sends another message is
 })
 
 test('messages in the next frame of a lost link come back, and go before all waiting ones', (t) => {
-  const [batch, traffic] = [new OpenFrame(), new Traffic()]
+  const batch = new OpenFrame()
+  const traffic = new Traffic()
   const queue = new SendQueue(traffic)
   queue.connected(LARGE_PORTIONS)
   const targets = [target('/user/a'), target('/user/b')]
@@ -213,7 +215,8 @@ test('messages in the next frame of a lost link come back, and go before all wai
     messages.map(({ to, name, payload, target: at }) => [to, name, payload, at.toString()]),
     [0, 1, 2, 3, 4, 5].map((i) => [
       ...(i % 3 === 2 ? [2] : [1]),
-      ...[i % 2 === 0 ? 'put' : 'get', { i }],
+      i % 2 === 0 ? 'put' : 'get',
+      { i },
       i % 3 === 2 ? '/user/b' : '/user/a',
     ]),
   )
@@ -234,7 +237,8 @@ test('messages in the next frame of a lost link come back, and go before all wai
 
 test('the memory of frames is written again only after all of them have left, and never if parts are kept', (t) => {
   const batches = new OpenFrames()
-  const [one, other] = [{ hasReleased: false }, { hasReleased: false }]
+  const one = { hasReleased: false }
+  const other = { hasReleased: false }
   const sent = (way: { hasReleased: boolean }): Uint8Array => {
     const batch = batches.take(way, null)!
     batch.tell(1, target('/a'), 0, 'text', MOST)
@@ -435,7 +439,8 @@ test('an offer waits for the credit of its actor, and does not delay others', (t
   const { queue, offers, offer, send } = stage()
   for (let i = 0; i < WINDOW_MESSAGES; i++) send(1)
 
-  const [waiting, other] = [offer(1), offer(2)]
+  const waiting = offer(1)
+  const other = offer(2)
   t.deepEqual([waiting.settled, other.settled, offers.comeFirst], [false, true, false])
   queue.lanes.credit(1, 1, 1)
   offers.admit()
@@ -626,7 +631,8 @@ test('messages to the same actor wait for the last piece, and the large one is i
 
 test('a lost link drops incomplete messages, and no waiting ones', (t) => {
   const { lanes, backlog, chunks, add, takePiece } = chunked()
-  const [begun, waiting] = [add(1), add(2)]
+  const begun = add(1)
+  const waiting = add(2)
   takePiece()
 
   t.deepEqual(chunks.abort(), [begun])

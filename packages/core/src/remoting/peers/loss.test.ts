@@ -357,7 +357,8 @@ test('a silent peer is disconnected after 4 heartbeats of 1 s, and an idle one i
   t.is(world.time.clock.now() - startMs, 4_000)
   t.is(link.envelopes.filter(([kind]) => kind === Kind.ping).length, 3)
 
-  const [c, d] = [await world.node('c'), await world.node('d')]
+  const c = await world.node('c')
+  const d = await world.node('d')
   await world.connect(c, d)
   await world.time.advance(60_000)
   t.is(eventsOf(c, 'peer-lost').length + eventsOf(d, 'peer-lost').length, 0)
@@ -779,7 +780,8 @@ for (const [before, after] of [
       [after, before],
     ]) {
       const world = new World()
-      const [a, b] = [await world.node('a', {}, ofA), await world.node('b', {}, ofB)]
+      const a = await world.node('a', {}, ofA)
+      const b = await world.node('b', {}, ofB)
       await world.connect(b, a)
       const remote = await world.lend(recorder(a).ref, a, b)
       const { reasons } = watcher(b, remote)

@@ -103,7 +103,9 @@ for (let seed = 1; seed <= 10; seed++) {
 
   test(`two nodes that use refs to each other for the first time at the same moment lose nothing (seed ${seed})`, async (t) => {
     const world = new World(seed)
-    const [a, b, c] = [await world.node('a'), await world.node('b'), await world.node('c')]
+    const a = await world.node('a')
+    const b = await world.node('b')
+    const c = await world.node('c')
     const ofA = recorder(a)
     const ofB = recorder(b)
     await world.connect(a, c)
@@ -186,7 +188,9 @@ test('a node whose own dial gets no answer accepts a dial of the other side at o
 
 test('a forwarded ref works from a node that was never connected to its own', async (t) => {
   const world = new World()
-  const [a, b, c] = [await world.node('a'), await world.node('b'), await world.node('c')]
+  const a = await world.node('a')
+  const b = await world.node('b')
+  const c = await world.node('c')
   await world.connect(a, b)
   await world.connect(b, c)
   const ofA = recorder(a)

@@ -99,7 +99,9 @@ let protocols = 0
 
 test('a group removes targets that end, and adds, weights and removes others on request', async (t) => {
   const { runtime, system, definition, workers } = await routerStage()
-  const [a, b, c] = [system.spawn(definition), system.spawn(definition), system.spawn(definition)]
+  const a = system.spawn(definition)
+  const b = system.spawn(definition)
+  const c = system.spawn(definition)
   const router = system.spawn(group<Work>([{ ref: a, weight: 2 }, b], { strategy: new Weighted() }))
   const ask = (times: number): Promise<number[]> =>
     within(runtime, Promise.all(Array.from({ length: times }, () => router.ask('who'))))
@@ -427,7 +429,8 @@ test('a pool reaches the last size after any sequence of resizes, and handles ev
     fc.asyncProperty(fc.array(step, { maxLength: 20 }), async (steps) => {
       const { runtime, system, definition, workers, deadLetters } = await routerStage()
       const router = system.spawn(pool(definition, { size: 2, strategy: new RoundRobin() }))
-      let [size, sent] = [2, 0]
+      let size = 2
+      let sent = 0
       for (const each of steps) {
         if ('size' in each) {
           size = each.size

@@ -114,7 +114,8 @@ export class Prequal implements BalancingStrategy {
 }
 
 function isBetter(one: Report, other: Report, hotAbove: number): boolean {
-  const [ours, theirs] = [one.requests + (one.target.penalty ?? 0), other.requests + (other.target.penalty ?? 0)]
+  const ours = one.requests + (one.target.penalty ?? 0)
+  const theirs = other.requests + (other.target.penalty ?? 0)
   const isHot = ours > hotAbove
   if (isHot !== theirs > hotAbove) return !isHot
   if (isHot) return ours < theirs

@@ -125,7 +125,8 @@ test('least connections: equally busy targets are picked in turn by weight', (t)
   fc.assert(
     fc.property(fc.array(weight, { minLength: 1, maxLength: 8 }), fc.nat(40), (weights, picks) => {
       const targets = weights.map((weight, i) => ({ id: `${i}`, weight, inFlight: 0 }))
-      const [one, other] = [new LeastConnections(), new Weighted()]
+      const one = new LeastConnections()
+      const other = new Weighted()
       return Array.from({ length: picks }, () => one.pick(targets) === other.pick(targets)).every(Boolean)
     }),
   )
@@ -231,10 +232,8 @@ test('peak ewma: targets that come and go are forgotten', (t) => {
 
 test('peak ewma: a new target gets one request until it answers; a fast failure does not count as fast', (t) => {
   const strategy = new PeakEwma(new SeededRandom(1))
-  const [known, fresh] = [
-    { id: 'known', weight: 1, inFlight: 5 },
-    { id: 'fresh', weight: 1, inFlight: 0 },
-  ]
+  const known = { id: 'known', weight: 1, inFlight: 5 }
+  const fresh = { id: 'fresh', weight: 1, inFlight: 0 }
   strategy.ended(known, 0, 10, false)
 
   t.is(strategy.pick([known, fresh], undefined, 0), fresh)
@@ -415,7 +414,8 @@ for (const [name, make] of Object.entries(byKey)) {
   test(`${name}: equal keys go to the same target for every caller, whatever the order of its list`, (t) => {
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 9 }), fc.array(fc.string(), { maxLength: 60 }), (size, keys) => {
-        const [one, other] = [make(), make()]
+        const one = make()
+        const other = make()
         const targets = equal(size)
         const reversed = targets.toReversed()
         return keys.every((key) => one.pick(targets, key, 0) === other.pick(reversed, key, 0))
@@ -444,8 +444,10 @@ for (const [name, make] of Object.entries(byKey)) {
 
 test('hash, ring hash: a target that leaves for good moves its own keys only', (t) => {
   for (const make of [byKey.hash!, byKey['ring hash']!]) {
-    const [all, others] = [equal(7), equal(7).slice(1)]
-    const [before, after] = [make(), make()]
+    const all = equal(7)
+    const others = equal(7).slice(1)
+    const before = make()
+    const after = make()
     for (let i = 0; i < 500; i++) {
       const was = before.pick(all, `key ${i}`, 0)!.id
       if (was !== all[0]!.id) t.is(after.pick(others, `key ${i}`, 0)!.id, was)
@@ -498,7 +500,8 @@ test('maglev: weights 1 and 2 have 21,846 and 43,691 of 65,537 entries; equal on
 
 test('maglev: when one of ten leaves, less than 1 % of the others keys move', (t) => {
   const all = equal(10)
-  const [before, after] = [tableOf(all, 65_537), tableOf(all.slice(0, 9), 65_537)]
+  const before = tableOf(all, 65_537)
+  const after = tableOf(all.slice(0, 9), 65_537)
   const moved = before.filter((seat, entry) => seat !== 9 && after[entry] !== seat).length
   t.true(moved / 65_537 < 0.01, `${moved}`)
 })
@@ -514,11 +517,14 @@ test('jump hash: the buckets of the reference implementation', (t) => {
 
 test('jump hash: a place added at the end of a pool takes its share, and nothing else moves', (t) => {
   const pool = (size: number) => Array.from({ length: size }, (_, i) => ({ id: `${i + 1}`, weight: 1, inFlight: 0 }))
-  const [nine, ten] = [new JumpHash(), new JumpHash()]
-  const [before, after] = [pool(9), pool(10)]
+  const nine = new JumpHash()
+  const ten = new JumpHash()
+  const before = pool(9)
+  const after = pool(10)
   let moved = 0
   for (let i = 0; i < 10_000; i++) {
-    const [was, is] = [nine.pick(before, `${i}`)!.id, ten.pick(after, `${i}`)!.id]
+    const was = nine.pick(before, `${i}`)!.id
+    const is = ten.pick(after, `${i}`)!.id
     if (was === is) continue
     t.is(is, '10')
     moved++

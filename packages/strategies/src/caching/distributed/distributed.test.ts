@@ -113,7 +113,8 @@ test('a user loads the keys of a stopped owner itself, and sends changes to the 
 
 test('gets without a loader find what was set at the next owner while the first one was silent', async (t) => {
   const { runtime, system, caches, user } = await stage()
-  const [writer, reader] = [user(), user()]
+  const writer = user()
+  const reader = user()
   system.suspend(caches['cache-0']!)
   await within(runtime, Promise.all(keys.map((key) => writer.ask('set', { key, value: `${key} set` }))))
   t.deepEqual(
@@ -144,7 +145,8 @@ test('a change at the next owner completes when no user holds a value that the f
   const load = async (): Promise<string> => `v${version}`
   const { runtime, system, caches, user } = await stage({ load, lendMs: 1_000 })
   await runtime.advance(1_100)
-  const [reader, writer] = [user({ load }), user({ load })]
+  const reader = user({ load })
+  const writer = user({ load })
   for (let i = 0; i < 3; i++) await within(runtime, reader.ask('getMany', keys))
   for (const owner of Object.values(caches).slice(1)) system.suspend(owner)
 
@@ -162,7 +164,8 @@ test('a change at the next owner completes when no user holds a value that the f
 test('a user keeps a value that it reads again, and a change completes when no user has the old one', async (t) => {
   let version = 1
   const { runtime, caches, user } = await stage({ load: async () => `v${version}`, lendMs: 1_000 })
-  const [reader, writer] = [user(), user()]
+  const reader = user()
+  const writer = user()
   await runtime.advance(1_100)
   const read = (): Promise<string | undefined> => within(runtime, reader.ask('get', 'k'))
   const questions = async (): Promise<number> => {
@@ -187,7 +190,8 @@ test('a change waits for the lease of a silent user, and no user returns a value
   const load = async (): Promise<string> => `v${version}`
   const { runtime, system, caches, user } = await stage({ load, lendMs: 1_000 })
   await runtime.advance(1_100)
-  const [reader, writer] = [user({ load }), user()]
+  const reader = user({ load })
+  const writer = user()
   for (let i = 0; i < 3; i++) await within(runtime, reader.ask('get', 'k'))
   const stuck = system.spawn(distributedCache<string>({ caches, load }), { name: 'stuck' })
   for (let i = 0; i < 3; i++) await within(runtime, stuck.ask('get', 'k'))

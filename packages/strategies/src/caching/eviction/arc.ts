@@ -38,7 +38,8 @@ export class Arc implements EvictionPolicy {
 
   expect(hash: number): void {
     const [once, often] = this.#ghosts
-    const [onceSize, oftenSize] = [once.size, often.size]
+    const onceSize = once.size
+    const oftenSize = often.size
     this.#returning = null
     if (once.take(hash)) {
       this.#returning = ONCE

@@ -70,7 +70,8 @@ class RedisServer implements ValueServer {
     const names = keys.flatMap((key) => [nameOf(this.#prefix, key), nameOf(this.#namespace, key)])
     const found = (await this.#send('MGET', ...names)) as (Uint8Array | null)[]
     return keys.map((_, i) => {
-      const [value, old] = [found[2 * i] ?? null, found[2 * i + 1] ?? null]
+      const value = found[2 * i] ?? null
+      const old = found[2 * i + 1] ?? null
       if (value !== null && value[0] === FORMAT) return value.subarray(1)
       return isOld(old) ? old : null
     })

@@ -40,8 +40,16 @@ let redisClient: Promise<Redis> | undefined
 let memcachedClient: Promise<Memjs> | undefined
 const redisEngine: Engine = {
   ...start('redis-server', '--version', [
-    ...['--port', '0', '--unixsocket', redisSocket, '--save', '', '--dir', folder],
-    ...['--enable-debug-command', 'local'],
+    '--port',
+    '0',
+    '--unixsocket',
+    redisSocket,
+    '--save',
+    '',
+    '--dir',
+    folder,
+    '--enable-debug-command',
+    'local',
   ]),
   // The brackets and the star have a meaning in patterns.
   store: async (options) => {
@@ -115,7 +123,8 @@ for (const engine of [redisEngine, memcachedEngine]) {
     const system = await createSystem({ name: 'test', askTimeoutMs: 60_000, log: false })
     let loads = 0
     const load = async (key: string): Promise<string> => `${key}${++loads}`
-    const [here, there] = [system.spawn(cache<string>(store, { load })), system.spawn(cache<string>(store, { load }))]
+    const here = system.spawn(cache<string>(store, { load }))
+    const there = system.spawn(cache<string>(store, { load }))
 
     t.deepEqual(await here.ask('getMany', ['a', 'b']), ['a1', 'b2'])
     while ((await store.get('b', 0)) === undefined) await sleep(1)
@@ -160,8 +169,19 @@ redisTest('a store whose client never connects answers in time', async (t) => {
 
 /** Some are the beginning of others, or have a meaning in patterns. */
 const names = [
-  ...['app', 'app:', 'app:1', 'a*', 'a?', '[a]', 'a\\', 'appk', 'app/k'],
-  ...['cache:', 'cache:pages:', 'a\0', 'a\x01'],
+  'app',
+  'app:',
+  'app:1',
+  'a*',
+  'a?',
+  '[a]',
+  'a\\',
+  'appk',
+  'app/k',
+  'cache:',
+  'cache:pages:',
+  'a\0',
+  'a\x01',
 ]
 const keys = ['', 'k', '1', ':1', 'pages:k', 'life', '\0k', '*']
 

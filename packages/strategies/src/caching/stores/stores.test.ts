@@ -373,8 +373,9 @@ for (const [make, onUse, evict] of twins) {
         for (const each of steps) {
           const known = list.find(({ key }) => key === ('use' in each ? each.use : each.drop))
           let expected: number | undefined
-          if ('drop' in each) known && forget(known)
-          else if (known !== undefined) {
+          if ('drop' in each) {
+            if (known) forget(known)
+          } else if (known !== undefined) {
             known.uses++
             onUse(list, known)
           } else {
@@ -543,7 +544,8 @@ lmdbTest('entries survive a restart, and the oldest one is evicted when the stor
   t.deepEqual([second.get('d', 99), second.get('d', 100)], [4, undefined])
 
   await Promise.all([1, 2].map((i) => second.set(`${i}`, new Uint8Array(5_000).fill(i), NEVER)))
-  const [one, two] = [second.get('1', 0), second.get('2', 0)]
+  const one = second.get('1', 0)
+  const two = second.get('2', 0)
   await second.clear()
   t.deepEqual([one, two], [new Uint8Array(5_000).fill(1), new Uint8Array(5_000).fill(2)], 'bytes stay what they were')
   await close()
@@ -817,7 +819,8 @@ function slow(store: MemoryStore): CacheStore {
     return done
   }
   return {
-    ...{ name: 'slow', time: 'monotonic' },
+    name: 'slow',
+    time: 'monotonic',
     get: (key, now) => later(() => store.get(key, now)),
     set: (key, value, expires, now) => later(() => store.set(key, value, expires, now)),
     delete: (key) => later(() => store.delete(key)),

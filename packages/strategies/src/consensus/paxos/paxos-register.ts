@@ -156,7 +156,8 @@ export const paxosOptionChecks: Readonly<Record<keyof PaxosRegisterOptions, Opti
 
 /** Whether two values are equal after they were sent: by content, in any order of the keys of objects. */
 export function sameData(one: unknown, other: unknown): boolean {
-  const [a, b] = [asSent(one), asSent(other)]
+  const a = asSent(one)
+  const b = asSent(other)
   if (a === b || Object.is(a, b)) return true
   if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null || kindOf(a) !== kindOf(b))
     return false

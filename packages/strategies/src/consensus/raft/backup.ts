@@ -96,7 +96,8 @@ const BATCH_BYTES = 1024 * 1024
 const ENTRY_BYTES = 35
 
 function* batchesOf(entries: readonly Entry[]): Generator<readonly Entry[], void, undefined> {
-  let [from, size] = [0, 0]
+  let from = 0
+  let size = 0
   for (const [i, { data }] of entries.entries()) {
     size += ENTRY_BYTES + data.length
     if (size < BATCH_BYTES) continue

@@ -168,7 +168,8 @@ test('a member that misses a leader by mistake deposes nobody', (t) => {
 
 test('a busy follower that loses its leader begins an election sooner, but not without a pre-vote or during a lease', (t) => {
   const gainedMs = (cluster: Cluster): number => {
-    const [leader, follower] = [cluster.core('1'), cluster.core('2')]
+    const leader = cluster.core('1')
+    const follower = cluster.core('2')
     const { term } = leader
     const before = follower.deadline
     follower.leaderLost(cluster.nowMs)

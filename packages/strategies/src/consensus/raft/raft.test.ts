@@ -662,7 +662,8 @@ slowTest('a busy group replaces a leader whose connections close sooner than one
   const meanMs = async (isSilent: boolean): Promise<number> =>
     (await takeovers(1, 8, 1, isSilent)).reduce((sum, { lostToElected }) => sum + lostToElected / 8, 0)
 
-  const [closedMs, silentMs] = [await meanMs(false), await meanMs(true)]
+  const closedMs = await meanMs(false)
+  const silentMs = await meanMs(true)
 
   t.true(closedMs < silentMs, `${closedMs} ms, ${silentMs} ms`)
 })

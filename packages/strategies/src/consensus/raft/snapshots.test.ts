@@ -234,12 +234,10 @@ test('a member stores the pieces of a snapshot as they arrive [real time]', asyn
       close: () => inner.close(),
     }
   }
-  const [plainly, options] = [
-    async function* (state: StateChunks) {
-      yield* state
-    },
-    { snapshotEvery: 10 },
-  ]
+  const plainly = async function* (state: StateChunks) {
+    yield* state
+  }
+  const options = { snapshotEvery: 10 }
   const first = system.spawn(
     raft(Rows, table, { id: 'a', members: ['a'], storage: storage(plainly, counted), ...options }),
   )

@@ -141,7 +141,8 @@ async function* valuesIn(
     size += piece.length
     if (size < neededBytes) continue
     const bytes = joined(parts)
-    let [at, end] = [0, endOfValue(bytes, 0)]
+    let at = 0
+    let end = endOfValue(bytes, 0)
     for (; end <= bytes.length; at = end, end = endOfValue(bytes, at))
       // A copy, so that a value of a few bytes does not keep the whole piece in memory.
       yield codec.decode(bytes.slice(at + LENGTH_BYTES, end))

@@ -770,7 +770,10 @@ slowTest('a delivery log on disk has all durable messages after each crash, in o
   for (let seed = 1; seed <= 100; seed++) {
     const { runtime, disk, open, run } = logStage(seed)
     const { random } = runtime
-    let [tried, durable, confirming, confirmed] = [0, 0, 0, 0]
+    let tried = 0
+    let durable = 0
+    let confirming = 0
+    let confirmed = 0
     for (let life = 0; life < 6; life++) {
       const log = open<string>()
       const { session, last, unconfirmed } = await run(log.load())
@@ -784,7 +787,10 @@ slowTest('a delivery log on disk has all durable messages after each crash, in o
       )
       if (session === null) await run(log.begin('a session'))
       else t.is(session, 'a session')
-      ;[tried, durable, confirming, confirmed] = [last, last, first - 1, first - 1]
+      tried = last
+      durable = last
+      confirming = first - 1
+      confirmed = first - 1
 
       for (let step = random.below(20); step > 0; step--) {
         if (random.below(3) > 0) {

@@ -83,7 +83,8 @@ function onMajority(voters: readonly string[], matchOf: (id: string) => number):
   if (length === 1) return a
   if (length === 2) return Math.min(a, matchOf(voters[1]!))
   if (length === 3) {
-    const [b, c] = [matchOf(voters[1]!), matchOf(voters[2]!)]
+    const b = matchOf(voters[1]!)
+    const c = matchOf(voters[2]!)
     return Math.max(Math.min(a, b), Math.min(Math.max(a, b), c))
   }
   return onSome(voters, (length >> 1) + 1, matchOf)
@@ -186,6 +187,5 @@ function stepped(old: Configuration, steps: readonly MemberChange[]): Configurat
     if (to === 'learner') (old.outgoing.includes(id) ? nextLearners : learners).add(id)
   }
   if (voters.size === 0) return 'no-voters'
-  const [v, l, n] = [voters, learners, nextLearners].map((set) => [...set].sort())
-  return { ...old, voters: v!, learners: l!, nextLearners: n! }
+  return { ...old, voters: [...voters].sort(), learners: [...learners].sort(), nextLearners: [...nextLearners].sort() }
 }

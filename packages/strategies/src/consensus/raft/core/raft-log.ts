@@ -79,7 +79,8 @@ export class RaftLog {
 
   /** Whether a committed change of the members is not applied yet. */
   get hasUnappliedChange(): boolean {
-    const [from, to] = [this.#applied + 1 - this.firstIndex, this.#committed + 1 - this.firstIndex]
+    const from = this.#applied + 1 - this.firstIndex
+    const to = this.#committed + 1 - this.firstIndex
     return this.#entries.slice(Math.max(0, from), Math.max(0, to)).some(({ change }) => change !== null)
   }
 
@@ -197,7 +198,8 @@ export class RaftLog {
   /** Takes the entries that the host has to apply. */
   takeCommitted(unwritten: boolean): readonly Entry[] {
     if (!this.hasToApply(unwritten)) return []
-    const [from, to] = [this.#applying + 1 - this.firstIndex, this.#lastToApply(unwritten) + 1 - this.firstIndex]
+    const from = this.#applying + 1 - this.firstIndex
+    const to = this.#lastToApply(unwritten) + 1 - this.firstIndex
     const entries = limited(this.#entries, from, to, this.#maxApplyingBytes - this.#applyingBytes)
     this.#applying += entries.length
     this.#applyingBytes += bytesOf(entries)

@@ -65,7 +65,8 @@ export class GroupLog {
 
   #moved(entries: readonly Entry[], file: number): void {
     if (entries.length === 0) return
-    const [from, next] = [entries[0]!.index, entries.at(-1)!.index + 1]
+    const from = entries[0]!.index
+    const next = entries.at(-1)!.index + 1
     const i = this.#runs.findLastIndex((run) => run.from <= from)
     const end = this.#runs[i + 1]?.from ?? this.content.last.index + 1
     const rest = next < end ? [{ from: next, file: this.#runs[i]!.file }] : []

@@ -119,7 +119,9 @@ function stepOf(
   const entries: Entry[] = []
   let at = 0
   for (let i = 0; i < numbers.length; i += 3) {
-    const [term, index, length] = [numbers[i]!, numbers[i + 1]!, numbers[i + 2]!]
+    const term = numbers[i]!
+    const index = numbers[i + 1]!
+    const length = numbers[i + 2]!
     entries.push({ term, index, data: data.subarray(at, at + length), change: changeOf.get(i / 3) ?? null })
     at += length
   }

@@ -87,7 +87,8 @@ async function isFoundDamaged({ start, settle }: RaftStorageStage, count: number
 }
 
 test('a flipped bit or a misplaced write never removes an entry without an error', async (t) => {
-  let [turned, misplaced] = [0, 0]
+  let turned = 0
+  let misplaced = 0
   const seeds = times(20, 300)
   for (let seed = 1; seed <= seeds; seed++) {
     const count = 1 + (seed % 20)
