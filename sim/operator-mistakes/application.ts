@@ -78,7 +78,7 @@ export class Application {
     this.#wrong = node.mistake === 'foreign-folder' ? node.mistake : option === 'copies' ? null : option
     const disk = this.#wrong !== null || node.mistake === 'lost-files' ? this.#guarded(node.disk) : node.disk
     const copies = option === 'copies' ? this.#pick([1, 2, 5]) : 3
-    this.store = store(system, { disk, replaceAfterMs, copies })
+    this.store = store(system, { disk, replaceAfterMs, copies, zone: site.zoneOf(node.name) })
     const options: KeyspaceOptions = {
       shards,
       partition: isByRange === (option === 'partition') ? byHash() : byRange(),

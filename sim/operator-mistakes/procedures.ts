@@ -18,7 +18,7 @@ export async function resize(cluster: SimulatedCluster): Promise<void> {
   const all = operator.site.deployed
   await operator.untilHealthy()
   for (const names of [all.length === 1 ? [...all, ...spareMachines(cluster, 2)] : all.slice(0, 1), all]) {
-    await (names.length > 1 ? grow(operator, names) : shrink(operator, names[0]!))
+    await (names.length > 1 ? grow(operator, names) : shrink(operator, names))
     await operator.untilHealthy()
     await cluster.sleep(USE_MS)
   }
@@ -80,6 +80,41 @@ export async function remove(cluster: SimulatedCluster): Promise<void> {
   })
   world.setFiles(removed, new Map())
   start(operator, [removed])
+  await operator.untilHealthy()
+}
+
+/** Grows to six nodes in three zones, and loses one zone. The others serve meanwhile. Then the cluster shrinks again. */
+export async function loseZone(cluster: SimulatedCluster): Promise<void> {
+  const operator = await Inspector.of(cluster)
+  const { site } = operator
+  const { world } = cluster
+  const all = site.deployed
+  // More new nodes would be a majority, and could create a second cluster.
+  if (all.length < 3) return
+  await operator.untilHealthy()
+  const spares = spareMachines(cluster, 6 - all.length)
+  for (const name of spares) world.setFiles(name, new Map())
+  site.configuration = { ...site.configuration, zones: 3 }
+  await deploy(operator, [...all, ...spares])
+  await operator.until('the replicas are in different zones', all[0]!, async ({ store }) => {
+    const { zones, moving } = await store.status()
+    const isSafe = zones.length === 3 && moving === 0 && zones.every(({ atRisk }) => atRisk === 0)
+    return isSafe ? null : `${moving} replicas move, and the zones are ${JSON.stringify(zones)}`
+  })
+
+  const zone = `zone-${randomOf(cluster).below(3)}`
+  const lost = site.deployed.filter((name) => site.zoneOf(name) === zone)
+  site.idle = lost
+  for (const name of lost) world.crash(name)
+  for (const name of site.deployed.filter((name) => !lost.includes(name)))
+    await operator.until(
+      'the other zones serve',
+      name,
+      async (node) => void (await Promise.all([node.put(), node.transfer(), node.list()])),
+    )
+  start(operator, lost)
+  await operator.untilHealthy()
+  await shrink(operator, all)
   await operator.untilHealthy()
 }
 
@@ -151,13 +186,13 @@ async function grow(operator: Inspector, names: readonly string[]): Promise<void
   start(operator, late)
 }
 
-async function shrink(operator: Inspector, last: string): Promise<void> {
-  const others = operator.site.deployed.filter((name) => name !== last)
-  for (const name of others) await drain(operator, last, [name])
+async function shrink(operator: Inspector, remaining: readonly string[]): Promise<void> {
+  const others = operator.site.deployed.filter((name) => !remaining.includes(name))
+  for (const name of others) await drain(operator, remaining[0]!, [name])
   await operator.untilHealthy()
   // A node that has been away for `replaceAfterMs` meanwhile is no longer drained.
-  await drain(operator, last, others)
-  await deploy(operator, [last])
+  await drain(operator, remaining[0]!, others)
+  await deploy(operator, remaining)
 }
 
 /** Waits until these nodes have no replicas. @param asked the node that gets the commands */

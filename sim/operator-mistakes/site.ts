@@ -10,6 +10,8 @@ export interface Configuration {
   readonly isByRange: boolean
   readonly shards: number
   readonly replaceAfterMs: number
+  /** The number of zones, over which the machines are dealt in turn. With 0, no node names a zone. */
+  readonly zones: number
   /** The files beside one log that large rows give the folders: none, snapshots, or also further logs. */
   readonly ballast: 'none' | 'snapshots' | 'logs'
 }
@@ -42,8 +44,15 @@ export class Site {
       shards: 1 + random.below(2),
       replaceAfterMs: random.below(2) === 0 ? 3_000 : 15_000,
       ballast: random.below(20) === 0 ? 'logs' : random.below(4) === 0 ? 'none' : 'snapshots',
+      zones: random.below(4),
     }
     return site
+  }
+
+  /** The zone of a deployed machine; undefined if the site has no zones. */
+  zoneOf(name: string): string | undefined {
+    const { zones } = this.configuration
+    return zones === 0 ? undefined : `zone-${this.deployed.indexOf(name) % zones}`
   }
 
   /** Also passes the violations of the ledger on. @returns null while all nodes are down */

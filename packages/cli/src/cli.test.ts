@@ -134,6 +134,24 @@ test('status shows the phase and the error of a move that is stuck', async (t) =
   t.regex(out, /^keyspace seats: a move of shard 7 has been in the phase "adding" for 61 s: c is away$/m)
 })
 
+test('status says what the loss of each zone would do, and names the nodes without a zone', async (t) => {
+  const system = await createSystem({ name: 'a', log: false })
+  t.teardown(() => system.stop())
+  const report = (name, zones, nodes) => {
+    const read = () => ({ isReady: true, missing: 0, moving: 0, shards: [], zones, nodes })
+    system.extension(statusParts).add({ kind: 'keyspace', name, read })
+  }
+  const safe = [...'xyz'].map((name) => ({ name, atRisk: 0 }))
+  report('safe', safe, [])
+  report('exposed', safe.with(0, { name: 'x', atRisk: 2 }), [
+    { id: '1', name: 'b', lastName: 'b', zone: null, copies: 1 },
+  ])
+  const { url } = await serveConsole(system)
+  const { out } = await called(['status', '--url', url])
+  t.regex(out, /^keyspace safe: tolerates the loss of one of the zones x, y, z$/m)
+  t.regex(out, /^keyspace exposed: losing zone x would stop 2 shards; no zone is set on b$/m)
+})
+
 test('status marks a drained node and says how to regain a quorum, and drain warns of shards at risk', async (t) => {
   const system = await createSystem({ name: 'a', log: false })
   t.teardown(() => system.stop())
@@ -674,7 +692,7 @@ const READ_BY_TROUPE = {
   actors: ['NAME', 'CONSOLE_PORT', 'CONSOLE_TOKEN', 'ALLOW_ACTIONS'],
   cluster: OF_NODES,
   entities: OF_NODES,
-  'engines/postgres': OF_NODES.filter((name) => name !== 'SEEDS' && name !== 'DATA_FOLDER'),
+  'engines/postgres': OF_NODES.filter((name) => !['SEEDS', 'DATA_FOLDER', 'ZONE'].includes(name)),
   browser: settingsOf('server.ts'),
   chat: settingsOf('server.ts'),
   agent: settingsOf('server.ts'),

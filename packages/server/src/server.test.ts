@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { actor, protocol } from '@troupe/core'
 import { createSystem as createPage } from '@troupe/core/client'
-import { entities, entitiesOf, entity, memoryEngine } from '@troupe/data'
+import { entities, entitiesOf, entity, memoryEngine, store } from '@troupe/data'
 import { entities as clientEntities } from '@troupe/data/client'
 import { webSocketTransport } from '@troupe/transport-ws'
 import test from 'ava'
@@ -154,7 +154,7 @@ slowTest('servers with an engine form a cluster without seeds, and write no file
 
 slowTest('startNode stores entities in DATA_FOLDER, and names the setting of a port that is in use', async (t) => {
   const port = await freePort()
-  const env = { PORT: `${port}`, SEEDS: `ws://127.0.0.1:${port}`, DATA_FOLDER: emptyFolder(t) }
+  const env = { PORT: `${port}`, SEEDS: `ws://127.0.0.1:${port}`, DATA_FOLDER: emptyFolder(t), ZONE: 'eu-1a' }
   const options = { env, log: false, stopOnSignals: false }
   const counter = entity(Echo, (ctx) => {
     const state = ctx.state({ n: 0 })
@@ -164,6 +164,10 @@ slowTest('startNode stores entities in DATA_FOLDER, and names the setting of a p
     const system = await startNode(options)
     t.teardown(() => system.stop())
     t.is(await entities(system, counter).get('x').ask('add', undefined, { timeoutMs: 60_000 }), expected)
+    t.deepEqual(
+      (await store(system).status()).zones.map(({ name }) => name),
+      ['eu-1a'],
+    )
     await t.throwsAsync(startNode(options), { message: /set PORT to a free port/ })
     await system.stop()
   }

@@ -34,7 +34,7 @@ export interface ServerOptions extends Partial<Omit<CreateSystemOptions, 'transp
  * const system = await startServer({ server: createServer(app), admit, expose })
  * const rooms = entities(system, room)
  * ```
- * The settings are `HOST`, `PORT`, `ORIGIN`, `NAME`, `DATA_FOLDER`, `SEEDS`, `NODE_PORT`, `ADVERTISE`, `TROUPE_SECRET`,
+ * The settings are `HOST`, `PORT`, `ORIGIN`, `NAME`, `DATA_FOLDER`, `ZONE`, `SEEDS`, `NODE_PORT`, `ADVERTISE`, `TROUPE_SECRET`,
  * `CONSOLE_PORT`, `CONSOLE_TOKEN` and `ALLOW_ACTIONS`. The node logs a warning if a page's origin is not in `ORIGIN`, or if a
  * proxy drops the `Upgrade` header.
  *

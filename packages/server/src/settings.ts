@@ -52,6 +52,10 @@ export class Settings {
     return this.#read('DATA_FOLDER') ?? `data/${port}`
   }
 
+  zone(): string | undefined {
+    return this.#read('ZONE')
+  }
+
   /** The origins of the pages that may connect. */
   origins(port: number): string[] {
     const listed = listOf(this.#read('ORIGIN'))

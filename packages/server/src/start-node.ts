@@ -8,7 +8,7 @@ import { planStoredNode } from './stored-node.ts'
 
 /** Options of {@link startNode}. Those of `createSystem` replace the values from the environment. */
 export interface NodeOptions extends Partial<Omit<CreateSystemOptions, 'transport'>> {
-  /** Stores the data and the member list in a database, such as `postgres(pool)`. `DATA_FOLDER` and `SEEDS` are then ignored. */
+  /** Stores the data and the member list in a database, such as `postgres(pool)`. `DATA_FOLDER`, `ZONE` and `SEEDS` are then ignored. */
   readonly engine?: Engine | undefined
   /** Starts a node without a transport and without a store. It reads only `NAME` and the settings of the console. */
   readonly local?: boolean | undefined
@@ -27,8 +27,8 @@ const DEFAULT_SEEDS = ['ws://127.0.0.1:7001']
  * const system = await startNode()
  * const accounts = entities(system, account)
  * ```
- * The settings are `HOST`, `PORT`, `NAME`, `DATA_FOLDER`, `SEEDS`, `ADVERTISE`, `TROUPE_SECRET`, `CONSOLE_PORT`, `CONSOLE_TOKEN`
- * and `ALLOW_ACTIONS`.
+ * The settings are `HOST`, `PORT`, `NAME`, `DATA_FOLDER`, `ZONE`, `SEEDS`, `ADVERTISE`, `TROUPE_SECRET`, `CONSOLE_PORT`,
+ * `CONSOLE_TOKEN` and `ALLOW_ACTIONS`.
  *
  * @returns rejects with {@link InvalidOptionError} for an invalid setting, and with {@link AddressInUseError} or {@link ListenError}
  */

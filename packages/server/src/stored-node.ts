@@ -38,7 +38,10 @@ export function planStoredNode(settings: Settings, node: StoredNode): Omit<Launc
       ...options,
     },
     prepare: (system) => {
-      store(system, engine === undefined ? { disk: nodeDisk(settings.folder(port)) } : { engine })
+      store(
+        system,
+        engine === undefined ? { disk: nodeDisk(settings.folder(port)), zone: settings.zone() } : { engine },
+      )
     },
     console,
     explain: (error, part) =>

@@ -90,9 +90,24 @@ function keyspacesOn({ parts }: NodeReport): readonly (readonly [name: string, v
 function linesOf(view: ClusterView): readonly string[] {
   return [...keyspaces(view)].flatMap(([name, status]) => [
     `keyspace ${plain(name)}: ${summaryOf(status)}`,
+    ...zoneLinesOf(name, status),
     ...moveLinesOf(name, status),
     ...entityLinesOf(view, name),
   ])
+}
+
+/** Describes the effect of losing a zone; nothing if no node has named one. */
+function zoneLinesOf(keyspace: string, { zones = [], nodes = [] }: KeyspaceView): readonly string[] {
+  if (zones.length === 0) return []
+  const effects = zones
+    .filter(({ atRisk }) => atRisk > 0)
+    .map(({ name, atRisk }) => `losing zone ${plain(name)} would stop ${shardsOf(atRisk)}`)
+  if (effects.length === 0)
+    effects.push(`tolerates the loss of one of the zones ${zones.map(({ name }) => plain(name)).join(', ')}`)
+  const unplaced = nodes.filter(({ zone, copies }) => zone === null && copies > 0)
+  if (unplaced.length > 0)
+    effects.push(`no zone is set on ${unplaced.map(({ id, lastName }) => plain(lastName ?? id)).join(', ')}`)
+  return [`keyspace ${plain(keyspace)}: ${effects.join('; ')}`]
 }
 
 function moveLinesOf(keyspace: string, { moves = [] }: KeyspaceView): readonly string[] {

@@ -108,6 +108,7 @@ export function joinKeyspace<V>(
     revisions: new Revisions(system.clock),
     rows: options.rows ?? defaults?.rows ?? null,
     holdsCopies: options.holdsCopies ?? true,
+    zone: defaults?.zone ?? null,
     shards: options.shards ?? 4,
     bytes: options.maxShardBytes ?? 64 * 1024 * 1024,
     writesPerSecond: MAX_SHARD_WRITES,

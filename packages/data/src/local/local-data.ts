@@ -11,6 +11,8 @@ export interface StoreOptions {
   readonly disk?: Disk
   /** The number of replicas. Default 3, which survives the loss of any one. */
   readonly copies?: number
+  /** The zone or rack of this node, such as `eu-west-1a`. The replicas of a shard are placed in different zones. Default: none. */
+  readonly zone?: string | undefined
   /** `await lmdbRows({ path })` of `troupe/data/lmdb`, for more rows than memory. Needs `disk`. Default: rows are in memory. */
   readonly rows?: RowStore
   /** How long a node with a disk may be offline before its replicas are rebuilt on other nodes. Default 5 min. */

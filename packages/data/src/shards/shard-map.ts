@@ -27,6 +27,17 @@ export interface ShardMap {
   readonly sharedNames?: readonly string[]
   /** Lost or stopped nodes whose replicas no other node could take. They count as missing until a node joins, or they are drained. */
   readonly unreplaced?: readonly string[]
+  /** The locations of the nodes that have replicas or can get them. Absent in 9d0ad4c3. */
+  readonly locations?: readonly Location[]
+}
+
+/** The place in which a node runs. Nodes in one zone, or on one machine, may fail together. */
+export interface Location {
+  readonly node: string
+  /** Null unless the node has the option `zone`. */
+  readonly zone: string | null
+  /** The host name in its address; null if there is none. */
+  readonly machine: string | null
 }
 
 /** The replicas of one state on several nodes. */

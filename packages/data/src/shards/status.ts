@@ -39,7 +39,18 @@ export interface KeyspaceStatus {
   readonly withoutMajority: number
   /** The number of shards that would lose their quorum with one more node. */
   readonly atRisk: number
+  /** The zones that the nodes have named, in alphabetical order. */
+  readonly zones: readonly ZoneStatus[]
   readonly nodes: readonly NodeStatus[]
+}
+
+export interface ZoneStatus {
+  readonly name: string
+  /**
+   * The number of shards that would have no quorum if all nodes of this zone failed now. All shards count if the other live nodes
+   * are no majority, because a cluster stops without one.
+   */
+  readonly atRisk: number
 }
 
 export interface NodeStatus {
@@ -51,6 +62,8 @@ export interface NodeStatus {
   readonly name: string | null
   /** The last known name, also while it is offline; null if the shard map does not have it. */
   readonly lastName: string | null
+  /** Its last known zone; null if it has named none, or holds no replicas. */
+  readonly zone: string | null
   /** Whether it is online and can hold replicas. */
   readonly holdsCopies: boolean
   /** The number of shard replicas. */

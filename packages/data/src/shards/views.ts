@@ -36,6 +36,8 @@ export interface KeyspaceView {
   readonly atRisk?: number
   /** Shards that answer no requests, as most of their replicas are gone. */
   readonly withoutMajority?: number
+  /** The shards that the loss of each zone would stop. */
+  readonly zones?: readonly { readonly name: string; readonly atRisk: number }[]
   readonly nodes?: readonly KeyspaceNode[]
   /** The requests that were made on this node. */
   readonly requests?: Readonly<Record<'read' | 'write', RequestCounts>>
@@ -53,6 +55,7 @@ export interface KeyspaceNode {
   readonly name: string | null
   /** Its name when it was there last. */
   readonly lastName?: string | null
+  readonly zone?: string | null
   readonly copies: number
   /** Whether it is online and can hold replicas. */
   readonly holdsCopies?: boolean

@@ -10,8 +10,12 @@ import { checkNoReplicaOptions, EngineNode } from '../engine/node/engine-node.ts
 import { backupNode } from '../local/backup-agent.ts'
 import { localData, type StoreOptions } from '../local/local-data.ts'
 import { mapChanged } from '../rows/errors.ts'
-import type { KeyspaceStatus, NodeStatus } from '../shards/status.ts'
+import type { KeyspaceStatus, NodeStatus, ZoneStatus } from '../shards/status.ts'
 import { type RemoveOptions, removeEngineNode, removeNode } from './removal.ts'
+
+/** Any value of a Kubernetes label fits. */
+const ZONE = /^[\w.:/-]{1,63}$/
+const ZONE_RULE = '1 to 63 characters of A-Z, a-z, 0-9 and _ . : / -, such as eu-west-1a'
 
 /** All keyspaces and entity types of a node together. The counts are sums, and a node is listed once. */
 export interface StoreStatus extends KeyspaceStatus {
@@ -40,6 +44,7 @@ export function store(system: ActorSystem, options?: StoreOptions): Store {
   checkOptions('store', options, {
     disk: is.object,
     copies: is.integer(1, 9),
+    zone: (value) => (typeof value === 'string' && ZONE.test(value) ? null : ZONE_RULE),
     rows: is.object,
     replaceAfterMs: is.number(0),
     engine: (value) =>
@@ -103,6 +108,7 @@ export class Store {
       moves: all.flatMap(({ moves }) => moves),
       withoutMajority: sum(({ withoutMajority }) => withoutMajority),
       atRisk: sum(({ atRisk }) => atRisk),
+      zones: zonesIn(all),
       nodes: nodesIn(keyspaces).map(summaryOf),
       keyspaces: Object.fromEntries(keyspaces),
     }
@@ -191,6 +197,12 @@ export class Store {
     const ask = keyspaces.map(async ([name, { host }]) => [name, await host.ask('status', undefined, options)] as const)
     return new Map(await Promise.all(ask))
   }
+}
+
+function zonesIn(keyspaces: readonly KeyspaceStatus[]): readonly ZoneStatus[] {
+  const sums = new Map<string, number>()
+  for (const { name, atRisk } of keyspaces.flatMap(({ zones }) => zones)) sums.set(name, (sums.get(name) ?? 0) + atRisk)
+  return [...sums.keys()].sort().map((name) => ({ name, atRisk: sums.get(name)! }))
 }
 
 /** One node, by keyspace. Its `id` differs between keyspaces that it has joined in different runs. */

@@ -10,6 +10,8 @@ export interface Program {
   /** Default: one called `rows`, with one shard. */
   readonly keyspaces?: Readonly<Record<string, KeyspaceOptions>>
   readonly copies?: number
+  /** The zones of the nodes, by name. */
+  readonly zones?: Readonly<Record<string, string>>
   /** The name of the system. Default: that of the machine. */
   readonly systemName?: string
   /** Default 2. */
@@ -54,6 +56,7 @@ export class StoreCluster {
           copies = 3,
           minMembers = 2,
           seeds,
+          zones,
           lateMs = 0,
           disk,
           systemName = name,
@@ -66,7 +69,7 @@ export class StoreCluster {
         this.#disks.set(name, node.disk)
         const join = (): void => {
           const own = disk === undefined ? node.disk : disk(node.disk)
-          store(system, { copies, ...(own !== undefined && { disk: own }) })
+          store(system, { copies, zone: zones?.[name], ...(own !== undefined && { disk: own }) })
           for (const [one, options] of Object.entries(keyspaces))
             this.#keyspaces.set(`${name}/${one}`, keyspace(system, one, { shards: 1, ...options }))
         }

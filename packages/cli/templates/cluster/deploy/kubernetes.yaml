@@ -48,6 +48,8 @@ spec:
           envFrom: [{ secretRef: { name: seats } }]
           env:
             - { name: NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+            # Replicas go to different zones. Kubernetes sets this label since version 1.35; without it, the value is empty.
+            - { name: ZONE, valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } } }
             - { name: HOST, value: 0.0.0.0 }
             - { name: ADVERTISE, value: 'ws://$(NAME).nodes:7001' }
             - { name: SEEDS, value: 'ws://seats-0.nodes:7001,ws://seats-1.nodes:7001,ws://seats-2.nodes:7001' }

@@ -19,6 +19,7 @@ import { type Holder, type LeaderOptions, LeaderPlacement } from './leader-place
 import { Moves } from './moves.ts'
 import { type PlanOptions, placed } from './placement.ts'
 import { SplitMerge, type SplitMergeOptions } from './split-merge.ts'
+import { withLocations } from './topology.ts'
 
 export interface ControllerOptions extends Named, LeaderOptions, SplitMergeOptions {
   readonly partition: Partition
@@ -155,7 +156,10 @@ export class Controller {
 
   async #place(client: ControlClient, map: ShardMap, hosts: readonly HostView[], mayBootstrap: boolean): Promise<void> {
     const options = this.#planOptions(map, hosts)
-    const planned = mayBootstrap ? this.#leaders.withFirstLeaders(this.#withShards(map, options)) : placed(map, options)
+    const located = withLocations(map, hosts)
+    const planned = mayBootstrap
+      ? this.#leaders.withFirstLeaders(this.#withShards(located, options))
+      : placed(located, options)
     const next = withNames(withReplicaCount(planned, hosts), hosts)
     if (next !== map) return replace(client, map, next)
     const settled = await Promise.all(groupsOf(map).map((group) => this.#settle(map, group)))

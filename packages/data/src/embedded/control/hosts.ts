@@ -31,6 +31,10 @@ export interface HostFacts {
   readonly elsewhere?: string | null
   readonly holdsCopies: boolean
   readonly hasDisk?: boolean
+  /** See `Location`. Absent in 9d0ad4c3. */
+  readonly zone?: string | null
+  /** See `Location`. Absent in 9d0ad4c3. */
+  readonly machine?: string | null
   /** The number of replicas that its program requests. */
   readonly copies?: number
   /** See `LeaderOptions`. */

@@ -7,8 +7,9 @@ import {
   type Shard,
   type ShardMap,
 } from '../../shards/shard-map.ts'
+import { Topology } from './topology.ts'
 
-/** The maximum number of groups that get a new replica only for load balancing. Lost replicas are replaced immediately. */
+/** The maximum number of groups that get a new replica only for a better placement. Lost replicas are replaced immediately. */
 const MAX_MOVES = 4
 
 export interface PlanOptions {
@@ -23,8 +24,8 @@ export interface PlanOptions {
 }
 
 /**
- * Places the wanted number of replicas of each group on different nodes, spread evenly. Replicas on lost or draining nodes are
- * replaced, and are removed when the others have caught up.
+ * Places the wanted number of replicas of each group on different nodes: first in different zones, then on different machines, then
+ * evenly. Replicas on lost or draining nodes are replaced, and are removed when the others have caught up.
  *
  * @returns the same map if nothing has to change
  */
@@ -32,13 +33,14 @@ export function placed(map: ShardMap, { copies, present, lost, emptied = [] }: P
   const usable = present.filter((node) => !map.draining.includes(node)).sort()
   if (usable.length === 0) return map
   const placement = new Placement(map, usable, lost)
-  const control = placement.repaired(map.control, controlReplicas(placement.nodes))
+  let control = placement.repaired(map.control, controlReplicas(placement.nodes))
   let shards: readonly Shard[] = map.shards.map((shard) => placement.repaired(shard, copies))
   // An emptied node is about to get the replicas of its earlier id, and needs none of the others.
   const isRefilling = emptied.some((node) => nodesOf(map).has(node))
+  if (!isRefilling) control = placement.separated(control)
   // Plan one move at a time, so that they do not all draw from the same full node.
   for (let moves = movingCount(shards); moves < MAX_MOVES && !isRefilling; moves++) {
-    const next = placement.balanced(shards)
+    const next = withFirstChanged(shards, (shard) => placement.separated(shard)) ?? placement.balanced(shards)
     if (next === null) break
     shards = next
   }
@@ -68,8 +70,18 @@ function movingCount(shards: readonly Shard[]): number {
   return shards.filter(({ copies }) => copies.some(({ isLeaving }) => isLeaving)).length
 }
 
+/** @returns null if `change` returns each shard as it is */
+function withFirstChanged(shards: readonly Shard[], change: (shard: Shard) => Shard): readonly Shard[] | null {
+  for (const [i, shard] of shards.entries()) {
+    const changed = change(shard)
+    if (changed !== shard) return shards.with(i, changed)
+  }
+  return null
+}
+
 class Placement {
   lastNumber: number
+  readonly #topology: Topology
   readonly #usable: readonly string[]
   /** Nodes that are lost or draining. */
   readonly #over: ReadonlySet<string>
@@ -77,12 +89,10 @@ class Placement {
   /** The number of shard replicas on each usable node, without the leaving ones. */
   readonly #load: Map<string, number>
 
-  constructor(
-    { control, shards, lastNumber, draining }: ShardMap,
-    usable: readonly string[],
-    lost: ReadonlySet<string>,
-  ) {
+  constructor(map: ShardMap, usable: readonly string[], lost: ReadonlySet<string>) {
+    const { control, shards, lastNumber, draining } = map
     this.lastNumber = lastNumber
+    this.#topology = new Topology(map)
     this.#usable = usable
     this.#over = new Set([...draining, ...lost])
     const holders = [control, ...shards].flatMap(({ copies }) => copies.map(({ node }) => node))
@@ -108,13 +118,14 @@ class Placement {
     const good = staying.filter(({ node }) => !this.#over.has(node))
     const added: Replica[] = []
     for (let i = good.length; i < wanted; i++) {
-      const node = this.#emptiest([...group.copies, ...added])
+      const node = this.#best([...good, ...added], [...group.copies, ...added])
       if (node === undefined) break
       added.push(this.#newReplica(node))
       this.#count(node, 1)
     }
     const going = new Set(staying.filter((replica) => !good.includes(replica)))
-    for (const surplus of this.#fullest(good).slice(0, Math.max(0, good.length - wanted))) {
+    for (let i = good.length; i > wanted; i--) {
+      const surplus = this.#worstFirst(good.filter((replica) => !going.has(replica)))[0]!
       going.add(surplus)
       this.#count(surplus.node, -1)
     }
@@ -125,32 +136,77 @@ class Placement {
     }
   }
 
-  /** Moves one replica from the fullest node to the emptiest; null if they differ by less than two. */
+  /** Moves one replica of a settled group to a zone or machine in which the group has fewer. @returns the same group if there is none */
+  separated<G extends Group>(group: G): G {
+    const { copies } = group
+    // A group with an offline node cannot spare a replica, and that node may return in another place.
+    if (copies.some(({ node, isJoining, isLeaving }) => isJoining || isLeaving || !this.#load.has(node))) return group
+    for (const { node: from } of this.#worstFirst(copies)) {
+      const to = this.#best(without(copies, from), copies)
+      if (to !== undefined && this.#overlapChange(copies, from, to) < 0) return this.#moved(group, from, to)
+    }
+    return group
+  }
+
+  /**
+   * Moves one replica to a node that has at least two fewer, unless its shard would then share more zones or machines.
+   *
+   * @returns null if there is no such move
+   */
   balanced(shards: readonly Shard[]): readonly Shard[] | null {
-    const byLoad = [...this.#usable].sort((a, b) => this.#load.get(a)! - this.#load.get(b)!)
-    const [to, from] = [byLoad[0]!, byLoad.at(-1)!]
-    if (this.#load.get(from)! - this.#load.get(to)! < 2) return null
-    const movable = ({ copies }: Shard): boolean =>
+    const byLoad = [...this.#usable].sort((a, b) => this.#loadOf(a) - this.#loadOf(b))
+    for (const from of byLoad.toReversed())
+      for (const to of byLoad) {
+        if (this.#loadOf(from) - this.#loadOf(to) < 2) break
+        const at = shards.findIndex(({ copies }) => this.#canMove(copies, from, to))
+        if (at !== -1) return shards.with(at, this.#moved(shards[at]!, from, to))
+      }
+    return null
+  }
+
+  #canMove(copies: readonly Replica[], from: string, to: string): boolean {
+    return (
       copies.some(({ node }) => node === from) &&
-      copies.every(({ node, isLeaving }) => node !== to && isLeaving !== true)
-    const at = shards.findIndex(movable)
-    if (at === -1) return null
+      copies.every(({ node, isLeaving }) => node !== to && isLeaving !== true) &&
+      this.#overlapChange(copies, from, to) <= 0
+    )
+  }
+
+  #overlapChange(copies: readonly Replica[], from: string, to: string): number {
+    const others = without(copies, from)
+    return this.#topology.overlap(to, others) - this.#topology.overlap(from, others)
+  }
+
+  #moved<G extends Group>(group: G, from: string, to: string): G {
     this.#count(from, -1)
     this.#count(to, 1)
-    const copies = shards[at]!.copies.map((replica) => (replica.node === from ? leaving(replica) : replica))
-    return shards.with(at, { ...shards[at]!, copies: [...copies, this.#newReplica(to)] })
+    const copies = group.copies.map((replica) => (replica.node === from ? leaving(replica) : replica))
+    return { ...group, copies: [...copies, this.#newReplica(to)] }
   }
 
   #newReplica(node: string): Replica {
     return { node, id: replicaId(node, ++this.lastNumber), isJoining: true }
   }
 
-  #emptiest(taken: readonly Replica[]): string | undefined {
+  /** The node for a further replica: the one that shares least with the `staying` replicas, and among those the emptiest. */
+  #best(staying: readonly Replica[], taken: readonly Replica[]): string | undefined {
+    const overlapOf = (node: string): number => this.#topology.overlap(node, staying)
     const free = this.#usable.filter((node) => taken.every((replica) => replica.node !== node))
-    return free.sort((a, b) => this.#load.get(a)! - this.#load.get(b)!)[0]
+    return free.sort((a, b) => overlapOf(a) - overlapOf(b) || this.#loadOf(a) - this.#loadOf(b))[0]
   }
 
-  #fullest(copies: readonly Replica[]): readonly Replica[] {
-    return [...copies].sort((a, b) => (this.#load.get(b.node) ?? Infinity) - (this.#load.get(a.node) ?? Infinity))
+  /** The order in which to give replicas up: first those that share most with the others, then those on the fullest nodes. */
+  #worstFirst(copies: readonly Replica[]): readonly Replica[] {
+    const overlapOf = ({ node }: Replica): number => this.#topology.overlap(node, without(copies, node))
+    return copies.toSorted((a, b) => overlapOf(b) - overlapOf(a) || this.#loadOf(b.node) - this.#loadOf(a.node))
   }
+
+  /** An offline node counts as the fullest. */
+  #loadOf(node: string): number {
+    return this.#load.get(node) ?? Number.MAX_SAFE_INTEGER
+  }
+}
+
+function without(copies: readonly Replica[], node: string): readonly Replica[] {
+  return copies.filter((replica) => replica.node !== node)
 }

@@ -1,8 +1,9 @@
 import { type Group, groupsOf, type Replica, type ShardMap } from '../../shards/shard-map.ts'
-import type { KeyspaceStatus, SlowMove } from '../../shards/status.ts'
+import type { KeyspaceStatus, SlowMove, ZoneStatus } from '../../shards/status.ts'
 import type { Replication } from '../replication/replication.ts'
 import { type HostFacts, successorsOf } from './hosts.ts'
 import { controlReplicas } from './placement.ts'
+import { Topology } from './topology.ts'
 
 export interface LiveNode {
   readonly uid?: string
@@ -46,6 +47,7 @@ export function statusOf(
     )
   const missingOf = (group: Group, wanted: number): number =>
     Math.max(0, wanted - group.copies.filter((replica) => isGood(group, replica)).length)
+  const topology = new Topology(map ?? {})
   const copies = map === null ? [] : map.shards.flatMap((shard) => shard.copies)
   const holding = map === null ? [] : groupsOf(map).flatMap((group) => group.copies.map(({ node }) => node))
   const nodes = [...new Set([...present.keys(), ...holding, ...(map?.draining ?? []), ...(map?.unreplaced ?? [])])].map(
@@ -54,6 +56,7 @@ export function statusOf(
       uid: present.get(id)?.uid ?? null,
       name: present.get(id)?.name ?? null,
       lastName: present.get(id)?.name ?? names.get(id) ?? null,
+      zone: topology.zoneOf(id),
       copies: copies.filter(({ node }) => node === id).length,
       holdsCopies: isPresent(id) && present.get(id)?.holdsCopies === true,
       isDraining: map?.draining.includes(id) === true,
@@ -75,6 +78,15 @@ export function statusOf(
   const deferredOf = (group: Group): number => Math.min(pending.length, neverPlaced(group, wantedOf(group)))
   const groups = map === null ? [] : groupsOf(map)
   const isReady = map !== null && map.shards.length > 0
+  const zoneStatusOf = (name: string): ZoneStatus => {
+    const shards = map?.shards ?? []
+    const isOutside = (node: string): boolean => topology.zoneOf(node) !== name
+    const voters = nodes.filter(({ holdsCopies }) => holdsCopies)
+    const keepsMajority = 2 * voters.filter(({ id }) => isOutside(id)).length > voters.length
+    const stops = (shard: Group): boolean =>
+      !keepsMajority || hasTooFew(shard, neededCopies, (node) => isOutside(node) && isCurrent(shard, node))
+    return { name, atRisk: shards.filter(stops).length }
+  }
   return {
     isReady,
     shards: map?.shards.length ?? 0,
@@ -87,6 +99,7 @@ export function statusOf(
     moves: [...present].flatMap(([node, { moves = [] }]) => (isPresent(node) ? moves : [])),
     withoutMajority: map?.shards.filter((shard) => hasTooFew(shard, neededCopies, isPresent)).length ?? 0,
     atRisk: map?.shards.filter(isAtRisk).length ?? 0,
+    zones: [...new Set(nodes.flatMap(({ zone }) => zone ?? []))].sort().map(zoneStatusOf),
     nodes: nodes.sort((a, b) => (a.id < b.id ? -1 : 1)),
   }
 }

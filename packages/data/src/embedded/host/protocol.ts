@@ -53,6 +53,7 @@ export interface Inner extends Host, Rival {
 
 export interface HostOptions extends ControllerOptions, ReplicasOptions {
   readonly holdsCopies: boolean
+  readonly zone: string | null
 }
 
 /** Notifies the other actors of this node about the keyspace. */

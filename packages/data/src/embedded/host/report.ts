@@ -5,6 +5,7 @@ import type { Controller } from '../control/controller.ts'
 import { type HostFacts, type HostView, versionOf } from '../control/hosts.ts'
 import { cpuLoadOf } from '../control/spread-need.ts'
 import { type LiveNode, lagOf, statusOf } from '../control/status.ts'
+import { machineOf } from '../control/topology.ts'
 import type { Replicas } from '../replicas/replicas.ts'
 import type { Identity } from './identity/identity.ts'
 import type { LocalMap } from './local-map.ts'
@@ -40,8 +41,8 @@ export class HostReport {
   }
 
   get facts(): HostFacts {
-    const { uid, name } = this.#system
-    const { holdsCopies, priority, disk, replicate, diskMeter, revisions } = this.#options
+    const { uid, name, address } = this.#system
+    const { holdsCopies, zone, priority, disk, replicate, diskMeter, revisions } = this.#options
     const { identity, replicas, controller, map, isStopping } = this.#parts
     const isAdmitted = this.#isAdmitted
     return {
@@ -50,6 +51,8 @@ export class HostReport {
       name,
       holdsCopies: holdsCopies && isAdmitted,
       hasDisk: disk !== null,
+      zone,
+      machine: machineOf(address),
       copies: replicate.copies,
       priority,
       isStarting: replicas.isStarting || !isAdmitted,

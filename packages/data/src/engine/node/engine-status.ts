@@ -27,6 +27,7 @@ export function engineStatus(lease: Lease, { id, shardCount, shards, problem, is
       uid: isPresent ? uid : null,
       name: isPresent ? name : null,
       lastName: name,
+      zone: null,
       holdsCopies: live.has(uid) && offers.includes(id),
       copies: shards.filter(({ owner }) => owner === uid).length,
       isDraining: drained.includes(id),
@@ -42,6 +43,7 @@ export function engineStatus(lease: Lease, { id, shardCount, shards, problem, is
     moves: [],
     withoutMajority: hasLapsed || breakers.problem !== null ? shardCount : 0,
     atRisk: 0,
+    zones: [],
     nodes: nodes
       .map(statusOf)
       .filter(({ uid, copies }) => uid !== null || copies > 0)

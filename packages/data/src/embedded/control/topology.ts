@@ -1,0 +1,61 @@
+/** Tells which nodes fail together, so that the replicas of a group can be kept apart. */
+import { type Location, nodesOf, type ShardMap } from '../../shards/shard-map.ts'
+import type { HostView } from './hosts.ts'
+
+/** A shared zone is worse than any number of shared machines, because a group has at most nine replicas. */
+const ZONE_WEIGHT = 10
+const LOOPBACK = /^(localhost|127\.[\d.]+|\[::1\])$/
+
+/** The zones and machines of the nodes of a map. */
+export class Topology {
+  readonly #locations: ReadonlyMap<string, Location>
+
+  constructor({ locations = [] }: Pick<ShardMap, 'locations'>) {
+    this.#locations = new Map(locations.map((location) => [location.node, location]))
+  }
+
+  /** @returns null if the node has not named a zone */
+  zoneOf(node: string): string | null {
+    return this.#locations.get(node)?.zone ?? null
+  }
+
+  /** Measures how many other replicas would fail together with one on `node`. 0 is best. An unknown location shares nothing. */
+  overlap(node: string, others: readonly { readonly node: string }[]): number {
+    const { zone = null, machine = null } = this.#locations.get(node) ?? {}
+    let overlap = 0
+    for (const other of others) {
+      const location = this.#locations.get(other.node)
+      if (zone !== null && zone === location?.zone) overlap += ZONE_WEIGHT
+      if (machine !== null && machine === location?.machine) overlap++
+    }
+    return overlap
+  }
+}
+
+/** The host name in the address of a node. @returns null if the address has none, as with NATS */
+export function machineOf(address: string): string | null {
+  const hostname = URL.canParse(address) ? new URL(address).hostname : ''
+  if (hostname === '') return null
+  return LOOPBACK.test(hostname) ? 'localhost' : hostname
+}
+
+/**
+ * Records the locations that the hosts report. An offline node keeps its last location while it has replicas.
+ *
+ * @returns the same map if no location has changed
+ */
+export function withLocations(map: ShardMap, hosts: readonly HostView[]): ShardMap {
+  const stored = map.locations ?? []
+  const locations = new Map(stored.map((location) => [location.node, location]))
+  const holders = nodesOf(map)
+  for (const node of locations.keys()) if (!holders.has(node)) locations.delete(node)
+  for (const { node, zone = null, machine = null, isAvailable, isConnected, version } of hosts) {
+    if (!isAvailable || version?.id !== map.id) continue
+    // The earlier run of a restarted node is listed for some seconds, and must not overrule the new one.
+    if (isConnected || !locations.has(node)) locations.set(node, { node, zone, machine })
+  }
+  const isStored = ({ node, zone, machine }: Location): boolean =>
+    stored.some((old) => old.node === node && old.zone === zone && old.machine === machine)
+  const next = [...locations.values()]
+  return next.length === stored.length && next.every(isStored) ? map : { ...map, locations: next }
+}
