@@ -1,7 +1,10 @@
 import { type ActorSystem, type Cancellable, type Extension, extension } from '@troupe/core'
 
-/** The timers stop after this time without work. */
-const IDLE_MS = 4_000
+/**
+ * The timers stop at the second check without work. So work that runs every second runs twice more: once to measure the last change,
+ * and once to act on it. The margin is for timers that fire early.
+ */
+const IDLE_MS = 1_900
 /** While the timers are stopped, one poll at this interval makes up for lost messages. */
 export const POLL_MS = 30_000
 const CHECK_MS = 1_000
@@ -71,9 +74,10 @@ const watched: Extension<Set<Quiescence>> = /* @__PURE__ */ extension('quiescenc
       list === listed ? known : list.map(({ uid, state, reachable }) => `${uid} ${state} ${reachable}`).join()
     listed = list
     const nowMs = system.clock.now()
-    for (const one of all)
-      if (members === known) one.check(nowMs)
-      else one.wake()
+    for (const one of all) {
+      if (members !== known) one.wake()
+      one.check(nowMs)
+    }
     known = members
   }
   system.after(CHECK_MS, check)

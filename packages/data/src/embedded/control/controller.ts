@@ -118,7 +118,13 @@ export class Controller {
 
   /** Whether a node is offline or recovering, so that replicas or leaders will have to move after a delay. */
   get isBusy(): boolean {
-    return this.#offlineSinceMs.size > 0 || this.#leaders.isWaiting
+    // A single node counts as recovering after its start, but has no leaders to move.
+    return this.hasAbsentNodes || (this.#leaders.isWaiting && this.#system.members.length > 1)
+  }
+
+  /** Whether a node of the map is offline. Always false unless this node is the controller. */
+  get hasAbsentNodes(): boolean {
+    return this.#offlineSinceMs.size > 0
   }
 
   get needsSpread(): boolean {

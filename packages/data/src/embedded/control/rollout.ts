@@ -34,6 +34,11 @@ export class Rollout {
     this.#system = system
   }
 
+  /** Whether a member that lacks the keyspace is about to count as `pending`. */
+  get isUndecided(): boolean {
+    return this.#lackingMs.size > this.pending.length && this.#system.extension(signs).isUpdate
+  }
+
   /** Call it with the first map of this run, from the disk or from another node. */
   firstMap({ shards }: ShardMap): void {
     if (shards.length > 0) this.#system.extension(signs).isUpdate = true

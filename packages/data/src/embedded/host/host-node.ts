@@ -28,7 +28,7 @@ import type { DrainRequest, Host, HostListener, HostOptions, Inner } from './pro
 import { HostReport } from './report.ts'
 import { Shutdown } from './shutdown.ts'
 
-/** The interval for retrying a failed disk, and for asking another host for its map. */
+/** The interval for retrying a failed disk. */
 const RETRY_MS = 1_000
 /** A node that is not admitted after this time has a problem. */
 const LATE_MS = 10_000
@@ -54,8 +54,6 @@ export class HostNode {
   readonly #storage: Storage
   /** Null until the node is about to stop. */
   #shutdown: Shutdown | null = null
-  /** The time of the next retry of a failed disk, and of the next poll of another host. */
-  #retryAtMs = 0
 
   constructor(ctx: Context<Inner>, system: ActorSystem, options: HostOptions, listener: HostListener) {
     const { disk } = options
@@ -188,10 +186,13 @@ export class HostNode {
     return { ...this.report.facts, map: isKnown ? null : map }
   }
 
-  meet(host: Met): void {
+  /** @returns whether the host may have news for the controller */
+  meet(host: Met): boolean {
+    const wasCurrent = this.peers.isCurrent(host.ref, versionOf(this.#map.latest))
     this.peers.meet(host)
     if (this.#identity.standing === 'waiting' || host.node === this.#identity.node) this.#checkIdentity()
     if (host.map !== null) this.adopt(host.map)
+    return !wasCurrent || host.map !== null
   }
 
   /** Adopts a newer map, and sends it to the other hosts if this one leads. */
@@ -239,27 +240,33 @@ export class HostNode {
 
   // Periodic work
 
-  /** Whether the periodic work is needed. If so, it also wakes the other hosts, which learn this host's facts by polling. */
+  /** Whether the polls are needed. If this host has work, it also wakes the other hosts, which learn its facts by polling. */
   isBusy(): boolean {
-    const map = this.#map.latest
-    const isSteady = map !== null && map === this.#map.saved && this.report.isSteady
-    const hasWork = this.replicas.hasWork(2 * POLL_MS) || !isSteady || this.#shutdown !== null || isChanging(map)
+    const hasWork = this.replicas.hasWork(2 * POLL_MS) || !this.#isSteady
     if (hasWork) this.peers.wake()
-    return hasWork || this.feeds.hasWaiters || this.#controller.isBusy || this.peers.hasOldHosts
+    const hasWaiters = this.feeds.hasWaiters || this.#controller.isBusy || this.#bootstrap.rollout.isUndecided
+    return hasWork || hasWaiters || this.peers.needPolling(versionOf(this.#map.latest))
   }
 
+  /** Whether the next step should not wait for the next poll. Requests to rows alone never make it so. */
+  get isSettling(): boolean {
+    return !this.#isSteady || this.#controller.hasAbsentNodes || this.peers.isAnyDeciding
+  }
+
+  /** Whether this node runs with the newest map, in which nothing moves. */
+  get #isSteady(): boolean {
+    const { latest, saved } = this.#map
+    if (latest === null || latest !== saved || isChanging(latest)) return false
+    return this.report.isSteady && this.#shutdown === null
+  }
+
+  /** Takes the next step of the start, of the stop, and of the controller. */
   tick(): void {
     this.#stepShutdown()
     this.#checkIdentity()
     if (this.#identity.refusal !== null) this.#problems.report(REFUSED, this.#identity.refusal)
-    const nowMs = this.#ctx.clock.now()
     const isWaiting = !this.#map.hasShards && this.#identity.refusal === null
-    if (isWaiting || this.peers.isAnyDeciding || nowMs >= this.#retryAtMs) {
-      this.#retryAtMs = nowMs + RETRY_MS
-      this.peers.ask(versionOf(this.#map.latest))
-      this.#map.save()
-      this.#replaceBroken()
-    }
+    if (isWaiting || this.peers.isAnyDeciding) this.peers.ask(versionOf(this.#map.latest))
     if (this.#identity.standing === 'loading' && this.#isLate) {
       // A node with a failed disk still uses the replicas of the others.
       this.#listener.admit()
@@ -286,8 +293,12 @@ export class HostNode {
     this.adopt(first)
   }
 
+  /** Retries what has failed, measures the shards, and balances them. Call it every second while the host is busy. */
   poll(): void {
     const { replicas, peers } = this
+    peers.ask(versionOf(this.#map.latest))
+    this.#map.save()
+    this.#replaceBroken()
     replicas.poll()
     this.feeds.poll()
     if (!this.replicas.isStarting) void replicas.checkBehind(this.#system)

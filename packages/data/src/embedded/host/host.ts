@@ -1,4 +1,13 @@
-import { type Actor, type ActorSystem, actor, alwaysResume, type Protocol, type Ref, relayed } from '@troupe/core'
+import {
+  type Actor,
+  type ActorSystem,
+  actor,
+  alwaysResume,
+  type Deferred,
+  type Protocol,
+  type Ref,
+  relayed,
+} from '@troupe/core'
 import type { Digest } from '../../rows/operations.ts'
 import type { ShardMap } from '../../shards/shard-map.ts'
 import { hostProtocolId } from '../../shards/storage.ts'
@@ -6,8 +15,9 @@ import { Quiescence } from '../../time/quiescence.ts'
 import { HostNode } from './host-node.ts'
 import type { Host, HostListener, HostOptions, Inner } from './protocol.ts'
 
+/** The time between two steps while the node starts or stops, or replicas move. */
 const TICK_MS = 200
-/** How often expired rows are deleted, and shards are measured. */
+/** How often an active host takes a step otherwise, deletes expired rows, and measures shards. */
 const POLL_MS = 1_000
 
 /** Starts and stops the replicas of a node according to the shard map. On the leader of the control group it also changes that map. */
@@ -20,16 +30,26 @@ export function host(system: ActorSystem, options: HostOptions, listener: HostLi
       ctx.subscribe<Host>(token, '$hosts')
       ctx.subscribe<Host>(token, '$connected', { reachable: true })
       const quiescence = new Quiescence(system, {
-        start: () => (ctx.signal.aborted ? [] : [ctx.every(TICK_MS, '$tick'), ctx.every(POLL_MS, '$poll')]),
+        start: () => (ctx.signal.aborted ? [] : [ctx.every(POLL_MS, '$poll')]),
         isBusy: () => node.isBusy(),
-        poll: () => ctx.self.tell('$tick') && ctx.self.tell('$poll'),
+        poll: () => ctx.self.tell('$poll'),
       })
+      const ticks = ctx.timer('tick')
+      const tickSoon = (): void => {
+        if (!ticks.active) ticks.after(TICK_MS, '$tick')
+      }
+      const tick = (): void => {
+        node.tick()
+        if (node.isSettling) tickSoon()
+      }
       const waking =
         <T, R>(handle: (payload: T) => R) =>
         (payload: T): R => {
           quiescence.wake()
+          tickSoon()
           return handle(payload)
         }
+      tickSoon()
       ctx.onStop(() => quiescence.close())
       ctx.register(token)
       ctx.self.tell('$load')
@@ -39,10 +59,7 @@ export function host(system: ActorSystem, options: HostOptions, listener: HostLi
         $loaded: (map) => node.loaded(map),
         $notLoaded: (error) => node.notLoaded(error),
         drain: (request) => node.drain(request),
-        leave: () => {
-          quiescence.wake()
-          return node.leave()
-        },
+        leave: waking<void, Deferred<void>>(() => node.leave()),
         status: () => node.report.status(),
         health: () => node.report.health,
         leaders: () => node.replicas.leaders,
@@ -51,12 +68,17 @@ export function host(system: ActorSystem, options: HostOptions, listener: HostLi
         $map: waking((map: ShardMap) => node.adopt(map)),
         $hosts: waking((refs: readonly Ref<Host>[]) => node.update(refs)),
         $connected: waking((refs: readonly Ref<Host>[]) => node.peers.setConnected(refs)),
-        $met: (host) => node.meet(host),
+        $met: (host) => {
+          if (node.meet(host)) tickSoon()
+        },
         $saved: (map) => node.wasSaved(map),
         $notSaved: (error) => node.notSaved(error),
         $ended: (replica) => node.ended(replica),
-        $tick: () => node.tick(),
-        $poll: () => node.poll(),
+        $tick: tick,
+        $poll: () => {
+          tick()
+          node.poll()
+        },
         $wake: () => quiescence.wake(),
         $loads: () => node.replicas.loads,
         $digest: ({ shard, round }) => {

@@ -79,16 +79,7 @@ export class Peers {
   ask(known: MapVersion | null): void {
     const next = this.#refs[this.#next++ % Math.max(1, this.#refs.length)]
     for (const ref of this.#refs) {
-      const {
-        version = null,
-        isStarting = false,
-        behind = [],
-        problem = null,
-        moves = [],
-      } = this.#known.get(ref.id) ?? {}
-      const isSteady = !isStarting && behind.length + moves.length === 0 && problem === null
-      const isCurrent = isSteady && version !== null && version.id === known?.id && version.epoch >= known.epoch
-      if (this.#asked.has(ref.id) || (isCurrent && ref !== next)) continue
+      if (this.#asked.has(ref.id) || (this.isCurrent(ref, known) && ref !== next)) continue
       this.#asked.add(ref.id)
       this.#ctx
         .ask(ref, '$introduce', known, { timeoutMs: ANSWER_MS })
@@ -98,6 +89,15 @@ export class Peers {
         )
         .finally(() => this.#asked.delete(ref.id))
     }
+  }
+
+  /** Whether a host has reported that it is steady, with that map or a newer one. */
+  isCurrent({ id }: Ref<HostMessages>, known: MapVersion | null): boolean {
+    const host = this.#known.get(id)
+    if (host === undefined) return false
+    const { version, isStarting, behind = [], problem, moves = [] } = host
+    const isSteady = !isStarting && behind.length + moves.length === 0 && problem === null
+    return isSteady && version !== null && version.id === known?.id && version.epoch >= known.epoch
   }
 
   /** Asks all hosts now. A host that does not answer keeps its last facts. @returns the nodes that have answered */
@@ -138,9 +138,10 @@ export class Peers {
       this.#known.set(host.ref.id, { ...host, keyspace: keyspace ?? earlier })
   }
 
-  /** Whether any host is of the first release, which does not wake other hosts. */
-  get hasOldHosts(): boolean {
-    return this.known.some(({ standing }) => standing === undefined)
+  /** Whether the facts of a host may change without a `$wake`: it has yet to report that it is current, or is of bd99a459. */
+  needPolling(known: MapVersion | null): boolean {
+    if (this.known.some(({ standing }) => standing === undefined)) return true
+    return this.#refs.some((ref) => this.#connected.has(ref.id) && !this.isCurrent(ref, known))
   }
 
   wake(): void {
