@@ -322,7 +322,7 @@ export const catalogue: readonly Mutant[] = [
     entityPrograms,
     faultyStreams((poll) => poll.with(4, Number(poll[4]) + 1)),
   ),
-  // Entities: `forget` ends a stream. A poll without a caller looks like one of the first release, which gets no generation.
+  // Entities: `forget` ends a stream. A poll without a caller looks like one of bd99a459, which gets no generation.
   mutant(
     'stream-outlives-forget',
     entityPrograms,

@@ -22,7 +22,7 @@ export function silentNodes({ nodes, self }) {
   )
 }
 
-/** Several nodes may have one name, but the first release reports no uid. @param {KeyspaceNode} node @param {ReadonlySet<string>} silent */
+/** Several nodes may have one name, but a node of bd99a459 reports no uid. @param {KeyspaceNode} node @param {ReadonlySet<string>} silent */
 export function isSilent({ uid, name }, silent) {
   return silent.has(uid ?? name ?? '')
 }

@@ -18,7 +18,7 @@ export interface ClusterView {
   readonly self: string
   /** The answering nodes, in the order of their names. */
   readonly nodes: readonly NodeReport[]
-  /** The nodes with a console that did not answer in time. The first release leaves this field out. */
+  /** The nodes with a console that did not answer in time. Absent in bd99a459. */
   readonly silent?: readonly { readonly uid: string; readonly name: string }[]
 }
 

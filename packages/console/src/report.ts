@@ -1,7 +1,7 @@
 import type { ActorInfo, MemberState, SystemStats } from '@troupe/core'
 import type { PartRow } from './parts.ts'
 
-/** A node as it describes itself. Times are in ms, `atMs` by the wall clock of the node. The first release leaves out the optional fields. */
+/** A node as it describes itself. Times are in ms, `atMs` by the wall clock of the node. A node of bd99a459 leaves out the optional fields. */
 export interface NodeReport {
   readonly uid: string
   readonly name: string

@@ -131,7 +131,7 @@ async function round(system: ActorSystem, agents: readonly Agent[], omit: readon
   const verified = await answersOf(holders, (agent) => agent.ask('verify', round, AGENT))
   // With `multiWriter` each replica has a view. One is enough.
   const views = new Map<string, HeldView>()
-  // A node of an earlier release also freezes the omitted keyspaces.
+  // A node of 9d0ad4c3 also freezes the omitted keyspaces.
   for (const [agent, held] of verified.toReversed())
     for (const view of held)
       if (!omit.includes(view.keyspace)) views.set(`${view.keyspace}/${view.shard}`, { ...view, agent })

@@ -114,7 +114,7 @@ export class BackupReader {
   async *pages(): AsyncGenerator<SavedPage, void, undefined> {
     try {
       for (let page = await this.#record(); page !== END; page = await this.#record())
-        // An earlier release also wrote the rows of omitted keyspaces.
+        // Nodes of 9d0ad4c3 also wrote the rows of omitted keyspaces.
         if (this.#keyspaces.has((page as SavedPage)[0])) yield page as SavedPage
       const end = this.#offset
       if ((await this.#read(1)).length > 0) throw corruptAt(end)

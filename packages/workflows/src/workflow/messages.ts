@@ -47,7 +47,7 @@ export interface RunMessages {
   $retry: () => boolean
   $advance: () => void
   $attempt: (number: number) => void
-  /** The result of a step that an earlier owner of the run may have failed to save. Nodes of the first release lack it. */
+  /** The result of a step that an earlier owner of the run may have failed to save. Nodes of 9d0ad4c3 lack it. */
   $stepEnded: (step: { id: string; value: Uint8Array }) => void
   $due: (number: number) => void
   $childEnded: (ended: Outcome & { id: string }) => void

@@ -192,7 +192,7 @@ export function failFromWire(origin: Origin, target: string, failure: Failure): 
   if (reason === 'handler') return void origin.fail(new ActorFailedError(target, message, causeName, causeCode), reason)
   const cause = new ReplyError(message, causeName, causeCode, undefined, retryable === 1)
   if (reason === 'refused') return void origin.fail(cause, reason)
-  // The failure of another ask, which the actor made for this one. Nodes of the first release do not send it.
+  // The failure of another ask, which the actor made for this one. Nodes of 5d15697 do not send it.
   const behind = causeName === '' ? undefined : cause
   if (isDeadLetterReason(detail) && reason.startsWith('undelivered:')) origin.undelivered(detail, behind)
   else origin.abandoned(isAbandonReason(detail) ? detail : 'stopped', behind)

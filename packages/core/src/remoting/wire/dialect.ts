@@ -5,7 +5,7 @@ import { MAX_MESSAGE_BYTES, PROTOCOL_VERSIONS } from './envelopes.ts'
  * another feature.
  *
  * Every node and client has `sequencing` and `flowControl`, so this version never checks them. It announces them
- * because nodes of the first release do check.
+ * because nodes of 5d15697 do check.
  */
 export const Feature = {
   /** System messages are numbered, acknowledged, and sent again over the next link. */
@@ -47,7 +47,7 @@ export const MIN_LIMIT_BYTES: number = 256 * 1024
  */
 const BESIDE_BYTES = 128 * 1024
 
-/** The dialect of this version. Nodes of the first release speak the same. */
+/** The dialect of this version. Nodes of 5d15697 and later speak the same. */
 export const DIALECT: Dialect = {
   versions: PROTOCOL_VERSIONS,
   features: Feature.sequencing | Feature.flowControl | Feature.sureWires,

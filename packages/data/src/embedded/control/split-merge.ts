@@ -99,7 +99,7 @@ export interface ShardLoad {
   readonly bytes: number
   readonly writesPerSecond: number
   readonly readsPerSecond: number
-  /** Whether a restore has locked the shard. Nodes of the first release omit it. */
+  /** Whether a restore has locked the shard. Nodes of bd99a459 omit it. */
   readonly isRestoring?: boolean
 }
 

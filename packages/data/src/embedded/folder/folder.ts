@@ -211,7 +211,7 @@ export class Folder {
     const files = await this.#disk.list()
     const unknown = { keyspace: this.#keyspace, mayHaveData: true, node: null, founders: [] }
     if (files.includes(this.#marker)) return unknown
-    // A record that cannot be read may have shards. The first release wrote no marker.
+    // A record that cannot be read may have shards. Nodes of bd99a459 wrote no marker.
     const record = await this.#file.read().catch(() => null)
     if (record === null) return unknown
     const { node, map } = record

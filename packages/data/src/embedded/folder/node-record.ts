@@ -8,7 +8,7 @@ export interface NodeRecord {
   readonly node: string
   /** Null until the node has one. */
   readonly map: ShardMap | null
-  /** Absent in records of the first release. */
+  /** Absent in records of bd99a459. */
   readonly logs?: LogRange
 }
 

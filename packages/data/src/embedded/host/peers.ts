@@ -13,9 +13,9 @@ export interface HostMessages extends FeedMessages {
   $map: (map: ShardMap) => void
   /** The load of the shards that the receiver leads. */
   $loads: () => readonly ShardLoad[]
-  /** The sender has work or a problem: see `Quiescence`. Hosts of the first release do not support it. */
+  /** The sender has work or a problem: see `Quiescence`. Hosts of bd99a459 do not support it. */
   $wake: () => void
-  /** See `ReadDigest`. Hosts of the first release do not support it. */
+  /** See `ReadDigest`. Hosts of bd99a459 do not support it. */
   $digest: (request: { readonly shard: number; readonly round: string }) => Digest | null
 }
 
@@ -131,7 +131,7 @@ export class Peers {
   }
 
   meet({ map, ...host }: Met): void {
-    // A host of the first release does not report its keyspace id. It sends its map unless the caller already has it.
+    // A host of bd99a459 does not report its keyspace id. It sends its map unless the caller already has it.
     const { keyspace = map?.shards.length === 0 ? null : (map?.id ?? null) } = host
     const earlier = this.#known.get(host.ref.id)?.keyspace ?? null
     if (this.#refs.some(({ id }) => id === host.ref.id))

@@ -6,7 +6,7 @@ import type { Marks, Revisions } from './revisions.ts'
 
 /**
  * The requests of watchers to the hosts of replicas. The answer is null if no local replica of the shard can serve them. Hosts of
- * the first release support only `$changes` and `$rows`.
+ * bd99a459 support only `$changes` and `$rows`.
  */
 export interface FeedMessages {
   /** Answers as soon as there are changes after the revision, or after 10 s without any. */

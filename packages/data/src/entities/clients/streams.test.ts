@@ -361,7 +361,7 @@ slowTest('followers that join one after the other cause few evaluations', async 
   t.true(followers.reduce((sum, { values }) => sum + values.length, 0) < 15_000, 'not 500,000')
 })
 
-// The first release
+// Pages of bd99a459
 
 test('the long polls of a page of bd99a459 get each change, and count as one follower (E15)', async (t) => {
   const { cluster, heard, visit, advance, ask } = await setUp()

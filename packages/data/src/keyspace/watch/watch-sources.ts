@@ -93,7 +93,7 @@ export class Sources {
    * Finds a recent revision of a shard that is older than every change since `callMs`. The age of a mark counts from the arrival of
    * the answer, so a slow answer only makes the watch start earlier.
    *
-   * @returns null, after a delay, if no host can tell now; `now` if all hosts are of the first release
+   * @returns null, after a delay, if no host can tell now; `now` if all hosts are of bd99a459
    */
   async revisionAt(shard: number, callMs: number): Promise<number | 'now' | null> {
     const { clock } = this.#ctx
