@@ -4,8 +4,7 @@ import type { Digest } from '../../rows/operations.ts'
 import { groupName, type Replica, type Shard, type ShardMap, withLeaving } from '../../shards/shard-map.ts'
 import { sleep } from '../../time/sleep.ts'
 import type { Replication } from '../replication/replication.ts'
-import { changeMap } from './control-group.ts'
-import type { ClusterView } from './controller.ts'
+import { type ClusterView, changeMap } from './control-group.ts'
 
 /** Reads the checksum of a round from the replica of a shard on a node; null if it has none yet. */
 export type ReadDigest = (node: string, shard: number, round: string) => Promise<Digest | null>

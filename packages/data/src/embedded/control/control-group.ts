@@ -3,11 +3,21 @@ import type { GroupView, ViewStore } from '@troupe/strategies/consensus'
 import type { GroupClient } from '../../shards/group-client.ts'
 import type { MapOperation, MapResult, ShardMap, ViewOperation } from '../../shards/shard-map.ts'
 import { Consensus } from '../replication/consensus.ts'
+import type { HostView } from './hosts.ts'
 
 /** A client of the control group, which stores the shard map and the views of other groups. See `MapMachine` for its answers. */
 export type ControlClient = Ref<
   GroupClient<MapOperation | ViewOperation, MapResult | GroupView | null, null | number, ShardMap | GroupView | null>
 >
+
+/** The cluster as this node sees it now. */
+export interface ClusterView {
+  readonly map: ShardMap
+  /** This node first. */
+  readonly hosts: readonly HostView[]
+  /** Null unless this node leads the control group. */
+  readonly control: ControlClient | null
+}
 
 /** Updates the shard map by compare-and-swap. @param change returns the same map to leave it unchanged */
 export async function changeMap(control: ControlClient, change: (map: ShardMap) => ShardMap): Promise<void> {

@@ -12,10 +12,9 @@ import {
 } from '../../shards/shard-map.ts'
 import type { SlowMove } from '../../shards/status.ts'
 import { Checksums } from './checksums.ts'
-import { CONTROL, type ControlClient } from './control-group.ts'
+import { type ClusterView, CONTROL, type ControlClient } from './control-group.ts'
 import { type HostView, hasEnded, successorsOf } from './hosts.ts'
-import type { LedShard } from './leader-placement.ts'
-import { type Holder, type LeaderOptions, LeaderPlacement } from './leader-placement.ts'
+import { type Holder, type LeaderOptions, LeaderPlacement, type LedShard } from './leader-placement.ts'
 import { Moves } from './moves.ts'
 import { type PlanOptions, placed } from './placement.ts'
 import { SplitMerge, type SplitMergeOptions } from './split-merge.ts'
@@ -29,15 +28,6 @@ export interface ControllerOptions extends Named, LeaderOptions, SplitMergeOptio
 
 /** Replaces `replaceAfterMs` for a node that has restarted with an empty folder, if it is shorter. */
 const EMPTIED_MS = 10_000
-
-/** The cluster as this node sees it now. */
-export interface ClusterView {
-  readonly map: ShardMap
-  /** This node first. */
-  readonly hosts: readonly HostView[]
-  /** Null unless this node leads the control group. */
-  readonly control: ControlClient | null
-}
 
 /**
  * Computes the target placement, and reconfigures each group until it matches. It also splits and merges shards, and places their
