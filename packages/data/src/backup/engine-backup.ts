@@ -10,7 +10,7 @@ import { pagesOf } from '../local/backup-pages.ts'
 import { BackupError, EngineError } from '../rows/errors.ts'
 import { rangeAt } from '../shards/shard-map.ts'
 import { type BackupChunks, type CheckedBackup, writeBackup } from './format.ts'
-import { checkJoined, failureOf, importedRows, STEP_BYTES } from './importing.ts'
+import { bytesOfImport, checkJoined, failureOf, importedRows, STEP_BYTES } from './importing.ts'
 import { warnOfUnknown } from './survey.ts'
 
 /** The limits of one query. */
@@ -133,12 +133,13 @@ async function* loadsOf(
     collected.clear()
     bytes = 0
   }
-  for await (const [name, rows] of importedRows(lease.system, backup, read, (name) => String(spaces.get(name)!.id))) {
-    const space = spaces.get(name)!
+  const storageOf = (name: string): string => String(spaces.get(name)!.id)
+  for await (const { keyspace, rows } of importedRows(lease.system, backup, read, storageOf)) {
+    const space = spaces.get(keyspace)!
     if (!collected.has(space.id)) collected.set(space.id, [])
-    for (const [key, row, size] of rows) {
-      collected.get(space.id)!.push({ ...row, key, shard: rangeAt(space, space.partition.positionOf(key)) + 1 })
-      bytes += size
+    for (const row of rows) {
+      collected.get(space.id)!.push({ ...row, shard: rangeAt(space, space.partition.positionOf(row.key)) + 1 })
+      bytes += bytesOfImport(row)
     }
     if (bytes >= STEP_BYTES) yield* flush()
   }

@@ -4,7 +4,7 @@ import { userDataOf } from '../entities/format/row-format.ts'
 import { byEntity, keyOf, partsOfRow, type RowKey, stateRow } from '../entities/format/row-keys.ts'
 import { type Cell, cellKey, isCellKey, type Place, rowKeyOf } from '../keyspace/columns/cells.ts'
 import { partsOf } from '../keyspace/columns/column-groups.ts'
-import type { SavedRow } from '../local/backup-pages.ts'
+import type { KeyedRow } from '../rows/row.ts'
 import { type BackupChunks, BackupReader, type SavedKeyspace } from './format.ts'
 
 /** A line of the export, before it is encoded as JSON. */
@@ -22,7 +22,7 @@ interface Line {
 /** Converts the stored rows of a keyspace into the rows that its users see. */
 interface Decoder {
   /** @returns null for a row that users do not see, or that `rest` returns */
-  decode(row: SavedRow): Line | null
+  decode(row: KeyedRow): Line | null
   rest?(): Iterable<Line>
 }
 
@@ -59,10 +59,10 @@ export async function* exportBackup(chunks: BackupChunks): AsyncGenerator<string
         ? { entity: name, ...line, [line.collection === undefined ? 'state' : 'value']: jsonOf(value) }
         : { keyspace: name, ...line, value: jsonOf(value) },
     )
-  for await (const [name, rows] of reader.pages())
+  for await (const { keyspace, rows } of reader.pages())
     for (const row of rows) {
-      const line = decoders.get(name)!.decode(row)
-      if (isLive(line)) yield textOf(name, line)
+      const line = decoders.get(keyspace)!.decode(row)
+      if (isLive(line)) yield textOf(keyspace, line)
     }
   for (const [name, decoder] of decoders)
     for (const line of decoder.rest?.() ?? []) if (isLive(line)) yield textOf(name, line)
@@ -73,7 +73,7 @@ function decoderOf({ partition }: SavedKeyspace): Decoder {
   if (partition.startsWith('column ')) return new CellDecoder()
   if (partition.startsWith('columns ')) return { decode: groupOf }
   return {
-    decode: ([key, value, revision, expiresAtMs]) => ({ key, revision, expiresAtMs, value: codec.decode(value) }),
+    decode: ({ key, value, revision, expiresAtMs }) => ({ key, revision, expiresAtMs, value: codec.decode(value) }),
   }
 }
 
@@ -82,10 +82,10 @@ class EntityDecoder implements Decoder {
   /** By the key of each entity that has rows. */
   readonly #generations = new Map<string, string | null>()
   /** Rows that came before the row of their entity. They are few, because each shard is saved in the order of its keys. */
-  readonly #early: SavedRow[] = []
+  readonly #early: KeyedRow[] = []
 
-  decode(saved: SavedRow): Line | null {
-    const [row, value, revision] = saved
+  decode(saved: KeyedRow): Line | null {
+    const { key: row, value, revision } = saved
     const key = keyOf(row)
     if (row !== stateRow(key)) {
       if (this.#generations.has(key)) return this.#rowOf(saved)
@@ -97,8 +97,9 @@ class EntityDecoder implements Decoder {
     return state === null ? null : { key, revision, stateVersion, value: codec.decode(state) }
   }
 
-  #rowOf([row, value, revision]: SavedRow): Line | null {
-    const [key, parts] = [keyOf(row), partsOfRow(row)]
+  #rowOf({ key: row, value, revision }: KeyedRow): Line | null {
+    const key = keyOf(row)
+    const parts = partsOfRow(row)
     if (parts === null || parts.generation !== this.#generations.get(key)) return null
     return { key, collection: parts.collection, row: parts.key, revision, value: codec.decode(value) }
   }
@@ -112,7 +113,7 @@ class EntityDecoder implements Decoder {
 }
 
 /** The column groups of a row are in different shards, so each gets a line. */
-function groupOf([stored, value, revision, expiresAtMs]: SavedRow): Line {
+function groupOf({ key: stored, value, revision, expiresAtMs }: KeyedRow): Line {
   const { group, row } = partsOf(stored)
   return { key: row, group, revision, expiresAtMs, value: codec.decode(codec.decode(value) as Uint8Array) }
 }
@@ -124,7 +125,7 @@ class CellDecoder implements Decoder {
   /** Changes that are only in the directory, by key. The line is null for a deletion. */
   readonly #arrivals = new Map<string, { readonly at: string; readonly line: Line | null }>()
 
-  decode([stored, value, revision]: SavedRow): Line | null {
+  decode({ key: stored, value, revision }: KeyedRow): Line | null {
     const key = rowKeyOf(stored)
     const lineOf = (part: { row?: Uint8Array; revision?: number; expiresAtMs?: number }): Line | null =>
       part.row === undefined
@@ -169,7 +170,7 @@ function jsonOf(value: unknown): unknown {
   const fields = Object.entries(value).map(([name, field]) => [name, jsonOf(field)] as const)
   const object = Object.fromEntries(fields)
   // Escape an object that would be mistaken for one of the forms above.
-  return fields.length === 1 && fields[0]![0].startsWith('$') ? { $object: object } : object
+  return fields.length === 1 && fields.every(([name]) => name.startsWith('$')) ? { $object: object } : object
 }
 
 function base64Of(bytes: Uint8Array): string {

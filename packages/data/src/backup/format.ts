@@ -10,7 +10,7 @@
  */
 
 import { checksum, DataCodec, InvalidOptionError, NewerFormatError } from '@troupe/core'
-import type { SavedPage } from '../local/backup-pages.ts'
+import { type SavedPage, unpackPage } from '../local/backup-pages.ts'
 import { BackupError } from '../rows/errors.ts'
 
 /** The bytes of a backup, in chunks of any size, such as a Node stream or an array. */
@@ -113,9 +113,11 @@ export class BackupReader {
   /** Call it after `head`. It closes the source. @throws {BackupError} */
   async *pages(): AsyncGenerator<SavedPage, void, undefined> {
     try {
-      for (let page = await this.#record(); page !== END; page = await this.#record())
+      for (let content = await this.#record(); content !== END; content = await this.#record()) {
+        const page = unpackPage(content)
         // Nodes of 9d0ad4c3 also wrote the rows of omitted keyspaces.
-        if (this.#keyspaces.has((page as SavedPage)[0])) yield page as SavedPage
+        if (this.#keyspaces.has(page.keyspace)) yield page
+      }
       const end = this.#offset
       if ((await this.#read(1)).length > 0) throw corruptAt(end)
     } finally {
@@ -181,7 +183,7 @@ export async function checked(chunks: BackupChunks): Promise<CheckedBackup> {
   const reader = new BackupReader(chunks)
   const head = await reader.head()
   const counts = new Map(head.keyspaces.map(({ name }) => [name, 0]))
-  for await (const [name, rows] of reader.pages()) counts.set(name, counts.get(name)! + rows.length)
+  for await (const { keyspace, rows } of reader.pages()) counts.set(keyspace, counts.get(keyspace)! + rows.length)
   const keyspaces = [...counts].map(([name, rows]) => ({ name, rows }))
   return { id: reader.id, head, summary: { atMs: head.atMs, keyspaces } }
 }

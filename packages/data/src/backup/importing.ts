@@ -3,16 +3,19 @@ import type { ActorSystem } from '@troupe/core'
 import { entityTypesOf } from '../entities/api/types.ts'
 import { withStorageIds } from '../entities/format/row-format.ts'
 import { byEntity, keyOf, SIDE_ROWS, stateRow } from '../entities/format/row-keys.ts'
-import type { SavedRow } from '../local/backup-pages.ts'
+import type { SavedPage } from '../local/backup-pages.ts'
 import { BackupError, reasonOf } from '../rows/errors.ts'
-import type { StoredRow } from '../rows/operations.ts'
 import type { Partition } from '../rows/partition.ts'
+import type { KeyedRow } from '../rows/row.ts'
 import { type BackupChunks, type BackupHead, BackupReader, type CheckedBackup } from './format.ts'
 
 /** The size of the rows that all shards import in one step. */
 export const STEP_BYTES: number = 1024 * 1024
 
-type ImportedRow = readonly [key: string, row: StoredRow, bytes: number]
+/** An upper bound of the encoded size of a row. */
+export function bytesOfImport({ key, value }: KeyedRow): number {
+  return 3 * key.length + value.length + 48
+}
 
 /** @throws {BackupError} unless this node has joined each keyspace of the backup, with a partition that has the same keys */
 export function checkJoined(head: BackupHead, partitionOf: (name: string) => Partition | undefined): void {
@@ -44,23 +47,21 @@ export async function* importedRows(
   backup: CheckedBackup,
   read: () => BackupChunks,
   storageOf: (name: string) => string,
-): AsyncGenerator<readonly [keyspace: string, rows: readonly ImportedRow[]], void, undefined> {
+): AsyncGenerator<SavedPage, void, undefined> {
   const saved = new Map(backup.head.keyspaces.map((keyspace) => [keyspace.name, keyspace]))
   // The marks of an inbox name the sender's storage. With the old name, handled messages would count as new.
   const renamed = (type: string, id: string): string => (saved.get(type)?.id === id ? storageOf(type) : id)
   const reader = new BackupReader(read())
   await reader.head()
-  for await (const [name, rows] of reader.pages()) {
-    const partition = saved.get(name)?.partition
+  const withNewIds = (row: KeyedRow): KeyedRow => {
+    const isSide = row.key.startsWith(SIDE_ROWS)
+    if (!isSide && row.key !== stateRow(keyOf(row.key))) return row
+    return { ...row, value: withStorageIds(row.value, isSide, entityTypesOf(system).codec, renamed) }
+  }
+  for await (const { keyspace, rows } of reader.pages()) {
+    const partition = saved.get(keyspace)?.partition
     if (partition === undefined) break
-    const imported = ([key, stored, revision, expiresAtMs]: SavedRow): ImportedRow => {
-      const isSide = key.startsWith(SIDE_ROWS)
-      const hasMarks = partition === byEntity.name && (isSide || key === stateRow(keyOf(key)))
-      const value = hasMarks ? withStorageIds(stored, isSide, entityTypesOf(system).codec, renamed) : stored
-      const row = expiresAtMs === undefined ? { value, revision } : { value, revision, expiresAtMs }
-      return [key, row, 3 * key.length + value.length + 48]
-    }
-    yield [name, rows.map(imported)]
+    yield { keyspace, rows: partition === byEntity.name ? rows.map(withNewIds) : rows }
   }
   if (reader.id !== backup.id) throw new BackupError('corrupt', 'the backup has changed since it was checked')
 }

@@ -200,8 +200,8 @@ async function* pagesIn(
 
 /** The rows of a shard that no other shard has taken over. */
 function* currentRows({ holdings, placement }: Plan, shard: StoppedShard): Generator<readonly [string, StoredRow]> {
-  for (const row of shard.machine.entries()) {
-    const position = placement.positionOf(row[0])
-    if (holdings.find((holding) => isIn(holding, position))?.shard === shard.number) yield row
+  for (const [key, row] of shard.machine.entries()) {
+    const position = placement.positionOf(key)
+    if (holdings.find((holding) => isIn(holding, position))?.shard === shard.number) yield [key, row]
   }
 }

@@ -23,7 +23,7 @@ import { sleep } from '../time/sleep.ts'
 import type { BackupOptions } from './backup.ts'
 import { restoreEngine } from './engine-backup.ts'
 import { type BackupChunks, type BackupSummary, type CheckedBackup, checked, type SavedKeyspace } from './format.ts'
-import { checkJoined, failureOf, importedRows, STEP_BYTES } from './importing.ts'
+import { bytesOfImport, checkJoined, failureOf, importedRows, STEP_BYTES } from './importing.ts'
 import { refuseOldNodes } from './survey.ts'
 
 /** Revisions and fencing tokens continue this far above the backup's, because the old cluster has issued more since. */
@@ -193,9 +193,11 @@ class Restoration {
   async #import(read: () => BackupChunks, targets: readonly Target[]): Promise<void> {
     let bytes = 0
     const storageOf = (name: string): string => this.#destinations.get(name)!.map.id
-    for await (const [name, rows] of importedRows(this.#system, this.#backup, read, storageOf)) {
-      const { map, partition, targets: byShard } = this.#destinations.get(name)!
-      for (const [key, row, size] of rows) {
+    for await (const { keyspace, rows } of importedRows(this.#system, this.#backup, read, storageOf)) {
+      const { map, partition, targets: byShard } = this.#destinations.get(keyspace)!
+      for (const saved of rows) {
+        const { key, ...row } = saved
+        const size = bytesOfImport(saved)
         if (bytes + size > STEP_BYTES) {
           await each(targets, (target) => target.flush())
           bytes = 0

@@ -1,6 +1,7 @@
 import { bulkLoad } from 'sorted-btree/extended/bulkLoad.js'
 import { BTree } from './b-tree.ts'
 import type { StoredRow } from './operations.ts'
+import { compareKeys } from './row.ts'
 
 /** A map sorted by key, in UTF-16 code units. Entries must not change during iteration. */
 export interface Table<V> {
@@ -92,10 +93,6 @@ export class MemoryTable<V> implements Table<V> {
   frozen(): Iterable<readonly [string, V]> {
     return this.#tree.clone().entries()
   }
-}
-
-function compareKeys(a: string, b: string): number {
-  return a < b ? -1 : a === b ? 0 : 1
 }
 
 const DIGIT = 2 ** 14

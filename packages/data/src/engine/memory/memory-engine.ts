@@ -1,6 +1,7 @@
 import type { ActorSystem, Clock, TableMembershipOptions } from '@troupe/core'
 import { EngineError } from '../../rows/errors.ts'
 import type { Batch, BatchResult, Change, Changes, ChangesRequest, Listing, StoredRow } from '../../rows/operations.ts'
+import { isExpired, storedRow } from '../../rows/row.ts'
 import { membershipOf } from '../breakers.ts'
 import {
   CLOSED,
@@ -405,7 +406,7 @@ function conflictOf({ rows }: Shard, batch: Batch, nowMs: number): { key: string
 
 /** @returns the new row, which has the revision of the shard */
 function apply({ rows, revision }: Shard, { key, value, expiresAtMs }: Change): StoredRow | null {
-  const row = value && { value: new Uint8Array(value), revision, ...(expiresAtMs !== undefined && { expiresAtMs }) }
+  const row = value && storedRow(new Uint8Array(value), revision, expiresAtMs)
   if (row === null) rows.delete(key)
   else rows.set(key, row)
   return row
@@ -429,10 +430,6 @@ function changesOf({ log, revision }: Shard, { after, start, end, limit }: Chang
 
 function revisionAt({ log }: Shard, timeUs: number): number {
   return log.findLast(({ revision }) => revision < timeUs)?.revision ?? 1
-}
-
-function isExpired({ expiresAtMs = Number.POSITIVE_INFINITY }: StoredRow, nowMs: number): boolean {
-  return expiresAtMs <= nowMs
 }
 
 /** Rows are never mutated, so the copy shares them. */

@@ -2,6 +2,7 @@ import { checkOptions, InvalidOptionError, is, NewerFormatError } from '@troupe/
 import type { MemberChanges, MemberRow, Renewal } from '@troupe/core/internal'
 import { EngineError } from '../../rows/errors.ts'
 import type { BatchResult, Changes, ChangesRequest, Listing, StoredRow } from '../../rows/operations.ts'
+import { storedRow } from '../../rows/row.ts'
 import { membershipOf } from '../breakers.ts'
 import type {
   Commit,
@@ -402,6 +403,5 @@ function keyOf(base64: string): string {
 
 /** The value is copied, because a small `Buffer` would keep its whole slab in memory. */
 function rowOf([base64, revision, expiresAtMs]: Row): StoredRow {
-  const value = new Uint8Array(Buffer.from(base64, 'base64'))
-  return expiresAtMs === null ? { value, revision } : { value, revision, expiresAtMs }
+  return storedRow(new Uint8Array(Buffer.from(base64, 'base64')), revision, expiresAtMs ?? undefined)
 }

@@ -1,4 +1,6 @@
 import type { Listing, Page, Span, StoredRow } from '../../rows/operations.ts'
+import { overlap } from '../../rows/ownership.ts'
+import { restOf } from '../../rows/row.ts'
 import { rangeAt, type ShardMap } from '../../shards/shard-map.ts'
 
 export interface MergedPage {
@@ -67,13 +69,9 @@ export function mergedPage(listing: Listing, pages: readonly Page[], span: Span)
   const rows: MergedPage['rows'][number][] = []
   for (const page of pages) for (const row of page.rows) if (isIncluded(row[0])) rows.push(row)
   rows.sort((a, b) => (isBefore(a[0], b[0]) ? -1 : 1))
-  if (rows.length <= limit) return { rows, next: until === null ? null : continued(listing, until) }
+  if (rows.length <= limit) return { rows, next: until === null ? null : restOf(listing, until) }
   const last = rows[limit - 1]![0]
-  return { rows: rows.slice(0, limit), next: continued(listing, reverse ? last : `${last}\0`) }
-}
-
-function continued(listing: Listing, at: string): Listing {
-  return listing.reverse ? { ...listing, end: at } : { ...listing, start: at }
+  return { rows: rows.slice(0, limit), next: restOf(listing, reverse ? last : `${last}\0`) }
 }
 
 /** Whether each position of a span is in exactly one of the others. */
@@ -85,10 +83,6 @@ function coverOnce(whole: Span, spans: readonly Span[]): boolean {
     end = to
   }
   return sorted.length > 0 && (end === null || (whole.to !== null && end >= whole.to))
-}
-
-function overlap(a: Span, b: Span): boolean {
-  return (b.to === null || a.from < b.to) && (a.to === null || b.from < a.to)
 }
 
 /** The shards that own a part of a span. */
@@ -121,8 +115,8 @@ export function orderedPage(listing: Listing, page: Page): MergedPage | null {
   if (span === undefined) return null
   const rows = page.rows.filter(([key]) => key >= span.from && (span.to === null || key < span.to))
   const isWithin = page.next !== null && (reverse ? page.next > span.from : span.to === null || page.next < span.to)
-  if (isWithin) return { rows, next: continued(listing, page.next!) }
+  if (isWithin) return { rows, next: restOf(listing, page.next!) }
   const border = reverse ? span.from : span.to
   const isOver = border === null || (reverse ? border <= start : end !== null && border >= end)
-  return { rows, next: isOver ? null : continued(listing, border) }
+  return { rows, next: isOver ? null : restOf(listing, border) }
 }

@@ -14,10 +14,11 @@ import type {
 import { checkKey, encodedValue } from '../../rows/limits.ts'
 import type { Listing } from '../../rows/operations.ts'
 import { evenStarts, hashOf, type Partition } from '../../rows/partition.ts'
+import { restOf } from '../../rows/row.ts'
 import { type Cell, cellKey, cellPosition, isCellKey, type Place, placeKey, rowKeyOf } from './cells.ts'
 import { type Front, frontActor } from './front.ts'
 import { type BatchedChange, isSettled, MovingRows, type NewRow, rowOf } from './moving-rows.ts'
-import { restOf, StoredValues, storedListing } from './stored-values.ts'
+import { StoredValues, storedListing } from './stored-values.ts'
 
 /**
  * Partitions rows by the value of a column, so that `list({ column: 'Berlin' })` queries only the shard with these rows. A row

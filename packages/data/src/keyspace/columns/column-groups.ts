@@ -12,8 +12,9 @@ import type {
 } from '../../rows/keyspace-messages.ts'
 import { checkKey, encodedValue } from '../../rows/limits.ts'
 import { evenStarts, hashOf, type Partition } from '../../rows/partition.ts'
+import { restOf } from '../../rows/row.ts'
 import { type Front, frontActor } from './front.ts'
-import { prefixEnd, restOf, StoredValues, storedListing } from './stored-values.ts'
+import { prefixEnd, StoredValues, storedListing } from './stored-values.ts'
 
 /**
  * Stores each group of columns in its own shards, so that a request touches only the groups that it needs. `put` writes the groups

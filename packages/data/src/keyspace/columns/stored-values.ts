@@ -85,8 +85,3 @@ export async function unlessConflict<T>(answer: Promise<T>): Promise<T | null> {
     throw error
   }
 }
-
-/** The rest of a listing. @param at its first key, or the exclusive end of a reverse listing */
-export function restOf<L extends Listing>(listing: L, at: string): L {
-  return { ...listing, ...(listing.reverse ? { end: at } : { start: at }) }
-}

@@ -6,11 +6,8 @@ import type {
   ChangeRecord,
   Found,
   FrozenRows,
-  Incoming,
   Listing,
-  Outgoing,
   Page,
-  Piece,
   RowAnswer,
   RowOperation,
   RowQuery,
@@ -20,9 +17,11 @@ import type {
 } from '../operations.ts'
 import { isIn, Ownership } from '../ownership.ts'
 import type { Partition } from '../partition.ts'
+import { isExpired, storedRow } from '../row.ts'
 import { memoryTables, type RowTables } from '../table.ts'
 import { Digests } from './digest.ts'
 import { History } from './history.ts'
+import { type Header, type Part, packSnapshot, unpackPart, VERSION } from './snapshot.ts'
 import { StoredRows } from './stored-rows.ts'
 import { isRestore, Transfers } from './transfers.ts'
 
@@ -31,26 +30,6 @@ const MAX_BYTES = 256
 /** Small values share buffers of this size. A buffer per value costs 150 more bytes, and 5 % of the CPU time of a replicated write. */
 const SHARED_BYTES = 1024
 
-/** The first row of a snapshot. */
-interface Header {
-  readonly version: number
-  readonly revision: number
-  readonly pieces: readonly Piece[]
-  readonly outgoing: readonly Outgoing[]
-  readonly incoming: readonly Incoming[]
-  /** The history has all changes after this revision. */
-  readonly since: number
-  /** Absent if the shard was never claimed. */
-  readonly fence?: number
-}
-
-/** The other rows of a snapshot: the shard's rows, its history, and the keys that have changed during a transfer. */
-type Saved =
-  | readonly [key: string, value: Uint8Array, revision: number, expiresAtMs?: number]
-  | readonly [kind: 0, record: ChangeRecord]
-  | readonly [kind: 1, changed: string]
-
-const VERSION = 1
 /** The approximate size of a saved row without its key and value. */
 const ROW_BYTES = 12
 /** Expiring more rows in one operation would block the node for more than a few milliseconds. */
@@ -216,7 +195,7 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQuer
     this.#writes++
     let deleted = 0
     for (const { key, value, expiresAtMs } of batch) {
-      const row = value && rowOf(this.#copies.of(value), revision, expiresAtMs)
+      const row = value && storedRow(this.#copies.of(value), revision, expiresAtMs)
       const old = this.#set(key, row)
       if (row === null && old !== undefined && !isExpired(old, nowMs)) deleted++
     }
@@ -279,8 +258,10 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQuer
     const hasForeignRows = this.#transfers.outgoing.length + this.#transfers.incoming.length > 0
     const isOwned = (key: string): boolean => spans.some((span) => isIn(span, partition.positionOf(key)))
     function* rows(): Generator<readonly [string, StoredRow]> {
-      for (let next = first; next.done !== true; next = source.next())
-        if (!hasForeignRows || isOwned(next.value[0])) yield next.value
+      for (let next = first; next.done !== true; next = source.next()) {
+        const [key] = next.value
+        if (!hasForeignRows || isOwned(key)) yield next.value
+      }
     }
     return { round, revision: this.#revision, spans, rows: rows(), release: () => void source.return?.() }
   }
@@ -297,19 +278,19 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQuer
       since: this.#history.since,
       ...(this.#fence > 0 && { fence: this.#fence }),
     }
-    return savedRows(header, this.#rows.frozen(), this.#history.records, this.#tables.changed.frozen())
+    return packSnapshot(header, this.#rows.frozen(), this.#history.records, this.#tables.changed.frozen())
   }
 
   async restoreRows(rows: AsyncIterable<unknown>): Promise<void> {
     let isFirst = true
-    let some: Saved[] = []
+    let some: Part[] = []
     const restore = (): void => {
-      this.#tables.change(() => some.forEach((row) => void this.#restoreRow(row)))
+      this.#tables.change(() => some.forEach((row) => void this.#restorePart(row)))
       some = []
     }
     for await (const row of rows) {
       if (isFirst) this.#restoreHeader(row as Header)
-      else if (some.push(row as Saved) === RESTORED_ROWS) restore()
+      else if (some.push(row as Part) === RESTORED_ROWS) restore()
       isFirst = false
     }
     restore()
@@ -321,12 +302,12 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQuer
   }
 
   restore(snapshot: unknown): void {
-    const [header, ...rows] = snapshot as [Header, ...Saved[]]
+    const [header, ...rows] = snapshot as [Header, ...Part[]]
     this.#restoreHeader(header)
     this.#tables.change(() => {
       this.#rows.clear()
       this.#tables.changed.clear()
-      for (const row of rows) this.#restoreRow(row)
+      for (const row of rows) this.#restorePart(row)
     })
   }
 
@@ -339,42 +320,18 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQuer
     this.#history.restart(since)
   }
 
-  #restoreRow(row: Saved): void {
-    if (row[0] === 1) this.#tables.changed.set(row[1], true)
-    else if (row[0] === 0) this.#history.add(withOwnValue(row[1]))
-    else {
-      const [key, value, revision, expiresAtMs] = row
-      this.#rows.set(key, rowOf(this.#copies.of(value), revision, expiresAtMs))
-    }
+  #restorePart(packed: Part): void {
+    const part = unpackPart(packed)
+    if ('changed' in part) this.#tables.changed.set(part.changed, true)
+    else if ('record' in part) this.#history.add(withOwnValue(part.record))
+    else this.#rows.set(part.key, storedRow(this.#copies.of(part.value), part.revision, part.expiresAtMs))
   }
-}
-
-function rowOf(value: Uint8Array, revision: number, expiresAtMs: number | undefined): StoredRow {
-  return expiresAtMs === undefined ? { value, revision } : { value, revision, expiresAtMs }
-}
-
-/** Whether a row has expired, though it may not be deleted yet. */
-export function isExpired({ expiresAtMs }: StoredRow, nowMs: number): boolean {
-  return expiresAtMs !== undefined && expiresAtMs <= nowMs
 }
 
 /** Copies the value, so that it does not retain a larger part of the snapshot in memory. */
 function withOwnValue(record: ChangeRecord): ChangeRecord {
   if (!('key' in record) || record.row === null) return record
   return { ...record, row: { ...record.row, value: record.row.value.slice() } }
-}
-
-function* savedRows(
-  header: Header,
-  rows: Iterable<readonly [string, StoredRow]>,
-  history: readonly ChangeRecord[],
-  changed: Iterable<readonly [string, true]>,
-): Generator<Header | Saved> {
-  yield header
-  for (const [key, { value, revision, expiresAtMs }] of rows)
-    yield expiresAtMs === undefined ? [key, value, revision] : [key, value, revision, expiresAtMs]
-  for (const record of history) yield [0, record]
-  for (const [key] of changed) yield [1, key]
 }
 
 /** Copies values that stay in memory. A received value is a view into a whole operation, which it would retain. */

@@ -1,6 +1,7 @@
 import type { Span, StoredRow } from '../operations.ts'
 import { isIn, type Ownership } from '../ownership.ts'
 import type { Partition } from '../partition.ts'
+import { compareKeys } from '../row.ts'
 import { numberAt, ordered, type RowTables, type Table } from '../table.ts'
 
 /** The rows of a shard, with their expiry times and total size. Some rows may belong to another shard. */
@@ -89,7 +90,7 @@ export class StoredRows {
     let i = 0
     for (const [key] of this.#rows.entries(''))
       if (i++ % step === 0 && this.owns(key)) positions.push(this.#partition.positionOf(key))
-    positions.sort(inOrder)
+    positions.sort(compareKeys)
     const middle = positions[positions.length >> 1]
     return middle === undefined || middle === positions[0] ? null : middle
   }
@@ -125,10 +126,6 @@ export class StoredRows {
 }
 
 const SAMPLES = 1_000
-
-function inOrder(a: string, b: string): number {
-  return a < b ? -1 : a > b ? 1 : 0
-}
 
 /** Each limit takes about 5 ms to reach. */
 const CLEAR_ROWS = 2_000

@@ -12,6 +12,7 @@ import type {
   RowQuery,
   RowResult,
 } from '../../../rows/operations.ts'
+import { compareKeys } from '../../../rows/row.ts'
 import { compareVersions, joinVersions, type MergeRule, type Versions, type Written } from './merge.ts'
 
 export type Rows = RaftMachine<RowOperation, RowResult, RowQuery, RowAnswer>
@@ -370,8 +371,4 @@ const MARKS = 65_536
 function sameBytes(a: Uint8Array | null, b: Uint8Array | null): boolean {
   if (a === null || b === null) return a === b
   return a.length === b.length && a.every((byte, i) => byte === b[i])
-}
-
-function compareKeys(a: string, b: string): number {
-  return a < b ? -1 : a > b ? 1 : 0
 }
