@@ -10,7 +10,7 @@ import {
 } from '@troupe/strategies/consensus'
 import { keyspacesIn } from '../embedded/folder/folder.ts'
 import { type LogRange, NodeRecordFile } from '../embedded/folder/node-record.ts'
-import { fileOf } from '../embedded/replicas/replicas.ts'
+import { fileOf, replicaIn } from '../embedded/replicas/replica-files.ts'
 import { MultiWriterRows, type Rows } from '../embedded/replication/multi-writer/machine.ts'
 import { counters, lastWriter, sets } from '../embedded/replication/multi-writer/merge.ts'
 import { VotingRows } from '../embedded/replication/voting/machine.ts'
@@ -28,6 +28,9 @@ interface Replica {
   readonly folder: string
   /** The name of its data in the log. */
   readonly file: string
+  /** The number of its group. */
+  readonly number: number
+  readonly id: string
   readonly storage: RaftStorage
   readonly last: EntryId
 }
@@ -67,7 +70,14 @@ export class StoppedKeyspace {
         const storage = log.storage(file)
         const stored = await this.#attempt(folder, () => storage.load())
         if (stored === null) await storage.close()
-        else this.#replicas.push({ folder, file, storage, last: stored.entries.at(-1) ?? stored.snapshot })
+        else
+          this.#replicas.push({
+            folder,
+            file,
+            ...replicaIn(file),
+            storage,
+            last: stored.entries.at(-1) ?? stored.snapshot,
+          })
       }
       if (!this.#maps.has(folder)) await this.#attempt(folder, () => this.#readControlGroup(folder))
     }
@@ -126,7 +136,7 @@ export class StoppedKeyspace {
   }
 
   async #readControlGroup(folder: string): Promise<void> {
-    const replica = this.#replicas.find((one) => one.folder === folder && /^[^-]+-0-/.test(one.file))
+    const replica = this.#replicas.find((one) => one.folder === folder && one.number === 0)
     if (replica === undefined) return
     // The snapshot replaces the first map.
     const machine = (): MapMachine => new MapMachine({} as ShardMap, (map) => void this.#maps.set(folder, map))
@@ -151,11 +161,14 @@ export class StoppedKeyspace {
 
   /** The latest map in any folder; null if none has one with shards. @throws {BackupError} for folders of two clusters */
   get map(): ShardMap | null {
-    const maps = [...this.#maps].filter(([, { shards }]) => shards.length > 0)
-    const [latest, ...others] = maps.sort(([, a], [, b]) => b.epoch - a.epoch)
-    const foreign = others.find(([, { id }]) => id !== latest?.[1].id)
-    if (latest === undefined || foreign === undefined) return latest?.[1] ?? null
-    const what = `${latest[0]} and ${foreign[0]} contain "${this.#name}" from different clusters`
+    const found = Array.from(this.#maps, ([folder, map]) => ({ folder, map }))
+    const [latest, ...others] = found
+      .filter(({ map }) => map.shards.length > 0)
+      .sort((a, b) => b.map.epoch - a.map.epoch)
+    if (latest === undefined) return null
+    const foreign = others.find(({ map }) => map.id !== latest.map.id)
+    if (foreign === undefined) return latest.map
+    const what = `${latest.folder} and ${foreign.folder} contain "${this.#name}" from different clusters`
     throw new BackupError('mismatch', `${what}; pass only the folders of one cluster`)
   }
 
@@ -163,32 +176,25 @@ export class StoppedKeyspace {
   async *shards(map: ShardMap, partition: Partition): AsyncGenerator<StoppedShard, void, undefined> {
     const byShard = new Map<number, Replica[]>()
     for (const replica of this.#replicas) {
-      const number = Number(replica.file.split('-')[1])
-      if (!replica.file.startsWith(fileOf(map, number, '')))
+      const { number } = replica
+      if (replica.file !== fileOf(map, number, replica.id))
         this.warnings.add(
           `${replica.folder} contains replicas of "${this.#name}" from another cluster, which are skipped`,
         )
       else if (number !== 0) byShard.set(number, [...(byShard.get(number) ?? []), replica])
     }
     for (const [number, replicas] of byShard) {
-      const idOf = ({ file }: Replica): string => file.slice(fileOf(map, number, '').length)
       // Raft's election order: the first replica of a majority has all committed entries.
       replicas.sort(({ last: a }, { last: b }) => b.term - a.term || b.index - a.index)
       for (const [i, replica] of replicas.entries()) {
         let machine!: RowsMachine
         const make = (): Rows => {
           machine = new RowsMachine(partition, [])
-          return this.#replicated(map.terms, machine, idOf(replica))
+          return this.#replicated(map.terms, machine, replica.id)
         }
         if ((await this.#attempt(replica.folder, () => replayRaft(replica.storage, make))) !== true) continue
-        yield {
-          number,
-          machine,
-          replicas: replicas
-            .slice(i)
-            .filter(({ folder }) => !this.#cut.has(folder))
-            .map(idOf),
-        }
+        const intact = replicas.slice(i).filter(({ folder }) => !this.#cut.has(folder))
+        yield { number, machine, replicas: intact.map(({ id }) => id) }
         break
       }
     }

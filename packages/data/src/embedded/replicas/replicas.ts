@@ -1,6 +1,6 @@
-import { type ActorSystem, type Context, type Disk, hash32, type Ref } from '@troupe/core'
-import { type SharedRaftLog, sharedRaftLog, type ViewStore } from '@troupe/strategies/consensus'
-import type { Named } from '../../rows/errors.ts'
+import type { ActorSystem, Context, Disk, Ref } from '@troupe/core'
+import type { ViewStore } from '@troupe/strategies/consensus'
+import { assert, type Named } from '../../rows/errors.ts'
 import { RowsMachine } from '../../rows/machine/machine.ts'
 import type { Digest, FrozenRows, Load } from '../../rows/operations.ts'
 import type { Partition } from '../../rows/partition.ts'
@@ -12,6 +12,8 @@ import type { ClusterClock } from '../../time/cluster-clock.ts'
 import { CONTROL } from '../control/control-group.ts'
 import type { ShardLoad } from '../control/split-merge.ts'
 import type { Replication, RowsCopyOptions } from '../replication/replication.ts'
+import { LoadMeter } from './load-meter.ts'
+import { fileOf, filesOf, ReplicaFiles, replicaIn } from './replica-files.ts'
 import type { Revisions } from './revisions.ts'
 
 export interface ReplicasOptions extends Named {
@@ -39,11 +41,10 @@ interface Running extends EndedReplica {
   readonly ref: Ref<unknown>
   /** Whether it has restarted, and may not have caught up yet. */
   isBehind: boolean
-  leads: boolean
   /** The id of the replica that leads its group; null without one. */
   leader: string | null
   /** Null unless the replica leads its shard. */
-  meter: Meter | null
+  meter: LoadMeter | null
   /** `ending`: it was told to stop. `broken`: it stopped itself, for example because its storage is corrupt. */
   state: 'running' | 'ending' | 'broken'
 }
@@ -63,24 +64,28 @@ export interface EndedReplica {
   readonly file: string
 }
 
-/** The replicas on one node, by group number. */
+/**
+ * Runs the replicas on one node.
+ *
+ * Invariants: a group has at most one replica here, so a successor starts only after its predecessor has ended. The data of a replica
+ * is deleted only after a map has removed the replica, and the replica and its handover have stopped.
+ */
 export class Replicas {
   /** Whether replicas are still loading their rows from the disk. Meanwhile they vote late, and answer no requests. */
   isStarting = false
+  /** Null to keep all replicas in memory. */
+  readonly files: ReplicaFiles | null
   readonly #ctx: Context<ReplicaMessages>
   readonly #options: ReplicasOptions
   readonly #viewsOf: (group: number) => ViewStore
   readonly #changed: (shard: number) => void
-  /** Null to keep all replicas in memory. */
-  readonly #log: SharedRaftLog | null
+  /** By group number. */
   readonly #running = new Map<number, Running>()
   /** The files of removed replicas, from the start of their handover until they are deleted. */
   readonly #handing = new Set<string>()
   #handOvers = 0
   /** Whether rows or leaders have changed since the last call of `hasWork`. */
   #hasChanged = false
-  /** The files that the log had at the start. */
-  #stored: readonly string[] = []
   #isChecking = false
 
   /** @param viewsOf the views of a group, stored with the shard map @param changed called after changes of a shard */
@@ -98,7 +103,7 @@ export class Replicas {
     this.#options = options
     this.#viewsOf = viewsOf
     const { disk, name } = options
-    this.#log = disk === null ? null : sharedRaftLog(disk, { name: `keyspace-${name}` })
+    this.files = disk === null ? null : new ReplicaFiles(disk, name)
   }
 
   get size(): number {
@@ -114,7 +119,8 @@ export class Replicas {
 
   /** Whether the local replica of a group is its leader. */
   leads(number: number): boolean {
-    return this.#running.get(number)?.leads === true
+    const running = this.#running.get(number)
+    return running !== undefined && isLeader(running)
   }
 
   /** The id of the leader known to a group's local replica; null without one, or until the replica has caught up. */
@@ -158,9 +164,9 @@ export class Replicas {
         if (running === undefined) return
         this.#hasChanged = true
         running.leader = leader
-        running.leads = leader === id
-        if (number !== 0) this.#options.lead(number, running.leads)
-        if (running.leads && (number === 0 || running.isBehind)) this.#ctx.self.tell('$tick')
+        const leads = leader === id
+        if (number !== 0) this.#options.lead(number, leads)
+        if (leads && (number === 0 || running.isBehind)) this.#ctx.self.tell('$tick')
       },
     }
     const options = { name: `copy-${number}` }
@@ -178,7 +184,6 @@ export class Replicas {
       id,
       ref,
       isBehind: false,
-      leads: false,
       leader: null,
       meter: null,
       state: 'running',
@@ -195,7 +200,7 @@ export class Replicas {
       group: groupName(name, map, number),
       id,
       founders: [],
-      storage: this.#log?.storage(file) ?? null,
+      storage: this.files?.storage(file) ?? null,
       views: this.#viewsOf(number),
       machine: () => {
         const changed = (): void => {
@@ -220,7 +225,7 @@ export class Replicas {
     const { number, file } = replica
     const running = this.#running.get(number)
     if (running?.file === file) {
-      running.leads = false
+      running.leader = null
       if (running.state !== 'ending') {
         running.state = 'broken'
         return
@@ -229,8 +234,9 @@ export class Replicas {
       this.#options.revisions.ended(number)
       if (this.#handOver(running.map, file)) return
     }
+    assert(this.#running.get(number)?.file !== file, 'the data of a running replica is never deleted')
     try {
-      await this.#log?.drop(file)
+      await this.files?.drop(file)
       this.#options.rows?.drop(`${this.#options.name}/${file}`)
       this.#handing.delete(file)
     } catch (error) {
@@ -241,33 +247,10 @@ export class Replicas {
     }
   }
 
-  /**
-   * Compares the log with a map.
-   *
-   * @returns the groups whose replica on this node has no log, and the logs of shards that the map does not account for
-   */
-  async inventory(
-    map: ShardMap,
-    node: string,
-  ): Promise<{ readonly absent: readonly number[]; readonly unknownLogs: readonly string[] }> {
-    this.#stored = (await this.#log?.groups()) ?? []
-    const isAbsent = ({ number, copies }: Group): boolean =>
-      copies.some(
-        (replica) =>
-          replica.node === node && !replica.isJoining && !this.#stored.includes(fileOf(map, number, replica.id)),
-      )
-    const absent = groupsOf(map)
-      .filter(isAbsent)
-      .map(({ number }) => number)
-    // An abandoned proposal leaves the log of a control group, which has no rows.
-    return { absent, unknownLogs: this.#stored.filter((file) => !isKnown(map, node, file) && !/^\w+-0-/.test(file)) }
-  }
-
-  /** Call it after `inventory`. Deletes the replicas that the map has removed, if the node crashed before it could. */
-  async sweep(map: ShardMap, node: string): Promise<void> {
-    const kept = filesOf(map)
-    for (const file of this.#stored)
-      if (!kept.has(file) && isKnown(map, node, file) && !this.#handOver(map, file)) await this.#log?.drop(file)
+  /** Hands over and deletes the replicas that the map has removed. @param removed see `Inventory` */
+  async sweep(map: ShardMap, removed: readonly string[]): Promise<void> {
+    assert(this.#running.size === 0, 'a node sweeps its folder before it starts replicas')
+    for (const file of removed) if (!this.#handOver(map, file)) await this.files?.drop(file)
   }
 
   /** Stops all replicas, and keeps their data. */
@@ -281,11 +264,10 @@ export class Replicas {
   /** Starts the strategy's `handOver` for a removed replica. @returns whether `$ended` follows */
   #handOver(map: ShardMap, file: string): boolean {
     const { replicate } = this.#options
-    if (this.#log === null || replicate.handOver === undefined) return false
+    if (this.files === null || replicate.handOver === undefined) return false
     if (this.#handing.has(file)) return true
-    const number = map.shards.find((shard) => file.startsWith(fileOf(map, shard.number, '')))?.number
-    if (number === undefined) return false
-    const id = file.slice(fileOf(map, number, '').length)
+    const { number, id } = replicaIn(file)
+    if (!map.shards.some((shard) => shard.number === number)) return false
     this.#handing.add(file)
     const options = { name: `copy-${number}-removed-${++this.#handOvers}` }
     const ref = this.#ctx.spawn(replicate.handOver(this.#common(map, number, id)), options)
@@ -350,7 +332,7 @@ export class Replicas {
 
   /** The replicas that lead their shards. */
   get leaders(): readonly (readonly [shard: number, replica: ShardRef])[] {
-    const leaders = [...this.#running.values()].filter(({ leads, number }) => leads && number !== 0)
+    const leaders = [...this.#running.values()].filter((one) => isLeader(one) && one.number !== 0)
     return leaders.map(({ number, ref }) => [number, ref as ShardRef])
   }
 
@@ -372,13 +354,13 @@ export class Replicas {
 
   /** The load of the shards that this node leads. */
   get loads(): readonly ShardLoad[] {
-    return [...this.#running.values()].flatMap(({ leads, meter }) => (leads && meter !== null ? [meter.load] : []))
+    return [...this.#running.values()].filter(isLeader).flatMap(({ meter }) => meter?.load ?? [])
   }
 
   /** Deletes the expired rows of the shards that this node leads, and measures those shards. */
   poll(): void {
     for (const running of this.#running.values()) {
-      if (running.leads && running.number !== 0)
+      if (isLeader(running) && running.number !== 0)
         this.#ctx.task(() =>
           this.#pollShard(running).catch((error) =>
             this.#ctx.log.debug('cannot measure the size of a shard; retrying', error),
@@ -393,7 +375,7 @@ export class Replicas {
     const shard = running.ref as ShardRef
     const { clock } = this.#options
     const load = (await shard.ask('staleRead', { kind: 'load' })) as Load
-    running.meter ??= new Meter(running.number)
+    running.meter ??= new LoadMeter(running.number)
     running.meter.add(load, clock.now())
     if (!clock.isCompared) return
     for (let nextMs = load.nextExpiryMs; nextMs !== null && nextMs <= clock.wall(); )
@@ -401,53 +383,8 @@ export class Replicas {
   }
 }
 
-/** Measures a shard over some seconds. */
-class Meter {
-  load: ShardLoad
-  /** Whether rows were read between the last two measurements. */
-  isRead = false
-  #last: Load | null = null
-  #atMs = 0
-
-  constructor(shard: number) {
-    this.load = { shard, rows: 0, bytes: 0, writesPerSecond: 0, readsPerSecond: 0 }
-  }
-
-  get nextExpiryMs(): number | null {
-    return this.#last?.nextExpiryMs ?? null
-  }
-
-  add(load: Load, nowMs: number): void {
-    const last = this.#last ?? load
-    const tookMs = Math.max(1, nowMs - this.#atMs)
-    const weight = 1 - (1 - SMOOTHING) ** (tookMs / 1_000)
-    const smooth = (before: number, count: number): number => before + weight * ((1_000 * count) / tookMs - before)
-    const { rows, bytes, writes, reads } = load
-    const writesPerSecond = smooth(this.load.writesPerSecond, Math.max(0, writes - last.writes))
-    const readsPerSecond = smooth(this.load.readsPerSecond, reads - last.reads)
-    this.load = { ...this.load, rows, bytes, writesPerSecond, readsPerSecond, isRestoring: load.isRestoring }
-    this.isRead = reads !== last.reads
-    this.#last = load
-    this.#atMs = nowMs
-  }
-}
-
-/** The weight of one second in the moving average, so that a short burst changes little. */
-const SMOOTHING = 0.1
-
-/** The name of a replica on its node's disk, short enough for every disk. */
-export function fileOf({ id: keyspace }: ShardMap, number: number, id: string): string {
-  return `${hash32(keyspace).toString(36)}-${number}-${id}`
-}
-
-/** Whether the map, or an earlier one, has had the replica with that file on a node. */
-function isKnown(map: ShardMap, node: string, file: string): boolean {
-  const [, group, owner, number] = /^\w+-(\d+)-(.+)\.(\d+)$/.exec(file) ?? []
-  return owner === node && Number(number) <= map.lastNumber && file === fileOf(map, Number(group), `${owner}.${number}`)
-}
-
-function filesOf(map: ShardMap): ReadonlySet<string> {
-  return new Set(groupsOf(map).flatMap(({ number, copies }) => copies.map(({ id }) => fileOf(map, number, id))))
+function isLeader({ id, leader }: Running): boolean {
+  return leader === id
 }
 
 /** Longer than the largest replicas take to start. */

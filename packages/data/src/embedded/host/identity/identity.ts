@@ -75,7 +75,7 @@ export class Identity {
   async load(replicas: Replicas, log: Logger): Promise<ShardMap | null> {
     const { folder } = this
     const { name, disk } = this.#options
-    if (folder === null || disk === null) return null
+    if (folder === null || disk === null || replicas.files === null) return null
     try {
       const { node, map } = await folder.open(this.node)
       this.node = node
@@ -84,14 +84,14 @@ export class Identity {
         return null
       }
       this.accept(map)
-      const { absent, unknownLogs } = await replicas.inventory(map, node)
+      const { absent, unknownLogs, removed } = await replicas.files.inventory(map, node)
       folder.checkAbsent(absent, unknownLogs.length > 0)
       if (unknownLogs.length > 0)
         log.warn(
           `${titleOf(this.#options)}: ignoring logs that are not listed in the file keyspace-${name}.node: ${unknownLogs.join(', ')}`,
         )
       this.#warnIfCutOff(map, log)
-      await replicas.sweep(map, node)
+      await replicas.sweep(map, removed)
       return map
     } catch (error) {
       const isCorrupt = error instanceof RaftStorageDamagedError
