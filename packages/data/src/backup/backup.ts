@@ -33,6 +33,11 @@ interface Cut {
   readonly views: readonly HeldView[]
 }
 
+interface Snapshot {
+  readonly head: BackupHead
+  readonly cut: Cut
+}
+
 /** Writes flow for this time between two pauses. */
 const RETRY_MS = 700
 /** Pages are read concurrently, because each waits in the queues of busy nodes, and a slow backup retains more old rows. */
@@ -47,7 +52,7 @@ export async function* backup(
   const { timeoutMs = 30_000, omit = [] } = options
   const { engine } = system.extension(localData)
   if (engine !== null) return yield* backUpEngine(engine, timeoutMs, omit)
-  const [head, cut] = await consistentCut(system, timeoutMs, omit)
+  const { head, cut } = await consistentCut(system, timeoutMs, omit)
   async function* pages(): AsyncGenerator<Uint8Array, void, undefined> {
     const unread = cut.views.map((view) => ({ view, page: 0 }))
     while (unread.length > 0) {
@@ -64,11 +69,7 @@ export async function* backup(
   }
 }
 
-async function consistentCut(
-  system: ActorSystem,
-  timeoutMs: number,
-  omit: readonly string[],
-): Promise<readonly [BackupHead, Cut]> {
+async function consistentCut(system: ActorSystem, timeoutMs: number, omit: readonly string[]): Promise<Snapshot> {
   const untilMs = system.clock.now() + timeoutMs
   for (;;) {
     const result = await attempt(system, omit)
@@ -80,7 +81,7 @@ async function consistentCut(
 }
 
 /** @returns the reason for a failure that may be temporary */
-async function attempt(system: ActorSystem, omit: readonly string[]): Promise<readonly [BackupHead, Cut] | string> {
+async function attempt(system: ActorSystem, omit: readonly string[]): Promise<Snapshot | string> {
   const found = await survey(system, omit)
   if (typeof found === 'string') return found
   const { agents, keyspaces, empty } = found
@@ -120,20 +121,20 @@ async function attempt(system: ActorSystem, omit: readonly string[]): Promise<re
     const revision = cut.views.reduce((max, view) => (view.keyspace === name ? Math.max(max, view.revision) : max), 0)
     return { name, id: id!, partition, revision }
   }
-  return [{ atMs, keyspaces: keyspaces.map(saved) }, cut]
+  return { head: { atMs, keyspaces: keyspaces.map(saved) }, cut }
 }
 
 async function round(system: ActorSystem, agents: readonly Agent[], omit: readonly string[]): Promise<Cut> {
   const node = system.extension(backupNode)
   const round = `${system.uid}/${++node.lastRound}`
   const frozen = await answersOf(agents, (agent) => agent.ask('freeze', { round, owner: node.agent, omit }, AGENT))
-  const holders = frozen.map(([agent]) => agent)
+  const holders = frozen.map(({ agent }) => agent)
   const verified = await answersOf(holders, (agent) => agent.ask('verify', round, AGENT))
   // With `multiWriter` each replica has a view. One is enough.
   const views = new Map<string, HeldView>()
   // A node of 9d0ad4c3 also freezes the omitted keyspaces.
-  for (const [agent, held] of verified.toReversed())
-    for (const view of held)
+  for (const { agent, answer } of verified.toReversed())
+    for (const view of answer)
       if (!omit.includes(view.keyspace)) views.set(`${view.keyspace}/${view.shard}`, { ...view, agent })
   return { round, agents, views: [...views.values()] }
 }

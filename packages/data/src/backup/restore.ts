@@ -13,7 +13,7 @@ import { type ActorSystem, checkOptions, InvalidOptionError, is, type Ref } from
 import type { Replication } from '../embedded/replication/replication.ts'
 import { BackupAgent } from '../local/backup-agent.ts'
 import { type JoinedKeyspace, localData } from '../local/local-data.ts'
-import { BackupError } from '../rows/errors.ts'
+import { assert, BackupError } from '../rows/errors.ts'
 import { isRestore, RESTORE_STEP } from '../rows/machine/transfers.ts'
 import type { ExportedRow, Holdings, RowResult, Span, TransferOperation } from '../rows/operations.ts'
 import type { Partition } from '../rows/partition.ts'
@@ -150,21 +150,21 @@ class Restoration {
   async #restore(read: () => BackupChunks): Promise<void> {
     const all = [...this.#destinations.values()].flatMap(({ targets }) => [...targets.values()].flat())
     await each(all, (target) => target.inspect())
-    const locked = all.filter(({ isLocked }) => isLocked)
+    const locked = all.filter(({ phase }) => phase === 'locked')
     // A keyspace that the backup lacks, such as an omitted one, keeps its rows.
-    const used = all.find(({ hasData, keyspace }) => hasData && this.#destinations.get(keyspace)!.saved)
+    const used = all.find(({ phase, keyspace }) => phase === 'used' && this.#destinations.get(keyspace)!.saved)
     if (used !== undefined) {
       if (locked.length === 0 || !locked.every(({ isSealed }) => isSealed)) throw hasData(used)
       this.#hasLocked = true
       return each(locked, (target) => target.open())
     }
     // An interrupted restore of another backup may have locked a keyspace that this one lacks.
-    const targets = all.filter((target) => target.isLocked || this.#destinations.get(target.keyspace)!.saved)
+    const targets = all.filter(({ phase, keyspace }) => phase === 'locked' || this.#destinations.get(keyspace)!.saved)
     this.#hasLocked = true
     await each(targets, (target) => target.lock())
-    const late = targets.find(({ hasData }) => hasData)
+    const late = targets.find(({ phase }) => phase === 'used')
     if (late !== undefined) {
-      const fresh = targets.filter((target) => target.isLocked && !locked.includes(target))
+      const fresh = targets.filter((target) => target.phase === 'locked' && !locked.includes(target))
       await each(fresh, (target) => target.open())
       this.#hasLocked = false
       throw hasData(late)
@@ -230,15 +230,22 @@ interface TargetOptions {
   readonly timeoutMs: number
 }
 
+/**
+ * The state of a shard, as the restore has last seen it:
+ *
+ * - `unknown`: it is not inspected yet
+ * - `empty`: it is in service, and has no rows
+ * - `used`: it serves rows of its own
+ * - `locked`: a restore has taken its span
+ */
+type Phase = 'unknown' | 'empty' | 'used' | 'locked'
+
 /** A shard that receives rows. */
 class Target {
   readonly keyspace: string
   /** Rows for the next import. */
   rows: ExportedRow[] = []
-  /** Whether it serves rows of its own. */
-  hasData = false
-  /** Whether a restore has taken its span. */
-  isLocked = false
+  phase: Phase = 'unknown'
   readonly #ref: Ref<RowsClient>
   readonly #options: TargetOptions
   /** The latest transfer of the shard. */
@@ -268,22 +275,25 @@ class Target {
     this.#begun = outgoing?.state === 'copying' ? outgoing.transfer : null
     this.#transfer = incoming?.transfer ?? Math.max(...holdings.pieces.map(({ transfer }) => transfer))
     this.#after = incoming?.after ?? ''
-    this.isLocked = holdings.isRestoring
-    this.hasData = !this.isLocked && holdings.rows > 0
+    if (holdings.isRestoring) this.phase = 'locked'
+    else this.phase = holdings.rows > 0 ? 'used' : 'empty'
   }
 
-  /** Sets `hasData` instead, if a write came first. */
+  /** The phase becomes `locked`, or `used` if a write came first. */
   async lock(): Promise<void> {
     const { span } = this.#options
-    if (!this.isLocked) {
+    assert(this.phase === 'empty' || this.phase === 'locked', 'a restore locks only a shard without rows of its own')
+    if (this.phase === 'empty') {
       this.#transfer += RESTORE_STEP
       const transfer = this.#begun ?? this.#transfer
       await this.#write({ kind: 'begin', transfer, span })
       const state = await this.#write({ kind: 'fence', transfer })
-      this.hasData = state === 'copying'
-      if (this.hasData) return this.#repeat({ kind: 'cancel', transfer, span }, 'cancelling', 'refused')
+      if (state === 'copying') {
+        this.phase = 'used'
+        return this.#repeat({ kind: 'cancel', transfer, span }, 'cancelling', 'refused')
+      }
       if (state !== 'fenced') throw this.#disturbed
-      this.isLocked = true
+      this.phase = 'locked'
     }
     this.#transfer += RESTORE_STEP
     this.#after = ''
@@ -299,6 +309,7 @@ class Target {
   }
 
   async #import(next: string): Promise<void> {
+    assert(this.phase === 'locked', 'only a locked shard imports rows')
     const page = { transfer: this.#transfer, after: this.#after, next, rows: this.rows }
     this.rows = []
     await this.#repeat({ kind: 'import', ...page }, null, next)

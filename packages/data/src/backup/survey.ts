@@ -32,19 +32,20 @@ export async function survey(system: ActorSystem, omit: readonly string[]): Prom
   const answers = traces && (await majorityOf(system, (agent) => agent.ask('keyspaces', undefined, AGENT)))
   if (traces === null || answers === null) return SILENT
   const signs = signsOfData(system, traces)
+  const known = answers.flatMap(({ answer }) => answer)
   const joined = new Map<string, KnownKeyspace>()
-  for (const keyspace of answers.flatMap(([, known]) => known.filter(({ name }) => !omit.includes(name)))) {
+  for (const keyspace of known.filter(({ name }) => !omit.includes(name))) {
     const id = joined.get(keyspace.name)?.id ?? null
     if (id === null) joined.set(keyspace.name, keyspace)
     else if (keyspace.id !== null && keyspace.id !== id)
       return `the nodes have two different keyspaces named "${keyspace.name}"`
   }
   refuseOldNodes(system, joined.keys(), 'backup')
-  for (const [{ address }, own] of traces)
-    for (const { keyspace, rejected } of own) {
+  for (const { agent, answer } of traces)
+    for (const { keyspace, rejected } of answer) {
       const id = joined.get(keyspace)?.id
       if (rejected == null || id == null || rejected === id) continue
-      const what = `${nameAt(system, address)} has "${keyspace}" from a different cluster, which may be the real data`
+      const what = `${nameAt(system, agent.address)} has "${keyspace}" from a different cluster, which may be the real data`
       return `${what}; check that folder with "troupe export", and stop the node or correct its folder`
     }
   const lacking = [...signs].filter(([name]) => joined.get(name)?.id == null && !omit.includes(name))
@@ -61,10 +62,9 @@ export async function survey(system: ActorSystem, omit: readonly string[]): Prom
   const keyspaces = [...joined.values()].filter(({ id }) => id !== null)
   if (keyspaces.length === 0)
     return `no keyspace or entity type is initialized${omit.length > 0 ? ' except omitted ones' : ''}`
-  const names = answers.flatMap(([, known]) => known.map(({ name }) => name))
-  warnOfUnknown(system, omit, [...names, ...signs.keys()])
+  warnOfUnknown(system, omit, [...known.map(({ name }) => name), ...signs.keys()])
   const empty = [...joined.values()].flatMap(({ name, id }) => (id === null ? name : []))
-  return { agents: answers.map(([agent]) => agent), keyspaces, empty }
+  return { agents: answers.map(({ agent }) => agent), keyspaces, empty }
 }
 
 /** A misspelt name would leave rows in a backup that its operator believes to be without them. */
@@ -84,7 +84,12 @@ export async function areEmpty(system: ActorSystem, names: readonly string[]): P
   return !names.some((name) => signs.has(name))
 }
 
-type Traces = readonly (readonly [Agent, readonly Trace[]])[]
+interface Answer<T> {
+  readonly agent: Agent
+  readonly answer: T
+}
+
+type Traces = readonly Answer<readonly Trace[]>[]
 
 /** @returns null without a majority */
 function tracesIn(system: ActorSystem): Promise<Traces | null> {
@@ -98,12 +103,12 @@ function tracesIn(system: ActorSystem): Promise<Traces | null> {
  * @returns the names of the nodes with evidence, by keyspace
  */
 function signsOfData(system: ActorSystem, answers: Traces): ReadonlyMap<string, ReadonlySet<string>> {
-  const answered = new Set(answers.flatMap(([, traces]) => traces.map(({ keyspace, node }) => `${keyspace}/${node}`)))
+  const answered = new Set(answers.flatMap(({ answer }) => answer.map(({ keyspace, node }) => `${keyspace}/${node}`)))
   const signs = new Map<string, Set<string>>()
-  for (const [{ address }, traces] of answers)
-    for (const { keyspace, mayHaveData, founders } of traces)
+  for (const { agent, answer } of answers)
+    for (const { keyspace, mayHaveData, founders } of answer)
       if (mayHaveData || founders.some((node) => !answered.has(`${keyspace}/${node}`)))
-        signs.set(keyspace, (signs.get(keyspace) ?? new Set<string>()).add(nameAt(system, address)))
+        signs.set(keyspace, (signs.get(keyspace) ?? new Set<string>()).add(nameAt(system, agent.address)))
   return signs
 }
 
@@ -119,7 +124,7 @@ function omission(names: readonly string[]): string {
 async function majorityOf<T>(
   system: ActorSystem,
   ask: (agent: Agent) => PromiseLike<T>,
-): Promise<readonly (readonly [Agent, T])[] | null> {
+): Promise<readonly Answer<T>[] | null> {
   const own = system.extension(backupNode).agent
   const agents = [own, ...system.findAll(BackupAgent).filter(({ id }) => id !== own.id)]
   const answers = await answersOf(agents, ask)
@@ -130,8 +135,8 @@ async function majorityOf<T>(
 export async function answersOf<T>(
   agents: readonly Agent[],
   ask: (agent: Agent) => PromiseLike<T>,
-): Promise<readonly (readonly [Agent, T])[]> {
-  const results = await Promise.allSettled(agents.map(async (agent) => [agent, await ask(agent)] as const))
+): Promise<readonly Answer<T>[]> {
+  const results = await Promise.allSettled(agents.map(async (agent) => ({ agent, answer: await ask(agent) })))
   return results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []))
 }
 

@@ -35,7 +35,8 @@ export function keyspaceContract(
 
   test(`${name}: a keyspace checks revisions, and counts concurrent updates of two nodes exactly`, async (t) => {
     const { join, during } = await start(t)
-    const [a, b] = [join<number>(0), join<number>(1)]
+    const a = join<number>(0)
+    const b = join<number>(1)
     const revision = await during(a.put('x', 0, { revision: 0 }))
     t.deepEqual(await during(b.get('x')), { value: 0, revision })
     t.like(await t.throwsAsync(during(b.put('x', 1, { revision: 0 }))), { code: 'REVISION_CONFLICT', revision })
@@ -50,7 +51,8 @@ export function keyspaceContract(
   for (const options of [{}, { partition: byRange() }])
     test(`${name}: a keyspace lists in pages, in both directions (${options.partition?.name ?? 'hash'})`, async (t) => {
       const { join, during } = await start(t)
-      const [a, b] = [join<never>(0, options), join<never>(1, options)]
+      const a = join<never>(0, options)
+      const b = join<never>(1, options)
       const keys = ['', '\0', '\ud800', '\uff5e', ...Array.from({ length: 1_200 }, (_, i) => `k/${i}`)].sort()
       await during(Promise.all(keys.map((key) => a.put(key, 1 as never, PATIENT))))
       t.deepEqual(await during(listed(b, {})), keys)
@@ -60,7 +62,8 @@ export function keyspaceContract(
 
   test(`${name}: a watch gets each change of another node once, also an expiry, and resumes`, async (t) => {
     const { join, during, until } = await start(t)
-    const [a, b] = [join<number>(0, { partition: byRange() }), join<number>(1, { partition: byRange() })]
+    const a = join<number>(0, { partition: byRange() })
+    const b = join<number>(1, { partition: byRange() })
     const watched = (options: WatchOptions) => {
       const seen: string[] = []
       const note = ({ key, value }: KeyChange<number>): number => seen.push(`${key}=${value}`)
@@ -80,7 +83,8 @@ export function keyspaceContract(
     t.deepEqual(first.seen, ['k2=1', 'k1=2', 'k2=4', 'k2=undefined'])
     first.watch()
     await during(a.put('k3', 5))
-    const [resumed, initial] = [watched({ after: first.watch.position() }), watched({ initial: true })]
+    const resumed = watched({ after: first.watch.position() })
+    const initial = watched({ initial: true })
     await until('a watch lacks rows', () => resumed.seen.length >= 1 && initial.seen.length >= 2)
     t.deepEqual([resumed.seen, initial.seen], [['k3=5'], ['k1=2', 'k3=5']])
   })

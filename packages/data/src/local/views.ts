@@ -17,8 +17,8 @@ interface View extends ShardView {
   readonly replica: Ref<RowsClient>
   /** Null after the last page, so that the old rows are freed. */
   source: { readonly frozen: FrozenRows; readonly pages: Generator<Uint8Array, void> } | null
-  /** The number of the last page that was read, and that page. */
-  last: readonly [number: number, page: Uint8Array | null]
+  /** The last page that was read, for a retry. */
+  last: { readonly number: number; readonly page: Uint8Array | null }
 }
 
 interface Round {
@@ -65,7 +65,7 @@ export class Views {
     const { spans, revision } = frozen
     const view = round.views.length
     const source = { frozen, pages: pagesOf(keyspace, frozen.rows) }
-    round.views.push({ view, keyspace, shard, spans, revision, replica, source, last: [-1, null] })
+    round.views.push({ view, keyspace, shard, spans, revision, replica, source, last: { number: -1, page: null } })
   }
 
   async verify(id: string): Promise<readonly ShardView[]> {
@@ -83,16 +83,16 @@ export class Views {
     if (round === undefined || view === undefined)
       throw new Error('the node has already released its snapshot for this backup')
     round.usedMs = this.#system.clock.now()
-    if (number <= view.last[0] || view.source === null) return view.last[1]
+    if (number <= view.last.number || view.source === null) return view.last.page
     try {
-      view.last = [number, view.source.pages.next().value ?? null]
+      view.last = { number, page: view.source.pages.next().value ?? null }
     } catch (error) {
       // The generator has ended, and a retried request would mistake that for the end of the rows.
       this.release(id)
       throw error
     }
-    if (view.last[1] === null) view.source = null
-    return view.last[1]
+    if (view.last.page === null) view.source = null
+    return view.last.page
   }
 
   release(id: string): void {

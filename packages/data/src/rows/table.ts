@@ -43,7 +43,7 @@ export function memoryTables(): RowTables {
 }
 
 /** A B+ tree. A frozen view is copy-on-write. */
-export class MemoryTable<V> implements Table<V> {
+class MemoryTable<V> implements Table<V> {
   #built: BTree<string, V> = new BTree<string, V>(undefined, compareKeys)
   /** The entries that were appended to an empty tree, as from a snapshot. The next other use builds the tree from them. */
   #keys: string[] = []

@@ -90,7 +90,8 @@ export function shardsContract(
   test(`${name}: of a write and a claim that race, the claim sees the write exactly if it is acknowledged`, async (t) => {
     const writer = await started()
     const { world, on } = writer.cluster
-    const [row, shard] = [stateRow('x'), on('a').notices.shardOf('x')]
+    const row = stateRow('x')
+    const shard = on('a').notices.shardOf('x')
     for (let round = 1; round <= 12; round++) {
       const fence = await writer.claim('a')
       const write = world
@@ -104,7 +105,8 @@ export function shardsContract(
 
   test(`${name}: a batch is applied whole if its revisions match, and is durable`, async (t) => {
     const writer = await started()
-    const [row, event] = [stateRow('x'), eventRow('x', 1)]
+    const row = stateRow('x')
+    const event = eventRow('x', 1)
     const fence = await writer.claim('a')
     const both = (value: number, revision: number): readonly Change[] => [
       { key: row, value: bytes(value), revision },

@@ -76,7 +76,8 @@ export class WriteWindow<W extends QueuedWrite> {
   #sendNext(nowMs: number): void {
     const waiting = this.#waiting
     const most = Math.min(waiting.length, MAX_REQUESTS)
-    let [count, bytes] = [0, 0]
+    let count = 0
+    let bytes = 0
     while (count < most && bytes + waiting[count]!.bytes <= MAX_BATCH_BYTES) bytes += waiting[count++]!.bytes
     const sent: Sent = { cost: bytes + count * WRITE_BYTES, sinceMs: nowMs }
     this.#sent.add(sent)

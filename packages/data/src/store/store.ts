@@ -228,12 +228,12 @@ function nodesIn(keyspaces: ReadonlyMap<string, KeyspaceStatus>): readonly Store
 
 function summaryOf(node: StoreNode): NodeStatus {
   const all = [...node.values()]
-  const [failing] = [...node].filter(([, { problem }]) => problem !== null)
+  const problems = [...node].flatMap(([keyspace, { problem }]) => (problem === null ? [] : `${keyspace}: ${problem}`))
   return {
     ...(all.find(({ uid }) => uid !== null) ?? all[0]!),
     copies: all.reduce((sum, { copies }) => sum + copies, 0),
     isDraining: all.every(({ isDraining }) => isDraining),
-    problem: failing === undefined ? null : `${failing[0]}: ${failing[1].problem}`,
+    problem: problems[0] ?? null,
   }
 }
 

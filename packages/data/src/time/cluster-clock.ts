@@ -31,7 +31,10 @@ interface Inner extends WallClock {
 }
 
 /** A wall clock minus this node's monotonic clock. Another node's offset is known only to within a round trip. */
-type Offset = readonly [least: number, most: number]
+interface Offset {
+  readonly least: number
+  readonly most: number
+}
 
 const clocks: Extension<ClusterClock> = /* @__PURE__ */ extension('cluster-clock', (system) => new ClusterClock(system))
 
@@ -133,7 +136,7 @@ export class ClusterClock implements Clock {
 
   /** Compares this node's clock with a time that the database has reported, in answer to a query sent at `sentMs`. */
   follow(wallMs: number, sentMs: number): void {
-    this.#database = [wallMs - this.now(), wallMs - sentMs]
+    this.#database = { least: wallMs - this.now(), most: wallMs - sentMs }
     this.#correct(this.#clock.wall() - this.now())
     this.#isCompared = true
   }
@@ -147,17 +150,17 @@ export class ClusterClock implements Clock {
 
   #correct(own: number): void {
     this.#own = own
-    const nearest = ([least, most]: Offset): number => Math.min(most, Math.max(least, own))
+    const nearest = ({ least, most }: Offset): number => Math.min(most, Math.max(least, own))
     const others = [...this.#others.values()].map(nearest)
     const all = this.#database === null ? [own, ...others].sort((a, b) => a - b) : [nearest(this.#database)]
-    let middle = [all[(all.length - 1) >> 1]!, all[all.length >> 1]!] as const
-    const continued = all.find((offset) => this.#agreed !== null && isNear(offset, this.#agreed))
-    const hasMajority = 2 * all.filter((offset) => isNear(offset, middle[0])).length > all.length
-    if (hasMajority && isNear(...middle)) this.#agreed = all.length > 1 ? middle[0] : this.#agreed
-    else if (continued !== undefined) middle = [continued, continued]
+    const lower = all[(all.length - 1) >> 1]!
+    const upper = all[all.length >> 1]!
+    const isAgreed = 2 * all.filter((offset) => isNear(offset, lower)).length > all.length && isNear(lower, upper)
+    if (isAgreed && all.length > 1) this.#agreed = lower
+    const continued = isAgreed ? undefined : all.find((offset) => this.#agreed !== null && isNear(offset, this.#agreed))
     const correction = (offset: number): number => (isNear(offset, own) ? 0 : Math.round(offset - own))
-    this.#early = correction(middle[0])
-    this.#late = correction(middle[1])
+    this.#early = correction(continued ?? lower)
+    this.#late = correction(continued ?? upper)
   }
 
   #update(ctx: Context<Inner>, refs: readonly Ref<WallClock>[]): void {
@@ -206,7 +209,7 @@ export class ClusterClock implements Clock {
     ctx.ask(ref, '$wall', undefined, { timeoutMs: COMPARE_MS }).then(
       (wallMs) => {
         if (!Number.isFinite(wallMs) || !this.#refs.some(({ id }) => id === ref.id)) return
-        this.#others.set(ref.id, [wallMs - this.now(), wallMs - sentMs])
+        this.#others.set(ref.id, { least: wallMs - this.now(), most: wallMs - sentMs })
         this.#dropEnded()
         this.#correct(this.#clock.wall() - this.now())
         this.#isCompared = true

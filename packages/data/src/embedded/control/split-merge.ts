@@ -115,7 +115,7 @@ export interface ResizeLimits {
 const SMALL = 0.25
 
 /** The shard that most needs to be split; null if none does. A shard with a single row cannot be split. */
-export function toSplit(loads: readonly ShardLoad[], limits: ResizeLimits): number | null {
+function toSplit(loads: readonly ShardLoad[], limits: ResizeLimits): number | null {
   const excess = ({ bytes, writesPerSecond, rows }: ShardLoad): number =>
     rows < 2 ? 0 : Math.max(bytes / limits.bytes, writesPerSecond / limits.writesPerSecond)
   const [first] = [...loads].sort((a, b) => excess(b) - excess(a))
@@ -123,7 +123,7 @@ export function toSplit(loads: readonly ShardLoad[], limits: ResizeLimits): numb
 }
 
 /** Two small shards with neighbouring ranges; null if there are none. */
-export function toMerge(
+function toMerge(
   { ranges, shards }: ShardMap,
   loads: readonly ShardLoad[],
   limits: ResizeLimits,
@@ -132,7 +132,8 @@ export function toMerge(
   const loadOf = new Map(loads.map((load) => [load.shard, load]))
   for (const [i, { shard }] of ranges.entries()) {
     const next = ranges[i + 1]?.shard
-    const [a, b] = [loadOf.get(shard), loadOf.get(next ?? -1)]
+    const a = loadOf.get(shard)
+    const b = loadOf.get(next ?? -1)
     if (next === undefined || next === shard || a === undefined || b === undefined) continue
     const isSmall =
       a.bytes + b.bytes < SMALL * limits.bytes && a.writesPerSecond + b.writesPerSecond < SMALL * limits.writesPerSecond
@@ -142,7 +143,7 @@ export function toMerge(
 }
 
 /** Starts splitting a shard at a position. The new shard has its replicas on the same nodes. */
-export function splitStarted(map: ShardMap, number: number, at: string): ShardMap {
+function splitStarted(map: ShardMap, number: number, at: string): ShardMap {
   const span = spanOf(map, number, at)
   const shard = map.shards.find((one) => one.number === number)
   if (span === null || shard === undefined) return map
@@ -157,7 +158,7 @@ export function splitStarted(map: ShardMap, number: number, at: string): ShardMa
 }
 
 /** Starts transferring one whole range of a shard to its neighbour. */
-export function mergeStarted(map: ShardMap, source: number, target: number): ShardMap {
+function mergeStarted(map: ShardMap, source: number, target: number): ShardMap {
   const range = map.ranges.find(({ shard }) => shard === source)
   const span = range === undefined ? null : spanOf(map, source, range.from)
   if (span === null) return map
@@ -177,13 +178,13 @@ function spanOf({ ranges }: ShardMap, shard: number, at: string): Span | null {
 const END = '\uffff'.repeat(600)
 
 /** Routes requests for the span of a transfer to its target, while the source still deletes its rows. */
-export function spanMoved(map: ShardMap, moved: SpanTransfer): ShardMap {
+function spanMoved(map: ShardMap, moved: SpanTransfer): ShardMap {
   if (!map.transfers.some(({ transfer }) => transfer === moved.transfer)) return map
   return { ...map, ranges: reassigned(map.ranges, moved.span, moved.target) }
 }
 
 /** Ends a transfer, and removes shards that then own nothing. @param isMoved whether the target owns the span */
-export function transferEnded(map: ShardMap, ended: SpanTransfer, isMoved: boolean): ShardMap {
+function transferEnded(map: ShardMap, ended: SpanTransfer, isMoved: boolean): ShardMap {
   if (!map.transfers.some(({ transfer }) => transfer === ended.transfer)) return map
   const ranges = isMoved ? reassigned(map.ranges, ended.span, ended.target) : map.ranges
   const transfers = map.transfers.filter(({ transfer }) => transfer !== ended.transfer)

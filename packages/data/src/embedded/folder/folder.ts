@@ -166,7 +166,8 @@ export class Folder {
 
   async #syncLogs(): Promise<void> {
     const logs = this.#logsIn(await this.#disk.list())
-    const [synced, renamed] = [this.#synced, this.#renamed]
+    const synced = this.#synced
+    const renamed = this.#renamed
     await this.#disk.sync()
     if (renamed !== null && Number.isNaN(synced.number)) synced.number = renamed
     if (renamed === this.#renamed) this.#renamed = null

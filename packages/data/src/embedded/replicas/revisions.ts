@@ -2,7 +2,7 @@ import type { Clock } from '@troupe/core'
 import type { RowsMachine } from '../../rows/machine/machine.ts'
 
 /** The revision that a replica had this long ago. Every later change has a higher revision. */
-export type Mark = readonly [ageMs: number, revision: number]
+type Mark = readonly [ageMs: number, revision: number]
 
 /** The past revisions of a replica, from which a watcher picks one that is older than its call. */
 export interface Marks {
@@ -10,6 +10,21 @@ export interface Marks {
   readonly applied: readonly Mark[]
   /** The revision that it loaded from its disk, dated to the start of its node; null for a new replica. */
   readonly loaded: Mark | null
+}
+
+/** The revisions of the marks that are older than an age; null where there is none. @param isOwn whether this node's replica sent them */
+export function revisionsBefore(
+  { applied, loaded }: Marks,
+  ageMs: number,
+  isOwn: boolean,
+): { readonly applied: number | null; readonly loaded: number | null } {
+  const isOlder = ([markMs]: Mark): boolean => markMs > ageMs
+  const revisionOf = ([, revision]: Mark): number => revision
+  return {
+    applied: applied.filter(isOlder).map(revisionOf).at(0) ?? null,
+    // The log of this node was written before this node started, and so before any call.
+    loaded: loaded !== null && (isOwn || isOlder(loaded)) ? revisionOf(loaded) : null,
+  }
 }
 
 interface Replica {

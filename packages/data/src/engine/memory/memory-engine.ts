@@ -415,7 +415,8 @@ function apply({ rows, revision }: Shard, { key, value, expiresAtMs }: Change): 
 function changesOf({ log, revision }: Shard, { after, start, end, limit }: ChangesRequest, maxBytes: number): Changes {
   const first = log.findLastIndex((record) => record.revision === after) + 1
   if (first === 0) return { tooOld: true }
-  let [next, bytes] = [after, 0]
+  let next = after
+  let bytes = 0
   for (const record of log.slice(first, first + limit)) {
     if (bytes < maxBytes) next = record.revision
     bytes += record.row?.value.length ?? 0

@@ -7,7 +7,7 @@ const RECENT_MS = 100
 /** Rows in the order of their versions, so that a read of the changes takes time only for those. */
 class VersionedRows<T> {
   readonly byKey: Map<string, T>
-  readonly #log: (readonly [version: number, key: string, row: T])[]
+  readonly #log: { readonly version: number; readonly key: string; readonly row: T }[]
 
   constructor(original?: VersionedRows<T>) {
     this.byKey = new Map(original?.byKey)
@@ -16,12 +16,12 @@ class VersionedRows<T> {
 
   set(key: string, row: T, version: number): void {
     this.byKey.set(key, row)
-    this.#log.push([version, key, row])
+    this.#log.push({ version, key, row })
   }
 
   after(since: number): T[] {
-    const changed = this.#log.slice(this.#log.findLastIndex(([version]) => version <= since) + 1)
-    return changed.filter(([, key, row]) => this.byKey.get(key) === row).map(([, , row]) => row)
+    const changed = this.#log.slice(this.#log.findLastIndex(({ version }) => version <= since) + 1)
+    return changed.filter(({ key, row }) => this.byKey.get(key) === row).map(({ row }) => row)
   }
 }
 
@@ -91,7 +91,9 @@ export class MemoryMembers {
       ...(added.length === 0 ? [] : this.#registrations.after(0).filter(({ protocol }) => added.includes(protocol))),
     ])
     return {
-      ...{ version: this.#version, isComplete, nextExpiryMs: this.#memberLeases.nextMs(moment.nowMs) },
+      version: this.#version,
+      isComplete,
+      nextExpiryMs: this.#memberLeases.nextMs(moment.nowMs),
       members: [...changed, members.byKey.get(uid)!],
       registrations: [...registrations].filter(
         (row) => row.uid !== uid && members.byKey.get(row.uid)!.state !== 'down',
@@ -101,7 +103,8 @@ export class MemoryMembers {
 
   #write(renewal: Renewal, moment: Moment): void {
     const { uid, name, address, roles, appVersion, state, leaseMs } = renewal
-    const [members, leases] = [this.#members, this.#memberLeases]
+    const members = this.#members
+    const leases = this.#memberLeases
     const own = members.byKey.get(uid)
     const downsExpired = renewal.downsExpired && (leases.get(uid) ?? 0) - moment.nowMs > leaseMs / 2
     this.#serials.set(uid, renewal.serial)
@@ -130,7 +133,9 @@ export class MemoryMembers {
       this.changeNode(other, () => ({ state: 'expired' }), moment)
     const isComplete = !this.#versions.has(since)
     return {
-      ...{ version: this.#version, isComplete, nextExpiryMs: this.#nodeLeases.nextMs(moment.nowMs) },
+      version: this.#version,
+      isComplete,
+      nextExpiryMs: this.#nodeLeases.nextMs(moment.nowMs),
       nowUs: moment.nowUs,
       nodes: nodes.after(isComplete ? 0 : since).filter(({ state }) => !isComplete || state !== 'left'),
     }

@@ -19,15 +19,16 @@ export function movesOf(
   const fullestFirst = candidates.toSorted(
     (a, b) => counts.get(b)! - counts.get(a)! || ranks.get(a)! - ranks.get(b)! || (a < b ? -1 : 1),
   )
-  const [share, rest] = [Math.floor(owners.size / candidates.length), owners.size % candidates.length]
+  const share = Math.floor(owners.size / candidates.length)
+  const rest = owners.size % candidates.length
   const room = new Map(fullestFirst.map((uid, i) => [uid, share + (i < rest ? 1 : 0)]))
-  const unplaced: (readonly [shard: number, from: string | null])[] = []
+  const unplaced: Omit<Move, 'to'>[] = []
   for (const [shard, owner] of owners) {
     const left = owner === null ? 0 : (room.get(owner) ?? 0)
     if (left > 0) room.set(owner!, left - 1)
-    else unplaced.push([shard, owner])
+    else unplaced.push({ shard, from: owner })
   }
   return [...room]
     .flatMap(([uid, left]) => Array.from({ length: left }, () => uid))
-    .map((to, i) => ({ shard: unplaced[i]![0], from: unplaced[i]![1], to }))
+    .map((to, i) => ({ ...unplaced[i]!, to }))
 }

@@ -42,7 +42,7 @@ export function keyspaceClient(
         // Answers that arrive together make their callers send more requests. By now these are queued ahead of the next message.
         $wake: () => void ctx.self.tell('$flush'),
         $flush: () => {
-          routing.isAwake = false
+          routing.flushing()
           const { map, refusal } = routing
           for (const queue of [writes, reads]) {
             if (refusal !== null) queue.refuse(refusal)
@@ -51,7 +51,7 @@ export function keyspaceClient(
           }
         },
         $again: () => {
-          routing.isWaiting = false
+          routing.retrying()
           writes.advance()
           routing.wake()
         },

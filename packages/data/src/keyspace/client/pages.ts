@@ -56,7 +56,7 @@ function widthsOf({ ranges }: Pick<ShardMap, 'ranges'>): ReadonlyMap<number, num
  * @param span the span that contains the listed rows
  * @returns null if the shards did not own the span exactly once, because part of it moved meanwhile. Ask them again then
  */
-export function mergedPage(listing: Listing, pages: readonly Page[], span: Span): MergedPage | null {
+function mergedPage(listing: Listing, pages: readonly Page[], span: Span): MergedPage | null {
   const spans = pages.flatMap((page) => page.spans)
   if (!coverOnce(span, spans)) return null
   const { reverse, limit } = listing

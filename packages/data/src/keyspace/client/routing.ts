@@ -59,9 +59,9 @@ export interface Request {
 export class Routing {
   map: ShardMap | null = null
   /** Whether a `$flush` is scheduled. */
-  isAwake = false
+  #isAwake = false
   /** Whether an `$again` is scheduled. */
-  isWaiting = false
+  #isWaiting = false
   readonly #ctx: Context<FlushMessages>
   readonly #options: ClientOptions
   readonly #shards = new Map<number, ShardClient>()
@@ -130,9 +130,19 @@ export class Routing {
 
   /** Already queued messages are handled first, so that their requests are batched. */
   wake(): void {
-    if (this.isAwake) return
-    this.isAwake = true
+    if (this.#isAwake) return
+    this.#isAwake = true
     this.#ctx.self.tell('$wake')
+  }
+
+  /** Call it on `$flush`. */
+  flushing(): void {
+    this.#isAwake = false
+  }
+
+  /** Call it on `$again`. */
+  retrying(): void {
+    this.#isWaiting = false
   }
 
   /** Resends a request when the new owner is known. Its caller may have given up by then. */
@@ -143,8 +153,8 @@ export class Routing {
   }
 
   tryLater(): void {
-    if (this.isWaiting) return
-    this.isWaiting = true
+    if (this.#isWaiting) return
+    this.#isWaiting = true
     this.#ctx.after(REDIRECT_MS, '$again')
   }
 

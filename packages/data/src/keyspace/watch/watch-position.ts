@@ -22,7 +22,7 @@ export interface Position {
   readonly id: string | null
   /** The `lastNumber` of its map. A shard without a cursor was created later if its number is higher, and was removed otherwise. */
   readonly lastNumber: number
-  readonly cursors: readonly (readonly [shard: number, after: number, taken: number])[]
+  readonly cursors: readonly (Readonly<Cursor> & { readonly shard: number })[]
   /** Transfers whose source it has read to the end, and whose target it has not reached. */
   readonly given: readonly number[]
 }
@@ -30,7 +30,8 @@ export interface Position {
 const FORMAT = 1
 
 export function encodePosition({ name, start, end }: Watched, { id, lastNumber, cursors, given }: Position): string {
-  return JSON.stringify([FORMAT, name, start, end, id, lastNumber, cursors, given])
+  const packed = cursors.map(({ shard, after, taken }) => [shard, after, taken])
+  return JSON.stringify([FORMAT, name, start, end, id, lastNumber, packed, given])
 }
 
 /** @throws {InvalidOptionError} unless it is the position of a watch of the same keys */
@@ -48,7 +49,7 @@ export function decodePosition(watched: Watched, saved: string): Position {
     throw invalid('the position() of an earlier watch')
   if (name !== watched.name) throw invalid(`a position in the keyspace "${watched.name}"`)
   if (start !== watched.start || end !== watched.end) throw invalid('the position of a watch on the same keys')
-  return { id, lastNumber, cursors, given }
+  return { id, lastNumber, cursors: cursors.map(([shard, after, taken]) => ({ shard, after, taken })), given }
 }
 
 /** @returns an empty list for anything else */

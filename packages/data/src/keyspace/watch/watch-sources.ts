@@ -2,7 +2,7 @@ import type { Context, Ref } from '@troupe/core'
 import { backoffMs, nodeOf } from '@troupe/core/internal'
 import { type HostMessages, type KnownHost, type Met, Peers } from '../../embedded/host/peers.ts'
 import type { FeedRequest } from '../../embedded/replicas/feeds.ts'
-import type { Marks } from '../../embedded/replicas/revisions.ts'
+import { type Marks, revisionsBefore } from '../../embedded/replicas/revisions.ts'
 import type { Changes, Listing, Page } from '../../rows/operations.ts'
 import type { ShardMap } from '../../shards/shard-map.ts'
 
@@ -103,9 +103,8 @@ export class Sources {
     const ask = async (host: KnownHost) => {
       const request = { shard, ageMs: clock.now() - callMs }
       const marks: Marks | null = await this.#answerOf(host, (ref) => this.#ctx.ask(ref, '$marks', request, BRIEF))
-      const isBefore = ([ageMs]: readonly number[]): boolean => ageMs! > DRIFT * (clock.now() - callMs)
-      const loaded = marks?.loaded != null && (this.#isOwn(host) || isBefore(marks.loaded)) ? marks.loaded[1] : null
-      return { host, isAnswered: marks !== null, applied: marks?.applied.find(isBefore)?.[1] ?? null, loaded }
+      if (marks === null) return { host, isAnswered: false, applied: null, loaded: null }
+      return { host, isAnswered: true, ...revisionsBefore(marks, DRIFT * (clock.now() - callMs), this.#isOwn(host)) }
     }
     const answers = await Promise.all(hosts.map(ask))
     const [latest] = answers.filter(({ applied }) => applied !== null).sort((a, b) => b.applied! - a.applied!)

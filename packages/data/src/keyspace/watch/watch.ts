@@ -198,7 +198,7 @@ class Run {
   position(watched: Watched): string {
     if (this.id === null && this.saved !== null) return encodePosition(watched, this.saved)
     const cursors = [...this.cursors].flatMap(([shard, cursor]) =>
-      cursor === null || cursor.after < this.listedUpTo(shard) ? [] : [[shard, cursor.after, cursor.taken] as const],
+      cursor === null || cursor.after < this.listedUpTo(shard) ? [] : [{ shard, ...cursor }],
     )
     const id = cursors.length === this.cursors.size ? this.id : null
     return encodePosition(watched, { id, lastNumber: this.lastNumber, cursors, given: [...this.given] })
@@ -259,7 +259,7 @@ class Watcher {
     if (saved === null) return void this.#addNew(run, map, 'search')
     run.lastNumber = saved.lastNumber
     for (const transfer of saved.given) run.given.add(transfer)
-    for (const [shard, after, taken] of saved.cursors) this.#add(run, shard, { after, taken })
+    for (const { shard, after, taken } of saved.cursors) this.#add(run, shard, { after, taken })
     this.#addNew(run, map, 'start')
   }
 

@@ -29,7 +29,8 @@ export class Digests {
 
 function digestOf(entries: Iterable<readonly [string, StoredRow]>, revision: number): Digest {
   let checksum = hash32(String(revision))
-  let [rows, bytes] = [0, 0]
+  let rows = 0
+  let bytes = 0
   for (const [key, { value, revision, expiresAtMs }] of entries) {
     if (rows++ === PAGE_ROWS || bytes >= PAGE_BYTES) return { checksum, next: key }
     checksum = hash32(`${revision} ${expiresAtMs} ${key}`, checksum)

@@ -39,7 +39,8 @@ export class Admission {
     const isUp = members.some((member) => member.uid === uid && member.state !== 'joining')
     if (isUp && this.#since?.rivals !== rivals.length) this.#since = { atMs: clock.now(), rivals: rivals.length }
     const hasWaited = this.#since !== null && clock.now() - this.#since.atMs >= JOIN_WAIT_MS
-    const [ours, theirs] = [allies.filter(isAdmitted), rivals.filter(isAdmitted)]
+    const ours = allies.filter(isAdmitted)
+    const theirs = rivals.filter(isAdmitted)
     if (ours.length > theirs.length) return 'admitted'
     if (theirs.length > 0) {
       if (!hasWaited) return isAdmitted(own) ? 'admitted' : 'waiting'

@@ -45,7 +45,8 @@ export function counters(): MergeRule {
       return { ...parts, [replica]: (parts[replica] ?? 0) + change }
     },
     merged(earlier, later) {
-      const [a, b] = [partsOf(earlier), partsOf(later)]
+      const a = partsOf(earlier)
+      const b = partsOf(later)
       const parts: Record<string, number> = { ...a }
       // Each replica changes only its own part, so the side that has seen more of its writes has the newer part.
       for (const [replica, part] of Object.entries(b))
@@ -80,7 +81,8 @@ export function sets(): MergeRule {
       const joined = { ...unseen(elementsOf(earlier), later), ...unseen(elementsOf(later), earlier) }
       const names = Object.keys(joined).sort()
       const isDeleted = names.length === 0 && (earlier.value === undefined || later.value === undefined)
-      return { value: isDeleted ? undefined : names.map((name) => joined[name]![0]), notes: joined }
+      const elements = names.map((name) => joined[name]!).map(([element]) => element)
+      return { value: isDeleted ? undefined : elements, notes: joined }
     },
   }
   /** The elements that the other side also has, or has not seen and so cannot have removed. */
