@@ -61,7 +61,8 @@ export {
   type PutOptions,
   type WatchOptions,
 } from './keyspace/keyspace.ts'
-export type { KeyChange, Watch } from './keyspace/watch/watch.ts'
+export type { Watch } from './keyspace/watch/watch.ts'
+export type { KeyChange } from './keyspace/watch/watcher.ts'
 export type { StoreOptions } from './local/local-data.ts'
 export {
   BackupError,

@@ -26,7 +26,8 @@ import { clusterClockOf } from '../time/cluster-clock.ts'
 import { keyspaceClient } from './client/client.ts'
 import { EngineKeyspace } from './engine/engine-keyspace.ts'
 import { Keyspace, type KeyspaceOptions, type Parts } from './keyspace.ts'
-import { type Watch, Watches, type WatchRequest } from './watch/watch.ts'
+import { type Watch, Watches } from './watch/watch.ts'
+import type { WatchRequest } from './watch/watcher.ts'
 
 /** Notifies local actors of this node's role in a keyspace, and says where they need the leaders. */
 export interface KeyspaceListener extends LeaderOptions, Pick<HostListener, 'follow' | 'refuse'> {

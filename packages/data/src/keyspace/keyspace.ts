@@ -31,7 +31,8 @@ import type { Partition } from '../rows/partition.ts'
 import type { RowStore } from '../rows/table.ts'
 import type { KeyspaceStatus, Operations } from '../shards/status.ts'
 import { Updates } from './client/updates.ts'
-import type { KeyChange, Watch, WatchRequest } from './watch/watch.ts'
+import type { Watch } from './watch/watch.ts'
+import type { KeyChange, WatchRequest } from './watch/watcher.ts'
 
 /** `disk`, `rows`, `replaceAfterMs` and the number of replicas default to those of the node's `store`. */
 export interface KeyspaceOptions {
