@@ -21,7 +21,7 @@ export interface ShardMap {
   readonly lastNumber: number
   /** Nodes that must hold no replicas. */
   readonly draining: readonly string[]
-  /** The system names of the map's nodes, for reports about offline ones. Absent in the first release. */
+  /** The system names of the map's nodes, for reports about offline ones. Absent in bd99a459. */
   readonly names?: readonly (readonly [node: string, name: string])[]
   /** The names that several running nodes have had at the same time. Such a name identifies no node. */
   readonly sharedNames?: readonly string[]
@@ -194,7 +194,8 @@ export function nodesOf(map: ShardMap): ReadonlySet<string> {
 
 /** The index of the range that contains a position. -1 only while there are no ranges. */
 export function rangeAt({ ranges }: Pick<ShardMap, 'ranges'>, position: string): number {
-  let [low, high] = [0, ranges.length - 1]
+  let low = 0
+  let high = ranges.length - 1
   while (low < high) {
     const middle = (low + high + 1) >> 1
     if (ranges[middle]!.from <= position) low = middle

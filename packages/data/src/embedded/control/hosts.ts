@@ -15,7 +15,7 @@ export interface MapVersion {
  */
 export type Standing = 'loading' | 'waiting' | 'admitted' | 'refused'
 
-/** The facts about its node that the host of a keyspace shares with its peers. Optional fields are absent in the first release. */
+/** The facts about its node that the host of a keyspace shares with its peers. Optional fields are absent in bd99a459. */
 export interface HostFacts {
   /** The id of the node in shard maps. */
   readonly node: string
@@ -23,7 +23,7 @@ export interface HostFacts {
   readonly uid: string
   /** The name of its system. */
   readonly name: string
-  /** A host of the first release counts as admitted. */
+  /** A host of bd99a459 counts as admitted. */
   readonly standing?: Standing
   /** The id of the keyspace whose shards it has or knows; null for none. */
   readonly keyspace?: string | null
