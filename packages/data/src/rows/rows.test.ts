@@ -251,6 +251,18 @@ test('changes are kept up to a limit, and their followers told when some are mis
   t.like(follow(revision - 6, 9), { next: revision - 5, isLast: false })
 })
 
+test('a history without rows stays empty, also after a snapshot with rows, and reports the gap', (t) => {
+  const watched = new RowsMachine(byRange(), all)
+  watched.apply({ kind: 'write', nowMs: 0, batches: [put('a'), put('b')] })
+  const machine = new RowsMachine(byRange(), all)
+  machine.history.omitRows()
+  machine.restore(watched.snapshot())
+  machine.apply({ kind: 'write', nowMs: 0, batches: [put('c')] })
+  t.is(machine.size.rows, 3)
+  t.deepEqual(machine.history.records, [])
+  t.deepEqual(machine.query({ kind: 'changes', after: 2, start: '', end: null, limit: 1 }), { tooOld: true })
+})
+
 slowTest('a write takes as long with many rows as with few [real time]', async (t) => {
   const machine = new RowsMachine(byHash(), all)
   const many = times(100_000, 200_000)

@@ -211,6 +211,8 @@ export class Replicas {
         const machine = new RowsMachine(partition, spans, changed, rows?.tables(`${name}/${file}`), (view) =>
           frozen(number, view),
         )
+        // Entities have no watches. Their history would only fill the memory and the snapshots.
+        if (this.#options.kind === 'entities') machine.history.omitRows()
         return machine
       },
     }

@@ -12,6 +12,7 @@ export class History {
   #first = 0
   #bytes = 0
   #since = 0
+  #keepsRows = true
 
   /** The history has all changes after this revision. */
   get since(): number {
@@ -27,14 +28,23 @@ export class History {
     return this.#records.slice(this.#first) as ChangeRecord[]
   }
 
+  /** Keeps only the transfers from now on. For rows that nobody can watch. */
+  omitRows(): void {
+    this.#keepsRows = false
+  }
+
   add(record: ChangeRecord): void {
+    if (!this.#keepsRows && 'key' in record) {
+      this.#since = record.revision
+      return
+    }
     this.#records.push(record)
     this.#bytes += sizeOf(record)
     while (this.#records.length - this.#first > MAX_CHANGES || this.#bytes > MAX_BYTES) {
       const oldest = this.#records[this.#first]!
       this.#records[this.#first++] = null
       this.#bytes -= sizeOf(oldest)
-      this.#since = oldest.revision
+      this.#since = Math.max(this.#since, oldest.revision)
     }
     // Compact only when half of the array is garbage, so that the amortized cost is low.
     if (this.#first > MAX_CHANGES) {
