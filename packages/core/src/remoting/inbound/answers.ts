@@ -6,6 +6,7 @@ import type { DeadLetterReason } from '../../actor/dead-letter.ts'
 import type { NoteRef } from '../../codec/cbor.ts'
 import type { Encoded } from '../../codec/encoded.ts'
 import { ActorFailedError, isInstance, isRetryable, ReplyError, textsOf, unsentAnswer } from '../../errors.ts'
+import { RenewedMap } from '../../runtime/renewed.ts'
 import type { Clock } from '../../runtime/runtime.ts'
 import type { Association } from '../peers/association.ts'
 import type { OpenLink } from '../peers/link.ts'
@@ -211,7 +212,7 @@ const MAX_GIVEN_UP = 1_000
 
 /** The pending asks to one peer, by the number that their answers will have. */
 export class OpenAsks {
-  readonly #pending = new Map<number, PendingAsk>()
+  readonly #pending = new RenewedMap<number, PendingAsk>()
   /** Sent asks that were given up. A late answer to one of them is reported. */
   readonly #givenUp = new Map<number, PendingAsk>()
   #last = 0

@@ -1,5 +1,5 @@
 import { type Caller, ReplyError } from '@troupe/core'
-import { type PendingAsk, textsOf } from '@troupe/core/internal'
+import { type PendingAsk, RenewedMap, textsOf } from '@troupe/core/internal'
 import { MOVED, type Mode } from '../format/region-protocol.ts'
 
 /** The outbox that waits for a durable message. */
@@ -51,12 +51,11 @@ export class Pending {
  * shows that it is no longer pending. So the oldest request is known for each key, and a slow one makes no other entity keep more.
  */
 export class PendingRequests {
-  readonly #all = new Map<number, Pending>()
-  /** The iterator is reused, because a new one would skip over all previously deleted entries. */
-  readonly #numbers = this.#all.keys()
+  readonly #all = new RenewedMap<number, Pending>()
+  /** No pending request has a lower number. */
   #oldest = 0
   /** Durable messages are left out, because the receiver's inbox deduplicates them. */
-  readonly #byKey = new Map<string, { oldest: Pending; newest: Pending }>()
+  readonly #byKey = new RenewedMap<string, { oldest: Pending; newest: Pending }>()
 
   add(pending: Pending): void {
     const { key, listener } = pending.message
@@ -96,7 +95,7 @@ export class PendingRequests {
 
   /** The lowest number. There must be one. */
   get oldest(): number {
-    while (!this.#all.has(this.#oldest)) this.#oldest = this.#numbers.next().value!
+    while (!this.#all.has(this.#oldest)) this.#oldest++
     return this.#oldest
   }
 

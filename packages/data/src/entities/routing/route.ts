@@ -1,4 +1,5 @@
 import type { Cancellable } from '@troupe/core'
+import { RenewedMap } from '@troupe/core/internal'
 import type { Claim } from '../format/region-protocol.ts'
 import type { Pending } from './pending.ts'
 
@@ -11,8 +12,8 @@ export class Route {
   /** Requests carry their place in a stream. A lost request ends the stream, and all are resent in order. */
   stream = 0
   place = 0
-  /** In the order of their numbers. */
-  pending: Set<Pending> = new Set()
+  /** By number, in ascending order. */
+  pending: RenewedMap<number, Pending> = new RenewedMap()
   /** The retry timer, which runs while requests wait. */
   retry: Cancellable | null = null
   /** Keys whose requests wait behind one with an id or a caller, because the shard is on a node of bd99a459. */

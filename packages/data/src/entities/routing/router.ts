@@ -7,6 +7,7 @@ import {
   nodeOf,
   type Origin,
   type PendingAsk,
+  RenewedMap,
   warnLimited,
 } from '@troupe/core/internal'
 import { RequestMeter } from '../../shards/meters.ts'
@@ -138,7 +139,7 @@ export class Router {
     const pending = new Pending(message, positionOf(message.key), ++this.#lastNumber)
     pending.shard = this.#shardAt(pending.position)
     const route = this.#routeTo(pending.shard)
-    route.pending.add(pending)
+    route.pending.set(pending.number, pending)
     this.#pending.add(pending)
     if (message.mode === TELL) this.tells.add(pending.number, bytes)
     if (message.ask !== null) this.#watchEnd(message.ask, pending)
@@ -231,7 +232,7 @@ export class Router {
     if (!this.#pending.delete(pending)) return false
     const { message } = pending
     const route = this.#routeTo(pending.shard)
-    route.pending.delete(pending)
+    route.pending.delete(pending.number)
     if (message.mode === TELL) this.tells.ended(pending.number)
     if (needsUpdate(message) && route.heldKeys.has(message.key)) this.#interrupt(route)
     return true
@@ -320,13 +321,15 @@ export class Router {
     for (const pending of this.#pending.values()) {
       const shard = this.#shardAt(pending.position)
       if (shard === pending.shard) continue
-      this.#routeTo(pending.shard).pending.delete(pending)
+      this.#routeTo(pending.shard).pending.delete(pending.number)
       pending.shard = shard
       changed.add(shard)
     }
     for (const shard of changed) {
       const route = this.#routeTo(shard)
-      route.pending = new Set([...this.#pending.values()].filter((pending) => pending.shard === shard))
+      route.pending = new RenewedMap()
+      for (const pending of this.#pending.values())
+        if (pending.shard === shard) route.pending.set(pending.number, pending)
       this.#restart(route)
     }
   }
@@ -359,14 +362,14 @@ export class Router {
       const isDown = route.claim === null || route.stalledMs > EXPLAIN_MS
       if (!isDown) return
       const why = (): string => `${NO_NODE}; ${this.problem() ?? this.stallReason}`
-      for (const { message } of route.pending) message.ask?.explain(why)
+      for (const { message } of route.pending.values()) message.ask?.explain(why)
     })
   }
 
   /** Resends all requests. */
   #restart(route: Route): void {
     const isOver = route.stalledMs > REPEATED_MS
-    for (const pending of route.pending) {
+    for (const pending of route.pending.values()) {
       const { ask, listener } = pending.message
       if (listener?.isWanted() === false) this.#remove(pending)
       // The receiver may soon forget that it has handled the message.
@@ -380,7 +383,7 @@ export class Router {
       return
     }
     route.startStream()
-    for (const pending of route.pending) {
+    for (const pending of route.pending.values()) {
       if (route.retry !== null) return
       this.#send(route, claim, pending)
     }

@@ -1,4 +1,4 @@
-import { Channel, type Origin } from '@troupe/core/internal'
+import { Channel, type Origin, RenewedMap } from '@troupe/core/internal'
 import type { EntityCodec } from '../format/codec.ts'
 import { answerWith, type Outcome } from '../format/outcome.ts'
 
@@ -6,7 +6,7 @@ import { answerWith, type Outcome } from '../format/outcome.ts'
 export class Stream {
   readonly client: string
   /** The requests that have no outcome yet, by number. */
-  readonly held: Map<number, ReturnAddress> = new Map()
+  readonly held: RenewedMap<number, ReturnAddress> = new RenewedMap()
   /** The client retries no request with a lower number. 0 for a client of bd99a459, which does not send it. */
   settled = 0
   #number = -1
