@@ -195,15 +195,18 @@ class Placement {
     return free.sort((a, b) => overlapOf(a) - overlapOf(b) || this.#loadOf(a) - this.#loadOf(b))[0]
   }
 
-  /** The order in which to give replicas up: first those that share most with the others, then those on the fullest nodes. */
+  /** The order in which to give replicas up: offline ones, then those that share most with the others, then those on full nodes. */
   #worstFirst(copies: readonly Replica[]): readonly Replica[] {
     const overlapOf = ({ node }: Replica): number => this.#topology.overlap(node, without(copies, node))
-    return copies.toSorted((a, b) => overlapOf(b) - overlapOf(a) || this.#loadOf(b.node) - this.#loadOf(a.node))
+    const offline = copies.filter(({ node }) => !this.#load.has(node))
+    const online = copies.filter(({ node }) => this.#load.has(node))
+    online.sort((a, b) => overlapOf(b) - overlapOf(a) || this.#loadOf(b.node) - this.#loadOf(a.node))
+    return [...offline, ...online]
   }
 
-  /** An offline node counts as the fullest. */
+  /** @param node a usable node */
   #loadOf(node: string): number {
-    return this.#load.get(node) ?? Number.MAX_SAFE_INTEGER
+    return this.#load.get(node)!
   }
 }
 

@@ -55,6 +55,15 @@ test('a group spans as many zones and machines as possible, and equal nodes get 
   fc.assert(law, { seed: 1, numRuns: 60 })
 })
 
+test('a group that shrinks gives up an offline replica before one that shares its zone', (t) => {
+  const zones = { a: 'x', b: 'x', c: 'y', d: 'z', e: 'z' }
+  const locations = Object.entries(zones).map(([node, zone]) => ({ node, zone, machine: null }))
+  const map = settled({ ...emptyMap('a'), locations }, { present: [...'abcde'] })
+  const { control } = placed({ ...map, draining: ['e'] }, { copies: 3, present: [...'abce'], lost: new Set() })
+  const staying = control.copies.filter(({ isLeaving }) => !isLeaving)
+  t.deepEqual(staying.map(({ node }) => node).sort(), ['a', 'b', 'c'])
+})
+
 test('replicas are rebuilt beside a lost zone, and return when it is back', (t) => {
   const present = ['a1', 'a2', 'b1', 'b2', 'c1', 'c2']
   const locations = present.map((node) => ({ node, zone: node[0], machine: null }))
