@@ -44,6 +44,13 @@ test('leaders stay together in a burst, with cheap messages, without requests, a
   t.deepEqual({ bursts, cheap, unused, allBusy }, { bursts: [], cheap: [], unused: [], allBusy: [] })
 })
 
+test('the leaders of an unused type gather, although other work keeps the nodes busy', (t) => {
+  const need = new SpreadNeed()
+  need.follow(true)
+  for (let second = 0; second <= 30; second++) need.observe([costly(0.4), costly(0.4)], [], false, 1_000 * second)
+  t.false(need.isSpread)
+})
+
 test('a recurring overload lengthens the wait, until the leaders stay spread', (t) => {
   const changes = changesIn(3_600, (second, isSpread) => nodesUnder(second % 100 < 10 ? 2 : 0, isSpread))
   t.deepEqual(changes, [3, 40, 103, 170, 203])

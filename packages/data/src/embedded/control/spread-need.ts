@@ -52,7 +52,7 @@ export class SpreadNeed {
    * @param isUsed whether the keyspace gets requests; otherwise something else keeps the nodes busy
    */
   observe(leaders: readonly CpuLoad[], others: readonly CpuLoad[], isUsed: boolean, nowMs: number): void {
-    const isMisplaced = this.#isSpread ? fitOnOneNode(leaders) : isUsed && isOverloaded(leaders, others)
+    const isMisplaced = this.#isSpread ? !isUsed || fitOnOneNode(leaders) : isUsed && isOverloaded(leaders, others)
     if (!isMisplaced) {
       this.#sinceMs = null
       return
