@@ -13,6 +13,7 @@ import test from 'ava'
 import { freePort } from '../../../scripts/testing/free-port.ts'
 import { slowTest } from '../../../scripts/testing/slow-suite.ts'
 import { startNode, startServer } from './index.ts'
+import { secretOf } from './settings.ts'
 
 const Echo = protocol('echo')
 const optionsWith = (env) => ({
@@ -171,6 +172,10 @@ slowTest('startNode stores entities in DATA_FOLDER, and names the setting of a p
     await t.throwsAsync(startNode(options), { message: /set PORT to a free port/ })
     await system.stop()
   }
+})
+
+test('white space after a comma is no part of a secret', (t) => {
+  t.deepEqual(secretOf('new one, old one'), ['new one', 'old one'])
 })
 
 test('startNode names an invalid setting or option', async (t) => {

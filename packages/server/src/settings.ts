@@ -128,7 +128,7 @@ export function listOf(text: string | undefined): string[] {
 
 /** Splits the value of `TROUPE_SECRET`. A node uses the first secret, and accepts all. */
 export function secretOf(text: string | undefined): string[] | undefined {
-  return text ? text.split(',') : undefined
+  return text ? text.split(/,\s*/) : undefined
 }
 
 /** Names the setting in an error of `listen`. Returns other errors unchanged. */

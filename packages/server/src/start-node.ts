@@ -58,13 +58,15 @@ function planMember(settings: Settings, engine: Engine | undefined, options: Par
     transport: webSocketTransport(endpoint),
     endpoint,
     portSetting: 'PORT',
-    seeds: engine === undefined ? seedsOf(settings) : [],
+    seeds: engine === undefined ? seedsOf(settings, options) : [],
     engine,
     options,
   })
 }
 
-function seedsOf(settings: Settings): readonly string[] {
+/** The seeds whose majority bootstraps the cluster. */
+function seedsOf(settings: Settings, options: Partial<CreateSystemOptions>): readonly string[] {
+  if (Array.isArray(options.seeds)) return options.seeds
   const seeds = settings.seeds('PORT')
   return seeds.length > 0 ? seeds : DEFAULT_SEEDS
 }
