@@ -3,16 +3,15 @@ import {
   type AnyRef,
   actor,
   alwaysResume,
-  type Deferred,
   type Extension,
   extension,
   type Protocol,
   protocol,
   type Ref,
-  relayed,
 } from '@troupe/core'
 import type { Trace } from '../embedded/folder/folder.ts'
 import { nodeWitness } from '../embedded/folder/witness.ts'
+import { replyWith } from '../shards/replies.ts'
 import { WritePause } from '../shards/write-pause.ts'
 import { type JoinedKeyspace, localData } from './local-data.ts'
 import { type ShardView, Views } from './views.ts'
@@ -66,22 +65,17 @@ export class BackupNode {
     this.pause = pause
     this.views = views
     const agent = actor(token, (ctx) => {
-      const later = <T>(work: Promise<T>): Deferred<T> => {
-        const reply = ctx.reply<T>()
-        work.then(reply.resolve, (error) => reply.reject(relayed(error)))
-        return reply
-      }
       ctx.onStop(() => views.releaseAll())
       return {
         keyspaces: () => [...keyspaces].map(describe),
-        traces: () => later(tracesOn(system)),
+        traces: () => replyWith(ctx, tracesOn(system)),
         pause: (owner) => pause.begin(owner),
         resume: (owner) => pause.end(owner),
         freeze: ({ round, owner, omit = [] }) => {
           ctx.timer('sweep').after(SWEEP_MS, '$sweep')
-          return later(views.freeze(round, owner, omit))
+          return replyWith(ctx, views.freeze(round, owner, omit))
         },
-        verify: (round) => later(views.verify(round)),
+        verify: (round) => replyWith(ctx, views.verify(round)),
         page: ({ round, view, page }) => {
           try {
             return views.page(round, view, page)
@@ -90,7 +84,11 @@ export class BackupNode {
           }
         },
         release: (round) => views.release(round),
-        reclaim: () => later(Promise.all([...keyspaces.values()].map(reassignShards)).then(() => {})),
+        reclaim: () =>
+          replyWith(
+            ctx,
+            Promise.all([...keyspaces.values()].map(reassignShards)).then(() => {}),
+          ),
         $sweep: () => {
           if (views.sweep(system.findAll(BackupAgent))) ctx.timer('sweep').after(SWEEP_MS, '$sweep')
         },

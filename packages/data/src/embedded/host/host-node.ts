@@ -5,10 +5,10 @@ import {
   type Forwarded,
   InvalidOptionError,
   type Ref,
-  relayed,
 } from '@troupe/core'
 import { internalsOf } from '@troupe/core/internal'
 import { KeyspaceFolderError, KeyspaceOptionsError, notInitialized, titleOf } from '../../rows/errors.ts'
+import { replyWith } from '../../shards/replies.ts'
 import { type Group, groupName, isChanging, type ShardMap, withDraining, withLeaving } from '../../shards/shard-map.ts'
 import { refusalOf, type Storage } from '../../shards/storage.ts'
 import { POLL_MS } from '../../time/quiescence.ts'
@@ -368,11 +368,10 @@ export class HostNode {
       return this.#ctx.replyError(
         new InvalidOptionError('drain', 'node', `a node id from status() (${ids.join(', ')})`, node),
       )
-    const reply = this.#ctx.reply<void>()
-    changeMap(control, (map) => withDraining(map, node, isDraining)).then(reply.resolve, (error) =>
-      reply.reject(relayed(error)),
+    return replyWith(
+      this.#ctx,
+      changeMap(control, (map) => withDraining(map, node, isDraining)),
     )
-    return reply
   }
 
   /** Answers when this node can stop. */

@@ -1,14 +1,5 @@
-import {
-  type Actor,
-  type ActorSystem,
-  actor,
-  alwaysResume,
-  type Deferred,
-  type Protocol,
-  type Ref,
-  relayed,
-} from '@troupe/core'
-import type { Digest } from '../../rows/operations.ts'
+import { type Actor, type ActorSystem, actor, alwaysResume, type Deferred, type Protocol, type Ref } from '@troupe/core'
+import { replyWith } from '../../shards/replies.ts'
 import type { ShardMap } from '../../shards/shard-map.ts'
 import { hostProtocolId } from '../../shards/storage.ts'
 import { Quiescence } from '../../time/quiescence.ts'
@@ -81,11 +72,7 @@ export function host(system: ActorSystem, options: HostOptions, listener: HostLi
         },
         $wake: () => quiescence.wake(),
         $loads: () => node.replicas.loads,
-        $digest: ({ shard, round }) => {
-          const reply = ctx.reply<Digest | null>()
-          node.replicas.digest(shard, round).then(reply.resolve, (error) => reply.reject(relayed(error)))
-          return reply
-        },
+        $digest: ({ shard, round }) => replyWith(ctx, node.replicas.digest(shard, round)),
         $changes: (request) => node.feeds.changes(request),
         $rows: (request) => node.feeds.rows(request),
         $marks: ({ shard, ageMs }) => (node.replicas.isStarting ? null : options.revisions.marks(shard, ageMs)),

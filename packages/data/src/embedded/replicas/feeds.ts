@@ -1,6 +1,7 @@
 import { type Context, type Deferred, relayed } from '@troupe/core'
 import type { Changes, ChangesRequest, Listing, Page } from '../../rows/operations.ts'
 import type { DiskMeter } from '../../shards/meters.ts'
+import { replyWith } from '../../shards/replies.ts'
 import type { Replicas } from './replicas.ts'
 import type { Marks, Revisions } from './revisions.ts'
 
@@ -71,12 +72,7 @@ export class Feeds {
   rows({ shard, ...listing }: { readonly shard: number } & Listing): Deferred<Page | null> | null {
     const replica = this.#replicas.get(shard)
     if (replica === undefined || !this.#serves(shard)) return null
-    const reply = this.#ctx.reply<Page | null>()
-    replica.ask('staleRead', { kind: 'list', ...listing }).then(
-      (page) => reply.resolve(page as Page),
-      (error) => reply.reject(relayed(error)),
-    )
-    return reply
+    return replyWith(this.#ctx, replica.ask('staleRead', { kind: 'list', ...listing }) as Promise<Page | null>)
   }
 
   /** Called when a local replica has changed. */

@@ -14,6 +14,7 @@ import type { RowAnswer, RowOperation, RowQuery, RowResult } from '../../rows/op
 import type { Partition } from '../../rows/partition.ts'
 import type { GroupClient } from '../../shards/group-client.ts'
 import type { RequestMeter } from '../../shards/meters.ts'
+import { timeLeftMs } from '../../shards/replies.ts'
 import { groupName, rangeAt, type ShardMap } from '../../shards/shard-map.ts'
 import type { WritePause } from '../../shards/write-pause.ts'
 import type { ClusterClock } from '../../time/cluster-clock.ts'
@@ -39,8 +40,6 @@ export interface FlushMessages {
   $again: () => void
 }
 
-/** The default timeout of an ask. */
-const DEFAULT_MS = 5_000
 /** The maximum time reserved for telling the caller why there is no answer. */
 const MARGIN_MS = 50
 /** A request to a shard that no longer owns the key waits this long for the new map. */
@@ -112,7 +111,7 @@ export class Routing {
 
   /** The deadline of the current request, in ms of the system's clock. It leaves time for an error to reach the caller. */
   deadline(nowMs: number): number {
-    const leftMs = this.#ctx.remainingMs ?? DEFAULT_MS
+    const leftMs = timeLeftMs(this.#ctx)
     return nowMs + leftMs - Math.min(MARGIN_MS, leftMs / 10)
   }
 

@@ -1,13 +1,4 @@
-import {
-  type Actor,
-  actor,
-  alwaysResume,
-  type Clock,
-  type Deferred,
-  type Protocol,
-  protocol,
-  relayed,
-} from '@troupe/core'
+import { type Actor, actor, alwaysResume, type Clock, type Deferred, type Protocol, protocol } from '@troupe/core'
 import type {
   DeleteRequest,
   GetRequest,
@@ -17,9 +8,7 @@ import type {
   PutRequest,
   Versioned,
 } from '../../rows/keyspace-messages.ts'
-
-/** The default timeout of an ask. */
-const DEFAULT_MS = 5_000
+import { replyWith, timeLeftMs } from '../../shards/replies.ts'
 
 /** Handles the requests of a keyspace, and stores the rows under derived keys. */
 export interface Front {
@@ -41,12 +30,7 @@ export function frontActor(
     token,
     (ctx) => {
       const front = create(clock ?? ctx.clock)
-      const answer = <R>(work: (timeoutMs: number) => Promise<R>): Deferred<R> => {
-        const timeoutMs = ctx.remainingMs ?? DEFAULT_MS
-        const reply = ctx.reply<R>()
-        work(timeoutMs).then(reply.resolve, (error) => reply.reject(relayed(error)))
-        return reply
-      }
+      const answer = <R>(work: (timeoutMs: number) => Promise<R>): Deferred<R> => replyWith(ctx, work(timeLeftMs(ctx)))
       return {
         put: (request) => answer((timeoutMs) => front.put(request, timeoutMs)),
         get: (request) => {

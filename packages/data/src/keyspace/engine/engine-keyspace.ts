@@ -1,6 +1,5 @@
 import { type Actor, actor, alwaysResume, type Context, type Protocol, protocol, relayed } from '@troupe/core'
-import type { ShardState } from '../../engine/engine.ts'
-import { CLOSED } from '../../engine/engine.ts'
+import { CLOSED, type ShardState } from '../../engine/engine.ts'
 import { engineTerms } from '../../engine/node/engine-space.ts'
 import type { Lease } from '../../engine/node/lease.ts'
 import { ShardReads } from '../../engine/node/shard-reads.ts'

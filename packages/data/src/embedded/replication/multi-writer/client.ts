@@ -11,6 +11,7 @@ import {
   relayed,
 } from '@troupe/core'
 import type { RowsClient } from '../../../shards/group-client.ts'
+import { timeLeftMs } from '../../../shards/replies.ts'
 import { type Writer, writerProtocol } from './replica.ts'
 
 type Kind = 'write' | 'read' | 'staleRead'
@@ -28,8 +29,6 @@ interface Request {
   readonly untilMs: number
 }
 
-/** The default timeout of an ask. */
-const DEFAULT_MS = 5_000
 /** After this time a read is retried on another replica. */
 const ANSWER_MS = 1_000
 const RETRY_MS = 50
@@ -81,7 +80,7 @@ class Client {
   }
 
   add<R>(kind: Kind, payload: unknown): Deferred<R> {
-    const untilMs = this.#ctx.clock.now() + (this.#ctx.remainingMs ?? DEFAULT_MS)
+    const untilMs = this.#ctx.clock.now() + timeLeftMs(this.#ctx)
     const reply = this.#ctx.reply<R>()
     this.#send({ kind, payload, reply, untilMs })
     return reply

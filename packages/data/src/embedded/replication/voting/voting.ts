@@ -3,18 +3,17 @@ import {
   type ActorSystem,
   actor,
   alwaysResume,
-  type Deferred,
   InvalidOptionError,
   is,
   type Protocol,
   protocol,
   type Ref,
-  relayed,
   requireOptions,
 } from '@troupe/core'
 import type { Guarantee } from '@troupe/strategies/replication'
 import type { BatchResult, RowOperation, RowResult } from '../../../rows/operations.ts'
 import type { RowsClient } from '../../../shards/group-client.ts'
+import { replyWith, timeLeftMs } from '../../../shards/replies.ts'
 import { Consensus } from '../consensus.ts'
 import type { Replication, RowsCopyOptions } from '../replication.ts'
 import type { Proposed, VotingOptions } from './machine.ts'
@@ -85,8 +84,6 @@ interface Proposer extends RowsClient {
   $voters: (refs: readonly Ref<Voter>[]) => void
 }
 
-/** The default timeout of an ask. */
-const DEFAULT_MS = 5_000
 /** After this time another replica is asked for the outcome. */
 const OUTCOME_MS = 500
 const RETRY_MS = 20
@@ -119,13 +116,8 @@ function proposer(consensus: Consensus, group: string): Actor<RowsClient> {
         if (result === null || typeof result !== 'object' || !('proposals' in result)) return result as RowResult
         return outcomesOf((result as Proposed).proposals, untilMs)
       }
-      const answer = <T>(work: Promise<T>): Deferred<T> => {
-        const reply = ctx.reply<T>()
-        work.then(reply.resolve, (error) => reply.reject(relayed(error)))
-        return reply
-      }
       return {
-        write: (operation) => answer(write(operation, ctx.remainingMs ?? DEFAULT_MS)),
+        write: (operation) => replyWith(ctx, write(operation, timeLeftMs(ctx))),
         read: () => ctx.forward(client),
         staleRead: () => ctx.forward(client),
         $voters: (refs) => {
