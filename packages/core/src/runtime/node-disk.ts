@@ -43,6 +43,8 @@ export function nodeDisk(folder: string): Disk {
 class NodeDisk implements Disk {
   readonly #folder: string
   readonly #names = new Serial()
+  /** The calls that have not started, and after which no change of a name is queued. */
+  readonly #waiting = new Map<'list' | 'sync', Promise<unknown>>()
   readonly #open = new Map<string, NodeFile>()
   #made = false
 
@@ -51,7 +53,7 @@ class NodeDisk implements Disk {
   }
 
   open(name: string, options?: OpenOptions): Promise<DiskFile> {
-    return this.#names.run(async () => {
+    return this.#change(async () => {
       checkFileName('open', name)
       checkOptions('disk.open', options, { create: is.boolean })
       if (this.#open.has(name)) throw new FileInUseError(name, 'open')
@@ -68,8 +70,8 @@ class NodeDisk implements Disk {
     })
   }
 
-  list(): Promise<string[]> {
-    return this.#names.run(async () => {
+  async list(): Promise<string[]> {
+    const names = await this.#shared('list', async () => {
       await this.#makeFolder()
       const entries = await attempt<Dirent[]>('list', null, () => readdir(this.#folder, { withFileTypes: true }))
       return entries
@@ -77,10 +79,11 @@ class NodeDisk implements Disk {
         .map(({ name }) => name)
         .sort()
     })
+    return [...names]
   }
 
   rename(from: string, to: string): Promise<void> {
-    return this.#names.run(async () => {
+    return this.#change(async () => {
       checkFileName('rename', from)
       checkFileName('rename', to)
       // First, so that all disks give the same error if the file is missing and `to` is open.
@@ -97,7 +100,7 @@ class NodeDisk implements Disk {
   }
 
   remove(name: string): Promise<void> {
-    return this.#names.run(async () => {
+    return this.#change(async () => {
       checkFileName('remove', name)
       if (this.#open.has(name)) throw new FileInUseError(name, 'remove')
       await attempt('remove', name, () => unlink(join(this.#folder, name)))
@@ -105,7 +108,7 @@ class NodeDisk implements Disk {
   }
 
   sync(): Promise<void> {
-    return this.#names.run(async () => {
+    return this.#shared('sync', async () => {
       await this.#makeFolder()
       if (process.platform === 'win32') return
       await attempt('sync', null, () => syncFolder(this.#folder))
@@ -131,6 +134,24 @@ class NodeDisk implements Disk {
       return locked.close()
     }
     return { release: () => (released ??= release()) }
+  }
+
+  /** Queues a call that may change the names. */
+  #change<T>(work: () => Promise<T>): Promise<T> {
+    this.#waiting.clear()
+    return this.#names.run(work)
+  }
+
+  /** Joins a waiting call of the same kind. Dozens of keyspaces may start together in one folder, and would queue up for a second. */
+  #shared<T>(kind: 'list' | 'sync', work: () => Promise<T>): Promise<T> {
+    const waiting = this.#waiting.get(kind)
+    if (waiting !== undefined) return waiting as Promise<T>
+    const call: Promise<T> = this.#names.run(() => {
+      if (this.#waiting.get(kind) === call) this.#waiting.delete(kind)
+      return work()
+    })
+    this.#waiting.set(kind, call)
+    return call
   }
 
   async #makeFolder(): Promise<void> {

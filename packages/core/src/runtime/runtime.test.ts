@@ -486,6 +486,26 @@ onLinux('an append replaces the sync after it only if the rest of the file is du
   t.deepEqual([...(await readFile(join(folder, 'renamed')))], [1, 2, 3, 5, 6])
 })
 
+onLinux('waiting syncs and listings of a folder share one call, unless a name changes between them', async (t) => {
+  const folder = await newFolder()
+  t.teardown(() => rm(folder, { recursive: true }))
+  const disk = nodeDisk(folder)
+  await (await disk.open('a')).close()
+  const before = [disk.list(), disk.list()]
+  const first = disk.sync()
+  t.is(disk.sync(), first)
+  const renamed = disk.rename('a', 'b')
+  const second = disk.sync()
+  t.not(second, first)
+  const after = disk.list()
+  await Promise.all([first, renamed, second])
+  t.deepEqual(await Promise.all([...before, after]), [['a'], ['a'], ['b']])
+  t.not(await before[0], await before[1])
+  const third = disk.sync()
+  t.not(third, second)
+  await third
+})
+
 onLinux('after a failed sync a file is still read and takes nothing more', async (t) => {
   const folder = await newFolder()
   t.teardown(() => rm(folder, { recursive: true }))
