@@ -6,6 +6,7 @@ import {
   entities,
   type KeyChange,
   type Keyspace,
+  KeyspaceLimitError,
   type KeyspaceOptions,
   keyspace,
   primaryBackup,
@@ -18,6 +19,7 @@ import { checkReadiness } from '../../packages/console/src/readiness.ts'
 import { Consensus } from '../../packages/data/src/embedded/replication/consensus.ts'
 import { HALF_DEFAULTS } from '../checks/members.ts'
 import { spreadOf } from '../faults/cpu-load.ts'
+import { withFullMemory } from '../faults/memory.ts'
 import { ACCOUNTS, type Account, account, type Statement } from './bank.ts'
 import type { Ledger, Write } from './ledger.ts'
 import { Site } from './site.ts'
@@ -45,6 +47,7 @@ export async function startNode(node: SimulatedNode): Promise<void> {
     seeds: deployed.filter((name) => name !== node.name).map((name) => node.address.replace(node.name, name)),
     membership: { ...HALF_DEFAULTS, minMembers: (deployed.length >> 1) + 1, foundAfterMs: 100 },
     exitWhenDown: true,
+    runtime: withFullMemory(node),
   })
   site.applications.set(node.name, new Application(node, system, site))
 }
@@ -117,7 +120,12 @@ export class Application {
 
   async put(ttlMs?: number): Promise<void> {
     const write = this.#ledger.begin(null, ttlMs)
-    await this.#rows.put(write.id, this.#site.configuration.token, { ...ASK, ...(ttlMs !== undefined && { ttlMs }) })
+    try {
+      await this.#rows.put(write.id, this.#site.configuration.token, { ...ASK, ...(ttlMs !== undefined && { ttlMs }) })
+    } catch (error) {
+      if (error instanceof KeyspaceLimitError) this.#ledger.refused.add(write.id)
+      throw error
+    }
     this.#acknowledge(write)
   }
 
@@ -207,6 +215,7 @@ export class Application {
   #checked(key: string, value: number): string {
     if (value !== this.#site.configuration.token || !this.#ledger.writes.has(key))
       this.#ledger.violate('a value that nobody wrote', this.#node.name, `${key} is ${value}`)
+    if (this.#ledger.refused.has(key)) this.#ledger.violate('a refused write is stored', this.#node.name, key)
     return key
   }
 

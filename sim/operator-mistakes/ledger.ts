@@ -5,6 +5,7 @@ import type { Violation } from '@troupe/testkit'
 export type Law =
   | 'an acknowledged write is lost'
   | 'a value that nobody wrote'
+  | 'a refused write is stored'
   | 'a wrong node serves'
   | 'a wrong node feeds a watcher'
   | 'a wrong node is ready'
@@ -33,6 +34,8 @@ export class Ledger {
   readonly violations: Violation[] = []
   /** The ids of the transfers that a recovery may have lost or doubled. */
   readonly doubtful: Set<string> = new Set()
+  /** The ids of the rows that a full store has refused. */
+  readonly refused: Set<string> = new Set()
   readonly clock: Clock
 
   constructor(clock: Clock) {

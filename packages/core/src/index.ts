@@ -96,6 +96,7 @@ export {
 } from './runtime/disk.ts'
 export { type DispatchStrategy, randomDispatch } from './runtime/dispatcher.ts'
 export { realRuntime } from './runtime/host.ts'
+export type { Memory, MemoryUse } from './runtime/memory.ts'
 export { drawBelow, hash32, type Random, SeededRandom } from './runtime/random.ts'
 export type { Cancellable, Clock, Runtime, Scheduler } from './runtime/runtime.ts'
 export type { Signals } from './runtime/signals.ts'

@@ -36,7 +36,7 @@ export {
 } from './entities/api/entity.ts'
 export { EntityRef } from './entities/api/entity-ref.ts'
 export { entitiesOf } from './entities/api/exposure.ts'
-export { type JobContext, job, query } from './entities/api/handlers.ts'
+export { finishing, type JobContext, job, query } from './entities/api/handlers.ts'
 export { Entities, type EntitiesOptions } from './entities/entities.ts'
 export type { EntityGate } from './entities/format/gate-protocol.ts'
 export {

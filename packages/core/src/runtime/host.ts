@@ -1,4 +1,5 @@
 import { idOf, nanoidFrom } from './ids.ts'
+import { hostMemory } from './memory.ts'
 import { drawBelow, hash32, type Random, SeededRandom } from './random.ts'
 import type { Cancellable, Runtime, Scheduler } from './runtime.ts'
 import { hostSignals } from './signals.ts'
@@ -16,6 +17,7 @@ interface HostPerformance {
 export function realRuntime(): Runtime {
   const random = new HostRandom()
   const signals = hostSignals()
+  const memory = hostMemory()
   // Looked up once: the global is a getter, and costs as much as the clock itself.
   const performance: HostPerformance = globalThis.performance
   const utilization = performance.eventLoopUtilization?.bind(performance)
@@ -29,6 +31,7 @@ export function realRuntime(): Runtime {
     random,
     ids: nanoidFrom(random),
     ...(signals !== null && { signals }),
+    ...(memory !== null && { memory }),
   }
 }
 

@@ -1,6 +1,7 @@
 import type { Disk } from './disk.ts'
 import type { DispatchStrategy } from './dispatcher.ts'
 import type { Ids } from './ids.ts'
+import type { Memory } from './memory.ts'
 import type { Random } from './random.ts'
 import type { Signals } from './signals.ts'
 
@@ -19,6 +20,8 @@ export interface Runtime {
   readonly disk?: Disk
   /** Signals of the operating system. Browsers have none. */
   readonly signals?: Signals
+  /** Measures the memory of the process. Without it, a store cannot tell that its data outgrows the memory. */
+  readonly memory?: () => Memory
 }
 
 /** The only source of time in Troupe. */

@@ -12,6 +12,7 @@ export type SystemInternals = Pick<
   | 'holdsData'
   | 'isOutsider'
   | 'missesSeeds'
+  | 'runtime'
   | 'startedMs'
   | 'stopAsSignalled'
   | 'stopPhases'

@@ -1,8 +1,11 @@
 import { type ActorSystem, checkOptions, InvalidOptionError, is, NameTakenError, type Ref } from '@troupe/core'
 import { internalsOf, privateData, statusParts } from '@troupe/core/internal'
+import { capacity } from '../embedded/capacity/capacity.ts'
+import { type Footprint, footprintOf, sumOf } from '../embedded/capacity/footprint.ts'
 import type { LeaderOptions } from '../embedded/control/leader-placement.ts'
 import type { ShardLoad } from '../embedded/control/split-merge.ts'
 import { nodeWitness } from '../embedded/folder/witness.ts'
+import { Growth } from '../embedded/host/growth.ts'
 import { host } from '../embedded/host/host.ts'
 import type { Refusal } from '../embedded/host/identity/identity.ts'
 import type { HostListener } from '../embedded/host/protocol.ts'
@@ -98,8 +101,9 @@ export function joinKeyspace<V>(
   const common = { name, kind, partition, replicate, clock: clusterClockOf(system) }
   const { pause, views } = system.extension(backupNode)
   const requests = { read: new RequestMeter(), write: new RequestMeter() }
+  const growth = new Growth(common, system.clock)
   let refusal: Refusal | null = null
-  const client = system.spawn(keyspaceClient({ ...common, pause, requests, refusal: () => refusal }), {
+  const client = system.spawn(keyspaceClient({ ...common, pause, requests, growth, refusal: () => refusal }), {
     name: `keyspace-${name}`,
   })
   const settings = {
@@ -110,6 +114,7 @@ export function joinKeyspace<V>(
     rows: options.rows ?? defaults?.rows ?? null,
     holdsCopies: options.holdsCopies ?? true,
     zone: defaults?.zone ?? null,
+    growth,
     shards: options.shards ?? 4,
     bytes: options.maxShardBytes ?? 64 * 1024 * 1024,
     writesPerSecond: MAX_SHARD_WRITES,
@@ -119,6 +124,8 @@ export function joinKeyspace<V>(
     leaders: listener.leaders,
     priority: listener.priority,
   }
+  const footprint = (): Footprint => sumOf(settings.revisions.machines.map((machine) => footprintOf(machine, settings)))
+  system.extension(capacity).add(settings.diskMeter, footprint)
   const watches = new Watches(system, name, settings.revisions)
   let isReady = false
   let latest: ShardMap | null = null

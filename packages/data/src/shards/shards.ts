@@ -52,6 +52,8 @@ export interface Shards {
   list(shard: number, listing: Listing, revision?: number, untilMs?: number): Promise<Page>
   /** The expected time for a listing of a shard, if listings queue up; otherwise 0. Infinite if no more are accepted. */
   listBacklogMs?(shard: number): number
+  /** The error for a request that would add data; null while the storage has room. `write` itself never fails with it. */
+  growthRefusal?(): Error | null
 }
 
 export interface ShardListener {

@@ -1,4 +1,4 @@
-import type { ActorSystem, Disk, LogSink } from '@troupe/core'
+import type { ActorSystem, Disk, LogSink, Runtime } from '@troupe/core'
 import { statusParts } from '@troupe/core/internal'
 import { World } from '@troupe/testkit'
 import type { HostHealth } from '../embedded/host/protocol.ts'
@@ -20,7 +20,8 @@ export interface Program {
   readonly seeds?: readonly string[]
   /** The time between the start of the system and the call of `store`. */
   readonly lateMs?: number
-  readonly disk?: (own: Disk) => Disk | undefined
+  readonly disk?: (own: Disk, node: string) => Disk | undefined
+  readonly memory?: (node: string) => Runtime['memory']
 }
 
 /** Nodes with a store on virtual time, whose programs and files a test changes between their runs. */
@@ -65,10 +66,12 @@ export class StoreCluster {
           void (/warn|error/.test(level) && this.log.push(`${name}: ${text}`))
         const dialled = node.others.filter((address) => seeds?.some((seed) => address.includes(`//${seed}`)) ?? true)
         const membership = { minMembers, foundAfterMs: 100 }
-        const system = await node.createSystem({ name: systemName, seeds: dialled, membership, log })
+        const memory = this.#programs.get(name)!.memory?.(name)
+        const runtime = { ...node.runtime, ...(memory !== undefined && { memory }) }
+        const system = await node.createSystem({ name: systemName, seeds: dialled, membership, log, runtime })
         this.#disks.set(name, node.disk)
         const join = (): void => {
-          const own = disk === undefined ? node.disk : disk(node.disk)
+          const own = disk === undefined ? node.disk : disk(node.disk, name)
           store(system, { copies, zone: zones?.[name], ...(own !== undefined && { disk: own }) })
           for (const [one, options] of Object.entries(keyspaces))
             this.#keyspaces.set(`${name}/${one}`, keyspace(system, one, { shards: 1, ...options }))

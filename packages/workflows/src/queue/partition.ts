@@ -1,6 +1,6 @@
 import type { Handlers } from '@troupe/core'
 import { crashed, holdMs, isPoison, isSuspect, renewed, type SuspectView } from '@troupe/core/internal'
-import { query } from '@troupe/data'
+import { finishing, query } from '@troupe/data'
 import { retryDelayMs } from '../options.ts'
 import type { QueueTotals } from '../views.ts'
 import { JobStore, keyOf, type StoredJob, type Totals } from './job-store.ts'
@@ -101,9 +101,9 @@ export function partition(ctx: QueueContext, local: Settings, host: PartitionHos
       const [added] = await add([job]).finally(announce)
       return typeof added === 'object' ? ctx.replyError(new JobQueueFullError(added)) : undefined
     },
-    declare,
-    adopt,
-    exchange,
+    declare: finishing(declare),
+    adopt: finishing(adopt),
+    exchange: finishing(exchange),
     wake: () => wake().finally(announce),
     retry: (name) => retry(keyOf(name)).finally(announce),
     remove: (name) => remove(keyOf(name)).finally(announce),

@@ -1,4 +1,4 @@
-import { type ActorSystem, protocol } from '@troupe/core'
+import { type ActorSystem, type Memory, protocol } from '@troupe/core'
 import { type SuspectView, statusParts } from '@troupe/core/internal'
 import { type Entities, entities, entity, type GivenUp, job, memoryEngine, store } from '@troupe/data'
 import { type SimulatedNode, World } from '@troupe/testkit'
@@ -50,6 +50,7 @@ export interface SiteOptions {
   readonly queue?: (node: string) => QueueOptions
   /** Whether a node that has ended starts again. */
   readonly restarts?: boolean
+  readonly memory?: () => Memory
 }
 
 /** Nodes on virtual time that run tasks as entity jobs, alarms, durable messages, workflow steps and queue jobs. */
@@ -83,6 +84,7 @@ export class Site {
       ...(engine === null
         ? { seeds: node.others, membership: { minMembers: (names.length >> 1) + 1, foundAfterMs: 100 } }
         : { membership: engine.membership }),
+      ...(options.memory !== undefined && { runtime: { ...node.runtime, memory: options.memory } }),
       log: (level, _, line) => void (['warn', 'error'].includes(level) && this.log.push(line)),
     })
     const runsEntities = !fronts.includes(node.name)

@@ -1,6 +1,15 @@
 import { type Deferred, extension, type Handlers, hash32, protocol } from '@troupe/core'
 import { Attempt, RESUMED, warnLimited } from '@troupe/core/internal'
-import { type Entity, type EntityContext, type EntityRef, entity, type JobContext, job, query } from '@troupe/data'
+import {
+  type Entity,
+  type EntityContext,
+  type EntityRef,
+  entity,
+  finishing,
+  type JobContext,
+  job,
+  query,
+} from '@troupe/data'
 import type { WorkflowsView } from '../views.ts'
 import { ATTEMPTS, type Attempted, poisoned, runStep, unsaved } from './attempt.ts'
 import { type RunError, runError, thrownError, WorkflowError } from './errors.ts'
@@ -100,11 +109,13 @@ class Run {
       $start: ({ input, parent }) =>
         state.status === null ? this.#start(input, parent) : parent !== null && this.#rejoin(),
       $signal: ({ name, payload, id }) => this.#signal(name, payload, id),
-      $cancel: (reason) => state.error === null && this.#turn(() => (state.error = runError('cancelled', reason))),
+      $cancel: finishing(
+        (reason) => state.error === null && this.#turn(() => (state.error = runError('cancelled', reason))),
+      ),
       $retry: () => this.#retry(),
       $advance: async () => void (await this.#turn()),
       $attempt: job((number, context) => this.#attempt(number, context)),
-      $stepEnded: ({ id, value }) => this.#stepEnded(id, value),
+      $stepEnded: finishing(({ id, value }) => this.#stepEnded(id, value)),
       $due: async (number) => {
         await this.#turn(({ entries }) => {
           const entry = entries.get(number)!

@@ -2,6 +2,7 @@ import type { Member } from '@troupe/core'
 import { firstUidOf } from '@troupe/core/internal'
 import type { ShardMap } from '../../shards/shard-map.ts'
 import type { SlowMove } from '../../shards/status.ts'
+import type { Shortage } from '../capacity/capacity.ts'
 import type { CpuLoad } from './spread-need.ts'
 
 export interface MapVersion {
@@ -51,6 +52,8 @@ export interface HostFacts {
   readonly revisions?: readonly (readonly [shard: number, revision: number])[]
   /** See `NodeStatus`. */
   readonly problem: string | null
+  /** Absent in 9d0ad4c3. */
+  readonly shortage?: Shortage | null
   /** Empty unless it is the controller. */
   readonly moves?: readonly SlowMove[]
   /** Null if its runtime does not measure the load. Absent in 9d0ad4c3. */

@@ -87,6 +87,7 @@ export class HostNode {
       problems: this.#problems,
       isStopping: () => this.#shutdown !== null,
     })
+    options.growth.view = () => ({ map: this.#map.latest, hosts: this.report.hosts })
     const replicas = `${ctx.self.path}/copy-`
     const unsubscribe = system.events.subscribe((event) => {
       if (event.type === 'actor-failed' && event.path.startsWith(replicas)) this.#problems.record(event.error.message)

@@ -5,6 +5,7 @@ import type { Rival } from '../../shards/storage.ts'
 import { hostProtocolId } from '../../shards/storage.ts'
 import type { ControllerOptions } from '../control/controller.ts'
 import type { EndedReplica, Replicas, ReplicasOptions } from '../replicas/replicas.ts'
+import type { Growth } from './growth.ts'
 import type { Refusal } from './identity/identity.ts'
 import type { HostMessages, Met } from './peers.ts'
 
@@ -54,6 +55,7 @@ export interface Inner extends Host, Rival {
 export interface HostOptions extends ControllerOptions, ReplicasOptions {
   readonly holdsCopies: boolean
   readonly zone: string | null
+  readonly growth: Growth
 }
 
 /** Notifies the other actors of this node about the keyspace. */

@@ -1,5 +1,6 @@
 import type { ActorSystem } from '@troupe/core'
 import type { KeyspaceStatus } from '../../shards/status.ts'
+import { type Capacity, capacity } from '../capacity/capacity.ts'
 import type { Bootstrap } from '../control/bootstrap.ts'
 import type { Controller } from '../control/controller.ts'
 import { type HostFacts, type HostView, versionOf } from '../control/hosts.ts'
@@ -32,12 +33,14 @@ export class HostReport {
   readonly #options: HostOptions
   readonly #parts: HostParts
   readonly #readiness: Readiness
+  readonly #capacity: Capacity
 
   constructor(system: ActorSystem, options: HostOptions, parts: HostParts) {
     this.#system = system
     this.#options = options
     this.#parts = parts
     this.#readiness = new Readiness(system, options.disk !== null)
+    this.#capacity = system.extension(capacity)
   }
 
   get facts(): HostFacts {
@@ -61,6 +64,7 @@ export class HostReport {
       isStalled: diskMeter?.isStalled === true,
       revisions: revisions.latest,
       problem: this.#problem,
+      shortage: this.#capacity.shortage,
       moves: controller.slowMoves,
       cpu: cpuLoadOf(this.#system),
       needsSpread: replicas.leads(0) ? controller.needsSpread : null,
@@ -136,6 +140,9 @@ export class HostReport {
   }
 
   get #problem(): string | null {
-    return this.#parts.problems.current ?? this.#options.diskMeter?.problem ?? this.#options.clock.problem
+    const { diskMeter, clock } = this.#options
+    const { shortage } = this.#capacity
+    const failure = this.#parts.problems.current ?? diskMeter?.problem ?? clock.problem
+    return failure ?? (shortage === null ? null : `this node ${shortage.text}`)
   }
 }

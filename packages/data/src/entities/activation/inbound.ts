@@ -121,6 +121,11 @@ export abstract class Inbound implements Handled, Queued<Inbound> {
    */
   checkEffects(_isShared: boolean, _isQuery: boolean): void {}
 
+  /** The error for its turn if the store has no room for that turn's data; otherwise null. */
+  growthRefusal(_turn: Turn): Error | null {
+    return null
+  }
+
   /** The failure for an error that a handler has replied with. */
   refusalOf(error: unknown): Failure {
     return failureOf(error)

@@ -7,7 +7,8 @@ import type { RequestRecord } from '../row/deduplication.ts'
 import { refusalAfter } from '../shard/backlog.ts'
 import type { ReturnAddress } from '../shard/streams.ts'
 import { recordRequest } from '../turn/commit.ts'
-import type { RequestReceipt, Result } from '../turn/turn.ts'
+import { addsData } from '../turn/limits.ts'
+import type { RequestReceipt, Result, Turn } from '../turn/turn.ts'
 import type { Activation } from './activation.ts'
 import { Inbound } from './inbound.ts'
 import type { Admission } from './mailbox.ts'
@@ -149,6 +150,13 @@ export class Request extends Inbound implements RequestReceipt {
   /** Retries of a request with an id need its outcome too. */
   override get isReplyExpired(): boolean {
     return this.#idKeptUntilMs <= this.activation.type.clock.now() && super.isReplyExpired
+  }
+
+  /** Alarms, jobs and durable messages are never refused: the store has accepted them, and they often free its space. */
+  override growthRefusal(turn: Turn): Error | null {
+    const { row, type } = this.activation
+    const refusal = type.shards.growthRefusal?.() ?? null
+    return refusal !== null && addsData(row, turn) ? refusal : null
   }
 
   /** `not-sent` would tell the caller that nothing was done, although a turn of its request has been saved. */

@@ -4,7 +4,7 @@ import { InvalidOptionError } from '@troupe/core'
 const ROLE = /* @__PURE__ */ Symbol.for('troupe.handlerRole')
 
 /** The declaration that a handler was wrapped in. */
-export type Role = 'query' | 'job'
+export type Role = 'query' | 'job' | 'finishing'
 
 /**
  * Declares a handler of an entity as read-only. Its turn neither encodes nor saves the state, so its cost does not depend on the
@@ -55,6 +55,19 @@ export function job<A extends unknown[]>(
 ): (...payload: A) => void {
   // The entity passes the context, which the protocol does not have.
   return withRole('job', handler as (...all: unknown[]) => unknown)
+}
+
+/**
+ * Declares a handler of an entity that finishes or frees what the store has accepted. A store without room for more data does not
+ * refuse its turns.
+ *
+ * ```ts
+ * return { cancel: finishing((reason) => void (state.cancelled = reason)) }
+ * ```
+ * @throws {InvalidOptionError}
+ */
+export function finishing<A extends unknown[], R>(handler: (...payload: A) => R): (...payload: A) => R {
+  return withRole('finishing', handler)
 }
 
 function withRole<A extends unknown[], R>(role: Role, handler: (...all: A) => R): (...all: A) => R {

@@ -5,8 +5,8 @@ import type { Activation } from '../activation/activation.ts'
 import { DueAlarm } from '../activation/due-alarm.ts'
 import { Inbound } from '../activation/inbound.ts'
 import { type JobHandler, Jobs } from '../activation/jobs.ts'
-import { type Handler, handlerOf, roleOf } from '../api/handlers.ts'
-import { answerWith, type Failure, type Outcome, thrown, unknown } from '../format/outcome.ts'
+import { type Handler, handlerOf, type Role, roleOf } from '../api/handlers.ts'
+import { answerWith, type Failure, failureOf, type Outcome, thrown, unknown } from '../format/outcome.ts'
 import { type Result, Turn } from '../turn/turn.ts'
 import { Background } from './background.ts'
 import { type Declaration, declareAlarms, dueTime } from './declarations.ts'
@@ -197,24 +197,22 @@ export class Life {
   #run(message: Inbound | null, handler: Handler, payload: unknown, origin: Origin | null): unknown {
     // A task may change the state while the handler waits. A followed message must not be blamed for that.
     const isShared = this.isUnchecked
-    const isQuery = roleOf(handler) === 'query'
+    const role = roleOf(handler)
     this.#enter('running')
     this.message = message
     let promise: Promise<unknown> | null
     try {
       const result = handler.call(this.handlers, payload)
       promise = promiseOf(result)
-      if (promise === null) return this.#commit(result, false, isQuery)
+      if (promise === null) return this.#commit(result, false, role)
     } catch (error) {
       return this.#abort(error, origin)
     }
-    return promise
-      .then((result) => this.#commit(result, isShared, isQuery))
-      .catch((error) => this.#abort(error, origin))
+    return promise.then((result) => this.#commit(result, isShared, role)).catch((error) => this.#abort(error, origin))
   }
 
   /** @param isShared whether a task may have run during the handler */
-  #commit(result: unknown, isShared = false, isQuery = false): void {
+  #commit(result: unknown, isShared = false, role?: Role): void {
     // The actor was restarted or has stopped while the handler waited.
     if (this.isOver) return void this.#enter('over')
     const { message, activation } = this
@@ -224,6 +222,7 @@ export class Life {
     if (message !== null && !turn.results.has(message))
       turn.results.set(message, encodeAnswer(activation, message, result))
     // The turn of a query also carries the changes of a task that ran meanwhile, and those behind a reply that was settled.
+    const isQuery = role === 'query'
     const isQueryAlone = isQuery && !isShared && turn.results.size <= (message === null ? 0 : 1)
     if (isQueryAlone && turn.hasEffects)
       throw new InvalidOptionError(
@@ -236,11 +235,20 @@ export class Life {
     if (ending !== null && message?.isFollowed === false) turn[ending] = true
     if (!isQueryAlone) this.state?.addTo(turn, activation)
     if (turn.hasEffects) message?.checkEffects(isShared, isQuery)
+    const refusal = turn.hasEffects && role !== 'finishing' ? message?.growthRefusal(turn) : null
+    if (refusal) return void this.#refuse(refusal)
     activation.commit(turn)
     this.state?.committed(turn)
     this.#replies?.committed(turn)
     this.#endTurn()
     if (turn.isForgotten || turn.isStopping) this.runner.retire('stopped')
+  }
+
+  /** Discards a turn for which the store has no room. The handler has not failed, so the supervision is not involved. */
+  #refuse(refusal: Error): void {
+    this.activation.type.warn(`a message to ${this.activation.path} has no effect: ${refusal.message}`, 'full')
+    this.end(failureOf(refusal))
+    this.runner.renew()
   }
 
   /**

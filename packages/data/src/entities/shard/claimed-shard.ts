@@ -85,6 +85,10 @@ export class ClaimedShard {
   /** Outputs that wait for the fencing token to be confirmed: by the next confirmation, and by those in flight. */
   #outputs: (() => void)[] = []
   readonly #confirming: { readonly flush: number; readonly outputs: readonly (() => void)[] }[] = []
+  /** The number of deletions that are not saved yet. */
+  #undeleted = 0
+  /** Resolves when the latest `garbagePage` has been read. */
+  #garbageRead: Promise<void> = Promise.resolve()
   #flushes = 0
   #versions = 0
 
@@ -223,6 +227,17 @@ export class ClaimedShard {
     })
   }
 
+  /** Like `page`, for rows that the caller then deletes. It waits for earlier deletions, so that many sweeps need little memory. */
+  garbagePage(key: string, listing: Listing): Promise<Page> {
+    const read = async (): Promise<Page> => {
+      while (this.#undeleted >= MAX_ROWS) await new Promise<void>((resolve) => this.after(DELETE_MS, resolve))
+      return this.page(key, listing)
+    }
+    const page = this.#garbageRead.then(read)
+    this.#garbageRead = page.then(() => {})
+    return page
+  }
+
   /** The expected time for a listing, if listings queue up; otherwise 0. */
   get listBacklogMs(): number {
     return this.type.shards.listBacklogMs?.(this.number) ?? 0
@@ -235,6 +250,7 @@ export class ClaimedShard {
 
   /** Deletes a row soon. */
   delete(row: string, done: () => void): void {
+    this.#undeleted++
     if (this.#deletions.push({ row, done }) === 1) this.after(DELETE_MS, () => this.#wake())
   }
 
@@ -265,6 +281,7 @@ export class ClaimedShard {
       this.#writers.push({
         batch: () => deletions.map(({ row }) => ({ key: row, value: null })),
         saved: () => {
+          this.#undeleted -= deletions.length
           for (const { done } of deletions) done()
         },
         conflicted: () => {},

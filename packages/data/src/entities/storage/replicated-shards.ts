@@ -1,10 +1,12 @@
 import { type ActorSystem, actor, alwaysResume, type Context, type Ref } from '@troupe/core'
 import { raftClient, raftGroup } from '@troupe/strategies/consensus'
 import type { LeaderOptions } from '../../embedded/control/leader-placement.ts'
+import type { Growth } from '../../embedded/host/growth.ts'
 import { type ConsensusOptions, consensus } from '../../embedded/replication/consensus.ts'
 import { joinKeyspace } from '../../keyspace/join-keyspace.ts'
 import type { Keyspace, KeyspaceOptions } from '../../keyspace/keyspace.ts'
 import { backupNode } from '../../local/backup-agent.ts'
+import { localData } from '../../local/local-data.ts'
 import type { Batch, BatchResult, Found, Listing, Page } from '../../rows/operations.ts'
 import type { RowsClient } from '../../shards/group-client.ts'
 import { groupName, type ShardMap } from '../../shards/shard-map.ts'
@@ -41,6 +43,7 @@ export class ReplicatedShards implements Shards {
   readonly #clock: ClusterClock
   readonly #name: string
   readonly #pause: WritePause
+  readonly #growth: Growth
   /** The parent of the clients; null until it has started. */
   #ctx: Context<object> | null = null
   #listener: ShardListener | null = null
@@ -76,6 +79,7 @@ export class ReplicatedShards implements Shards {
         priority: 1,
       },
     )
+    this.#growth = system.extension(localData).keyspaces.get(name)!.options.growth
     const parent = actor<object>({ id: `entities/${name}/shards` }, (ctx) => {
       this.#ctx = ctx
       return {}
@@ -114,6 +118,10 @@ export class ReplicatedShards implements Shards {
     const clients = { leader: client('read'), nearest: client('staleRead') }
     this.#clients.set(shard, clients)
     return clients
+  }
+
+  growthRefusal(): Error | null {
+    return this.#growth.refusal()
   }
 
   async claim(shard: number): Promise<number> {

@@ -1,7 +1,7 @@
 import { NotSerializableError } from '@troupe/core'
 import { KeyspaceLimitError } from '../../rows/errors.ts'
 import { bytesOfChange, MAX_WRITE_BYTES } from '../../shards/shards.ts'
-import { type Alarm, isPlain } from '../format/alarm.ts'
+import { type Alarm, isPlain, slotOf } from '../format/alarm.ts'
 import { bytesOfMessage } from '../format/durable-message.ts'
 import { bytesOfOutcome } from '../format/outcome.ts'
 import { bytesOfRow, checkNesting } from '../format/row-format.ts'
@@ -77,6 +77,16 @@ export function measure(row: EntityRow, turn: Turn, state: Uint8Array | null, al
   const writeBytes = rowBytes + otherBytes + RESERVED_BYTES
   check(row, 'a turn and the deduplication records', writeBytes, MAX_WRITE_BYTES / MIB, 'batch')
   return { rowBytes, otherBytes, messageBytes }
+}
+
+/** Whether a turn stores more than before, and deletes nothing. */
+export function addsData(row: EntityRow, turn: Turn): boolean {
+  const rows = [...(turn.rows?.changes.values() ?? [])]
+  if (turn.isForgotten || rows.some(({ value }) => value === null)) return false
+  const isLonger = turn.isStateChanged && (turn.state?.length ?? 0) > (row.state?.length ?? 0)
+  const isNew = (slot: string): boolean => row.alarms.every((alarm) => slotOf(alarm) !== slot)
+  const addsAlarm = [...(turn.alarms ?? [])].some(([slot, alarm]) => alarm !== null && isNew(slot))
+  return isLonger || addsAlarm || rows.length > 0 || turn.events !== null || turn.messages !== null
 }
 
 function checkAlarms(row: EntityRow, changes: ReadonlyMap<string, Alarm | null>, count: number): void {

@@ -1,4 +1,5 @@
 import { type Context, type Deferred, type Ref, relayed } from '@troupe/core'
+import type { Growth } from '../../embedded/host/growth.ts'
 import type { Replication } from '../../embedded/replication/replication.ts'
 import {
   isTimeout,
@@ -26,6 +27,8 @@ export interface ClientOptions extends Named {
   readonly whyUnavailable?: () => string
   /** The reason why this node cannot use the keyspace; null while it can. */
   readonly refusal?: () => Error | null
+  /** Absent for a storage without replicas. */
+  readonly growth?: Growth
   readonly clock: ClusterClock
   readonly pause: WritePause
   readonly requests: Readonly<Record<'read' | 'write', RequestMeter>>

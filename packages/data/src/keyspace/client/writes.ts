@@ -75,6 +75,8 @@ export class Writes {
         'batch',
         `the batch is too large (${bytes} bytes); at most 2 MiB is allowed, so split the batch`,
       )
+    const refusal = batch.some(({ value }) => value === null) ? null : this.#options.growth?.refusal()
+    if (refusal) throw refusal
     // List the fields one by one: a spread takes a quarter of the CPU time of a single-node write, and of a read.
     const { position, reply, sinceMs, untilMs } = this.#routing.request(batch[0]!.key)
     const request: WriteRequest = { position, reply, sinceMs, untilMs, batch, bytes, answer }

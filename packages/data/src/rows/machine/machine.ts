@@ -100,6 +100,11 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQuer
     return this.#rows.size
   }
 
+  /** The total of the key characters. */
+  get keyLength(): number {
+    return this.#rows.keyLength
+  }
+
   get revision(): number {
     return this.#revision
   }

@@ -12,6 +12,7 @@ export class StoredRows {
   readonly #expiries: Table<true>
   #count = 0
   #bytes = 0
+  #keyLength = 0
   /** No row has a greater key. A snapshot has its rows in order, so none of them needs a search. */
   #greatest = ''
 
@@ -25,6 +26,11 @@ export class StoredRows {
   /** The number of rows, and the total of their key characters and value bytes. */
   get size(): { readonly rows: number; readonly bytes: number } {
     return { rows: this.#count, bytes: this.#bytes }
+  }
+
+  /** The total of the key characters. */
+  get keyLength(): number {
+    return this.#keyLength
   }
 
   owns(key: string): boolean {
@@ -53,6 +59,7 @@ export class StoredRows {
     const old = isLast ? undefined : this.#rows.get(key)
     if (old !== undefined) {
       this.#count--
+      this.#keyLength -= key.length
       this.#bytes -= key.length + old.value.length
       if (old.expiresAtMs !== undefined) this.#expiries.delete(expiryOf(key, old.expiresAtMs))
     }
@@ -64,6 +71,7 @@ export class StoredRows {
     if (isLast && this.#rows.append !== undefined) this.#rows.append(key, row)
     else this.#rows.set(key, row)
     this.#count++
+    this.#keyLength += key.length
     this.#bytes += key.length + row.value.length
     if (row.expiresAtMs !== undefined) this.#expiries.set(expiryOf(key, row.expiresAtMs), true)
     return old
@@ -100,6 +108,7 @@ export class StoredRows {
     this.#expiries.clear()
     this.#greatest = ''
     this.#count = 0
+    this.#keyLength = 0
     this.#bytes = 0
   }
 

@@ -1,0 +1,10 @@
+import test from 'ava'
+import { heapLimitOf } from './memory.ts'
+
+const MIB = 1024 * 1024
+
+test('the limit of the heap is that of the last flag, and otherwise leaves room for the young generation', (t) => {
+  t.is(heapLimitOf('--max-old-space-size=512 --import x --max_old_space_size=64', 112 * MIB), 64 * MIB)
+  t.is(heapLimitOf('', 1_600 * MIB), 1_500 * MIB)
+  t.is(heapLimitOf('--max-old-space-size=4096', 160 * MIB), 150 * MIB, 'a worker thread with a lower limit')
+})

@@ -1,0 +1,131 @@
+import { type ActorSystem, type Extension, extension, type Memory, type MemoryUse } from '@troupe/core'
+import { internalsOf } from '@troupe/core/internal'
+import type { DiskMeter } from '../../shards/meters.ts'
+import { type Footprint, sumOf } from './footprint.ts'
+
+/** A node is running out of memory or disk space. */
+export interface Shortage {
+  readonly of: 'memory' | 'disk'
+  /** Whether the node must not get more data. Otherwise the shortage is a warning. */
+  readonly isFull: boolean
+  /** The measurement and the way out, as the rest of a sentence about the node. */
+  readonly text: string
+}
+
+/** Shares of a limit. V8 may give up on a heap that stays fuller than 80 %. */
+const HEAP = { low: 0.6, full: 0.75 } as const
+const RESIDENT = { low: 0.75, full: 0.9 } as const
+/** Data below this share of a limit is not what fills the memory, so refusing it would not help. */
+const SIGNIFICANT = 0.1
+/** A node stays full until it is this far below the threshold, so that the refusals do not flap. */
+const HYSTERESIS = 0.95
+/** The disk keeps room for a new snapshot of each replica, and for the log that deletes need, within these bounds. */
+const MIN_RESERVE_BYTES = 4 * 1024 * 1024
+const MAX_RESERVE_BYTES = 256 * 1024 * 1024
+const LOW_RESERVES = 3
+/** A measurement is used for this long. */
+export const MEASURE_MS = 50
+
+export const capacity: Extension<Capacity> = /* @__PURE__ */ extension('capacity', (system) => new Capacity(system))
+
+/** Compares the data of all keyspaces of a node with the limits of its memory and disks. It measures on demand, and has no timer. */
+export class Capacity {
+  readonly #system: ActorSystem
+  readonly #readMemory: (() => Memory) | undefined
+  readonly #keyspaces: { readonly disk: DiskMeter | null; readonly footprint: () => Footprint }[] = []
+  #shortage: Shortage | null = null
+  #measuredMs = Number.NEGATIVE_INFINITY
+  /** The heap and the data at the last full garbage collection. */
+  #collected = { usedBytes: 0, dataBytes: 0 }
+  #peakBytes = 0
+
+  constructor(system: ActorSystem) {
+    this.#system = system
+    this.#readMemory = internalsOf(system).runtime.memory
+  }
+
+  add(disk: DiskMeter | null, footprint: () => Footprint): void {
+    this.#keyspaces.push({ disk, footprint })
+  }
+
+  /** The worst shortage of this node; null without one. */
+  get shortage(): Shortage | null {
+    const nowMs = this.#system.clock.now()
+    if (nowMs - this.#measuredMs < MEASURE_MS) return this.#shortage
+    this.#measuredMs = nowMs
+    const all = [...this.#ofMemory(), ...this.#ofDisks()].filter((shortage) => shortage !== null)
+    this.#changeTo(all.find(({ isFull }) => isFull) ?? all[0] ?? null)
+    return this.#shortage
+  }
+
+  #changeTo(next: Shortage | null): void {
+    const last = this.#shortage
+    const { log } = this.#system
+    this.#shortage = next
+    if (next?.isFull === last?.isFull) return
+    if (next === null) log.info(`this node has enough ${last!.of === 'disk' ? 'disk space' : 'memory'} again`)
+    else if (next.isFull) log.error(`this node ${next.text}`)
+    else log.warn(`this node ${next.text}`)
+  }
+
+  #ofMemory(): readonly (Shortage | null)[] {
+    if (this.#readMemory === undefined) return []
+    const { heap, resident } = this.#readMemory()
+    const { heapBytes, memoryBytes } = sumOf(this.#keyspaces.map(({ footprint }) => footprint()))
+    return [heap === null ? null : this.#ofHeap(heap, heapBytes), this.#ofResident(resident, memoryBytes)]
+  }
+
+  /** The next full collection may come too late, and after deletes it may never come. So the data's change since the last one counts. */
+  #ofHeap({ usedBytes, limitBytes }: MemoryUse, dataBytes: number): Shortage | null {
+    if (usedBytes !== this.#collected.usedBytes) this.#collected = { usedBytes, dataBytes }
+    const use = { usedBytes: usedBytes + dataBytes - this.#collected.dataBytes, limitBytes }
+    return this.#ofUse('its heap', use, dataBytes, HEAP, 'a higher --max-old-space-size')
+  }
+
+  /** A process rarely returns the memory of deleted data to the system, but it uses that memory again. */
+  #ofResident({ usedBytes, limitBytes }: MemoryUse, dataBytes: number): Shortage | null {
+    this.#peakBytes = Math.max(this.#peakBytes, dataBytes)
+    const use = { usedBytes: usedBytes - (this.#peakBytes - dataBytes), limitBytes }
+    return this.#ofUse('its process', use, dataBytes, RESIDENT, 'more memory')
+  }
+
+  #ofUse(
+    user: string,
+    { usedBytes, limitBytes }: MemoryUse,
+    dataBytes: number,
+    thresholds: { readonly low: number; readonly full: number },
+    remedy: string,
+  ): Shortage | null {
+    const share = usedBytes / limitBytes / (this.#shortage?.of === 'memory' ? HYSTERESIS : 1)
+    if (share < thresholds.low || dataBytes < SIGNIFICANT * limitBytes) return null
+    const isFull = (this.#shortage?.isFull === true ? share : usedBytes / limitBytes) >= thresholds.full
+    const state = isFull ? 'is out of memory for data' : 'is low on memory'
+    const wayOut = `delete data, add nodes, or restart the node with ${remedy}`
+    return {
+      of: 'memory',
+      isFull,
+      text: `${state}: ${user} uses ${mib(usedBytes)} of ${mib(limitBytes)} MiB; ${wayOut}`,
+    }
+  }
+
+  #ofDisks(): readonly (Shortage | null)[] {
+    const disks = new Set(this.#keyspaces.flatMap(({ disk }) => disk ?? []))
+    return [...disks].map((disk) => {
+      const { room } = disk
+      // File systems without a size have no blocks.
+      if (room === null || room.totalBytes === 0) return null
+      const onDisk = this.#keyspaces.filter((keyspace) => keyspace.disk === disk)
+      const { storedBytes } = sumOf(onDisk.map(({ footprint }) => footprint()))
+      const reserveBytes = Math.min(MIN_RESERVE_BYTES + storedBytes, MAX_RESERVE_BYTES)
+      if (room.freeBytes >= LOW_RESERVES * reserveBytes) return null
+      const isFull = room.freeBytes < reserveBytes
+      const state = isFull ? 'is out of disk space for data' : 'is low on disk space'
+      const measured = `${mib(room.freeBytes)} MiB are free, and snapshots need ${mib(reserveBytes)} MiB`
+      return { of: 'disk', isFull, text: `${state}: ${measured}; free some space, enlarge the disk, or add nodes` }
+    })
+  }
+}
+
+function mib(bytes: number): number {
+  return Math.round(bytes / (1024 * 1024))
+}

@@ -1,0 +1,38 @@
+import type { Named } from '../../rows/errors.ts'
+import type { RowsMachine } from '../../rows/machine/machine.ts'
+import type { RowStore } from '../../rows/table.ts'
+
+/** An estimate of what replicas occupy. */
+export interface Footprint {
+  readonly heapBytes: number
+  /** The heap and the buffers together. */
+  readonly memoryBytes: number
+  /** The size of their snapshots. */
+  readonly storedBytes: number
+}
+
+/** The heap that a row takes beside its key: its record, the view of its value, and its share of the tree. */
+const ROW_HEAP_BYTES = 240
+
+/** Rows in files take no memory. */
+export function footprintOf(
+  machine: RowsMachine,
+  { kind, rows }: Named & { readonly rows: RowStore | null },
+): Footprint {
+  const storedBytes = machine.sizeBytes()
+  if (rows !== null) return { heapBytes: 0, memoryBytes: 0, storedBytes }
+  const { size, keyLength } = machine
+  // The keys of entities have characters beyond Latin-1, so V8 stores two bytes for each character.
+  const heapBytes = ROW_HEAP_BYTES * size.rows + (kind === 'entities' ? 2 : 1) * keyLength
+  return { heapBytes, memoryBytes: heapBytes + size.bytes - keyLength, storedBytes }
+}
+
+export function sumOf(footprints: readonly Footprint[]): Footprint {
+  const sum = { heapBytes: 0, memoryBytes: 0, storedBytes: 0 }
+  for (const { heapBytes, memoryBytes, storedBytes } of footprints) {
+    sum.heapBytes += heapBytes
+    sum.memoryBytes += memoryBytes
+    sum.storedBytes += storedBytes
+  }
+  return sum
+}

@@ -1,0 +1,48 @@
+import type { Clock } from '@troupe/core'
+import { KeyspaceLimitError, type Named, titleOf } from '../../rows/errors.ts'
+import type { Group, ShardMap } from '../../shards/shard-map.ts'
+import { MEASURE_MS } from '../capacity/capacity.ts'
+import type { HostView } from '../control/hosts.ts'
+import { hasTooFew } from '../control/status.ts'
+
+/** What this node knows of a keyspace's cluster. */
+type View = () => { readonly map: ShardMap | null; readonly hosts: readonly HostView[] }
+
+/** Decides whether a keyspace may get more data. Writes ask it before they are sent: a replica never refuses a committed entry. */
+export class Growth {
+  /** Null until the host has started. */
+  view: View | null = null
+  readonly #keyspace: Named
+  readonly #clock: Clock
+  #full: HostView | null = null
+  #checkedMs = Number.NEGATIVE_INFINITY
+
+  constructor(keyspace: Named, clock: Clock) {
+    this.#keyspace = keyspace
+    this.#clock = clock
+  }
+
+  /** The error for a write that adds data; null while the nodes have room. */
+  refusal(): KeyspaceLimitError | null {
+    const nowMs = this.#clock.now()
+    if (nowMs - this.#checkedMs >= MEASURE_MS && this.view !== null) {
+      this.#checkedMs = nowMs
+      const { map, hosts } = this.view()
+      this.#full = fullHostOf(map?.shards ?? [], hosts)
+    }
+    if (this.#full === null) return null
+    const { name, shortage } = this.#full
+    const what = `${titleOf(this.#keyspace)} refuses writes that add data, because node "${name}" ${shortage!.text}`
+    return new KeyspaceLimitError('full', what)
+  }
+}
+
+/** A node that runs out of memory dies, so one is enough. A node with a full disk only lags, so its shards continue with a quorum. */
+function fullHostOf(shards: readonly Group[], hosts: readonly HostView[]): HostView | null {
+  const full = hosts.filter(({ shortage, isConnected }) => isConnected && shortage?.isFull === true)
+  const hasRoom = (node: string): boolean => full.every((host) => host.node !== node)
+  const stops = (host: HostView, shard: Group): boolean =>
+    shard.copies.some(({ node }) => node === host.node) &&
+    (host.shortage!.of === 'memory' || hasTooFew(shard, undefined, hasRoom))
+  return full.find((host) => shards.some((shard) => stops(host, shard))) ?? null
+}
