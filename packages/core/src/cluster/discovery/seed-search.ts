@@ -157,7 +157,7 @@ export class SeedFinder {
 
   /** Aborts the signal of the lookup, also after its answer, so that the discovery frees what it still holds. */
   #release(): void {
-    this.#lookup?.giveUp(() => new Error('the lookup has ended'))
+    this.#lookup?.giveUp(() => new DOMException('the lookup has ended', 'AbortError'))
     this.#lookup = null
   }
 
