@@ -17,15 +17,17 @@ export function printed(file: string): Promise<string> {
 }
 
 async function capture(run: () => Promise<unknown>): Promise<string> {
-  const { log } = console
+  const { log, warn, error } = console
   let text = ''
   console.log = (...values: unknown[]) => {
     text += `${format(...values)}\n`
   }
+  // Some programs show a failure, and their nodes log it.
+  console.warn = console.error = () => {}
   try {
     await run()
   } finally {
-    console.log = log
+    Object.assign(console, { log, warn, error })
   }
   return text
 }
