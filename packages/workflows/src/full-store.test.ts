@@ -6,7 +6,10 @@ const KINDS = ['job', 'step', 'queue job', 'alarm', 'message'] as const
 /** A node whose heap is full after `fill()`. */
 async function start() {
   const heap = { usedBytes: 0, limitBytes: 1e9 }
-  const site = await Site.start({ memory: () => ({ heap: { ...heap }, resident: { usedBytes: 0, limitBytes: 1e9 } }) })
+  const site = await Site.start({
+    queue: () => ({ rateLimit: { max: 100, perMs: 1_000 } }),
+    memory: () => ({ heap: { ...heap }, resident: { usedBytes: 0, limitBytes: 1e9 } }),
+  })
   const limitTo = async (limitBytes) => {
     heap.limitBytes = limitBytes
     await site.world.advance(100)

@@ -1,5 +1,5 @@
 import { type Handlers, InvalidOptionError, protocol } from '@troupe/core'
-import { type Entity, entity } from '@troupe/data'
+import { type Entity, entity, finishing } from '@troupe/data'
 import {
   LIMITER_KEY,
   PARTITION_KEYS,
@@ -56,7 +56,10 @@ function limiter(ctx: QueueContext, settings: Settings): Partial<Handlers<QueueM
   }
   const reserveWithin: QueueMessages['reserveWithin'] = ([starts, rateLimit]) =>
     Array.from({ length: starts }, () => reserve(ctx.clock.wall(), rateLimit))
-  return { reserveWithin, reserve: (starts) => reserveWithin([starts, settings.rateLimit]) }
+  return {
+    reserveWithin: finishing(reserveWithin),
+    reserve: finishing((starts) => reserveWithin([starts, settings.rateLimit])),
+  }
 }
 
 function schedule(ctx: QueueContext, { name }: Settings): Partial<Handlers<QueueMessages>> {
