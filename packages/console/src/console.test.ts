@@ -14,7 +14,7 @@ import { type ActorSystem, actor, alwaysRestart, alwaysResume, createSystem, pro
 import { internalsOf, statusParts } from '@troupe/core/internal'
 import { nodeDisk } from '@troupe/core/node-disk'
 import { manualRuntime } from '@troupe/core/testing'
-import { type Entities, entities, entity, keyspace } from '@troupe/data'
+import { type Entities, entities, entity, keyspace, store } from '@troupe/data'
 import { memoryNetwork, memoryTransport } from '@troupe/transport-memory'
 import { queue, workflow, workflows } from '@troupe/workflows'
 import test, { type ExecutionContext } from 'ava'
@@ -216,6 +216,20 @@ slowTest('/metrics has the requests, the syncs and the room of a keyspace, and t
   t.true(value('keyspace_sync_duration_seconds_count{keyspace="seats"}') > 0)
   t.true(value('keyspace_disk_free_bytes{keyspace="seats"}') > 0)
   t.deepEqual([value('entities_active{keyspace="carts"}'), value('keyspace_missing_copies{keyspace="seats"}')], [1, 0])
+})
+
+test('/metrics has the age of the newest scheduled backup', async (t) => {
+  const { system, get } = await served(t)
+  const folder = mkdtempSync(join(tmpdir(), 'troupe-backups-'))
+  t.teardown(() => rmSync(folder, { recursive: true }))
+  const hourAgo = new Date(Date.now() - 3_600_000).toISOString().replaceAll(':', '-')
+  writeFileSync(join(folder, `shop-${hourAgo}.backup`), '')
+  await store(system).scheduleBackups({ to: nodeDisk(folder), cron: '0 0 1 1 *', keep: 1, name: 'shop' })
+  let age = 0
+  while (age < 3_600)
+    age = Number(/^troupe_backup_age_seconds\{name="shop"\} (.+)$/m.exec(await (await get('/metrics')).text())![1])
+  t.true(age < 7_200)
+  t.is((await get('/readyz')).status, 200)
 })
 
 test('/metrics says that a keyspace is not ready if it does not answer', async (t) => {

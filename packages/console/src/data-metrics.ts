@@ -70,6 +70,12 @@ const DEFINITIONS: readonly Definition[] = [
       Object.entries(failures).map(([outcome, value]) => ({ labels: { ...labels, outcome }, value })),
     ),
   ],
+  [
+    'backup_age_seconds',
+    'gauge',
+    'Age of the newest scheduled backup',
+    (part, labels) => (part.kind === 'backups' ? gauge(part.status.ageMs / 1_000, labels) : []),
+  ],
   ofEntities('active', 'Entities in the memory of this node', ({ active }) => active),
   ofEntities('failing', 'Entities of this node that cannot start', ({ failing }) => failing),
   ofEntities('overdue_alarms', 'Alarms that are overdue', ({ overdueAlarms }) => overdueAlarms),
@@ -132,6 +138,7 @@ export async function dataMetrics(system: ActorSystem): Promise<string> {
 }
 
 function labelOf({ kind }: Part): string {
+  if (kind === 'backups') return 'name'
   return kind === 'workflows' ? 'workflow' : kind === 'queue' || kind === 'jobs' ? 'queue' : 'keyspace'
 }
 

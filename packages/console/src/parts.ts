@@ -1,6 +1,6 @@
 import type { ActorSystem } from '@troupe/core'
 import { type StatusPart, statusParts } from '@troupe/core/internal'
-import type { EntitiesView, KeyspaceView } from '@troupe/data/internal'
+import type { BackupsView, EntitiesView, KeyspaceView } from '@troupe/data/internal'
 import type { QueueView, WorkflowsView } from '@troupe/workflows/internal'
 
 /** The view of each kind of part. */
@@ -9,6 +9,7 @@ interface Views {
   readonly entities: EntitiesView
   readonly workflows: WorkflowsView
   readonly queue: QueueView
+  readonly backups: BackupsView
 }
 
 /** A part of a kind that the console can show. */

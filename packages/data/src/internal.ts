@@ -1,6 +1,7 @@
 // For the console: these types may change with any version.
 
 export type {
+  BackupsView,
   Durations,
   EntitiesView,
   KeyspaceNode,

@@ -113,3 +113,9 @@ export interface Durations {
   readonly counts: readonly number[]
   readonly sumMs: number
 }
+
+/** The scheduled backups of a cluster, as one node sees them. */
+export interface BackupsView {
+  /** The age of the newest backup. Without one, the time since this node has started the schedule. */
+  readonly ageMs: number
+}

@@ -3,6 +3,7 @@ import { internalsOf, storeActions } from '@troupe/core/internal'
 import { type BackupOptions, backup } from '../backup/backup.ts'
 import type { BackupChunks, BackupSummary } from '../backup/format.ts'
 import { restore } from '../backup/restore.ts'
+import { type BackupScheduleOptions, scheduleBackups } from '../backup/schedule/schedule.ts'
 import { nodeWitness } from '../embedded/folder/witness.ts'
 import { connections } from '../engine/breakers.ts'
 import type { Engine } from '../engine/engine.ts'
@@ -177,6 +178,19 @@ export class Store {
    */
   async restore(read: () => BackupChunks, options: Pick<BackupOptions, 'timeoutMs'> = {}): Promise<BackupSummary> {
     return restore(this.#system, read, options)
+  }
+
+  /**
+   * Writes backups to a folder or a bucket on a schedule, verifies them, and deletes old ones. Call it on every node, after the node
+   * has joined its keyspaces and entity types. With `restore`, await it before the application writes.
+   *
+   * ```ts
+   * await data.scheduleBackups({ to: nodeDisk('/mnt/backups'), cron: '0 * * * *', keep: 48, restore: true })
+   * ```
+   * @returns the backup that this node has restored, or null. Rejects with {@link InvalidOptionError}, and like `restore`
+   */
+  scheduleBackups(options: BackupScheduleOptions): Promise<BackupSummary | null> {
+    return scheduleBackups(this.#system, options)
   }
 
   async #setDraining(call: 'drain' | 'undrain', name: string, options: AskOptions): Promise<void> {

@@ -297,7 +297,9 @@ export class MemoryEngine implements Engine {
     const { spaces, shards } = this.#tables
     const known = spaces.get(name)
     if (known !== undefined) return known
-    const space = { id: ++this.#lastId, shards: count, partition }
+    // As in PostgreSQL, the time tells the spaces of two databases apart.
+    this.#lastId = Math.max(this.#lastId + 1, this.#nowUs)
+    const space = { id: this.#lastId, shards: count, partition }
     const empty = (): Shard => ({
       owner: null,
       holder: null,
