@@ -53,7 +53,7 @@ export const chat: Scenario = scenario({
     await clientEntities(system, User).get('ada').ask('create', 'tea')
     const id = `line-${client.unique()}`
     // The short timeout causes retries of requests that have arrived.
-    const say = () => tea.ask('say', { id, text: 'hello' }, { id, timeoutMs: 300 })
+    const say = () => tea.ask('say', { id, text: 'hello' }, { id, timeoutMs: 80 })
     const last = await client.operation('say', { value: id }, () => retried(system, say))
     if (last === undefined) return
     const after = Math.max(0, last - 5)

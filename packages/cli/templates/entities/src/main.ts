@@ -16,9 +16,9 @@ while (!system.stopped) {
   try {
     // This node becomes a member when a majority of the seeds is running.
     await system.ready({ members: 1, timeoutMs: 30_000 })
-    await ada.ask('transfer', { to: 'bob', cents: 250 }, { id, timeoutMs: 60_000 })
+    const isPaid = await ada.ask('transfer', { to: 'bob', cents: 250 }, { id, timeoutMs: 60_000 })
     const balance = await ada.ask('balance')
-    console.log(`ada has paid bob 250 cents, and has ${balance} left`)
+    console.log(isPaid ? `ada has paid bob 250 cents, and has ${balance} left` : 'ada cannot pay bob')
     break
   } catch (error) {
     console.log(`waiting for a quorum: ${error}`)

@@ -4,8 +4,9 @@ import { createSystem } from 'troupe'
 import { entities } from 'troupe/data'
 import { account, OPENING_CENTS } from '../src/account.ts'
 
-test('a transfer moves money, unless the balance is too low', async () => {
+test('a transfer moves money, unless the balance is too low', async (t) => {
   const system = await createSystem({ name: 'test' })
+  t.after(() => system.stop())
   const accounts = entities(system, account)
   const ada = accounts.get('ada')
   assert.equal(await ada.ask('transfer', { to: 'bob', cents: 250 }), true)
@@ -13,7 +14,8 @@ test('a transfer moves money, unless the balance is too low', async () => {
   assert.equal(await ada.ask('balance'), OPENING_CENTS - 250)
   // The credit arrives after the answer.
   for await (const cents of accounts.get('bob').follow('balance')) {
-    if (cents === OPENING_CENTS + 250) break
+    if (cents === OPENING_CENTS) continue
+    assert.equal(cents, OPENING_CENTS + 250)
+    break
   }
-  await system.stop()
 })
