@@ -9,8 +9,9 @@ export const FRONT_SPARE = 128
 
 /** @throws {KeyspaceLimitError} */
 export function checkKey(key: unknown, spare = 0): asserts key is string {
-  if (typeof key !== 'string' || key.length > MAX_KEY_LENGTH + spare)
-    throw new KeyspaceLimitError('key', `a key must be a string of at most ${MAX_KEY_LENGTH} characters`)
+  if (typeof key === 'string' && key.length <= MAX_KEY_LENGTH + spare) return
+  const got = typeof key === 'string' ? key.length : typeof key
+  throw new KeyspaceLimitError('key', `a key must be a string of at most ${MAX_KEY_LENGTH} characters, got ${got}`)
 }
 
 /** @returns a view into a larger buffer: copy it if it stays in memory @throws {KeyspaceLimitError} */
