@@ -1,4 +1,4 @@
-import type { KeyedActor, SuspectView } from '@troupe/core/internal'
+import { internalsOf, type KeyedActor, type SuspectView } from '@troupe/core/internal'
 import { sleep } from '../../time/sleep.ts'
 import type { Activation } from '../activation/activation.ts'
 import type { Runner } from '../runner/runner.ts'
@@ -31,6 +31,13 @@ const POLL_MS = 20
 const TIDY_MS = 1_000
 /** Entities that cannot be evicted this long after their last message are reported. */
 const HELD_MS = 1_000
+/** Above this share of the heap's limit, entities are evicted after `CROWDED_IDLE_MS`. */
+const CROWDED_HEAP = 0.5
+const CROWDED_IDLE_MS = 500
+/** A decoded state may take ten times its stored size. Entities that store less than this share of the heap do not crowd it. */
+const NEGLIGIBLE = 0.005
+/** An active entity takes about as much memory as a state of this size. */
+const ENTITY_BYTES = 200
 const OVERDUE_MS = 5_000
 const SHOWN_SUSPECTS = 10
 
@@ -75,14 +82,25 @@ export class Residents {
     // The timer may be a little early.
     const isTidying = nowMs - this.#tidiedMs >= TIDY_MS - 10
     if (isTidying) this.#tidiedMs = nowMs
+    const idleMs = this.#crowdHeap() ? Math.min(CROWDED_IDLE_MS, this.#limits.idleMs) : this.#limits.idleMs
     let count = 0
     for (const entities of this.#shards.values()) {
       if (isTidying) entities.tidy(nowMs, clock.wall())
       for (const runner of entities.runners.values())
-        if (runner.activation.usedMs <= nowMs - this.#limits.idleMs) entities.evict(runner)
+        if (runner.activation.usedMs <= nowMs - idleMs) entities.evict(runner)
       count += entities.runners.size
     }
     if (count > this.#limits.maxActive) this.#evictOldest(count - this.#limits.maxActive, nowMs)
+  }
+
+  /** Whether these entities take a part of a heap that is filling up. `maxActive` cannot tell, because states differ in size. */
+  #crowdHeap(): boolean {
+    const heap = internalsOf(this.#type.system).runtime.memory?.().heap ?? null
+    if (heap === null || heap.usedBytes < CROWDED_HEAP * heap.limitBytes) return false
+    let bytes = 0
+    for (const { activation } of this.#runners())
+      bytes += ENTITY_BYTES + (activation.isLoaded ? (activation.row.state?.length ?? 0) : 0)
+    return bytes >= NEGLIGIBLE * heap.limitBytes
   }
 
   #evictOldest(excess: number, nowMs: number): void {

@@ -1,5 +1,6 @@
 // The law E10 of docs/entities.md: a program behaves the same with `idleMs: 1` as with an hour.
 import { actor, protocol } from '@troupe/core'
+import { internalsOf } from '@troupe/core/internal'
 import test from 'ava'
 import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { EntityCluster, FRONT } from '../../testing/entity-cluster.ts'
@@ -280,4 +281,30 @@ test('a state with one object in two places is a warning, because a load separat
   t.deepEqual(cluster.log, [])
   await cluster.ask('x', 'index')
   t.regex(cluster.log.join(), /the state of \/entities\/cell\/x references the same object in two places/)
+})
+
+test('entities that crowd a filling heap are evicted early, and others stay', async (t) => {
+  const setUps = { large: 0, small: 0 }
+  const typeOf = (name) => (ctx) => {
+    setUps[name]++
+    const state = ctx.state({ text: '' })
+    const set = (length) => {
+      state.text = 'x'.repeat(length)
+    }
+    return { set, length: () => state.text.length }
+  }
+  const cluster = await EntityCluster.start({ large: typeOf('large'), small: typeOf('small') })
+  const heap = { usedBytes: 400_000, limitBytes: 1_000_000 }
+  internalsOf(cluster.system).runtime.memory = () => ({ heap, resident: { usedBytes: 0, limitBytes: 1e9 } })
+  const readLater = async () => {
+    await cluster.world.advance(3_000)
+    t.deepEqual([await cluster.ask('large/a', 'length'), await cluster.ask('small/a', 'length')], [10_000, 10])
+  }
+  await cluster.ask('large/a', 'set', 10_000)
+  await cluster.ask('small/a', 'set', 10)
+  await readLater()
+  t.deepEqual(setUps, { large: 1, small: 1 })
+  heap.usedBytes = 550_000
+  await readLater()
+  t.deepEqual(setUps, { large: 2, small: 1 })
 })
