@@ -1,7 +1,5 @@
 import { type ActorSystem, checkOptions, InvalidOptionError, is, NameTakenError, type Ref } from '@troupe/core'
 import { internalsOf, privateData, statusParts } from '@troupe/core/internal'
-import { capacity } from '../embedded/capacity/capacity.ts'
-import { type Footprint, footprintOf, sumOf } from '../embedded/capacity/footprint.ts'
 import type { LeaderOptions } from '../embedded/control/leader-placement.ts'
 import type { ShardLoad } from '../embedded/control/split-merge.ts'
 import { nodeWitness } from '../embedded/folder/witness.ts'
@@ -124,8 +122,6 @@ export function joinKeyspace<V>(
     leaders: listener.leaders,
     priority: listener.priority,
   }
-  const footprint = (): Footprint => sumOf(settings.revisions.machines.map((machine) => footprintOf(machine, settings)))
-  system.extension(capacity).add(settings.diskMeter, footprint)
   const watches = new Watches(system, name, settings.revisions)
   let isReady = false
   let latest: ShardMap | null = null

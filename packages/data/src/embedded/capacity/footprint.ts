@@ -7,7 +7,7 @@ export interface Footprint {
   readonly heapBytes: number
   /** The heap and the buffers together. */
   readonly memoryBytes: number
-  /** The size of their snapshots. */
+  /** The size of their rows in snapshots. */
   readonly storedBytes: number
 }
 
@@ -19,7 +19,8 @@ export function footprintOf(
   machine: RowsMachine,
   { kind, rows }: Named & { readonly rows: RowStore | null },
 ): Footprint {
-  const storedBytes = machine.sizeBytes()
+  // Deletes do not shrink the history, so a disk that it fills would stay full.
+  const storedBytes = machine.sizeBytes() - machine.history.bytes
   if (rows !== null) return { heapBytes: 0, memoryBytes: 0, storedBytes }
   const { size, keyLength } = machine
   // The keys of entities have characters beyond Latin-1, so V8 stores two bytes for each character.

@@ -9,6 +9,7 @@ import type { RowsClient } from '../../shards/group-client.ts'
 import type { DiskMeter } from '../../shards/meters.ts'
 import { type Group, groupName, groupsOf, MapMachine, type Replica, type ShardMap } from '../../shards/shard-map.ts'
 import type { ClusterClock } from '../../time/cluster-clock.ts'
+import { type Footprint, footprintOf, sumOf } from '../capacity/footprint.ts'
 import { CONTROL } from '../control/control-group.ts'
 import type { ShardLoad } from '../control/split-merge.ts'
 import type { Replication, RowsCopyOptions } from '../replication/replication.ts'
@@ -41,6 +42,8 @@ interface Running extends EndedReplica {
   readonly ref: Ref<unknown>
   /** Whether it has restarted, and may not have caught up yet. */
   isBehind: boolean
+  /** Its rows, from the start of their loading; null for the control group. */
+  machine: RowsMachine | null
   /** The id of the replica that leads its group; null without one. */
   leader: string | null
   /** Null unless the replica leads its shard. */
@@ -104,6 +107,11 @@ export class Replicas {
     this.#viewsOf = viewsOf
     const { disk, name } = options
     this.files = disk === null ? null : new ReplicaFiles(disk, name)
+  }
+
+  get footprint(): Footprint {
+    const machines = [...this.#running.values()].flatMap(({ machine }) => machine ?? [])
+    return sumOf(machines.map((machine) => footprintOf(machine, this.#options)))
   }
 
   get size(): number {
@@ -184,6 +192,7 @@ export class Replicas {
       id,
       ref,
       isBehind: false,
+      machine: null,
       leader: null,
       meter: null,
       state: 'running',
@@ -213,6 +222,8 @@ export class Replicas {
         )
         // Entities have no watches. Their history would only fill the memory and the snapshots.
         if (this.#options.kind === 'entities') machine.history.omitRows()
+        const running = this.#running.get(number)
+        if (running?.id === id) running.machine = machine
         return machine
       },
     }

@@ -94,11 +94,6 @@ export class Revisions {
       if (mergedMs !== null && mergedMs < oldMs) this.#replicas.delete(shard)
   }
 
-  /** The states of the replicas that have changed since their start. */
-  get machines(): readonly RowsMachine[] {
-    return [...this.#replicas.values()].flatMap(({ machine }) => machine ?? [])
-  }
-
   /** The revisions of the running replicas. */
   get latest(): readonly (readonly [shard: number, revision: number])[] {
     return [...this.#replicas].flatMap(([shard, { revisions, loaded, mergedMs }]) =>
