@@ -81,26 +81,3 @@ slowTest(
     await t.notThrowsAsync(put(cluster, 'a'))
   },
 )
-
-slowTest('full disks stop the growth once a shard has no quorum with room, until space is freed', async (t) => {
-  const free = { a: 1e9, b: 1e9, c: 1e9 }
-  const cluster = new StoreCluster()
-  const withRoom = (disk, node) =>
-    Object.assign(disk, { room: async () => ({ freeBytes: free[node], totalBytes: 2e9 }) })
-  await cluster.start('abc', { disk: withRoom })
-  await cluster.settle()
-  const after = async (changes) => {
-    Object.assign(free, changes)
-    await cluster.world.advance(5_000)
-  }
-
-  await after({ a: 10 * MIB, b: MIB })
-  t.regex((await cluster.health('a')).problem, /low on disk space: 10 MiB are free/)
-  t.regex((await cluster.health('b')).problem, /out of disk space/)
-  await t.notThrowsAsync(put(cluster, 'c'))
-  await after({ a: MIB })
-  await t.throwsAsync(put(cluster, 'c'), { code: 'KEYSPACE_LIMIT', message: /out of disk space .* free some space/ })
-  t.true(await cluster.during(cluster.on('c').delete('one more')))
-  await after({ a: 1e9 })
-  await t.notThrowsAsync(put(cluster, 'c'))
-})

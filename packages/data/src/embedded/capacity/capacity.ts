@@ -1,11 +1,9 @@
 import { type ActorSystem, type Extension, extension, type Memory, type MemoryUse } from '@troupe/core'
 import { internalsOf } from '@troupe/core/internal'
-import type { DiskMeter } from '../../shards/meters.ts'
 import { type Footprint, sumOf } from './footprint.ts'
 
-/** A node is running out of memory or disk space. */
+/** A node is running out of memory. */
 export interface Shortage {
-  readonly of: 'memory' | 'disk'
   /** Whether the node must not get more data. Otherwise the shortage is a warning. */
   readonly isFull: boolean
   /** The measurement and the way out, as the rest of a sentence about the node. */
@@ -19,20 +17,16 @@ const RESIDENT = { low: 0.75, full: 0.9 } as const
 const SIGNIFICANT = 0.1
 /** A node stays full until it is this far below the threshold, so that the refusals do not flap. */
 const HYSTERESIS = 0.95
-/** The disk keeps room for a new snapshot of each replica, and for the log that deletes need, within these bounds. */
-const MIN_RESERVE_BYTES = 4 * 1024 * 1024
-const MAX_RESERVE_BYTES = 256 * 1024 * 1024
-const LOW_RESERVES = 3
 /** A measurement is used for this long. */
 export const MEASURE_MS = 50
 
 export const capacity: Extension<Capacity> = /* @__PURE__ */ extension('capacity', (system) => new Capacity(system))
 
-/** Compares the data of all keyspaces of a node with the limits of its memory and disks. It measures on demand, and has no timer. */
+/** Compares the data of all keyspaces of a node with the limits of its memory. It measures on demand, and has no timer. */
 export class Capacity {
   readonly #system: ActorSystem
   readonly #readMemory: (() => Memory) | undefined
-  readonly #keyspaces: { readonly disk: DiskMeter | null; readonly footprint: () => Footprint }[] = []
+  readonly #footprints: (() => Footprint)[] = []
   #shortage: Shortage | null = null
   #measuredMs = Number.NEGATIVE_INFINITY
   /** The heap and the data at the last full garbage collection. */
@@ -44,8 +38,8 @@ export class Capacity {
     this.#readMemory = internalsOf(system).runtime.memory
   }
 
-  add(disk: DiskMeter | null, footprint: () => Footprint): void {
-    this.#keyspaces.push({ disk, footprint })
+  add(footprint: () => Footprint): void {
+    this.#footprints.push(footprint)
   }
 
   /** The worst shortage of this node; null without one. */
@@ -53,7 +47,7 @@ export class Capacity {
     const nowMs = this.#system.clock.now()
     if (nowMs - this.#measuredMs < MEASURE_MS) return this.#shortage
     this.#measuredMs = nowMs
-    const all = [...this.#ofMemory(), ...this.#ofDisks()].filter((shortage) => shortage !== null)
+    const all = this.#ofMemory().filter((shortage) => shortage !== null)
     this.#changeTo(all.find(({ isFull }) => isFull) ?? all[0] ?? null)
     return this.#shortage
   }
@@ -63,7 +57,7 @@ export class Capacity {
     const { log } = this.#system
     this.#shortage = next
     if (next?.isFull === last?.isFull) return
-    if (next === null) log.info(`this node has enough ${last!.of === 'disk' ? 'disk space' : 'memory'} again`)
+    if (next === null) log.info('this node has enough memory again')
     else if (next.isFull) log.error(`this node ${next.text}`)
     else log.warn(`this node ${next.text}`)
   }
@@ -71,7 +65,7 @@ export class Capacity {
   #ofMemory(): readonly (Shortage | null)[] {
     if (this.#readMemory === undefined) return []
     const { heap, resident } = this.#readMemory()
-    const { heapBytes, memoryBytes } = sumOf(this.#keyspaces.map(({ footprint }) => footprint()))
+    const { heapBytes, memoryBytes } = sumOf(this.#footprints.map((footprint) => footprint()))
     return [heap === null ? null : this.#ofHeap(heap, heapBytes), this.#ofResident(resident, memoryBytes)]
   }
 
@@ -96,33 +90,15 @@ export class Capacity {
     thresholds: { readonly low: number; readonly full: number },
     remedy: string,
   ): Shortage | null {
-    const share = usedBytes / limitBytes / (this.#shortage?.of === 'memory' ? HYSTERESIS : 1)
+    const share = usedBytes / limitBytes / (this.#shortage === null ? 1 : HYSTERESIS)
     if (share < thresholds.low || dataBytes < SIGNIFICANT * limitBytes) return null
     const isFull = (this.#shortage?.isFull === true ? share : usedBytes / limitBytes) >= thresholds.full
     const state = isFull ? 'is out of memory for data' : 'is low on memory'
     const wayOut = `delete data, add nodes, or restart the node with ${remedy}`
     return {
-      of: 'memory',
       isFull,
       text: `${state}: ${user} uses ${mib(usedBytes)} of ${mib(limitBytes)} MiB; ${wayOut}`,
     }
-  }
-
-  #ofDisks(): readonly (Shortage | null)[] {
-    const disks = new Set(this.#keyspaces.flatMap(({ disk }) => disk ?? []))
-    return [...disks].map((disk) => {
-      const { room } = disk
-      // File systems without a size have no blocks.
-      if (room === null || room.totalBytes === 0) return null
-      const onDisk = this.#keyspaces.filter((keyspace) => keyspace.disk === disk)
-      const { storedBytes } = sumOf(onDisk.map(({ footprint }) => footprint()))
-      const reserveBytes = Math.min(MIN_RESERVE_BYTES + storedBytes, MAX_RESERVE_BYTES)
-      if (room.freeBytes >= LOW_RESERVES * reserveBytes) return null
-      const isFull = room.freeBytes < reserveBytes
-      const state = isFull ? 'is out of disk space for data' : 'is low on disk space'
-      const measured = `${mib(room.freeBytes)} MiB are free, and snapshots need ${mib(reserveBytes)} MiB`
-      return { of: 'disk', isFull, text: `${state}: ${measured}; free some space, enlarge the disk, or add nodes` }
-    })
   }
 }
 

@@ -7,8 +7,6 @@ export interface Footprint {
   readonly heapBytes: number
   /** The heap and the buffers together. */
   readonly memoryBytes: number
-  /** The size of their rows in snapshots. */
-  readonly storedBytes: number
 }
 
 /** The heap that a row takes beside its key: its record, the view of its value, and its share of the tree. */
@@ -19,21 +17,18 @@ export function footprintOf(
   machine: RowsMachine,
   { kind, rows }: Named & { readonly rows: RowStore | null },
 ): Footprint {
-  // Deletes do not shrink the history, so a disk that it fills would stay full.
-  const storedBytes = machine.sizeBytes() - machine.history.bytes
-  if (rows !== null) return { heapBytes: 0, memoryBytes: 0, storedBytes }
+  if (rows !== null) return { heapBytes: 0, memoryBytes: 0 }
   const { size, keyLength } = machine
   // The keys of entities have characters beyond Latin-1, so V8 stores two bytes for each character.
   const heapBytes = ROW_HEAP_BYTES * size.rows + (kind === 'entities' ? 2 : 1) * keyLength
-  return { heapBytes, memoryBytes: heapBytes + size.bytes - keyLength, storedBytes }
+  return { heapBytes, memoryBytes: heapBytes + size.bytes - keyLength }
 }
 
 export function sumOf(footprints: readonly Footprint[]): Footprint {
-  const sum = { heapBytes: 0, memoryBytes: 0, storedBytes: 0 }
-  for (const { heapBytes, memoryBytes, storedBytes } of footprints) {
+  const sum = { heapBytes: 0, memoryBytes: 0 }
+  for (const { heapBytes, memoryBytes } of footprints) {
     sum.heapBytes += heapBytes
     sum.memoryBytes += memoryBytes
-    sum.storedBytes += storedBytes
   }
   return sum
 }

@@ -3,7 +3,6 @@ import { KeyspaceLimitError, type Named, titleOf } from '../../rows/errors.ts'
 import type { Group, ShardMap } from '../../shards/shard-map.ts'
 import { MEASURE_MS } from '../capacity/capacity.ts'
 import type { HostView } from '../control/hosts.ts'
-import { hasTooFew } from '../control/status.ts'
 
 /** What this node knows of a keyspace's cluster. */
 type View = () => { readonly map: ShardMap | null; readonly hosts: readonly HostView[] }
@@ -37,12 +36,9 @@ export class Growth {
   }
 }
 
-/** A node that runs out of memory dies, so one is enough. A node with a full disk only lags, so its shards continue with a quorum. */
+/** Each replica applies every write, so one full node is enough to stop the growth. */
 function fullHostOf(shards: readonly Group[], hosts: readonly HostView[]): HostView | null {
-  const full = hosts.filter(({ shortage, isConnected }) => isConnected && shortage?.isFull === true)
-  const hasRoom = (node: string): boolean => full.every((host) => host.node !== node)
-  const stops = (host: HostView, shard: Group): boolean =>
-    shard.copies.some(({ node }) => node === host.node) &&
-    (host.shortage!.of === 'memory' || hasTooFew(shard, undefined, hasRoom))
-  return full.find((host) => shards.some((shard) => stops(host, shard))) ?? null
+  const hasReplica = ({ node }: HostView): boolean =>
+    shards.some(({ copies }) => copies.some((copy) => copy.node === node))
+  return hosts.find((host) => host.isConnected && host.shortage?.isFull === true && hasReplica(host)) ?? null
 }

@@ -41,7 +41,7 @@ export class HostReport {
     this.#parts = parts
     this.#readiness = new Readiness(system, options.disk !== null)
     this.#capacity = system.extension(capacity)
-    this.#capacity.add(options.diskMeter, () => parts.replicas.footprint)
+    this.#capacity.add(() => parts.replicas.footprint)
   }
 
   get facts(): HostFacts {
