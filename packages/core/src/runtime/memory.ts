@@ -2,8 +2,8 @@
 export interface Memory {
   /** The objects that survived the last full garbage collection, and the limit of the heap. Null if the host does not report them. */
   readonly heap: MemoryUse | null
-  /** The resident size, and the limit of the container or else the memory of the machine. */
-  readonly resident: MemoryUse
+  /** The resident size, and the limit of the container or else the memory of the machine. Null if it cannot be read. */
+  readonly resident: MemoryUse | null
 }
 
 export interface MemoryUse {
@@ -69,7 +69,16 @@ class ProcessMemory {
   }
 
   read(): Memory {
-    return { heap: this.#heap, resident: { usedBytes: this.#process.memoryUsage.rss(), limitBytes: this.#limitBytes } }
+    return { heap: this.#heap, resident: this.#resident() }
+  }
+
+  #resident(): MemoryUse | null {
+    try {
+      return { usedBytes: this.#process.memoryUsage.rss(), limitBytes: this.#limitBytes }
+    } catch {
+      // Linux reports the size in /proc, which a chroot may lack. The call also fails while no file descriptor is free.
+      return null
+    }
   }
 
   /** Between full collections, garbage may fill half of the free heap. So only the size after one says how much is left. */

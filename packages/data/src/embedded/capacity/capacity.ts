@@ -47,7 +47,7 @@ export class Capacity {
     const nowMs = this.#system.clock.now()
     if (nowMs - this.#measuredMs < MEASURE_MS) return this.#shortage
     this.#measuredMs = nowMs
-    const all = this.#ofMemory().filter((shortage) => shortage !== null)
+    const all = this.#measure()
     this.#changeTo(all.find(({ isFull }) => isFull) ?? all[0] ?? null)
     return this.#shortage
   }
@@ -62,11 +62,12 @@ export class Capacity {
     else log.warn(`this node ${next.text}`)
   }
 
-  #ofMemory(): readonly (Shortage | null)[] {
+  #measure(): readonly Shortage[] {
     if (this.#readMemory === undefined) return []
     const { heap, resident } = this.#readMemory()
     const { heapBytes, memoryBytes } = sumOf(this.#footprints.map((footprint) => footprint()))
-    return [heap === null ? null : this.#ofHeap(heap, heapBytes), this.#ofResident(resident, memoryBytes)]
+    const all = [heap && this.#ofHeap(heap, heapBytes), resident && this.#ofResident(resident, memoryBytes)]
+    return all.filter((shortage) => shortage !== null)
   }
 
   /** The next full collection may come too late, and after deletes it may never come. So the data's change since the last one counts. */
