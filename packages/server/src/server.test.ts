@@ -174,8 +174,8 @@ slowTest('startNode stores entities in DATA_FOLDER, and names the setting of a p
   }
 })
 
-test('white space after a comma is no part of a secret', (t) => {
-  t.deepEqual(secretOf('new one, old one'), ['new one', 'old one'])
+test('a space after a comma is part of a secret, as in released versions', (t) => {
+  t.deepEqual(secretOf('new one, old one'), ['new one', ' old one'])
 })
 
 test('startNode names an invalid setting or option', async (t) => {

@@ -126,9 +126,9 @@ export function listOf(text: string | undefined): string[] {
   return text?.match(/[^\s,]+/g) ?? []
 }
 
-/** Splits the value of `TROUPE_SECRET`. A node uses the first secret, and accepts all. */
+/** Splits the value of `TROUPE_SECRET`. A node uses the first secret, and accepts all. A space is part of a secret. */
 export function secretOf(text: string | undefined): string[] | undefined {
-  return text ? text.split(/,\s*/) : undefined
+  return text ? text.split(',') : undefined
 }
 
 /** Names the setting in an error of `listen`. Returns other errors unchanged. */
