@@ -142,6 +142,7 @@ class Schedule {
   /** Waits until one node has restored the cluster, or has found that it is not new. Another node takes over from one that dies. */
   async #restoreOnce(): Promise<BackupSummary | null> {
     for (; ; await sleep(this.#system, POLL_MS)) {
+      // A peer that does not answer is asked again in the next round. If it is restoring too, one of the two restores is retried.
       const phases = await Promise.all(this.#peers.map((peer) => peer.ask('phase').catch(() => null)))
       if (phases.includes('open')) return null
       if (phases.includes('restoring') || !this.#isFirst) continue

@@ -4,7 +4,7 @@ import type { Group, ShardMap } from '../../shards/shard-map.ts'
 import { MEASURE_MS } from '../capacity/capacity.ts'
 import type { HostView } from '../control/hosts.ts'
 
-/** What this node knows of a keyspace's cluster. */
+/** Returns the shard map and the hosts of a keyspace, as this node knows them. */
 type View = () => { readonly map: ShardMap | null; readonly hosts: readonly HostView[] }
 
 /** Decides whether a keyspace may get more data. Writes ask it before they are sent: a replica never refuses a committed entry. */
