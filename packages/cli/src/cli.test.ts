@@ -526,7 +526,9 @@ for (const template of TEMPLATES) {
       const exit = once(child, 'exit')
       let output = ''
       for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (output += chunk))
-      while (!output.includes('dashboard: ') && child.exitCode === null) await sleep(20)
+      // The first request of the template actors fails if its node is already stopping.
+      const started = template === 'actors' ? 'teas: ' : 'dashboard: '
+      while (!output.includes(started) && child.exitCode === null) await sleep(20)
 
       t.regex(output, /^dashboard: http:\/\/0\.0\.0\.0:/m)
       child.kill()
