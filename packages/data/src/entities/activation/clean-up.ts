@@ -16,7 +16,7 @@ export async function sweepRows(activation: Activation): Promise<void> {
   for (let clears = -1; clears !== collections.clears; ) {
     clears = collections.clears
     // Rows before this moment's generation are garbage only once the turn that ended theirs is saved.
-    await new Promise<void>((resolve) => activation.release(resolve))
+    await new Promise<void>((resolve) => activation.gate.release(resolve))
     for (let start: string | null = rowsOfEntity(key); start !== null; ) {
       const page = await shard.garbagePage(key, { start, end, reverse: false, limit: PAGE_ROWS })
       if (clears !== collections.clears) break
@@ -28,7 +28,7 @@ export async function sweepRows(activation: Activation): Promise<void> {
     }
   }
   collections.endSweep()
-  activation.saveAgain()
+  activation.gate.saveAgain()
 }
 
 /** Lets the marks of a stateless entity expire once their senders have deleted the messages, so that its row can be deleted. */
@@ -36,13 +36,13 @@ export async function releaseMarks(activation: Activation): Promise<void> {
   const { shard, type, path, row } = activation
   if (!row.isEmpty) return
   const marks = row.inbox?.marks.filter(({ keptUntilMs }) => keptUntilMs === NEVER) ?? []
-  activation.opened()
+  activation.mailbox.opened()
   const areDelivered = await Promise.all(marks.map((mark) => isDelivered(type, mark, path)))
-  activation.closed()
+  activation.mailbox.closed()
   const released = marks.filter((_, i) => areDelivered[i])
   // A replaced sender may retry a message for some time.
   for (const mark of released) mark.keptUntilMs = Math.ceil(type.clock.latestWall()) + REMEMBERED_MS
-  if (released.length > 0 && !shard.isOver) activation.saveAgain()
+  if (released.length > 0 && !shard.isOver) activation.gate.saveAgain()
 }
 
 /** Whether no outbox of a mark's span has a message for the entity at a path. False if that is unknown. */

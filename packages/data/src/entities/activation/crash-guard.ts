@@ -10,8 +10,8 @@ import {
   type SuspectView,
 } from '@troupe/core/internal'
 import { type Alarm, type CrashRecord, slotOf } from '../format/alarm.ts'
-import type { Source } from '../format/durable-message.ts'
 import type { Acquittal, Survivor } from '../format/region-protocol.ts'
+import type { Receipt } from '../turn/turn.ts'
 import type { Activation } from './activation.ts'
 import type { Admission } from './mailbox.ts'
 
@@ -29,22 +29,31 @@ const MESSAGE = '\0'
 
 /** A message that the next process would run again after a crash. */
 export interface Guarded {
-  readonly crashKey: string | null
+  readonly receipt: Receipt
   readonly role: 'alarm' | 'job' | 'message'
   /** Names it in reports. */
   readonly title: string
   /** Whether an earlier claim may have run it, without a trace in the row. */
   readonly mayHaveRun: boolean
-  /** @returns whether it has been completed with a failure, because it has no attempts left */
+  /** @returns whether it has ended with a failure, because it has no attempts left */
   giveUpIfPoison(record: CrashRecord): boolean
 }
 
 /** Decides whether a message runs now. Most entities need no guard for that. */
 export function admitGuarded(activation: Activation, message: Guarded): Admission {
-  return activation.knownGuard !== null || message.mayHaveRun ? activation.guard.admit(message) : 'run'
+  return activation.guard !== null || message.mayHaveRun ? guardOf(activation).admit(message) : 'run'
 }
 
-export function crashKeyOf({ type, stamp }: Source): string {
+export function guardOf(activation: Activation): CrashGuard {
+  activation.guard ??= new CrashGuard(activation)
+  return activation.guard
+}
+
+/** Identifies a message for the guard; null if no later process would run it again. */
+export function crashKeyOf(receipt: Receipt | null): string | null {
+  if (receipt?.kind === 'alarm') return slotOf(receipt.alarm)
+  if (receipt?.kind !== 'delivery' || receipt.source === null) return null
+  const { type, stamp } = receipt.source
   return `${MESSAGE}${type}/${stamp.fence}.${stamp.shard}.${stamp.number}`
 }
 
@@ -98,7 +107,7 @@ export class CrashGuard {
   /** Decides whether a due alarm or a durable message runs now. */
   admit(message: Guarded): Admission {
     const { type } = this.#activation
-    const key = message.crashKey
+    const key = crashKeyOf(message.receipt)
     if (key === null) return 'run'
     const watch = this.#watches.get(key)
     if (watch?.phase === 'judging') {
@@ -123,7 +132,7 @@ export class CrashGuard {
     this.#watches.set(key, watch)
     const judge = (): void => {
       watch.phase = 'judging'
-      this.#activation.resume()
+      this.#activation.runner.resume()
     }
     // The clock may have been set back.
     const delayMs = Math.ceil(Math.min(delayOf(record), record.untilMs - type.clock.wall()))
@@ -163,14 +172,14 @@ export class CrashGuard {
         this.#leave(watch)
         this.#save(key, { ...NO_CRASHES, phase: 'shared' })
       })
-      activation.resume()
+      activation.runner.resume()
     })
   }
 
   #save(key: string, changes: Partial<CrashRecord>, saved: () => void = () => {}): void {
     this.#records.set(key, { ...(this.#records.get(key) ?? NO_CRASHES), ...changes })
-    this.#activation.saveAgain()
-    this.#activation.release(saved)
+    this.#activation.gate.saveAgain()
+    this.#activation.gate.release(saved)
   }
 
   /** Saves the name of a running job for reports. @returns null if no crash has interrupted it */
@@ -218,13 +227,13 @@ export class CrashGuard {
 
   /** Called when a handler has ended without a crash, or a message needs none. */
   survived(key: string | null): void {
-    if (key !== null && this.#drop(key)) this.#activation.saveAgain()
+    if (key !== null && this.#drop(key)) this.#activation.gate.saveAgain()
   }
 
   #drop(key: string): boolean {
     if (!this.#records.delete(key)) return false
     this.#unwatch(key)
-    this.#activation.resume()
+    this.#activation.runner.resume()
     return true
   }
 

@@ -11,7 +11,9 @@ import type { DeliveryReceipt, Result } from '../turn/turn.ts'
 import type { Activation } from './activation.ts'
 import { admitGuarded, crashKeyOf, type Guarded } from './crash-guard.ts'
 import { Inbound } from './inbound.ts'
-import type { Admission } from './mailbox.ts'
+import { type Admission, skip } from './mailbox.ts'
+import { commitOutcome } from './commit.ts'
+import type { FailureCause, Recovery } from './failures.ts'
 
 /** The number of attempts for a message that no node has a handler for. They take about a minute. */
 const MAX_UNHANDLED = 13
@@ -42,11 +44,11 @@ export class Delivery extends Inbound implements DeliveryReceipt, Guarded {
     this.#transfer = transfer
   }
 
-  protected override admitOpen(): Admission {
+  override admit(): Admission {
     const { activation, source } = this
     if (source === null || activation.row.inbox?.has(source) !== true) return admitGuarded(activation, this)
-    activation.knownGuard?.survived(this.crashKey)
-    return this.skip(NO_ANSWER)
+    activation.guard?.survived(crashKeyOf(this))
+    return skip(this, NO_ANSWER)
   }
 
   override payload(): unknown {
@@ -61,25 +63,12 @@ export class Delivery extends Inbound implements DeliveryReceipt, Guarded {
     return this
   }
 
-  override committed(result: Result): void {
-    const { activation } = this
-    activation.knownGuard?.survived(this.crashKey)
-    // The row has the message now, so the sender can delete it.
-    if (result === 'stashed' && this.source !== null) activation.release(() => this.answer(NO_ANSWER))
-    this.source = null
-    super.committed(result)
-  }
-
   // Failures
 
-  protected override afterFailure(failure: Failure): void {
-    if (this.failures < attemptsAfter(failure.cause)) this.retry()
-    else this.settle(failure)
-  }
-
-  protected override afterUnhandled(failure: Failure, isKnown: boolean): void {
-    if (isKnown || this.#isMistake) this.settle(failure)
-    else this.awaitHandler('message')
+  override recover(failure: Failure, cause: FailureCause): Recovery {
+    if (cause === 'unusable-handler') return 'give-up'
+    if (cause === 'no-handler') return this.#isMistake ? 'give-up' : 'await-handler'
+    return this.failures < attemptsAfter(failure.cause) ? 'retry' : 'give-up'
   }
 
   /** Whether it has long had no handler although the sending program still runs. Otherwise its handler may be redeployed. */
@@ -91,10 +80,6 @@ export class Delivery extends Inbound implements DeliveryReceipt, Guarded {
   }
 
   // Crashes
-
-  override get crashKey(): string | null {
-    return this.source && crashKeyOf(this.source)
-  }
 
   get role(): 'message' {
     return 'message'
@@ -114,17 +99,23 @@ export class Delivery extends Inbound implements DeliveryReceipt, Guarded {
     const error = new Error(poisonError(record))
     if (!isPoison(record, toleratedBy(attemptsAfter(error)))) return false
     this.failures = record.count
-    this.settle(thrown(error))
+    commitOutcome(this, thrown(error))
     return true
   }
 
   // The answer
 
-  override complete(outcome: Outcome | null): void {
-    if (outcome === null || outcome instanceof Uint8Array) return void super.complete(outcome)
+  override applied(result: Result): void {
+    const { activation } = this
+    activation.guard?.survived(crashKeyOf(this))
+    // The row has the message now, so the sender can delete it.
+    if (result === 'stashed' && this.source !== null) activation.gate.release(() => this.answer(NO_ANSWER))
+    this.source = null
+  }
+
+  override decided(outcome: Outcome | null): void {
     // Report before the save, so that a crash repeats the report instead of losing it.
-    this.#reportDeadLetter(outcome)
-    super.complete(NO_ANSWER)
+    if (outcome !== null && !(outcome instanceof Uint8Array)) this.#reportDeadLetter(outcome)
   }
 
   #reportDeadLetter({ reason, cause }: Failure): void {
@@ -141,8 +132,9 @@ export class Delivery extends Inbound implements DeliveryReceipt, Guarded {
     type.carrier.deadLetter({ reason: why, target: path, message: name, payload: this.payload() })
   }
 
-  protected override answer(outcome: Outcome | null): void {
-    this.#transfer?.address.answer(outcome, this.activation.type.codec)
+  /** The sender learns only that it can delete the message. */
+  override answer(outcome: Outcome | null): void {
+    this.#transfer?.address.answer(outcome && NO_ANSWER, this.activation.type.codec)
   }
 }
 

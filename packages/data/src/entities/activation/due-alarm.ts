@@ -1,13 +1,15 @@
 import { backoffMs, isPoison, poisonError, textsOf, toError, toleratedBy } from '@troupe/core/internal'
 import type { GivenUp } from '../api/entity.ts'
 import { type Alarm, type CrashRecord, DEFAULT_RETRY, isPlain, slotOf } from '../format/alarm.ts'
-import type { Failure, Outcome } from '../format/outcome.ts'
+import type { Failure } from '../format/outcome.ts'
 import { nextOccurrence, timeAfter } from '../turn/schedule.ts'
 import { type AlarmReceipt, type Result, Turn } from '../turn/turn.ts'
 import type { Activation } from './activation.ts'
 import { admitGuarded, type Guarded } from './crash-guard.ts'
 import { Inbound } from './inbound.ts'
-import type { Admission } from './mailbox.ts'
+import { type Admission, skip } from './mailbox.ts'
+import { answerWhenSaved, startCommit } from './commit.ts'
+import type { FailureCause, Recovery } from './failures.ts'
 
 const MAX_ERROR_LENGTH = 1_000
 
@@ -24,11 +26,11 @@ export class DueAlarm extends Inbound implements AlarmReceipt, Guarded {
     this.alarm = alarm
   }
 
-  protected override admitOpen(): Admission {
+  override admit(): Admission {
     const { row, type } = this.activation
     // The alarm may have been changed meanwhile.
     const alarm = row.alarms.find((one) => slotOf(one) === this.slot)
-    if (alarm === undefined || !(alarm.isRunning || alarm.atMs <= type.clock.wall())) return this.skip(null)
+    if (alarm === undefined || !(alarm.isRunning || alarm.atMs <= type.clock.wall())) return skip(this, null)
     this.alarm = alarm
     return admitGuarded(this.activation, this)
   }
@@ -41,31 +43,22 @@ export class DueAlarm extends Inbound implements AlarmReceipt, Guarded {
     return this
   }
 
-  override committed(result: Result): void {
-    warnOfRejection(this.activation, this.name, result)
-    super.committed(result)
-  }
-
-  override complete(outcome: Outcome | null): void {
-    this.activation.fired(this.slot)
-    super.complete(outcome)
-  }
-
   /** The failures of an alarm without options are not saved. */
-  protected override afterFailure({ cause }: Failure, isAttempt: boolean): void {
-    if (isAttempt && !isPlain(this.alarm) && commitFailure(this.activation, this.alarm, cause)) this.complete(null)
-    else this.retry(DEFAULT_RETRY.minMs)
+  override recover(failure: Failure, cause: FailureCause): Recovery {
+    if (cause === 'no-handler' || cause === 'unusable-handler') return 'await-handler'
+    const isSaved = cause === 'threw' && !isPlain(this.alarm) && commitFailure(this.activation, this.alarm, failure.cause)
+    return isSaved ? 'drop' : { retryMs: DEFAULT_RETRY.minMs }
   }
 
-  protected override afterUnhandled(): void {
-    this.awaitHandler('alarm')
+  override applied(result: Result): void {
+    warnOfRejection(this.activation, this.name, result)
+  }
+
+  override decided(): void {
+    this.activation.alarms.fired(this.slot)
   }
 
   // Crashes
-
-  override get crashKey(): string {
-    return this.slot
-  }
 
   get role(): 'job' | 'alarm' {
     return this.alarm.isRunning ? 'job' : 'alarm'
@@ -86,7 +79,7 @@ export class DueAlarm extends Inbound implements AlarmReceipt, Guarded {
     if (!isPoison(record, toleratedBy(attempts - alarm.failures))) return false
     if (!commitFailure(this.activation, { ...alarm, failures: attempts - 1 }, new Error(poisonError(record))))
       return false
-    this.complete(null)
+    answerWhenSaved(this, null)
     return true
   }
 }
@@ -103,7 +96,7 @@ export function commitFailure(activation: Activation, alarm: Alarm, error: Error
   try {
     const turn = new Turn<Inbound>()
     addFailure(turn, activation, alarm, error)
-    activation.commit(turn)
+    startCommit(activation, turn)
     return true
   } catch (cause) {
     const line = `cannot record that handler "${alarm.name}" of ${activation.path} failed: ${toError(cause).message}`

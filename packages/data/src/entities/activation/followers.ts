@@ -31,7 +31,7 @@ export interface Follower {
  * One evaluation of a followed message, shared by all identical followers that arrive before its turn. If the handler reads
  * `ctx.caller`, it gets that of the first follower, and the other callers get evaluations of their own.
  */
-class Query extends Inbound {
+export class Query extends Inbound {
   readonly id: string
   readonly followers: Follower[] = []
   /** The version of the entity when the turn started. */
@@ -42,9 +42,12 @@ class Query extends Inbound {
   isPersonal = false
   /** 0 if the turn had no effects, 1 if they may be those of a task, and {@link MAX_SUSPICION} if they are the handler's. */
   suspicion = 0
+  readonly #owner: Followers
 
-  constructor(activation: Activation, id: string, name: string) {
+  constructor(activation: Activation, owner: Followers, id: string, name: string) {
     super(activation, name, id)
+    this.isAwaited = true
+    this.#owner = owner
     this.id = id
   }
 
@@ -53,8 +56,8 @@ class Query extends Inbound {
     return this.followers.every(({ cursor }) => cursor !== null)
   }
 
-  protected override admitOpen(): Admission {
-    this.activation.followers.begin(this)
+  override admit(): Admission {
+    this.#owner.begin(this)
     return 'run'
   }
 
@@ -75,21 +78,24 @@ class Query extends Inbound {
     return !this.isRepeated
   }
 
-  override get isFollowed(): boolean {
-    return true
-  }
-
-  override checkEffects(isShared: boolean, isQuery: boolean): void {
+  /**
+   * Called before a turn with effects is applied.
+   *
+   * @param isShared whether the effects may be those of a task
+   * @param isQuery whether the handler is declared with `query`
+   * @throws {InvalidOptionError} to fail that turn
+   */
+  checkEffects(isShared: boolean, isQuery: boolean): void {
     if (!isQuery) this.suspicion = isShared ? 1 : MAX_SUSPICION
     if (!isShared) throw notReadOnly(this.name)
   }
 
-  protected override answer(outcome: Outcome | null): void {
-    this.activation.followers.evaluated(this, outcome)
+  override answer(outcome: Outcome | null): void {
+    this.#owner.evaluated(this, outcome)
   }
 }
 
-/** The followers of an entity on the node that runs it. Each committed change of its state, rows or events re-evaluates them. */
+/** The followers of an entity on the node that runs it. Each change of its state, rows or events re-evaluates them. */
 export class Followers {
   readonly #entity: Activation
   /** Different for each activation of an entity. */
@@ -130,7 +136,7 @@ export class Followers {
     const { name, payload, cursor } = follower
     if (!entity.isLoaded || cursor?.version === this.#version || (name === null && entity.row.exists))
       this.#waiting.push(follower)
-    else if (name === null) entity.release(() => this.#showEnd(follower, reason))
+    else if (name === null) entity.gate.release(() => this.#showEnd(follower, reason))
     // A change is published before further messages are handled. A new follower queues after its node's earlier messages.
     else this.#evaluate(follower, `${digestOf(payload)} ${name}`, name, cursor !== null)
   }
@@ -146,12 +152,12 @@ export class Followers {
       return
     }
     const queued = this.#queued.get(id)
-    const query = queued ?? new Query(this.#entity, id, name)
+    const query = queued ?? new Query(this.#entity, this, id, name)
     query.followers.push(follower)
     if (queued !== undefined) return
     this.#queued.set(id, query)
     this.#open.add(query)
-    this.#entity.enqueue(query, isUrgent)
+    this.#entity.runner.enqueue(query, isUrgent)
   }
 
   /** Called when the entity is loaded, or has changed. */

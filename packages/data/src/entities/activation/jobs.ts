@@ -8,7 +8,10 @@ import { type AlarmReceipt, type Result, Turn } from '../turn/turn.ts'
 import type { Activation } from './activation.ts'
 import { addFailure, commitFailure, type DueAlarm, warnOfRejection } from './due-alarm.ts'
 import { Inbound } from './inbound.ts'
-import type { Admission } from './mailbox.ts'
+import { type Admission, skip } from './mailbox.ts'
+import { answerWhenSaved, startCommit } from './commit.ts'
+import { guardOf } from './crash-guard.ts'
+import type { FailureCause, Recovery } from './failures.ts'
 
 /** A handler that `job` has declared. */
 export type JobHandler = (payload: unknown, context: JobContext) => unknown
@@ -72,31 +75,31 @@ export class Jobs {
     const activation = this.#activation
     const { type } = activation
     if (!type.startsJobs) {
-      if (due.alarm.isRunning) activation.guard.suspend(due.slot, false)
-      else activation.knownGuard?.survived(due.slot)
-      due.complete(null)
+      if (due.alarm.isRunning) guardOf(activation).suspend(due.slot, false)
+      else activation.guard?.survived(due.slot)
+      answerWhenSaved(due, null)
       return
     }
     const alarm = due.alarm.isRunning ? due.alarm : { ...due.alarm, isRunning: true }
     if (alarm !== due.alarm) {
       const turn = new Turn<Inbound>()
       turn.setAlarm(due.slot, alarm)
-      activation.commit(turn)
+      startCommit(activation, turn)
     }
     type.eventLoop.tick()
     const run: Run = { alarm, attempt: new Attempt(), sinceMs: type.clock.now() }
     this.#running.set(alarm, run)
-    due.complete(null)
-    activation.release(() => {
+    answerWhenSaved(due, null)
+    activation.gate.release(() => {
       if (this.runs(alarm)) void this.#run(run, handler)
     })
   }
 
   async #run({ alarm, attempt }: Run, handler: JobHandler): Promise<void> {
     const activation = this.#activation
-    const commit = <T>(work: () => T) => this.#commit(alarm, attempt.signal, work) as Promise<Awaited<T>>
+    const commit = <T>(work: () => T) => this.#queueTurn(alarm, attempt.signal, work) as Promise<Awaited<T>>
     const context: JobContext = withSignal({ id: alarm.id, attempt: alarm.failures + 1, commit }, () => attempt.signal)
-    const namer = activation.knownGuard?.namer(slotOf(alarm)) ?? null
+    const namer = activation.guard?.namer(slotOf(alarm)) ?? null
     if (namer !== null) Object.assign(context, { [RESUMED]: namer })
     const work = (): unknown => handler(activation.type.codec.decode(alarm.payload), context)
     let lastTurn: () => unknown
@@ -106,7 +109,7 @@ export class Jobs {
     } catch (error) {
       lastTurn = () => addFailure(this.#currentTurn(), activation, alarm, toError(error))
     }
-    if (this.runs(alarm)) activation.enqueue(new JobTurn(activation, this, alarm, lastTurn, null))
+    if (this.runs(alarm)) activation.runner.enqueue(new JobTurn(activation, this, alarm, lastTurn, null))
   }
 
   #limitOf({ name, retry }: Alarm): AttemptLimit | undefined {
@@ -116,7 +119,7 @@ export class Jobs {
     return { timers: this.#activation.type.system, timeoutMs, error }
   }
 
-  #commit(alarm: Alarm, signal: AbortSignal, work: () => unknown): Promise<unknown> {
+  #queueTurn(alarm: Alarm, signal: AbortSignal, work: () => unknown): Promise<unknown> {
     if (typeof work !== 'function') throw new InvalidOptionError('commit', 'work', 'a function', work)
     const activation = this.#activation
     let ignore: (() => void) | null = null
@@ -124,7 +127,7 @@ export class Jobs {
       ignore = onAbort(signal, () => reject(signal.reason))
       // The attempt may time out while the turn is queued.
       const unlessAborted = (): unknown => (signal.aborted ? undefined : work())
-      if (this.runs(alarm)) activation.enqueue(new JobTurn(activation, this, alarm, unlessAborted, { resolve, reject }))
+      if (this.runs(alarm)) activation.runner.enqueue(new JobTurn(activation, this, alarm, unlessAborted, { resolve, reject }))
     })
     // This also handles the rejection of a commit that the job does not await: the entity logs a failed turn.
     result.then(ignore, ignore ?? (() => {}))
@@ -138,7 +141,7 @@ export class Jobs {
       if (current.has(alarm)) continue
       this.#running.delete(alarm)
       this.#ending.add(run)
-      this.#activation.release(() => {
+      this.#activation.gate.release(() => {
         this.#ending.delete(run)
         abort(run, ENDED)
       })
@@ -151,7 +154,7 @@ export class Jobs {
     const why = `its node is stopping, and has waited ${waitedMs} ms for it (stopTimeoutMs)`
     for (const [alarm, run] of this.#running) {
       this.#running.delete(alarm)
-      activation.guard.suspend(slotOf(alarm), true)
+      guardOf(activation).suspend(slotOf(alarm), true)
       activation.type.warn(
         `the job "${alarm.name}" of ${activation.path} is aborted, and will run again: ${why}`,
         'stop',
@@ -192,8 +195,8 @@ class JobTurn extends Inbound {
     this.#settle = settle
   }
 
-  protected override admitOpen(): Admission {
-    return this.#jobs.runs(this.#alarm) ? 'run' : this.skip(null)
+  override admit(): Admission {
+    return this.#jobs.runs(this.#alarm) ? 'run' : skip(this, null)
   }
 
   /** It stays synchronous if the work is, so that no other code can join its turn. */
@@ -211,18 +214,17 @@ class JobTurn extends Inbound {
     return this.#settle === null ? { kind: 'alarm', alarm: this.#alarm } : null
   }
 
-  override committed(result: Result): void {
-    if (this.#settle === null) warnOfRejection(this.activation, this.name, result)
-    super.committed(result)
+  override recover(failure: Failure, cause: FailureCause): Recovery {
+    if (cause === 'threw') commitFailure(this.activation, this.#alarm, failure.cause)
+    return 'reject'
   }
 
-  protected override afterFailure(failure: Failure, isAttempt: boolean): void {
-    if (isAttempt) commitFailure(this.activation, this.#alarm, failure.cause)
-    this.reject(failure)
+  override applied(result: Result): void {
+    if (this.#settle === null) warnOfRejection(this.activation, this.name, result)
   }
 
   /** A skipped turn needs no answer, because the signal of its attempt aborts. */
-  protected override answer(outcome: Outcome | null): void {
+  override answer(outcome: Outcome | null): void {
     if (outcome instanceof Uint8Array) this.#settle?.resolve(this.#result)
     else if (outcome !== null) this.#settle?.reject(outcome.cause)
   }

@@ -1,34 +1,31 @@
+import { assert } from '../../rows/errors.ts'
+import type { Outcome } from '../format/outcome.ts'
+import { answerWhenSaved } from './commit.ts'
+import type { Inbound } from './inbound.ts'
+import type { Request } from './request.ts'
+
 /** Whether a message has its turn now, later, or never. */
 export type Admission = 'run' | 'wait' | 'skip'
 
-/** A message of any kind. */
-export interface Queued<M> {
-  /** Messages with the same sender keep their order. */
-  readonly sender: string
-  /** The next message in its queue. Only the mailbox sets it. */
-  next: M | null
-  admit(): Admission
-}
-
 /** An intrusive linked list, because most entities have at most one message at a time. */
-class Queue<M extends Queued<M>> {
-  first: M | null = null
-  #last: M | null = null
+class Queue {
+  first: Inbound | null = null
+  #last: Inbound | null = null
 
-  push(message: M): void {
+  push(message: Inbound): void {
     message.next = null
     if (this.#last === null) this.first = message
     else this.#last.next = message
     this.#last = message
   }
 
-  unshift(message: M): void {
+  unshift(message: Inbound): void {
     message.next = this.first
     this.first = message
     this.#last ??= message
   }
 
-  shift(): M | null {
+  shift(): Inbound | null {
     const message = this.first
     this.first = message?.next ?? null
     if (message !== null) message.next = null
@@ -37,7 +34,7 @@ class Queue<M extends Queued<M>> {
   }
 
   /** Removes the messages for which `isGone` returns true. */
-  remove(isGone: (message: M) => boolean): void {
+  remove(isGone: (message: Inbound) => boolean): void {
     let message = this.first
     this.first = null
     this.#last = null
@@ -49,16 +46,46 @@ class Queue<M extends Queued<M>> {
   }
 }
 
-/** The FIFO queue of one entity. A message that cannot run yet blocks only the later messages of its sender. */
-export class Mailbox<M extends Queued<M>> {
-  readonly #queue = new Queue<M>()
+/**
+ * The messages of one entity that are not answered yet. They get their turns in the order of their arrival, but a message that cannot
+ * run yet blocks only the later messages of its sender.
+ */
+export class Mailbox {
+  readonly #queue = new Queue()
   /** Messages that were already admitted, and run first. */
-  #front: Queue<M> | null = null
+  #front: Queue | null = null
   /** By sender. */
-  #blocked: Map<string, Queue<M>> | null = null
+  #blocked: Map<string, Queue> | null = null
   /** Whether a blocked message may be able to run. */
   #isResumed = false
-  #stash: M[] | null = null
+  #stash: Inbound[] | null = null
+  #ids: Map<string, Request> | null = null
+  #open = 0
+
+  /** The number of messages that are not answered, and of clean-ups in progress. */
+  get open(): number {
+    return this.#open
+  }
+
+  get isInUse(): boolean {
+    return this.#open > 0
+  }
+
+  /** Keeps the entity in memory until `closed` is called. */
+  opened(): void {
+    this.#open++
+  }
+
+  closed(): void {
+    assert(this.#open > 0, 'only an open message is closed')
+    this.#open--
+  }
+
+  /** The requests that are not answered, by their id. */
+  get ids(): Map<string, Request> {
+    this.#ids ??= new Map()
+    return this.#ids
+  }
 
   /** Whether `take` may return a message. */
   get hasWork(): boolean {
@@ -69,22 +96,22 @@ export class Mailbox<M extends Queued<M>> {
     return this.#stash?.length ?? 0
   }
 
-  push(message: M): void {
+  push(message: Inbound): void {
     this.#queue.push(message)
   }
 
-  pushFront(message: M): void {
-    this.#front ??= new Queue<M>()
+  pushFront(message: Inbound): void {
+    this.#front ??= new Queue()
     this.#front.unshift(message)
   }
 
   /** Puts a message back before all others of its sender, until `resume`. */
-  block(message: M): void {
+  block(message: Inbound): void {
     this.#blocked ??= new Map()
-    const queue = this.#blocked.get(message.sender) ?? new Queue<M>()
+    const queue = this.#blocked.get(message.sender) ?? new Queue()
     this.#blocked.set(message.sender, queue)
     // That sender's unstashed messages go between this message and the others.
-    const later: M[] = []
+    const later: Inbound[] = []
     this.#front?.remove((other) => {
       if (other.sender === message.sender) later.push(other)
       return other.sender === message.sender
@@ -93,7 +120,7 @@ export class Mailbox<M extends Queued<M>> {
   }
 
   /** Unblocks the most recently blocked message of its sender. */
-  unblock(message: M): void {
+  unblock(message: Inbound): void {
     const queue = this.#blocked?.get(message.sender)
     if (queue?.first === message) queue.shift()
     else queue?.remove((other) => other === message)
@@ -103,7 +130,7 @@ export class Mailbox<M extends Queued<M>> {
     this.#isResumed = this.#blocked !== null
   }
 
-  stash(message: M): void {
+  stash(message: Inbound): void {
     this.#stash ??= []
     this.#stash.push(message)
   }
@@ -114,16 +141,16 @@ export class Mailbox<M extends Queued<M>> {
   }
 
   /** Takes the next message that can run. */
-  take(): M | null {
+  take(): Inbound | null {
     while (this.#front !== null) {
       const message = this.#front.shift()
       if (this.#front.first === null) this.#front = null
-      if (message !== null && message.admit() === 'run') return message
+      if (message !== null && admissionOf(message) === 'run') return message
     }
     if (this.#isResumed && this.#blocked !== null)
       for (const [sender, queue] of this.#blocked) {
         for (let message = queue.first; message !== null; message = queue.first) {
-          const admission = message.admit()
+          const admission = admissionOf(message)
           if (admission === 'wait') break
           queue.shift()
           if (admission === 'run') return message
@@ -138,16 +165,35 @@ export class Mailbox<M extends Queued<M>> {
         queue.push(message)
         continue
       }
-      const admission = message.admit()
+      const admission = admissionOf(message)
       if (admission === 'run') return message
       if (admission === 'wait') this.block(message)
     }
     return null
   }
 
+  dropExpired(): void {
+    this.removeAll((message) => {
+      if (!message.hasOutcome && message.remainingMs() === 0) answerWhenSaved(message, null)
+      return message.hasOutcome
+    })
+  }
+
   /** Removes the messages for which `isGone` returns true, wherever they wait. */
-  removeAll(isGone: (message: M) => boolean): void {
+  removeAll(isGone: (message: Inbound) => boolean): void {
     for (const queue of [this.#front, ...(this.#blocked?.values() ?? []), this.#queue]) queue?.remove(isGone)
     this.#stash &&= this.#stash.filter((message) => !isGone(message))
   }
+}
+
+function admissionOf(message: Inbound): Admission {
+  if (message.hasOutcome) return 'skip'
+  if (message.phase === 'held') return 'wait'
+  return message.remainingMs() === 0 ? skip(message, null) : message.admit()
+}
+
+/** Answers a message that needs no turn. */
+export function skip(message: Inbound, outcome: Outcome | null): 'skip' {
+  answerWhenSaved(message, outcome)
+  return 'skip'
 }

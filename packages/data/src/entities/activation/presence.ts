@@ -69,7 +69,7 @@ export class Presence {
       } else if (ids.delete(id)) this.#remove(id)
     if (ids.size === 0) this.#rosters.delete(roster)
     else this.#rosters.set(roster, { ids, untilMs: activation.usedMs + ROSTER_LEASE_MS })
-    if (changes.length > 0 && this.#isRead) activation.presenceChanged()
+    if (changes.length > 0 && this.#isRead) activation.audience?.followers?.changed('not-found')
     return [ids.size, this.size]
   }
 
@@ -81,7 +81,7 @@ export class Presence {
       this.#rosters.delete(roster)
       for (const id of ids) this.#remove(id)
     }
-    if (this.#rosters.size < count && this.#isRead) this.#activation.presenceChanged()
+    if (this.#rosters.size < count && this.#isRead) this.#activation.audience?.followers?.changed('not-found')
   }
 
   #add(id: string, caller: Caller | null, isNewInRoster: boolean): void {
@@ -103,7 +103,7 @@ export class Presence {
 
   #announce(follower: EntityFollower, isPresent: boolean): void {
     if (this.#listeners === null) return
-    this.#activation.enqueue(new FollowTurn(this.#activation, () => this.#notify(follower, isPresent)))
+    this.#activation.runner.enqueue(new FollowTurn(this.#activation, () => this.#notify(follower, isPresent)))
   }
 }
 

@@ -39,10 +39,10 @@ function pollSender(activation: Activation, session: Session, isAwaited: boolean
     session.polled(asked, pending ?? asked)
     shard.after(session.records.length < count ? 0 : POLL_MS, () => {
       session.poll = 'none'
-      activation.resume()
+      activation.runner.resume()
     })
   }
-  activation.release(() => void poll())
+  activation.gate.release(() => void poll())
 }
 
 /** @returns null for a client that has stopped, or is a node of bd99a459; all numbers if it does not answer */

@@ -11,6 +11,8 @@ import {
 import { Forwarded } from '@troupe/core/internal'
 import { checkKey } from '../../rows/limits.ts'
 import { numberAt } from '../../rows/table.ts'
+import { audienceOf, presenceOf } from '../activation/audience.ts'
+import { refusalOf } from '../runner/replies.ts'
 import type { FollowListener } from '../activation/presence.ts'
 import type {
   AlarmTime,
@@ -212,7 +214,7 @@ export class LifeContext {
   get alarms() {
     return (): PendingAlarm<AnyProtocol>[] => {
       const { activation, openTurn } = this.#life
-      activation.listedAlarms()
+      audienceOf(activation).seesAlarms = true
       const alarms = withChanges(activation.row.alarms, openTurn?.alarms ?? null)
       return alarms.map((alarm) => pendingOf(alarm, activation.type.codec))
     }
@@ -227,7 +229,7 @@ export class LifeContext {
   // Followers
 
   get followers(): readonly EntityFollower[] {
-    return this.#life.activation.presence.read()
+    return presenceOf(this.#life.activation).read()
   }
 
   get onFollow() {
@@ -237,7 +239,7 @@ export class LifeContext {
         throw new InvalidOptionError('ctx.onFollow', 'listener', 'a function', listener)
       if (phase !== 'set-up')
         throw new InvalidOptionError('ctx.onFollow', 'listener', 'passed in the setup function', listener)
-      activation.presence.listen(listener)
+      presenceOf(activation).listen(listener)
     }
   }
 
@@ -281,7 +283,7 @@ export class LifeContext {
   get replyError() {
     return (error: unknown): Forwarded => {
       const life = this.#life
-      if (life.message !== null) life.decide(life.message.refusalOf(error))
+      if (life.message !== null) life.decide(refusalOf(life.message, error))
       return Forwarded.instance
     }
   }
@@ -335,7 +337,7 @@ export class LifeContext {
     return (): void => {
       const { ctx, runner, activation } = this.#life
       ctx.unstash()
-      activation.unstash()
+      activation.mailbox.unstash()
       runner.wake()
     }
   }

@@ -2,7 +2,6 @@ import {
   type Actor,
   alwaysRestart,
   type Context,
-  inspect,
   NewerFormatError,
   NoHandlersError,
   type Supervision,
@@ -10,7 +9,7 @@ import {
 import { isHandlers } from '@troupe/core/internal'
 import type { Entity, EntityContext } from '../api/entity.ts'
 import { type AnyProtocol, Life } from '../runner/life.ts'
-import type { Runner } from '../runner/runner.ts'
+import { Behaviour, type Runner } from '../runner/runner.ts'
 import { LifeContext } from './context.ts'
 
 /** The actor that runs an entity. Logs, events and consoles show it under the path of the entity. */
@@ -41,29 +40,6 @@ export function entityActor({ id, setup, options }: Entity<never>): Actor<object
     ...(options !== undefined && { options }),
   }
   return definition
-}
-
-/** The methods that the runtime calls. Any other method would be treated as a message handler. */
-class Behaviour {
-  readonly #life: Life
-
-  constructor(life: Life) {
-    this.#life = life
-  }
-
-  unhandled(name: string, payload: unknown): unknown {
-    return this.#life.handle(name, payload)
-  }
-
-  childFailed(failed: unknown): unknown {
-    return this.#life.handle('childFailed', failed)
-  }
-
-  [inspect](): unknown {
-    const { activation, handlers, state } = this.#life
-    const show = Reflect.get(handlers, inspect) as (() => unknown) | undefined
-    return { key: activation.key, state: show === undefined ? (state?.value ?? null) : show.call(handlers) }
-  }
 }
 
 /**

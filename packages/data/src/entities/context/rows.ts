@@ -39,7 +39,7 @@ export function rowsOf(life: Life, name: string): EntityRows<unknown> {
   }
 }
 
-/** A read sees the storage, then the committed turns that are not saved yet, and then the current turn. */
+/** A read sees the storage, then the applied turns that are not saved yet, and then the current turn. */
 class Collection {
   readonly #life: Life
   readonly #name: string

@@ -1,6 +1,7 @@
 /** The messages that a turn sends. None leaves before the turns that it depends on are saved. */
 import { type AskError, type Caller, InvalidOptionError, NotSerializableError, relayed } from '@troupe/core'
 import { ActorRef, Forwarded, type PendingAsk, spawnedActor, tellBy } from '@troupe/core/internal'
+import { commitOutcome } from '../activation/commit.ts'
 import { EntityRef } from '../api/entity-ref.ts'
 import { storedName } from '../format/callers.ts'
 import { packPayload } from '../format/durable-message.ts'
@@ -8,7 +9,7 @@ import type { Outcome } from '../format/outcome.ts'
 import { copyOf } from '../format/values.ts'
 import type { EntityAskOptions } from '../live/live.ts'
 import type { Call, Life } from '../runner/life.ts'
-import { encodeAnswer } from '../runner/replies.ts'
+import { encodeAnswer, refusalOf } from '../runner/replies.ts'
 import { encoded } from '../turn/limits.ts'
 
 /** A ref of any protocol, including one that selects among other refs. */
@@ -129,8 +130,8 @@ export function forward(life: Life, to: Target, { name, payload }: Call): Forwar
   }
   life.turnFor('ctx.forward').forward = carrier.bound(() => {
     void pass()
-      .catch((error: AskError) => inbound.refusalOf(relayed(error)))
-      .then((outcome) => inbound.settle(outcome))
+      .catch((error: AskError) => refusalOf(inbound, relayed(error)))
+      .then((outcome) => commitOutcome(inbound, outcome))
   })
   return Forwarded.instance
 }
@@ -142,7 +143,7 @@ export function released<T>(life: Life, work: () => Promise<T>): Promise<T> {
 
 function release(life: Life, output: () => void): void {
   const { activation } = life
-  activation.release(activation.type.carrier.bound(output))
+  activation.gate.release(activation.type.carrier.bound(output))
 }
 
 export function checkName(where: string, name: unknown): void {

@@ -58,7 +58,7 @@ const NO_VERSION = ''
  * 1. The page keeps one ask to its server open (clients/client.ts). The server reports the subscription to the entity (rosters.ts),
  *    which lists it in `ctx.followers` (activation/presence.ts).
  * 2. The subscription's feed sends a long poll to the entity (long-polls.ts).
- * 3. A commit makes the entity evaluate the query again (activation/followers.ts). The output gate holds the reply.
+ * 3. A change makes the entity evaluate the query again (activation/followers.ts). The output gate holds the reply.
  * 4. The server calls `allow` for each page, and pushes the rows, which are encoded once (clients/subscriptions.ts).
  */
 export class Feeds {

@@ -3,6 +3,7 @@ import { assert } from '../../rows/errors.ts'
 import type { Span } from '../../rows/operations.ts'
 import type { Range } from '../../shards/shard-map.ts'
 import type { ShardListener } from '../../shards/shards.ts'
+import { fire } from '../activation/alarms.ts'
 import {
   type Claim,
   decodeDescription,
@@ -23,7 +24,6 @@ const CHECK_MS = 500
 
 /** What claims need from the actor of their region. */
 export interface RegionActor extends EntityActors {
-  flushSoon(shard: number): void
   /** Keeps `router.regions` current from now on. */
   followRegions(): void
 }
@@ -181,12 +181,8 @@ export class Claims implements ShardListener, ShardOwner {
 
   // The claimed shards
 
-  flushSoon({ number }: ClaimedShard): void {
-    this.#region.flushSoon(number)
-  }
-
   fire({ number }: ClaimedShard, key: string, atMs: number): boolean {
-    return this.#entitiesOf(number).activationOf(key).fire(atMs)
+    return fire(this.#entitiesOf(number).activationOf(key), atMs)
   }
 
   ended(shard: ClaimedShard, moved: Error): void {

@@ -11,6 +11,8 @@ import {
 import { type ActorRef, type Origin, spawnedActor } from '@troupe/core/internal'
 import { isIn } from '../../rows/ownership.ts'
 import { Quiescence } from '../../time/quiescence.ts'
+import { arrive } from '../activation/arrival.ts'
+import { followersOf, presenceOf } from '../activation/audience.ts'
 import { Delivery } from '../activation/delivery.ts'
 import { Request } from '../activation/request.ts'
 import { entityActor, supervisionOf } from '../context/entity-actor.ts'
@@ -28,7 +30,7 @@ import {
 } from '../format/region-protocol.ts'
 import { copyOf } from '../format/values.ts'
 import { chase } from '../runner/deadlocks.ts'
-import type { HostedType } from '../shard/hosted-type.ts'
+import type { Flushing, HostedType } from '../shard/hosted-type.ts'
 import { canRun } from '../shard/lending.ts'
 import { ReturnAddress } from '../shard/streams.ts'
 import { Claims } from './claims.ts'
@@ -40,9 +42,8 @@ export interface RegionOptions extends MemoryLimits {
   readonly runsEntities: boolean
 }
 
-interface Inner extends Region {
+interface Inner extends Region, Flushing {
   $regions: (refs: readonly Ref<Region>[]) => void
-  $flush: (shard: number) => void
   $sweep: () => void
 }
 
@@ -66,7 +67,6 @@ export class RegionNode {
     this.claims = new Claims(type, {
       spawn: (runner) => this.#ctx!.spawn(definition, { args: runner, supervise }) as unknown as ActorRef<never>,
       stop: (child) => this.#running?.stop(child),
-      flushSoon: (shard) => this.#running?.self.tell('$flush', shard),
       followRegions: () => this.#followRegions(),
     })
     this.residents = new Residents(type, this.claims.claimed, options)
@@ -94,7 +94,7 @@ export class RegionNode {
     const { claims, residents, type } = this
     const { system, router, shards } = type
     this.#ctx = ctx
-    type.runUntil(ctx.signal)
+    type.start(ctx.self, ctx.signal)
     // Register this first, so that no other node mistakes this one for a node of bd99a459 in between.
     ctx.register({ id: updatedProtocol(type.name).id })
     ctx.register(token)
@@ -192,7 +192,7 @@ export class RegionNode {
     if (mode.kind === 'durable') {
       const { source } = mode
       const transfer = { source, address, trace, isRepeated: isRepeated || source.isInherited }
-      activation.enqueue(new Delivery(activation, { name, payload: payload as Uint8Array }, transfer))
+      activation.runner.enqueue(new Delivery(activation, { name, payload: payload as Uint8Array }, transfer))
       return
     }
     const { backlog } = entities.shard
@@ -201,7 +201,7 @@ export class RegionNode {
     const refusal = mayReject ? backlog.refusal(origin.remainingMs() ?? Number.POSITIVE_INFINITY) : null
     // The router of this node keeps the payload for another attempt.
     const own = client === this.type.router.client ? copyOf(payload) : payload
-    new Request(activation, request, own, address).arrive(refusal)
+    arrive(new Request(activation, request, own, address), refusal)
   }
 
   #follow(poll: ReceivedPoll, origin: Origin): void {
@@ -214,7 +214,7 @@ export class RegionNode {
       const payload = codec.encode(poll.payload, String(name))
       const activation = entities.activationOf(key)
       activation.usedMs = clock.now()
-      activation.followers.add({ name, payload, cursor, caller, isPlain, untilMs, origin })
+      followersOf(activation).add({ name, payload, cursor, caller, isPlain, untilMs, origin })
     } catch (error) {
       origin.fail(error as Error, 'refused')
     }
@@ -225,7 +225,7 @@ export class RegionNode {
     const entities = this.#entitiesFor(report)
     if (entities === null) origin.fail(new MovedError('the entity is on another node'), 'refused')
     else if (!entities.runners.has(key) && changes.every(({ isPresent }) => !isPresent)) origin.settle([0, 0])
-    else origin.settle(entities.activationOf(key).presence.apply(report))
+    else origin.settle(presenceOf(entities.activationOf(key)).apply(report))
   }
 
   #delivered(number: number, position: string, receiver: string, origin: Origin): void {
@@ -238,7 +238,7 @@ export class RegionNode {
   #acquit(acquittal: Acquittal): boolean {
     const entities = [...this.claims.claimed.values()].find(({ shard }) => shard.owns(acquittal.key))
     const activation = entities?.activationOf(acquittal.key)
-    activation?.whenLoaded(() => activation.knownGuard?.acquit(acquittal))
+    activation?.whenLoaded(() => activation.guard?.acquit(acquittal))
     return activation !== undefined
   }
 }

@@ -161,7 +161,7 @@ export class Residents {
   /** The jobs, alarms and messages that were running in the most crashes. */
   suspects(): readonly SuspectView[] {
     const all: SuspectView[] = []
-    for (const { activation } of this.#runners()) all.push(...(activation.knownGuard?.suspects() ?? []))
+    for (const { activation } of this.#runners()) all.push(...(activation.guard?.suspects() ?? []))
     return all.sort((a, b) => b.crashes - a.crashes).slice(0, SHOWN_SUSPECTS)
   }
 
@@ -184,7 +184,7 @@ export class Residents {
       path: actor === null ? null : activation.path,
       shard: activation.shard.number,
       idleMs: Math.round(nowMs - activation.usedMs),
-      waiting: activation.openMessages,
+      waiting: activation.mailbox.open,
     }))
   }
 }

@@ -26,7 +26,9 @@ export class ShardEntities implements RunnerHost {
     this.stop = stop
     this.addresses = new Addresses(shard.type, this.#runners, (key, started) => {
       const runner = this.#runnerOf(key)
-      runner.activation.whenLoadEnds(() => started(runner.start()))
+      const { loading } = runner.activation
+      if (loading === null) started(runner.start())
+      else loading.atEnd(() => started(runner.start()))
     })
   }
 
@@ -64,7 +66,8 @@ export class ShardEntities implements RunnerHost {
     let left = type.oldMembers.mayExist ? 0 : SIDE_ROWS_PER_TIDY
     for (const key of evicted.sideRows.keys()) {
       if (left-- === 0) break
-      this.activationOf(key).saveAgain()
+      const activation = this.activationOf(key)
+      activation.whenLoaded(() => activation.gate.saveAgain())
     }
     evicted.prune(wallMs, streams.settledOf)
     streams.prune((client) => type.router.regionOf(client) === undefined)

@@ -28,12 +28,12 @@ export class RowChanges {
 }
 
 /**
- * The collections of an entity after its last committed turn. Their rows stay in the storage, and are read on demand.
+ * The collections of an entity after its last applied turn. Their rows stay in the storage, and are read on demand.
  *
  * Invariants:
  * - Only the rows of `generation` exist for readers. So one small write deletes any number of rows, and a sweep frees their space.
  * - A generation is never used again, so a delayed deletion cannot hit a newer row.
- * - A row is in `unsaved` from the commit of its turn until a read of the storage reflects that turn.
+ * - A row is in `unsaved` from when its turn is applied until a read of the storage reflects that turn.
  */
 export class Collections {
   /** Null while the entity has no collection. */

@@ -25,7 +25,7 @@ export interface RowType {
 }
 
 /**
- * The durable part of an entity after its last committed turn. Only `commit` changes the user's data.
+ * The durable part of an entity after its last applied turn. Only `applyEffects` changes the user's data.
  *
  * Invariant: once all changes returned by `takeChanges` are applied, the alarm index has a row for each time in `#indexed`.
  */

@@ -26,7 +26,7 @@ export class Deadlocks {
     this.#suspects.add(entity)
     activation.shard.after(SUSPECT_MS, () => {
       this.#suspects.delete(entity)
-      if (activation.hasWork) chase(entity, [], [])
+      if (activation.mailbox.hasWork) chase(entity, [], [])
     })
   }
 }

@@ -19,7 +19,7 @@ export class EntityState {
   /** The fields that the initial state has, or had when a handler deleted them. */
   #fields: readonly string[]
   /** The encoded state after the last turn. Before the first turn it may differ from the row, because of defaults or a migration. */
-  #committed: Uint8Array
+  #applied: Uint8Array
 
   /** @throws {NewerFormatError | InvalidOptionError | UnknownOptionError | NotSerializableError} and what `migrate` throws */
   constructor(activation: Activation, initial: object, options: StateOptions<object>) {
@@ -38,7 +38,7 @@ export class EntityState {
     this.#restore(activation)
     this.#version = version
     const bytes = this.#encode(activation).slice()
-    this.#committed = state !== null && areEqual(bytes, state) ? state : bytes
+    this.#applied = state !== null && areEqual(bytes, state) ? state : bytes
     this.#warnOfLosses(activation)
   }
 
@@ -59,10 +59,10 @@ export class EntityState {
   unsavedFields({ row, type }: Activation): Uint8Array | null {
     const { state, stateVersion } = row
     const { codec } = type
-    if (state === null || stateVersion !== this.#version) return this.#committed
-    if (areEqual(state, this.#committed)) return null
+    if (state === null || stateVersion !== this.#version) return this.#applied
+    if (areEqual(state, this.#applied)) return null
     const saved = codec.decode(state) as object
-    const fields = Object.entries(codec.decode(this.#committed) as object).filter(
+    const fields = Object.entries(codec.decode(this.#applied) as object).filter(
       ([name]) => !Object.hasOwn(saved, name),
     )
     return fields.length === 0 ? null : codec.encodeStored(Object.fromEntries(fields))
@@ -82,7 +82,7 @@ export class EntityState {
     const defaults = defaultsOf(initial, this.#fields)
     Object.assign(this.value, { ...defaults, ...this.value })
     this.#fields = activation.type.fieldsOf([...this.#fields, ...Object.keys(defaults)])
-    if (!wasChanged) this.#committed = this.#encode(activation).slice()
+    if (!wasChanged) this.#applied = this.#encode(activation).slice()
     if (!isInSetUp) return
     const line =
       `${activation.path} calls ctx.state or ctx.events twice; ` +
@@ -93,7 +93,7 @@ export class EntityState {
   /** A state that cannot be encoded counts as changed, so that its turn fails. */
   isChanged(activation: Activation): boolean {
     try {
-      return !areEqual(this.#encode(activation), this.#committed)
+      return !areEqual(this.#encode(activation), this.#applied)
     } catch {
       return true
     }
@@ -102,8 +102,8 @@ export class EntityState {
   /** @throws {NotSerializableError} and what `termsOf` throws */
   addTo(turn: Turn, activation: Activation): void {
     const bytes = this.#encode(activation)
-    turn.isStateChanged = !areEqual(bytes, this.#committed)
-    turn.state = turn.isStateChanged ? bytes.slice() : this.#committed
+    turn.isStateChanged = !areEqual(bytes, this.#applied)
+    turn.state = turn.isStateChanged ? bytes.slice() : this.#applied
     turn.stateVersion = this.#version
     if (turn.isStateChanged) this.#warnOfLosses(activation)
     if (!turn.hasEffects) return
@@ -142,8 +142,8 @@ export class EntityState {
     return deleted ?? NONE
   }
 
-  committed(turn: Turn): void {
-    this.#committed = turn.state ?? this.#committed
+  applied(turn: Turn): void {
+    this.#applied = turn.state ?? this.#applied
   }
 
   /** @returns a view into a larger buffer */

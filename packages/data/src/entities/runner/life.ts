@@ -2,6 +2,9 @@ import { type Caller, type Context, InvalidOptionError, NoMessageError, StashFul
 import { Channel, interruptionOf, type Origin, promiseOf, spawnedActor, toError } from '@troupe/core/internal'
 import { assert } from '../../rows/errors.ts'
 import type { Activation } from '../activation/activation.ts'
+import { reject, startCommit } from '../activation/commit.ts'
+import { turnFailed, unhandled } from '../activation/failures.ts'
+import { Query } from '../activation/followers.ts'
 import { DueAlarm } from '../activation/due-alarm.ts'
 import { Inbound } from '../activation/inbound.ts'
 import { type JobHandler, Jobs } from '../activation/jobs.ts'
@@ -46,12 +49,12 @@ export class Life {
   state: EntityState | null = null
   /** The message of the running handler. Null for a timer, a pipe or a tell to `ctx.self`. */
   message: Inbound | null = null
-  /** Whether code outside of handlers may have changed the state since the last commit. */
+  /** Whether code outside of handlers may have changed the state since the last turn. */
   isUnchecked = false
   #phase: Phase = 'set-up'
   /** The running message, if it came through the actor's own mailbox. */
   #ownMessage: Call | null = null
-  /** The effects since the last commit; null without any. */
+  /** The effects since the last turn; null without any. */
   #turn: Turn<Inbound> | null = null
   /** Few incarnations need these. */
   #background: Background | null = null
@@ -93,7 +96,7 @@ export class Life {
 
   /** Called when the setup has returned its handlers. Its effects form a turn. @throws {KeyspaceLimitError | NotSerializableError} */
   start(handlers: object, alarms: readonly Declaration[]): void {
-    if (alarms.length > 0 && this.activation.isFollowedAfterEnd) this.background.heldAlarms = alarms
+    if (alarms.length > 0 && isFollowedAfterEnd(this.activation)) this.background.heldAlarms = alarms
     else this.#declare(alarms)
     const terms = this.state?.correctedTerms(this.activation) ?? null
     if (terms !== null) this.turnFor('an index').terms = terms
@@ -111,7 +114,7 @@ export class Life {
       turn.isForgotten = false
       turn.isStopping = false
     }
-    if (turn !== null || this.hasChanges()) this.#commit(undefined)
+    if (turn !== null || this.hasChanges()) this.#finish(undefined)
   }
 
   #declare(alarms: readonly Declaration[]): void {
@@ -129,26 +132,22 @@ export class Life {
 
   // Messages
 
-  /** The runtime calls this for each message of the actor. */
-  handle(name: string, payload: unknown): unknown {
-    const { runner, activation } = this
-    const ticket = runner.begun
-    if (runner.life !== this) return undefined
-    runner.begun = null
-    if (this.isOver) return runner.renew()
-    if (ticket === null) return this.#handleOwn(name, payload)
-    const message = ticket.inbound
+  /** Runs the turn of a message from the entity's mailbox. @param message null for a small turn */
+  handle(message: Inbound | null, ticket: Origin): unknown {
+    const { activation } = this
     if (message === null) return this.#run(null, noop, undefined, ticket)
     if (message.recreates) this.#declareHeldAlarms()
     const handler = message.ownHandler ?? this.#handlerOf(message.name)
     const role = handler && roleOf(handler)
-    if (this.#turn !== null || (message.isFollowed && role !== 'query' && this.hasChanges())) {
+    if (this.#turn !== null || (message instanceof Query && role !== 'query' && this.hasChanges())) {
       // These effects do not belong to the message, and a followed message would be blamed for them.
-      activation.enqueue(message, true)
+      this.runner.enqueue(message, true)
       return this.#run(null, noop, undefined, null)
     }
-    if (handler === undefined || message.name === 'childFailed')
-      return message.unhandled(handlerOf(this.#background?.firstHandlers ?? {}, message.name) !== undefined)
+    if (handler === undefined || message.name === 'childFailed') {
+      const isReplaced = handlerOf(this.#background?.firstHandlers ?? {}, message.name) !== undefined
+      return unhandled(message, isReplaced ? 'unusable-handler' : 'no-handler')
+    }
     if (role === 'job') return this.#startJob(message, handler)
     const run = (): unknown => this.#run(message, handler, message.payload(), ticket)
     if (message.trace === undefined) return run()
@@ -156,7 +155,7 @@ export class Life {
   }
 
   /** Timers, pipes, notices and messages to `ctx.self`. */
-  #handleOwn(name: string, payload: unknown): unknown {
+  handleOwn(name: string, payload: unknown): unknown {
     const { activation, ctx } = this
     const handler = name === 'childFailed' ? handlerOf(this.handlers, name) : this.#handlerOf(name)
     const origin = ctx.remainingMs === null ? null : spawnedActor.takeOrigin(ctx.self)
@@ -175,20 +174,21 @@ export class Life {
 
   #handlerOf(name: string): Handler | undefined {
     const { handlers } = this
-    const { unhandled } = handlers as { readonly unhandled?: (name: string, payload: unknown) => unknown }
-    return handlerOf(handlers, name) ?? (unhandled && ((payload) => unhandled.call(handlers, name, payload)))
+    const { unhandled: fallback } = handlers as { readonly unhandled?: (name: string, payload: unknown) => unknown }
+    return handlerOf(handlers, name) ?? (fallback && ((payload) => fallback.call(handlers, name, payload)))
   }
 
   #startJob(message: Inbound, handler: JobHandler): void {
     const { activation } = this
     if (!(message instanceof DueAlarm))
-      return void message.unhandled(true, 'the handler is a job, which only ctx.job and ctx.alarm can start')
-    activation.jobs ??= new Jobs(activation, () => this.turnFor('a job'))
+      return void unhandled(message, 'unusable-handler', 'the handler is a job, which only ctx.job and ctx.alarm can start')
+    const { alarms } = activation
+    alarms.jobs ??= new Jobs(activation, () => this.turnFor('a job'))
     try {
-      activation.jobs.start(message, (payload, context) => handler.call(this.handlers, payload, context))
+      alarms.jobs.start(message, (payload, context) => handler.call(this.handlers, payload, context))
     } catch (error) {
       this.ctx.log.error(`the job "${message.name}" cannot start`, error)
-      message.failed(thrown(error))
+      turnFailed(message, thrown(error), 'threw')
     }
   }
 
@@ -204,15 +204,15 @@ export class Life {
     try {
       const result = handler.call(this.handlers, payload)
       promise = promiseOf(result)
-      if (promise === null) return this.#commit(result, false, role)
+      if (promise === null) return this.#finish(result, false, role)
     } catch (error) {
       return this.#abort(error, origin)
     }
-    return promise.then((result) => this.#commit(result, isShared, role)).catch((error) => this.#abort(error, origin))
+    return promise.then((result) => this.#finish(result, isShared, role)).catch((error) => this.#abort(error, origin))
   }
 
-  /** @param isShared whether a task may have run during the handler */
-  #commit(result: unknown, isShared = false, role?: Role): void {
+  /** Completes the turn of a handler that has returned, and starts its commit. @param isShared whether a task may have run during the handler */
+  #finish(result: unknown, isShared = false, role?: Role): void {
     // The actor was restarted or has stopped while the handler waited.
     if (this.isOver) return void this.#enter('over')
     const { message, activation } = this
@@ -232,14 +232,14 @@ export class Life {
         message?.name ?? this.#ownMessage?.name,
       )
     const ending = this.#background?.ending ?? null
-    if (ending !== null && message?.isFollowed === false) turn[ending] = true
+    if (ending !== null && message !== null && !(message instanceof Query)) turn[ending] = true
     if (!isQueryAlone) this.state?.addTo(turn, activation)
-    if (turn.hasEffects) message?.checkEffects(isShared, isQuery)
+    if (message instanceof Query && turn.hasEffects) message.checkEffects(isShared, isQuery)
     const refusal = turn.hasEffects && role !== 'finishing' ? message?.growthRefusal(turn) : null
     if (refusal) return void this.#refuse(refusal)
-    activation.commit(turn)
-    this.state?.committed(turn)
-    this.#replies?.committed(turn)
+    startCommit(activation, turn)
+    this.state?.applied(turn)
+    this.#replies?.applied(turn)
     this.#endTurn()
     if (turn.isForgotten || turn.isStopping) this.runner.retire('stopped')
   }
@@ -268,7 +268,7 @@ export class Life {
       interruption === null ? thrown(error) : { outcome: 'unknown', reason: interruption, cause: toError(error) }
     if (interruption === 'timeout' && this.#turn === null && !this.hasChanges()) {
       this.#endTurn()
-      message?.failed(failure)
+      if (message !== null) turnFailed(message, failure, 'threw')
       throw error
     }
     if (this.#background?.isWorking === true)
@@ -276,7 +276,7 @@ export class Life {
         `a handler of ${activation.path} failed: the entity's tasks are aborted, and their unsaved changes are discarded`,
         'tasks',
       )
-    this.end(failure, interruption !== 'stopped')
+    this.end(failure, interruption === 'stopped' ? 'interrupted' : 'threw')
     if (interruption === 'timeout') this.runner.renew()
     throw error
   }
@@ -309,7 +309,7 @@ export class Life {
     return this.#turn
   }
 
-  /** The effects since the last commit; null without any. */
+  /** The effects since the last turn; null without any. */
   get openTurn(): Turn<Inbound> | null {
     return this.#turn
   }
@@ -355,7 +355,7 @@ export class Life {
     if (this.message === null) return void this.ctx.stash()
     const { activation } = this
     const capacity = activation.type.definition.options?.stashCapacity ?? Number.POSITIVE_INFINITY
-    if (activation.mailbox.stashed >= capacity) activation.dropExpired()
+    if (activation.mailbox.stashed >= capacity) activation.mailbox.dropExpired()
     if (activation.mailbox.stashed >= capacity) throw new StashFullError(activation.path, capacity)
     this.decide('stashed')
   }
@@ -382,13 +382,8 @@ export class Life {
     return false
   }
 
-  /**
-   * Ends the incarnation.
-   *
-   * @param failure the failure of the running handler
-   * @param isAttempt whether that handler has failed by itself, rather than by the end of its incarnation
-   */
-  end(failure: Failure | null = null, isAttempt = false): void {
+  /** Ends the incarnation. @param failure the failure of the running handler */
+  end(failure: Failure | null = null, cause: 'threw' | 'interrupted' = 'interrupted'): void {
     if (this.isOver) return
     const { message, activation, runner } = this
     const isLeaving = activation.shard.isOver || activation.type.isStopping
@@ -397,24 +392,31 @@ export class Life {
     this.#enter(this.#phase === 'running' && failure === null && isLeaving ? 'interrupted' : 'over')
     this.message = null
     this.#turn = null
-    activation.endIncarnation()
+    if (activation.jobs !== null) activation.alarms.endJobs()
+    activation.audience?.presence?.dropListeners()
     const deferred = this.#replies?.deferred ?? []
     if (isLeaving) {
-      for (const open of [message, ...deferred]) open?.abandon()
+      for (const open of [message, ...deferred]) if (open instanceof DirectAsk) open.abandon()
       return
     }
-    message?.failed(failure ?? unknown('the entity restarted before its handler finished'), isAttempt)
-    const cause =
+    if (message !== null)
+      turnFailed(message, failure ?? unknown('the entity restarted before its handler finished'), cause)
+    const why =
       failure?.cause.message ?? 'the entity was stopped or deleted, or one of its tasks failed (see the log)'
-    for (const open of deferred) open.reject(unknown(`the entity restarted before it answered: ${cause}`))
+    for (const open of deferred) reject(open, unknown(`the entity restarted before it answered: ${why}`))
     // Stashed messages and running jobs are handled by the next incarnation.
-    activation.startJobs()
-    activation.unstash()
+    activation.alarms.queueJobs()
+    activation.mailbox.unstash()
     if (runner.life === this) runner.wake()
   }
 }
 
 function noop(): void {}
+
+/** Whether an entity was forgotten while it was followed: its row is empty, and an earlier follower awaits an evaluation. */
+function isFollowedAfterEnd({ row, audience }: Activation): boolean {
+  return row.isEmpty && audience?.followers?.isRepeating === true
+}
 
 /** An ask to `ctx.self`, which is the entity's actor on this node. It is never retried. */
 class DirectAsk extends Inbound {
@@ -423,6 +425,7 @@ class DirectAsk extends Inbound {
 
   constructor(activation: Activation, name: string, payload: unknown, origin: Origin) {
     super(activation, name, '')
+    this.isAwaited = true
     this.#payload = payload
     this.#origin = origin
   }
@@ -443,11 +446,12 @@ class DirectAsk extends Inbound {
     return this.#origin.remainingMs() ?? 0
   }
 
-  override abandon(): void {
+  /** Called when its turn or its deferred reply ends with the claim or the node. No router resends it to the next owner. */
+  abandon(): void {
     this.answer(unknown('the entity has stopped or moved'))
   }
 
-  protected override answer(outcome: Outcome | null): void {
+  override answer(outcome: Outcome | null): void {
     if (outcome !== null) answerWith(outcome, this.#origin, this.activation.type.codec)
   }
 }

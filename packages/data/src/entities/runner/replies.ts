@@ -2,7 +2,8 @@ import type { Deferred } from '@troupe/core'
 import { spawnedActor, toError } from '@troupe/core/internal'
 import type { Activation } from '../activation/activation.ts'
 import type { Inbound } from '../activation/inbound.ts'
-import { NO_ANSWER, type Outcome, UnencodedAnswer } from '../format/outcome.ts'
+import { answerWhenSaved } from '../activation/commit.ts'
+import { type Failure, failureOf, NO_ANSWER, type Outcome, UnencodedAnswer } from '../format/outcome.ts'
 import { copyOf } from '../format/values.ts'
 import { checkAnswer, encoded } from '../turn/limits.ts'
 import type { Turn } from '../turn/turn.ts'
@@ -10,7 +11,7 @@ import type { Life } from './life.ts'
 
 /** The deferred replies of one incarnation. */
 export class Replies {
-  /** Messages whose reply is deferred, and is not settled by a committed turn. */
+  /** Messages whose reply is deferred, and is not settled by an applied turn. */
   readonly deferred: Set<Inbound> = new Set()
   readonly #life: Life
 
@@ -36,24 +37,39 @@ export class Replies {
     }
     return {
       resolve: (answer) => settle((settled) => encodeAnswer(life.activation, settled, answer)),
-      reject: (error) => settle((settled) => settled.refusalOf(error)),
+      reject: (error) => settle((settled) => refusalOf(settled, error)),
     }
   }
 
-  committed(turn: Turn<Inbound>): void {
+  applied(turn: Turn<Inbound>): void {
     for (const [message, result] of turn.results)
       if (result === 'deferred') this.deferred.add(message)
       else this.deferred.delete(message)
   }
 
-  /** Drops the replies that no caller waits for. @param next the turn that is not committed yet */
+  /** Drops the replies that no caller waits for. @param next the turn that is not applied yet */
   dropExpired(next: Turn<Inbound> | null): void {
     for (const message of this.deferred) {
-      if (!message.isReplyExpired || next?.results.has(message) === true) continue
+      if (isNeeded(message) || next?.results.has(message) === true) continue
       this.deferred.delete(message)
-      message.complete(null)
+      answerWhenSaved(message, null)
     }
   }
+}
+
+/** Whether the caller still waits for the outcome of a deferred reply, or may retry the request with its id. */
+function isNeeded(message: Inbound): boolean {
+  const { activation, receipt } = message
+  const isKept = receipt?.kind === 'request' && receipt.idKeptUntilMs > activation.type.clock.now()
+  return isKept || message.remainingMs() !== 0
+}
+
+/** The failure for an error that a handler has replied with. */
+export function refusalOf({ receipt }: Inbound, error: unknown): Failure {
+  const failure = failureOf(error)
+  const isSaved = receipt?.kind === 'request' && receipt.record?.isDurable === true
+  // `not-sent` would tell the caller that nothing was done, although a turn of its request has been saved.
+  return failure.outcome === 'not-sent' && isSaved ? { ...failure, outcome: 'failed', reason: 'refused' } : failure
 }
 
 /** @throws {NotSerializableError | KeyspaceLimitError} unless the caller is on this node, and can get the value itself */

@@ -1,6 +1,7 @@
-import { type AnyRef, type Caller, NewerFormatError } from '@troupe/core'
+import { type AnyRef, type Caller, inspect, NewerFormatError } from '@troupe/core'
 import { type ActorRef, backoffMs, type Origin, spawnedActor } from '@troupe/core/internal'
-import { Activation, type Consumer } from '../activation/activation.ts'
+import { Activation, type MessageRunner } from '../activation/activation.ts'
+import { reject } from '../activation/commit.ts'
 import type { Inbound } from '../activation/inbound.ts'
 import { type Failure, failureOf } from '../format/outcome.ts'
 import type { ClaimedShard } from '../shard/claimed-shard.ts'
@@ -9,6 +10,8 @@ import type { Addresses } from './addresses.ts'
 import type { Deadlocks } from './deadlocks.ts'
 import type { Life } from './life.ts'
 
+/** The name of a ticket until it has a message. */
+const TICKET = '$ticket'
 const MIN_SET_UP_DELAY_MS = 100
 const MAX_SET_UP_DELAY_MS = 2_000
 
@@ -36,17 +39,17 @@ interface Broken {
  *
  * Invariant: at most one ticket is queued, and only for the current actor.
  */
-export class Runner implements Consumer {
+export class Runner implements MessageRunner {
   readonly activation: Activation
   /** Null until there is a message and the row is loaded. */
   actor: ActorRef<never> | null = null
   /** The current incarnation of the actor. Anything that an earlier one still does has no effect. */
   life: Life | null = null
-  /** The ticket that has started, until its handler is called. */
-  begun: Ticket | null = null
   readonly #host: RunnerHost
   /** The ticket that is queued. */
   #ticket: Ticket | null = null
+  /** The ticket that has started, until its handler is called. */
+  #begun: Ticket | null = null
   /** Null unless the latest setup has thrown. */
   #broken: Broken | null = null
 
@@ -59,24 +62,32 @@ export class Runner implements Consumer {
     return this.#broken?.phase === 'backing-off'
   }
 
-  // Tickets
+  // The steps of a message, in their order
 
-  arrived(message: Inbound): void {
+  enqueue(message: Inbound, isUrgent = false): void {
+    const { mailbox } = this.activation
+    if (isUrgent) mailbox.pushFront(message)
+    else mailbox.push(message)
     if (this.#isBackingOff) this.#failWithSetUp(message)
     this.wake()
     if (this.life?.phase === 'running' && message.receipt?.kind === 'request') this.#host.deadlocks.suspect(this)
   }
 
+  resume(): void {
+    this.activation.mailbox.resume()
+    this.wake()
+  }
+
   /** Queues a ticket if there is work, and starts the actor for it. */
   wake(): void {
-    if (this.#ticket !== null || !(this.activation.hasWork || this.life?.needsSmallTurn === true)) return
+    if (this.#ticket !== null || !(this.activation.mailbox.hasWork || this.life?.needsSmallTurn === true)) return
     const actor = this.start()
     if (actor === null) return
     this.#ticket = new Ticket(this)
-    actor.deliver('$request', undefined, this.#ticket)
+    actor.deliver(TICKET, undefined, this.#ticket)
   }
 
-  /** Called when a ticket reaches the handler. @returns whether it gets a turn */
+  /** Takes the next message for a ticket that has reached the front of the actor's mailbox. @returns whether it gets a turn */
   begin(ticket: Ticket): boolean {
     const { activation, life } = this
     if (ticket !== this.#ticket || life === null) return false
@@ -87,15 +98,24 @@ export class Runner implements Consumer {
       return false
     }
     // Effects from outside of handlers are committed separately, because they do not belong to the next message.
-    ticket.own = life.isSmallTurnDue(activation.hasWork)
+    ticket.own = life.isSmallTurnDue(activation.mailbox.hasWork)
     if (!ticket.own) {
       ticket.inbound = activation.mailbox.take()
       if (ticket.inbound === null) return false
       ticket.message = ticket.inbound.name
     }
-    this.begun = ticket
-    if (activation.hasWork) this.wake()
+    this.#begun = ticket
+    if (activation.mailbox.hasWork) this.wake()
     return true
+  }
+
+  /** The runtime calls this right after `begin`, and also for the actor's own messages, which have no ticket. */
+  handle(life: Life, name: string, payload: unknown): unknown {
+    if (life !== this.life) return undefined
+    const ticket = this.#begun
+    this.#begun = null
+    if (life.isOver) return this.renew()
+    return ticket === null ? life.handleOwn(name, payload) : life.handle(ticket.inbound, ticket)
   }
 
   /** Called when the actor stopped before it handled a ticket. */
@@ -146,7 +166,7 @@ export class Runner implements Consumer {
     this.#ticket = null
     mailbox.removeAll((message) => {
       this.#failWithSetUp(message)
-      return message.isDone
+      return message.hasOutcome
     })
     if (isNewer)
       void lend(shard, key, { stateVersion: row.stateVersion }).then((isLent) => {
@@ -158,9 +178,13 @@ export class Runner implements Consumer {
     })
   }
 
+  /** Messages that nobody waits for stay queued. */
   #failWithSetUp(message: Inbound): void {
     const failure = this.#broken?.failure ?? null
-    if (failure !== null && !message.isDone && message.failsWithSetUp) message.reject(failure)
+    if (failure === null || message.hasOutcome || !message.isAwaited) return
+    const { receipt } = message
+    // A request whose id is not looked up yet may have been handled before.
+    if (receipt?.kind !== 'request' || receipt.id?.isLoaded !== false) reject(message, failure)
   }
 
   /** Replaces the actor. The next message starts another one. */
@@ -189,7 +213,7 @@ export class Runner implements Consumer {
     const { life } = this
     this.life = null
     life?.end()
-    this.activation.unstash()
+    this.activation.mailbox.unstash()
   }
 
   /** Whether stopping the actor would interrupt nothing. */
@@ -201,8 +225,8 @@ export class Runner implements Consumer {
 }
 
 /** A placeholder in the actor's mailbox for the entity's next message. It gives the runtime that message's name and deadline. */
-export class Ticket implements Origin {
-  message = '$request'
+class Ticket implements Origin {
+  message = TICKET
   /** Whether it has started a small turn. */
   own = false
   /** Null until it has started, and for a small turn. */
@@ -233,5 +257,28 @@ export class Ticket implements Origin {
   undelivered(): boolean {
     this.#runner.lost(this)
     return false
+  }
+}
+
+/** The methods that the runtime calls. Any other method would be treated as a message handler. */
+export class Behaviour {
+  readonly #life: Life
+
+  constructor(life: Life) {
+    this.#life = life
+  }
+
+  unhandled(name: string, payload: unknown): unknown {
+    return this.#life.runner.handle(this.#life, name, payload)
+  }
+
+  childFailed(failed: unknown): unknown {
+    return this.#life.runner.handle(this.#life, 'childFailed', failed)
+  }
+
+  [inspect](): unknown {
+    const { activation, handlers, state } = this.#life
+    const show = Reflect.get(handlers, inspect) as (() => unknown) | undefined
+    return { key: activation.key, state: show === undefined ? (state?.value ?? null) : show.call(handlers) }
   }
 }

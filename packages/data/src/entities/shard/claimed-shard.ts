@@ -16,7 +16,7 @@ import { Streams } from './streams.ts'
 type Row = readonly [key: string, row: StoredRow]
 
 /** A pending read of a row. */
-interface Load {
+export interface Load {
   readonly row: string
   loaded(row: StoredRow | null): void
 }
@@ -32,8 +32,6 @@ export interface Writer {
 
 /** The region's side of a claim. */
 export interface ShardOwner {
-  /** Calls `flush` after the messages that the region has already received. */
-  flushSoon(shard: ClaimedShard): void
   /** Wakes an entity whose row in the alarm index is due. @returns whether it must be called again */
   fire(shard: ClaimedShard, key: string, atMs: number): boolean
   lend(shard: ClaimedShard, region: Ref<Region>): void
@@ -260,10 +258,11 @@ export class ClaimedShard {
     this.#wake()
   }
 
+  /** The region calls `flush` after the messages that it has already received. */
   #wake(): void {
     if (this.#phase !== 'idle') return
     this.#phase = 'awake'
-    this.#owner.flushSoon(this)
+    this.type.region?.tell('$flush', this.number)
   }
 
   /** Sends the requests queued since the last flush. */

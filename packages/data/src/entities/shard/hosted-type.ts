@@ -1,4 +1,4 @@
-import { type ActorSystem, AskError, type Clock } from '@troupe/core'
+import { type ActorSystem, AskError, type Clock, type Ref } from '@troupe/core'
 import { type Carrier, warnLimited } from '@troupe/core/internal'
 import { EngineError } from '../../rows/errors.ts'
 import type { Shards } from '../../shards/shards.ts'
@@ -12,6 +12,11 @@ import type { Router } from '../routing/router.ts'
 const BLOCKED_MS = 2_000
 /** A node of bd99a459 counts as a member for this long after it has left, because it may restart with the same program. */
 const OLD_MEMBER_MS = 15 * 60_000
+
+/** The message by which a shard waits for the requests that its region has already received, so that they share its operations. */
+export interface Flushing {
+  $flush: (shard: number) => void
+}
 
 /** One entity type on this node: what all of its shards and entities share. */
 export class HostedType {
@@ -31,7 +36,8 @@ export class HostedType {
   storage = ''
   /** False once the node is stopping. */
   startsJobs = true
-  /** The signal of the region's actor; null before it starts. */
+  /** The region's actor and its signal; null before it starts. */
+  #region: Ref<Flushing> | null = null
   #signal: AbortSignal | null = null
   #fields: readonly string[] = []
 
@@ -49,12 +55,18 @@ export class HostedType {
     this.oldMembers = new OldMembers(this.clock)
   }
 
-  runUntil(signal: AbortSignal): void {
+  start(region: Ref<Flushing>, signal: AbortSignal): void {
+    this.#region = region
     this.#signal = signal
   }
 
   get isStopping(): boolean {
     return this.#signal?.aborted !== false
+  }
+
+  /** Null unless it is running. */
+  get region(): Ref<Flushing> | null {
+    return this.isStopping ? null : this.#region
   }
 
   get hasPeers(): boolean {

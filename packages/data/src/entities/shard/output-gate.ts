@@ -68,7 +68,7 @@ export class OutputGate implements Writer {
     return write
   }
 
-  /** Saves the row without a turn. */
+  /** Saves the row without a turn: after a clean-up, or in the format that the cluster's members now allow. */
   saveAgain(): void {
     this.writeFor({ rowBytes: this.#row.bytes, otherBytes: 0, messageBytes: 0 })
   }
@@ -115,6 +115,7 @@ export class OutputGate implements Writer {
     return batch
   }
 
+  /** Called when the first write is durable. Its turns are committed now. */
   saved(revision: number): void {
     const write = this.#first
     assert(write?.phase === 'sealed', 'only a sealed write is saved')

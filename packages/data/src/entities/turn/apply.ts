@@ -1,5 +1,6 @@
 import type { Change } from '../../rows/operations.ts'
 import { MAX_WRITE_BYTES } from '../../shards/shards.ts'
+import type { Alarm } from '../format/alarm.ts'
 import { bytesOfOutcome, type Outcome } from '../format/outcome.ts'
 import { MAX_ID_ANSWER_BYTES } from '../format/request-ids.ts'
 import { NONE } from '../format/row-format.ts'
@@ -23,33 +24,28 @@ export interface Write {
   otherBytes: number
 }
 
-/** The time of a commit by the cluster's clock, and by the clock that is furthest ahead. */
-export interface CommitTime {
-  readonly wallMs: number
-  readonly latestWallMs: number
+/** The part of a row that a turn replaces, and the size of its write. */
+export interface WritePlan {
+  /** Null if the turn keeps the state. */
+  readonly state: Uint8Array | null
+  readonly alarms: readonly Alarm[]
+  readonly size: TurnSize
 }
 
 /**
- * Commits a turn. This is the only place where the state, rows, events and alarms of an entity change. It checks the limits first,
- * so that a turn fails atomically and affects no other. Then it applies the effects to the row in memory.
+ * Checks a turn against the limits before it changes anything, so that it fails atomically and affects no other.
  *
- * The same write records the turn's messages and their outcomes. So if the node dies before it replies, the next owner of the entity
- * finds either the effects together with the outcome, or neither.
- *
- * @param writeFor returns a write with room for the turn. It is called before the row changes, and only if the turn must be saved
- * @throws {KeyspaceLimitError} and then changes nothing
+ * @returns null if the turn need not be saved
+ * @throws {KeyspaceLimitError}
  */
-export function commit(row: EntityRow, turn: Turn, now: CommitTime, writeFor: (size: TurnSize) => Write): void {
+export function planWrite(row: EntityRow, turn: Turn, wallMs: number): WritePlan | null {
   let isSaved = turn.hasEffects
   for (const [{ receipt }, result] of turn.results) isSaved ||= mustSave(receipt, result)
-  const write = isSaved ? apply(row, turn, now, writeFor) : null
-  for (const [{ receipt }, result] of turn.results) {
-    if (receipt?.kind === 'delivery') recordDelivery(row, receipt, result)
-    if (receipt?.kind !== 'request') continue
-    recordRequest(row, receipt, result, isSaved, now.latestWallMs)
-    if (write !== null) recordId(write, receipt, result, now.latestWallMs)
-  }
-  if (isSaved) row.requests?.persistDeferred()
+  if (!isSaved) return null
+  // An entity whose turns have had no effects has no state yet.
+  const state = turn.hasEffects ? turn.state : null
+  const alarms = turn.isForgotten ? NONE : alarmsAfter(row.alarms, turn, wallMs)
+  return { state, alarms, size: measure(row, turn, turn.isForgotten ? null : (state ?? row.state), alarms) }
 }
 
 /** Whether a turn without effects needs a write, because its message must not be handled again. */
@@ -65,20 +61,12 @@ function mustSave(receipt: Receipt | null, result: Result): boolean {
   }
 }
 
-function apply(row: EntityRow, turn: Turn, now: CommitTime, writeFor: (size: TurnSize) => Write): Write {
-  // An entity whose turns have had no effects has no state yet.
-  const hasState = turn.state !== null && turn.hasEffects
-  const state = hasState ? turn.state : row.state
-  const alarms = turn.isForgotten ? NONE : alarmsAfter(row.alarms, turn, now.wallMs)
-  const write = writeFor(measure(row, turn, turn.isForgotten ? null : state, alarms))
-
-  if (hasState) row.stateVersion = turn.stateVersion
+/** Applies a turn to the row in memory. This is the only place where the state, rows, events and alarms of an entity change. */
+export function applyEffects(row: EntityRow, turn: Turn, { state, alarms }: WritePlan, write: Write): void {
+  if (state !== null) row.stateVersion = turn.stateVersion
   row.alarms = alarms
-  if (turn.isForgotten) {
-    forget(row)
-    return write
-  }
-  row.state = state
+  if (turn.isForgotten) return void forget(row)
+  row.state = state ?? row.state
   row.declared = turn.declared ?? row.declared
   row.deleted = turn.deleted ?? row.deleted
   row.terms = turn.terms ?? row.terms
@@ -90,7 +78,6 @@ function apply(row: EntityRow, turn: Turn, now: CommitTime, writeFor: (size: Tur
     row.log ??= new EventLog(0, turn.keptEvents)
     row.log.add(turn.events, turn.keptEvents)
   }
-  return write
 }
 
 function forget(row: EntityRow): void {
@@ -100,6 +87,17 @@ function forget(row: EntityRow): void {
   row.terms = NONE
   row.log?.clear()
   row.collections?.clear()
+}
+
+/** Records the messages of a turn in the row, so that a repeated one is recognized. @param write null if the turn is not saved */
+export function recordResults(row: EntityRow, turn: Turn, write: Write | null, latestWallMs: number): void {
+  for (const [{ receipt }, result] of turn.results) {
+    if (receipt?.kind === 'delivery') recordDelivery(row, receipt, result)
+    if (receipt?.kind !== 'request') continue
+    recordRequest(row, receipt, result, write !== null, latestWallMs)
+    if (write !== null) recordId(write, receipt, result, latestWallMs)
+  }
+  if (write !== null) row.requests?.persistDeferred()
 }
 
 /** Records the result of a request, in case its sender retries it. @param isSaved whether its turn is saved */

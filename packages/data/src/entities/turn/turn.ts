@@ -23,9 +23,11 @@ export interface RequestReceipt {
   readonly sender: string
   readonly number: number
   readonly id: RequestId | null
+  /** With an id, a deferred reply can be settled until this time, even if no caller waits. In ms of the system's clock. */
+  readonly idKeptUntilMs: number
   /** How long its sender may retry it. */
   readonly repeatedMs: number
-  /** Created by its first committed turn. */
+  /** Created by its first applied turn. */
   record: RequestRecord | null
 }
 
@@ -42,7 +44,7 @@ export interface AlarmReceipt {
   readonly alarm: Alarm
 }
 
-/** All effects of one turn. None of them happens before `commit` has accepted them all. Empty lists are null. */
+/** All effects of one turn. None of them happens before `planWrite` has accepted them all. Empty lists are null. */
 export class Turn<M extends Handled = Handled> {
   /** The encoded state after the turn, and its version; null if the entity has not called `ctx.state`. */
   state: Uint8Array | null = null

@@ -1,0 +1,66 @@
+/* The first step of a request in its entity. A request that has been handled gets its first outcome, and any other one is queued. */
+import { InvalidOptionError } from '@troupe/core'
+import { plainId, scopedId } from '../format/callers.ts'
+import { type Failure, failureOf, notKept, type Outcome } from '../format/outcome.ts'
+import { REMEMBERED_MS } from '../format/region-protocol.ts'
+import { RequestId } from '../format/request-ids.ts'
+import { answerNow, answerWhenSaved, reject } from './commit.ts'
+import type { Request } from './request.ts'
+
+/** @param refusal the failure of admission control in the shard */
+export function arrive(request: Request, refusal: Failure | null): void {
+  const { activation } = request
+  const { isRepeated, mode, caller } = request.sent
+  const id = mode.kind === 'ask' && mode.id !== null ? scopedId(mode.id, caller) : null
+  const { loading } = activation
+  // These requests must be checked against the row first. The mailbox keeps all others in order.
+  if (loading !== null && (isRepeated || id !== null || refusal !== null || loading.hasTasks))
+    return void loading.afterLoad(() => arrive(request, refusal))
+  // An earlier attempt may have been committed here, or by a node that died before it answered.
+  const first = isRepeated ? activation.row.requests?.outcomeOf(request.sender, request.number) : undefined
+  if (first !== undefined) answerWhenSaved(request, first ?? notKept())
+  else if (refusal !== null) reject(request, refusal)
+  else if (id !== null) arriveWithId(request, id)
+  else activation.runner.enqueue(request)
+}
+
+/** The outcome for an id has a row of its own. The request keeps its place in the mailbox while that row loads. */
+function arriveWithId(request: Request, id: string): void {
+  const { key, shard, type, mailbox, runner } = request.activation
+  const running = mailbox.ids.get(id)
+  if (running !== undefined) {
+    if (running.name !== request.name) return void answerNow(request, reused(id, running.name))
+    running.duplicates ??= []
+    running.duplicates.push(request)
+    return
+  }
+  const requestId = new RequestId(key, id)
+  mailbox.ids.set(id, request)
+  request.id = requestId
+  request.idKeptUntilMs = type.clock.now() + REMEMBERED_MS
+  shard.load({
+    row: requestId.row,
+    loaded: (stored) => {
+      const first = requestId.loaded(stored, type.clock.wall())
+      if (first !== null && !request.hasOutcome)
+        answerWhenSaved(request, first.name === request.name ? (first.outcome ?? notKept()) : reused(id, first.name))
+      runner.resume()
+    },
+  })
+  runner.enqueue(request)
+}
+
+/** Frees the id of a request that is answered, and gives its duplicates the same outcome. */
+export function answerDuplicates(request: Request, id: string, outcome: Outcome | null): void {
+  request.activation.mailbox.ids.delete(id)
+  // Without an outcome, the duplicates have arrived after the earlier callers had given up.
+  for (const duplicate of request.duplicates?.splice(0) ?? [])
+    if (outcome === null) arriveWithId(duplicate, id)
+    else answerNow(duplicate, outcome)
+}
+
+function reused(id: string, name: string): Failure {
+  return failureOf(
+    new InvalidOptionError('ask', 'id', `unique, but this id was already used for a "${name}" request`, plainId(id)),
+  )
+}
