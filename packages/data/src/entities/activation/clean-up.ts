@@ -1,6 +1,6 @@
 /** Frees the storage that an entity no longer needs, in the background. */
 import type { Span } from '../../rows/operations.ts'
-import { type Claim, isUpdated, REMEMBERED_MS } from '../format/region-protocol.ts'
+import { type Claim, isUpdated, packOutboxQuery, REMEMBERED_MS } from '../format/region-protocol.ts'
 import { type Mark, NEVER } from '../format/row-format.ts'
 import { after, generationRows, rowsOfEntity } from '../format/row-keys.ts'
 import { PAGE_ROWS } from '../row/collections.ts'
@@ -52,7 +52,7 @@ async function isDelivered(own: HostedType, { type, from, to }: Mark, receiver: 
     const claim: Claim | null | undefined = router?.claimAt(position)
     if (!isUpdated(claim)) return false
     const span: Span | null = await claim.region
-      .ask('$delivered', [claim.shard, position, receiver])
+      .ask('$delivered', packOutboxQuery({ shard: claim.shard, position, receiver }))
       .catch((error) => own.retries(`ask whether ${receiver} still needs its deduplication records`, error))
     if (span === null) return false
     position = span.to

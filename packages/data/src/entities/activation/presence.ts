@@ -70,7 +70,7 @@ export class Presence {
     if (ids.size === 0) this.#rosters.delete(roster)
     else this.#rosters.set(roster, { ids, untilMs: activation.usedMs + ROSTER_LEASE_MS })
     if (changes.length > 0 && this.#isRead) activation.audience?.followers?.changed('not-found')
-    return [ids.size, this.size]
+    return { own: ids.size, all: this.size }
   }
 
   /** Drops the rosters whose lease has ended. */

@@ -16,8 +16,8 @@ import {
 import type { ClientSystem } from '@troupe/core/client'
 import { checkKey } from '../../rows/limits.ts'
 import { sleep } from '../../time/sleep.ts'
-import type { PackedShown, Seen } from '../format/following.ts'
-import { type ClientInbox, type EntityGate, gateOf } from '../format/gate-protocol.ts'
+import { type PackedShown, type Seen, unpackForClient } from '../format/following.ts'
+import { type ClientInbox, type EntityGate, gateOf, packClientRequest, packFollow } from '../format/gate-protocol.ts'
 import { copyOf } from '../format/values.ts'
 import {
   deliver,
@@ -219,16 +219,14 @@ class ClientEntityRef<P> implements FollowedRef<P> {
     // Copy the payload, because it is not encoded until a server is found.
     const copy = copyOf(payload)
     const ask = (gate: Ref<EntityGate>, left: AskOptions): Promise<unknown> =>
-      id === undefined
-        ? gate.ask('request', [this.key, name, copy], left)
-        : gate.ask('requestOnce', [this.key, name, copy, id], left)
+      gate.ask(id === undefined ? 'request' : 'requestOnce', packClientRequest(this.key, name, copy, id), left)
     return this.#gates.ask(ask, this.key, name, waiting, id !== undefined) as Promise<never>
   }
 
   /** Sends a message. It is lost if there is no server within 5 s. @returns true */
   tell(name: string, ...[payload]: readonly unknown[]): boolean {
     const copy = copyOf(payload)
-    const request = async (gate: Ref<EntityGate>): Promise<void> => void gate.tell('request', [this.key, name, copy])
+    const request = async (gate: Ref<EntityGate>): Promise<void> => void gate.tell('request', packClientRequest(this.key, name, copy))
     this.#gates.ask(request, this.key, name).catch((error) => this.#gates.system.log.warn('a message was lost', error))
     return true
   }
@@ -254,7 +252,8 @@ class ClientEntityRef<P> implements FollowedRef<P> {
       let payload = first
       let seen: Seen | null = null
       let consumed = Promise.resolve()
-      const push = ([position, answer]: PackedShown): void => {
+      const push = (shown: PackedShown): void => {
+        const { seen: position, answer } = unpackForClient(shown)
         seen = position
         if (isStream) payload = (answer as readonly { key: number }[]).at(-1)?.key ?? payload
         consumed = consumed.then(() => deliver(answer, isStream, next as Next<unknown>))
@@ -272,7 +271,7 @@ class ClientEntityRef<P> implements FollowedRef<P> {
       const ask = async (gate: Ref<EntityGate>): Promise<PackedShown | null> => {
         if (system.peers.length > 0) outage.end()
         const inbox = system.spawn<ClientInbox, void>({ id: 'follower', setup })
-        const request = [this.key, name, payload, seen, inbox, number, isStream] as const
+        const request = packFollow({ key: this.key, name, payload, inbox, number, isStream }, seen)
         return gate.ask('follow', request, { timeoutMs: OPEN_MS, signal }).finally(() => system.stop(inbox))
       }
       while (!signal.aborted) {

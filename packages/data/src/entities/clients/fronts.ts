@@ -1,18 +1,11 @@
 import { actor, alwaysResume, type Context, relayed } from '@troupe/core'
 import { type ActorRef, askingFor } from '@troupe/core/internal'
 import type { EntityTypes } from '../api/types.ts'
+import type { ClientRequest } from '../format/gate-protocol.ts'
 import type { Router } from '../routing/router.ts'
 
 /** The number of refs that a node remembers having given to a client. */
 const MAX_FRONTS = 65_536
-
-/** A message of a client to an entity. */
-export interface ClientRequest {
-  readonly key: string
-  readonly name: string
-  readonly payload: unknown
-  readonly id?: string | undefined
-}
 
 /** The actors that forward the messages of clients. A client gets a proxy actor, or front, in place of a ref to an entity. */
 export class Fronts {

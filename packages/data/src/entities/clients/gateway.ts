@@ -1,9 +1,9 @@
 import { type Actor, actor, alwaysResume, InvalidOptionError } from '@troupe/core'
-import { AccessError, ActorRef, type Call, Channel, type Origin, spawnedActor } from '@troupe/core/internal'
+import { AccessError, ActorRef, Channel, type Origin, spawnedActor } from '@troupe/core/internal'
 import { checkKey } from '../../rows/limits.ts'
 import { exposedOf } from '../api/exposure.ts'
 import type { EntityTypes } from '../api/types.ts'
-import { type EntityGate, gateOf, type PackedFollow, unpackFollow } from '../format/gate-protocol.ts'
+import { type ClientRequest, type EntityGate, gateOf, type PackedClientRequest, type PackedFollow, unpackClientRequest, unpackFollow, withPayload } from '../format/gate-protocol.ts'
 import { digestOf } from '../format/values.ts'
 import type { Feeds } from '../live/feeds.ts'
 import type { Router } from '../routing/router.ts'
@@ -16,7 +16,13 @@ export function gateway(types: EntityTypes, router: Router, feeds: Feeds, fronts
   return actor(
     token,
     (ctx) => {
-      types.relays.set(ctx.self, { id: token.id, poll: 'follow', unpack: unpackRequest })
+      types.relays.set(ctx.self, {
+id: token.id, poll: 'follow', 
+unpack: (_, packed) => {
+        const { key, name, payload } = unpackClientRequest(packed)
+        const pack = (checked: unknown): unknown => withPayload(packed as PackedClientRequest, checked)
+        return problemOf({ key, name }) ?? { key, name, payload, pack }
+      } })
       ctx.register(token)
       const listed = types.carrier.access.listed(token.id)
       for (const name of listed ?? [undefined]) ctx.register(exposedOf(router.type, name))
@@ -24,11 +30,10 @@ export function gateway(types: EntityTypes, router: Router, feeds: Feeds, fronts
       ctx.onStop(() => router.tells.drain(types.system))
       const subscriptions = new ClientSubscriptions(types, feeds)
       ctx.onStop(() => subscriptions.end())
-      const request = (request: readonly [string, string, unknown, string?]): unknown => {
+      const request = (packed: PackedClientRequest): unknown => {
+        const request = unpackClientRequest(packed)
         const wrong = problemOf(request)
-        if (wrong !== null) return ctx.replyError(wrong)
-        const [key, name, payload, id] = request
-        return fronts.pass(ctx, { key, name, payload, id })
+        return wrong === null ? fronts.pass(ctx, request) : ctx.replyError(wrong)
       }
       return {
         request,
@@ -72,7 +77,7 @@ class ClientSubscriptions {
 
   /** @throws for a malformed request, and above a limit */
   add(request: PackedFollow, origin: Origin): void {
-    const wrong = problemOf(request)
+    const wrong = problemOf(unpackClientRequest(request))
     if (wrong !== null) throw wrong
     const types = this.#types
     const { key, name, payload, cursor, inbox, number, isStream } = unpackFollow(request)
@@ -125,19 +130,11 @@ function addTo(sums: Map<string, number>, key: string, amount: number): void {
   else sums.set(key, sum)
 }
 
-function unpackRequest(_: string, request: unknown): Call | Error {
-  const wrong = problemOf(request)
-  if (wrong !== null) return wrong
-  const [key, name, payload, ...rest] = request as readonly [string, string, unknown, ...unknown[]]
-  return { key, name, payload, pack: (checked) => [key, name, checked, ...rest] }
-}
-
 /** The runtime's own message names, which clients must not send to any actor. */
 const RESERVED: ReadonlySet<unknown> = new Set(['unhandled', 'childFailed'])
 
 /** Validates untrusted input. @returns null if the request can be forwarded */
-function problemOf(request: unknown): Error | null {
-  const [key, name] = Array.isArray(request) ? request : []
+function problemOf({ key, name }: Pick<ClientRequest, 'key' | 'name'>): Error | null {
   try {
     checkKey(key)
   } catch (error) {

@@ -88,7 +88,12 @@ export type PackedReport = readonly [
 ]
 
 /** The reply to a report: the number of the entity's followers in that roster, and in all. */
-export type RosterSizes = readonly [own: number, all: number]
+export interface RosterSizes {
+  readonly own: number
+  readonly all: number
+}
+
+export type PackedSizes = readonly [own: number, all: number]
 
 const PERSONAL = 'personal'
 
@@ -109,6 +114,11 @@ export function unpackShown([seen, answer]: PackedShown): Shown {
   return { cursor: unpackCursor(seen), answer }
 }
 
+/** Leaves the cursor packed, because a client only sends it back. */
+export function unpackForClient([seen, answer]: PackedShown): { readonly seen: Seen; readonly answer: unknown } {
+  return { seen, answer }
+}
+
 export function packPoll({ shard, fence }: Addressed, { key, name, payload, cursor, caller }: Poll): PackedPoll {
   return [shard, fence, key, name, payload, cursor && packCursor(cursor), caller]
 }
@@ -125,4 +135,12 @@ export function packReport({ shard, fence, key, roster, changes }: RosterReport)
 export function unpackReport([shard, fence, key, roster, packed]: PackedReport): RosterReport {
   const changes = packed.map(([id, caller]) => ({ id, isPresent: caller !== undefined, caller: caller ?? null }))
   return { shard, fence, key, roster, changes }
+}
+
+export function packSizes({ own, all }: RosterSizes): PackedSizes {
+  return [own, all]
+}
+
+export function unpackSizes([own, all]: PackedSizes): RosterSizes {
+  return { own, all }
 }

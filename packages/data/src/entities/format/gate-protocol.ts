@@ -4,9 +4,9 @@ import { type Cursor, type PackedShown, type Seen, unpackCursor } from './follow
 
 /** The messages by which clients reach entities through a node. */
 export interface EntityGate {
-  request: (request: readonly [key: string, name: string, payload: unknown]) => unknown
+  request: (request: PackedClientRequest) => unknown
   /** A separate message, so that a server of bd99a459 rejects it instead of ignoring the id. */
-  requestOnce: (request: readonly [key: string, name: string, payload: unknown, id: string]) => unknown
+  requestOnce: (request: PackedClientRequest) => unknown
   /**
    * Pushes values to the inbox, and returns null when the client must ask again. For a client or a server of bd99a459 it is a long
    * poll, which returns the next value, or null after a while.
@@ -21,13 +21,24 @@ export interface ClientInbox {
   drain: () => void
 }
 
+/** A message of a client to an entity. */
+export interface ClientRequest {
+  readonly key: string
+  readonly name: string
+  readonly payload: unknown
+  readonly id?: string | undefined
+}
+
+/** Only `requestOnce` has an id. */
+export type PackedClientRequest = readonly [key: string, name: string, payload: unknown, id?: string]
+
 export type PackedFollow = readonly [
   key: string,
   name: string,
   payload: unknown,
   seen: Seen | null,
-  inbox?: Ref<ClientInbox>,
-  number?: number,
+  inbox?: Ref<ClientInbox> | undefined,
+  number?: number | undefined,
   isStream?: boolean,
 ]
 
@@ -46,6 +57,28 @@ export interface Follow {
 
 export function gateOf(type: string): Protocol<EntityGate> {
   return { id: `entities/${type}/gate` }
+}
+
+export function packClientRequest(key: string, name: string, payload: unknown, id?: string): PackedClientRequest {
+  return id === undefined ? [key, name, payload] : [key, name, payload, id]
+}
+
+/** Also reads the start of a `follow`. A client is not trusted, so any field may be missing or malformed. */
+export function unpackClientRequest(packed: unknown): ClientRequest {
+  const [key, name, payload, id] = Array.isArray(packed) ? packed : []
+  return { key, name, payload, id }
+}
+
+/** Replaces the payload of a request or a `follow`, and keeps the rest. */
+export function withPayload(packed: PackedClientRequest | PackedFollow, payload: unknown): readonly unknown[] {
+  const [key, name, _payload, ...rest] = packed
+  return [key, name, payload, ...rest]
+}
+
+/** @param seen the cursor as the server has sent it */
+export function packFollow(follow: Omit<Follow, 'cursor'>, seen: Seen | null): PackedFollow {
+  const { key, name, payload, inbox, number, isStream } = follow
+  return [key, name, payload, seen, inbox, number, isStream]
 }
 
 /** A client is not trusted, so a malformed cursor counts as none. */

@@ -7,7 +7,7 @@ import { type Caller, type Protocol, protocol, type Ref } from '@troupe/core'
 import type { Span } from '../../rows/operations.ts'
 import type { EntityCodec } from './codec.ts'
 import { type PackedSource, packSource, type Source, unpackSource } from './durable-message.ts'
-import type { Addressed, PackedPoll, PackedReport, PackedShown, RosterSizes } from './following.ts'
+import type { Addressed, PackedPoll, PackedReport, PackedShown, PackedSizes } from './following.ts'
 
 export interface Region {
   /** Returns the outcome of the entity's turn, or rejects with {@link MovedError}. */
@@ -20,9 +20,9 @@ export interface Region {
   /** Returns those of the request numbers that this node may still retry. */
   $pending: (numbers: readonly number[]) => readonly number[]
   /** Returns the span around a position if its outbox has no message for the entity at that path, and otherwise null. */
-  $delivered: (request: readonly [shard: number, position: string, receiver: string]) => Span | null
+  $delivered: (query: PackedOutboxQuery) => Span | null
   /** Whether the program of this node has what the entity of a key needs. */
-  $canRun: (request: readonly [key: string, need: Need]) => boolean
+  $canRun: (query: PackedProgramQuery) => boolean
   /** Makes this node claim a shard that is assigned to another node. */
   $borrow: (shard: number) => void
   /** Whether this node has claimed a shard, or is claiming it. */
@@ -30,8 +30,8 @@ export interface Region {
   /** @returns false if this node does not run the entity */
   $acquit: (acquittal: PackedAcquittal) => boolean
   /** A deadlock probe. It follows the asks of pending handlers, and has found a cycle when it returns to the first entity. */
-  $probe: (probe: readonly [key: string, paths: readonly string[], messages: readonly string[]]) => void
-  $roster: (report: PackedReport) => RosterSizes
+  $probe: (probe: PackedProbe) => void
+  $roster: (report: PackedReport) => PackedSizes
 }
 
 export function regionProtocol(type: string): Protocol<Region> {
@@ -229,6 +229,61 @@ export function packAcquittal({ key, survivors, wasBlocked }: Acquittal): Packed
 
 export function unpackAcquittal([key, survivors, wasBlocked]: PackedAcquittal): Acquittal {
   return { key, survivors: survivors.map(([slot, count, alone]) => ({ slot, count, alone })), wasBlocked }
+}
+
+// Queries
+
+/** Asks whether the outbox of a shard has a message for an entity. */
+export interface OutboxQuery {
+  readonly shard: number
+  /** Selects the span of the senders. */
+  readonly position: string
+  /** The path of the entity. */
+  readonly receiver: string
+}
+
+type PackedOutboxQuery = readonly [shard: number, position: string, receiver: string]
+
+export function packOutboxQuery({ shard, position, receiver }: OutboxQuery): PackedOutboxQuery {
+  return [shard, position, receiver]
+}
+
+export function unpackOutboxQuery([shard, position, receiver]: PackedOutboxQuery): OutboxQuery {
+  return { shard, position, receiver }
+}
+
+/** Asks whether the program of a node has what an entity needs. */
+export interface ProgramQuery {
+  readonly key: string
+  readonly need: Need
+}
+
+type PackedProgramQuery = readonly [key: string, need: Need]
+
+export function packProgramQuery({ key, need }: ProgramQuery): PackedProgramQuery {
+  return [key, need]
+}
+
+export function unpackProgramQuery([key, need]: PackedProgramQuery): ProgramQuery {
+  return { key, need }
+}
+
+/** Looks for a deadlock at the entity with a key. */
+export interface Probe {
+  readonly key: string
+  /** The entities that it has passed, and the message that each of them awaits. */
+  readonly paths: readonly string[]
+  readonly messages: readonly string[]
+}
+
+type PackedProbe = readonly [key: string, paths: readonly string[], messages: readonly string[]]
+
+export function packProbe({ key, paths, messages }: Probe): PackedProbe {
+  return [key, paths, messages]
+}
+
+export function unpackProbe([key, paths, messages]: PackedProbe): Probe {
+  return { key, paths, messages }
 }
 
 // Paths

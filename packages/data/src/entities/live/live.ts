@@ -1,6 +1,6 @@
 import { type AskOptions, InvalidOptionError, type MessageName, type Payload, type Ref, type Reply } from '@troupe/core'
 import type { ClientSystem } from '@troupe/core/client'
-import type { PackedShown, Seen } from '../format/following.ts'
+import { type PackedShown, type Seen, unpackForClient } from '../format/following.ts'
 
 /** Options of an ask to an entity. */
 export interface EntityAskOptions extends AskOptions {
@@ -112,9 +112,9 @@ export class Live<T> implements AsyncIterable<T> {
             for (let seen: Seen | null = null; !signal.aborted; ) {
               const shown = await values(seen, signal)
               if (shown === null) continue
-              const [position, answer] = shown
-              seen = position
-              void next(answer as T)
+              const latest = unpackForClient(shown)
+              seen = latest.seen
+              void next(latest.answer as T)
             }
           }
   }

@@ -1,6 +1,6 @@
 import type { Caller, Cancellable } from '@troupe/core'
 import { sleep } from '../../time/sleep.ts'
-import { packReport, ROSTER_LEASE_MS, type RosterChange } from '../format/following.ts'
+import { packReport, ROSTER_LEASE_MS, type RosterChange, unpackSizes } from '../format/following.ts'
 import { type Claim, isUpdated } from '../format/region-protocol.ts'
 import { positionOf } from '../format/row-keys.ts'
 import type { Router } from '../routing/router.ts'
@@ -135,7 +135,7 @@ class Roster {
     }
     try {
       const report = packReport({ shard: claim.shard, fence: claim.fence, key: this.#key, roster: this.#id, changes })
-      const [own, all] = await claim.region.ask('$roster', report, REPORT)
+      const { own, all } = unpackSizes(await claim.region.ask('$roster', report, REPORT))
       if (this.#changed.size === 0 && own < this.#present.size) this.#changeAll()
       return changes.length === MAX_CHANGES ? 0 : all * PAUSE_MS
     } catch {

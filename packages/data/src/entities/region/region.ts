@@ -16,7 +16,7 @@ import { followersOf, presenceOf } from '../activation/audience.ts'
 import { Delivery } from '../activation/delivery.ts'
 import { Request } from '../activation/request.ts'
 import { entityActor, supervisionOf } from '../context/entity-actor.ts'
-import { type Addressed, type ReceivedPoll, type RosterReport, unpackPoll, unpackReport } from '../format/following.ts'
+import { type Addressed, packSizes, type ReceivedPoll, type RosterReport, unpackPoll, unpackReport } from '../format/following.ts'
 import {
   type Acquittal,
   type EntityRequest,
@@ -24,7 +24,11 @@ import {
   MovedError,
   type Region,
   regionProtocol,
+  type OutboxQuery,
   unpackAcquittal,
+  unpackOutboxQuery,
+  unpackProbe,
+  unpackProgramQuery,
   unpackRequest,
   updatedProtocol,
 } from '../format/region-protocol.ts'
@@ -129,15 +133,19 @@ export class RegionNode {
       $request: answered((request, origin) => this.#request(unpackRequest(request), origin)),
       $follow: answered((poll, origin) => this.#follow(unpackPoll(poll), origin)),
       $roster: answered((report, origin) => this.#roster(unpackReport(report), origin)),
-      $delivered: answered(([shard, position, receiver], origin) => this.#delivered(shard, position, receiver, origin)),
+      $delivered: answered((query, origin) => this.#delivered(unpackOutboxQuery(query), origin)),
       $claimed: (claim) => claims.applyClaim(claim),
       $claims: (asker) => claims.announce(asker),
       $borrow: (shard) => claims.borrow(shard),
       $runs: (shard) => claims.runs(shard),
       $pending: (numbers) => type.router.pendingOf(numbers),
-      $canRun: ([key, need]) => this.#runsEntities && canRun(type, key, need),
+      $canRun: (query) => {
+        const { key, need } = unpackProgramQuery(query)
+        return this.#runsEntities && canRun(type, key, need)
+      },
       $acquit: (acquittal) => this.#acquit(unpackAcquittal(acquittal)),
-      $probe: ([key, paths, messages]) => {
+      $probe: (probe) => {
+        const { key, paths, messages } = unpackProbe(probe)
         const runner = residents.runnerOf(key)
         if (runner !== undefined) chase(runner, paths, messages)
       },
@@ -224,11 +232,11 @@ export class RegionNode {
     const { key, changes } = report
     const entities = this.#entitiesFor(report)
     if (entities === null) origin.fail(new MovedError('the entity is on another node'), 'refused')
-    else if (!entities.runners.has(key) && changes.every(({ isPresent }) => !isPresent)) origin.settle([0, 0])
-    else origin.settle(presenceOf(entities.activationOf(key)).apply(report))
+    else if (!entities.runners.has(key) && changes.every(({ isPresent }) => !isPresent)) origin.settle(packSizes({ own: 0, all: 0 }))
+    else origin.settle(packSizes(presenceOf(entities.activationOf(key)).apply(report)))
   }
 
-  #delivered(number: number, position: string, receiver: string, origin: Origin): void {
+  #delivered({ shard: number, position, receiver }: OutboxQuery, origin: Origin): void {
     const shard = this.claims.claimed.get(number)?.shard
     const span = shard?.spans.find((one) => isIn(one, position))
     if (span === undefined || shard?.outbox.has(receiver) !== false) origin.settle(null)

@@ -3,7 +3,7 @@ import { AskError, type Clock, type Ref } from '@troupe/core'
 import { sleep } from '../../time/sleep.ts'
 import type { EntityContext, StateOptions } from '../api/entity.ts'
 import { handlerOf } from '../api/handlers.ts'
-import type { Need, Region } from '../format/region-protocol.ts'
+import { type Need, packProgramQuery, type Region } from '../format/region-protocol.ts'
 import { copyOf } from '../format/values.ts'
 import type { ClaimedShard } from './claimed-shard.ts'
 import type { HostedType } from './hosted-type.ts'
@@ -37,7 +37,7 @@ async function canRunOn(other: Ref<Region>, shard: ClaimedShard, key: string, ne
   const untilMs = clock.now() + CAN_RUN_MS
   while (!shard.isOver && clock.now() < untilMs && router.regions.some(({ id }) => id === other.id)) {
     try {
-      return await other.ask('$canRun', [key, need], ASK)
+      return await other.ask('$canRun', packProgramQuery({ key, need }), ASK)
     } catch (error) {
       // A node of bd99a459 does not know the message.
       if (error instanceof AskError && error.reason === 'unhandled') return false
