@@ -1,10 +1,15 @@
-import { type Actor, type ActorSystem, actor, alwaysResume, type Deferred, type Protocol, type Ref } from '@troupe/core'
+import { type Actor, type ActorSystem, actor, alwaysResume, type Deferred, type Forwarded, InvalidOptionError, type Protocol, type Ref } from '@troupe/core'
 import { replyWith } from '../../shards/replies.ts'
-import type { ShardMap } from '../../shards/shard-map.ts'
+import { type ShardMap, withDraining } from '../../shards/shard-map.ts'
 import { hostProtocolId } from '../../shards/storage.ts'
 import { Quiescence } from '../../time/quiescence.ts'
 import { HostNode } from './host-node.ts'
-import type { Host, HostListener, HostOptions, Inner } from './protocol.ts'
+import { notInitialized } from '../../rows/errors.ts'
+import { changeMap } from '../control/control-group.ts'
+import { Admission } from './admission.ts'
+import { MapExchange } from './map-exchange.ts'
+import { Upkeep } from './upkeep.ts'
+import type { DrainRequest, Host, HostListener, HostOptions, Inner } from './protocol.ts'
 
 /** The time between two steps while the node starts or stops, or replicas move. */
 const TICK_MS = 200
@@ -18,11 +23,14 @@ export function host(system: ActorSystem, options: HostOptions, listener: HostLi
     token,
     (ctx) => {
       const node = new HostNode(ctx, system, options, listener)
+      const admission = new Admission(node)
+      const maps = new MapExchange(node, admission)
+      const upkeep = new Upkeep(node, admission, maps)
       ctx.subscribe<Host>(token, '$hosts')
       ctx.subscribe<Host>(token, '$connected', { reachable: true })
       const quiescence = new Quiescence(system, {
         start: () => (ctx.signal.aborted ? [] : [ctx.every(POLL_MS, '$poll')]),
-        isBusy: () => node.isBusy(),
+        isBusy: () => upkeep.isBusy(),
         poll: () => ctx.self.tell('$poll'),
       })
       const ticks = ctx.timer('tick')
@@ -30,8 +38,8 @@ export function host(system: ActorSystem, options: HostOptions, listener: HostLi
         if (!ticks.active) ticks.after(TICK_MS, '$tick')
       }
       const tick = (): void => {
-        node.tick()
-        if (node.isSettling) tickSoon()
+        upkeep.tick()
+        if (upkeep.isSettling) tickSoon()
       }
       const waking =
         <T, R>(handle: (payload: T) => R) =>
@@ -46,29 +54,31 @@ export function host(system: ActorSystem, options: HostOptions, listener: HostLi
       ctx.self.tell('$load')
       ctx.onStop(() => node.close())
       return {
-        $load: () => node.load(),
-        $loaded: (map) => node.loaded(map),
-        $notLoaded: (error) => node.notLoaded(error),
-        drain: (request) => node.drain(request),
-        leave: waking<void, Deferred<void>>(() => node.leave()),
+        $load: () => admission.load(),
+        $loaded: (map) => {
+          if (admission.loaded(map)) upkeep.tick()
+        },
+        $notLoaded: (error) => admission.notLoaded(error),
+        drain: (request) => drain(node, request),
+        leave: waking<void, Deferred<void>>(() => upkeep.leave()),
         status: () => node.report.status(),
         health: () => node.report.health,
         leaders: () => node.replicas.leaders,
-        $introduce: (known) => node.introduce(known),
-        $storage: (other) => node.compareStorage(other),
-        $map: waking((map: ShardMap) => node.adopt(map)),
-        $hosts: waking((refs: readonly Ref<Host>[]) => node.update(refs)),
+        $introduce: (known) => maps.introduce(known),
+        $storage: (other) => admission.compareStorage(other),
+        $map: waking((map: ShardMap) => maps.adopt(map)),
+        $hosts: waking((refs: readonly Ref<Host>[]) => maps.update(refs)),
         $connected: waking((refs: readonly Ref<Host>[]) => node.peers.setConnected(refs)),
         $met: (host) => {
-          if (node.meet(host)) tickSoon()
+          if (maps.meet(host)) tickSoon()
         },
-        $saved: (map) => node.wasSaved(map),
-        $notSaved: (error) => node.notSaved(error),
-        $ended: (replica) => node.ended(replica),
+        $saved: (map) => maps.wasSaved(map),
+        $notSaved: (error) => maps.notSaved(error),
+        $ended: (replica) => maps.ended(replica),
         $tick: tick,
         $poll: () => {
           tick()
-          node.poll()
+          upkeep.poll()
         },
         $wake: () => quiescence.wake(),
         $loads: () => node.replicas.loads,
@@ -82,4 +92,15 @@ export function host(system: ActorSystem, options: HostOptions, listener: HostLi
     // A restart would lose the in-memory replicas.
     { supervise: alwaysResume },
   )
+}
+
+function drain(host: HostNode, { node, isDraining }: DrainRequest): Deferred<void> | Forwarded {
+  const { ctx, options, identity, editor, report } = host
+  const control = editor.client
+  if (control === null || identity.refusal !== null) return ctx.replyError(identity.refusal ?? notInitialized(options))
+  const ids = report.status().nodes.map(({ id }) => id)
+  if (!ids.includes(node))
+    return ctx.replyError(new InvalidOptionError('drain', 'node', `a node id from status() (${ids.join(', ')})`, node))
+  const changed = changeMap(control, (map) => withDraining(map, node, isDraining))
+  return replyWith(ctx, changed)
 }

@@ -1,41 +1,23 @@
 import type { ActorSystem } from '@troupe/core'
 import type { KeyspaceStatus } from '../../shards/status.ts'
 import { type Capacity, capacity } from '../capacity/capacity.ts'
-import type { Bootstrap } from '../control/bootstrap.ts'
-import type { Controller } from '../control/controller.ts'
 import { type HostFacts, type HostView, versionOf } from '../control/hosts.ts'
 import { cpuLoadOf } from '../control/spread-need.ts'
 import { type LiveNode, lagOf, statusOf } from '../control/status.ts'
 import { machineOf } from '../control/topology.ts'
-import type { Replicas } from '../replicas/replicas.ts'
-import type { Identity } from './identity/identity.ts'
-import type { LocalMap } from './local-map.ts'
-import type { Peers } from './peers.ts'
-import type { Problems } from './problems.ts'
+import type { HostNode } from './host-node.ts'
 import type { HostHealth, HostOptions } from './protocol.ts'
 import { Readiness } from './readiness.ts'
-
-/** The parts of a host that a report reads. */
-interface HostParts {
-  readonly identity: Identity
-  readonly map: LocalMap
-  readonly peers: Peers
-  readonly replicas: Replicas
-  readonly bootstrap: Bootstrap
-  readonly controller: Controller
-  readonly problems: Problems
-  readonly isStopping: () => boolean
-}
 
 /** Describes a host to its peers, in the status, and to readiness probes. */
 export class HostReport {
   readonly #system: ActorSystem
   readonly #options: HostOptions
-  readonly #parts: HostParts
+  readonly #parts: HostNode
   readonly #readiness: Readiness
   readonly #capacity: Capacity
 
-  constructor(system: ActorSystem, options: HostOptions, parts: HostParts) {
+  constructor(system: ActorSystem, options: HostOptions, parts: HostNode) {
     this.#system = system
     this.#options = options
     this.#parts = parts
@@ -47,7 +29,7 @@ export class HostReport {
   get facts(): HostFacts {
     const { uid, name, address } = this.#system
     const { holdsCopies, zone, priority, disk, replicate, diskMeter, revisions } = this.#options
-    const { identity, replicas, controller, map, isStopping } = this.#parts
+    const { identity, replicas, controller, map, shutdown } = this.#parts
     const isAdmitted = this.#isAdmitted
     return {
       ...identity.facts,
@@ -60,7 +42,7 @@ export class HostReport {
       copies: replicate.copies,
       priority,
       isStarting: replicas.isStarting || !isAdmitted,
-      isStopping: isStopping(),
+      isStopping: shutdown !== null,
       behind: replicas.behind,
       isStalled: diskMeter?.isStalled === true,
       revisions: revisions.latest,

@@ -1,0 +1,102 @@
+import { KeyspaceFolderError, KeyspaceOptionsError } from '../../rows/errors.ts'
+import type { ShardMap } from '../../shards/shard-map.ts'
+import { refusalOf, type Storage } from '../../shards/storage.ts'
+import type { HostNode } from './host-node.ts'
+import type { Refusal } from './identity/identity.ts'
+
+/** The interval for retrying a failed disk. */
+const RETRY_MS = 1_000
+/** A node that is not admitted after this time has a problem. */
+const LATE_MS = 10_000
+const REFUSED = 'this node is excluded from replication'
+
+/** Loads the data folder of a node, and then admits the node to its keyspace or refuses it. `Identity` has the phase, and decides. */
+export class Admission {
+  readonly #node: HostNode
+  readonly #startedMs: number
+  readonly #storage: Storage
+
+  constructor(node: HostNode) {
+    const { ctx, system } = node
+    this.#node = node
+    this.#startedMs = ctx.clock.now()
+    this.#storage = { node: system.name, uid: system.uid, sinceMs: ctx.clock.wall(), engine: null }
+  }
+
+  /** `$loaded` or `$notLoaded` follows. */
+  load(): void {
+    const { ctx, identity, replicas } = this.#node
+    ctx.pipe(identity.load(replicas, ctx.log), '$loaded', '$notLoaded')
+  }
+
+  /** @returns false if this node was refused meanwhile */
+  loaded(stored: ShardMap | null): boolean {
+    const { identity, map, bootstrap } = this.#node
+    if (identity.refusal !== null) return false
+    map.stored = stored
+    identity.loaded()
+    if (stored !== null) bootstrap.rollout.firstMap(stored)
+    return true
+  }
+
+  notLoaded(error: Error): void {
+    if (error instanceof KeyspaceFolderError || error instanceof KeyspaceOptionsError) return void this.refuse(error)
+    const { ctx, problems } = this.#node
+    problems.report('this node cannot load its replicas from disk; retrying every second', error)
+    ctx.after(RETRY_MS, '$load')
+  }
+
+  /** Admits this node once the cluster has no rival keyspace, and refuses it if one appears. @returns whether this call has admitted it */
+  check(): boolean {
+    const { identity, map, report, problems, listener } = this.#node
+    if (identity.standing === 'loading' || identity.standing === 'refused') return false
+    const { hosts } = report
+    try {
+      if (!identity.mayUse(hosts, map.latest ?? map.stored)) {
+        const obstacle = identity.obstacle(hosts)
+        if (obstacle !== null && this.#isLate) problems.report(obstacle)
+        return false
+      }
+    } catch (error) {
+      this.refuse(error as Refusal)
+      return false
+    }
+    if (identity.standing === 'admitted') return false
+    identity.admit()
+    listener.admit()
+    return true
+  }
+
+  /** Answers a node that keeps this keyspace in an engine. @returns null if this node does not use the keyspace */
+  compareStorage(other: Storage): Storage | null {
+    const { options, identity } = this.#node
+    const refusal = refusalOf(options, this.#storage, other)
+    if (refusal !== null) this.refuse(refusal)
+    return identity.refusal === null ? this.#storage : null
+  }
+
+  /** Stops the replicas of this node permanently. */
+  refuse(refusal: Refusal): void {
+    const { identity, map, replicas, listener, problems } = this.#node
+    if (identity.refusal !== null) return
+    identity.refuse(refusal)
+    map.forget()
+    replicas.halt()
+    listener.refuse(refusal)
+    problems.report(REFUSED, refusal)
+  }
+
+  /** Keeps a refusal or a slow disk in the status. Call it on each tick. */
+  reportProblem(): void {
+    const { identity, listener, problems } = this.#node
+    if (identity.refusal !== null) problems.report(REFUSED, identity.refusal)
+    if (identity.standing !== 'loading' || !this.#isLate) return
+    // A node with a failed disk still uses the replicas of the others.
+    listener.admit()
+    if (problems.current === null) problems.record('this node is still reading its data folder')
+  }
+
+  get #isLate(): boolean {
+    return this.#node.ctx.clock.now() - this.#startedMs > LATE_MS
+  }
+}

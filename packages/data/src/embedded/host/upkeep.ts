@@ -1,0 +1,148 @@
+import type { Deferred } from '@troupe/core'
+import { internalsOf } from '@troupe/core/internal'
+import { titleOf } from '../../rows/errors.ts'
+import { type Group, isChanging, type ShardMap, withLeaving } from '../../shards/shard-map.ts'
+import { POLL_MS } from '../../time/quiescence.ts'
+import type { ClusterView } from '../control/control-group.ts'
+import { type HostView, versionOf } from '../control/hosts.ts'
+import type { LedShard } from '../control/leader-placement.ts'
+import { termsOf } from '../replication/replication.ts'
+import type { Admission } from './admission.ts'
+import type { HostNode } from './host-node.ts'
+import type { MapExchange } from './map-exchange.ts'
+import { Shutdown } from './shutdown.ts'
+
+/** The periodic work of a host. Each tick or poll lets the other parts take their next step. */
+export class Upkeep {
+  readonly #node: HostNode
+  readonly #admission: Admission
+  readonly #maps: MapExchange
+
+  constructor(node: HostNode, admission: Admission, maps: MapExchange) {
+    this.#node = node
+    this.#admission = admission
+    this.#maps = maps
+  }
+
+  /** Whether the polls are needed. If this host has work, it also wakes the other hosts, which learn its facts by polling. */
+  isBusy(): boolean {
+    const { replicas, peers, feeds, controller, bootstrap, map } = this.#node
+    const hasWork = replicas.hasWork(2 * POLL_MS) || !this.#isSteady
+    if (hasWork) peers.wake()
+    const hasWaiters = feeds.hasWaiters || controller.isBusy || bootstrap.rollout.isUndecided
+    return hasWork || hasWaiters || peers.needPolling(versionOf(map.latest))
+  }
+
+  /** Whether the next step should not wait for the next poll. Requests to rows alone never make it so. */
+  get isSettling(): boolean {
+    const { controller, peers } = this.#node
+    return !this.#isSteady || controller.hasAbsentNodes || peers.isAnyDeciding
+  }
+
+  /** Whether this node runs with the newest map, in which nothing moves. */
+  get #isSteady(): boolean {
+    const { map, report, shutdown } = this.#node
+    if (map.latest === null || map.latest !== map.saved || isChanging(map.latest)) return false
+    return report.isSteady && shutdown === null
+  }
+
+  /** Takes the next step of the start, of the stop, and of the controller. */
+  tick(): void {
+    const { identity, map, peers, report, bootstrap, controller, problems } = this.#node
+    this.#stepShutdown()
+    this.#maps.startIfAdmitted()
+    const isWaiting = !map.hasShards && identity.refusal === null
+    if (isWaiting || peers.isAnyDeciding) peers.ask(versionOf(map.latest))
+    this.#admission.reportProblem()
+    if (identity.standing !== 'admitted') return
+    const { hosts } = report
+    const overdue = bootstrap.observe(hosts, map.latest)
+    if (overdue !== null) problems.report(overdue)
+    report.checkReadiness()
+    if (map.latest !== null && bootstrap.isAbandoned(map.latest)) this.#maps.forget()
+    const { latest } = map
+    if (latest === null) this.#proposeFirstMap(hosts)
+    else controller.place(this.#clusterView(latest, hosts), bootstrap.isAccepted(latest, hosts))
+  }
+
+  #proposeFirstMap(hosts: readonly HostView[]): void {
+    const { system, options, bootstrap } = this.#node
+    const first = bootstrap.propose(hosts, termsOf(options.partition, options.replicate))
+    if (first === null) return
+    if (internalsOf(system).missesSeeds)
+      system.log.warn(
+        `${titleOf(options)} is created on this node alone, because none of its seeds has responded; ` +
+          'if the cluster already exists, this is a separate copy, so set membership.minMembers',
+      )
+    this.#maps.adopt(first)
+  }
+
+  /** Retries what has failed, measures the shards, and balances them. Call it every second while the host is busy. */
+  poll(): void {
+    const { ctx, system, options, identity, map, replicas, feeds, peers, report, controller, problems } = this.#node
+    peers.ask(versionOf(map.latest))
+    map.save()
+    this.#replaceBroken()
+    replicas.poll()
+    feeds.poll()
+    if (!replicas.isStarting) void replicas.checkBehind(system)
+    if (map.latest === null || identity.standing !== 'admitted') return
+    if (options.diskMeter?.isStalled === true)
+      this.#resign(map.latest).catch((error) => ctx.log.debug('retrying a leadership transfer', error))
+    const loads = async (): Promise<readonly LedShard[]> => [
+      ...replicas.loads.map((load) => ({ ...load, leader: identity.node })),
+      ...(await peers.loads()),
+    ]
+    controller.balance(this.#clusterView(map.latest, report.hosts), (shard) => replicas.leaderOf(shard), loads)
+    const current = (): ClusterView | null => (map.latest === null ? null : this.#clusterView(map.latest, report.hosts))
+    const difference = controller.checksums.check(current, (node, shard, round) =>
+      node === identity.node ? replicas.digest(shard, round) : peers.digest(node, shard, round),
+    )
+    if (difference !== null) problems.report(difference)
+  }
+
+  /** The other hosts' facts must be fresh, because their disks may hang too. */
+  async #resign(map: ShardMap): Promise<void> {
+    const { system, peers, report, replicas } = this.#node
+    const answered = await peers.refresh(versionOf(map))
+    const fit = report.hosts
+      .filter(({ node, problem, isAvailable }) => answered.has(node) && problem === null && isAvailable)
+      .map(({ node }) => node)
+    await replicas.resign(system, map, fit)
+  }
+
+  #clusterView(map: ShardMap, hosts: readonly HostView[]): ClusterView {
+    const { replicas, editor } = this.#node
+    return { map, hosts, control: replicas.leads(0) ? editor.client : null }
+  }
+
+  /** Requests replacements for replicas that cannot continue, for example because their storage is corrupt. */
+  #replaceBroken(): void {
+    const { replicas, identity, problems, map, editor } = this.#node
+    const { broken } = replicas
+    if (broken.length === 0 || identity.standing !== 'admitted') return
+    const { node } = identity
+    problems.record(
+      `the replicas of groups ${broken.join(', ')} have stopped (see the log). ` +
+        'They will be rebuilt if the other nodes have a quorum; otherwise restore the files, or use "troupe restore"',
+    )
+    const isBroken = ({ number, copies }: Group): boolean =>
+      broken.includes(number) && copies.some((replica) => replica.node !== node && !replica.isLeaving)
+    const replaced = (old: ShardMap): ShardMap => withLeaving(old, node, isBroken)
+    if (map.saved !== null && replaced(map.saved) !== map.saved) editor.propose('rebuild', replaced)
+  }
+
+  /** Makes the ticks move this node's replicas away. Answers when this node can stop. */
+  leave(): Deferred<void> {
+    const { ctx, peers, editor, options } = this.#node
+    const reply = ctx.reply<void>()
+    this.#node.shutdown = new Shutdown(reply, peers, editor, options.disk !== null)
+    this.#stepShutdown()
+    return reply
+  }
+
+  #stepShutdown(): void {
+    const { shutdown, replicas, map, report } = this.#node
+    shutdown?.step(() => ({ map: replicas.size === 0 ? null : map.latest, hosts: report.hosts }))
+  }
+}
