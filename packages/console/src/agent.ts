@@ -13,10 +13,11 @@ import {
   type Protocol,
   protocol,
 } from '@troupe/core'
-import { type ActorLoad, internalsOf, type KeyedActor, LoadMeter, textsOf } from '@troupe/core/internal'
+import { internalsOf, type KeyedActor, textsOf } from '@troupe/core/internal'
 import { type EntityQuery, ownEntities } from './entities.ts'
 import { VERSION } from './files.ts'
 import { History } from './history.ts'
+import { type ActorLoad, LoadMeter } from './load-meter.ts'
 import { type KnownPart, type PartRow, partsOf, readPart } from './parts.ts'
 import { Recorder, type Recording } from './recorder.ts'
 import type { ActorRow, NodeReport, ProcessFigures } from './report.ts'

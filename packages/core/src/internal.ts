@@ -33,7 +33,6 @@ export { warnLimited } from './system/actor-log.ts'
 export { Carrier, spawnedActor } from './system/carrier.ts'
 export { copyState } from './system/inspector.ts'
 export { internalsOf } from './system/internals.ts'
-export { type ActorLoad, LoadMeter } from './system/load-meter.ts'
 export {
   type Crashes,
   crashed,

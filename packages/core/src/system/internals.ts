@@ -13,6 +13,7 @@ export type SystemInternals = Pick<
   | 'isOutsider'
   | 'missesSeeds'
   | 'runtime'
+  | 'sampleLoad'
   | 'startedMs'
   | 'stopAsSignalled'
   | 'stopPhases'

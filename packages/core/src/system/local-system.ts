@@ -452,6 +452,20 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     return cell?.ref.id === ref.id ? cell : null
   }
 
+  /**
+   * The dispatcher looks at the clock every 0.1 ms or every 64 messages anyway. It then reports the work since its last look, and the
+   * actor that is running.
+   *
+   * @param listener replaces the previous one; null ends the samples
+   */
+  sampleLoad(listener: ((actor: Pick<Cell, 'info' | 'stopped'>, messages: number, tookMs: number) => void) | null): void {
+    this.dispatcher.onLook =
+      listener &&
+      ((running, messages, tookMs) => {
+        if (running instanceof Cell) listener(running, messages, tookMs)
+      })
+  }
+
   /** Gives messages contexts of `tracer` from now on. @returns ends that */
   trace(tracer: Tracer): () => void {
     this.#traceWith([...this.#tracers, tracer])
