@@ -5,8 +5,10 @@ import { storageSignals } from './signals.js'
 
 /** @import { ClusterView } from '../src/live.ts' */
 /** @import { NodeReport } from '../src/report.ts' */
-/** @import { KeyspaceView, ReplicaView, ShardLoadView } from '@troupe/data/internal' */
+/** @import { KeyspaceView } from '@troupe/data/internal' */
 
+/** @typedef {NonNullable<KeyspaceView['mapCopies']>[number]} ReplicaView */
+/** @typedef {NonNullable<KeyspaceView['loads']>[number]} ShardLoadView */
 /** @typedef {ShardLoadView & { leader: NodeReport }} LedShard */
 
 /** A shard is hot with so many times the requests of the average one, and at least so many a second. */

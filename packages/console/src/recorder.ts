@@ -1,6 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { ActorSystem } from '@troupe/core'
-import { internalsOf, isInternal, type TracedMessage, type Tracer } from '@troupe/core/internal'
+import { internalsOf, isInternal, type TracedMessage } from '@troupe/core/internal'
 
 /** A recording ends when no console has asked for it for so long, in ms. */
 const IDLE_MS = 3_000
@@ -56,7 +56,7 @@ class Request {
  * Records the way of single requests through the actors of this node. Messages are traced only while a console asks for
  * such a request.
  */
-export class Recorder implements Tracer {
+export class Recorder {
   readonly key = 2
   readonly #system: ActorSystem
   readonly #requests = new Map<string, Request>()

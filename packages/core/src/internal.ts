@@ -1,28 +1,26 @@
 // For the other packages of Troupe: these may change with any version.
 
 export { hosted, urgent } from './actor/actor.ts'
-export { onAbort, withSignal } from './actor/ask/abort-signals.ts'
+export { onAbort } from './actor/ask/abort-signals.ts'
 export { promiseAnswer } from './actor/ask/answer.ts'
-export { FOR_TELL } from './actor/ask/ask.ts'
 export { failFor, handOn, interruptionOf, refuse } from './actor/ask/ask-failure.ts'
-export { Attempt, type AttemptLimit } from './actor/ask/attempt.ts'
+export { Attempt } from './actor/ask/attempt.ts'
 export { askingFor, callerIn, tellBy } from './actor/ask/caller.ts'
 export type { AbandonReason, Origin } from './actor/ask/origin.ts'
 export type { PendingAsk } from './actor/ask/pending-ask.ts'
 export { isHandlers, promiseOf } from './actor/cell/promise-of.ts'
-export type { StandIn } from './actor/cell/stand-in.ts'
-export { isInternal, type TracedMessage, type Tracer } from './actor/cell/tracing.ts'
-export { ClusterRef, type WireRef } from './actor/cluster-ref.ts'
+export { isInternal, type TracedMessage } from './actor/cell/tracing.ts'
+export { ClusterRef } from './actor/cluster-ref.ts'
 export { Forwarded } from './actor/protocol.ts'
 export { isRestarting } from './actor/queued-for.ts'
 export { ActorRef, nodeOf } from './actor/ref.ts'
 export type { Watcher } from './actor/watcher.ts'
-export type { MemberChanges, MemberRow, MemberTable, Registration, Renewal } from './cluster/membership/member-table.ts'
+export type { MemberChanges, MemberRow, Renewal } from './cluster/membership/member-table.ts'
 export { pledges } from './cluster/membership/pledges.ts'
 export { SharedPayload } from './codec/encoded.ts'
 export { isRetryable, textsOf, toError } from './errors.ts'
 export { defined } from './options.ts'
-export { AccessError, type Call, type Relay } from './remoting/clients/access.ts'
+export { AccessError, type Relay } from './remoting/clients/access.ts'
 export { Channel } from './remoting/clients/channel.ts'
 export { firstUidOf } from './remoting/peers/peer.ts'
 export { whenSilent } from './remoting/peers/remote-ref.ts'
@@ -42,11 +40,8 @@ export {
   poisonError,
   RESUMED,
   type Restart,
-  type RestartScheduler,
-  type Resumable,
   restartScheduler,
   type SuspectView,
-  toleratedBy,
 } from './system/poison.ts'
 export { type KeyedActor, type SavedActor, type StatusPart, statusParts } from './system/status-parts.ts'
 export { privateData, type StoreActions, storeActions } from './system/store-actions.ts'

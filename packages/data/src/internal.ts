@@ -6,7 +6,5 @@ export type {
   EntitiesView,
   KeyspaceNode,
   KeyspaceView,
-  ReplicaView,
   RequestCounts,
-  ShardLoadView,
 } from './shards/views.ts'

@@ -1,10 +1,12 @@
 import { ActorRef, type AnyRef } from './ref.ts'
 
 /** A ref on the wire: the address and the uid of a node, and the path and the uid of an actor. */
-export type WireRef = [address: string, nodeUid: string, path: string, uid: number]
+type WireRef = [address: string, nodeUid: string, path: string, uid: number]
 
 /** The node uid of a {@link ClusterRef} begins with it, and that of a node never does. */
 const FAMILY = '@'
+/** A uid that no actor has. */
+const NO_UID = -1
 
 /**
  * Base of refs to what a cluster has once, and each node finds by its name. Such a ref outlives all nodes: it can be sent to
@@ -27,8 +29,16 @@ export abstract class ClusterRef<P> extends ActorRef<P> {
     return [this.address, this.nodeUid, this.path, this.uid]
   }
 
-  /** The same for a client, which reaches actors of this node only: one that passes messages on. */
-  abstract toClient(): WireRef
+  /** The same for a client, which reaches actors of this node only. Without a front the client gets a dead ref. */
+  toClient(): WireRef {
+    return this.front()?.toWire() ?? ['', this.localUid, this.path, NO_UID]
+  }
+
+  /** An actor of this node that passes messages on; null if this node cannot do that. */
+  protected abstract front(): ActorRef<never> | null
+
+  /** The uid of this node. */
+  protected abstract get localUid(): string
 }
 
 /** The cluster refs of one kind, as a node knows them. */

@@ -57,13 +57,11 @@ export function isSuspect({ count }: Crashes, tolerated: number = Number.POSITIV
   return count >= (tolerated > SUSPECT_CRASHES ? SUSPECT_CRASHES : 1)
 }
 
-/** The crashes that work with a number of remaining attempts may survive. It is never given up before its solitary runs. */
-export function toleratedBy(attempts: number): number {
-  return Math.max(attempts, SUSPECT_CRASHES + SOLITARY_CRASHES) - 1
-}
-
-export function poisonError({ count }: Crashes): string {
-  return `its process crashed ${count} times in a row while it ran`
+/** The error that gives up work with a number of remaining attempts; null if it runs again. It always gets its solitary runs. */
+export function poisonError(crashes: Crashes, attempts: number): Error | null {
+  const tolerated = Math.max(attempts, SUSPECT_CRASHES + SOLITARY_CRASHES) - 1
+  if (!isPoison(crashes, tolerated)) return null
+  return new Error(`its process crashed ${crashes.count} times in a row while it ran`)
 }
 
 /** Interrupted work that is ready to start again. */
@@ -183,11 +181,8 @@ export const restartScheduler: Extension<RestartScheduler> = /* @__PURE__ */ ext
   (system) => new RestartScheduler(system),
 )
 
-/** The key of {@link Resumable} in the context of an entity job that a crash has interrupted. */
+/**
+ * The context of an entity job that a crash has interrupted has a function under this key. A job with its own name and attempts, such
+ * as a workflow step, calls it with that name, and gets the crashes.
+ */
 export const RESUMED: unique symbol = /* @__PURE__ */ Symbol.for('troupe.resumed')
-
-/** For a job that has its own name and attempts, such as a workflow step. */
-export interface Resumable {
-  /** Saves the name for reports. @returns the crashes that have interrupted the job */
-  readonly [RESUMED]?: (title: string) => Promise<Crashes>
-}

@@ -19,7 +19,8 @@ import {
   type SystemEvent,
   traceWith,
 } from '@troupe/core'
-import { internalsOf, type Tracer } from '@troupe/core/internal'
+import { internalsOf } from '@troupe/core/internal'
+import type { Tracer } from '../actor/cell/tracing.ts'
 import { behaviourContract, behaviourProtocols as expose, patient } from '@troupe/core/testing'
 import { memoryNetwork, memoryTransport } from '@troupe/transport-memory'
 import test, { type ExecutionContext } from 'ava'

@@ -5,7 +5,7 @@ import {
   NewerFormatError,
   type TableMembershipOptions,
 } from '@troupe/core'
-import { backoffMs, type MemberTable } from '@troupe/core/internal'
+import { backoffMs, type MemberChanges, type Renewal } from '@troupe/core/internal'
 import { EngineError } from '../rows/errors.ts'
 import type { Database, Engine } from './engine.ts'
 import { Scheduler } from './scheduler.ts'
@@ -26,7 +26,7 @@ export function breakersOf(system: ActorSystem, engine: Engine): Breakers {
 }
 
 export function membershipOf(engine: Engine): TableMembershipOptions {
-  const connect: MemberTable['connect'] = (system) => {
+  const connect = (system: ActorSystem): ((renewal: Renewal) => Promise<MemberChanges>) => {
     const breakers = breakersOf(system, engine)
     return (renewal) => breakers.call('members', (database) => database.members(renewal))
   }

@@ -13,7 +13,7 @@ import {
   relayed,
   type Supervision,
 } from '@troupe/core'
-import { askingFor, defined, FOR_TELL, hosted } from '@troupe/core/internal'
+import { askingFor, defined, hosted } from '@troupe/core/internal'
 import { checkActor, supervisionOf } from '../check-actor.ts'
 import { type AnyProtocol, refuse } from '../relay.ts'
 import { type Load, type Reporting, SERVICE_NAME } from './chooser.ts'
@@ -204,8 +204,7 @@ class Node {
     const nowMs = this.#ctx.clock.now()
     if (this.#inFlight++ === 0) this.#meter.began(nowMs)
     const timeoutMs = Math.max(1, dueMs - nowMs)
-    const options = isTold ? { timeoutMs, [FOR_TELL]: true } : { timeoutMs }
-    this.#service.ask(name, payload, askingFor(caller, options)).then(
+    this.#service.ask(name, payload, askingFor(caller, { timeoutMs }, isTold)).then(
       (value) => {
         this.#answered++
         this.#inFlight--

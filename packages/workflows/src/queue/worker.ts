@@ -1,5 +1,5 @@
 import { type ActorSystem, type Cancellable, checkOptions, InvalidOptionError, is } from '@troupe/core'
-import { Attempt, internalsOf, renewed, textsOf, toError, warnLimited, withSignal } from '@troupe/core/internal'
+import { Attempt, internalsOf, renewed, textsOf, toError, warnLimited } from '@troupe/core/internal'
 import type { Entities, EntityRef } from '@troupe/data'
 import { codec } from '../codec.ts'
 import {
@@ -399,7 +399,7 @@ export class Worker {
     const timeoutMs = this.#timeoutMs
     const timeout = (): Error =>
       new DOMException(`the job took longer than ${timeoutMs} ms (timeoutMs)`, 'TimeoutError')
-    const context = withSignal({ id, group, attempt }, () => run.attempt.signal)
+    const context = run.attempt.contextOf({ id, group, attempt })
     const work = (): unknown => this.#handler(codec.decode(job.payload) as never, context)
     const error = await run.attempt.run(work, { timers: system, timeoutMs, error: timeout }).then(() => null, toError)
     // An attempt whose lease has ended has already counted as a stall.

@@ -1,20 +1,23 @@
 import type { ActorSystem } from '@troupe/core'
 import {
   type Attempt,
-  isPoison,
   poisonError,
   RESUMED,
-  type Resumable,
+  type Crashes,
   toError,
-  toleratedBy,
   warnLimited,
-  withSignal,
 } from '@troupe/core/internal'
 import type { JobContext } from '@troupe/data'
 import { retryDelayMs } from '../options.ts'
 import { type RunError, thrownError } from './errors.ts'
 import { type Entry, encode } from './history.ts'
 import type { StepContext, StepOptions } from './workflow.ts'
+
+/** The context of a job that a crash has interrupted. */
+interface Resumable {
+  /** Saves the name of the step for reports. @returns the crashes that have interrupted the job */
+  readonly [RESUMED]?: (title: string) => Promise<Crashes>
+}
 
 export const ATTEMPTS = 5
 const TIMEOUT_MS = 10 * 60_000
@@ -39,13 +42,7 @@ export async function runStep(
 ): Promise<Attempted> {
   const { timeoutMs = TIMEOUT_MS, attempts = ATTEMPTS, backoff, retryIf } = options
   const timeout = (): Error => new DOMException(`it took more than ${timeoutMs} ms (timeoutMs)`, 'TimeoutError')
-  let followsJob = false
-  // Following the job creates its signal, so only a step that reads its own signal pays for both.
-  const step = withSignal({ id: id!, attempt: failures + 1 }, () => {
-    if (!followsJob) attempt.follow(job.signal)
-    followsJob = true
-    return attempt.signal
-  })
+  const step = attempt.contextOf({ id: id!, attempt: failures + 1 }, job)
   let result: unknown
   try {
     result = await attempt.run(() => work(step), { timers: system, timeoutMs, error: timeout })
@@ -79,8 +76,10 @@ export async function poisoned(
 ): Promise<Attempted | null> {
   const crashes = await job[RESUMED]?.(subjectOf(kind, name))
   // An undo is never given up, so it stays held back.
-  if (crashes === undefined || kind === 'undo' || !isPoison(crashes, toleratedBy(attempts - failures))) return null
-  const error = thrownError(new Error(poisonError(crashes)), `step "${name}" is given up: `, name)
+  if (crashes === undefined || kind === 'undo') return null
+  const poison = poisonError(crashes, attempts - failures)
+  if (poison === null) return null
+  const error = thrownError(poison, `step "${name}" is given up: `, name)
   system.log.warn(`${run}: ${error.message}`)
   return { error, retryMs: null }
 }

@@ -1,8 +1,8 @@
 import type { Cancellable, Scheduler } from '../../runtime/runtime.ts'
-import { onAbort } from './abort-signals.ts'
+import { onAbort, withSignal } from './abort-signals.ts'
 
 /** The time limit of an attempt. */
-export interface AttemptLimit {
+interface AttemptLimit {
   readonly timers: Pick<Scheduler, 'after'>
   readonly timeoutMs: number
   /** Creates the error of the timeout. */
@@ -29,6 +29,20 @@ export class Attempt {
       if (this.isAborted) this.#controller.abort(this.reason)
     }
     return this.#controller.signal
+  }
+
+  /**
+   * Returns the context for the work: a copy of `fields` with the `signal`.
+   *
+   * @param parent is followed once that signal is read, so that work that reads none creates neither signal
+   */
+  contextOf<T extends object>(fields: T, parent?: { readonly signal: AbortSignal }): T & { readonly signal: AbortSignal } {
+    let unfollowed = parent
+    return withSignal(fields, () => {
+      if (unfollowed !== undefined) this.follow(unfollowed.signal)
+      unfollowed = undefined
+      return this.signal
+    })
   }
 
   get isAborted(): boolean {

@@ -1,4 +1,4 @@
-import type { MemberChanges, MemberRow, Registration, Renewal } from '@troupe/core/internal'
+import type { MemberChanges, MemberRow, Renewal } from '@troupe/core/internal'
 import type { Heartbeat, Leases, NodeLease } from '../engine.ts'
 
 /** A lease that has ended this recently is still reported as the next expiry. */
@@ -57,7 +57,7 @@ export interface Moment {
 /** The tables of the engine in memory that list members, their registrations, and the leases of nodes. */
 export class MemoryMembers {
   #members = new VersionedRows<MemberRow>()
-  #registrations = new VersionedRows<Registration & { readonly uid: string }>()
+  #registrations = new VersionedRows<MemberChanges['registrations'][number]>()
   #nodes = new VersionedRows<NodeLease>()
   #memberLeases = new Expiries()
   #nodeLeases = new Expiries()

@@ -5,7 +5,6 @@ import {
   holdMs,
   isSuspect,
   type Restart,
-  type RestartScheduler,
   restartScheduler,
   type SuspectView,
 } from '@troupe/core/internal'
@@ -155,11 +154,7 @@ export class CrashGuard {
       start: (isAlone) => this.#start(key, watch, isAlone),
       share: (saved) => this.#save(key, { phase: 'shared' }, saved),
     }
-    this.#scheduler.enter(watch.restart)
-  }
-
-  get #scheduler(): RestartScheduler {
-    return this.#activation.type.system.extension(restartScheduler)
+    this.#activation.type.system.extension(restartScheduler).enter(watch.restart)
   }
 
   #start(key: string, watch: Watch, isAlone: boolean): void {
@@ -246,7 +241,7 @@ export class CrashGuard {
   }
 
   #leave(watch: Watch): void {
-    if (watch.restart !== null) this.#scheduler.leave(watch.restart)
+    if (watch.restart !== null) this.#activation.type.system.extension(restartScheduler).leave(watch.restart)
     watch.restart = null
   }
 
@@ -256,7 +251,7 @@ export class CrashGuard {
     for (const [key, watch] of this.#watches) {
       const { count, alone, phase } = this.#records.get(key)!
       if (phase !== 'idle') survivors.push({ slot: key, count, alone })
-      if (watch.restart !== null) this.#scheduler.abandon(watch.restart)
+      if (watch.restart !== null) this.#activation.type.system.extension(restartScheduler).abandon(watch.restart)
       watch.timer?.cancel()
     }
     this.#watches.clear()

@@ -1,12 +1,12 @@
 import type { Caller } from '@troupe/core'
-import { isPoison, poisonError, toleratedBy } from '@troupe/core/internal'
+import { poisonError } from '@troupe/core/internal'
 import type { CrashRecord } from '../format/alarm.ts'
 import { plainName } from '../format/callers.ts'
 import { decodePayload, type EncodedMessage, hasCaller, type Source } from '../format/durable-message.ts'
 import { type Failure, NO_ANSWER, type Outcome, thrown } from '../format/outcome.ts'
 import { pathOf } from '../format/region-protocol.ts'
 import type { ReturnAddress } from '../shard/streams.ts'
-import { attemptsAfter } from '../turn/limits.ts'
+import { attemptsAfter, MAX_ATTEMPTS } from '../turn/limits.ts'
 import type { DeliveryReceipt, Result } from '../turn/turn.ts'
 import type { Activation } from './activation.ts'
 import { admitGuarded, crashKeyOf, type Guarded } from './crash-guard.ts'
@@ -96,8 +96,8 @@ export class Delivery extends Inbound implements DeliveryReceipt, Guarded {
   }
 
   giveUpIfPoison(record: CrashRecord): boolean {
-    const error = new Error(poisonError(record))
-    if (!isPoison(record, toleratedBy(attemptsAfter(error)))) return false
+    const error = poisonError(record, MAX_ATTEMPTS)
+    if (error === null) return false
     this.failures = record.count
     commitOutcome(this, thrown(error))
     return true

@@ -1,4 +1,4 @@
-import { backoffMs, isPoison, poisonError, textsOf, toError, toleratedBy } from '@troupe/core/internal'
+import { backoffMs, poisonError, textsOf, toError } from '@troupe/core/internal'
 import type { GivenUp } from '../api/entity.ts'
 import { type Alarm, type CrashRecord, DEFAULT_RETRY, isPlain, slotOf } from '../format/alarm.ts'
 import type { Failure } from '../format/outcome.ts'
@@ -76,8 +76,8 @@ export class DueAlarm extends Inbound implements AlarmReceipt, Guarded {
   giveUpIfPoison(record: CrashRecord): boolean {
     const { alarm } = this
     const { attempts } = alarm.retry ?? DEFAULT_RETRY
-    if (!isPoison(record, toleratedBy(attempts - alarm.failures))) return false
-    if (!commitFailure(this.activation, { ...alarm, failures: attempts - 1 }, new Error(poisonError(record))))
+    const error = poisonError(record, attempts - alarm.failures)
+    if (error === null || !commitFailure(this.activation, { ...alarm, failures: attempts - 1 }, error))
       return false
     answerWhenSaved(this, null)
     return true

@@ -1,5 +1,5 @@
 import { InvalidOptionError } from '@troupe/core'
-import { Attempt, type AttemptLimit, onAbort, RESUMED, toError, withSignal } from '@troupe/core/internal'
+import { Attempt, onAbort, RESUMED, toError } from '@troupe/core/internal'
 import type { Handler, JobContext } from '../api/handlers.ts'
 import { type Alarm, slotOf } from '../format/alarm.ts'
 import type { Failure, Outcome } from '../format/outcome.ts'
@@ -98,25 +98,21 @@ export class Jobs {
   async #run({ alarm, attempt }: Run, handler: JobHandler): Promise<void> {
     const activation = this.#activation
     const commit = <T>(work: () => T) => this.#queueTurn(alarm, attempt.signal, work) as Promise<Awaited<T>>
-    const context: JobContext = withSignal({ id: alarm.id, attempt: alarm.failures + 1, commit }, () => attempt.signal)
+    const context: JobContext = attempt.contextOf({ id: alarm.id, attempt: alarm.failures + 1, commit })
     const namer = activation.guard?.namer(slotOf(alarm)) ?? null
     if (namer !== null) Object.assign(context, { [RESUMED]: namer })
     const work = (): unknown => handler(activation.type.codec.decode(alarm.payload), context)
+    const timeoutMs = alarm.retry?.timeoutMs
+    const timeout = (): Error => new DOMException(`the job "${alarm.name}" timed out after ${timeoutMs} ms`, 'TimeoutError')
+    const limit = timeoutMs === undefined ? undefined : { timers: activation.type.system, timeoutMs, error: timeout }
     let lastTurn: () => unknown
     try {
-      const result = await attempt.run(work, this.#limitOf(alarm))
+      const result = await attempt.run(work, limit)
       lastTurn = typeof result === 'function' ? (result as () => unknown) : () => {}
     } catch (error) {
       lastTurn = () => addFailure(this.#currentTurn(), activation, alarm, toError(error))
     }
     if (this.runs(alarm)) activation.runner.enqueue(new JobTurn(activation, this, alarm, lastTurn, null))
-  }
-
-  #limitOf({ name, retry }: Alarm): AttemptLimit | undefined {
-    const timeoutMs = retry?.timeoutMs
-    if (timeoutMs === undefined) return undefined
-    const error = (): Error => new DOMException(`the job "${name}" timed out after ${timeoutMs} ms`, 'TimeoutError')
-    return { timers: this.#activation.type.system, timeoutMs, error }
   }
 
   #queueTurn(alarm: Alarm, signal: AbortSignal, work: () => unknown): Promise<unknown> {

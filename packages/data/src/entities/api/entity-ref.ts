@@ -16,7 +16,6 @@ import {
   type Origin,
   type PendingAsk,
   type Watcher,
-  type WireRef,
   warnLimited,
 } from '@troupe/core/internal'
 import { pathOf } from '../format/region-protocol.ts'
@@ -33,8 +32,6 @@ import {
 import { LocalSubscription } from '../live/subscription.ts'
 import type { EntityTypes, JoinedType } from './types.ts'
 
-/** A uid that no actor has. */
-const NO_UID = -1
 /** The first asks wait longer, as with a keyspace, because the other nodes may still be starting. */
 const FIRST: AskOptions = { timeoutMs: 60_000 }
 const DEFAULTS: AskOptions = {}
@@ -192,14 +189,17 @@ export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
     this.#joined?.polls.unwatch(watcher)
   }
 
-  toClient(): WireRef {
+  /** A node that is stopping, or lacks the type, cannot forward asks. */
+  protected front(): ActorRef<never> | null {
     try {
-      const front = this.#joined?.fronts.of(this.key)
-      if (front !== undefined) return front.toWire()
+      return this.#joined?.fronts.of(this.key) ?? null
     } catch (error) {
-      if (!(error instanceof SystemStoppedError)) throw error
+      if (error instanceof SystemStoppedError) return null
+      throw error
     }
-    // A node that is stopping, or lacks the type, cannot forward asks, so return a dead ref.
-    return ['', this.#types.system.uid, this.path, NO_UID]
+  }
+
+  protected get localUid(): string {
+    return this.#types.system.uid
   }
 }

@@ -1,11 +1,17 @@
 import type { AnyRef, TerminationReason } from '@troupe/core'
-import type { ActorRef, StandIn } from '@troupe/core/internal'
+import type { ActorRef } from '@troupe/core/internal'
 import { pathOf } from '../format/region-protocol.ts'
 import { LOW_WATER } from '../shard/eviction-cache.ts'
 import type { HostedType } from '../shard/hosted-type.ts'
 
 /** The limit for the evicted entities of one shard. Beyond it the oldest addresses end, as they would in a move. */
 const MAX_EVICTED = 50_000
+
+interface Address {
+  readonly ref: AnyRef
+  /** Tells its watchers that the entity's actor has stopped. */
+  end(reason: TerminationReason): void
+}
 
 /** The entities of a shard that are in memory, by key. */
 type Residents = ReadonlyMap<string, { readonly actor: ActorRef<never> | null }>
@@ -19,7 +25,7 @@ export class Addresses {
   readonly #residents: Residents
   readonly #wake: Wake
   /** By key, in eviction order. */
-  readonly #addresses = new Map<string, StandIn>()
+  readonly #addresses = new Map<string, Address>()
 
   constructor(type: HostedType, residents: Residents, wake: Wake) {
     this.#type = type

@@ -26,7 +26,7 @@ const MAX_ANSWER = 15
 /** Each write of an entity contains all of its alarms. */
 const MAX_ALARMS = 1_000
 /** These attempts take about 13 s. */
-const MAX_ATTEMPTS = 8
+export const MAX_ATTEMPTS = 8
 
 /** Room in each write for the row's key and fields, the alarm index, and the deletion of some old events. */
 export const RESERVED_BYTES: number = 64 * 1024
