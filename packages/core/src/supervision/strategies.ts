@@ -1,6 +1,7 @@
 import { checkOptions, defined, is } from '../options.ts'
 import type { Random } from '../runtime/random.ts'
 import { enforcement } from './enforcement.ts'
+import { backoffMs } from '../runtime/backoff.ts'
 import { MIN_SETUP_BACKOFF_MS } from './judge.ts'
 import {
   type Decision,
@@ -190,7 +191,7 @@ class Restarts implements Supervisor {
   #delay(random: Random): number {
     const { maxMs, factor, jitter } = this.#settings
     const baseMs = this.#nextDelayMs
-    this.#nextDelayMs = Math.min(maxMs, baseMs * factor)
+    this.#nextDelayMs = backoffMs(baseMs, maxMs, 1, factor)
     const spread = (random.below(2001) - 1000) / 1000
     return baseMs * (1 + jitter * spread)
   }
@@ -204,7 +205,7 @@ function waitsOf({ maxRestarts, withinMs, minMs, maxMs, factor }: RestartSetting
   let waitsMs = 0
   for (let i = 0; i < maxRestarts && waitsMs <= withinMs; i++) {
     waitsMs += nextMs
-    nextMs = Math.max(leastMs, Math.min(maxMs, nextMs * factor))
+    nextMs = Math.max(leastMs, backoffMs(nextMs, maxMs, 1, factor))
   }
   return waitsMs
 }

@@ -1,4 +1,5 @@
 import { type ActorSystem, type Extension, extension } from '@troupe/core'
+import { backoffMs } from '@troupe/core/internal'
 
 /** The load of a node's event loop, over the last second or more. */
 export interface CpuLoad {
@@ -60,7 +61,7 @@ export class SpreadNeed {
     this.#sinceMs ??= nowMs
     if (nowMs - this.#sinceMs < (this.#isSpread ? this.#calmMs : OVERLOAD_MS)) return
     if (this.#isSpread) this.#gatheredMs = nowMs
-    else if (nowMs - this.#gatheredMs < MAX_CALM_MS) this.#calmMs = Math.min(2 * this.#calmMs, MAX_CALM_MS)
+    else if (nowMs - this.#gatheredMs < MAX_CALM_MS) this.#calmMs = backoffMs(this.#calmMs, MAX_CALM_MS)
     else this.#calmMs = MIN_CALM_MS
     this.follow(!this.#isSpread)
   }
