@@ -1,7 +1,7 @@
 import { checkOptions, defined, is } from '../options.ts'
+import { backoffMs } from '../runtime/backoff.ts'
 import type { Random } from '../runtime/random.ts'
 import { enforcement } from './enforcement.ts'
-import { backoffMs } from '../runtime/backoff.ts'
 import { MIN_SETUP_BACKOFF_MS } from './judge.ts'
 import {
   type Decision,

@@ -458,7 +458,9 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
    *
    * @param listener replaces the previous one; null ends the samples
    */
-  sampleLoad(listener: ((actor: Pick<Cell, 'info' | 'stopped'>, messages: number, tookMs: number) => void) | null): void {
+  sampleLoad(
+    listener: ((actor: Pick<Cell, 'info' | 'stopped'>, messages: number, tookMs: number) => void) | null,
+  ): void {
     this.dispatcher.onLook =
       listener &&
       ((running, messages, tookMs) => {

@@ -1,12 +1,5 @@
 import type { ActorSystem } from '@troupe/core'
-import {
-  type Attempt,
-  poisonError,
-  RESUMED,
-  type Crashes,
-  toError,
-  warnLimited,
-} from '@troupe/core/internal'
+import { type Attempt, type Crashes, poisonError, RESUMED, toError, warnLimited } from '@troupe/core/internal'
 import type { JobContext } from '@troupe/data'
 import { retryDelayMs } from '../options.ts'
 import { type RunError, thrownError } from './errors.ts'

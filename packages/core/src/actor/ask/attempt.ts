@@ -36,7 +36,10 @@ export class Attempt {
    *
    * @param parent is followed once that signal is read, so that work that reads none creates neither signal
    */
-  contextOf<T extends object>(fields: T, parent?: { readonly signal: AbortSignal }): T & { readonly signal: AbortSignal } {
+  contextOf<T extends object>(
+    fields: T,
+    parent?: { readonly signal: AbortSignal },
+  ): T & { readonly signal: AbortSignal } {
     let unfollowed = parent
     return withSignal(fields, () => {
       if (unfollowed !== undefined) this.follow(unfollowed.signal)

@@ -1,15 +1,25 @@
-import { type Actor, type ActorSystem, actor, alwaysResume, type Deferred, type Forwarded, InvalidOptionError, type Protocol, type Ref } from '@troupe/core'
+import {
+  type Actor,
+  type ActorSystem,
+  actor,
+  alwaysResume,
+  type Deferred,
+  type Forwarded,
+  InvalidOptionError,
+  type Protocol,
+  type Ref,
+} from '@troupe/core'
+import { notInitialized } from '../../rows/errors.ts'
 import { replyWith } from '../../shards/replies.ts'
 import { type ShardMap, withDraining } from '../../shards/shard-map.ts'
 import { hostProtocolId } from '../../shards/storage.ts'
 import { Quiescence } from '../../time/quiescence.ts'
-import { HostNode } from './host-node.ts'
-import { notInitialized } from '../../rows/errors.ts'
 import { changeMap } from '../control/control-group.ts'
 import { Admission } from './admission.ts'
+import { HostNode } from './host-node.ts'
 import { MapExchange } from './map-exchange.ts'
-import { Upkeep } from './upkeep.ts'
 import type { DrainRequest, Host, HostListener, HostOptions, Inner } from './protocol.ts'
+import { Upkeep } from './upkeep.ts'
 
 /** The time between two steps while the node starts or stops, or replicas move. */
 const TICK_MS = 200

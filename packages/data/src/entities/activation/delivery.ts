@@ -9,11 +9,11 @@ import type { ReturnAddress } from '../shard/streams.ts'
 import { attemptsAfter, MAX_ATTEMPTS } from '../turn/limits.ts'
 import type { DeliveryReceipt, Result } from '../turn/turn.ts'
 import type { Activation } from './activation.ts'
+import { commitOutcome } from './commit.ts'
 import { admitGuarded, crashKeyOf, type Guarded } from './crash-guard.ts'
+import type { FailureCause, Recovery } from './failures.ts'
 import { Inbound } from './inbound.ts'
 import { type Admission, skip } from './mailbox.ts'
-import { commitOutcome } from './commit.ts'
-import type { FailureCause, Recovery } from './failures.ts'
 
 /** The number of attempts for a message that no node has a handler for. They take about a minute. */
 const MAX_UNHANDLED = 13

@@ -5,11 +5,11 @@ import type { Failure } from '../format/outcome.ts'
 import { nextOccurrence, timeAfter } from '../turn/schedule.ts'
 import { type AlarmReceipt, type Result, Turn } from '../turn/turn.ts'
 import type { Activation } from './activation.ts'
+import { answerWhenSaved, startCommit } from './commit.ts'
 import { admitGuarded, type Guarded } from './crash-guard.ts'
+import type { FailureCause, Recovery } from './failures.ts'
 import { Inbound } from './inbound.ts'
 import { type Admission, skip } from './mailbox.ts'
-import { answerWhenSaved, startCommit } from './commit.ts'
-import type { FailureCause, Recovery } from './failures.ts'
 
 const MAX_ERROR_LENGTH = 1_000
 
@@ -46,7 +46,8 @@ export class DueAlarm extends Inbound implements AlarmReceipt, Guarded {
   /** The failures of an alarm without options are not saved. */
   override recover(failure: Failure, cause: FailureCause): Recovery {
     if (cause === 'no-handler' || cause === 'unusable-handler') return 'await-handler'
-    const isSaved = cause === 'threw' && !isPlain(this.alarm) && commitFailure(this.activation, this.alarm, failure.cause)
+    const isSaved =
+      cause === 'threw' && !isPlain(this.alarm) && commitFailure(this.activation, this.alarm, failure.cause)
     return isSaved ? 'drop' : { retryMs: DEFAULT_RETRY.minMs }
   }
 
@@ -77,8 +78,7 @@ export class DueAlarm extends Inbound implements AlarmReceipt, Guarded {
     const { alarm } = this
     const { attempts } = alarm.retry ?? DEFAULT_RETRY
     const error = poisonError(record, attempts - alarm.failures)
-    if (error === null || !commitFailure(this.activation, { ...alarm, failures: attempts - 1 }, error))
-      return false
+    if (error === null || !commitFailure(this.activation, { ...alarm, failures: attempts - 1 }, error)) return false
     answerWhenSaved(this, null)
     return true
   }

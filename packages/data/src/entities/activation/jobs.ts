@@ -6,12 +6,12 @@ import type { Failure, Outcome } from '../format/outcome.ts'
 import { copyOf } from '../format/values.ts'
 import { type AlarmReceipt, type Result, Turn } from '../turn/turn.ts'
 import type { Activation } from './activation.ts'
-import { addFailure, commitFailure, type DueAlarm, warnOfRejection } from './due-alarm.ts'
-import { Inbound } from './inbound.ts'
-import { type Admission, skip } from './mailbox.ts'
 import { answerWhenSaved, startCommit } from './commit.ts'
 import { guardOf } from './crash-guard.ts'
+import { addFailure, commitFailure, type DueAlarm, warnOfRejection } from './due-alarm.ts'
 import type { FailureCause, Recovery } from './failures.ts'
+import { Inbound } from './inbound.ts'
+import { type Admission, skip } from './mailbox.ts'
 
 /** A handler that `job` has declared. */
 export type JobHandler = (payload: unknown, context: JobContext) => unknown
@@ -103,7 +103,8 @@ export class Jobs {
     if (namer !== null) Object.assign(context, { [RESUMED]: namer })
     const work = (): unknown => handler(activation.type.codec.decode(alarm.payload), context)
     const timeoutMs = alarm.retry?.timeoutMs
-    const timeout = (): Error => new DOMException(`the job "${alarm.name}" timed out after ${timeoutMs} ms`, 'TimeoutError')
+    const timeout = (): Error =>
+      new DOMException(`the job "${alarm.name}" timed out after ${timeoutMs} ms`, 'TimeoutError')
     const limit = timeoutMs === undefined ? undefined : { timers: activation.type.system, timeoutMs, error: timeout }
     let lastTurn: () => unknown
     try {
@@ -123,7 +124,8 @@ export class Jobs {
       ignore = onAbort(signal, () => reject(signal.reason))
       // The attempt may time out while the turn is queued.
       const unlessAborted = (): unknown => (signal.aborted ? undefined : work())
-      if (this.runs(alarm)) activation.runner.enqueue(new JobTurn(activation, this, alarm, unlessAborted, { resolve, reject }))
+      if (this.runs(alarm))
+        activation.runner.enqueue(new JobTurn(activation, this, alarm, unlessAborted, { resolve, reject }))
     })
     // This also handles the rejection of a commit that the job does not await: the entity logs a failed turn.
     result.then(ignore, ignore ?? (() => {}))

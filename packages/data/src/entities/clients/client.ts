@@ -226,7 +226,8 @@ class ClientEntityRef<P> implements FollowedRef<P> {
   /** Sends a message. It is lost if there is no server within 5 s. @returns true */
   tell(name: string, ...[payload]: readonly unknown[]): boolean {
     const copy = copyOf(payload)
-    const request = async (gate: Ref<EntityGate>): Promise<void> => void gate.tell('request', packClientRequest(this.key, name, copy))
+    const request = async (gate: Ref<EntityGate>): Promise<void> =>
+      void gate.tell('request', packClientRequest(this.key, name, copy))
     this.#gates.ask(request, this.key, name).catch((error) => this.#gates.system.log.warn('a message was lost', error))
     return true
   }

@@ -3,7 +3,16 @@ import { AccessError, ActorRef, Channel, type Origin, spawnedActor } from '@trou
 import { checkKey } from '../../rows/limits.ts'
 import { exposedOf } from '../api/exposure.ts'
 import type { EntityTypes } from '../api/types.ts'
-import { type ClientRequest, type EntityGate, gateOf, type PackedClientRequest, type PackedFollow, unpackClientRequest, unpackFollow, withPayload } from '../format/gate-protocol.ts'
+import {
+  type ClientRequest,
+  type EntityGate,
+  gateOf,
+  type PackedClientRequest,
+  type PackedFollow,
+  unpackClientRequest,
+  unpackFollow,
+  withPayload,
+} from '../format/gate-protocol.ts'
 import { digestOf } from '../format/values.ts'
 import type { Feeds } from '../live/feeds.ts'
 import type { Router } from '../routing/router.ts'
@@ -17,12 +26,14 @@ export function gateway(types: EntityTypes, router: Router, feeds: Feeds, fronts
     token,
     (ctx) => {
       types.relays.set(ctx.self, {
-id: token.id, poll: 'follow', 
-unpack: (_, packed) => {
-        const { key, name, payload } = unpackClientRequest(packed)
-        const pack = (checked: unknown): unknown => withPayload(packed as PackedClientRequest, checked)
-        return problemOf({ key, name }) ?? { key, name, payload, pack }
-      } })
+        id: token.id,
+        poll: 'follow',
+        unpack: (_, packed) => {
+          const { key, name, payload } = unpackClientRequest(packed)
+          const pack = (checked: unknown): unknown => withPayload(packed as PackedClientRequest, checked)
+          return problemOf({ key, name }) ?? { key, name, payload, pack }
+        },
+      })
       ctx.register(token)
       const listed = types.carrier.access.listed(token.id)
       for (const name of listed ?? [undefined]) ctx.register(exposedOf(router.type, name))

@@ -16,15 +16,22 @@ import { followersOf, presenceOf } from '../activation/audience.ts'
 import { Delivery } from '../activation/delivery.ts'
 import { Request } from '../activation/request.ts'
 import { entityActor, supervisionOf } from '../context/entity-actor.ts'
-import { type Addressed, packSizes, type ReceivedPoll, type RosterReport, unpackPoll, unpackReport } from '../format/following.ts'
+import {
+  type Addressed,
+  packSizes,
+  type ReceivedPoll,
+  type RosterReport,
+  unpackPoll,
+  unpackReport,
+} from '../format/following.ts'
 import {
   type Acquittal,
   type EntityRequest,
   entityAt,
   MovedError,
+  type OutboxQuery,
   type Region,
   regionProtocol,
-  type OutboxQuery,
   unpackAcquittal,
   unpackOutboxQuery,
   unpackProbe,
@@ -232,7 +239,8 @@ export class RegionNode {
     const { key, changes } = report
     const entities = this.#entitiesFor(report)
     if (entities === null) origin.fail(new MovedError('the entity is on another node'), 'refused')
-    else if (!entities.runners.has(key) && changes.every(({ isPresent }) => !isPresent)) origin.settle(packSizes({ own: 0, all: 0 }))
+    else if (!entities.runners.has(key) && changes.every(({ isPresent }) => !isPresent))
+      origin.settle(packSizes({ own: 0, all: 0 }))
     else origin.settle(packSizes(presenceOf(entities.activationOf(key)).apply(report)))
   }
 

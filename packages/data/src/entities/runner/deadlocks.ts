@@ -45,6 +45,7 @@ export function chase({ activation, actor }: Suspect, paths: readonly string[], 
   for (const { target, message } of paths.length === 0 ? asks : asks.slice(0, MAX_CHASED_ASKS)) {
     const { type = '', key = '' } = entityAt(target) ?? {}
     const claim = types.joined.get(type)?.router.claimAt(positionOf(key))
-    if (isUpdated(claim)) claim.region.tell('$probe', packProbe({ key, paths: [...paths, path], messages: [...messages, message] }))
+    if (isUpdated(claim))
+      claim.region.tell('$probe', packProbe({ key, paths: [...paths, path], messages: [...messages, message] }))
   }
 }

@@ -62,9 +62,7 @@ export class EntityState {
     if (state === null || stateVersion !== this.#version) return this.#applied
     if (areEqual(state, this.#applied)) return null
     const saved = codec.decode(state) as object
-    const fields = Object.entries(codec.decode(this.#applied) as object).filter(
-      ([name]) => !Object.hasOwn(saved, name),
-    )
+    const fields = Object.entries(codec.decode(this.#applied) as object).filter(([name]) => !Object.hasOwn(saved, name))
     return fields.length === 0 ? null : codec.encodeStored(Object.fromEntries(fields))
   }
 

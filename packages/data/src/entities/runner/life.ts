@@ -3,9 +3,9 @@ import { Channel, interruptionOf, type Origin, promiseOf, spawnedActor, toError 
 import { assert } from '../../rows/errors.ts'
 import type { Activation } from '../activation/activation.ts'
 import { reject, startCommit } from '../activation/commit.ts'
+import { DueAlarm } from '../activation/due-alarm.ts'
 import { turnFailed, unhandled } from '../activation/failures.ts'
 import { Query } from '../activation/followers.ts'
-import { DueAlarm } from '../activation/due-alarm.ts'
 import { Inbound } from '../activation/inbound.ts'
 import { type JobHandler, Jobs } from '../activation/jobs.ts'
 import { type Handler, handlerOf, type Role, roleOf } from '../api/handlers.ts'
@@ -181,7 +181,11 @@ export class Life {
   #startJob(message: Inbound, handler: JobHandler): void {
     const { activation } = this
     if (!(message instanceof DueAlarm))
-      return void unhandled(message, 'unusable-handler', 'the handler is a job, which only ctx.job and ctx.alarm can start')
+      return void unhandled(
+        message,
+        'unusable-handler',
+        'the handler is a job, which only ctx.job and ctx.alarm can start',
+      )
     const { alarms } = activation
     alarms.jobs ??= new Jobs(activation, () => this.turnFor('a job'))
     try {
@@ -401,8 +405,7 @@ export class Life {
     }
     if (message !== null)
       turnFailed(message, failure ?? unknown('the entity restarted before its handler finished'), cause)
-    const why =
-      failure?.cause.message ?? 'the entity was stopped or deleted, or one of its tasks failed (see the log)'
+    const why = failure?.cause.message ?? 'the entity was stopped or deleted, or one of its tasks failed (see the log)'
     for (const open of deferred) reject(open, unknown(`the entity restarted before it answered: ${why}`))
     // Stashed messages and running jobs are handled by the next incarnation.
     activation.alarms.queueJobs()
