@@ -1,3 +1,5 @@
+import { protocol } from '@troupe/core'
+import { entities, entity } from '@troupe/data'
 import { slowTest } from '../../../scripts/testing/slow-suite.ts'
 import { Site } from './testing/site.ts'
 
@@ -46,4 +48,30 @@ slowTest('a run can be cancelled while the store is full', async (t) => {
   await fill()
   await site.during(site.node.flows.get('long').cancel())
   await t.throwsAsync(site.during(site.node.flows.get('long').result()), { message: /cancel/ })
+})
+
+slowTest('an alarm that keeps adding data waits in a full store, and one that deletes runs', async (t) => {
+  const { site, fill, free } = await start()
+  const calls = { grow: 0, prune: 0 }
+  const log = entity(protocol('log'), (ctx) => ({
+    start: () => {
+      ctx.alarm('grow', { afterMs: 1_000 })
+      ctx.alarm('prune', { cron: '*/5 * * * * *' })
+    },
+    grow: () => {
+      calls.grow++
+      ctx.rows('lines').append('line')
+      ctx.alarm('grow', { afterMs: 1_000 })
+    },
+    prune: () => ctx.rows('lines').delete(++calls.prune),
+  }))
+  await site.during(entities(site.node.system, log, { shards: 1 }).get('a').ask('start'))
+  await site.world.advance(3_500)
+  await fill()
+  await site.world.advance(30_000)
+  t.is(calls.grow, 4)
+  t.true(calls.prune >= 6)
+  await free()
+  await site.world.advance(5_000)
+  t.true(calls.grow >= 8)
 })

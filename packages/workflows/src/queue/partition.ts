@@ -104,7 +104,7 @@ export function partition(ctx: QueueContext, local: Settings, host: PartitionHos
     declare: finishing(declare),
     adopt: finishing(adopt),
     exchange: finishing(exchange),
-    wake: () => wake().finally(announce),
+    wake: finishing(() => wake().finally(announce)),
     retry: (name) => retry(keyOf(name)).finally(announce),
     remove: (name) => remove(keyOf(name)).finally(announce),
     next: query(() => state.next),

@@ -113,15 +113,15 @@ class Run {
         (reason) => state.error === null && this.#turn(() => (state.error = runError('cancelled', reason))),
       ),
       $retry: () => this.#retry(),
-      $advance: async () => void (await this.#turn()),
+      $advance: finishing(async () => void (await this.#turn())),
       $attempt: job((number, context) => this.#attempt(number, context)),
       $stepEnded: finishing(({ id, value }) => this.#stepEnded(id, value)),
-      $due: async (number) => {
+      $due: finishing(async (number) => {
         await this.#turn(({ entries }) => {
           const entry = entries.get(number)!
           this.#end(entry, entry.kind === 'wait' ? 'timed-out' : 'completed')
         })
-      },
+      }),
       $childEnded: async (ended) => void (await this.#turn(() => this.#childEnded(ended))),
       $expire: () => ctx.forget(),
       $sweep: () => this.#sweep(),

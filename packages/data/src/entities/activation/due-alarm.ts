@@ -2,6 +2,7 @@ import { backoffMs, poisonError, textsOf, toError } from '@troupe/core/internal'
 import type { GivenUp } from '../api/entity.ts'
 import { type Alarm, type CrashRecord, DEFAULT_RETRY, isPlain, slotOf } from '../format/alarm.ts'
 import type { Failure } from '../format/outcome.ts'
+import { addsData } from '../turn/limits.ts'
 import { nextOccurrence, timeAfter } from '../turn/schedule.ts'
 import { type AlarmReceipt, type Result, Turn } from '../turn/turn.ts'
 import type { Activation } from './activation.ts'
@@ -19,6 +20,8 @@ export class DueAlarm extends Inbound implements AlarmReceipt, Guarded {
   readonly slot: string
   /** The alarm in that slot when the message was last admitted. */
   alarm: Alarm
+  /** `refused`: a full store has discarded its turn. `waiting`: a timer checks for room again. */
+  #room: 'assumed' | 'refused' | 'waiting' = 'assumed'
 
   constructor(activation: Activation, alarm: Alarm) {
     super(activation, alarm.name, `alarm/${slotOf(alarm)}`)
@@ -32,7 +35,32 @@ export class DueAlarm extends Inbound implements AlarmReceipt, Guarded {
     const alarm = row.alarms.find((one) => slotOf(one) === this.slot)
     if (alarm === undefined || !(alarm.isRunning || alarm.atMs <= type.clock.wall())) return skip(this, null)
     this.alarm = alarm
-    return admitGuarded(this.activation, this)
+    return this.#waitsForRoom() ? 'wait' : admitGuarded(this.activation, this)
+  }
+
+  /** An alarm that adds data, and repeats or sets another alarm, could fill the store without end. Other alarms always run. */
+  override growthRefusal(turn: Turn): Error | null {
+    const { row, type } = this.activation
+    const refusal = type.shards.growthRefusal?.() ?? null
+    if (refusal === null || !addsData(row, turn)) return null
+    const setsAlarm = [...(turn.alarms?.values() ?? [])].some((alarm) => alarm !== null)
+    if (!setsAlarm && this.alarm.repetition === null) return null
+    this.#room = 'refused'
+    return refusal
+  }
+
+  /** The handler of a refused alarm is not called again until the store has room. */
+  #waitsForRoom(): boolean {
+    const { activation } = this
+    if (this.#room !== 'refused') return this.#room === 'waiting'
+    const isFull = activation.type.shards.growthRefusal?.() != null
+    this.#room = isFull ? 'waiting' : 'assumed'
+    if (!isFull) return false
+    activation.shard.after(DEFAULT_RETRY.minMs, () => {
+      this.#room = 'refused'
+      activation.runner.resume()
+    })
+    return true
   }
 
   override payload(): unknown {

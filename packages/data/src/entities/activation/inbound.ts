@@ -104,7 +104,7 @@ export abstract class Inbound implements Handled {
     return 'run'
   }
 
-  /** The error that discards its turn if the store has no room for that turn's data; otherwise null. */
+  /** The error that discards its turn if the store has no room for that turn's data; otherwise null. Accepted work is not refused. */
   growthRefusal(_turn: Turn): Error | null {
     return null
   }

@@ -99,7 +99,6 @@ export class Request extends Inbound implements RequestReceipt {
     return refusalAfter(backlogMs, this.remainingMs() ?? Number.POSITIVE_INFINITY)
   }
 
-  /** Alarms, jobs and durable messages are never refused: the store has accepted them, and they often free its space. */
   override growthRefusal(turn: Turn): Error | null {
     const { row, type } = this.activation
     const refusal = type.shards.growthRefusal?.() ?? null
