@@ -23,7 +23,7 @@ export class KeyspaceLimitError extends TroupeError {
   static override readonly brand: symbol = Symbol.for('troupe.KeyspaceLimitError')
   override readonly name = 'KeyspaceLimitError'
   readonly code = 'KEYSPACE_LIMIT'
-  /** `full`: a node has no memory for more data. */
+  /** `full`: a node has no memory or disk space for more data. */
   readonly reason: 'key' | 'value' | 'column' | 'batch' | 'shards' | 'full'
 
   constructor(reason: KeyspaceLimitError['reason'], what: string) {

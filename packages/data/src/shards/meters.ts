@@ -38,7 +38,7 @@ const STALLED_MS = 5_000
 /** A disk counts as slow for this time after a slow call. */
 const RECOVERY_MS = 10_000
 const LOG_EVERY_MS = 60_000
-const ROOM_EVERY_MS = 5_000
+const ROOM_EVERY_MS = 50
 
 const meters: Extension<Map<Disk, DiskMeter>> = /* @__PURE__ */ extension('disk-meters', () => new Map())
 
@@ -101,9 +101,19 @@ export class DiskMeter {
       : `this node's disk is slow: a write took at least ${seconds} s; check the disk and its load`
   }
 
+  /** The free space at the last measurement; null before the first. Reading it starts the next one, if that is due. */
+  get room(): DiskView['room'] {
+    if (this.#isRoomOld) void this.#measureRoom()
+    return this.#room
+  }
+
+  get #isRoomOld(): boolean {
+    return this.#real.room !== undefined && this.#system.clock.now() - this.#roomAtMs >= ROOM_EVERY_MS
+  }
+
   /** A hung disk must not block the status, so the free space is that of the last measurement. */
   async view(): Promise<DiskView> {
-    if (this.#real.room !== undefined && this.#system.clock.now() - this.#roomAtMs >= ROOM_EVERY_MS)
+    if (this.#isRoomOld)
       await new Promise<void>((resolve) => {
         this.#system.after(TICK_MS, resolve)
         void this.#measureRoom().then(resolve)

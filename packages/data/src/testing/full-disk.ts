@@ -13,7 +13,8 @@ const fill = (bytes: number): void => writeFileSync(inFolder('ballast'), new Uin
 fill(3_000_000)
 const system = await createSystem({ name: 'a', askTimeoutMs: 60_000, log: false })
 const rows = keyspace<string>(system, 'rows', {
-  disk: nodeDisk(inFolder('log')),
+  // A disk that does not report its free space is not guarded, so it really fills.
+  disk: Object.assign(nodeDisk(inFolder('log')), { room: undefined }),
   rows: await lmdbRows({ path: inFolder('rows') }),
 })
 await rows.put('first', 'row')

@@ -20,7 +20,7 @@ export interface Program {
   readonly seeds?: readonly string[]
   /** The time between the start of the system and the call of `store`. */
   readonly lateMs?: number
-  readonly disk?: (own: Disk) => Disk | undefined
+  readonly disk?: (own: Disk, node: string) => Disk | undefined
   readonly memory?: (node: string) => Runtime['memory']
 }
 
@@ -71,7 +71,7 @@ export class StoreCluster {
         const system = await node.createSystem({ name: systemName, seeds: dialled, membership, log, runtime })
         this.#disks.set(name, node.disk)
         const join = (): void => {
-          const own = disk === undefined ? node.disk : disk(node.disk)
+          const own = disk === undefined ? node.disk : disk(node.disk, name)
           store(system, { copies, zone: zones?.[name], ...(own !== undefined && { disk: own }) })
           for (const [one, options] of Object.entries(keyspaces))
             this.#keyspaces.set(`${name}/${one}`, keyspace(system, one, { shards: 1, ...options }))

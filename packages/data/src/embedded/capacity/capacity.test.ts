@@ -81,3 +81,44 @@ slowTest(
     await t.notThrowsAsync(put(cluster, 'a'))
   },
 )
+
+/** Nodes whose disks have a size, which a test changes. The files of the store count against it. */
+async function withDisks(names) {
+  const sizes = Object.fromEntries([...names].map((name) => [name, 6 * MIB]))
+  const cluster = new StoreCluster()
+  const usedOn = (node) => [...cluster.world.files(node).values()].reduce((sum, { length }) => sum + length, 0)
+  const room = (node) => async () => ({ freeBytes: Math.max(0, sizes[node] - usedOn(node)), totalBytes: sizes[node] })
+  await cluster.start(names, {
+    minMembers: names.length,
+    disk: (own, node) => Object.assign(own, { room: room(node) }),
+  })
+  await cluster.settle()
+  const resize = async (changes) => {
+    Object.assign(sizes, changes)
+    await cluster.world.advance(100)
+    for (const node of names) await cluster.health(node)
+    await cluster.world.advance(3_000)
+  }
+  return { cluster, resize }
+}
+
+slowTest('full disks stop the growth once a shard has no quorum with room, until space is freed', async (t) => {
+  const { cluster, resize } = await withDisks('abc')
+  await cluster.fill('a', 10)
+  await resize({ a: 1 })
+  t.regex((await cluster.health('a')).problem, /out of disk space/)
+  await t.notThrowsAsync(put(cluster, 'a'))
+  await resize({ b: 1 })
+  await t.throwsAsync(put(cluster, 'c'), { code: 'KEYSPACE_LIMIT', message: /out of disk space/ })
+  t.true(await cluster.during(cluster.on('c').delete('one more')))
+  await resize({ a: 6 * MIB })
+  await t.notThrowsAsync(put(cluster, 'c'))
+})
+
+slowTest('a small store keeps accepting data beside other files that nearly fill its disk', async (t) => {
+  const { cluster, resize } = await withDisks('a')
+  await resize({ a: MIB / 4 })
+  await cluster.fill('a', 100)
+  await cluster.settle()
+  t.deepEqual(cluster.log, [])
+})

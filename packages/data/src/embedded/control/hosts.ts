@@ -54,6 +54,8 @@ export interface HostFacts {
   readonly problem: string | null
   /** Absent in 9d0ad4c3. */
   readonly shortage?: Shortage | null
+  /** The same for the disk of the keyspace. */
+  readonly diskShortage?: Shortage | null
   /** Empty unless it is the controller. */
   readonly moves?: readonly SlowMove[]
   /** Null if its runtime does not measure the load. Absent in 9d0ad4c3. */

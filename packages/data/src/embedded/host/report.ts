@@ -1,6 +1,7 @@
 import type { ActorSystem } from '@troupe/core'
 import type { KeyspaceStatus } from '../../shards/status.ts'
 import { type Capacity, capacity } from '../capacity/capacity.ts'
+import { type DiskSpace, diskSpaceOf } from '../capacity/disk-space.ts'
 import { type HostFacts, type HostView, versionOf } from '../control/hosts.ts'
 import { cpuLoadOf } from '../control/spread-need.ts'
 import { type LiveNode, lagOf, statusOf } from '../control/status.ts'
@@ -16,6 +17,7 @@ export class HostReport {
   readonly #parts: HostNode
   readonly #readiness: Readiness
   readonly #capacity: Capacity
+  readonly #diskSpace: DiskSpace | null
 
   constructor(system: ActorSystem, options: HostOptions, parts: HostNode) {
     this.#system = system
@@ -24,6 +26,8 @@ export class HostReport {
     this.#readiness = new Readiness(system, options.disk !== null)
     this.#capacity = system.extension(capacity)
     this.#capacity.add(() => parts.replicas.footprint)
+    this.#diskSpace = options.diskMeter === null ? null : diskSpaceOf(system, options.diskMeter)
+    this.#diskSpace?.add(() => parts.replicas.diskNeed)
   }
 
   get facts(): HostFacts {
@@ -48,6 +52,7 @@ export class HostReport {
       revisions: revisions.latest,
       problem: this.#problem,
       shortage: this.#capacity.shortage,
+      diskShortage: this.#diskSpace?.shortage ?? null,
       moves: controller.slowMoves,
       cpu: cpuLoadOf(this.#system),
       needsSpread: replicas.leads(0) ? controller.needsSpread : null,
@@ -124,7 +129,8 @@ export class HostReport {
 
   get #problem(): string | null {
     const { diskMeter, clock } = this.#options
-    const { shortage } = this.#capacity
+    const shortages = [this.#capacity.shortage, this.#diskSpace?.shortage ?? null].filter((one) => one !== null)
+    const shortage = shortages.find(({ isFull }) => isFull) ?? shortages[0] ?? null
     const failure = this.#parts.problems.current ?? diskMeter?.problem ?? clock.problem
     return failure ?? (shortage === null ? null : `this node ${shortage.text}`)
   }

@@ -35,6 +35,10 @@ export class ReplicaFiles {
     this.#log = sharedRaftLog(disk, { name: `keyspace-${keyspace}` })
   }
 
+  get lastFileBytes(): number {
+    return this.#log.lastFileBytes()
+  }
+
   storage(file: string): RaftStorage {
     return this.#log.storage(file)
   }

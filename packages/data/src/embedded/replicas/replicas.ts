@@ -9,6 +9,7 @@ import type { RowsClient } from '../../shards/group-client.ts'
 import type { DiskMeter } from '../../shards/meters.ts'
 import { type Group, groupName, groupsOf, MapMachine, type Replica, type ShardMap } from '../../shards/shard-map.ts'
 import type { ClusterClock } from '../../time/cluster-clock.ts'
+import type { DiskNeed } from '../capacity/disk-space.ts'
 import { type Footprint, footprintOf, sumOf } from '../capacity/footprint.ts'
 import { CONTROL } from '../control/control-group.ts'
 import type { ShardLoad } from '../control/split-merge.ts'
@@ -112,6 +113,12 @@ export class Replicas {
   get footprint(): Footprint {
     const machines = [...this.#running.values()].flatMap(({ machine }) => machine ?? [])
     return sumOf(machines.map((machine) => footprintOf(machine, this.#options)))
+  }
+
+  get diskNeed(): DiskNeed {
+    const machines = [...this.#running.values()].flatMap(({ machine }) => machine ?? [])
+    const replicaBytes = machines.map((machine) => machine.sizeBytes() + machine.size.bytes)
+    return { replicaBytes, logBytes: this.files?.lastFileBytes ?? 0 }
   }
 
   get size(): number {

@@ -207,6 +207,10 @@ export class DiskLog {
     await open?.close()
   }
 
+  get lastFileBytes(): number {
+    return this.#open?.lastFileBytes ?? 0
+  }
+
   /** The groups that have data. */
   groups(): Promise<string[]> {
     return this.#briefly((open) => open.names())
@@ -283,6 +287,10 @@ class OpenLog {
 
   get hasFailed(): boolean {
     return this.#failure !== null
+  }
+
+  get lastFileBytes(): number {
+    return this.#file?.sizeBytes ?? 0
   }
 
   // Reading

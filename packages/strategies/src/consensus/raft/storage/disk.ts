@@ -56,6 +56,8 @@ export interface SharedRaftLog {
    * @returns rejects with {@link FileInUseError} until the member has stopped
    */
   drop(group: string): Promise<void>
+  /** The size of the log's last file, which a start needs as free space; 0 while no member runs. */
+  lastFileBytes(): number
 }
 
 /**
@@ -85,6 +87,7 @@ export function sharedRaftLog(disk: Disk, options: SharedRaftLogOptions): Shared
     },
     groups: () => log.groups(),
     drop: (group) => log.drop(group),
+    lastFileBytes: () => log.lastFileBytes,
   }
 }
 
