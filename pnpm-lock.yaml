@@ -484,6 +484,10 @@ importers:
       '@troupe/transport-ws':
         specifier: workspace:^
         version: link:../transport-ws
+    devDependencies:
+      s3mini:
+        specifier: 1.0.2
+        version: 1.0.2
 
   packages/socket.io:
     dependencies:

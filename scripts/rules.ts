@@ -73,8 +73,8 @@ const DIRECTIONS: Record<string, { allowed: (specifier: string) => boolean; wayO
   },
   server: {
     allowed: (specifier) =>
-      /^(@troupe\/(core(\/node-disk|\/internal)?|console|data|transport-ws)|node:.*)$/.test(specifier),
-    wayOut: 'server imports @troupe/core, console, data and transport-ws, and node: only',
+      /^(@troupe\/(core(\/node-disk|\/internal)?|console|data|transport-ws)|s3mini|node:.*)$/.test(specifier),
+    wayOut: 'server imports @troupe/core, console, data and transport-ws, s3mini and node: only',
   },
   demo: {
     allowed: (specifier) => !specifier.endsWith('/internal'),

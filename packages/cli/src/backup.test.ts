@@ -232,3 +232,26 @@ slowTest('status names a lost lease, and an outage once for all keyspaces', asyn
   t.regex(out, /^a is not ready: it cannot renew its lease in the database$/m)
   t.regex(out, /^keyspaces seats, prices on a: .*injected fault/m)
 })
+
+slowTest('restore --entity brings back one entity from a file, and explains a wrong call', async (t) => {
+  const { system, troupe } = await served(t)
+  const counter = entity(protocol('counter'), (ctx) => {
+    const state = ctx.state({ n: 0 })
+    return { add: (n) => (state.n += n) }
+  })
+  const ada = entities(system, counter, { shards: 1 }).get('a/d&a é')
+  await ada.ask('add', 1)
+  await troupe(['backup', 'shop.backup'])
+  await ada.ask('add', 10)
+  const restore = (...args) => troupe(['restore', ...args])
+  const name = ['--entity', 'counter/a/d&a é']
+  t.regex(
+    (await restore('shop.backup', ...name)).out,
+    /^Restored counter.* \(rows: 0, alarms: 0, events: 0\), as of 20/,
+  )
+  t.is(await ada.ask('add', 0), 1)
+  t.regex((await restore('shop.backup', '--entity', 'counter/bob')).err, /the backup does not have that entity/)
+  t.regex((await restore(...name, '--before', '2027-01-31T09:00Z')).err, /no scheduled backups/)
+  t.regex((await restore(...name, '--before', '2027-01-31T09:00')).err, /a time with its zone/)
+  t.regex((await restore('--before', '2027-01-31T09:00Z')).err, /--entity TYPE\/KEY/)
+})

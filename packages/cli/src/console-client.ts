@@ -58,7 +58,7 @@ export class ConsoleClient {
   }
 
   /** Requests an action with content of any size. Rejects with the error of `chunks` too. */
-  async upload(path: string, chunks: AsyncIterable<Uint8Array>): Promise<unknown> {
+  async upload(path: string, chunks: Content['chunks']): Promise<unknown> {
     return this.#parsed(path, await this.#text(await this.#stream(path, { type: 'application/octet-stream', chunks })))
   }
 

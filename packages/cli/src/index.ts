@@ -132,6 +132,8 @@ export async function run(
     })
   querying('restore [file]', 'verify a backup from a file or standard input, and load it into an empty cluster')
     .option('--check', 'only verify it; no cluster is needed')
+    .option('--entity <type/key>', 'restore only this entity, into a running cluster')
+    .option('--before <time>', 'with --entity and without a file: use the last scheduled backup before this time')
     .action(async (file: string | undefined, options: BackupCommandOptions) => {
       result = await (await import('./commands/backup.ts')).restore(file, options, terminal)
     })

@@ -62,7 +62,7 @@ const MAX_WAITING_MS = 600_000
 /** How long a node may take to find an actor, in ms. */
 const LOOKUP_MS = 4_000
 
-const STORE_PATHS: readonly string[] = ['/backup', '/restore', '/drain', '/undrain', '/remove']
+const STORE_PATHS: readonly string[] = ['/backup', '/restore', '/restore-entity', '/drain', '/undrain', '/remove']
 
 /** Sends messages, stops nodes and operates the store for users of a console, where that is allowed. */
 export class Actions {
@@ -88,8 +88,9 @@ export class Actions {
     if (!this.#areAllowed) return refused(403, `This console is read-only. ${WAY_OUT}`)
     if (path === '/restore')
       return request.headers['content-type'] === BACKUP_TYPE
-        ? this.#onStore(path, response, (store) => receiveBackup(store, request))
+        ? this.#onStore(path, response, (store) => receiveBackup(request, (read) => store.restore(read)))
         : refused(415, `Send the backup with "content-type: ${BACKUP_TYPE}".`)
+    if (path === '/restore-entity') return this.#restoreEntity(request, response)
     // A page of another site cannot send this type without asking first.
     if (!/^application\/json\b/i.test(request.headers['content-type'] ?? ''))
       return refused(415, 'Send JSON, with "content-type: application/json".')
@@ -105,6 +106,20 @@ export class Actions {
     this.#system.log.info(`console: stopping node ${node}`)
     agent.tell('stop')
     return { status: 202, body: { node } }
+  }
+
+  /** The query names the entity. The content is a backup, unless `before` selects a scheduled one. */
+  async #restoreEntity(request: IncomingMessage, response: ServerResponse): Promise<ActionAnswer | null> {
+    if (request.headers['content-type'] !== BACKUP_TYPE)
+      return refused(415, `Send the request with "content-type: ${BACKUP_TYPE}".`)
+    const { type, key, before } = Object.fromEntries(new URLSearchParams(request.url?.replace(/^[^?]*/, '')))
+    if (type === undefined || key === undefined)
+      return refused(400, 'The query needs the "type" and the "key" of an entity.')
+    return this.#onStore('/restore-entity', response, (store) =>
+      before === undefined
+        ? receiveBackup(request, (read) => store.restoreEntity({ type, key }, read))
+        : store.restoreEntity({ type, key }, new Date(before)),
+    )
   }
 
   async #operate(path: string, action: Action, response: ServerResponse): Promise<ActionAnswer | null> {

@@ -78,6 +78,8 @@ export interface Console {
  * - `/explain?code=CODE`: the error reference for a code.
  * - `/follow?path=PATH`: a trace of the next request to an actor, as server-sent events that end with `"state":"over"`. Nodes
  *   record messages only while a trace is pending or in progress.
+ * - `POST /restore-entity?type=NAME&key=KEY`: restores one entity from the backup in the request, or with `&before=TIME` from a
+ *   scheduled one. Requires `allowActions`.
  * - `POST /stop`: stops a node. Requires `allowActions`.
  * - `POST /ask`, `POST /tell`: send a message such as `{ "path": "/user/stock", "message": "add", "payload": 3 }`. `"node": UID`
  *   targets another node, and `"id"` sets the idempotency key of an entity request. Both this node and the target node need

@@ -30,7 +30,10 @@ export async function checkReadiness(
   const own: Record<string, ReadinessCheck> = { running: () => !isStopping || 'this node is stopping' }
   if (system.members.length > 0) own.member = () => isUp(system)
   for (const part of partsOf(system))
-    own[`${part.kind} ${part.name}`] = async () => part.kind !== 'keyspace' || isKeyspaceReady(await part.read())
+    own[`${part.kind} ${part.name}`] = async () => {
+      if (part.kind === 'backups') return (await part.read()).waiting ?? true
+      return part.kind !== 'keyspace' || isKeyspaceReady(await part.read())
+    }
   return Promise.all(Object.entries({ ...own, ...checks }).map(([name, check]) => run(system, name, check)))
 }
 

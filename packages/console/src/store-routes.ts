@@ -29,8 +29,8 @@ export async function sendBackup(
   }
 }
 
-/** Restores the content of a request. It is kept in a temporary file, because the store checks all of it first. */
-export async function receiveBackup(store: StoreActions, request: IncomingMessage): Promise<unknown> {
+/** Restores from the content of a request. It is kept in a temporary file, because the store checks all of it first. */
+export async function receiveBackup(request: IncomingMessage, restore: StoreActions['restore']): Promise<unknown> {
   const path = join(tmpdir(), `troupe-restore-${randomUUID()}`)
   const failed = (cause: Error): never => {
     const what = `nothing was restored: the node cannot write the uploaded backup to ${tmpdir()} (${cause.message})`
@@ -41,7 +41,7 @@ export async function receiveBackup(store: StoreActions, request: IncomingMessag
     // Without a name the file ends with this process, however that ends.
     await rm(path)
     await writeFile(file, request.iterator({ destroyOnReturn: false })).catch(failed)
-    return await store.restore(() => chunksOf(file))
+    return await restore(() => chunksOf(file))
   } finally {
     await file.close()
   }

@@ -1,4 +1,5 @@
 export type { BackupOptions } from './backup/backup.ts'
+export type { EntityName, RestoredEntity } from './backup/entity-restore.ts'
 export { exportBackup } from './backup/export.ts'
 export { type BackupChunks, type BackupSummary, checkBackup } from './backup/format.ts'
 export { type RecoveredKeyspace, type Recovery, type RecoveryOptions, readFolders } from './backup/recovery.ts'

@@ -5,7 +5,7 @@ import { type ActorSystem, alwaysRestart, type CreateSystemOptions, createSystem
 export interface LaunchPlan {
   readonly system: CreateSystemOptions
   /** Declares the store, so that the console never reports a node as ready without it. */
-  readonly prepare?: (system: ActorSystem) => void
+  readonly prepare?: (system: ActorSystem) => unknown
   readonly console: ConsoleOptions
   /** Starts the application. @param url the address of the console */
   readonly start: (system: ActorSystem, url: string) => unknown
@@ -21,7 +21,7 @@ export async function launch(plan: LaunchPlan): Promise<ActorSystem> {
     },
   )
   try {
-    plan.prepare?.(system)
+    await plan.prepare?.(system)
     const { url } = await serveConsole(system, plan.console).catch((error) => {
       throw plan.explain(error, 'console')
     })

@@ -4,9 +4,10 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { actor, protocol } from '@troupe/core'
 import { createSystem as createPage } from '@troupe/core/client'
-import { entities, entitiesOf, entity, memoryEngine, store } from '@troupe/data'
+import { entities, entitiesOf, entity, keyspace, memoryEngine, store } from '@troupe/data'
 import { entities as clientEntities } from '@troupe/data/client'
 import { webSocketTransport } from '@troupe/transport-ws'
 import test from 'ava'
@@ -43,6 +44,30 @@ slowTest('startServer serves the application and its pages on one port, and igno
   t.notDeepEqual(readdirSync(folder), [])
   for (const one of [page, system]) await one.stop()
   t.false(options.server.listening)
+})
+
+slowTest('with BACKUP_TO, a program that writes at its start first gets its backup into an empty folder', async (t) => {
+  t.timeout(120_000)
+  const backups = emptyFolder(t)
+  const start = async (env) => {
+    const settings = { PORT: String(await freePort()), DATA_FOLDER: emptyFolder(t), BACKUP_TO: backups, ...env }
+    const system = await startServer(optionsWith(settings))
+    t.teardown(() => system.stop())
+    const starts = keyspace(system, 'starts', { shards: 1 })
+    await starts.update('count', (count = 0) => count + 1, { timeoutMs: 60_000 })
+    return { system, count: (await starts.get('count')).value }
+  }
+  const first = await start({ BACKUP_CRON: '* * * * * *' })
+  const afterWrite = `troupe-${new Date().toISOString().replaceAll(':', '-')}`
+  while (!readdirSync(backups).some((name) => name > afterWrite && name.endsWith('.backup'))) await sleep(50)
+  await first.system.stop()
+  const second = await start({ REHEARSAL: 'yes' })
+  t.deepEqual([first.count, second.count, store(second.system).isRehearsal], [1, 2, true])
+
+  const wrong = { BACKUP_CRON: 'daily', BACKUP_KEEP: '0', BACKUP_TO: 's3://shop', REHEARSAL: 'true' }
+  for (const [setting, value] of Object.entries(wrong))
+    await t.throwsAsync(start({ [setting]: value }), { message: new RegExp(`"${setting}" must be`) })
+  await t.throwsAsync(start({ BACKUP_TO: 'http://127.0.0.1:1/shop' }), { message: /"AWS_ACCESS_KEY_ID" must be set/ })
 })
 
 slowTest('a stop finishes the HTTP requests in progress, which can still use entities and spawn actors', async (t) => {

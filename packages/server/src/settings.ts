@@ -18,6 +18,20 @@ export interface ConsoleSettings extends Endpoint {
   readonly allowActions: boolean
 }
 
+export interface BackupSettings {
+  /** A folder, or a bucket. */
+  readonly to: string | BucketSettings
+  readonly cron: string
+  readonly keep: number
+}
+
+export interface BucketSettings {
+  readonly endpoint: string
+  readonly accessKeyId: string
+  readonly secretAccessKey: string
+  readonly region: string
+}
+
 const MIN_SECRET_BYTES = 16
 const GENERATE = '"openssl rand -hex 32" generates one'
 
@@ -54,6 +68,39 @@ export class Settings {
 
   zone(): string | undefined {
     return this.#read('ZONE')
+  }
+
+  isRehearsal(): boolean {
+    const text = this.#read('REHEARSAL') ?? 'no'
+    // A misspelt value must not let a copy of the real data run its jobs.
+    if (text !== 'yes' && text !== 'no') throw this.invalid('REHEARSAL', 'yes or no', text)
+    return text === 'yes'
+  }
+
+  /** @returns null without `BACKUP_TO` */
+  backups(): BackupSettings | null {
+    const place = this.#read('BACKUP_TO')
+    if (place === undefined) return null
+    const keep = this.#read('BACKUP_KEEP') ?? '48'
+    if (!/^[1-9]\d*$/.test(keep)) throw this.invalid('BACKUP_KEEP', 'the number of backups to keep, at least 1', keep)
+    const to = place.includes('://') ? this.#bucket(place) : place
+    return { to, cron: this.#read('BACKUP_CRON') ?? '0 * * * *', keep: Number(keep) }
+  }
+
+  #bucket(endpoint: string): BucketSettings {
+    if (!/^https?:\/\//.test(endpoint) || !URL.canParse(endpoint))
+      throw this.invalid('BACKUP_TO', 'a folder, or the address of a bucket, such as https://HOST/BUCKET', endpoint)
+    const required = (setting: string): string => {
+      const value = this.#read(setting)
+      if (value === undefined) throw this.invalid(setting, 'set, because BACKUP_TO is a bucket', undefined)
+      return value
+    }
+    return {
+      endpoint,
+      accessKeyId: required('AWS_ACCESS_KEY_ID'),
+      secretAccessKey: required('AWS_SECRET_ACCESS_KEY'),
+      region: this.#read('AWS_REGION') ?? 'auto',
+    }
   }
 
   /** The origins of the pages that may connect. */

@@ -2,6 +2,7 @@ import { hostname } from 'node:os'
 import type { CreateSystemOptions, Transport } from '@troupe/core'
 import { nodeDisk } from '@troupe/core/node-disk'
 import { type Engine, store } from '@troupe/data'
+import { startBackups } from './backups.ts'
 import type { LaunchPlan } from './launch.ts'
 import { type Endpoint, listenError, type Settings } from './settings.ts'
 
@@ -27,6 +28,8 @@ export function planStoredNode(settings: Settings, node: StoredNode): Omit<Launc
   const secret = settings.secret()
   if (transport.needsSecret && (options.secret ?? secret) === undefined) throw settings.missingSecret(portSetting)
   const console = settings.console()
+  const rehearsal = settings.isRehearsal()
+  const backups = settings.backups()
   return {
     system: {
       name: settings.name(`${hostname()}-${port}`),
@@ -37,11 +40,10 @@ export function planStoredNode(settings: Settings, node: StoredNode): Omit<Launc
       ...(secret !== undefined && { secret }),
       ...options,
     },
-    prepare: (system) => {
-      store(
-        system,
-        engine === undefined ? { disk: nodeDisk(settings.folder(port)), zone: settings.zone() } : { engine },
-      )
+    prepare: async (system) => {
+      const place = engine === undefined ? { disk: nodeDisk(settings.folder(port)), zone: settings.zone() } : { engine }
+      store(system, { ...place, rehearsal })
+      if (backups !== null) await startBackups(system, settings, backups)
     },
     console,
     explain: (error, part) =>

@@ -83,3 +83,29 @@ slowTest('a stop aborts a job after stopTimeoutMs, and no number of stops makes 
   }
   t.regex(site.log[0], /is aborted, and will run again: .*stopTimeoutMs/)
 })
+
+slowTest('a rehearsal accepts each kind of work and runs none, until the node starts without it', async (t) => {
+  const kinds = ['job', 'step', 'queue job', 'alarm', 'message']
+  let isRehearsal = false
+  const site = await Site.start({ isRehearsal: () => isRehearsal })
+  const restart = async () => {
+    site.world.crash('a')
+    await site.during(site.world.boot('a'))
+  }
+  for (const kind of kinds) await site.add(kind, { name: `running ${kind}`, ms: 5_000 })
+  await site.world.advance(1_000)
+  t.is(site.starts.length, 5)
+
+  isRehearsal = true
+  await restart()
+  for (const kind of kinds) await site.add(kind, { name: `new ${kind}`, ms: 1 })
+  t.is((await site.during(site.node.flows.get('running step').status())).status, 'running')
+  await site.world.advance(60_000)
+  t.is(site.starts.length, 5)
+  t.regex(site.log.join(), /this node is in a rehearsal/)
+
+  isRehearsal = false
+  await restart()
+  await site.until(() => site.finished.length === 10, 120_000)
+  t.is(new Set(site.finished).size, 10)
+})

@@ -5,7 +5,14 @@ import { createInterface } from 'node:readline'
 import type { Writable } from 'node:stream'
 import { FileInUseError, TroupeError } from '@troupe/core'
 import { nodeDisk } from '@troupe/core/node-disk'
-import { type BackupSummary, checkBackup, exportBackup, type Recovery, readFolders } from '@troupe/data'
+import {
+  type BackupSummary,
+  checkBackup,
+  exportBackup,
+  type Recovery,
+  type RestoredEntity,
+  readFolders,
+} from '@troupe/data'
 import { ConsoleClient, type NodeOptions } from '../console-client.ts'
 import { CALLED_WRONGLY, CommandError, DONE, escaped, plain, type Terminal, table } from '../terminal.ts'
 import { timeoutMsOf } from './actions.ts'
@@ -17,6 +24,10 @@ export interface BackupCommandOptions extends NodeOptions {
   /** Names, with commas between them. */
   readonly omit?: string
   readonly check?: boolean
+  /** `TYPE/KEY`. */
+  readonly entity?: string
+  /** A time in ISO 8601. */
+  readonly before?: string
   readonly yes?: boolean
   /** A file. */
   readonly to?: string
@@ -42,12 +53,10 @@ export function backup(
 }
 
 /** `troupe restore [FILE]`. */
-export function restore(
-  file: string | undefined = STANDARD,
-  options: BackupCommandOptions,
-  terminal: Terminal,
-): Promise<number> {
+export function restore(given: string | undefined, options: BackupCommandOptions, terminal: Terminal): Promise<number> {
   return explained(async () => {
+    if (options.entity !== undefined || options.before !== undefined) return restoreEntity(given, options, terminal)
+    const file = given ?? STANDARD
     if (options.check) {
       const summary = await checkBackup(await read(file, terminal))
       return report('The backup is intact. It has', summary, options, terminal.out)
@@ -56,6 +65,31 @@ export function restore(
     const summary = await client.upload('/restore', await read(file, terminal))
     report('Restored', summary as BackupSummary, options, terminal.out)
   })
+}
+
+async function restoreEntity(
+  file: string | undefined,
+  options: BackupCommandOptions,
+  terminal: Terminal,
+): Promise<void> {
+  const { entity = '', before, check, json } = options
+  const [, type, key] = /^(?:\/entities\/)?([^/]+)\/(.*)$/s.exec(entity) ?? []
+  if (type === undefined || key === undefined)
+    throw new CommandError('Name the entity as --entity TYPE/KEY, such as cart/ada.', CALLED_WRONGLY)
+  if (check) throw new CommandError('--check verifies a whole backup. Omit --entity.', CALLED_WRONGLY)
+  if (before !== undefined && file !== undefined)
+    throw new CommandError('Specify either a backup file or --before.', CALLED_WRONGLY)
+  // A time without a zone would mean another moment on the node.
+  if (before !== undefined && !(/^\d{4}-\d\d-\d\dT.*(Z|[+-]\d\d:\d\d)$/.test(before) && Date.parse(before) >= 0))
+    throw new CommandError('--before needs a time with its zone, such as 2027-01-31T09:00Z.', CALLED_WRONGLY)
+  const query = new URLSearchParams({ type, key, ...(before !== undefined && { before }) })
+  const backup = before === undefined ? await read(file ?? STANDARD, terminal) : []
+  const restored = await new ConsoleClient(options, terminal).upload(`/restore-entity?${query}`, backup)
+  const { atMs, rows, alarms, events, omittedEvents } = restored as RestoredEntity
+  const time = atMs === null ? '' : `, as of ${new Date(atMs).toISOString()}`
+  const omitted = omittedEvents === 0 ? '' : ` The ${omittedEvents} oldest events did not fit.`
+  const line = `Restored ${plain(entity)} (rows: ${rows}, alarms: ${alarms}, events: ${events})${time}.${omitted}`
+  terminal.out(json ? JSON.stringify(restored) : line)
 }
 
 /** `troupe recover FOLDER...`. */

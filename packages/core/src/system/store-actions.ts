@@ -8,6 +8,10 @@ export interface StoreActions {
     readonly omit?: readonly string[]
   }): AsyncGenerator<Uint8Array, void, undefined>
   restore(read: () => AsyncIterable<Uint8Array>): Promise<unknown>
+  restoreEntity(
+    entity: { readonly type: string; readonly key: string },
+    from: (() => AsyncIterable<Uint8Array>) | Date,
+  ): Promise<unknown>
   drain(node: string): Promise<void>
   undrain(node: string): Promise<void>
   remove(node: string, options: { readonly force?: boolean; readonly timeoutMs?: number }): Promise<void>

@@ -174,6 +174,6 @@ function coversAll(spans: readonly Span[]): boolean {
   return next === null
 }
 
-function areNames(value: unknown): string | null {
+export function areNames(value: unknown): string | null {
   return Array.isArray(value) && value.every((name) => typeof name === 'string') ? null : 'an array of names'
 }

@@ -7,7 +7,7 @@ import type { Restored, RestoredRow, RestoreStep, Snapshot } from '../engine/eng
 import type { EngineNode } from '../engine/node/engine-node.ts'
 import { retried } from '../keyspace/engine/keyspace-writes.ts'
 import { pagesOf } from '../local/backup-pages.ts'
-import { BackupError, EngineError } from '../rows/errors.ts'
+import { BackupError, EngineError, KeyspaceUnavailableError } from '../rows/errors.ts'
 import { rangeAt } from '../shards/shard-map.ts'
 import { type BackupChunks, type CheckedBackup, writeBackup } from './format.ts'
 import { bytesOfImport, checkJoined, failureOf, importedRows, STEP_BYTES } from './importing.ts'
@@ -58,14 +58,49 @@ export async function* backUpEngine(
   }
 }
 
-async function* pagesIn({ spaces, list }: Omit<Snapshot, 'release'>): AsyncGenerator<Uint8Array, void, undefined> {
-  for (const { name, id, shards } of spaces)
+async function* pagesIn(
+  snapshot: Omit<Snapshot, 'release'>,
+  limit = PAGE_ROWS,
+): AsyncGenerator<Uint8Array, void, undefined> {
+  for (const { name, id, shards } of snapshot.spaces)
     for (let shard = 1; shard <= shards; shard++)
       for (let start: string | null = ''; start !== null; ) {
-        const page = await list(id, shard, { start, end: null, reverse: false, limit: PAGE_ROWS }, PAGE_BYTES)
+        const page = await snapshot.list(id, shard, { start, end: null, reverse: false, limit }, PAGE_BYTES)
         yield* pagesOf(name, page.rows)
         start = page.following
       }
+}
+
+/** What the shards of a store have said about their rows. */
+export interface StoreContents {
+  /** The ids of the keyspaces, as in the head of a backup. */
+  readonly ids: readonly string[]
+  readonly hasRows: boolean
+  /** Whether a restore has taken a shard out of service. */
+  readonly isRestoring: boolean
+  /** Whether there are shards, and all have answered. */
+  readonly isComplete: boolean
+}
+
+export async function contentsOfEngine(node: EngineNode, timeoutMs: number): Promise<StoreContents> {
+  const { lease } = node
+  const read = async (): Promise<StoreContents> => {
+    await opened(node)
+    const snapshot = await lease.breakers.unguarded.freeze()
+    try {
+      const { spaces } = snapshot
+      const hasRows = (await pagesIn(snapshot, 1).next()).done === false
+      const isRestoring = spaces.some(({ isClosed }) => isClosed)
+      return { ids: spaces.map(({ id }) => String(id)), hasRows, isRestoring, isComplete: spaces.length > 0 }
+    } finally {
+      snapshot.release()
+    }
+  }
+  return retried(lease, lease.clock.now() + timeoutMs, read).catch((error) => {
+    // The breakers have logged an outage.
+    if (!(error instanceof EngineError || error instanceof KeyspaceUnavailableError)) throw error
+    return { ids: [], hasRows: false, isRestoring: false, isComplete: false }
+  })
 }
 
 /** @throws unless this node can use all spaces that it has joined */

@@ -105,7 +105,7 @@ export class BackupReader {
       this.#keyspaces = new Set(head.keyspaces.map(({ name }) => name))
       return head
     } catch (error) {
-      await this.#source.return(undefined)
+      await this.close()
       throw error
     }
   }
@@ -121,8 +121,12 @@ export class BackupReader {
       const end = this.#offset
       if ((await this.#read(1)).length > 0) throw corruptAt(end)
     } finally {
-      await this.#source.return(undefined)
+      await this.close()
     }
+  }
+
+  async close(): Promise<void> {
+    await this.#source.return(undefined)
   }
 
   async #record(): Promise<unknown> {

@@ -10,6 +10,7 @@
  */
 
 import { type ActorSystem, checkOptions, InvalidOptionError, is, type Ref } from '@troupe/core'
+import type { Growth } from '../embedded/host/growth.ts'
 import type { Replication } from '../embedded/replication/replication.ts'
 import { BackupAgent } from '../local/backup-agent.ts'
 import { type JoinedKeyspace, localData } from '../local/local-data.ts'
@@ -60,6 +61,7 @@ export async function restore(
 interface Destination {
   readonly partition: Partition
   readonly map: ShardMap
+  readonly growth: Growth
   /** Undefined if the backup does not have it. */
   readonly saved: SavedKeyspace | undefined
   /** By shard. With `multiWriter` each replica is a separate target. */
@@ -123,7 +125,7 @@ class Restoration {
   }
 
   #add(joined: JoinedKeyspace, map: ShardMap): void {
-    const { name, partition, replicate } = joined.options
+    const { name, partition, replicate, growth } = joined.options
     const saved = this.#backup.head.keyspaces.find((one) => one.name === name)
     const targets = new Map<number, readonly Target[]>()
     for (const [i, { from, shard }] of map.ranges.entries()) {
@@ -138,7 +140,7 @@ class Restoration {
         refs.map((ref) => new Target(ref, options)),
       )
     }
-    this.#destinations.set(name, { partition, map, saved, targets })
+    this.#destinations.set(name, { partition, map, growth, saved, targets })
   }
 
   #spawn(replicate: Replication, group: string): Ref<RowsClient> {
@@ -194,11 +196,13 @@ class Restoration {
     let bytes = 0
     const storageOf = (name: string): string => this.#destinations.get(name)!.map.id
     for await (const { keyspace, rows } of importedRows(this.#system, this.#backup, read, storageOf)) {
-      const { map, partition, targets: byShard } = this.#destinations.get(keyspace)!
+      const { map, partition, growth, targets: byShard } = this.#destinations.get(keyspace)!
       for (const saved of rows) {
         const { key, ...row } = saved
         const size = bytesOfImport(saved)
         if (bytes + size > STEP_BYTES) {
+          const refusal = growth.refusal()
+          if (refusal !== null) throw refusal
           await each(targets, (target) => target.flush())
           bytes = 0
         }

@@ -11,7 +11,7 @@ import { defined, internalsOf, statusParts } from '@troupe/core/internal'
 import { checkNoReplicaOptions, type EngineNode } from '../engine/node/engine-node.ts'
 import { EngineShards } from '../engine/node/engine-shards.ts'
 import type { KeyspaceOptions } from '../keyspace/keyspace.ts'
-import { localData } from '../local/local-data.ts'
+import { HELD, localData } from '../local/local-data.ts'
 import { checkKey } from '../rows/limits.ts'
 import type { KeyspaceStatus, Operations } from '../shards/status.ts'
 import type { Entity } from './api/entity.ts'
@@ -118,6 +118,8 @@ export function joinEntities<P>(
       ? new ReplicatedShards(system, name, { copies, reads, spread, keyspace })
       : joinEngine(engine, router, options)
   const type = new HostedType(types, definition as unknown as Entity<never>, router, storage)
+  const { problem } = router
+  router.problem = () => (types.isHeld ? HELD : problem())
   const region = new RegionNode(type, { runsEntities, idleMs, maxActive })
   const { residents } = region
   const rosters = new Rosters(router)

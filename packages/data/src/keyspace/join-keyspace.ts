@@ -81,7 +81,7 @@ export function joinKeyspace<V>(
       'a system with the "membership" option if it listens for connections',
       system.name,
     )
-  const { defaults, keyspaces, engine } = system.extension(localData)
+  const { defaults, keyspaces, engine, holds } = system.extension(localData)
   if (engine !== null) return joinEngine(engine, name, options)
   // The first shards of the embedded store are created by a majority of the members, which a member table does not ensure.
   if (system.extension(connections).size > 0) {
@@ -101,7 +101,8 @@ export function joinKeyspace<V>(
   const requests = { read: new RequestMeter(), write: new RequestMeter() }
   const growth = new Growth(common, system.clock)
   let refusal: Refusal | null = null
-  const client = system.spawn(keyspaceClient({ ...common, pause, requests, growth, refusal: () => refusal }), {
+  const isHeld = (): boolean => holds.size > 0
+  const client = system.spawn(keyspaceClient({ ...common, pause, requests, growth, isHeld, refusal: () => refusal }), {
     name: `keyspace-${name}`,
   })
   const settings = {
@@ -189,6 +190,7 @@ function joinEngine<V>(engine: EngineNode, name: string, options: KeyspaceOption
   const { system, clock } = engine.lease
   const space = engine.joinKeyspace({ name, partition, shards })
   const rows = new EngineKeyspace(space)
+  const { holds } = system.extension(localData)
   let refusal: Error | null = null
   const definition = keyspaceClient({
     name,
@@ -199,6 +201,7 @@ function joinEngine<V>(engine: EngineNode, name: string, options: KeyspaceOption
     pause: new WritePause(system),
     requests: { read: new RequestMeter(), write: new RequestMeter() },
     refusal: () => refusal,
+    isHeld: () => holds.size > 0,
     whyUnavailable: () => space.problem ?? `${engine.lease.engine.name} did not answer in time; check its load`,
   })
   const client = system.spawn(definition, { name: `keyspace-${name}` })

@@ -9,6 +9,7 @@ import {
 } from '@troupe/core'
 import { promiseAnswer } from '@troupe/core/internal'
 import type { Replication } from '../embedded/replication/replication.ts'
+import { HELD_MS, localData } from '../local/local-data.ts'
 import {
   type KeyspaceFolderError,
   type KeyspaceOptionsError,
@@ -141,16 +142,19 @@ export class Keyspace<V> {
   readonly ref: Ref<KeyspaceMessages<V>>
   readonly #parts: Parts<V>
   readonly #updates: Updates<V>
+  readonly #holds: ReadonlySet<object>
 
   constructor(name: string, ref: Ref<KeyspaceMessages<V>>, parts: Parts<V>) {
     this.name = name
     this.ref = ref
     this.#parts = parts
+    this.#holds = parts.system.extension(localData).holds
     this.#updates = new Updates(parts.system, this, parts.sharesUpdates)
   }
 
   /** The first requests wait longer: the other nodes may still be starting. */
   #withStartTimeout(options: AskOptions): AskOptions {
+    if (this.#holds.size > 0) return { timeoutMs: HELD_MS, ...options }
     return this.#parts.isReady() ? options : { timeoutMs: FIRST_MS, ...options }
   }
 

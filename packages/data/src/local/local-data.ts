@@ -17,8 +17,13 @@ export interface StoreOptions {
   readonly rows?: RowStore
   /** How long a node with a disk may be offline before its replicas are rebuilt on other nodes. Default 5 min. */
   readonly replaceAfterMs?: number
-  /** `postgres(pool)` of `troupe/postgres`: the rows are in a database instead of replicas. Excludes the other options. */
+  /** `postgres(pool)` of `troupe/postgres`: the rows are in a database instead of replicas. Excludes the options above. */
   readonly engine?: Engine
+  /**
+   * For a cluster that tries out a backup: this node handles requests, but runs no alarm, job, workflow step or durable message, and
+   * writes no scheduled backup. Set it on every node. Default false.
+   */
+  readonly rehearsal?: boolean
 }
 
 /** A keyspace that this node has joined, directly or as the storage of an entity type. */
@@ -37,11 +42,19 @@ export interface LocalData {
   engine: EngineNode | null
   /** By name. */
   readonly keyspaces: Map<string, JoinedKeyspace>
+  /** The schedules that may have to restore a backup first. While there is one, this node neither reads nor writes rows. */
+  readonly holds: Set<object>
 }
+
+/** Explains a request that has waited for `holds` in vain. */
+export const HELD = 'this node waits until the cluster has its data, or has restored a backup; see the log of the nodes'
+/** The default timeout of such a request. A program that writes at its start must outlast a long restore. */
+export const HELD_MS: number = 6 * 3_600_000
 
 /** The keyspaces of a node. It has them whether or not its program calls `store`. */
 export const localData: Extension<LocalData> = /* @__PURE__ */ extension<LocalData>('data', () => ({
   defaults: null,
   engine: null,
   keyspaces: new Map(),
+  holds: new Set(),
 }))

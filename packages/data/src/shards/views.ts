@@ -118,4 +118,6 @@ export interface Durations {
 export interface BackupsView {
   /** The age of the newest backup. Without one, the time since this node has started the schedule. */
   readonly ageMs: number
+  /** Why the requests of this node wait; null unless they wait for the restore at the start. */
+  readonly waiting: string | null
 }

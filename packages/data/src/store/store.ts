@@ -1,9 +1,10 @@
 import { type ActorSystem, type AskOptions, checkOptions, InvalidOptionError, is } from '@troupe/core'
 import { internalsOf, storeActions } from '@troupe/core/internal'
 import { type BackupOptions, backup } from '../backup/backup.ts'
+import { type EntityName, type RestoredEntity, restoreEntity } from '../backup/entity-restore.ts'
 import type { BackupChunks, BackupSummary } from '../backup/format.ts'
 import { restore } from '../backup/restore.ts'
-import { type BackupScheduleOptions, scheduleBackups } from '../backup/schedule/schedule.ts'
+import { type BackupScheduleOptions, scheduleBackups, scheduledBackupAt } from '../backup/schedule/schedule.ts'
 import { nodeWitness } from '../embedded/folder/witness.ts'
 import { connections } from '../engine/breakers.ts'
 import type { Engine } from '../engine/engine.ts'
@@ -48,10 +49,11 @@ export function store(system: ActorSystem, options?: StoreOptions): Store {
     zone: (value) => (typeof value === 'string' && ZONE.test(value) ? null : ZONE_RULE),
     rows: is.object,
     replaceAfterMs: is.number(0),
+    rehearsal: is.boolean,
     engine: (value) =>
       typeof (value as Partial<Engine> | null)?.leaseMs === 'number' ? null : 'an engine, such as postgres(pool)',
   })
-  const { engine, ...replicaOptions } = options
+  const { engine, rehearsal, ...replicaOptions } = options
   if (engine !== undefined) checkNoReplicaOptions('store', replicaOptions)
   if (options.rows !== undefined && options.disk === undefined)
     throw new InvalidOptionError('store', 'rows', 'used together with "disk", which stores the snapshots', options.rows)
@@ -70,6 +72,10 @@ export function store(system: ActorSystem, options?: StoreOptions): Store {
       engine.name,
     )
   data.defaults = { ...options }
+  if (rehearsal === true)
+    system.log.warn(
+      'this node is in a rehearsal, and runs no alarms, jobs or workflow steps; restart it without that option to end it',
+    )
   internalsOf(system).declareStore(false)
   if (engine !== undefined) {
     data.engine = new EngineNode(system, engine)
@@ -93,6 +99,16 @@ export class Store {
 
   constructor(system: ActorSystem) {
     this.#system = system
+  }
+
+  /** Whether this node has the option `rehearsal`. Check it before other work that must not reach the outside world. */
+  get isRehearsal(): boolean {
+    return this.#system.extension(localData).defaults?.rehearsal === true
+  }
+
+  /** Whether the requests of this node wait, because `scheduleBackups` may have to restore a backup first. */
+  get isHeld(): boolean {
+    return this.#system.extension(localData).holds.size > 0
   }
 
   /** The nodes, and how many replicas are missing or rebalancing, as seen by this node. */
@@ -181,8 +197,29 @@ export class Store {
   }
 
   /**
-   * Writes backups to a folder or a bucket on a schedule, verifies them, and deletes old ones. Call it on every node, after the node
-   * has joined its keyspaces and entity types. With `restore`, await it before the application writes.
+   * Replaces the state, rows, events, alarms and index entries of one entity with those in a backup, in one turn. The entity serves
+   * meanwhile, and then restarts. No other entity changes, and no request or message is handled again.
+   *
+   * ```ts
+   * await data.restoreEntity(carts.get('ada'), () => createReadStream('shop.backup'))
+   * await data.restoreEntity(carts.get('ada'), new Date('2027-01-31T09:00Z'))
+   * ```
+   * @param from opens a backup, and is called several times. A date stands for the newest scheduled backup up to that time
+   * @returns rejects with {@link BackupError}, {@link NewerFormatError} or {@link InvalidOptionError}
+   */
+  async restoreEntity(
+    entity: EntityName,
+    from: (() => BackupChunks) | Date,
+    options: Pick<BackupOptions, 'timeoutMs'> = {},
+  ): Promise<RestoredEntity> {
+    const isTime = from instanceof Date && !Number.isNaN(from.getTime())
+    const read = isTime ? await scheduledBackupAt(this.#system, from.getTime()) : (from as () => BackupChunks)
+    return restoreEntity(this.#system, entity, read, options)
+  }
+
+  /**
+   * Writes backups to a folder or a bucket on a schedule, verifies them, and deletes old ones. Call it on every node, before the
+   * first request. With `restore`, the requests of this node wait until the cluster has its data.
    *
    * ```ts
    * await data.scheduleBackups({ to: nodeDisk('/mnt/backups'), cron: '0 * * * *', keep: 48, restore: true })

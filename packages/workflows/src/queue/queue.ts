@@ -8,7 +8,7 @@ import {
   requireOptions,
 } from '@troupe/core'
 import { privateData, statusParts } from '@troupe/core/internal'
-import { type Entities, type EntitiesOptions, type EntityRef, entities, KeyspaceLimitError } from '@troupe/data'
+import { type Entities, type EntitiesOptions, type EntityRef, entities, KeyspaceLimitError, store } from '@troupe/data'
 import { codec, encodeData } from '../codec.ts'
 import { type Backoff, checkBackoff, isText, MAX_DELAY_MS, STORAGE_OPTIONS } from '../options.ts'
 import type { QueueTotals, QueueView } from '../views.ts'
@@ -97,7 +97,9 @@ interface Lane {
 
 const MAX_PAYLOAD_BYTES = 256 * 1024
 /** Long enough for a failover, or for the other nodes of a new cluster. */
-const PATIENT = { timeoutMs: 60_000 } as const
+const TIMEOUT_MS = 60_000
+/** Long enough for the restore at the start. */
+const HELD_MS = 6 * 3_600_000
 
 const ID = { id: isText(128) }
 const PLACE = { group: isText(120), priority: is.integer(-MAX_PRIORITY, MAX_PRIORITY) }
@@ -247,6 +249,10 @@ export class Queue<T> {
     return { id, isNamed: options.id !== undefined, group, priority, delayMs, payload: new Uint8Array(payload) }
   }
 
+  get #timeoutMs(): number {
+    return store(this.#local.system).isHeld ? HELD_MS : TIMEOUT_MS
+  }
+
   #newId(): string {
     return `${this.#local.system.uid.slice(0, 12)}-${this.name}-${++this.#lastId}`
   }
@@ -255,7 +261,7 @@ export class Queue<T> {
   #batchFor(lane: Lane): Batch {
     if (lane.open !== null && lane.open.jobs.length < BATCH_JOBS) return lane.open
     const { clock } = this.#local.system
-    const untilMs = clock.now() + PATIENT.timeoutMs
+    const untilMs = clock.now() + this.#timeoutMs
     const jobs: NewJob[] = []
     const added = lane.gate.then(() => {
       if (lane.open?.jobs === jobs) lane.open = null
@@ -282,7 +288,7 @@ export class Queue<T> {
     const { cron, timeZone = 'UTC' } = options
     const job = this.#jobOf(payload, { ...options, id })
     if (this.#isUnreachable) await this.#requireWorker('schedule')
-    const expected = await this.#scheduleOf(id).ask('schedule', { cron, timeZone, job }, PATIENT)
+    const expected = await this.#scheduleOf(id).ask('schedule', { cron, timeZone, job }, { timeoutMs: this.#timeoutMs })
     if (expected !== null) throw new InvalidOptionError('schedule', 'cron', expected, cron)
   }
 

@@ -1,6 +1,6 @@
 import { type ActorSystem, type Cancellable, checkOptions, InvalidOptionError, is } from '@troupe/core'
 import { Attempt, internalsOf, renewed, textsOf, toError, warnLimited } from '@troupe/core/internal'
-import type { Entities, EntityRef } from '@troupe/data'
+import { type Entities, type EntityRef, store } from '@troupe/data'
 import { codec } from '../codec.ts'
 import {
   BATCH_JOBS,
@@ -162,8 +162,9 @@ export class Worker {
     this.#links = new Set(
       PARTITION_KEYS.map((key) => new Link(queue.system, queue.entities.get(key), () => this.#dispatchSoon())),
     )
-    for (const link of this.#links) this.#follow(link)
     queue.workers.add(this)
+    if (store(queue.system).isRehearsal) void this.stop()
+    for (const link of this.#links) this.#follow(link)
     this.#dispatchSoon()
   }
 

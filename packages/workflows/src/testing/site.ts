@@ -51,6 +51,8 @@ export interface SiteOptions {
   /** Whether a node that has ended starts again. */
   readonly restarts?: boolean
   readonly memory?: () => Memory
+  /** Called at each start of a node. */
+  readonly isRehearsal?: () => boolean
 }
 
 /** Nodes on virtual time that run tasks as entity jobs, alarms, durable messages, workflow steps and queue jobs. */
@@ -88,7 +90,8 @@ export class Site {
       log: (level, _, line) => void (['warn', 'error'].includes(level) && this.log.push(line)),
     })
     const runsEntities = !fronts.includes(node.name)
-    store(system, engine !== null ? { engine } : runsEntities ? { disk: node.disk } : {})
+    const place = engine !== null ? { engine } : runsEntities ? { disk: node.disk } : {}
+    store(system, { ...place, rehearsal: options.isRehearsal?.() ?? false })
     const perform = async ({ name, ms, isPoison, blocks }: Task): Promise<void> => {
       this.starts.push({ name, node: node.name, atMs: this.world.nowMs })
       if (blocks === true) {

@@ -1,50 +1,75 @@
+/** Decides whether a cluster is new, and then restores the newest backup into it. */
 import type { ActorSystem } from '@troupe/core'
+import { type JoinedKeyspace, localData } from '../../local/local-data.ts'
 import { BackupError } from '../../rows/errors.ts'
-import { backup } from '../backup.ts'
-import { type BackupHead, BackupReader, type BackupSummary } from '../format.ts'
+import type { Holdings } from '../../rows/operations.ts'
+import { groupName } from '../../shards/shard-map.ts'
+import { sleep } from '../../time/sleep.ts'
+import { contentsOfEngine, type StoreContents } from '../engine-backup.ts'
+import type { BackupSummary } from '../format.ts'
 import { restore } from '../restore.ts'
 import type { Series } from './series.ts'
 
-/** Shards that do not answer within this time may be locked by an interrupted restore. */
-const SURVEY_MS = 3_000
+const ANSWER_MS = 3_000
+/** The time for the program to join the keyspaces of the backup. */
+const JOIN_MS = 30_000
+const POLL_MS = 100
 
-interface Contents {
-  readonly head: BackupHead
-  readonly hasRows: boolean
-}
-
-/**
- * Restores the newest backup if this cluster is new: it has no rows, and has not made that backup. A cluster with rows does not
- * need the archive, so an outage of the archive does not keep its nodes from starting.
- *
- * @returns null if nothing was restored. Rejects like `restore`
- */
-export async function restoreIfNew(system: ActorSystem, series: Series): Promise<BackupSummary | null> {
-  const own = await contentsOf(backup(system, { timeoutMs: SURVEY_MS })).catch((error) => {
-    if (error instanceof BackupError) return null
-    throw error
-  })
-  if (own?.hasRows === true) return null
-  const [newest] = await series.list()
-  if (newest === undefined) return null
-  const read = (): AsyncIterable<Uint8Array> => series.archive.read(newest.name)
-  const { head } = await contentsOf(read())
-  // The application has deleted all of its rows since that backup.
-  if (head.keyspaces.some(({ id }) => own?.head.keyspaces.some((keyspace) => keyspace.id === id))) return null
-  try {
-    const summary = await restore(system, read)
-    system.log.info(`this cluster was new, and has restored the backup ${newest.name}`)
-    return summary
-  } catch (error) {
-    if (error instanceof BackupError && error.reason === 'has-data') return null
-    throw error
+/** Asks the shards of all keyspaces that this node has joined. It does not need the archive. */
+export async function contentsOf(system: ActorSystem): Promise<StoreContents> {
+  const { engine, keyspaces } = system.extension(localData)
+  if (engine !== null) return contentsOfEngine(engine, ANSWER_MS)
+  const joined = [...keyspaces.values()]
+  const shards = (await Promise.all(joined.map((keyspace) => holdingsOf(system, keyspace)))).flat()
+  return {
+    ids: joined.flatMap(({ map }) => map()?.id ?? []),
+    hasRows: shards.some((holdings) => holdings !== null && holdings.rows > 0),
+    isRestoring: shards.some((holdings) => holdings?.isRestoring === true),
+    isComplete: shards.length > 0 && !shards.includes(null),
   }
 }
 
-/** Reads a backup up to its first row. */
-async function contentsOf(chunks: AsyncIterable<Uint8Array>): Promise<Contents> {
-  const reader = new BackupReader(chunks)
-  const head = await reader.head()
-  for await (const { rows } of reader.pages()) if (rows.length > 0) return { head, hasRows: true }
-  return { head, hasRows: false }
+/** @returns null for a shard that does not answer, or does not exist yet */
+async function holdingsOf(system: ActorSystem, { options, map }: JoinedKeyspace): Promise<(Holdings | null)[]> {
+  const known = map()
+  if (known === null || known.shards.length === 0) return [null]
+  const ask = async ({ number }: { readonly number: number }): Promise<Holdings | null> => {
+    const client = system.spawn(options.replicate.client(groupName(options.name, known, number)))
+    // The caller asks again.
+    const holdings = await client.ask('read', { kind: 'holdings' }, { timeoutMs: ANSWER_MS }).catch(() => null)
+    void system.stop(client)
+    return holdings as Holdings | null
+  }
+  return Promise.all(known.shards.map(ask))
+}
+
+/**
+ * Restores the newest backup into a cluster without rows of its own, unless this cluster has made that backup.
+ *
+ * @returns null if nothing was restored. Rejects like `restore`
+ */
+export async function restoreNewest(
+  system: ActorSystem,
+  series: Series,
+  { ids }: StoreContents,
+): Promise<BackupSummary | null> {
+  const [newest] = await series.list()
+  if (newest === undefined) return null
+  const { keyspaces } = await series.headOf(newest)
+  // The application has deleted all of its rows since that backup.
+  if (keyspaces.some(({ id }) => ids.includes(id))) return null
+  const data = system.extension(localData)
+  const joined = data.engine?.spaces ?? data.keyspaces
+  const untilMs = system.clock.now() + JOIN_MS
+  while (keyspaces.some(({ name }) => !joined.has(name)) && system.clock.now() < untilMs) await sleep(system, POLL_MS)
+  try {
+    system.log.info(`this cluster is new, and restores the backup ${newest.name}`)
+    const summary = await restore(system, () => series.archive.read(newest.name))
+    system.log.info(`the backup ${newest.name} is restored`)
+    return summary
+  } catch (error) {
+    if (!(error instanceof BackupError) || error.reason !== 'has-data') throw error
+    system.log.warn(`the backup ${newest.name} is skipped: ${error.message}`)
+    return null
+  }
 }

@@ -4,46 +4,12 @@ import { World } from '@troupe/testkit'
 import test from 'ava'
 import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { entities, entity, keyspace, memoryEngine, store } from '../../index.ts'
+import { MemoryBucket } from '../../testing/memory-bucket.ts'
 
 const PATIENT = { timeoutMs: 60_000 }
 const MINUTE = 60_000
 
-/** A bucket in memory, outside of all nodes. */
-class Bucket {
-  objects = new Map()
-  isDown = false
-  corrupts = false
-  #uploads = new Map()
-
-  async listObjects(_, prefix) {
-    if (this.isDown) throw new Error('the bucket is down')
-    return [...this.objects.keys()].filter((Key) => Key.startsWith(prefix)).map((Key) => ({ Key }))
-  }
-
-  async getObjectResponse(key) {
-    return this.objects.has(key) ? { body: this.objects.get(key) } : null
-  }
-
-  async getMultipartUploadId(key) {
-    this.#uploads.set(key, [])
-    return key
-  }
-
-  async uploadPart(key, _, data, partNumber) {
-    this.#uploads.get(key).push(data.slice(0, this.corrupts ? -1 : undefined))
-    return { partNumber, etag: '' }
-  }
-
-  async completeMultipartUpload(key) {
-    this.objects.set(key, this.#uploads.get(key))
-  }
-
-  async abortMultipartUpload() {}
-
-  async deleteObject(key) {
-    this.objects.delete(key)
-  }
-}
+const viewOn = (system) => [...system.extension(statusParts)].find(({ kind }) => kind === 'backups').read()
 
 const counter = entity(protocol('counter'), (ctx) => {
   const state = ctx.state({ n: 0 })
@@ -55,8 +21,10 @@ class Site {
   nodes = new Map()
   log = []
   restorers = []
+  /** The requests of a program that does not wait for the restore. */
+  early = []
 
-  constructor(bucket, { seed = 1, hasEngine = false, writes = true } = {}) {
+  constructor(bucket, { seed = 1, hasEngine = false, writes = true, awaits = true, rehearsal = false } = {}) {
     this.world = new World({ seed })
     for (const name of 'abc')
       this.world.add(name, async (node) => {
@@ -65,7 +33,7 @@ class Site {
           ...(engine ? { membership: engine.membership } : { seeds: node.others, membership: { minMembers: 2 } }),
           log: (level, _, line) => void (/warn|error/.test(level) && this.log.push(line)),
         })
-        const data = store(system, engine ? { engine } : { disk: node.disk })
+        const data = store(system, { ...(engine ? { engine } : { disk: node.disk }), rehearsal })
         const counters = entities(system, counter, { shards: 2 })
         const starts = keyspace(system, 'starts', { shards: 1 })
         const run = async () => {
@@ -75,6 +43,7 @@ class Site {
           this.nodes.set(name, { system, counters, starts })
         }
         run().catch((error) => this.log.push(`start failed: ${error.message}`))
+        if (!awaits) this.early.push(counters.get('x').ask('add', 1), starts.put('early', true))
       })
   }
 
@@ -99,12 +68,12 @@ class Site {
   }
 
   ageMs(name) {
-    return [...this.nodes.get(name).system.extension(statusParts)].find(({ kind }) => kind === 'backups').read().ageMs
+    return viewOn(this.nodes.get(name).system).ageMs
   }
 }
 
 async function bucketWithBackup(options) {
-  const bucket = new Bucket()
+  const bucket = new MemoryBucket()
   const site = await new Site(bucket, options).start()
   await site.add(7)
   await site.world.advance(MINUTE + 5_000)
@@ -112,7 +81,7 @@ async function bucketWithBackup(options) {
 }
 
 slowTest('one node makes each backup, another one takes over, and only the newest are kept', async (t) => {
-  const bucket = new Bucket()
+  const bucket = new MemoryBucket()
   bucket.objects.set('troupe-notes.txt', []).set('troupe-old-2019-01-01T00-00-00.000Z.backup', [])
   const site = await new Site(bucket).start()
   const minutes = () => [...bucket.objects.keys()].slice(2).map((name) => Number(/T00-(\d\d)-/.exec(name)[1]))
@@ -133,7 +102,7 @@ slowTest('one node makes each backup, another one takes over, and only the newes
 })
 
 slowTest('a backup that is not intact replaces no good one, is reported, and lets the age grow', async (t) => {
-  const bucket = new Bucket()
+  const bucket = new MemoryBucket()
   const site = await new Site(bucket).start()
   await site.world.run(2.5 * MINUTE)
   const good = [...bucket.objects.keys()]
@@ -153,7 +122,7 @@ for (const hasEngine of [false, true])
     async (t) => {
       const bucket = await bucketWithBackup({ hasEngine })
       for (let seed = 2; seed < 8; seed++) {
-        const copy = new Bucket()
+        const copy = new MemoryBucket()
         copy.objects = new Map(bucket.objects)
         const site = new Site(copy, { seed, hasEngine })
         // The third read of the backup is its import, while the shards are locked.
@@ -178,8 +147,70 @@ for (const hasEngine of [false, true])
     },
   )
 
+for (const hasEngine of [false, true])
+  slowTest(`requests wait for the restore ${hasEngine ? 'on an engine ' : ''}if the program does not`, async (t) => {
+    const bucket = await bucketWithBackup({ hasEngine })
+    const site = new Site(bucket, { seed: 2, hasEngine, awaits: false })
+    const list = bucket.listObjects.bind(bucket)
+    let answer = null
+    const answered = new Promise((resolve) => (answer = resolve))
+    bucket.listObjects = (...values) => answered.then(() => list(...values))
+    // An engine takes the ids of its spaces from the time.
+    await site.world.advance(2 * MINUTE)
+    await site.world.start()
+    await site.world.advance(70_000)
+    for (const { system } of site.world.nodes.values())
+      t.regex(viewOn(system).waiting, /waits until the cluster has its data/)
+    site.world.at(site.world.nowMs, answer)
+    await site.opened('abc')
+    await site.world.during(Promise.all(site.early), MINUTE)
+    t.is(await site.add(0), 10)
+    t.is(site.restorers.length, 1)
+  })
+
+slowTest('a rehearsal restores the newest backup, and neither adds nor deletes one', async (t) => {
+  const bucket = await bucketWithBackup()
+  const names = [...bucket.objects.keys()]
+  const site = await new Site(bucket, { seed: 2, rehearsal: true }).start()
+  await site.world.advance(3 * MINUTE)
+  t.is(await site.add(1), 8)
+  t.deepEqual([...bucket.objects.keys()], names)
+})
+
+slowTest('restoreEntity takes the last scheduled backup before a time', async (t) => {
+  const site = await new Site(new MemoryBucket()).start()
+  const { system, counters } = site.nodes.get('b')
+  const restoreAt = (ms) => site.world.during(store(system).restoreEntity(counters.get('x'), new Date(ms)), MINUTE)
+  const times = []
+  for (const n of [1, 10]) {
+    await site.add(n)
+    await site.world.advance(MINUTE + 1_000)
+    times.push(system.clock.wall())
+  }
+  await site.add(100)
+  await restoreAt(times[0])
+  t.is(await site.add(0), 1)
+  await restoreAt(times[1])
+  t.is(await site.add(0), 11)
+  await t.throwsAsync(restoreAt(0), { message: /no scheduled backup from before 1970.*the oldest is troupe-2020/ })
+})
+
+slowTest('a cluster with data that starts slowly does not need the bucket', async (t) => {
+  const bucket = new MemoryBucket()
+  const site = await new Site(bucket).start()
+  await site.add(7)
+  bucket.isDown = true
+  for (const name of 'abc') site.crash(name)
+  for (const name of 'abc') {
+    await site.world.during(site.world.boot(name), MINUTE)
+    await site.world.advance(10_000)
+  }
+  await site.opened('abc')
+  t.is(site.nodes.size, 3, site.log.join('\n'))
+})
+
 slowTest('a cluster with data starts while the bucket is down, and a new one does not', async (t) => {
-  const bucket = new Bucket()
+  const bucket = new MemoryBucket()
   const site = await new Site(bucket).start()
   await site.add(7)
   bucket.isDown = true
@@ -194,7 +225,7 @@ slowTest('a cluster with data starts while the bucket is down, and a new one doe
 })
 
 slowTest('a cluster that has deleted all its rows does not restore them', async (t) => {
-  const site = await new Site(new Bucket(), { writes: false }).start()
+  const site = await new Site(new MemoryBucket(), { writes: false }).start()
   await site.world.during(site.nodes.get('a').starts.put('k', 1, PATIENT), MINUTE)
   await site.world.run(1.5 * MINUTE)
   await site.world.during(site.nodes.get('a').starts.delete('k'), MINUTE)
@@ -225,7 +256,7 @@ test('scheduleBackups names a wrong option', async (t) => {
   const wrong = { to: '/mnt/backups', cron: 'daily', keep: 0, name: '../x' }
   for (const [option, value] of Object.entries(wrong))
     await t.throwsAsync(
-      store(system).scheduleBackups({ to: new Bucket(), cron: '0 3 * * *', keep: 7, [option]: value }),
+      store(system).scheduleBackups({ to: new MemoryBucket(), cron: '0 3 * * *', keep: 7, [option]: value }),
       {
         code: 'INVALID_OPTION',
         message: new RegExp(`"${option}" must be`),

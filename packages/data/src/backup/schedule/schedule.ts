@@ -2,6 +2,7 @@ import {
   type ActorSystem,
   actor,
   type Disk,
+  extension,
   InvalidOptionError,
   is,
   type Protocol,
@@ -12,13 +13,15 @@ import {
 import { statusParts, toError, warnLimited } from '@troupe/core/internal'
 import type { Repetition } from '../../entities/format/alarm.ts'
 import { nextTime, problemOf } from '../../entities/turn/schedule.ts'
+import { HELD, localData } from '../../local/local-data.ts'
 import { BackupError } from '../../rows/errors.ts'
 import type { BackupsView } from '../../shards/views.ts'
+import { type ClusterClock, clusterClockOf } from '../../time/cluster-clock.ts'
 import { sleep } from '../../time/sleep.ts'
-import { backup } from '../backup.ts'
-import type { BackupSummary } from '../format.ts'
+import { areNames, backup } from '../backup.ts'
+import type { BackupChunks, BackupSummary } from '../format.ts'
 import { type Bucket, BucketArchive, DiskArchive, isBucket, isDisk } from './archive.ts'
-import { restoreIfNew } from './first-restore.ts'
+import { contentsOf, restoreNewest } from './first-restore.ts'
 import { Series } from './series.ts'
 
 export interface BackupScheduleOptions {
@@ -32,7 +35,9 @@ export interface BackupScheduleOptions {
   readonly keep: number
   /** The start of the file names. Clusters that share a folder or bucket need different names. Default `troupe`. */
   readonly name?: string
-  /** Whether a new cluster first restores the newest backup. Default false. */
+  /** The names of keyspaces and entity types to omit. Default: none. */
+  readonly omit?: readonly string[]
+  /** Whether a new cluster first restores the newest backup. The requests of this node wait meanwhile. Default false. */
   readonly restore?: boolean
 }
 
@@ -49,6 +54,9 @@ const NAME_RULE = '1 to 64 characters of A-Z, a-z, 0-9, _ and -, of which the fi
 const CHECK_MS = 60_000
 const POLL_MS = 200
 
+/** The series that this node has a schedule for. */
+const scheduled = /* @__PURE__ */ extension('scheduled-backups', (): Series[] => [])
+
 /** See `Store.scheduleBackups`. */
 export async function scheduleBackups(
   system: ActorSystem,
@@ -61,7 +69,7 @@ export async function scheduleBackups(
     'scheduleBackups',
     options,
     { to: isPlace, cron: is.string, keep: is.integer(1) },
-    { timeZone: is.string, name: isName, restore: is.boolean },
+    { timeZone: is.string, name: isName, omit: areNames, restore: is.boolean },
   )
   const repetition = { pattern: options.cron, timeZone: options.timeZone ?? 'UTC' }
   const problem = problemOf(repetition)
@@ -75,16 +83,37 @@ export async function scheduleBackups(
   return new Schedule(system, options, repetition).start(options.restore === true)
 }
 
+/** Finds the newest backup of this node's schedules that has no write from after a wall time. @throws {BackupError} */
+export async function scheduledBackupAt(system: ActorSystem, wallMs: number): Promise<() => BackupChunks> {
+  const all = system.extension(scheduled)
+  if (all.length === 0)
+    throw new BackupError('mismatch', 'this node has no scheduled backups; call scheduleBackups, or pass a backup file')
+  const lists = await Promise.all(all.map(async (series) => (await series.list()).map((kept) => ({ series, kept }))))
+  const backups = lists.flat().sort((a, b) => b.kept.atMs - a.kept.atMs)
+  // A backup gets its name before its snapshot.
+  for (const { series, kept } of backups)
+    if (kept.atMs <= wallMs && ((await series.headOf(kept)).atMs ?? 0) <= wallMs)
+      return () => series.archive.read(kept.name)
+  const oldest = backups.length === 0 ? 'none was made yet' : `the oldest is ${backups.at(-1)!.kept.name}`
+  throw new BackupError(
+    'mismatch',
+    `there is no scheduled backup from before ${new Date(wallMs).toISOString()}: ${oldest}`,
+  )
+}
+
 /**
  * The scheduled backups as one node sees them. The archive is their only record, so a restore finds no rows of the schedule in its
  * way. The first reachable node makes them. In a partition two nodes may try, which at worst makes one backup too many.
  */
 class Schedule {
   readonly #system: ActorSystem
+  /** A node with a wrong clock must not date a backup ahead of the later ones. */
+  readonly #clock: ClusterClock
   readonly #name: string
   readonly #series: Series
   readonly #repetition: Repetition
   readonly #keep: number
+  readonly #omit: readonly string[]
   readonly #protocol: Protocol<Scheduler>
   readonly #self: Ref<Scheduler>
   #phase: Phase = 'waiting'
@@ -92,38 +121,53 @@ class Schedule {
   #openedMs: number
   #newestMs: number | null = null
 
-  constructor(system: ActorSystem, { to, keep, name = 'troupe' }: BackupScheduleOptions, repetition: Repetition) {
+  constructor(
+    system: ActorSystem,
+    { to, keep, name = 'troupe', omit = [] }: BackupScheduleOptions,
+    repetition: Repetition,
+  ) {
     this.#system = system
+    this.#clock = clusterClockOf(system)
     this.#name = name
     this.#series = new Series(isDisk(to) ? new DiskArchive(to) : new BucketArchive(to), name)
     this.#repetition = repetition
     this.#keep = keep
-    this.#openedMs = system.clock.wall()
+    this.#omit = omit
+    this.#openedMs = this.#clock.wall()
     this.#protocol = protocol<Scheduler>(`troupe/backups/${name}`)
     const definition = actor(this.#protocol, () => ({ phase: () => this.#phase }))
     this.#self = system.spawn(definition, { name: `troupe-backups-${name}` })
     system.register(this.#protocol, this.#self)
+    system.extension(scheduled).push(this.#series)
+    system.extension(statusParts).add({ kind: 'backups', name, read: () => this.#view })
   }
 
   async start(mayRestore: boolean): Promise<BackupSummary | null> {
     const system = this.#system
     let restored: BackupSummary | null = null
     try {
+      if (mayRestore) this.#holds.add(this)
       if (mayRestore) restored = await this.#restoreOnce()
     } catch (error) {
-      // Otherwise the other nodes would wait for this one.
+      // Otherwise the other nodes would wait for this one. Its requests stay held: a write would prevent the restore.
       await system.stop(this.#self)
       throw error
     }
     this.#phase = 'open'
-    this.#openedMs = system.clock.wall()
-    system.extension(statusParts).add({ kind: 'backups', name: this.#name, read: () => this.#view })
-    void this.#run()
+    this.#holds.delete(this)
+    this.#openedMs = this.#clock.wall()
+    // The backups of a rehearsal would replace those of the real cluster.
+    if (system.extension(localData).defaults?.rehearsal !== true) void this.#run()
     return restored
   }
 
+  get #holds(): Set<object> {
+    return this.#system.extension(localData).holds
+  }
+
   get #view(): BackupsView {
-    return { ageMs: Math.max(0, this.#system.clock.wall() - (this.#newestMs ?? this.#openedMs)) }
+    const ageMs = Math.max(0, this.#clock.wall() - (this.#newestMs ?? this.#openedMs))
+    return { ageMs, waiting: this.#holds.has(this) ? HELD : null }
   }
 
   /** The other reachable nodes that have this schedule. */
@@ -142,19 +186,33 @@ class Schedule {
   /** Waits until one node has restored the cluster, or has found that it is not new. Another node takes over from one that dies. */
   async #restoreOnce(): Promise<BackupSummary | null> {
     for (; ; await sleep(this.#system, POLL_MS)) {
-      // A peer that does not answer is asked again in the next round. If it is restoring too, one of the two restores is retried.
-      const phases = await Promise.all(this.#peers.map((peer) => peer.ask('phase').catch(() => null)))
-      if (phases.includes('open')) return null
-      if (phases.includes('restoring') || !this.#isFirst) continue
+      const before = await this.#phaseOfPeers()
+      if (before === 'open') return null
+      if (before === 'restoring') continue
+      const contents = await contentsOf(this.#system)
+      const isUsed = contents.hasRows && !contents.isRestoring
+      // One shard without a quorum must not stop the others. It may still turn out to be locked, so the loop continues.
+      if (isUsed) this.#holds.delete(this)
+      if (!contents.isComplete) continue
+      if (isUsed) return null
+      // The nodes know each other by now. If two still restore concurrently, one of the restores is retried.
+      if ((await this.#phaseOfPeers()) !== 'waiting' || !this.#isFirst) continue
       this.#phase = 'restoring'
       try {
-        return await restoreIfNew(this.#system, this.#series)
+        return await restoreNewest(this.#system, this.#series, contents)
       } catch (error) {
         if (!(error instanceof BackupError) || error.reason !== 'unavailable') throw error
         warnLimited(this.#system, `the restore at the start is retried: ${error.message}`, undefined, 'first restore')
         this.#phase = 'waiting'
       }
     }
+  }
+
+  /** The most advanced phase of the other nodes. One that does not answer may be busy with a restore. */
+  async #phaseOfPeers(): Promise<Phase> {
+    const phases = await Promise.all(this.#peers.map((peer) => peer.ask('phase').catch((): Phase => 'restoring')))
+    if (phases.includes('open')) return 'open'
+    return phases.includes('restoring') ? 'restoring' : 'waiting'
   }
 
   /** It ends with the system, whose timers then never fire. */
@@ -174,14 +232,14 @@ class Schedule {
   async #check(): Promise<number> {
     const system = this.#system
     const kept = await this.#series.list()
-    const nowMs = Math.floor(system.clock.wall())
+    const nowMs = Math.floor(this.#clock.wall())
     // A backup that a wrong clock has dated far ahead must not suspend the schedule.
     this.#newestMs = kept.find(({ atMs }) => atMs <= nowMs + CHECK_MS)?.atMs ?? null
     // A new cluster does not catch up on missed times: its empty backup would become the newest one.
     const dueMs = nextTime(this.#repetition, Math.max(this.#openedMs, this.#newestMs ?? 0)) ?? Number.POSITIVE_INFINITY
     if (dueMs > nowMs) return dueMs - nowMs
     if (!this.#isFirst) return CHECK_MS
-    const made = await this.#series.add(nowMs, backup(system))
+    const made = await this.#series.add(nowMs, backup(system, { omit: this.#omit }))
     this.#newestMs = made.atMs
     system.log.info(`the backup ${made.name} is written and verified`)
     await this.#series.prune(made, this.#keep)

@@ -1,4 +1,4 @@
-import { checkBackup } from '../format.ts'
+import { type BackupHead, BackupReader, checkBackup } from '../format.ts'
 import { type Archive, PARTIAL } from './archive.ts'
 
 export interface KeptBackup {
@@ -23,6 +23,14 @@ export class Series {
   /** The newest comes first. */
   async list(): Promise<readonly KeptBackup[]> {
     return this.#parse(await this.archive.list(this.#prefix))
+  }
+
+  /** Reads only the start of a backup. */
+  async headOf({ name }: KeptBackup): Promise<BackupHead> {
+    const reader = new BackupReader(this.archive.read(name))
+    const head = await reader.head()
+    await reader.close()
+    return head
   }
 
   /** Writes a backup, and reads it back. One that is not intact is removed. */

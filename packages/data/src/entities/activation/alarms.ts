@@ -28,6 +28,7 @@ export class Alarms {
   /** Queues the alarms that are due at a time, and the jobs that the current incarnation does not run. */
   queueDue(wallMs: number): void {
     const activation = this.#activation
+    if (activation.type.isRehearsal) return
     for (const alarm of activation.row.alarms) {
       const isDue = alarm.isRunning ? this.jobs?.runs(alarm) !== true : alarm.atMs <= wallMs
       if (!isDue || this.#firing?.has(slotOf(alarm)) === true) continue

@@ -18,6 +18,7 @@ import {
   type Watcher,
   warnLimited,
 } from '@troupe/core/internal'
+import { HELD_MS } from '../../local/local-data.ts'
 import { pathOf } from '../format/region-protocol.ts'
 import { copyOf } from '../format/values.ts'
 import {
@@ -34,6 +35,7 @@ import type { EntityTypes, JoinedType } from './types.ts'
 
 /** The first asks wait longer, as with a keyspace, because the other nodes may still be starting. */
 const FIRST: AskOptions = { timeoutMs: 60_000 }
+const HELD: AskOptions = { timeoutMs: HELD_MS }
 const DEFAULTS: AskOptions = {}
 
 /**
@@ -95,7 +97,7 @@ export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
 
   /** The options of an ask without `id`. Unknown options only log a warning, because bd99a459 ignored them. @internal */
   waitOptionsOf(options: EntityAskOptions | undefined): AskOptions {
-    const defaults = this.#joined?.router.isStarting === true ? FIRST : DEFAULTS
+    const defaults = this.#defaultOptions
     if (options === undefined) return defaults
     for (const name in options)
       if (name !== 'timeoutMs' && name !== 'signal' && name !== 'id')
@@ -106,6 +108,11 @@ export class EntityRef<P> extends ClusterRef<P> implements FollowedRef<P> {
           name,
         )
     return { timeoutMs: options.timeoutMs ?? defaults.timeoutMs, signal: options.signal } as AskOptions
+  }
+
+  get #defaultOptions(): AskOptions {
+    if (this.#types.isHeld) return HELD
+    return this.#joined?.router.isStarting === true ? FIRST : DEFAULTS
   }
 
   /** Sends an ask that has already started. @internal */

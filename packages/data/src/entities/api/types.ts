@@ -1,5 +1,6 @@
 import { type ActorSystem, type AnyRef, extension } from '@troupe/core'
 import { type ActorRef, Carrier, type Relay } from '@troupe/core/internal'
+import { localData } from '../../local/local-data.ts'
 import { EntityCodec } from '../format/codec.ts'
 import { gateOf } from '../format/gate-protocol.ts'
 import { entityAt } from '../format/region-protocol.ts'
@@ -30,9 +31,11 @@ export class EntityTypes {
   readonly joined: Map<string, JoinedType> = new Map()
   /** The gateways and the fronts. */
   readonly relays: WeakMap<AnyRef, Relay> = new WeakMap()
+  readonly #holds: ReadonlySet<object>
 
   constructor(system: ActorSystem) {
     this.system = system
+    this.#holds = system.extension(localData).holds
     this.carrier = new Carrier(system)
     this.codec = new EntityCodec(this.carrier)
     this.carrier.access.relayOf = ({ ref, path }) => this.#relayOf(ref, path)
@@ -47,6 +50,11 @@ export class EntityTypes {
         return this.joined.get(type)?.region.actorOf(key) ?? null
       },
     })
+  }
+
+  /** Whether this node must not read or write yet, because a backup may have to be restored first. */
+  get isHeld(): boolean {
+    return this.#holds.size > 0
   }
 
   refTo<P>(type: string, key: string): EntityRef<P> {

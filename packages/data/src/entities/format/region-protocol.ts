@@ -8,6 +8,7 @@ import type { Span } from '../../rows/operations.ts'
 import type { EntityCodec } from './codec.ts'
 import { type PackedSource, packSource, type Source, unpackSource } from './durable-message.ts'
 import type { Addressed, PackedPoll, PackedReport, PackedShown, PackedSizes } from './following.ts'
+import type { RestoreStep } from './restore-protocol.ts'
 
 export interface Region {
   /** Returns the outcome of the entity's turn, or rejects with {@link MovedError}. */
@@ -32,6 +33,8 @@ export interface Region {
   /** A deadlock probe. It follows the asks of pending handlers, and has found a cycle when it returns to the first entity. */
   $probe: (probe: PackedProbe) => void
   $roster: (report: PackedReport) => PackedSizes
+  /** Returns when the step is saved, or rejects with {@link MovedError}. */
+  $restore: (step: RestoreStep) => void
 }
 
 export function regionProtocol(type: string): Protocol<Region> {

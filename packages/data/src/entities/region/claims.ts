@@ -125,6 +125,7 @@ export class Claims implements ShardListener, ShardOwner {
     const type = this.#type
     const { router } = type
     if (type.isStopping || !this.#spans.has(number) || this.runs(number)) return
+    if (type.types.isHeld) return this.#claimSoon(number, RETRY_MS)
     this.#claiming.add(number)
     const shard = await ClaimedShard.claim(type, this, number, this.#describe(number)).catch((error) =>
       type.retries(`claim shard ${number}`, error),

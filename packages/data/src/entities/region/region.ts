@@ -39,6 +39,7 @@ import {
   unpackRequest,
   updatedProtocol,
 } from '../format/region-protocol.ts'
+import type { RestoreStep } from '../format/restore-protocol.ts'
 import { copyOf } from '../format/values.ts'
 import { chase } from '../runner/deadlocks.ts'
 import type { Flushing, HostedType } from '../shard/hosted-type.ts'
@@ -46,6 +47,7 @@ import { canRun } from '../shard/lending.ts'
 import { ReturnAddress } from '../shard/streams.ts'
 import { Claims } from './claims.ts'
 import { type MemoryLimits, Residents } from './residents.ts'
+import { takeRestoreStep } from './restores.ts'
 import type { ShardEntities } from './shard-entities.ts'
 
 export interface RegionOptions extends MemoryLimits {
@@ -141,6 +143,7 @@ export class RegionNode {
       $follow: answered((poll, origin) => this.#follow(unpackPoll(poll), origin)),
       $roster: answered((report, origin) => this.#roster(unpackReport(report), origin)),
       $delivered: answered((query, origin) => this.#delivered(unpackOutboxQuery(query), origin)),
+      $restore: answered((step, origin) => this.#restore(step, origin)),
       $claimed: (claim) => claims.applyClaim(claim),
       $claims: (asker) => claims.announce(asker),
       $borrow: (shard) => claims.borrow(shard),
@@ -242,6 +245,15 @@ export class RegionNode {
     else if (!entities.runners.has(key) && changes.every(({ isPresent }) => !isPresent))
       origin.settle(packSizes({ own: 0, all: 0 }))
     else origin.settle(packSizes(presenceOf(entities.activationOf(key)).apply(report)))
+  }
+
+  #restore(step: RestoreStep, origin: Origin): void {
+    const entities = this.#entitiesFor(step)
+    if (entities === null) return void origin.fail(new MovedError('the entity is on another node'), 'refused')
+    takeRestoreStep(entities.runnerOf(step.key), step).then(
+      () => origin.settle(undefined),
+      (error) => origin.fail(error, 'refused'),
+    )
   }
 
   #delivered({ shard: number, position, receiver }: OutboxQuery, origin: Origin): void {

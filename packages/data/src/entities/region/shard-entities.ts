@@ -25,7 +25,7 @@ export class ShardEntities implements RunnerHost {
     this.spawn = spawn
     this.stop = stop
     this.addresses = new Addresses(shard.type, this.#runners, (key, started) => {
-      const runner = this.#runnerOf(key)
+      const runner = this.runnerOf(key)
       const { loading } = runner.activation
       if (loading === null) started(runner.start())
       else loading.atEnd(() => started(runner.start()))
@@ -39,10 +39,10 @@ export class ShardEntities implements RunnerHost {
 
   /** The entity with a key, which starts to load if it is not in memory. */
   activationOf(key: string): Activation {
-    return this.#runnerOf(key).activation
+    return this.runnerOf(key).activation
   }
 
-  #runnerOf(key: string): Runner {
+  runnerOf(key: string): Runner {
     let runner = this.#runners.get(key)
     if (runner === undefined) {
       runner = new Runner(this, key)

@@ -14,6 +14,8 @@ export class RowChanges {
   readonly changes: Map<string, Change> = new Map()
   /** The collections whose highest number the turn has raised. */
   readonly lastNumbers: Map<string, number> = new Map()
+  /** Whether the rows stay invisible, because a restore makes their generation the current one later. */
+  isStaged = false
 
   constructor(generation: string) {
     this.generation = generation
@@ -44,8 +46,8 @@ export class Collections {
   unsaved: Map<string, Change> = new Map()
   /** The number of generations that have ended since the load. */
   clears = 0
-  /** `littered`: rows of other generations may be stored. */
-  #phase: 'clean' | 'littered' | 'sweeping'
+  /** `littered`: rows of other generations may be stored. `staging`: some of them are those of a restore, so no sweep starts. */
+  #phase: 'clean' | 'littered' | 'sweeping' | 'staging'
 
   constructor(saved?: SavedCollections) {
     this.generation = saved?.generation ?? null
@@ -95,6 +97,18 @@ export class Collections {
   endSweep(): void {
     assert(this.#phase === 'sweeping', 'only a sweep that has started ends')
     this.#phase = 'clean'
+  }
+
+  /** @returns false while a sweep is running */
+  startStaging(): boolean {
+    if (this.#phase === 'sweeping') return false
+    this.#phase = 'staging'
+    return true
+  }
+
+  endStaging(): void {
+    assert(this.#phase === 'staging', 'only a staging that has started ends')
+    this.#phase = 'littered'
   }
 }
 

@@ -28,7 +28,7 @@ export class AlarmClock {
   /** Called when the index gets a row for that time. */
   set(atMs: number): void {
     if (atMs === AT_CLAIM) this.#readsFromClaim = true
-    if (atMs >= this.#atMs) return
+    if (atMs >= this.#atMs || this.#shard.type.isRehearsal) return
     this.#timer?.cancel()
     this.#atMs = atMs
     const waitMs = Math.min(MAX_WAIT_MS, atMs - this.#wallMs)

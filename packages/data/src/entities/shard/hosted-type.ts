@@ -1,5 +1,6 @@
 import { type ActorSystem, AskError, type Clock, type Ref } from '@troupe/core'
 import { type Carrier, warnLimited } from '@troupe/core/internal'
+import { localData } from '../../local/local-data.ts'
 import { EngineError } from '../../rows/errors.ts'
 import type { Shards } from '../../shards/shards.ts'
 import { type ClusterClock, clusterClockOf } from '../../time/cluster-clock.ts'
@@ -32,6 +33,8 @@ export class HostedType {
   readonly clock: ClusterClock
   readonly eventLoop: EventLoopWatch
   readonly oldMembers: OldMembers
+  /** In a rehearsal, entities handle only requests. */
+  readonly isRehearsal: boolean
   /** The name of the storage; empty before its first layout. */
   storage = ''
   /** False once the node is stopping. */
@@ -53,6 +56,7 @@ export class HostedType {
     this.clock = clusterClockOf(types.system)
     this.eventLoop = new EventLoopWatch(this.clock)
     this.oldMembers = new OldMembers(this.clock)
+    this.isRehearsal = types.system.extension(localData).defaults?.rehearsal === true
   }
 
   start(region: Ref<Flushing>, signal: AbortSignal): void {

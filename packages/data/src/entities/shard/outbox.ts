@@ -160,7 +160,8 @@ export class Outbox {
 
   #send(channel: Channel): void {
     const shard = this.#shard
-    const { types } = shard.type
+    const { types, isRehearsal } = shard.type
+    if (isRehearsal) return
     while (!shard.isOver && !channel.isPaused && channel.sent < WINDOW && channel.sentBytes < WINDOW_BYTES) {
       const entry = channel.unsent
       if (entry === null || entry.phase === 'unsaved' || entry.behind?.phase === 'saved') return

@@ -186,6 +186,7 @@ export class SavedEntities {
     let cause: unknown
     const repeat = async (): Promise<T> => {
       for (; !attempt.isAborted; await sleep(system, RETRY_MS)) {
+        if (this.#type.types.isHeld) continue
         const found = await read(untilMs).catch((error) => {
           if (isOverload(error)) throw new KeyspaceUnavailableError('not-sent', error.message, error)
           cause = error

@@ -44,8 +44,9 @@ export function planWrite(row: EntityRow, turn: Turn, wallMs: number): WritePlan
   if (!isSaved) return null
   // An entity whose turns have had no effects has no state yet.
   const state = turn.hasEffects ? turn.state : null
-  const alarms = turn.isForgotten ? NONE : alarmsAfter(row.alarms, turn, wallMs)
-  return { state, alarms, size: measure(row, turn, turn.isForgotten ? null : (state ?? row.state), alarms) }
+  const before = turn.replacement === null ? row : { state: null, alarms: NONE }
+  const alarms = turn.isForgotten ? NONE : alarmsAfter(before.alarms, turn, wallMs)
+  return { state, alarms, size: measure(row, turn, turn.isForgotten ? null : (state ?? before.state), alarms) }
 }
 
 /** Whether a turn without effects needs a write, because its message must not be handled again. */
@@ -66,11 +67,16 @@ export function applyEffects(row: EntityRow, turn: Turn, { state, alarms }: Writ
   if (state !== null) row.stateVersion = turn.stateVersion
   row.alarms = alarms
   if (turn.isForgotten) return void forget(row)
+  if (turn.replacement !== null) {
+    forget(row)
+    row.log = new EventLog(turn.replacement.eventsBefore, 0, row.log?.garbage)
+  }
   row.state = state ?? row.state
   row.declared = turn.declared ?? row.declared
   row.deleted = turn.deleted ?? row.deleted
   row.terms = turn.terms ?? row.terms
-  if (turn.rows !== null) {
+  if (turn.rows?.isStaged === true) for (const change of turn.rows.changes.values()) write.changes.push(change)
+  else if (turn.rows !== null) {
     row.collections ??= new Collections()
     write.outputs.push(row.collections.apply(turn.rows, write.changes))
   }

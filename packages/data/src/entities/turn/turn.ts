@@ -71,6 +71,8 @@ export class Turn<M extends Handled = Handled> {
   /** The results for the turn's message, and for the messages whose deferred replies it has settled. */
   readonly results: Map<M, Result> = new Map()
   isForgotten = false
+  /** Set by a restore: the turn applies to an empty entity, whose next event follows this number. */
+  replacement: { readonly eventsBefore: number } | null = null
   /** Whether the actor stops after the turn. */
   isStopping = false
   /** Fails the turn even though its handler did not throw. */

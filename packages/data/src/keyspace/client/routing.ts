@@ -1,6 +1,7 @@
 import { type Context, type Deferred, type Ref, relayed } from '@troupe/core'
 import type { Growth } from '../../embedded/host/growth.ts'
 import type { Replication } from '../../embedded/replication/replication.ts'
+import { HELD } from '../../local/local-data.ts'
 import {
   isTimeout,
   KeyspaceFolderError,
@@ -29,6 +30,8 @@ export interface ClientOptions extends Named {
   readonly refusal?: () => Error | null
   /** Absent for a storage without replicas. */
   readonly growth?: Growth
+  /** Whether requests must wait for the restore at the start. */
+  readonly isHeld: () => boolean
   readonly clock: ClusterClock
   readonly pause: WritePause
   readonly requests: Readonly<Record<'read' | 'write', RequestMeter>>
@@ -59,7 +62,7 @@ export interface Request {
 
 /** The part of the client that reads and writes share: the shard map, the clients of the shards, deadlines and retries. */
 export class Routing {
-  map: ShardMap | null = null
+  #map: ShardMap | null = null
   /** Whether a `$flush` is scheduled. */
   #isAwake = false
   /** Whether an `$again` is scheduled. */
@@ -77,8 +80,13 @@ export class Routing {
     return this.#options.refusal?.() ?? null
   }
 
+  /** Null before the first map, and while requests are held. */
+  get map(): ShardMap | null {
+    return this.#options.isHeld() ? null : this.#map
+  }
+
   get notInitialized(): KeyspaceUnavailableError {
-    const why = this.#options.whyUnavailable?.()
+    const why = this.#options.isHeld() ? HELD : this.#options.whyUnavailable?.()
     return why === undefined ? notInitialized(this.#options) : new KeyspaceUnavailableError('not-sent', why)
   }
 
@@ -93,7 +101,7 @@ export class Routing {
   }
 
   follow(map: ShardMap): void {
-    this.map = map
+    this.#map = map
     const numbers = new Set(map.shards.map(({ number }) => number))
     for (const [number, ref] of this.#shards) {
       if (numbers.has(number)) continue
@@ -106,7 +114,7 @@ export class Routing {
     const known = this.#shards.get(number)
     if (known !== undefined) return known
     const { name, replicate } = this.#options
-    const group = groupName(name, this.map!, number)
+    const group = groupName(name, this.#map!, number)
     const ref: ShardClient = this.#ctx.spawn(replicate.client(group), { name: `shard-${number}` })
     this.#shards.set(number, ref)
     return ref

@@ -1,0 +1,36 @@
+import { type ActorSystem, InvalidOptionError } from '@troupe/core'
+import { nodeDisk } from '@troupe/core/node-disk'
+import { type Bucket, store } from '@troupe/data'
+import type { BackupSettings, BucketSettings, Settings } from './settings.ts'
+
+/**
+ * Schedules the backups of a node. It does not wait for the restore, which needs the keyspaces that the program joins afterwards.
+ * A new cluster that cannot restore must not serve, so its node then stops.
+ *
+ * @returns rejects with {@link InvalidOptionError}
+ */
+export async function startBackups(system: ActorSystem, settings: Settings, backups: BackupSettings): Promise<void> {
+  const { cron, keep } = backups
+  const to = typeof backups.to === 'string' ? nodeDisk(backups.to) : await bucketOf(settings, backups.to)
+  const started = store(system).scheduleBackups({ to, cron, keep, restore: true })
+  // An invalid option has already rejected it.
+  await Promise.race([started, undefined]).catch((error) => {
+    if (!(error instanceof InvalidOptionError)) throw error
+    throw settings.invalid('BACKUP_CRON', 'a cron pattern, such as 0 3 * * *', cron)
+  })
+  started.catch((error) => {
+    system.log.error(
+      `this node stops, because it cannot restore the newest backup in BACKUP_TO: ${error.message}`,
+      error,
+    )
+    process.exitCode = 1
+    void system.stop()
+  })
+}
+
+async function bucketOf(settings: Settings, bucket: BucketSettings): Promise<Bucket> {
+  const { S3mini } = await import('s3mini').catch(() => {
+    throw settings.invalid('BACKUP_TO', 'a folder, unless you install the package s3mini', bucket.endpoint)
+  })
+  return new S3mini(bucket)
+}
