@@ -3,6 +3,7 @@ import {
   byHash,
   byRange,
   type Entities,
+  type EntityRef,
   entities,
   type KeyChange,
   type Keyspace,
@@ -19,6 +20,7 @@ import { checkReadiness } from '../../packages/console/src/readiness.ts'
 import { Consensus } from '../../packages/data/src/embedded/replication/consensus.ts'
 import { HALF_DEFAULTS } from '../checks/members.ts'
 import { spreadOf } from '../faults/cpu-load.ts'
+import { withFillingDisk } from '../faults/disk-space.ts'
 import { withFullMemory } from '../faults/memory.ts'
 import { ACCOUNTS, type Account, account, type Statement } from './bank.ts'
 import type { Ledger, Write } from './ledger.ts'
@@ -35,6 +37,7 @@ const BALLAST = {
   snapshots: { writes: 3, bytes: 20_000, snapshotEvery: 3 },
   logs: { writes: 36, bytes: 1_000_000, snapshotEvery: undefined },
 } as const
+const SCHEDULE = { cron: '*/2 * * * * *', keep: 2, restore: true } as const
 const TTLS_MS = [3_000, 20_000] as const
 const DELAYS_MS = [0, 0, 300, 3_000] as const
 
@@ -79,9 +82,11 @@ export class Application {
     const option = node.mistake === 'wrong-options' ? this.#pick(['partition', 'replicate', 'copies']) : null
     // Another number of replicas is also a step of a rolling update.
     this.#wrong = node.mistake === 'foreign-folder' ? node.mistake : option === 'copies' ? null : option
-    const disk = this.#wrong !== null || node.mistake === 'lost-files' ? this.#guarded(node.disk) : node.disk
+    const filling = withFillingDisk(node, site.ledger.clock, site.configuration.fullDisks)
+    const disk = this.#wrong !== null || node.mistake === 'lost-files' ? this.#guarded(filling) : filling
     const copies = option === 'copies' ? this.#pick([1, 2, 5]) : 3
     this.store = store(system, { disk, replaceAfterMs, copies, zone: site.zoneOf(node.name) })
+    if (site.bucket !== null) void this.store.scheduleBackups({ to: site.bucket, ...SCHEDULE })
     const options: KeyspaceOptions = {
       shards,
       partition: isByRange === (option === 'partition') ? byHash() : byRange(),
@@ -145,6 +150,10 @@ export class Application {
     const transfer = { id: write.id, to: this.#pick(ACCOUNTS), cents, delayMs: this.#pick(DELAYS_MS) }
     await this.#statement(from, this.#accounts.get(from).ask('transfer', transfer, ASK))
     this.#acknowledge(write)
+  }
+
+  diary(key: string): EntityRef<Account> {
+    return this.#accounts.get(key)
   }
 
   statements(): Promise<Statement[]> {

@@ -22,6 +22,14 @@ export interface Account {
   deposit: (transfer: Transfer) => void
   pay: () => void
   statement: () => Statement
+  /** Adds a number to the state and to the rows of a diary, which is an account without transfers. */
+  note: (number: number) => void
+  notes: () => Notes
+}
+
+export interface Notes {
+  readonly inState: readonly number[]
+  readonly inRows: readonly number[]
 }
 
 const Account: Protocol<Account> = protocol<Account>('account')
@@ -36,7 +44,9 @@ export function account(ledger: Ledger, node: string): Entity<Account> {
       received: [] as string[],
       waiting: [] as Transfer[],
       dueMs: 0,
+      notes: [] as number[],
     })
+    const notes = ctx.rows<number, number>('notes')
     const send = (transfer: Transfer): void => ctx.tell(ctx.entity(Account, transfer.to), 'deposit', transfer)
     return {
       transfer: (transfer) => {
@@ -59,6 +69,11 @@ export function account(ledger: Ledger, node: string): Entity<Account> {
         state.received.push(id)
       },
       statement: () => state,
+      note: (number) => {
+        state.notes.push(number)
+        notes.append(number)
+      },
+      notes: async () => ({ inState: state.notes, inRows: (await notes.list()).map(({ value }) => value) }),
     }
   })
 }

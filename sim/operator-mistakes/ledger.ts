@@ -6,6 +6,7 @@ export type Law =
   | 'an acknowledged write is lost'
   | 'a value that nobody wrote'
   | 'a refused write is stored'
+  | 'a restored entity differs from its backup'
   | 'a wrong node serves'
   | 'a wrong node feeds a watcher'
   | 'a wrong node is ready'

@@ -206,7 +206,7 @@ function drain(operator: Inspector, asked: string, names: readonly string[]): Pr
 }
 
 /** Stops all nodes at the same moment, and starts these. */
-async function deploy({ cluster, site }: Inspector, names: readonly string[]): Promise<void> {
+export async function deploy({ cluster, site }: Inspector, names: readonly string[]): Promise<void> {
   const all = [...new Set([...site.deployed, ...names])]
   site.deployed = []
   await Promise.all(all.map((name) => cluster.world.stop(name)))

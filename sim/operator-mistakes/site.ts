@@ -1,5 +1,7 @@
 import type { Clock } from '@troupe/core'
 import type { SimulatedCluster, SimulatedNode } from '@troupe/testkit'
+import type { MemoryBucket } from '../../packages/data/src/testing/memory-bucket.ts'
+import { type FullPhase, fullPhaseOf } from '../faults/disk-space.ts'
 import type { Application } from './application.ts'
 import { Ledger } from './ledger.ts'
 
@@ -14,6 +16,8 @@ export interface Configuration {
   readonly zones: number
   /** The files beside one log that large rows give the folders: none, snapshots, or also further logs. */
   readonly ballast: 'none' | 'snapshots' | 'logs'
+  /** The time in which other files fill the disks. */
+  readonly fullDisks: FullPhase
 }
 
 /** The machines of a run as their operator sees them. It lives outside of all nodes. */
@@ -26,6 +30,8 @@ export class Site {
   configuration!: Configuration
   /** The latest process of each machine, which may have ended. */
   readonly applications: Map<string, Application> = new Map()
+  /** Nodes that start with a bucket write scheduled backups to it, and restore the newest one into a new cluster. */
+  bucket: MemoryBucket | null = null
   /** Whether users send requests. */
   isOpen = true
 
@@ -45,6 +51,7 @@ export class Site {
       replaceAfterMs: random.below(2) === 0 ? 3_000 : 15_000,
       ballast: random.below(20) === 0 ? 'logs' : random.below(4) === 0 ? 'none' : 'snapshots',
       zones: random.below(4),
+      fullDisks: fullPhaseOf(random.stream('full disks')),
     }
     return site
   }

@@ -1,13 +1,14 @@
 import { scenario } from '@troupe/testkit'
 import { SITE } from '../faults/network.ts'
 import { startNode } from '../operator-mistakes/application.ts'
+import { loseAll, restoreEntity } from '../operator-mistakes/backups.ts'
 import { Inspector } from '../operator-mistakes/inspection.ts'
 import { loseZone, recover, remove, resize, restore } from '../operator-mistakes/procedures.ts'
 import { Site } from '../operator-mistakes/site.ts'
 
 /**
- * A keyspace and entities on one store: wrong folders, options and clocks, stalled disks, full memory, partitions, lost zones and
- * simultaneous stops. Nothing acknowledged is lost or expires early, a wrong node does not serve, and the cluster recovers.
+ * A keyspace and entities on one store: wrong folders, options and clocks, stalled disks, full memory and disks, partitions, lost zones
+ * and simultaneous stops. Nothing acknowledged is lost or expires early, a wrong node does not serve, and the cluster recovers.
  */
 export const operatorMistakes = scenario({
   name: 'operator-mistakes',
@@ -24,7 +25,15 @@ export const operatorMistakes = scenario({
     afterMs: 2_000,
     meanGapMs: 800,
   },
-  procedures: { resize, restore, recover, remove, 'lose-zone': loseZone },
+  procedures: {
+    resize,
+    restore,
+    recover,
+    remove,
+    'lose-zone': loseZone,
+    'lose-all': loseAll,
+    'restore-entity': restoreEntity,
+  },
   start: startNode,
   // The ledger judges each answer when it arrives.
   invariant(cluster) {
