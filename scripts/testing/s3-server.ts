@@ -24,7 +24,7 @@ export async function startS3Server(): Promise<S3Server> {
   writeFileSync(join(folder, 's3.json'), JSON.stringify({ identities }))
   const port = await freePort()
   const flags = ['-ip=127.0.0.1', '-ip.bind=127.0.0.1', '-master.telemetry=false', '-master.volumeSizeLimitMB=64']
-  flags.push('-volume.max=100', '-dir=.', '-s3', '-s3.config=s3.json', `-s3.port=${port}`, '-s3.port.iceberg=0')
+  flags.push('-volume.max=1000', '-dir=.', '-s3', '-s3.config=s3.json', `-s3.port=${port}`, '-s3.port.iceberg=0')
   for (const name of ['master', 'volume', 'filer']) flags.push(`-${name}.port=${await freePort()}`)
   for (const name of ['master', 'volume', 'filer', 's3']) flags.push(`-${name}.port.grpc=${await freePort()}`)
   const child = spawn('weed', ['server', ...flags], { cwd: folder, stdio: ['ignore', 'ignore', 'pipe'] })
