@@ -32,6 +32,7 @@ export {
 } from './raft/errors.ts'
 export type { RaftEvent } from './raft/events.ts'
 export { type RaftGroup, raftGroup } from './raft/group.ts'
+export type { MachineFiles, MachineOwner } from './raft/machine-files.ts'
 export { type RaftMachine, type RaftOptions, raft, raftGuarantee } from './raft/raft.ts'
 export type { MemberReport, RaftGroupStatus, RaftStatus } from './raft/status.ts'
 export {
@@ -42,5 +43,5 @@ export {
   sharedRaftLog,
 } from './raft/storage/disk.ts'
 export { memoryRaftStorage } from './raft/storage/memory.ts'
-export type { RaftStorage, StateChunks, StoredSnapshot } from './raft/storage.ts'
+export type { ArchivedEntries, RaftArchive, RaftStorage, StateChunks, StoredSnapshot } from './raft/storage.ts'
 export type { ArbiterOptions, GroupView, ViewStore } from './raft/views.ts'

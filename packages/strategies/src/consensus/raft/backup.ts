@@ -1,4 +1,5 @@
 import { DataCodec, InvalidOptionError, is, NewerFormatError, type Ref } from '@troupe/core'
+import { replayArchive } from './archived-entries.ts'
 import { membersOf, NOBODY } from './core/configuration.ts'
 import type { SnapshotId } from './core/message.ts'
 import type { Entry } from './core/raft-log.ts'
@@ -126,6 +127,8 @@ export async function replayRaft<O, R, Q, A>(
   const sessions = new SessionMachine(machine as () => RaftMachine<unknown, unknown, unknown, unknown>)
   const install = await readState(sessions, codec, saved.state, async () => {})
   install()
+  const range = { after: saved.snapshot.index, to: stored.snapshot.index }
+  if (storage.archive !== undefined) await replayArchive(sessions, storage.archive, range, codec, async () => {})
   for (const { change, data, index } of stored.entries)
     if (change === null && data.length > 0) sessions.apply(codec.decode(data) as Command, index)
   return true

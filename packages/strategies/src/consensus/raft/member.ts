@@ -9,6 +9,7 @@ import {
   type Ref,
   StashFullError,
 } from '@troupe/core'
+import { CatchUp } from './archived-entries.ts'
 import { type ConfigurationChange, changedBy, isLeaving, membersOf, voteResult } from './core/configuration.ts'
 import type { Proposal } from './core/leadership.ts'
 import type { RaftMessage } from './core/message.ts'
@@ -167,6 +168,7 @@ export class Member {
   readonly #machine: SessionMachine
   readonly #peers: Peers
   readonly #snapshots: Snapshots
+  readonly #catchUp: CatchUp | null
   readonly #codec = new DataCodec()
   readonly #heartbeatMs: number
   readonly #electionMs: readonly [least: number, most: number]
@@ -176,6 +178,8 @@ export class Member {
   readonly #proposals: Proposals
   readonly #clients: Map<string, Ref<LeaderListener>>
   #isAwake = false
+  /** Whether writes are stashed until the node has memory for them. */
+  #isHolding = false
   /** A new commit index. It is written with the next entries, or at a later tick. */
   #unsaved: Persist | null = null
   /** Whether entries were written since the last tick. */
@@ -210,6 +214,9 @@ export class Member {
     const wake = (): void => this.wake()
     this.#views = arbiter && new Views(ctx, core, peers, arbiter, machine.founders, electionMs[0], wake)
     this.#snapshots = new Snapshots(ctx, { ...parts, peers }, this.#codec, wake)
+    const { archive } = parts.storage
+    core.log.hasArchive = (archive?.bytes ?? 0) > 0
+    this.#catchUp = archive === undefined ? null : new CatchUp(ctx, core, archive, wake)
     this.queries = new Queries(ctx, this, core, machine, this.#views)
     this.#connections = new ConnectionWatch((ref) => void ctx.self.tell('$lost', ref))
     ctx.onStop(() => void this.#connections.watch([], 0))
@@ -226,6 +233,7 @@ export class Member {
       waiting.push(this.#ctx.reply())
       return waiting.at(-1)!
     }
+    if (this.#holdsWrites()) return setAside(this.#ctx, this.#core.id)
     let data: Uint8Array
     try {
       data = this.#codec.encode(command)
@@ -234,6 +242,19 @@ export class Member {
     }
     if (data.length > MAX_OPERATION_BYTES) return this.refuse('too-large')
     return this.#proposal(this.#core.propose(data.slice()), request)
+  }
+
+  /** Writes wait while they come faster than the machine's files take them. */
+  #holdsWrites(): boolean {
+    const room = this.#isHolding ? null : (this.#machine.files?.room() ?? null)
+    if (room === null) return this.#isHolding
+    this.#isHolding = true
+    this.#ctx.task(async (signal) => {
+      await room
+      this.#isHolding = false
+      if (!signal.aborted) this.#ctx.unstash()
+    })
+    return true
   }
 
   /** @param name of the request; clients of bd99a459 send none */
@@ -386,6 +407,8 @@ export class Member {
     const nowMs = this.#clock.now()
     // The answer would come late, and could depose a leader that was elected meanwhile. The candidate asks again.
     if (message.kind === 'vote' && message.isPre && this.#writes.isSlow(nowMs)) return
+    // A follower without memory for entries drops them. The leader sends them again.
+    if (message.kind === 'append' && message.entries.length > 0 && this.#machine.files?.room() != null) return
     if (message.kind === 'vote-reply' && message.isGranted && !message.isPre) this.#writes.gotVote(message.term, nowMs)
     try {
       this.#core.step(message, nowMs)
@@ -444,6 +467,7 @@ export class Member {
     }
     if (!this.#knowsVoters) this.#leadIfAlone(nowMs)
     this.queries.answerApplied()
+    if (this.#core.log.hasArchive) this.#catchUp?.serve(nowMs)
     this.#reporter?.look(nowMs)
     if (this.#core.leader !== null || this.#writes.mayCampaign(nowMs)) this.#views?.look(nowMs)
     this.watchOthers()
@@ -612,7 +636,7 @@ export class Member {
       return { result: this.#core.configuration }
     }
     // The first entry of a leader is empty.
-    if (entry.data.length === 0) return { result: undefined }
+    if (entry.data.length === 0 || entry.index <= this.#machine.reopenedAt) return { result: undefined }
     return this.#machine.apply(this.#codec.decode(entry.data) as Command, entry.index)
   }
 }

@@ -1,4 +1,4 @@
-import { type Context, type Deferred, type Forwarded, relayed } from '@troupe/core'
+import { type Context, type Deferred, DiskFailedError, type Forwarded, relayed } from '@troupe/core'
 import type { RaftCore } from './core/raft-core.ts'
 import type { Entry } from './core/raft-log.ts'
 import { LeaderLostError, RaftRefusedError } from './errors.ts'
@@ -47,12 +47,23 @@ export class Queries {
   }
 
   read(question: unknown): unknown {
-    const query = (): unknown => this.#machine.query(question)
+    const query = (): unknown => this.#query(question)
     if (this.#core.leadership?.answersNow(this.#ctx.clock.now()) !== true) return this.#whenConfirmed(query)
     try {
       return query()
     } catch (error) {
       return this.#ctx.replyError(error)
+    }
+  }
+
+  #query(question: unknown): unknown {
+    try {
+      return this.#machine.query(question)
+    } catch (error) {
+      // The machine's files are corrupt, and the member restarts. Clients ask again after this error.
+      if (error instanceof DiskFailedError && this.#machine.files !== undefined)
+        throw new LeaderLostError(this.#core.id, 'it could answer')
+      throw error
     }
   }
 
@@ -82,7 +93,7 @@ export class Queries {
     const reply = this.#ctx.reply<unknown>()
     this.#ctx.ask(leader, '$readIndex').then(
       (index) => {
-        this.#early.push({ index, answer: () => this.#machine.query(question), reply })
+        this.#early.push({ index, answer: () => this.#query(question), reply })
         this.#member.wake()
       },
       (error) => reply.reject(relayed(error)),
@@ -94,7 +105,7 @@ export class Queries {
     const reply = this.#ctx.reply<unknown>()
     const query = (): unknown => {
       if (this.#views?.isRecent(this.#ctx.clock.now()) === false) throw new RaftRefusedError(this.#core.id, 'outdated')
-      return this.#machine.query(question)
+      return this.#query(question)
     }
     const read = { index: this.#loadedCommit, answer: query, reply }
     // A member that starts applies its log in several turns. Until then its state is as old as its snapshot.

@@ -14,10 +14,13 @@ import {
 import { defined, urgent } from '@troupe/core/internal'
 import type { Guarantee } from '../../replication/guarantee.ts'
 import type { StateMachine } from '../../replication/state-machine.ts'
+import { replayArchive } from './archived-entries.ts'
+import { reopen } from './checkpoints.ts'
 import { RaftCore } from './core/raft-core.ts'
 import { beginning } from './core/ready.ts'
 import { EventReporter, type RaftEvent } from './events.ts'
 import type { AnyGroup, Inner, LeaderListener, Loaded, RaftGroup } from './group.ts'
+import type { MachineFiles } from './machine-files.ts'
 import { type MemberParts, memberHandlers } from './member.ts'
 import { SessionMachine } from './sessions.ts'
 import { measured, type Pause, piecesOf, readState } from './state-pieces.ts'
@@ -49,6 +52,8 @@ export interface RaftMachine<O, R, Q, A> extends StateMachine<O, R> {
    * than the state. It also takes a snapshot if replaying the log would slow down a restart.
    */
   sizeBytes?(): number
+  /** For a state that is larger than the memory. It needs `rows` and `sizeBytes`. */
+  readonly files?: MachineFiles | undefined
 }
 
 export interface RaftOptions {
@@ -242,12 +247,19 @@ async function load(
     stateBytes += bytes
   }
   const stored = await storage.load()
-  const saved = stored === null ? null : await storage.readSnapshot()
-  if (stored !== null && saved !== null) {
+  if (stored !== null) {
+    const { archive } = storage
     const machine = new SessionMachine(make)
-    const install = await readState(machine, codec, measured(saved.state, add), pause)
-    install()
-    return { stored, machine, stateBytes, isNew: false }
+    const reopened = machine.files === undefined ? null : await reopen(machine, stored, codec)
+    if (reopened !== null) return { stored: reopened, machine, stateBytes: archive?.stateBytes ?? 0, isNew: false }
+    const saved = await storage.readSnapshot()
+    if (saved !== null) {
+      const install = await readState(machine, codec, measured(saved.state, add), pause)
+      install()
+      const range = { after: saved.snapshot.index, to: stored.snapshot.index }
+      if (archive !== undefined && range.after < range.to) await replayArchive(machine, archive, range, codec, pause)
+      return { stored, machine, stateBytes, isNew: false }
+    }
   }
   const { snapshot, ...rest } = beginning(members)
   const first = { ...rest, snapshot: { ...snapshot, storage: name } }

@@ -1,5 +1,6 @@
-import { DiskFullError, InvalidOptionError } from '@troupe/core'
+import { DiskFailedError, DiskFullError, InvalidOptionError } from '@troupe/core'
 import { SessionExpiredError } from './errors.ts'
+import type { MachineFiles } from './machine-files.ts'
 import type { RaftMachine } from './raft.ts'
 
 /** Applies an operation. */
@@ -48,6 +49,8 @@ const MOST = 4_096
  * @see Ongaro 2014, 6.3
  */
 export class SessionMachine {
+  /** The last entry of a state that came from the machine's files; 0 for any other state. Entries up to it are skipped. */
+  reopenedAt = 0
   readonly #make: () => AnyMachine
   #machine: AnyMachine
   /** In order of their last use, which is the same on all members because it follows from the log. */
@@ -76,6 +79,10 @@ export class SessionMachine {
 
   get sizeBytes(): number | undefined {
     return this.#machine.sizeBytes?.()
+  }
+
+  get files(): MachineFiles | undefined {
+    return this.#machine.files
   }
 
   /** Whether any operation was ever applied. */
@@ -119,7 +126,7 @@ export class SessionMachine {
       return { result: this.#machine.apply(operation) }
     } catch (error) {
       // Only this member has failed. It starts again, and applies the operation then.
-      if (error instanceof DiskFullError) throw error
+      if (error instanceof DiskFullError || error instanceof DiskFailedError) throw error
       return { error }
     }
   }
@@ -148,6 +155,12 @@ export class SessionMachine {
     const { state, ...saved } = snapshot as Saved & { readonly state: unknown }
     this.#machine.restore(state)
     this.#restoreSaved(saved)
+  }
+
+  /** The machine has got the state at an entry from its files. */
+  reopened(saved: Saved, index: number): void {
+    this.#restoreSaved(saved)
+    this.reopenedAt = index
   }
 
   #restoreSaved({ sessions, founders, isUsed }: Saved): void {
@@ -180,6 +193,8 @@ export class SessionMachine {
 
   /** Takes over the machine and the sessions of another one. */
   become(next: SessionMachine): void {
+    void this.files?.close(true)
+    this.reopenedAt = 0
     this.#machine = next.#machine
     this.#sessions = next.#sessions
     this.#founders = next.#founders

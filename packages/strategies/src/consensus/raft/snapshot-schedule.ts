@@ -25,8 +25,9 @@ export class SnapshotSchedule {
   /** The place of this member among all, from 0 to 1: the part of an interval by which it is later than the first one. */
   #share = 0
 
-  /** @param index the entry of the present state */
-  constructor(id: string, every: number, index: number) {
+  /** @param index the entry of the present state @param archivedBytes the size of the entries between the snapshot and it */
+  constructor(id: string, every: number, index: number, archivedBytes = 0) {
+    this.#bytes = archivedBytes
     this.#id = id
     this.#every = every
     this.#index = index

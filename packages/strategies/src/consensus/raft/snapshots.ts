@@ -1,4 +1,5 @@
 import { AskError, type Context, type DataCodec, DiskFullError, type Forwarded } from '@troupe/core'
+import { Checkpoints } from './checkpoints.ts'
 import type { InstallRequest, SnapshotId } from './core/message.ts'
 import type { RaftCore } from './core/raft-core.ts'
 import { bytesOf, type Entry } from './core/raft-log.ts'
@@ -31,12 +32,15 @@ export class Snapshots {
   readonly #wake: () => void
   readonly #pause: Pause
   readonly #schedule: SnapshotSchedule
+  /** Null unless the machine has files. */
+  readonly #checkpoints: Checkpoints | null
   /** Size of the state in the last snapshot. */
   #stateBytes: number
   /** The machine's own estimate of that size; undefined if it gives none. */
   #savedSize: number | undefined
   #isWatchingSize = false
   #encodingError: unknown
+  /** Whether a snapshot is being saved, or waits for its turn. */
   #isSaving = false
   /** The entry of the last snapshot that could not be read. */
   #unreadable = -1
@@ -51,11 +55,38 @@ export class Snapshots {
     this.#name = parts.core.snapshot.storage ?? ctx.self.id
     this.#stateBytes = parts.stateBytes
     this.#machine = parts.machine
-    this.#savedSize = parts.machine.sizeBytes
+    // Reopened files are ahead of the snapshot.
+    this.#savedSize = parts.machine.reopenedAt > 0 ? parts.stateBytes : parts.machine.sizeBytes
     this.#codec = codec
     this.#wake = wake
     this.#pause = () => ctx.sleep(0)
-    this.#schedule = new SnapshotSchedule(parts.core.id, parts.snapshotEvery, parts.core.log.applied)
+    this.#schedule = new SnapshotSchedule(
+      parts.core.id,
+      parts.snapshotEvery,
+      parts.core.log.applied,
+      this.#archivedBytes,
+    )
+    this.#checkpoints =
+      parts.machine.files === undefined
+        ? null
+        : new Checkpoints(ctx, {
+            ...parts,
+            codec,
+            currentId: () => this.#currentId(),
+            isReceiving: () => this.#incoming !== null,
+            takeSnapshot: () => this.#write(false, false),
+          })
+    // A machine without files needs no archive, and earlier versions can read the folder once it is gone.
+    if (this.#checkpoints === null && this.#archivedBytes > 0) ctx.task(() => this.#take(false, false))
+  }
+
+  get #archivedBytes(): number {
+    return this.#storage.archive?.bytes ?? 0
+  }
+
+  #currentId(): SnapshotId {
+    const { log, configuration } = this.#core
+    return { term: log.termAt(log.applied)!, index: log.applied, configuration, storage: this.#name }
   }
 
   get stateBytes(): number {
@@ -65,36 +96,51 @@ export class Snapshots {
   /** These entries were applied. */
   applied(entries: readonly Entry[]): void {
     const { log, configuration } = this.#core
+    this.#checkpoints?.applied(entries)
     const isDue = this.#schedule.isDue(entries, log.applied, configuration, this.#stateBytes)
     // An entry may hold thousands of small rows, and a start replays those three times slower than it reads them from a snapshot.
     const isLong =
       this.#savedSize !== undefined && this.#schedule.bytes > Math.max(MIN_REPLAYED_BYTES, this.#stateBytes / 2)
     if (isLong) this.#schedule.restart(log.applied)
-    if ((isDue || isLong) && !this.#isSaving) this.#ctx.task(() => this.#take(false))
+    if ((isDue || isLong) && !this.#isSaving) this.#ctx.task(() => this.#take(false, false))
     if (this.#isWatchingSize || this.#savedSize === undefined) return
     this.#isWatchingSize = true
     this.#ctx.task(() => this.#watchSize())
   }
 
-  /** Saves the current state, and compacts the log. @param isComplete whether no entries stay for members that are slightly behind */
-  async #take(isComplete: boolean): Promise<void> {
-    const { log, configuration } = this.#core
-    const index = log.applied
-    const snapshot = { term: log.termAt(index)!, index, configuration, storage: this.#name }
+  async #take(isComplete: boolean, isIdle: boolean): Promise<void> {
+    this.#isSaving = true
+    const write = (): Promise<boolean> => this.#write(isComplete, isIdle)
+    await (this.#checkpoints?.inTurn(write) ?? write())
+    this.#isSaving = false
+  }
+
+  /**
+   * Saves the current state, and compacts the log.
+   *
+   * @param isComplete whether no entries stay for members that are slightly behind
+   * @returns false if the state could not be saved
+   */
+  async #write(isComplete: boolean, isIdle: boolean): Promise<boolean> {
+    const snapshot = this.#currentId()
+    const { index } = snapshot
     const size = this.#machine.sizeBytes
     const state = this.#encoded()
-    if (state === null) return
-    this.#isSaving = true
-    const isSaved = await this.#save(snapshot, state)
-    if (this.#ctx.signal.aborted) return
-    this.#isSaving = false
-    if (!isSaved) return
+    if (state === null) return false
+    if (this.#checkpoints !== null) {
+      // Entries may have been applied while this snapshot waited for its turn.
+      this.#schedule.restart(index)
+      await this.#checkpoints.beforeSnapshot(isIdle)
+    }
+    if (!(await this.#save(snapshot, state)) || this.#ctx.signal.aborted) return false
     this.#savedSize = size
     this.#core.saved(snapshot)
-    const to = isComplete ? index : this.#schedule.compactable(log, index, this.#stateBytes)
-    if (to <= 0) return
+    const to = isComplete ? index : this.#schedule.compactable(this.#core.log, index, this.#stateBytes)
+    if (to <= 0) return true
     this.#core.compact(to)
+    this.#checkpoints?.compacted()
     await this.#storage.compact(to)
+    return true
   }
 
   /**
@@ -111,12 +157,17 @@ export class Snapshots {
       const isQuiet = log.applied === before
       if (isQuiet) checked = before
       const size = this.#machine.sizeBytes ?? 0
-      const logBytes = isQuiet ? bytesOf(log.from(log.firstIndex, Infinity) ?? []) : 0
-      const hasGarbage = (this.#savedSize ?? 0) + logBytes - size > Math.max(MIN_GARBAGE_BYTES, size)
-      const replayedBytes = isQuiet ? bytesOf(log.from(this.#core.snapshot.index + 1, Infinity) ?? []) : 0
-      if (!hasGarbage && replayedBytes <= Math.max(MIN_GARBAGE_BYTES, size / 8)) continue
-      await this.#take(isQuiet && hasGarbage)
-      if (!this.#ctx.signal.aborted) await this.#storage.reclaim?.()
+      const bytesFrom = (index: number): number => this.#archivedBytes + bytesOf(log.from(index, Infinity) ?? [])
+      const logBytes = isQuiet ? bytesFrom(log.firstIndex) : 0
+      // A machine with files has its garbage twice.
+      const toleratedBytes = isQuiet && this.#checkpoints !== null ? size / 4 : size
+      const hasGarbage = (this.#savedSize ?? 0) + logBytes - size > Math.max(MIN_GARBAGE_BYTES, toleratedBytes)
+      const replayedBytes = isQuiet ? bytesFrom(this.#core.snapshot.index + 1) : 0
+      if (hasGarbage || replayedBytes > Math.max(MIN_GARBAGE_BYTES, size / 8)) {
+        await this.#take(isQuiet && hasGarbage, isQuiet || hasGarbage)
+        if (!this.#ctx.signal.aborted) await this.#storage.reclaim?.()
+      }
+      if (isQuiet && this.#checkpoints !== null) await this.#checkpoints.rest()
     }
     this.#isWatchingSize = false
   }
@@ -156,6 +207,9 @@ export class Snapshots {
       else if (error !== this.#encodingError) throw error
       else if (!this.#ctx.signal.aborted) this.#cannotEncode(error)
       return false
+    } finally {
+      // The storage may not have read the state to its end, and a machine with files holds a view of them until then.
+      if (this.#checkpoints !== null && Symbol.asyncIterator in state) await state[Symbol.asyncIterator]().return?.()
     }
   }
 
@@ -187,6 +241,7 @@ export class Snapshots {
       this.#stateBytes = stateBytes
       this.#savedSize = this.#machine.sizeBytes
       this.#schedule.restart(index)
+      this.#checkpoints?.attach()
     }
   }
 

@@ -1,4 +1,5 @@
 import type { SnapshotId } from './core/message.ts'
+import type { Entry, EntryId } from './core/raft-log.ts'
 import type { Persist, Stored } from './core/ready.ts'
 
 /**
@@ -30,7 +31,30 @@ export interface RaftStorage {
   compact(index: number): Promise<void>
   /** Frees the room of compacted entries now, where that otherwise waits for further writes. */
   reclaim?(): Promise<void>
+  /** Used only for a machine with `files`. Without it, such a member frees the memory of its log by taking a snapshot. */
+  readonly archive?: RaftArchive
   close(): Promise<void>
+}
+
+/**
+ * Entries that have left the log, and continue the stored state. `load` returns the last of them as its `snapshot`, whereas
+ * `readSnapshot` returns the state before the first. The next `writeSnapshot` deletes them.
+ */
+export interface RaftArchive {
+  /** The size of the stored state. */
+  readonly stateBytes: number
+  /** The size of the archived entries. */
+  readonly bytes: number
+  /** Copies the entries up to `last` from the log, so that they can be compacted. @returns false if that takes a snapshot */
+  add(last: SnapshotId): Promise<boolean>
+  /** Returns some entries from an index on; null if that entry is not archived. */
+  read(from: number): Promise<ArchivedEntries | null>
+}
+
+export interface ArchivedEntries {
+  /** The entry before the first one. */
+  readonly previous: EntryId
+  readonly entries: readonly Entry[]
 }
 
 /** A state in pieces of about 100 KiB. */

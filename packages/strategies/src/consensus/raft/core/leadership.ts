@@ -9,7 +9,7 @@ import {
   LEAVE_JOINT,
   voteResult,
 } from './configuration.ts'
-import type { AppendReply, HeartbeatReply } from './message.ts'
+import type { AppendReply, AppendRequest, HeartbeatReply } from './message.ts'
 import { type Progress, ProgressTable } from './progress.ts'
 import type { RaftCore, RaftCoreOptions } from './raft-core.ts'
 import { bytesOf, type Entry, type EntryId } from './raft-log.ts'
@@ -21,7 +21,14 @@ type DropReason = 'no-leader' | 'full' | 'transferring' | 'changing' | 'refused'
 /** The place of a new entry, or why there is none. */
 export type Proposal = { readonly accepted: EntryId } | { readonly dropped: DropReason }
 
+/** A member whose next entry is no longer in memory. */
+interface Lagging {
+  readonly to: string
+  readonly from: number
+}
+
 const NOTHING = new Uint8Array(0)
+const NOBODY_LAGS: readonly Lagging[] = []
 
 /** The part of a leader that accepts entries, replicates and commits them, and confirms reads. */
 export class Leadership {
@@ -30,6 +37,7 @@ export class Leadership {
   readonly #progress: ProgressTable
   readonly #rounds: Rounds
   readonly #reads = new PendingReads()
+  #lagging = NOBODY_LAGS
   /** The last entry that may change the configuration. No other change may follow before it is applied. */
   #changeIndex: number
   /** Data of this leader's entries that are not applied yet. */
@@ -240,11 +248,38 @@ export class Leadership {
     const index = progress.next - 1
     const previousTerm = log.termAt(index)
     const entries = mayCarry ? log.from(progress.next, this.#options.maxAppendBytes) : []
-    if (previousTerm === null || entries === null) return this.#sendSnapshot(to, progress)
+    if (previousTerm === null || entries === null)
+      return log.hasArchive ? this.#awaitArchived(to, progress) : this.#sendSnapshot(to, progress)
     const previous: EntryId = { term: previousTerm, index }
     this.#core.send({ kind: 'append', from: id, to, term, previous, entries, commit: log.committed })
     progress.sent(entries, log.committed)
     return true
+  }
+
+  /** Archived entries are sent one append at a time, as in a probe, so that little of them is in memory. */
+  #awaitArchived(to: string, progress: Progress): false {
+    if (!progress.isActive) return false
+    if (progress.state === 'replicate') progress.becomeProbe()
+    progress.isPaused = true
+    this.#lagging = [...this.#lagging, { to, from: progress.next }]
+    return false
+  }
+
+  /** Takes the members for which the host has to call `sendArchived`. If it does not, they are named again after a heartbeat. */
+  takeLagging(): readonly Lagging[] {
+    const lagging = this.#lagging
+    this.#lagging = NOBODY_LAGS
+    return lagging
+  }
+
+  /** @param batch the entries from `from` on; null if they are not archived */
+  sendArchived(to: string, from: number, batch: Pick<AppendRequest, 'previous' | 'entries'> | null): void {
+    const progress = this.progress.get(to)
+    if (progress?.state !== 'probe' || progress.next !== from) return
+    if (batch === null) return void this.#sendSnapshot(to, progress)
+    const { log, id, term } = this.#core
+    this.#core.send({ kind: 'append', from: id, to, term, ...batch, commit: log.committed })
+    progress.sent(batch.entries, log.committed)
   }
 
   #sendSnapshot(to: string, progress: Progress): boolean {

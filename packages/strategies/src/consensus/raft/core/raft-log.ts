@@ -10,6 +10,8 @@ export class DivergedError extends RangeError {}
  * base < first ... last; applied <= applying <= committed <= last; persisted <= persisting <= last.
  */
 export class RaftLog {
+  /** Whether the host may be able to read entries before the first one here. */
+  hasArchive = false
   /** The entry before the first one here. */
   #base: EntryId
   #entries: Entry[]

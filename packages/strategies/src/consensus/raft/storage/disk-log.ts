@@ -11,7 +11,7 @@ import type { SnapshotId } from '../core/message.ts'
 import type { Entry, EntryId } from '../core/raft-log.ts'
 import type { Persist, Stored } from '../core/ready.ts'
 import { RaftStorageDamagedError } from '../errors.ts'
-import type { RaftStorage, StateChunks, StoredSnapshot } from '../storage.ts'
+import type { ArchivedEntries, RaftArchive, RaftStorage, StateChunks, StoredSnapshot } from '../storage.ts'
 import { numbersOf } from './file-record.ts'
 import { GroupLog } from './group-log.ts'
 import { LogContent, type LogStep, type SmallSnapshot, startFrom, stepRecord } from './log-step.ts'
@@ -28,6 +28,7 @@ export interface LogNames {
 
 /** The storage of one member, whose log may be shared with others. */
 export class DiskStorage implements RaftStorage {
+  readonly archive: RaftArchive
   readonly #disk: Disk
   readonly #log: DiskLog
   readonly #names: LogNames
@@ -47,7 +48,18 @@ export class DiskStorage implements RaftStorage {
     this.#names = names
     this.#group = group
     this.#smallBytes = smallBytes
-    this.#snapshots = new SnapshotFiles(disk, names.snapshotsOf(group))
+    const snapshots = new SnapshotFiles(disk, names.snapshotsOf(group))
+    this.#snapshots = snapshots
+    this.archive = {
+      get stateBytes() {
+        return snapshots.stateBytes
+      },
+      get bytes() {
+        return snapshots.archivedBytes
+      },
+      add: (last) => this.#owner.run(() => this.#addToArchive(last)),
+      read: (from) => snapshots.readArchive(from),
+    }
   }
 
   load(): Promise<Stored | null> {
@@ -114,6 +126,11 @@ export class DiskStorage implements RaftStorage {
       this.#saved = null
       await open.savedElsewhere(this.#group, snapshot)
     })
+  }
+
+  async #addToArchive(last: SnapshotId): Promise<boolean> {
+    const log = await this.#opened.logOf(this.#group)
+    return log !== null && this.#snapshots.archive(last, (index) => entriesBetween(log.content, index, last))
   }
 
   async readSnapshot(): Promise<StoredSnapshot | null> {
@@ -565,6 +582,17 @@ class OpenLog {
   #fileOf(number: number): string {
     return `${this.#names.log}.${number}`
   }
+}
+
+/** The entries after an index, up to `last`; null if the log lacks some. */
+function entriesBetween(content: LogContent, after: number, last: EntryId): ArchivedEntries | null {
+  const { base } = content
+  if (after < base.index) return null
+  const entries = content.entries.slice(after - base.index, last.index - base.index)
+  const found = entries.at(-1)
+  return found?.index === last.index && found.term === last.term
+    ? { previous: content.before(after + 1), entries }
+    : null
 }
 
 /** The effect of all these writes on the log of a group. */

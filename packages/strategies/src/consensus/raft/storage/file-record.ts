@@ -1,4 +1,5 @@
-import { checksum, type DataCodec } from '@troupe/core'
+import { checksum, type DataCodec, type DiskFile } from '@troupe/core'
+import { RaftStorageDamagedError } from '../errors.ts'
 
 /**
  * A value and its data, written to a file as one. A checksum makes it valid as a whole or not at all, and only at its place.
@@ -14,6 +15,8 @@ export interface FileRecord {
 export const HEAD_BYTES = 18
 /** Rare in data, so that few places without a record need a checksum. */
 const MARK = 0xb17a
+/** More than a piece of a snapshot, and than the largest entry. */
+const MAX_READ_BYTES = 8 * 1024 * 1024
 
 /** @param at place of the record in the file */
 export function recordOf(codec: DataCodec, at: number, value: unknown, parts: readonly Uint8Array[]): Uint8Array {
@@ -56,6 +59,17 @@ export function recordAt(codec: DataCodec, bytes: Uint8Array, at: number, place:
   if (view.getUint32(at + 2) !== checksum(bytes.subarray(at, end))) return null
   const dataAt = at + HEAD_BYTES + view.getUint32(at + 6)
   return { value: codec.decode(bytes.subarray(at + HEAD_BYTES, dataAt)), data: bytes.subarray(dataAt, end), end }
+}
+
+/** Reads the record at an offset of a file. Its `end` is an offset too. @throws {RaftStorageDamagedError} */
+export async function readRecord(codec: DataCodec, file: DiskFile, name: string, at: number): Promise<FileRecord> {
+  const head = await file.read(at, HEAD_BYTES)
+  const length = lengthAt(new DataView(head.buffer, head.byteOffset, head.length), 0, at)
+  // Do not read a large file because of a damaged length.
+  const isPossible = length !== null && length <= MAX_READ_BYTES
+  const record = isPossible ? recordAt(codec, await file.read(at, length), 0, at) : null
+  if (record === null) throw new RaftStorageDamagedError(name, `is corrupt at byte ${at}`)
+  return { ...record, end: at + record.end }
 }
 
 /**

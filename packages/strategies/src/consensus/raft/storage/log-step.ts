@@ -4,7 +4,7 @@ import type { ConfigurationChange } from '../core/configuration.ts'
 import type { SnapshotId } from '../core/message.ts'
 import { bytesOf, type Entry, type EntryId, ORIGIN } from '../core/raft-log.ts'
 import type { HardState, Stored } from '../core/ready.ts'
-import { isKnownDurable, recordAt, recordOf } from './file-record.ts'
+import { type FileRecord, isKnownDurable, recordAt, recordOf } from './file-record.ts'
 
 /** The effect of one write on the log of a group. A log can begin with any step, so that earlier files can be removed. */
 export interface LogStep {
@@ -34,6 +34,7 @@ export interface SmallSnapshot {
 }
 
 const FORMAT = 1
+const NO_VOTE: HardState = { term: 0, vote: null, commit: 0 }
 
 /** A step as it is stored, without the data of its entries. A later format is a list too, and says its number at the same place. */
 type Row = readonly [
@@ -85,6 +86,15 @@ export function stepRecord(codec: DataCodec, at: number, durableBytes: number, s
     parts.push(...saved.state)
   }
   return recordOf(codec, at, group === '' ? row : shared, parts)
+}
+
+/** A step that has only entries, for a file that is no log. */
+export function entriesRecord(codec: DataCodec, at: number, previous: EntryId, entries: readonly Entry[]): Uint8Array {
+  return stepRecord(codec, at, 0, { group: '', kind: 'write', hard: NO_VOTE, previous, entries })
+}
+
+export function stepIn({ value, data }: FileRecord): LogStep {
+  return stepOf(value as Row, data)
 }
 
 /** The steps in one file of a log. */
@@ -142,7 +152,7 @@ function stepOf(
 
 /** The entries and the state that the steps of a log add up to. */
 export class LogContent {
-  hard: HardState = { term: 0, vote: null, commit: 0 }
+  hard: HardState = NO_VOTE
   /** The entry before the first of `entries`. */
   base: EntryId = ORIGIN
   readonly entries: Entry[] = []

@@ -2,25 +2,33 @@ import { DataCodec, type Disk, type DiskFile, Serial } from '@troupe/core'
 import { checkFormat } from '@troupe/core/internal'
 import type { SnapshotId } from '../core/message.ts'
 import { RaftStorageDamagedError } from '../errors.ts'
-import type { StateChunks, StoredSnapshot } from '../storage.ts'
-import { type FileRecord, HEAD_BYTES, lengthAt, numbersOf, recordAt, recordOf } from './file-record.ts'
+import type { ArchivedEntries, StateChunks, StoredSnapshot } from '../storage.ts'
+import { ArchiveFile } from './archive-file.ts'
+import { numbersOf, readRecord, recordOf } from './file-record.ts'
 
 /** A complete and durable snapshot in an open file. */
 interface Kept {
   readonly name: string
+  readonly number: number
   readonly file: DiskFile
   readonly snapshot: SnapshotId
   /** The offset of the state in the file. */
   readonly stateAt: number
+  /** In an archive, the number of its snapshot file. */
+  readonly follows?: number | undefined
   readers: number
 }
 
 const FORMAT = 1
+/** Versions that know no archives must refuse the folder, instead of taking the snapshot for all there is. */
+const ARCHIVE_FORMAT = 2
 
 /** The first record of a file. A later format has its number there too. */
 interface Head extends SnapshotId {
   /** Missing in files of 5d15697. */
   readonly format?: number
+  /** In an archive, the number of its snapshot file. */
+  readonly follows?: number
 }
 
 /** Longer pieces are split, which limits the memory of a reader. */
@@ -30,7 +38,7 @@ const MAX_UNSYNCED_BYTES = 8 * 1024 * 1024
 
 /**
  * The snapshots of a member, in files `NAME.1`, `NAME.2` and so on. The one with the highest number is valid. Older
- * ones are removed when they are no longer read.
+ * ones are removed when they are no longer read. The highest number may be an archive, which continues the snapshot before it.
  */
 export class SnapshotFiles {
   readonly #disk: Disk
@@ -39,6 +47,7 @@ export class SnapshotFiles {
   readonly #serial = new Serial()
   #number = 0
   #latest: Kept | null = null
+  #archive: ArchiveFile | null = null
   /** The latest snapshot, and older ones that are being read. */
   readonly #kept = new Set<Kept>()
 
@@ -55,19 +64,31 @@ export class SnapshotFiles {
       const numbers = numbersOf(this.#name, files)
       this.#number = numbers.pop() ?? 0
       if (this.#number === 0) return null
-      this.#keep(await this.#open(`${this.#name}.${this.#number}`))
-      for (const number of numbers) await this.#disk.remove(`${this.#name}.${number}`)
-      return this.#latest!.snapshot
+      const last = await this.#open(this.#number)
+      if (last.follows === undefined) this.#keep(last)
+      else await this.#loadArchive(last, numbers)
+      for (const number of numbers) if (number !== last.follows) await this.#disk.remove(`${this.#name}.${number}`)
+      return this.latest
     })
   }
 
-  async #open(name: string): Promise<Kept> {
+  async #loadArchive({ name, file, snapshot, stateAt, follows }: Kept, numbers: readonly number[]): Promise<void> {
+    await file.close()
+    if (!numbers.includes(follows!)) throw new RaftStorageDamagedError(`${this.#name}.${follows}`, 'is missing')
+    this.#keep(await this.#open(follows!))
+    const archive = new ArchiveFile(this.#disk, this.#codec, name, snapshot, stateAt)
+    await archive.load()
+    this.#archive = archive
+  }
+
+  async #open(number: number): Promise<Kept> {
+    const name = `${this.#name}.${number}`
     const file = await this.#disk.open(name, { create: false })
     try {
-      const { value, end } = await this.#recordIn(file, name, 0)
-      const { format, ...snapshot } = value as Head
-      checkFormat(name, format, FORMAT)
-      return { name, file, snapshot, stateAt: end, readers: 0 }
+      const { value, end } = await readRecord(this.#codec, file, name, 0)
+      const { format, follows, ...snapshot } = value as Head
+      checkFormat(name, format, follows === undefined ? FORMAT : ARCHIVE_FORMAT)
+      return { name, number, file, snapshot, stateAt: end, follows, readers: 0 }
     } catch (error) {
       await file.close()
       throw error
@@ -83,23 +104,79 @@ export class SnapshotFiles {
   write(snapshot: SnapshotId, state: StateChunks): Promise<void> {
     return this.#serial.run(async () => {
       const old = this.#latest
-      if (old !== null && snapshot.index < old.snapshot.index) return
-      const name = `${this.#name}.${++this.#number}`
+      if (snapshot.index < (this.latest?.index ?? 0)) return
+      const number = ++this.#number
+      const name = `${this.#name}.${number}`
       const file = await this.#disk.open(this.#part)
       try {
         const stateAt = await this.#fill(file, snapshot, state)
         // The file gets its name when it is complete.
         await this.#disk.rename(this.#part, name)
         await this.#disk.sync()
-        this.#keep({ name, file, snapshot, stateAt, readers: 0 })
+        this.#keep({ name, number, file, snapshot, stateAt, readers: 0 })
       } catch (error) {
         await file.close()
         // The part may take the space that the log needs.
         await this.#disk.remove(this.#part).catch(() => {})
         throw error
       }
+      if (this.#archive !== null) await this.#removeArchive()
       if (old?.readers === 0) await this.#remove(old)
     })
+  }
+
+  /**
+   * Archives entries, so that `last` becomes the latest snapshot.
+   *
+   * @param entriesAfter returns the entries from the one after an index up to `last`; null if the log lacks them
+   * @returns false if there is no snapshot file to continue, or no such entries
+   */
+  archive(last: SnapshotId, entriesAfter: (index: number) => ArchivedEntries | null): Promise<boolean> {
+    return this.#serial.run(async () => {
+      const { latest } = this
+      if (latest === null) return false
+      if (last.index <= latest.index) return true
+      const added = entriesAfter(latest.index)
+      if (added === null) return false
+      this.#archive ??= await this.#createArchive(this.#latest!)
+      await this.#archive.add(added, last)
+      return true
+    })
+  }
+
+  async #createArchive({ number, snapshot }: Kept): Promise<ArchiveFile> {
+    const name = `${this.#name}.${++this.#number}`
+    const head = recordOf(this.#codec, 0, { ...snapshot, format: ARCHIVE_FORMAT, follows: number } satisfies Head, [])
+    const file = await this.#disk.open(this.#part)
+    try {
+      await file.truncate(0)
+      await file.append(head)
+      await file.sync()
+    } finally {
+      await file.close()
+    }
+    await this.#disk.rename(this.#part, name)
+    await this.#disk.sync()
+    return new ArchiveFile(this.#disk, this.#codec, name, snapshot, head.length)
+  }
+
+  readArchive(from: number): Promise<ArchivedEntries | null> {
+    return this.#serial.run(() => this.#archive?.read(from) ?? null)
+  }
+
+  /** Call it before the snapshot is removed: a start refuses an archive without its snapshot. */
+  async #removeArchive(): Promise<void> {
+    const { name } = this.#archive!
+    this.#archive = null
+    await this.#disk.remove(name)
+  }
+
+  get stateBytes(): number {
+    return this.#latest?.file.sizeBytes ?? 0
+  }
+
+  get archivedBytes(): number {
+    return this.#archive?.sizeBytes ?? 0
   }
 
   get #part(): string {
@@ -127,7 +204,7 @@ export class SnapshotFiles {
   }
 
   get latest(): SnapshotId | null {
-    return this.#latest?.snapshot ?? null
+    return this.#archive?.last ?? this.#latest?.snapshot ?? null
   }
 
   /** A newer snapshot is elsewhere. */
@@ -135,6 +212,7 @@ export class SnapshotFiles {
     return this.#serial.run(async () => {
       const old = this.#latest
       this.#latest = null
+      if (this.#archive !== null) await this.#removeArchive()
       if (old?.readers === 0) await this.#remove(old)
     })
   }
@@ -149,7 +227,7 @@ export class SnapshotFiles {
   async *#stateOf(kept: Kept): AsyncGenerator<Uint8Array> {
     try {
       for (let at = kept.stateAt; ; ) {
-        const { value, data, end } = await this.#recordIn(kept.file, kept.name, at)
+        const { value, data, end } = await readRecord(this.#codec, kept.file, kept.name, at)
         if (value === 'end') return
         yield data
         at = end
@@ -158,16 +236,6 @@ export class SnapshotFiles {
       kept.readers--
       if (kept.readers === 0 && kept !== this.#latest && this.#kept.has(kept)) await this.#remove(kept)
     }
-  }
-
-  async #recordIn(file: DiskFile, name: string, at: number): Promise<FileRecord> {
-    const head = await file.read(at, HEAD_BYTES)
-    const length = lengthAt(new DataView(head.buffer, head.byteOffset, head.length), 0, at)
-    // Do not read a large file because of a damaged length.
-    const isPossible = length !== null && length <= 2 * MAX_PIECE_BYTES
-    const record = isPossible ? recordAt(this.#codec, await file.read(at, length), 0, at) : null
-    if (record === null) throw new RaftStorageDamagedError(name, `is corrupt at byte ${at}`)
-    return { ...record, end: at + record.end }
   }
 
   async #remove(kept: Kept): Promise<void> {
@@ -183,6 +251,7 @@ export class SnapshotFiles {
   async #closeAll(): Promise<void> {
     const kept = [...this.#kept]
     this.#latest = null
+    this.#archive = null
     this.#kept.clear()
     for (const { file } of kept) await file.close()
   }

@@ -1,0 +1,73 @@
+import type { Context, DataCodec } from '@troupe/core'
+import type { RaftCore } from './core/raft-core.ts'
+import { RaftStorageDamagedError } from './errors.ts'
+import type { Inner } from './group.ts'
+import type { Command, SessionMachine } from './sessions.ts'
+import type { Pause } from './state-pieces.ts'
+import type { RaftArchive } from './storage.ts'
+
+/**
+ * Applies archived entries to a machine that has the state of their snapshot.
+ *
+ * @param range the entry of that state, and the last entry to apply
+ */
+export async function replayArchive(
+  machine: SessionMachine,
+  archive: RaftArchive,
+  range: { readonly after: number; readonly to: number },
+  codec: DataCodec,
+  pause: Pause,
+): Promise<void> {
+  for (let next = range.after + 1; next <= range.to; ) {
+    const batch = await archive.read(next)
+    if (batch === null) throw new RaftStorageDamagedError('snapshot', `lacks the archived entry ${next}`)
+    for (const { change, data, index } of batch.entries)
+      if (change === null && data.length > 0) machine.apply(codec.decode(data) as Command, index)
+    next += batch.entries.length
+    await (machine.files?.room() ?? pause())
+  }
+}
+
+/** A member that does not acknowledge archived entries gets them again after this time. */
+const RESEND_MS = 1_000
+
+/** Reads archived entries for the members that lag behind the leader's log in memory. */
+export class CatchUp {
+  readonly #ctx: Context<Inner>
+  readonly #core: RaftCore
+  readonly #archive: RaftArchive
+  readonly #wake: () => void
+  /** The last read for each member. */
+  readonly #reads = new Map<string, { readonly from: number; readonly atMs: number }>()
+
+  constructor(ctx: Context<Inner>, core: RaftCore, archive: RaftArchive, wake: () => void) {
+    this.#ctx = ctx
+    this.#core = core
+    this.#archive = archive
+    this.#wake = wake
+  }
+
+  /** Call it after each turn. */
+  serve(nowMs: number): void {
+    const { leadership } = this.#core
+    if (leadership === null) return
+    for (const { to, from } of leadership.takeLagging()) {
+      const last = this.#reads.get(to)
+      if (last?.from === from && nowMs - last.atMs < RESEND_MS) continue
+      this.#reads.set(to, { from, atMs: nowMs })
+      this.#ctx.task(async () => {
+        // A snapshot does without the archive, so corrupt entries need not stop the group.
+        const batch = await this.#archive.read(from).catch((error: unknown) => this.#cannotRead(error))
+        if (this.#ctx.signal.aborted || this.#core.leadership !== leadership) return
+        leadership.sendArchived(to, from, batch)
+        this.#wake()
+      })
+    }
+  }
+
+  #cannotRead(error: unknown): null {
+    if (!this.#ctx.signal.aborted)
+      this.#ctx.log.error(`cannot read archived entries for a lagging member: ${String(error)}`, error)
+    return null
+  }
+}
