@@ -38,9 +38,6 @@ importers:
       lit-html:
         specifier: ^3.3.3
         version: 3.3.3
-      lmdb:
-        specifier: ^3.5.6
-        version: 3.5.6
       lossless-json:
         specifier: ^4.3.3
         version: 4.3.3
@@ -87,6 +84,10 @@ importers:
       typescript:
         specifier: 7.0.2
         version: 7.0.2
+    optionalDependencies:
+      lmdb:
+        specifier: ^3.5.6
+        version: 3.5.6
 
   bench:
     dependencies:
@@ -417,9 +418,6 @@ importers:
       keyv:
         specifier: 5.6.0
         version: 5.6.0
-      lmdb:
-        specifier: 3.5.6
-        version: 3.5.6
       pg:
         specifier: 8.23.1
         version: 8.23.1
@@ -438,6 +436,10 @@ importers:
       zod:
         specifier: 4.6.7
         version: 4.6.7
+    optionalDependencies:
+      lmdb:
+        specifier: ^3.5.6
+        version: 3.5.6
 
   packages/demo:
     dependencies:

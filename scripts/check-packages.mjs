@@ -51,7 +51,11 @@ function install(source) {
   // A relative name: tar takes the colon of a Windows path for a host.
   command(`${name}: unpack`, `tar -xzf ../../../${tarball.slice(folder.length + 1)} --strip-components=1`, home)
   const manifest = JSON.parse(readFileSync(join(home, 'package.json'), 'utf8'))
-  for (const dependency of Object.keys({ ...manifest.dependencies, ...manifest.peerDependencies })) {
+  for (const dependency of Object.keys({
+    ...manifest.dependencies,
+    ...manifest.optionalDependencies,
+    ...manifest.peerDependencies,
+  })) {
     const link = join(folder, 'node_modules', dependency)
     if (dependency.startsWith('@troupe/') || existsSync(link)) continue
     mkdirSync(dirname(link), { recursive: true })
@@ -61,7 +65,11 @@ function install(source) {
 }
 
 function contents(name, manifest, files) {
-  const ranges = Object.entries({ ...manifest.dependencies, ...manifest.peerDependencies })
+  const ranges = Object.entries({
+    ...manifest.dependencies,
+    ...manifest.optionalDependencies,
+    ...manifest.peerDependencies,
+  })
   const wrong = [
     ...ranges.filter(([, range]) => range.startsWith('workspace:')).map(([to]) => `${to} has a workspace: range`),
     // Templates bring the tests of new projects.

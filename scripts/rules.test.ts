@@ -100,7 +100,7 @@ test('all packages share one version, the root among them', (t) => {
 })
 
 test('the package troupe has each entry, dependency and optional peer of its packages', (t) => {
-  const { exports, dependencies, peerDependencies, peerDependenciesMeta } = manifestOf('.')
+  const { exports, dependencies, optionalDependencies, peerDependencies, peerDependenciesMeta } = manifestOf('.')
   const manifests = packages.map(manifestOf)
   const entries = packages.flatMap((folder) => {
     const name = folder.slice('packages/'.length)
@@ -121,7 +121,10 @@ test('the package troupe has each entry, dependency and optional peer of its pac
 
   t.deepEqual(exports, Object.fromEntries(entries))
   t.deepEqual(dependencies, Object.fromEntries(outside.filter(([name]) => !name.startsWith('@troupe/'))))
-  t.deepEqual(peerDependencies, Object.assign({}, ...manifests.map((manifest) => manifest.peerDependencies)))
+  t.deepEqual(optionalDependencies, Object.assign({}, ...manifests.map((manifest) => manifest.optionalDependencies)))
+  // A peer of one package needs no entry if another package installs it.
+  const peers = manifests.flatMap((manifest) => Object.entries(manifest.peerDependencies ?? {}))
+  t.deepEqual(peerDependencies, Object.fromEntries(peers.filter(([name]) => !(name in optionalDependencies!))))
   t.deepEqual(
     peerDependenciesMeta,
     Object.fromEntries(Object.keys(peerDependencies ?? {}).map((name) => [name, { optional: true }])),
@@ -323,6 +326,7 @@ interface Manifest {
   readonly private?: boolean
   readonly exports?: Readonly<Record<string, Readonly<Record<string, string>>>>
   readonly dependencies: Readonly<Record<string, string>>
+  readonly optionalDependencies?: Readonly<Record<string, string>>
   readonly peerDependencies?: Readonly<Record<string, string>>
   readonly peerDependenciesMeta?: Readonly<Record<string, { readonly optional: boolean }>>
 }

@@ -24,7 +24,9 @@ const NODE_FILES: ReadonlySet<string> = new Set([
 
 /** Entry points that tie a strategy to a real engine: they may do I/O, and import their engine and Node. */
 const ADAPTERS: ReadonlySet<string> = new Set([
-  'packages/data/src/rows/lmdb.ts',
+  'packages/data/src/rows/files/lmdb-file.ts',
+  'packages/data/src/rows/files/lmdb-folder.ts',
+  'packages/data/src/rows/files/lmdb.ts',
   'packages/strategies/src/caching/stores/lmdb.ts',
   'packages/strategies/src/caching/stores/memcached.ts',
   'packages/strategies/src/caching/stores/redis.ts',

@@ -694,7 +694,7 @@ const READ_BY_TROUPE = {
   actors: ['NAME', 'CONSOLE_PORT', 'CONSOLE_TOKEN', 'ALLOW_ACTIONS'],
   cluster: OF_NODES,
   entities: OF_NODES,
-  'engines/postgres': OF_NODES.filter((name) => !['SEEDS', 'DATA_FOLDER', 'ZONE'].includes(name)),
+  'engines/postgres': OF_NODES.filter((name) => !['SEEDS', 'DATA_FOLDER', 'ROW_MEMORY_MIB', 'ZONE'].includes(name)),
   browser: settingsOf('server.ts'),
   chat: settingsOf('server.ts'),
   agent: settingsOf('server.ts'),

@@ -103,6 +103,15 @@ export class Settings {
     }
   }
 
+  /** The options of the store for the memory of its rows. */
+  rowMemory(): { readonly memoryBytes?: number; readonly rows?: 'memory' } {
+    const text = this.#read('ROW_MEMORY_MIB')
+    if (text === undefined) return {}
+    if (text === 'all') return { rows: 'memory' }
+    if (/^[1-9]\d{0,6}$/.test(text)) return { memoryBytes: Number(text) * 1024 * 1024 }
+    throw this.invalid('ROW_MEMORY_MIB', 'a number of MiB, such as 256, or "all"', text)
+  }
+
   /** The origins of the pages that may connect. */
   origins(port: number): string[] {
     const listed = listOf(this.#read('ORIGIN'))

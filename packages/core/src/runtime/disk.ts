@@ -54,6 +54,12 @@ export interface Disk {
   room?(): Promise<{ readonly freeBytes: number; readonly totalBytes: number }>
 }
 
+/**
+ * The folders of the disks from `nodeDisk`, for an engine that opens its own files there. A wrapper has none: it may encrypt or
+ * redirect the files, which that engine would bypass.
+ */
+export const diskFolders: WeakMap<Disk, string> = /* @__PURE__ */ new WeakMap()
+
 /** A name that is reserved, see {@link Disk.lock}. */
 export interface DiskLock {
   /** Later calls do nothing. */

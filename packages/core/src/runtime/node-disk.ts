@@ -13,6 +13,7 @@ import {
   type DiskFile,
   DiskFullError,
   type DiskLock,
+  diskFolders,
   FileClosedError,
   FileInUseError,
   FileNotFoundError,
@@ -37,7 +38,9 @@ import {
  */
 export function nodeDisk(folder: string): Disk {
   if (typeof folder !== 'string' || folder === '') throw new InvalidOptionError('nodeDisk', 'folder', 'a path', folder)
-  return new NodeDisk(folder)
+  const disk = new NodeDisk(folder)
+  diskFolders.set(disk, resolve(folder))
+  return disk
 }
 
 class NodeDisk implements Disk {

@@ -8,6 +8,7 @@ import {
   SystemStoppedError,
 } from '@troupe/core'
 import { defined, internalsOf, statusParts } from '@troupe/core/internal'
+import { isRowsOption } from '../embedded/replicas/row-stores.ts'
 import { checkNoReplicaOptions, type EngineNode } from '../engine/node/engine-node.ts'
 import { EngineShards } from '../engine/node/engine-shards.ts'
 import type { KeyspaceOptions } from '../keyspace/keyspace.ts'
@@ -73,7 +74,7 @@ export function joinEntities<P>(
     name: is.string,
     disk: is.object,
     copies: is.integer(1, 9),
-    rows: is.object,
+    rows: isRowsOption,
     replaceAfterMs: is.number(0),
     reads: is.oneOf('index', 'lease'),
     runsEntities: is.boolean,

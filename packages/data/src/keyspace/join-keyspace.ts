@@ -8,6 +8,7 @@ import { host } from '../embedded/host/host.ts'
 import type { Refusal } from '../embedded/host/identity/identity.ts'
 import type { HostListener } from '../embedded/host/protocol.ts'
 import { Revisions } from '../embedded/replicas/revisions.ts'
+import { isRowsOption, rowStores } from '../embedded/replicas/row-stores.ts'
 import { consensus } from '../embedded/replication/consensus.ts'
 import { connections } from '../engine/breakers.ts'
 import { checkNoReplicaOptions, type EngineNode } from '../engine/node/engine-node.ts'
@@ -68,7 +69,7 @@ export function joinKeyspace<V>(
     partition: is.object,
     replicate: is.object,
     disk: is.object,
-    rows: is.object,
+    rows: isRowsOption,
     holdsCopies: is.boolean,
     shards: is.integer(1, 4_096),
     maxShardBytes: is.integer(1),
@@ -92,7 +93,7 @@ export function joinKeyspace<V>(
   const owner = keyspaces.get(name)?.kind
   if (owner !== undefined) throw new NameTakenError(titleOf({ name, kind: owner }))
   const disk = options.disk ?? defaults?.disk ?? null
-  if (options.rows !== undefined && disk === null)
+  if (typeof options.rows === 'object' && disk === null)
     throw new InvalidOptionError(kind, 'rows', 'used together with "disk", which stores the snapshots', options.rows)
   const partition = options.partition ?? byHash()
   const replicate = options.replicate ?? consensus({ copies: defaults?.copies ?? 3 })
@@ -110,7 +111,7 @@ export function joinKeyspace<V>(
     disk,
     diskMeter: disk === null ? null : diskMeterOf(system, disk),
     revisions: new Revisions(system.clock),
-    rows: options.rows ?? defaults?.rows ?? null,
+    rows: system.extension(rowStores).of(options.rows ?? defaults?.rows, disk),
     holdsCopies: options.holdsCopies ?? true,
     zone: defaults?.zone ?? null,
     growth,

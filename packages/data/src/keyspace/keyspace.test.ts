@@ -28,7 +28,7 @@ import {
   RevisionConflictError,
 } from '../index.ts'
 import { KeyvStore } from '../keyv.ts'
-import { lmdbRows } from '../rows/lmdb.ts'
+import { lmdbRows } from '../rows/files/lmdb.ts'
 import type { RowsClient } from '../shards/group-client.ts'
 import { firstMap, type Group, type Replica, type ShardMap } from '../shards/shard-map.ts'
 import { ASK, simulated } from '../testing/simulated.ts'

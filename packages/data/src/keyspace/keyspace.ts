@@ -52,8 +52,8 @@ export interface KeyspaceOptions {
    * logs an error.
    */
   readonly disk?: Disk
-  /** `await lmdbRows({ path })` of `troupe/data/lmdb`, for more rows than memory. Needs `disk`. Default: rows are in memory. */
-  readonly rows?: RowStore
+  /** Where the rows are read from. Default: that of `store`, which is files if there is a `nodeDisk`. */
+  readonly rows?: RowStore | 'memory'
   /** Whether this node holds replicas. Default true; false for a node that only uses the keyspace. */
   readonly holdsCopies?: boolean
   /** The initial number of shards. Default 4, and 16 with an engine, which never changes it. */

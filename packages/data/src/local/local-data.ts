@@ -13,8 +13,16 @@ export interface StoreOptions {
   readonly copies?: number
   /** The zone or rack of this node, such as `eu-west-1a`. The replicas of a shard are placed in different zones. Default: none. */
   readonly zone?: string | undefined
-  /** `await lmdbRows({ path })` of `troupe/data/lmdb`, for more rows than memory. Needs `disk`. Default: rows are in memory. */
-  readonly rows?: RowStore
+  /**
+   * Where the rows are read from. Default: with a `nodeDisk`, files in its subfolder `rows`. `await lmdbRows({ path })` of
+   * `troupe/data/lmdb` puts them in another folder, and `'memory'` keeps all rows in memory. They are durable on `disk` in any case.
+   */
+  readonly rows?: RowStore | 'memory'
+  /**
+   * The memory for the latest changes, logs and watch histories of all replicas whose rows are in files. Default: 64 MiB, but at most
+   * a quarter of the heap limit and an eighth of the container's memory.
+   */
+  readonly memoryBytes?: number | undefined
   /** How long a node with a disk may be offline before its replicas are rebuilt on other nodes. Default 5 min. */
   readonly replaceAfterMs?: number
   /** `postgres(pool)` of `troupe/postgres`: the rows are in a database instead of replicas. Excludes the options above. */

@@ -12,7 +12,7 @@ import { slowTest, times } from '../../../../scripts/testing/slow-suite.ts'
 import { cancelTransfer, type ShardClient, transferSpan } from '../embedded/control/span-transfer.ts'
 import { MultiWriterRows } from '../embedded/replication/multi-writer/machine.ts'
 import { lastWriter } from '../embedded/replication/multi-writer/merge.ts'
-import { lmdbRows } from './lmdb.ts'
+import { lmdbRows } from './files/lmdb.ts'
 import { RowsMachine } from './machine/machine.ts'
 import type {
   Batch,

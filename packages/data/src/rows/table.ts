@@ -17,6 +17,8 @@ export interface Table<V> {
   reversed(end: string | null): Iterable<readonly [key: string, value: V]>
   /** Returns a snapshot of the current entries, which later changes do not affect. */
   frozen(): Iterable<readonly [key: string, value: V]>
+  /** Returns about one key in `step`, evenly spread. A table may do this without reading all entries. */
+  sample?(step: number): readonly string[]
 }
 
 /** The tables of one replica of a shard. */
@@ -43,7 +45,7 @@ export function memoryTables(): RowTables {
 }
 
 /** A B+ tree. A frozen view is copy-on-write. */
-class MemoryTable<V> implements Table<V> {
+export class MemoryTable<V> implements Table<V> {
   #built: BTree<string, V> = new BTree<string, V>(undefined, compareKeys)
   /** The entries that were appended to an empty tree, as from a snapshot. The next other use builds the tree from them. */
   #keys: string[] = []
@@ -93,6 +95,17 @@ class MemoryTable<V> implements Table<V> {
   frozen(): Iterable<readonly [string, V]> {
     return this.#tree.clone().entries()
   }
+
+  sample(step: number): readonly string[] {
+    return sampleOf(this.entries(''), step)
+  }
+}
+
+export function sampleOf(entries: Iterable<readonly [string, unknown]>, step: number): readonly string[] {
+  const keys: string[] = []
+  let i = 0
+  for (const [key] of entries) if (i++ % step === 0) keys.push(key)
+  return keys
 }
 
 const DIGIT = 2 ** 14

@@ -6,6 +6,7 @@ import type { BackupChunks, BackupSummary } from '../backup/format.ts'
 import { restore } from '../backup/restore.ts'
 import { type BackupScheduleOptions, scheduleBackups, scheduledBackupAt } from '../backup/schedule/schedule.ts'
 import { nodeWitness } from '../embedded/folder/witness.ts'
+import { isRowsOption, rowStores } from '../embedded/replicas/row-stores.ts'
 import { connections } from '../engine/breakers.ts'
 import type { Engine } from '../engine/engine.ts'
 import { checkNoReplicaOptions, EngineNode } from '../engine/node/engine-node.ts'
@@ -47,7 +48,8 @@ export function store(system: ActorSystem, options?: StoreOptions): Store {
     disk: is.object,
     copies: is.integer(1, 9),
     zone: (value) => (typeof value === 'string' && ZONE.test(value) ? null : ZONE_RULE),
-    rows: is.object,
+    rows: isRowsOption,
+    memoryBytes: is.integer(64 * 1024),
     replaceAfterMs: is.number(0),
     rehearsal: is.boolean,
     engine: (value) =>
@@ -55,7 +57,7 @@ export function store(system: ActorSystem, options?: StoreOptions): Store {
   })
   const { engine, rehearsal, ...replicaOptions } = options
   if (engine !== undefined) checkNoReplicaOptions('store', replicaOptions)
-  if (options.rows !== undefined && options.disk === undefined)
+  if (typeof options.rows === 'object' && options.disk === undefined)
     throw new InvalidOptionError('store', 'rows', 'used together with "disk", which stores the snapshots', options.rows)
   const data = system.extension(localData)
   const [joined] = data.keyspaces.keys()
@@ -82,6 +84,7 @@ export function store(system: ActorSystem, options?: StoreOptions): Store {
     offerStore(system)
     return new Store(system)
   }
+  system.extension(rowStores).memoryBytes ??= options.memoryBytes
   system.extension(nodeWitness).add(options.disk ?? null)
   // A backup also asks about the folders of a node that joins no keyspace.
   system.extension(backupNode)

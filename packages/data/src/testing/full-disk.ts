@@ -5,7 +5,7 @@ import { createSystem } from '@troupe/core'
 import { nodeDisk } from '@troupe/core/node-disk'
 import { LmdbStore } from '@troupe/strategies/caching/lmdb'
 import { keyspace } from '../index.ts'
-import { lmdbRows } from '../rows/lmdb.ts'
+import { lmdbRows } from '../rows/files/lmdb.ts'
 
 const inFolder = (name: string): string => join(process.argv[2]!, name)
 const fill = (bytes: number): void => writeFileSync(inFolder('ballast'), new Uint8Array(bytes))

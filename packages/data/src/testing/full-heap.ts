@@ -16,7 +16,7 @@ const PATIENT = { timeoutMs: 60_000 } as const
 
 const [folder, step] = process.argv.slice(-2)
 const system = await createSystem({ name: 'a', log: false })
-const data = store(system, { disk: nodeDisk(folder!) })
+const data = store(system, { disk: nodeDisk(folder!), rows: 'memory' })
 const site = entity(protocol<Site>('site'), (ctx) => {
   const state = ctx.state({ count: 0 })
   const visits = ctx.rows<string>('visits')

@@ -2,7 +2,7 @@ import type { ActorSystem, Disk, LogSink, Runtime } from '@troupe/core'
 import { statusParts } from '@troupe/core/internal'
 import { World } from '@troupe/testkit'
 import type { HostHealth } from '../embedded/host/protocol.ts'
-import { type Keyspace, type KeyspaceOptions, keyspace, type Store, store } from '../index.ts'
+import { type Keyspace, type KeyspaceOptions, keyspace, type Store, type StoreOptions, store } from '../index.ts'
 import { ASK } from './simulated.ts'
 
 /** The program of a node. */
@@ -21,6 +21,8 @@ export interface Program {
   /** The time between the start of the system and the call of `store`. */
   readonly lateMs?: number
   readonly disk?: (own: Disk, node: string) => Disk | undefined
+  /** Further options of `store`. */
+  readonly store?: (node: string, system: ActorSystem) => StoreOptions
   readonly memory?: (node: string) => Runtime['memory']
 }
 
@@ -72,7 +74,8 @@ export class StoreCluster {
         this.#disks.set(name, node.disk)
         const join = (): void => {
           const own = disk === undefined ? node.disk : disk(node.disk, name)
-          store(system, { copies, zone: zones?.[name], ...(own !== undefined && { disk: own }) })
+          const more = this.#programs.get(name)!.store?.(name, system)
+          store(system, { copies, zone: zones?.[name], ...more, ...(own !== undefined && { disk: own }) })
           for (const [one, options] of Object.entries(keyspaces))
             this.#keyspaces.set(`${name}/${one}`, keyspace(system, one, { shards: 1, ...options }))
         }

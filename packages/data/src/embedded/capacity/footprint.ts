@@ -12,16 +12,17 @@ export interface Footprint {
 /** The heap that a row takes beside its key: its record, the view of its value, and its share of the tree. */
 const ROW_HEAP_BYTES = 240
 
-/** Rows in files take no memory. */
+/** Rows in files count only as far as they cannot be written. The budget of the node limits the rest. */
 export function footprintOf(
   machine: RowsMachine,
   { kind, rows }: Named & { readonly rows: RowStore | null },
 ): Footprint {
-  if (rows !== null) return { heapBytes: 0, memoryBytes: 0 }
+  const maxBytes = rows === null ? Infinity : (machine.files?.stuckBytes ?? 0)
   const { size, keyLength } = machine
   // The keys of entities have characters beyond Latin-1, so V8 stores two bytes for each character.
   const heapBytes = ROW_HEAP_BYTES * size.rows + (kind === 'entities' ? 2 : 1) * keyLength
-  return { heapBytes, memoryBytes: heapBytes + size.bytes - keyLength }
+  const memoryBytes = heapBytes + size.bytes - keyLength
+  return { heapBytes: Math.min(heapBytes, maxBytes), memoryBytes: Math.min(memoryBytes, maxBytes) }
 }
 
 export function sumOf(footprints: readonly Footprint[]): Footprint {

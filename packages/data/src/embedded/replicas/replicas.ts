@@ -1,6 +1,7 @@
 import type { ActorSystem, Context, Disk, Ref } from '@troupe/core'
 import type { ViewStore } from '@troupe/strategies/consensus'
 import { assert, type Named } from '../../rows/errors.ts'
+import { FileRows } from '../../rows/files/file-rows.ts'
 import { RowsMachine } from '../../rows/machine/machine.ts'
 import type { Digest, FrozenRows, Load } from '../../rows/operations.ts'
 import type { Partition } from '../../rows/partition.ts'
@@ -271,6 +272,9 @@ export class Replicas {
   async sweep(map: ShardMap, removed: readonly string[]): Promise<void> {
     assert(this.#running.size === 0, 'a node sweeps its folder before it starts replicas')
     for (const file of removed) if (!this.#handOver(map, file)) await this.files?.drop(file)
+    const { name, rows } = this.#options
+    const kept = new Set([...filesOf(map), ...this.#handing].map((file) => `${name}/${file}`))
+    if (rows instanceof FileRows) await rows.remove((replica) => replica.startsWith(`${name}/`) && !kept.has(replica))
   }
 
   /** Stops all replicas, and keeps their data. */

@@ -7,7 +7,7 @@ import test from 'ava'
 import fc from 'fast-check'
 import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { query } from '../../index.ts'
-import { lmdbRows } from '../../rows/lmdb.ts'
+import { lmdbRows } from '../../rows/files/lmdb.ts'
 import { hashOf } from '../../rows/partition.ts'
 import { EntityCluster } from '../../testing/entity-cluster.ts'
 import { placed, storedBound } from '../format/placed-keys.ts'
@@ -165,6 +165,7 @@ slowTest('LMDB accepts the longest keys, and bounds of any length', async (t) =>
   t.throws(() => placed(rowOf(133), entity), { message: /at most 1,900 bytes/ })
   const [longest, bound] = [placed(rowOf(132), entity), storedBound(rowOf(1_000))]
   tables.change(() => tables.rows.set(longest, { value: Uint8Array.of(1), revision: 1 }))
+  t.true(await tables.checkpoint(new Uint8Array(0), false))
   t.deepEqual([[...tables.rows.reversed(bound)][0][0], [...tables.rows.entries(bound)]], [longest, []])
 })
 

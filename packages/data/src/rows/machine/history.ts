@@ -1,18 +1,28 @@
 import type { ChangeRecord, Changes, ChangesRequest } from '../operations.ts'
+import { type HistoryPages, sizeOf } from './history-pages.ts'
 
 /** The limits of the history, in changes and in bytes of rows. The oldest changes are dropped first. */
 const MAX_CHANGES = 10_000
 const MAX_BYTES = 8 * 1024 * 1024
 const PAGE_BYTES = 1024 * 1024
 
+/** The heap of a record beside its key and value. */
+const RECORD_BYTES = 100
+
 /** The latest changes of a shard, for watches. */
 export class History {
+  /** The records before those in memory; null unless the shard's rows can be in a file. */
+  readonly #pages: HistoryPages | null
   /** In order. Records before `#first` are dropped, and null. */
   #records: (ChangeRecord | null)[] = []
   #first = 0
   #bytes = 0
   #since = 0
   #keepsRows = true
+
+  constructor(pages: HistoryPages | null = null) {
+    this.#pages = pages
+  }
 
   /** The history has all changes after this revision. */
   get since(): number {
@@ -21,9 +31,15 @@ export class History {
 
   /** The size of the keys and values. */
   get bytes(): number {
-    return this.#bytes
+    return this.#bytes + (this.#pages?.bytes ?? 0)
   }
 
+  /** The memory of the records that `moveToPages` would move. */
+  get memoryBytes(): number {
+    return this.#bytes + RECORD_BYTES * (this.#records.length - this.#first)
+  }
+
+  /** The records in memory. */
   get records(): readonly ChangeRecord[] {
     return this.#records.slice(this.#first) as ChangeRecord[]
   }
@@ -40,6 +56,23 @@ export class History {
     }
     this.#records.push(record)
     this.#bytes += sizeOf(record)
+    if (this.#dropPages()) this.#dropRecords()
+  }
+
+  /** A page stays until the limits are reached without it. @returns whether no page is left */
+  #dropPages(): boolean {
+    const pages = this.#pages
+    if (pages === null) return true
+    for (let [oldest] = pages.all; oldest !== undefined; [oldest] = pages.all) {
+      const count = pages.count - oldest.count + this.#records.length - this.#first
+      if (count < MAX_CHANGES && this.bytes - oldest.bytes < MAX_BYTES) return false
+      pages.dropOldest()
+      this.#since = Math.max(this.#since, oldest.lastRevision)
+    }
+    return true
+  }
+
+  #dropRecords(): void {
     while (this.#records.length - this.#first > MAX_CHANGES || this.#bytes > MAX_BYTES) {
       const oldest = this.#records[this.#first]!
       this.#records[this.#first++] = null
@@ -59,8 +92,7 @@ export class History {
     const changes: ChangeRecord[] = []
     let bytes = 0
     let last = after
-    for (let i = this.#placeAfter(after); i < this.#records.length; i++) {
-      const record = this.#records[i]!
+    for (const record of this.#after(after)) {
       const isFull = changes.length >= limit || bytes >= PAGE_BYTES
       if (isFull && record.revision !== last) return { changes, next: last, isLast: false }
       last = record.revision
@@ -74,9 +106,15 @@ export class History {
 
   /** The revision at which the shard gave up a span in a transfer; undefined if it has no such record. */
   givenAt(transfer: number): number | undefined {
-    return this.#records.findLast(
-      (one) => one !== null && 'transfer' in one && one.transfer === transfer && !one.isOwner,
-    )?.revision
+    const isGiving = (one: ChangeRecord | null): boolean =>
+      one !== null && 'transfer' in one && one.transfer === transfer && !one.isOwner
+    const inPages = (): readonly ChangeRecord[] => this.#pages?.all.flatMap(({ transfers }) => transfers) ?? []
+    return (this.#records.findLast(isGiving) ?? inPages().findLast(isGiving))?.revision
+  }
+
+  *#after(revision: number): Generator<ChangeRecord> {
+    if (this.#pages !== null) yield* this.#pages.after(revision)
+    for (let i = this.#placeAfter(revision); i < this.#records.length; i++) yield this.#records[i]!
   }
 
   /** The index of the first record after a revision. */
@@ -91,14 +129,28 @@ export class History {
     return low
   }
 
+  moveToPages(): void {
+    this.#pages!.add(this.records)
+    this.#forgetRecords()
+  }
+
+  /** Reads all pages into memory, so that watchers can read them after the file is closed. */
+  moveFromPages(): void {
+    const all = [...this.#after(-1)]
+    this.restart(this.#since)
+    this.#records = all
+    for (const record of all) this.#bytes += sizeOf(record)
+  }
+
   restart(since: number): void {
+    while (this.#pages !== null && this.#pages.all.length > 0) this.#pages.dropOldest()
+    this.#forgetRecords()
+    this.#since = since
+  }
+
+  #forgetRecords(): void {
     this.#records = []
     this.#first = 0
     this.#bytes = 0
-    this.#since = since
   }
-}
-
-function sizeOf(record: ChangeRecord): number {
-  return 'key' in record ? record.key.length + (record.row?.value.length ?? 0) : 0
 }

@@ -1,5 +1,6 @@
 import { NewerFormatError } from '@troupe/core'
 import type { RaftMachine } from '@troupe/strategies/consensus'
+import { FileTables } from '../files/file-tables.ts'
 import type {
   Batch,
   BatchResult,
@@ -21,8 +22,18 @@ import { isExpired, storedRow } from '../row.ts'
 import { memoryTables, type RowTables } from '../table.ts'
 import { Digests } from './digest.ts'
 import { History } from './history.ts'
-import { type Header, type Part, packSnapshot, unpackPart, VERSION } from './snapshot.ts'
-import { StoredRows } from './stored-rows.ts'
+import { type HistoryPage, HistoryPages } from './history-pages.ts'
+import {
+  type FrozenShard,
+  type Header,
+  type Part,
+  packSnapshot,
+  release,
+  unpackPart,
+  VERSION,
+  valueBytesOf,
+} from './snapshot.ts'
+import { StoredRows, type Totals } from './stored-rows.ts'
 import { isRestore, Transfers } from './transfers.ts'
 
 /** Larger values get their own buffer. */
@@ -34,19 +45,30 @@ const SHARED_BYTES = 1024
 const ROW_BYTES = 12
 /** Expiring more rows in one operation would block the node for more than a few milliseconds. */
 const EXPIRED_ROWS = 10_000
-/** The number of rows restored in one transaction of the tables. */
-const RESTORED_ROWS = 1_024
+/** The rows that are restored in one change of the tables. */
+const RESTORED = { rows: 1_024, bytes: 256 * 1024 } as const
 /** The size of a page. Nodes accept messages of at most 16 MiB, and one row may have 1 MiB. */
 const PAGE_BYTES = 1024 * 1024
 /** The maximum number of rows scanned for one page. Rows of other shards are skipped. */
 const PAGE_STEPS = 20_000
 
+/** What a checkpoint stores beside the tables. */
+interface Checkpoint {
+  readonly header: Header
+  readonly totals: Totals
+  readonly pages: readonly HistoryPage[]
+}
+
 /** The rows of a shard, ordered by key. It knows which positions it owns, and answers `elsewhere` for other keys. */
 export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQuery, RowAnswer> {
+  /** Undefined unless the tables are in a row file. */
+  readonly files: FileTables | undefined
   readonly #partition: Partition
   readonly #ownership: Ownership
   readonly #rows: StoredRows
-  readonly #history: History = new History()
+  readonly #history: History
+  /** The snapshots that are not read to their end yet. */
+  readonly #snapshots = new Set<FrozenShard>()
   readonly #tables: RowTables
   readonly #transfers: Transfers
   readonly #copies = new ValueCopies()
@@ -74,6 +96,8 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQuer
   ) {
     this.#partition = partition
     this.#tables = tables
+    this.files = tables instanceof FileTables ? tables : undefined
+    this.#history = this.files === undefined ? new History() : this.#use(this.files)
     this.#ownership = new Ownership(spans)
     this.#rows = new StoredRows(partition, this.#ownership, tables)
     this.#transfers = new Transfers({
@@ -257,7 +281,7 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQuer
   #freeze(round: string): FrozenRows {
     const { spans } = this.#ownership
     const partition = this.#partition
-    const source = this.#rows.frozen()[Symbol.iterator]()
+    const source = this.#frozenRows()[Symbol.iterator]()
     // A table frees its view when the iteration ends, so the iteration must be started.
     const first = source.next()
     const hasForeignRows = this.#transfers.outgoing.length + this.#transfers.incoming.length > 0
@@ -274,7 +298,25 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQuer
   // Snapshots
 
   rows(): Iterable<unknown> {
-    const header: Header = {
+    const shard: FrozenShard = {
+      header: this.#header,
+      rows: this.#frozenRows(),
+      pages: this.files?.history.frozen() ?? [],
+      records: this.#history.records,
+      changed: this.#tables.changed.frozen(),
+    }
+    if (this.files !== undefined) this.#snapshots.add(shard)
+    return packSnapshot(shard, () => {
+      if (this.#snapshots.delete(shard)) release(shard)
+    })
+  }
+
+  #frozenRows(): Iterable<readonly [string, StoredRow]> {
+    return this.files?.rows.frozen(this.size.rows) ?? this.#rows.frozen()
+  }
+
+  get #header(): Header {
+    return {
       version: VERSION,
       revision: this.#revision,
       pieces: this.#ownership.pieces,
@@ -283,20 +325,28 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQuer
       since: this.#history.since,
       ...(this.#fence > 0 && { fence: this.#fence }),
     }
-    return packSnapshot(header, this.#rows.frozen(), this.#history.records, this.#tables.changed.frozen())
   }
 
   async restoreRows(rows: AsyncIterable<unknown>): Promise<void> {
     let isFirst = true
     let some: Part[] = []
+    let bytes = 0
     const restore = (): void => {
       this.#tables.change(() => some.forEach((row) => void this.#restorePart(row)))
       some = []
+      bytes = 0
     }
     for await (const row of rows) {
       if (isFirst) this.#restoreHeader(row as Header)
-      else if (some.push(row as Part) === RESTORED_ROWS) restore()
+      else {
+        some.push(row as Part)
+        bytes += valueBytesOf(row as Part)
+      }
       isFirst = false
+      if (some.length < RESTORED.rows && bytes < RESTORED.bytes) continue
+      restore()
+      const room = this.files?.room() ?? null
+      if (room !== null) await room
     }
     restore()
     this.#onChange()
@@ -314,6 +364,33 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQuer
       this.#tables.changed.clear()
       for (const row of rows) this.#restorePart(row)
     })
+  }
+
+  /** Lets the tables write checkpoints of this machine. @returns a history whose older records are in those tables */
+  #use(files: FileTables): History {
+    const pages = new HistoryPages(files.history)
+    const history = new History(pages)
+    files.user = {
+      sizeBytes: () => this.sizeBytes(),
+      memoryBytes: () => history.memoryBytes,
+      save: (): Checkpoint => {
+        history.moveToPages()
+        return { header: this.#header, totals: this.#rows.totals, pages: [...pages.all] }
+      },
+      restore: (saved) => {
+        const checkpoint = saved as Checkpoint
+        this.#restoreHeader(checkpoint.header)
+        this.#rows.restore(checkpoint.totals)
+        pages.restore(checkpoint.pages)
+        this.#onChange()
+      },
+      closing: () => {
+        for (const shard of this.#snapshots) release(shard)
+        // Watchers still read the last changes of a merged shard.
+        if (this.ownsNothing) history.moveFromPages()
+      },
+    }
+    return history
   }
 
   #restoreHeader({ version, revision, pieces, outgoing, incoming, since, fence = 0 }: Header): void {

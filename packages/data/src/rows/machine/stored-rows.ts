@@ -2,7 +2,15 @@ import type { Span, StoredRow } from '../operations.ts'
 import { isIn, type Ownership } from '../ownership.ts'
 import type { Partition } from '../partition.ts'
 import { compareKeys } from '../row.ts'
-import { numberAt, ordered, type RowTables, type Table } from '../table.ts'
+import { numberAt, ordered, type RowTables, sampleOf, type Table } from '../table.ts'
+
+/** The totals of the rows, which a checkpoint stores beside them. */
+export interface Totals {
+  readonly count: number
+  readonly bytes: number
+  readonly keyLength: number
+  readonly greatest: string
+}
 
 /** The rows of a shard, with their expiry times and total size. Some rows may belong to another shard. */
 export class StoredRows {
@@ -31,6 +39,18 @@ export class StoredRows {
   /** The total of the key characters. */
   get keyLength(): number {
     return this.#keyLength
+  }
+
+  get totals(): Totals {
+    return { count: this.#count, bytes: this.#bytes, keyLength: this.#keyLength, greatest: this.#greatest }
+  }
+
+  /** The tables were reopened with rows. */
+  restore({ count, bytes, keyLength, greatest }: Totals): void {
+    this.#count = count
+    this.#bytes = bytes
+    this.#keyLength = keyLength
+    this.#greatest = greatest
   }
 
   owns(key: string): boolean {
@@ -94,10 +114,8 @@ export class StoredRows {
   /** @returns the median position of a sample of the owned rows; null for fewer than two positions */
   middle(): string | null {
     const step = Math.ceil((this.#count + 1) / SAMPLES)
-    const positions: string[] = []
-    let i = 0
-    for (const [key] of this.#rows.entries(''))
-      if (i++ % step === 0 && this.owns(key)) positions.push(this.#partition.positionOf(key))
+    const keys = this.#rows.sample?.(step) ?? sampleOf(this.#rows.entries(''), step)
+    const positions = keys.filter((key) => this.owns(key)).map((key) => this.#partition.positionOf(key))
     positions.sort(compareKeys)
     const middle = positions[positions.length >> 1]
     return middle === undefined || middle === positions[0] ? null : middle

@@ -1,0 +1,120 @@
+import test from 'ava'
+import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
+import { exportBackup, readFolders } from '../../index.ts'
+import { ASK } from '../../testing/simulated.ts'
+import { SimulatedRows } from '../../testing/simulated-rows.ts'
+import { type Program, StoreCluster } from '../../testing/store-cluster.ts'
+
+const VALUE = 'x'.repeat(2_000) as never
+
+/** Nodes whose rows are in files, with a budget that about twenty rows fill. */
+async function started(names: string) {
+  const drives = Object.fromEntries([...names].map((name) => [name, new SimulatedRows()]))
+  const program: Program = {
+    minMembers: Math.min(2, names.length),
+    store: (name, system) => ({ rows: drives[name]!.mount(system), memoryBytes: 256 * 1024 }),
+  }
+  const cluster = await StoreCluster.start(names, program)
+  const write = async (from: number, to: number) => {
+    for (let i = from; i < to; i++) await cluster.during(cluster.on('a').put(`k${i}`, VALUE, ASK))
+  }
+  const snapshots = (name: string) =>
+    [...cluster.world.files(name)].filter(([file]) => /snapshot\.\d+$/.test(file))
+  await write(0, 120)
+  return { cluster, drives, program, write, snapshots }
+}
+
+slowTest(
+  'a node that has crashed continues from its row file, and reads neither its snapshot nor its archive',
+  async (t) => {
+    const { cluster, drives, program, snapshots } = await started('a')
+    t.is(snapshots('a').length, 2)
+    await cluster.world.advance(100)
+    cluster.world.crash('a')
+    let readBytes = 0
+    const disk: Program['disk'] = (own) => ({
+      list: () => own.list(),
+      rename: (from, to) => own.rename(from, to),
+      remove: (name) => own.remove(name),
+      sync: () => own.sync(),
+      async open(name, options) {
+        const file = await own.open(name, options)
+        const read = file.read.bind(file)
+        if (name.includes('snapshot'))
+          file.read = async (at, length) => {
+            readBytes += length
+            return read(at, length)
+          }
+        return file
+      },
+    })
+    await cluster.start('a', { ...program, disk })
+
+    t.is(await cluster.count('a'), 120)
+    t.deepEqual(drives.a!.counts, { reopened: 1, doubted: 0 })
+    t.true(readBytes > 0 && readBytes < 5_000, `${readBytes} bytes were read`)
+  },
+)
+
+slowTest('a single node rebuilds a corrupt row file from its snapshot and archive, and no read fails', async (t) => {
+  const { cluster, drives, program } = await started('a')
+  await cluster.stop('a')
+  for (const [key, bytes] of drives.a!.files[0]!.entries.toArray()) if (key === 'rk7') bytes[100]! ^= 1
+  await cluster.start('a', program)
+
+  t.is((await cluster.during(cluster.on('a').get('k7', ASK)))?.value, VALUE)
+  t.is(await cluster.count('a'), 120)
+  t.regex(cluster.log.join('\n'), /the file is corrupt .* rebuilt from the snapshot/)
+})
+
+slowTest('a replica that was offline gets the archived entries, and not the snapshot', async (t) => {
+  const { cluster, program, write, snapshots } = await started('abc')
+  await cluster.stop('c')
+  const [[before] = []] = snapshots('c')
+  await write(120, 200)
+  await cluster.start('c', program)
+  await cluster.settle()
+
+  t.is(snapshots('c')[0]?.[0], before)
+  await cluster.stop('b')
+  await write(200, 201)
+  t.is(await cluster.count('c'), 201)
+})
+
+slowTest('an empty replica gets the snapshot, and then the archived entries', async (t) => {
+  const { cluster, drives, program } = await started('abc')
+  await cluster.stop('c')
+  cluster.world.setFiles('c', new Map())
+  await cluster.start('c', program)
+  await cluster.settle(120_000)
+
+  t.true(drives.c!.files.some(({ entries }) => entries.has('rk90')))
+})
+
+slowTest('a node with its rows in memory opens an archive, and replaces it by a snapshot of format 1', async (t) => {
+  const { cluster, program, snapshots } = await started('a')
+  await cluster.restart('a', { ...program, store: () => ({ rows: 'memory' }) })
+  await cluster.settle()
+
+  t.is(snapshots('a').length, 1)
+  t.is(await cluster.count('a'), 120)
+})
+
+slowTest('the folder of a stopped node has all rows without its row files', async (t) => {
+  const { cluster, program } = await started('a')
+  await cluster.restart('a', { ...program, lateMs: 1e9 })
+  const recovery = await cluster.during(readFolders({ a: cluster.disk('a') }))
+
+  const lines: string[] = []
+  const read = async () => {
+    for await (const line of exportBackup(recovery.backup())) lines.push(line)
+  }
+  await cluster.during(read())
+
+  t.is(lines.filter((line) => line.includes('xxx')).length, 120)
+})
+
+test('a store refuses a budget that is probably meant as megabytes', async (t) => {
+  const start = new StoreCluster().start('a', { store: () => ({ memoryBytes: 512 }) })
+  await t.throwsAsync(start, { message: /memoryBytes.*65536/ })
+})

@@ -1,0 +1,99 @@
+// The bytes of the entries in a row file. Each has a checksum of its key and value, because the engine has none.
+import { checksum, hash32 } from '@troupe/core'
+import type { StoredRow } from '../operations.ts'
+import { storedRow } from '../row.ts'
+
+/** How one table is stored. */
+export interface Encoding<V> {
+  /** The first character of its keys in the file. */
+  readonly prefix: string
+  /** The memory that a value takes before it is written, without its key. */
+  memoryOf(value: V): number
+  /** @returns bytes with room for the checksum */
+  encode(value: V): Uint8Array
+  decode(bytes: Uint8Array): V
+}
+
+/** `checksum` skips this many bytes. */
+const CHECK_BYTES = 6
+const REVISION_AT = CHECK_BYTES
+const EXPIRES_AT = REVISION_AT + 8
+/** The byte after the revision is 1 if an expiry time follows. */
+const HAS_EXPIRY = 1
+
+/** Small entries share buffers of this size. A buffer for each would take a third of the time of a rebuild. */
+const SHARED_BYTES = 64 * 1024
+let shared = /* @__PURE__ */ new Uint8Array(0)
+
+export const ROWS: Encoding<StoredRow> = {
+  prefix: 'r',
+  // Its record, the view of its value, and its share of the tree.
+  memoryOf: ({ value }) => 240 + value.length,
+  encode({ value, revision, expiresAtMs }) {
+    const valueAt = EXPIRES_AT + (expiresAtMs === undefined ? 1 : 9)
+    const bytes = bytesFor(valueAt + value.length)
+    const view = viewOf(bytes)
+    view.setFloat64(REVISION_AT, revision)
+    bytes[EXPIRES_AT] = expiresAtMs === undefined ? 0 : HAS_EXPIRY
+    if (expiresAtMs !== undefined) view.setFloat64(EXPIRES_AT + 1, expiresAtMs)
+    bytes.set(value, valueAt)
+    return bytes
+  },
+  decode(bytes) {
+    const view = viewOf(bytes)
+    const expiresAtMs = bytes[EXPIRES_AT] === HAS_EXPIRY ? view.getFloat64(EXPIRES_AT + 1) : undefined
+    const value = restOf(bytes, EXPIRES_AT + (expiresAtMs === undefined ? 1 : 9))
+    return storedRow(value, view.getFloat64(REVISION_AT), expiresAtMs)
+  },
+}
+
+export const EXPIRIES: Encoding<true> = /* @__PURE__ */ keysOnly('e')
+export const CHANGED: Encoding<true> = /* @__PURE__ */ keysOnly('c')
+
+export const HISTORY: Encoding<Uint8Array> = {
+  prefix: 'h',
+  memoryOf: (page) => 200 + page.length,
+  encode(page) {
+    const bytes = bytesFor(CHECK_BYTES + page.length)
+    bytes.set(page, CHECK_BYTES)
+    return bytes
+  },
+  decode: (bytes) => restOf(bytes, CHECK_BYTES),
+}
+
+function keysOnly(prefix: string): Encoding<true> {
+  return { prefix, memoryOf: () => 60, encode: () => bytesFor(CHECK_BYTES), decode: () => true }
+}
+
+/** Puts the checksum into encoded bytes. */
+export function checked(key: string, bytes: Uint8Array): Uint8Array {
+  const sum = sumOf(key, bytes)
+  for (let i = 0; i < CHECK_BYTES; i++) bytes[i] = i < 4 ? sum >>> (8 * i) : 0
+  return bytes
+}
+
+export function isIntact(key: string, bytes: Uint8Array): boolean {
+  if (bytes.length < CHECK_BYTES) return false
+  return sumOf(key, bytes) === (bytes[0]! | (bytes[1]! << 8) | (bytes[2]! << 16) | (bytes[3]! << 24))
+}
+
+function sumOf(key: string, bytes: Uint8Array): number {
+  return checksum(bytes) ^ hash32(key)
+}
+
+function bytesFor(length: number): Uint8Array {
+  if (length > SHARED_BYTES / 8) return new Uint8Array(length)
+  if (length > shared.length) shared = new Uint8Array(SHARED_BYTES)
+  const bytes = shared.subarray(0, length)
+  shared = shared.subarray(length)
+  return bytes
+}
+
+function viewOf({ buffer, byteOffset, length }: Uint8Array): DataView {
+  return new DataView(buffer, byteOffset, length)
+}
+
+/** A plain array, because a Buffer would be encoded differently. */
+function restOf({ buffer, byteOffset, length }: Uint8Array, from: number): Uint8Array {
+  return new Uint8Array(buffer, byteOffset + from, length - from)
+}

@@ -1,0 +1,295 @@
+import { DataCodec, DiskFailedError, type Logger } from '@troupe/core'
+import { toError } from '@troupe/core/internal'
+import type { MachineFiles, MachineOwner } from '@troupe/strategies/consensus'
+import type { StoredRow } from '../operations.ts'
+import type { RowTables } from '../table.ts'
+import { BufferedTable, type Flush, type SharedFile } from './buffered-table.ts'
+import { CHANGED, EXPIRIES, HISTORY, ROWS } from './encodings.ts'
+import type { Account, MemoryBudget } from './memory-budget.ts'
+import type { FileEntry, FileView, RowFile, RowFolder } from './row-file.ts'
+
+/** What the replicas of a node share. */
+export interface FileNode {
+  readonly folder: RowFolder
+  readonly budget: MemoryBudget
+  readonly log: Pick<Logger, 'info' | 'warn'>
+}
+
+/** The part of a shard's state that is not in its tables. */
+export interface TableUser {
+  /** The size of all of its data. */
+  sizeBytes(): number
+  /** The memory that `save` frees. */
+  memoryBytes(): number
+  /** Moves what it can into the tables, and returns the rest. */
+  save(): unknown
+  restore(saved: unknown): void
+  /** Called before the tables can no longer be read. */
+  closing(): void
+}
+
+/** The note of a seal. */
+interface Note {
+  readonly version: number
+  readonly mark: Uint8Array
+  readonly saved: unknown
+  readonly packing: number
+}
+
+/** A file of another version is rebuilt, so any change of the encodings needs only a new number. */
+const VERSION = 1
+/** A smaller shard stays in memory while the budget has room. It starts from its snapshot within milliseconds. */
+const LARGE_BYTES = 1024 * 1024
+/** A file is rewritten when it has this many times the size of a new one. Deletes, splits of pages and long reads all leave gaps. */
+const MAX_GROWTH = { idle: 1.3, busy: 3 } as const
+const SPARE_BYTES = 1024 * 1024
+
+const codec = /* @__PURE__ */ new DataCodec()
+
+/** The tables of one replica: a file, and the changes since its last checkpoint. The file is created when it is first needed. */
+export class FileTables implements RowTables, MachineFiles {
+  readonly rows: BufferedTable<StoredRow>
+  readonly expiries: BufferedTable<true>
+  readonly changed: BufferedTable<true>
+  /** Pages of older changes, for watches. */
+  readonly history: BufferedTable<Uint8Array>
+  /** Null until a machine uses these tables. */
+  user: TableUser | null = null
+  readonly #node: FileNode
+  readonly #replica: string
+  /** Resolves when the earlier tables of the replica have closed their file. */
+  readonly #closeEarlier: () => Promise<void>
+  readonly #account: Account = { release: () => this.#release() }
+  #file: RowFile | null = null
+  /** Null unless a Raft member decides when checkpoints are written. */
+  #owner: MachineOwner | null = null
+  /** The size of a new file for each byte of data. */
+  #packing = 1.3
+  /** Memory that could not be freed. It is not charged, so that the other replicas can continue. */
+  #stuckBytes = 0
+  /** Why the tables cannot be used: their file is corrupt, or closed. */
+  #failure: Error | null = null
+  #lastFlush: Promise<unknown> = Promise.resolve()
+  #closed: Promise<void> | null = null
+  #hasWarned = false
+
+  constructor(node: FileNode, replica: string, closeEarlier: () => Promise<void>) {
+    this.#node = node
+    this.#replica = replica
+    this.#closeEarlier = closeEarlier
+    const file: SharedFile = {
+      current: () => {
+        if (this.#failure !== null) throw this.#failure
+        return this.#file
+      },
+      corrupt: (cause) => this.corrupt(cause),
+    }
+    this.rows = new BufferedTable(file, ROWS)
+    this.expiries = new BufferedTable(file, EXPIRIES)
+    this.changed = new BufferedTable(file, CHANGED)
+    this.history = new BufferedTable(file, HISTORY)
+  }
+
+  /** In the order of their prefixes. */
+  get #tables(): readonly Pick<BufferedTable<never>, 'beginFlush'>[] {
+    return [this.changed, this.expiries, this.history, this.rows]
+  }
+
+  change<T>(run: () => T): T {
+    if (this.#failure !== null) throw this.#failure
+    const result = run()
+    this.#charge()
+    return result
+  }
+
+  // Memory
+
+  /** The memory that stays in use because no file can be written, as without the engine or on a full disk. */
+  get stuckBytes(): number {
+    return Math.min(this.#stuckBytes, this.#memoryBytes)
+  }
+
+  get bufferedBytes(): number {
+    const inTables = this.rows.bytes + this.expiries.bytes + this.changed.bytes + this.history.bytes
+    return inTables + (this.user?.memoryBytes() ?? 0)
+  }
+
+  get #memoryBytes(): number {
+    return this.bufferedBytes + (this.#owner?.logBytes ?? 0)
+  }
+
+  #charge(): void {
+    const bytes = this.#closed === null ? this.#memoryBytes : 0
+    this.#stuckBytes = Math.min(this.#stuckBytes, bytes)
+    this.#node.budget.charge(this.#account, bytes - this.#stuckBytes)
+  }
+
+  async #release(): Promise<void> {
+    const isReleased = await (this.#owner?.release() ?? this.#flush(null, false))
+    this.#stuckBytes = isReleased ? 0 : this.#memoryBytes
+    this.#charge()
+  }
+
+  room(): Promise<void> | null {
+    return this.#node.budget.room()
+  }
+
+  inTurn(snapshot: () => Promise<void>): Promise<void> {
+    return this.#node.budget.snapshots.run(snapshot)
+  }
+
+  attach(owner: MachineOwner): void {
+    this.#owner = owner
+  }
+
+  // Checkpoints
+
+  get isLarge(): boolean {
+    return this.#file !== null || (this.user?.sizeBytes() ?? 0) > LARGE_BYTES
+  }
+
+  checkpoint(mark: Uint8Array, isIdle: boolean): Promise<boolean> {
+    return this.#flush(mark, isIdle)
+  }
+
+  /** @param mark null to free memory only; the next start then rebuilds the file */
+  #flush(mark: Uint8Array | null, isIdle: boolean): Promise<boolean> {
+    const done = this.#capture(mark, isIdle).catch((error: unknown) => this.#cannotWrite(error))
+    this.#lastFlush = done
+    return done
+  }
+
+  /** Takes the present state in this turn, and writes it when the flushes before it are done. */
+  async #capture(mark: Uint8Array | null, isIdle: boolean): Promise<boolean> {
+    if (this.#failure !== null || this.#closed !== null) return false
+    const saved = this.user?.save()
+    const dataBytes = this.user?.sizeBytes() ?? 0
+    const flushes = this.#tables.map((table) => table.beginFlush())
+    return this.#node.budget.flushes.run(async () => {
+      let file: RowFile | null = null
+      try {
+        file = await this.#write(flushes, dataBytes, isIdle)
+      } finally {
+        this.#adopt(file, flushes)
+      }
+      if (file === null || this.#failure !== null) return false
+      const note: Note | null = mark && { version: VERSION, mark, saved, packing: this.#packing }
+      if (note !== null) await file.seal(codec.encode(note).slice())
+      this.#hasWarned = false
+      return true
+    })
+  }
+
+  /** @returns the file that has the changes; null if none can be written */
+  async #write(flushes: readonly Flush[], dataBytes: number, isIdle: boolean): Promise<RowFile | null> {
+    if (this.#failure !== null || this.#closed !== null || (await this.#node.folder.problem()) !== null) return null
+    const old = this.#file
+    const maxBytes = MAX_GROWTH[isIdle ? 'idle' : 'busy'] * this.#packing * dataBytes + SPARE_BYTES
+    if (old === null || old.sizeBytes > maxBytes) return this.#rewrite(old, flushes, dataBytes)
+    await old.unseal()
+    await old.write(changesOf(flushes), false)
+    return old
+  }
+
+  /** LMDB never shrinks a file. Views of the old file keep reading it, and it no longer grows for their sake. */
+  async #rewrite(old: RowFile | null, flushes: readonly Flush[], dataBytes: number): Promise<RowFile> {
+    const file = await this.#node.folder.create(this.#replica)
+    const view = old?.view() ?? null
+    try {
+      await file.write(entriesOf(flushes, view), true)
+    } catch (error) {
+      await file.close(true)
+      throw error
+    } finally {
+      view?.release()
+    }
+    if (dataBytes > LARGE_BYTES) this.#packing = file.sizeBytes / dataBytes
+    return file
+  }
+
+  /** Switches the file and drops the written changes in one step, so that every read sees all of them. */
+  #adopt(file: RowFile | null, flushes: readonly Flush[]): void {
+    for (const flush of flushes) flush.end(file !== null)
+    if (file === null) return
+    if (this.#failure !== null) return void this.#discard(file)
+    if (this.#file !== null && this.#file !== file) this.#discard(this.#file)
+    this.#file = file
+    this.#charge()
+  }
+
+  #cannotWrite(error: unknown): false {
+    if (this.#hasWarned || this.#failure !== null) return false
+    this.#hasWarned = true
+    const why = toError(error).message
+    this.#node.log.warn(`cannot write the row file of replica ${this.#replica}, so its changes stay in memory: ${why}`)
+    return false
+  }
+
+  // Starting and ending
+
+  async reopen(accepts: (mark: Uint8Array) => boolean): Promise<boolean> {
+    await this.#closeEarlier()
+    let note!: Note
+    const found = await this.#node.folder.reopen(this.#replica, (bytes) => {
+      note = codec.decode(bytes) as Note
+      return note.version === VERSION && accepts(note.mark)
+    })
+    if (found === null) return false
+    if ('doubt' in found) {
+      this.#node.log.info(`rebuilding the rows of replica ${this.#replica} from its snapshot: ${found.doubt}`)
+      return false
+    }
+    this.#file = found
+    this.#packing = note.packing
+    this.user?.restore(note.saved)
+    return true
+  }
+
+  /** Discards the file, and restarts the replica, which rebuilds it. @throws {DiskFailedError} always */
+  corrupt(cause: unknown): never {
+    if (this.#failure !== null) throw this.#failure
+    const why = `the file is corrupt (${toError(cause).message}), and its rows are rebuilt from the snapshot; check the disk`
+    const failure = new DiskFailedError(this.#file?.name ?? this.#replica, 'read', why, { cause })
+    this.#failure = failure
+    this.#node.log.warn(failure.message)
+    void this.close(true)
+    this.#owner?.fail(failure)
+    throw failure
+  }
+
+  close(isReplaced: boolean): Promise<void> {
+    this.#closed ??= this.#close(isReplaced)
+    this.#charge()
+    return this.#closed
+  }
+
+  async #close(isReplaced: boolean): Promise<void> {
+    await this.#lastFlush
+    try {
+      if (this.#failure === null) this.user?.closing()
+    } catch {
+      // `corrupt` has reported it.
+    }
+    const isRemoved = isReplaced || this.#failure !== null
+    // Tables without a file stay readable, like those in memory.
+    if (this.#file === null) return
+    this.#failure ??= new DiskFailedError(this.#file.name, 'read', 'its replica has stopped')
+    await this.#file.close(isRemoved).catch((error: unknown) => this.#cannotRemove(error))
+  }
+
+  #discard(file: RowFile): void {
+    file.close(true).catch((error: unknown) => this.#cannotRemove(error))
+  }
+
+  #cannotRemove(error: unknown): void {
+    this.#node.log.warn(`cannot delete a row file of replica ${this.#replica}: ${toError(error).message}`)
+  }
+}
+
+function* changesOf(flushes: readonly Flush[]): Generator<readonly [string, Uint8Array | null]> {
+  for (const flush of flushes) yield* flush.changes()
+}
+
+function* entriesOf(flushes: readonly Flush[], old: FileView | null): Generator<FileEntry> {
+  for (const flush of flushes) yield* flush.entries(old)
+}

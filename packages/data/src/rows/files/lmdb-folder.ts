@@ -1,0 +1,159 @@
+import { checksum, DataCodec, DiskFullError } from '@troupe/core'
+import { type Engine, fs, LmdbFile, type Stamp } from './lmdb-file.ts'
+import type { RowFile, RowFolder } from './row-file.ts'
+
+/** `KEYSPACE.REPLICA.NUMBER.mdb`, with its lock and its seal. */
+const FILE = /^(?<keyspace>[\w-]+)\.(?<replica>.+)\.(?<number>\d+)\.mdb(?:-lock|-seal)?$/
+/** The files of 9d0ad4c3, which were never read again. */
+const SCRATCH_FILE = /^rows\.[\da-f]+\.mdb(-lock)?$/
+
+/** Far more than a new file needs. */
+const ROOM_BYTES = 256 * 1024
+/** `checksum` skips this many bytes. */
+const CHECK_BYTES = 6
+
+/** The contents of a seal. */
+interface Seal extends Stamp {
+  readonly note: Uint8Array
+}
+
+const codec = /* @__PURE__ */ new DataCodec()
+
+let loading: Promise<Engine | Error> | null = null
+
+/** Loads the package `lmdb` once. The name is no literal, so that a bundler neither includes a native addon nor fails for it. */
+export function loadEngine(): Promise<Engine | Error> {
+  const name = 'lmdb'
+  loading ??= (import(/* webpackIgnore: true */ /* @vite-ignore */ name) as Promise<Engine>).catch((error: Error) => error)
+  return loading
+}
+
+/** Row files in LMDB's format. The operating system caches their hot pages. */
+export class LmdbFolder implements RowFolder {
+  readonly #path: string
+  readonly #engine: () => Promise<Engine | Error>
+  /** The listing that all share who ask while it is in progress. */
+  #listing: Promise<readonly string[]> | null = null
+
+  constructor(path: string, engine: () => Promise<Engine | Error> = loadEngine) {
+    this.#path = path
+    this.#engine = engine
+  }
+
+  async problem(): Promise<string | null> {
+    const engine = await this.#engine()
+    return engine instanceof Error ? engine.message.split('\n')[0]! : null
+  }
+
+  async create(replica: string): Promise<RowFile> {
+    const engine = await this.#engine()
+    if (engine instanceof Error) throw engine
+    await fs().promises.mkdir(this.#path, { recursive: true })
+    const taken = numbersOf(replica, await fs().promises.readdir(this.#path))
+    // Numbers are used again, because lmdb-js remembers each name that it has opened.
+    let number = 1
+    while (taken.includes(number)) number++
+    return this.#open(engine, replica, number)
+  }
+
+  async #open(engine: Engine, replica: string, number: number): Promise<LmdbFile> {
+    const path = this.#pathOf(replica, number)
+    // LMDB maps its lock file before disk space is allocated for it. On a full disk the process would die with SIGBUS.
+    const { bavail, blocks, bsize } = await fs().promises.statfs(this.#path)
+    // File systems without a size have no blocks.
+    if (blocks > 0 && bavail * bsize < ROOM_BYTES) throw new DiskFullError(path, 'open')
+    return new LmdbFile(engine, path, (stamp, note) => sealOf({ ...stamp, note }))
+  }
+
+  async reopen(
+    replica: string,
+    accepts: (note: Uint8Array) => boolean,
+  ): Promise<RowFile | { readonly doubt: string } | null> {
+    // Without a listing the rows are rebuilt, and the first checkpoint reports the problem.
+    const numbers = numbersOf(replica, await this.#list().catch(() => []))
+    let found: RowFile | { readonly doubt: string } | null = null
+    for (const number of numbers) {
+      const isNeeded: boolean = found === null || 'doubt' in found
+      if (isNeeded) found = await this.#reopen(replica, number, accepts).catch(doubtOf)
+      if (!isNeeded || 'doubt' in found!) await LmdbFile.remove(this.#pathOf(replica, number)).catch(() => {})
+    }
+    return found
+  }
+
+  /** LMDB crashes the process on a file that is cut or overwritten, so the seal is compared before the file is opened. */
+  async #reopen(replica: string, number: number, accepts: (note: Uint8Array) => boolean): Promise<RowFile> {
+    const path = this.#pathOf(replica, number)
+    const [bytes, found] = await Promise.all([
+      fs().promises.readFile(`${path}-seal`).catch(nothing),
+      LmdbFile.measure(path).catch(nothing),
+    ])
+    if (bytes === null || bytes.length === 0) throw new Error('its file was being written when the node ended')
+    const seal = sealIn(bytes)
+    if (seal === null) throw new Error('the seal of its file is corrupt')
+    if (found?.sizeBytes !== seal.sizeBytes || found.modified !== seal.modified)
+      throw new Error('its file was changed, or copied, while the node was not running')
+    if (!accepts(seal.note)) throw new Error('its file does not belong to its log')
+    const engine = await this.#engine()
+    if (engine instanceof Error) throw engine
+    const file = await this.#open(engine, replica, number)
+    if (file.continueFrom(seal)) return file
+    await file.close(false)
+    throw new Error('its file does not belong to its seal')
+  }
+
+  async remove(isRemoved: (replica: string) => boolean): Promise<void> {
+    for (const name of await this.#list()) {
+      const { keyspace, replica } = FILE.exec(name)?.groups ?? {}
+      if (SCRATCH_FILE.test(name) || (keyspace !== undefined && isRemoved(`${keyspace}/${replica}`)))
+        await fs().promises.rm(`${this.#path}/${name}`, { force: true })
+    }
+  }
+
+  #list(): Promise<readonly string[]> {
+    this.#listing ??= fs()
+      .promises.readdir(this.#path)
+      .catch((error: { readonly code?: string }) => (error.code === 'ENOENT' ? [] : Promise.reject(error)))
+      .finally(() => {
+        this.#listing = null
+      })
+    return this.#listing
+  }
+
+  #pathOf(replica: string, number: number): string {
+    return `${this.#path}/${nameOf(replica)}.${number}.mdb`
+  }
+}
+
+function numbersOf(replica: string, names: readonly string[]): readonly number[] {
+  const prefix = `${nameOf(replica)}.`
+  const own = names.filter((name) => name.startsWith(prefix))
+  const numbers = own.flatMap((name) => /^(\d+)\.mdb(?:-lock|-seal)?$/.exec(name.slice(prefix.length))?.[1] ?? [])
+  return [...new Set(numbers.map(Number))]
+}
+
+/** @param replica `KEYSPACE/REPLICA` */
+function nameOf(replica: string): string {
+  return replica.replaceAll('/', '.')
+}
+
+function sealOf(seal: Seal): Uint8Array {
+  const encoded = codec.encode(seal)
+  const bytes = new Uint8Array(CHECK_BYTES + encoded.length)
+  bytes.set(encoded, CHECK_BYTES)
+  new DataView(bytes.buffer).setUint32(0, checksum(bytes))
+  return bytes
+}
+
+function sealIn(read: Uint8Array): Seal | null {
+  const bytes = new Uint8Array(read)
+  const isIntact = bytes.length > CHECK_BYTES && new DataView(bytes.buffer).getUint32(0) === checksum(bytes)
+  return isIntact ? (codec.decode(bytes.subarray(CHECK_BYTES)) as Seal) : null
+}
+
+function doubtOf(error: Error): { readonly doubt: string } {
+  return { doubt: error.message }
+}
+
+function nothing(): null {
+  return null
+}

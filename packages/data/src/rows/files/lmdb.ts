@@ -1,0 +1,41 @@
+import { mkdirSync } from 'node:fs'
+import { InvalidOptionError, is, requireOptions, TroupeError } from '@troupe/core'
+import type { RowStore } from '../table.ts'
+import { FileRows } from './file-rows.ts'
+import { LmdbFolder } from './lmdb-folder.ts'
+import { DEFAULT_BUDGET_BYTES, MemoryBudget } from './memory-budget.ts'
+
+/** The package `lmdb` is not installed. It is an optional dependency. */
+export class LmdbMissingError extends TroupeError {
+  static override readonly brand: symbol = Symbol.for('troupe.LmdbMissingError')
+  override readonly name = 'LmdbMissingError'
+  readonly code = 'LMDB_MISSING'
+
+  constructor(options?: ErrorOptions) {
+    super('lmdbRows requires the package lmdb: run npm install lmdb', options)
+  }
+}
+
+/**
+ * Keeps the row files of a node in another folder than `rows` in that of its disk, such as one on a faster drive. Unlike the default,
+ * it rejects if the package `lmdb` cannot be loaded.
+ *
+ * @param options `path`: a folder for this node. Files named `*.mdb` in it may be deleted
+ * @returns rejects with {@link LmdbMissingError} or {@link InvalidOptionError}
+ */
+export async function lmdbRows(options: { readonly path: string }): Promise<RowStore> {
+  requireOptions('lmdbRows', options, { path: is.string }, {})
+  const engine = await import('lmdb').catch((cause) => {
+    throw new LmdbMissingError({ cause })
+  })
+  const { path } = options
+  try {
+    mkdirSync(path, { recursive: true })
+  } catch (error) {
+    throw new InvalidOptionError('lmdbRows', 'path', `a writable folder (${String(error)})`, path)
+  }
+  // A keyspace replaces the budget and the log by those of its node.
+  const log = { info: (): void => {}, warn: (): void => {} }
+  const folder = new LmdbFolder(path, async () => engine)
+  return new FileRows({ folder, budget: new MemoryBudget(DEFAULT_BUDGET_BYTES), log })
+}

@@ -1,0 +1,59 @@
+/** A key and its bytes. */
+export type FileEntry = readonly [key: string, bytes: Uint8Array]
+
+/** The row files of a node. */
+export interface RowFolder {
+  /** Resolves to the reason why the engine cannot be used; null if it can. */
+  problem(): Promise<string | null>
+  /** Creates an empty file for a replica, beside those that it has. */
+  create(replica: string): Promise<RowFile>
+  /**
+   * Opens a file of a replica that is exactly as it was sealed, and deletes its other files.
+   *
+   * @param accepts decides by the note of the seal
+   * @returns the file, or why none is used; null if the replica has no files
+   */
+  reopen(replica: string, accepts: (note: Uint8Array) => boolean): Promise<RowFile | { readonly doubt: string } | null>
+  /** Deletes the files of some replicas. */
+  remove(isRemoved: (replica: string) => boolean): Promise<void>
+}
+
+/**
+ * A map on the disk, sorted by the UTF-16 code units of its keys. Reads are synchronous.
+ *
+ * A file is trusted at a start only if it is sealed, and it is changed only while it is not. So a crash or a power failure during a
+ * change costs a rebuild, and never gives wrong rows.
+ */
+export interface RowFile {
+  readonly name: string
+  readonly sizeBytes: number
+  get(key: string): Uint8Array | undefined
+  has(key: string): boolean
+  /** The entries from a key on. */
+  entries(start: string): Iterable<FileEntry>
+  /** The entries before a key, in descending order. */
+  reversed(end: string): Iterable<FileEntry>
+  /** The key that is `count` places after the first one from `start` on. */
+  keyAfter(start: string, count: number): string | undefined
+  /** The present entries, which later changes do not affect. The file cannot reuse any space until the view is released. */
+  view(): FileView
+  /** Call it before `write`. Resolves when a crash can no longer leave the old seal. */
+  unseal(): Promise<void>
+  /**
+   * Applies changes in steps, between which other work runs. If it rejects, any number of them were applied.
+   *
+   * @param changes in the order of their keys; null deletes
+   * @param isAppend whether all keys are greater than those of the file
+   */
+  write(changes: Iterable<readonly [key: string, bytes: Uint8Array | null]>, isAppend: boolean): Promise<void>
+  /** Makes the file durable, and then records that it is complete, together with a note. */
+  seal(note: Uint8Array): Promise<void>
+  /** Closes the file when its views are released. @param isRemoved whether it is deleted too. It is unsealed when this resolves */
+  close(isRemoved: boolean): Promise<void>
+}
+
+export interface FileView {
+  entries(start: string): Iterable<FileEntry>
+  /** Later calls do nothing. */
+  release(): void
+}
