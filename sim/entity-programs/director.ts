@@ -6,6 +6,7 @@ import type { SimulatedCluster, SimulatedNode, World } from '@troupe/testkit'
 import { join } from '../checks/members.ts'
 import { spreadOf, withChangingLoad } from '../faults/cpu-load.ts'
 import { withIdleLinks } from '../faults/engine.ts'
+import { rowFilesOf } from '../faults/row-files.ts'
 import { type Interpreted, interpreter, PAGE, type Payload, PROTOCOLS, withPayload } from './interpreter.ts'
 import { type Answer, type Journal, journalOf, type Listing, type Subscription, type Turn } from './journal.ts'
 import { judge } from './judge.ts'
@@ -63,7 +64,10 @@ function joinEntities(node: SimulatedNode): void {
   const replicas = {
     ...spreadOf(node),
     ...(has(program, 'split') && { maxShardBytes: SPLIT_BYTES }),
-    ...(program.some((line) => line.op !== 'split' && has([line], ...FAULTS)) && { disk: node.disk }),
+    ...(program.some((line) => line.op !== 'split' && has([line], ...FAULTS)) && {
+      disk: node.disk,
+      ...rowFilesOf(node, system),
+    }),
   }
   const options = {
     shards: settingOf(program, 'shards') ?? 1,

@@ -22,6 +22,7 @@ import { HALF_DEFAULTS } from '../checks/members.ts'
 import { spreadOf } from '../faults/cpu-load.ts'
 import { withFillingDisk } from '../faults/disk-space.ts'
 import { withFullMemory } from '../faults/memory.ts'
+import { rowFilesOf } from '../faults/row-files.ts'
 import { ACCOUNTS, type Account, account, type Statement } from './bank.ts'
 import type { Ledger, Write } from './ledger.ts'
 import { Site } from './site.ts'
@@ -85,7 +86,13 @@ export class Application {
     const filling = withFillingDisk(node, site.ledger.clock, site.configuration.fullDisks)
     const disk = this.#wrong !== null || node.mistake === 'lost-files' ? this.#guarded(filling) : filling
     const copies = option === 'copies' ? this.#pick([1, 2, 5]) : 3
-    this.store = store(system, { disk, replaceAfterMs, copies, zone: site.zoneOf(node.name) })
+    this.store = store(system, {
+      disk,
+      replaceAfterMs,
+      copies,
+      zone: site.zoneOf(node.name),
+      ...rowFilesOf(node, system),
+    })
     if (site.bucket !== null) void this.store.scheduleBackups({ to: site.bucket, ...SCHEDULE })
     const options: KeyspaceOptions = {
       shards,

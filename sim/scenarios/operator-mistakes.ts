@@ -7,8 +7,9 @@ import { loseZone, recover, remove, resize, restore } from '../operator-mistakes
 import { Site } from '../operator-mistakes/site.ts'
 
 /**
- * A keyspace and entities on one store: wrong folders, options and clocks, stalled disks, full memory and disks, partitions, lost zones
- * and simultaneous stops. Nothing acknowledged is lost or expires early, a wrong node does not serve, and the cluster recovers.
+ * A keyspace and entities on one store: wrong folders, options and clocks, stalled disks, full memory and disks, doubtful row files,
+ * partitions, lost zones and simultaneous stops. Nothing acknowledged is lost or expires early, a wrong node does not serve, and the
+ * cluster recovers.
  */
 export const operatorMistakes = scenario({
   name: 'operator-mistakes',

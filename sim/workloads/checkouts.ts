@@ -12,6 +12,7 @@ import {
 import { agree, join } from '../checks/members.ts'
 import { spreadOf, withChangingLoad } from '../faults/cpu-load.ts'
 import { faultyEngine } from '../faults/engine.ts'
+import { rowFilesOf } from '../faults/row-files.ts'
 import { Ledger, type Plan, type Receipt, RunRecord, type Seen, UNDOABLE } from './checkout-ledger.ts'
 
 /** Version 2 adds a step. Version 3 also renames one, by mistake, and version 2 accepts both names. */
@@ -54,7 +55,7 @@ export async function startCheckouts(node: SimulatedNode): Promise<void> {
     { foundAfterMs: 100 },
     engine === null ? { runtime: withChangingLoad(node) } : { seeds: [], membership: engine.membership },
   )
-  store(system, engine === null ? { disk: node.disk } : { engine })
+  store(system, engine === null ? { disk: node.disk, ...rowFilesOf(node, system) } : { engine })
   const { checkout, pack } = program(node)
   const checkouts = workflows(system, checkout, options)
   workflows(system, pack, options)

@@ -33,6 +33,7 @@ import {
 import { agree, join } from '../checks/members.ts'
 import { withIdleLinks } from '../faults/engine.ts'
 import { SITE } from '../faults/network.ts'
+import { rowFilesOf } from '../faults/row-files.ts'
 import { lastRead } from './last-read.ts'
 
 /** Gives clients of the simulation access to the keyspace of each node. */
@@ -103,7 +104,10 @@ export async function startDesk(
     ...fixed,
   }
   const system = await join(node)
-  const rows = keyspace<number>(system, 'rows', { ...common.options, ...(disk !== null && { disk }) })
+  const rows = keyspace<number>(system, 'rows', {
+    ...common.options,
+    ...(disk !== null && { disk, ...rowFilesOf(node, system) }),
+  })
   system.register(Desk, system.spawn(desk(rows, node), { name: 'desk' }))
 }
 

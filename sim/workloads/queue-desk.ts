@@ -6,6 +6,7 @@ import { join } from '../checks/members.ts'
 import { ATTEMPTS, BACKOFF, ledgerOf, RATE_LIMIT } from '../checks/queue-laws.ts'
 import { spreadOf, withChangingLoad } from '../faults/cpu-load.ts'
 import { faultyEngine, withIdleLinks } from '../faults/engine.ts'
+import { rowFilesOf } from '../faults/row-files.ts'
 
 /** The payload of a job says how its handler behaves. */
 interface Task {
@@ -63,7 +64,7 @@ export async function startQueue(node: SimulatedNode): Promise<void> {
     {},
     engine === null ? { runtime: withChangingLoad(node) } : { seeds: [], membership: withIdleLinks(engine.membership) },
   )
-  store(system, engine === null ? { disk: node.disk } : { engine })
+  store(system, engine === null ? { disk: node.disk, ...rowFilesOf(node, system) } : { engine })
   const tasks = queue<Task>(system, 'tasks', { ...terms.options, ...(engine === null && spreadOf(node)) })
   terms.queues.set(node.name, tasks)
   system.register(Desk, system.spawn(desk(tasks, node), { name: 'desk' }))
