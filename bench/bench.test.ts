@@ -341,7 +341,7 @@ slowTest(
     const { workloads, summary, notes, hot, million } = JSON.parse(out)
     t.true(workloads.writes[64].keyspace.perSecond > 0)
     t.is(hot.vsPostgres > 0, !notes.some((note: string) => note.startsWith('postgres')))
-    t.true(million['lmdb.restartCpuMs'].now > 0)
+    t.true(million['idle.restartCpuMs'].now > 0)
     t.is(summary.writesVsRedis > 0, !notes.some((note: string) => note.startsWith('redis')))
     t.is(summary.readsVsEtcd > 0, !notes.some((note: string) => note.startsWith('etcd')))
   },

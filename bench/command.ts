@@ -11,6 +11,7 @@ import { dashboard } from './dashboard/dashboard.ts'
 import { entities } from './entities/entities.ts'
 import { fairness } from './fairness/fairness.ts'
 import { fileSystem } from './file-system/file-system.ts'
+import { growth } from './growth/growth.ts'
 import { hello } from './hello.ts'
 import { membership } from './membership/membership.ts'
 import { nodes } from './nodes/nodes.ts'
@@ -38,6 +39,7 @@ const benches: readonly Bench[] = [
   backup,
   entities,
   workflows,
+  growth,
   fileSystem,
   replication,
   slowReceiver,

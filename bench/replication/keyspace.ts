@@ -36,16 +36,15 @@ const MEASUREMENTS: Readonly<Record<string, (options: ContestOptions) => Promise
     const line = writes === null ? '' : `\n\nalone/postgres: writes ${writes.toFixed(2)}, reads ${reads!.toFixed(2)}`
     return { json: { alone: { ...results.workloads, vsPostgres } }, text: results.table + line }
   },
-  restart: (options) => restarts('restart', { ...options, rows: 100, starts: { memory: { rowsIn: 'memory' } } }),
+  restart: (options) => restarts('restart', { ...options, rows: 100, starts: { small: {} } }),
   million: (options) =>
     restarts('million', {
       ...options,
       rounds: 1,
       rows: options.quick ? 2_000 : 1_000_000,
       starts: {
-        afterLoad: { rowsIn: 'memory', settles: !options.quick },
-        memory: { rowsIn: 'memory', lists: true },
-        lmdb: { rowsIn: 'lmdb' },
+        afterLoad: { settles: !options.quick },
+        idle: { lists: true },
       },
     }),
 }

@@ -4,14 +4,10 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { createSystem } from '@troupe/core'
 import { nodeDisk } from '@troupe/core/node-disk'
 import { keyspace } from '@troupe/data'
-import { lmdbRows } from '@troupe/data/lmdb'
-
-export type RowsIn = 'memory' | 'lmdb'
 
 export interface Work {
   readonly kind: 'fill' | 'restart'
   readonly rows: number
-  readonly rowsIn: RowsIn
   /** Whether it lists the rows after the restart. */
   readonly lists?: boolean
   /** Whether it then waits until the node has nothing left to do. */
@@ -27,13 +23,12 @@ const AT_A_TIME = 2_000
 /** So many keys have one in each shard. */
 const PROBES = 100
 
-async function perform({ kind, rows: count, rowsIn, lists = false, settles = false }: Work): Promise<Figures> {
+async function perform({ kind, rows: count, lists = false, settles = false }: Work): Promise<Figures> {
   const folder = process.argv[2]!
   const startMs = performance.now()
   const startCpuMs = cpuMs()
   const system = await createSystem({ name: 'a', log: false })
-  const tables = rowsIn === 'lmdb' && { rows: await lmdbRows({ path: join(folder, 'rows') }) }
-  const rows = keyspace<string>(system, 'bench', { disk: nodeDisk(join(folder, 'log')), ...tables })
+  const rows = keyspace<string>(system, 'bench', { disk: nodeDisk(join(folder, 'log')) })
   if (kind === 'fill') {
     for (let first = 0; first < count; first += AT_A_TIME)
       await Promise.all(

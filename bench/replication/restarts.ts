@@ -9,7 +9,7 @@ import type { Figures, Work } from './restart-main.ts'
 export interface RestartOptions extends ContestOptions {
   readonly rows: number
   /** The starts of a round, in order, by the names of their figures. */
-  readonly starts: Readonly<Record<string, Pick<Work, 'rowsIn' | 'lists' | 'settles'>>>
+  readonly starts: Readonly<Record<string, Pick<Work, 'lists' | 'settles'>>>
 }
 
 /** Fills a keyspace of one node, and kills its process. Each start after that ends with a kill too. */
@@ -28,7 +28,7 @@ export async function restarts(name: string, { rounds, before, rows, starts }: R
           columns[column]!.push(value)
         }
     }
-    await measure('load', { kind: 'fill', rows, rowsIn: 'memory' }, 0)
+    await measure('load', { kind: 'fill', rows }, 0)
     for (let round = 0; round < rounds; round++)
       for (const [label, work] of Object.entries(starts))
         await measure(label, { kind: 'restart', rows, ...work }, round)
