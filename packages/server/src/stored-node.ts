@@ -41,7 +41,10 @@ export function planStoredNode(settings: Settings, node: StoredNode): Omit<Launc
       ...options,
     },
     prepare: async (system) => {
-      const place = engine === undefined ? { disk: nodeDisk(settings.folder(port)), zone: settings.zone(), ...settings.rowMemory() } : { engine }
+      const place =
+        engine === undefined
+          ? { disk: nodeDisk(settings.folder(port)), zone: settings.zone(), ...settings.rowMemory() }
+          : { engine }
       store(system, { ...place, rehearsal })
       if (backups !== null) await startBackups(system, settings, backups)
     },

@@ -18,8 +18,7 @@ async function started(names: string) {
   const write = async (from: number, to: number) => {
     for (let i = from; i < to; i++) await cluster.during(cluster.on('a').put(`k${i}`, VALUE, ASK))
   }
-  const snapshots = (name: string) =>
-    [...cluster.world.files(name)].filter(([file]) => /snapshot\.\d+$/.test(file))
+  const snapshots = (name: string) => [...cluster.world.files(name)].filter(([file]) => /snapshot\.\d+$/.test(file))
   await write(0, 120)
   return { cluster, drives, program, write, snapshots }
 }

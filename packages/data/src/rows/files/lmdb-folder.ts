@@ -24,7 +24,9 @@ let loading: Promise<Engine | Error> | null = null
 /** Loads the package `lmdb` once. The name is no literal, so that a bundler neither includes a native addon nor fails for it. */
 export function loadEngine(): Promise<Engine | Error> {
   const name = 'lmdb'
-  loading ??= (import(/* webpackIgnore: true */ /* @vite-ignore */ name) as Promise<Engine>).catch((error: Error) => error)
+  loading ??= (import(/* webpackIgnore: true */ /* @vite-ignore */ name) as Promise<Engine>).catch(
+    (error: Error) => error,
+  )
   return loading
 }
 
