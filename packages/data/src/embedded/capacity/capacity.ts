@@ -42,6 +42,11 @@ export class Capacity {
     this.#footprints.push(footprint)
   }
 
+  /** Whether the last measurement has found a shortage. */
+  get wasShort(): boolean {
+    return this.#shortage !== null
+  }
+
   /** The worst shortage of this node; null without one. */
   get shortage(): Shortage | null {
     const nowMs = this.#system.clock.now()

@@ -48,6 +48,11 @@ export class DiskSpace {
     this.#needs.push(need)
   }
 
+  /** Whether the last measurement has found a shortage. */
+  get wasShort(): boolean {
+    return this.#shortage !== null
+  }
+
   /** Null while the disk has enough room. */
   get shortage(): Shortage | null {
     const { room } = this.#meter

@@ -104,9 +104,10 @@ export class HostReport {
     }
   }
 
-  /** Whether this node has caught up since its start, and has no problem. */
+  /** Whether this node has caught up since its start, and has no problem. An idle node asks every second, so it measures nothing. */
   get isSteady(): boolean {
-    return this.#readiness.hasCaughtUp && this.#problem === null
+    const isShort = this.#capacity.wasShort || this.#diskSpace?.wasShort === true
+    return this.#readiness.hasCaughtUp && !isShort && this.#failure === null
   }
 
   /** Call it on each tick, so that the node is ready soon after it has caught up. */
@@ -128,10 +129,13 @@ export class HostReport {
   }
 
   get #problem(): string | null {
-    const { diskMeter, clock } = this.#options
     const shortages = [this.#capacity.shortage, this.#diskSpace?.shortage ?? null].filter((one) => one !== null)
     const shortage = shortages.find(({ isFull }) => isFull) ?? shortages[0] ?? null
-    const failure = this.#parts.problems.current ?? diskMeter?.problem ?? clock.problem
-    return failure ?? (shortage === null ? null : `this node ${shortage.text}`)
+    return this.#failure ?? (shortage === null ? null : `this node ${shortage.text}`)
+  }
+
+  get #failure(): string | null {
+    const { diskMeter, clock } = this.#options
+    return this.#parts.problems.current ?? diskMeter?.problem ?? clock.problem
   }
 }

@@ -17,6 +17,8 @@ export class Upkeep {
   readonly #node: HostNode
   readonly #admission: Admission
   readonly #maps: MapExchange
+  /** The last map in which nothing moved. */
+  #calmMap: ShardMap | null = null
 
   constructor(node: HostNode, admission: Admission, maps: MapExchange) {
     this.#node = node
@@ -42,7 +44,10 @@ export class Upkeep {
   /** Whether this node runs with the newest map, in which nothing moves. */
   get #isSteady(): boolean {
     const { map, report, shutdown } = this.#node
-    if (map.latest === null || map.latest !== map.saved || isChanging(map.latest)) return false
+    const { latest } = map
+    if (latest === null || latest !== map.saved) return false
+    if (latest !== this.#calmMap && isChanging(latest)) return false
+    this.#calmMap = latest
     return report.isSteady && shutdown === null
   }
 

@@ -71,7 +71,8 @@ export class Residents {
   }
 
   get hasWork(): boolean {
-    return [...this.#shards.values()].some(({ hasWork }) => hasWork)
+    for (const { hasWork } of this.#shards.values()) if (hasWork) return true
+    return false
   }
 
   /** Evicts idle entities, and the least recently used ones if there are too many. */
