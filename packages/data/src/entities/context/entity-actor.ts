@@ -9,7 +9,7 @@ import {
 import { isHandlers } from '@troupe/core/internal'
 import type { Entity, EntityContext } from '../api/entity.ts'
 import { type AnyProtocol, Life } from '../runner/life.ts'
-import { Behaviour, type Runner } from '../runner/runner.ts'
+import { behaviourOf, type Runner } from '../runner/runner.ts'
 import { LifeContext } from './context.ts'
 
 /** The actor that runs an entity. Logs, events and consoles show it under the path of the entity. */
@@ -34,7 +34,7 @@ export function entityActor({ id, setup, options }: Entity<never>): Actor<object
         return {}
       }
       runner.started()
-      return new Behaviour(life)
+      return behaviourOf(life)
     },
     pathOf: (runner: Runner): string => runner.activation.path,
     ...(options !== undefined && { options }),

@@ -226,7 +226,7 @@ export class Runner implements MessageRunner {
 
 /** A placeholder in the actor's mailbox for the entity's next message. It gives the runtime that message's name and deadline. */
 class Ticket implements Origin {
-  message = TICKET
+  message: string = TICKET
   /** Whether it has started a small turn. */
   own = false
   /** Null until it has started, and for a small turn. */
@@ -260,8 +260,12 @@ class Ticket implements Origin {
   }
 }
 
+export function behaviourOf(life: Life): object {
+  return new Behaviour(life)
+}
+
 /** The methods that the runtime calls. Any other method would be treated as a message handler. */
-export class Behaviour {
+class Behaviour {
   readonly #life: Life
 
   constructor(life: Life) {
