@@ -1,7 +1,8 @@
 import { count, duration, shortName, size } from './format.js'
 import { html } from './html.js'
 
-/** @import { Durations, RequestCounts } from '@troupe/data/internal' */
+/** @import { RequestCounts } from '@troupe/data/internal' */
+/** @typedef {RequestCounts['durations']} Durations */
 /** @import { NodeReport } from '../src/report.ts' */
 
 /** The window of latencies, in ms. */

@@ -1,5 +1,5 @@
 import type { ActorSystem } from '@troupe/core'
-import type { Durations, EntitiesView, KeyspaceView, RequestCounts } from '@troupe/data/internal'
+import type { EntitiesView, KeyspaceView, RequestCounts } from '@troupe/data/internal'
 import type { QueueTotals, QueueView, WorkflowsView } from '@troupe/workflows/internal'
 import { type PartRow, partsOf, readPart } from './parts.ts'
 import { within } from './time-limit.ts'
@@ -210,7 +210,7 @@ function gauge(value: number | undefined, labels: Labels): readonly Sample[] {
   return value === undefined ? [] : [{ labels, value }]
 }
 
-function histogram({ boundsMs, counts, sumMs }: Durations, labels: Labels): readonly Sample[] {
+function histogram({ boundsMs, counts, sumMs }: RequestCounts['durations'], labels: Labels): readonly Sample[] {
   let total = 0
   const buckets = counts.map((count, i): Sample => {
     total += count

@@ -2,7 +2,6 @@
 
 export type {
   BackupsView,
-  Durations,
   EntitiesView,
   KeyspaceNode,
   KeyspaceView,

@@ -1,4 +1,4 @@
-import type { MemberChanges, MemberRow, Renewal } from '@troupe/core/internal'
+import type { MemberChanges, Renewal } from '@troupe/core/internal'
 import type { Heartbeat, Leases, NodeLease } from '../engine.ts'
 
 /** A lease that has ended this recently is still reported as the next expiry. */
@@ -56,7 +56,7 @@ export interface Moment {
 
 /** The tables of the engine in memory that list members, their registrations, and the leases of nodes. */
 export class MemoryMembers {
-  #members = new VersionedRows<MemberRow>()
+  #members = new VersionedRows<MemberChanges['members'][number]>()
   #registrations = new VersionedRows<MemberChanges['registrations'][number]>()
   #nodes = new VersionedRows<NodeLease>()
   #memberLeases = new Expiries()

@@ -1,5 +1,5 @@
 import { checkOptions, InvalidOptionError, is, NewerFormatError } from '@troupe/core'
-import type { MemberChanges, MemberRow, Renewal } from '@troupe/core/internal'
+import type { MemberChanges, Renewal } from '@troupe/core/internal'
 import { EngineError } from '../../rows/errors.ts'
 import type { BatchResult, Changes, ChangesRequest, Listing, StoredRow } from '../../rows/operations.ts'
 import { storedRow } from '../../rows/row.ts'
@@ -120,7 +120,7 @@ class PostgresDatabase implements Database {
     const json = (value: unknown): string => JSON.stringify(value)
     type Answer = Omit<MemberChanges, 'members' | 'registrations'> & {
       readonly format: number
-      readonly members: readonly (Pick<MemberRow, 'uid' | 'state' | 'upNumber'> & { readonly info: string })[]
+      readonly members: readonly (Pick<Renewal, 'uid' | 'state' | 'upNumber'> & { readonly info: string })[]
       readonly registrations: readonly (readonly [uid: string, protocol: string, actors: string])[]
     }
     const { format, members, registrations, ...changes } = await this.#call<Answer>(
