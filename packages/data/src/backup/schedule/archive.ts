@@ -1,5 +1,6 @@
-import type { Disk } from '@troupe/core'
+import type { ActorSystem, Disk } from '@troupe/core'
 import { BackupError } from '../../rows/errors.ts'
+import { sleep } from '../../time/sleep.ts'
 
 /** The methods of an `S3mini` client, from the package `s3mini`, that backups use. */
 export interface Bucket {
@@ -83,11 +84,15 @@ export class DiskArchive implements Archive {
 /** S3 accepts 10,000 parts of at least 5 MiB. Some servers need all parts except the last to have the same size. */
 const PART_BYTES = 16 * 1024 * 1024
 const MAX_PARTS = 10_000
+/** S3 expects its clients to repeat a request that fails with a status such as 500 or 503. */
+const RETRIES_MS = [1_000, 3_000, 10_000] as const
 
 export class BucketArchive implements Archive {
+  readonly #system: ActorSystem
   readonly #bucket: Bucket
 
-  constructor(bucket: Bucket) {
+  constructor(system: ActorSystem, bucket: Bucket) {
+    this.#system = system
     this.#bucket = bucket
   }
 
@@ -106,7 +111,7 @@ export class BucketArchive implements Archive {
       for await (const part of partsOf(chunks)) {
         if (parts.length === MAX_PARTS)
           throw new BackupError('mismatch', 'a backup in a bucket has at most 156 GiB; back up to a folder instead')
-        parts.push(await bucket.uploadPart(name, upload, part, parts.length + 1))
+        parts.push(await this.#retried(() => bucket.uploadPart(name, upload, part, parts.length + 1)))
       }
       await bucket.completeMultipartUpload(name, upload, parts)
     } catch (error) {
@@ -114,6 +119,19 @@ export class BucketArchive implements Archive {
       await Promise.allSettled([bucket.abortMultipartUpload(name, upload)])
       throw error
     }
+  }
+
+  /** A large backup has hundreds of parts, and one failure must not end it. */
+  async #retried<T>(request: () => Promise<T>): Promise<T> {
+    for (const delayMs of RETRIES_MS) {
+      try {
+        return await request()
+      } catch (error) {
+        this.#system.log.debug('retrying the upload of a part of a backup', error)
+        await sleep(this.#system, delayMs)
+      }
+    }
+    return request()
   }
 
   async *read(name: string): AsyncGenerator<Uint8Array, void, undefined> {

@@ -168,6 +168,17 @@ for (const hasEngine of [false, true])
     t.is(site.restorers.length, 1)
   })
 
+slowTest('a backup survives an upload of a part that fails twice', async (t) => {
+  const bucket = new MemoryBucket()
+  const upload = bucket.uploadPart.bind(bucket)
+  let calls = 0
+  bucket.uploadPart = (...values) => (++calls <= 2 ? Promise.reject(new Error('status 503')) : upload(...values))
+  const site = await new Site(bucket).start()
+  await site.world.run(1.5 * MINUTE)
+  t.is(bucket.objects.size, 1)
+  t.deepEqual(site.log, [])
+})
+
 slowTest('a rehearsal restores the newest backup, and neither adds nor deletes one', async (t) => {
   const bucket = await bucketWithBackup()
   const names = [...bucket.objects.keys()]

@@ -129,7 +129,7 @@ class Schedule {
     this.#system = system
     this.#clock = clusterClockOf(system)
     this.#name = name
-    this.#series = new Series(isDisk(to) ? new DiskArchive(to) : new BucketArchive(to), name)
+    this.#series = new Series(isDisk(to) ? new DiskArchive(to) : new BucketArchive(system, to), name)
     this.#repetition = repetition
     this.#keep = keep
     this.#omit = omit
