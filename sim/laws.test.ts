@@ -655,7 +655,7 @@ const FIRST_SEEDS = {
   'stream-outlives-forget': 8,
   'followers-stay': 8,
   'step-before-the-save': 3,
-  'clocks-are-not-compared': 16,
+  'clocks-are-not-compared': 29,
 }
 
 test('scenarios find the bugs planted for them', async (t) => {

@@ -220,7 +220,7 @@ function archiveIn(folder: string): Archive {
 
 /** Backups leave time for the load between them. */
 function cronFor(mib: number): string {
-  return mib <= 100 ? '*/10 * * * * *' : `*/${Math.min(30, Math.ceil(mib / 1_024))} * * * *`
+  return mib <= 100 ? '*/10 * * * * *' : `*/${Math.min(30, Math.ceil(mib / 400))} * * * *`
 }
 
 async function main({ mib, hasBucket, isVerbose }: Options): Promise<number> {

@@ -28,7 +28,8 @@ const ASK = { timeoutMs: 60_000 } as const
 /** The value with a number. It cannot be compressed. */
 function itemOf(number: number): Item {
   const key = createHash('sha256').update(String(number)).digest()
-  return { number, value: createCipheriv('aes-256-ctr', key, Buffer.alloc(16)).update(Buffer.alloc(VALUE_BYTES)) }
+  const cipher = createCipheriv('aes-256-ctr', key, Buffer.alloc(16))
+  return { number, value: new Uint8Array(cipher.update(Buffer.alloc(VALUE_BYTES))) }
 }
 
 function isIntact(number: number, value: Uint8Array | undefined): boolean {
