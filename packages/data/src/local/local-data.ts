@@ -20,7 +20,7 @@ export interface StoreOptions {
   readonly rows?: RowStore | 'memory'
   /**
    * The memory for the latest changes, logs and watch histories of all replicas whose rows are in files. Default: 64 MiB, but at most
-   * a quarter of the heap limit and an eighth of the container's memory.
+   * an eighth of the heap limit and of the container's memory.
    */
   readonly memoryBytes?: number | undefined
   /** How long a node with a disk may be offline before its replicas are rebuilt on other nodes. Default 5 min. */

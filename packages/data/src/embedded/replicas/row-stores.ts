@@ -50,7 +50,8 @@ export class RowStores {
 
   #defaultBytes(): number {
     const { heap, resident } = internalsOf(this.#system).runtime.memory?.() ?? {}
-    return Math.min(DEFAULT_BUDGET_BYTES, (heap?.limitBytes ?? Infinity) / 4, (resident?.limitBytes ?? Infinity) / 8)
+    const limitBytes = Math.min(heap?.limitBytes ?? Infinity, resident?.limitBytes ?? Infinity)
+    return Math.min(DEFAULT_BUDGET_BYTES, limitBytes / 8)
   }
 
   #warn(problem: string): void {
