@@ -80,6 +80,33 @@ slowTest('a replica that was offline gets the archived entries, and not the snap
   t.is(await cluster.count('c'), 201)
 })
 
+slowTest('a leader replaces a corrupt archive by a snapshot, and the lagging replica catches up', async (t) => {
+  const { cluster, program, write, snapshots } = await started('abc')
+  await cluster.stop('c')
+  await write(120, 200)
+  await cluster.stop('ab')
+  for (const name of 'ab') {
+    const [file, bytes] = snapshots(name).at(-1)!
+    cluster.world.setFiles(name, new Map(cluster.world.files(name)).set(file, bytes.slice().fill(0, 500, 600)))
+  }
+  await cluster.start('abc', program)
+  await cluster.settle()
+
+  t.regex(cluster.log.join('\n'), /cannot read archived entries/)
+  await cluster.stop('b')
+  t.is(await cluster.count('c'), 200)
+})
+
+slowTest('a node can stop at any moment of a checkpoint', async (t) => {
+  const { cluster, program } = await started('a')
+  for (let ms = 0; ms < 24; ms += 2) {
+    await cluster.during(cluster.on('a').put('large', 'x'.repeat(60_000) as never, ASK))
+    await cluster.world.advance(ms)
+    await cluster.restart('a', program)
+  }
+  t.is(await cluster.count('a'), 121)
+})
+
 slowTest('an empty replica gets the snapshot, and then the archived entries', async (t) => {
   const { cluster, drives, program } = await started('abc')
   await cluster.stop('c')

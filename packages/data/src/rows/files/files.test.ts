@@ -212,6 +212,45 @@ slowTest('deleted rows give their space back, and an open view neither changes n
   await machine.files!.close(true)
 })
 
+slowTest('the view of a discarded file does not delete the next file of that name', async (t) => {
+  const { machine: make } = node()
+  const [first, second] = [make(), make()]
+  write(first, 0, 10, VALUE)
+  await first.files!.checkpoint(MARK, false)
+  const view = first.files!.rows.frozen()
+  await first.files!.close(true)
+  await second.files!.reopen(() => true)
+  write(second, 0, 20, VALUE)
+  await second.files!.checkpoint(MARK, false)
+
+  t.is([...view].length, 10)
+  for (const _ of [1, 2]) t.true(await second.files!.checkpoint(MARK, false))
+  t.is([...second.entries()].length, 20)
+  await second.files!.close(true)
+})
+
+slowTest('a row file that is deleted under a running node is never taken for an empty one', async (t) => {
+  const { machine: make, file } = node()
+  const machine = make()
+  write(machine, 0, 10, VALUE)
+  await machine.files!.checkpoint(MARK, false)
+  rmSync(file())
+  write(machine, 10, 20, VALUE)
+
+  t.false(await machine.files!.checkpoint(MARK, false))
+  t.throws(() => [...machine.entries()], { code: 'DISK_FAILED' })
+})
+
+test('a replica that is slow to free its memory does not keep the others from it', async (t) => {
+  const budget = new MemoryBudget(100)
+  const quick = { release: async () => budget.charge(quick, 0) }
+  budget.charge({ release: () => new Promise(() => {}) }, 60)
+  budget.charge(quick, 55)
+  t.not(budget.room(), null)
+  await budget.room()
+  t.is(budget.room(), null)
+})
+
 slowTest('rows beyond the budget move to the file, and writers wait until they have', async (t) => {
   const { machine: make, file } = node(undefined, 200_000)
   const machine = make()

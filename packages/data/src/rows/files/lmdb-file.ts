@@ -44,7 +44,6 @@ export class LmdbFile implements RowFile {
   #views = 0
   /** `closing`: it waits for its views. LMDB crashes the process if it is used after it was closed. */
   #phase: 'open' | 'closing' | 'closed' = 'open'
-  #isRemoved = false
 
   /** @param sealOf encodes a seal */
   constructor(engine: Engine, path: string, sealOf: (stamp: Stamp, note: Uint8Array) => Uint8Array) {
@@ -76,9 +75,12 @@ export class LmdbFile implements RowFile {
 
   get #database(): lmdb.RootDatabase<Uint8Array, string> {
     if (this.#phase === 'closed') throw new Error(`${this.name} is closed`)
+    if (this.#root !== null) return this.#root
+    // LMDB would create an empty file, or crash on a short one.
+    if (this.sizeBytes > 0 && fs().statSync(this.name).size < this.sizeBytes) throw new Error('it was cut or replaced')
     // `seal` syncs, and does that outside the event loop. With `eventTurnBatching`, a failed commit rejects a promise that cannot be
     // caught (kriszyp/lmdb-js, issue 368).
-    this.#root ??= this.#engine.open({
+    this.#root = this.#engine.open({
       path: this.name,
       noSubdir: true,
       noSync: true,
@@ -139,7 +141,6 @@ export class LmdbFile implements RowFile {
         if (isReleased) return
         isReleased = true
         transaction.done()
-        // The next start deletes a file that is left.
         if (--this.#views === 0 && this.#phase === 'closing') this.#close().catch(() => {})
         else this.#freeBuffers()
       },
@@ -195,16 +196,15 @@ export class LmdbFile implements RowFile {
   async close(isRemoved: boolean): Promise<void> {
     if (this.#phase !== 'open') return
     this.#phase = 'closing'
-    this.#isRemoved = isRemoved
-    if (isRemoved) await fs().promises.rm(`${this.name}-seal`, { force: true })
     if (this.#views === 0) await this.#close()
+    // Views keep reading a deleted file. Later, its name may belong to another one.
+    if (isRemoved) await LmdbFile.remove(this.name)
   }
 
   async #close(): Promise<void> {
     if (this.#phase === 'closed') return
     this.#phase = 'closed'
     await this.#root?.close()
-    if (this.#isRemoved) await LmdbFile.remove(this.name)
   }
 }
 

@@ -21,7 +21,7 @@ export class MemoryBudget {
   readonly #limitBytes: number
   readonly #charges = new Map<Account, number>()
   #usedBytes = 0
-  #isReleasing = false
+  readonly #releasing = new Set<Account>()
   /** Null unless the limit is reached. */
   #room: { readonly promise: Promise<void>; readonly resolve: () => void } | null = null
 
@@ -38,7 +38,7 @@ export class MemoryBudget {
       this.#room.resolve()
       this.#room = null
     }
-    if (!this.#isReleasing && this.#usedBytes > this.#limitBytes / 2) void this.#release()
+    if (this.#usedBytes > this.#limitBytes / 2) this.#releaseEnough()
   }
 
   /** Null below the limit. Otherwise a promise that resolves when the use is below it again. */
@@ -54,14 +54,24 @@ export class MemoryBudget {
     return this.#room.promise
   }
 
-  async #release(): Promise<void> {
-    this.#isReleasing = true
+  /** A replica may take long, for example while it writes a snapshot. So the next one starts if the first would not free enough. */
+  #releaseEnough(): void {
+    let stayingBytes = this.#usedBytes
+    for (const account of this.#releasing) stayingBytes -= this.#charges.get(account) ?? 0
+    while (stayingBytes > this.#limitBytes / 2) {
+      const waiting = [...this.#charges].filter(([account]) => !this.#releasing.has(account))
+      const [largest, bytes] = waiting.reduce((a, b) => (b[1] > a[1] ? b : a))
+      stayingBytes -= bytes
+      void this.#release(largest)
+    }
+  }
+
+  async #release(account: Account): Promise<void> {
+    this.#releasing.add(account)
     // The caller is in the middle of an operation.
     await undefined
-    while (this.#usedBytes > this.#limitBytes / 2) {
-      const [largest] = [...this.#charges].reduce((a, b) => (b[1] > a[1] ? b : a))
-      await largest.release()
-    }
-    this.#isReleasing = false
+    await account.release()
+    this.#releasing.delete(account)
+    this.#releaseEnough()
   }
 }

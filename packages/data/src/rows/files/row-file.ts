@@ -48,7 +48,7 @@ export interface RowFile {
   write(changes: Iterable<readonly [key: string, bytes: Uint8Array | null]>, isAppend: boolean): Promise<void>
   /** Makes the file durable, and then records that it is complete, together with a note. */
   seal(note: Uint8Array): Promise<void>
-  /** Closes the file when its views are released. @param isRemoved whether it is deleted too. It is unsealed when this resolves */
+  /** Closes the file when its views are released. @param isRemoved whether it is deleted now */
   close(isRemoved: boolean): Promise<void>
 }
 

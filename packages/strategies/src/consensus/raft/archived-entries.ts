@@ -37,10 +37,12 @@ export class CatchUp {
   readonly #core: RaftCore
   readonly #archive: RaftArchive
   readonly #wake: () => void
+  readonly #takeSnapshot: () => void
   /** The last read for each member. */
   readonly #reads = new Map<string, { readonly from: number; readonly atMs: number }>()
 
-  constructor(ctx: Context<Inner>, core: RaftCore, archive: RaftArchive, wake: () => void) {
+  constructor(ctx: Context<Inner>, core: RaftCore, archive: RaftArchive, wake: () => void, takeSnapshot: () => void) {
+    this.#takeSnapshot = takeSnapshot
     this.#ctx = ctx
     this.#core = core
     this.#archive = archive
@@ -56,18 +58,18 @@ export class CatchUp {
       if (last?.from === from && nowMs - last.atMs < RESEND_MS) continue
       this.#reads.set(to, { from, atMs: nowMs })
       this.#ctx.task(async () => {
-        // A snapshot does without the archive, so corrupt entries need not stop the group.
         const batch = await this.#archive.read(from).catch((error: unknown) => this.#cannotRead(error))
-        if (this.#ctx.signal.aborted || this.#core.leadership !== leadership) return
+        if (batch === undefined || this.#ctx.signal.aborted || this.#core.leadership !== leadership) return
         leadership.sendArchived(to, from, batch)
         this.#wake()
       })
     }
   }
 
-  #cannotRead(error: unknown): null {
-    if (!this.#ctx.signal.aborted)
-      this.#ctx.log.error(`cannot read archived entries for a lagging member: ${String(error)}`, error)
-    return null
+  /** A new snapshot replaces the archive, and the lagging member then gets that. */
+  #cannotRead(error: unknown): undefined {
+    if (this.#ctx.signal.aborted) return
+    this.#ctx.log.error(`cannot read archived entries, so a new snapshot replaces them: ${String(error)}`, error)
+    this.#takeSnapshot()
   }
 }

@@ -174,7 +174,7 @@ export class Checkpoints implements MachineOwner {
   }
 
   fail(error: Error): void {
-    this.#ctx.task(() => Promise.reject(error))
+    if (!this.#ctx.signal.aborted) this.#ctx.task(() => Promise.reject(error))
   }
 }
 

@@ -216,7 +216,8 @@ export class Member {
     this.#snapshots = new Snapshots(ctx, { ...parts, peers }, this.#codec, wake)
     const { archive } = parts.storage
     core.log.hasArchive = (archive?.bytes ?? 0) > 0
-    this.#catchUp = archive === undefined ? null : new CatchUp(ctx, core, archive, wake)
+    const takeSnapshot = (): void => this.#snapshots.takeSoon()
+    this.#catchUp = archive === undefined ? null : new CatchUp(ctx, core, archive, wake, takeSnapshot)
     this.queries = new Queries(ctx, this, core, machine, this.#views)
     this.#connections = new ConnectionWatch((ref) => void ctx.self.tell('$lost', ref))
     ctx.onStop(() => void this.#connections.watch([], 0))

@@ -77,7 +77,7 @@ export class Snapshots {
             takeSnapshot: () => this.#write(false, false),
           })
     // A machine without files needs no archive, and earlier versions can read the folder once it is gone.
-    if (this.#checkpoints === null && this.#archivedBytes > 0) ctx.task(() => this.#take(false, false))
+    if (this.#checkpoints === null && this.#archivedBytes > 0) this.takeSoon()
   }
 
   get #archivedBytes(): number {
@@ -102,10 +102,14 @@ export class Snapshots {
     const isLong =
       this.#savedSize !== undefined && this.#schedule.bytes > Math.max(MIN_REPLAYED_BYTES, this.#stateBytes / 2)
     if (isLong) this.#schedule.restart(log.applied)
-    if ((isDue || isLong) && !this.#isSaving) this.#ctx.task(() => this.#take(false, false))
+    if (isDue || isLong) this.takeSoon()
     if (this.#isWatchingSize || this.#savedSize === undefined) return
     this.#isWatchingSize = true
     this.#ctx.task(() => this.#watchSize())
+  }
+
+  takeSoon(): void {
+    if (!this.#isSaving) this.#ctx.task(() => this.#take(false, false))
   }
 
   async #take(isComplete: boolean, isIdle: boolean): Promise<void> {
