@@ -222,6 +222,10 @@ function movedEntry(codec: DataCodec, { term, index, data, change }: Entry, afte
   // Changes of the old members have no meaning in the new group.
   if (change !== null || data.length === 0) return { ...moved, data: new Uint8Array(0) }
   const command = codec.decode(data) as Command
+  if ('part' in command) {
+    const session = command.session > after ? command.session + gap : command.session
+    return { ...moved, data: codec.encode({ ...command, session }).slice() }
+  }
   if (command[0] !== 2 || command[1] <= after) return { ...moved, data }
   const [kind, session, ...rest] = command
   return { ...moved, data: codec.encode([kind, session + gap, ...rest]).slice() }

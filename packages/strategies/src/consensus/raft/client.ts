@@ -11,8 +11,9 @@ import {
   protocol,
   ReplyError,
 } from '@troupe/core'
-import type { AnyGroup, LeaderListener, LeaderNotice, MemberRef, RaftGroup } from './group.ts'
+import type { AnyGroup, LeaderListener, LeaderNotice, MemberRef, RaftGroup, SessionWrite } from './group.ts'
 import { groupStatus, type RaftGroupStatus, type RaftStatus } from './status.ts'
+import { type Part, type PartResult, Uploader } from './uploads.ts'
 
 /** The messages of a client of a group. */
 export interface RaftClient<O, R, Q, A> {
@@ -45,7 +46,7 @@ interface Request {
   readonly reply: Deferred<unknown>
   /** The deadline of the caller, in ms of the system's clock. */
   readonly untilMs: number
-  readonly kind: 'write' | 'read' | 'followerRead' | 'staleRead'
+  readonly kind: 'write' | 'part' | 'read' | 'followerRead' | 'staleRead'
   readonly payload: unknown
   /** The position of an operation in its session, assigned when it is first sent. It never changes. */
   place: { readonly session: number; readonly sequence: number } | null
@@ -73,12 +74,18 @@ const LOG_EVERY_MS = 60_000
 /** The default timeout of an ask. */
 const DEFAULT_MS = 5_000
 
-export interface RaftClientOptions {
+export interface RaftClientOptions<O = never> {
   /**
    * The kind of read behind `read`, for callers that do not choose themselves. `followerRead` and `staleRead` ask the member on this node first,
    * if there is one. Default `read`.
    */
   readonly reads?: 'read' | 'followerRead' | 'staleRead'
+  /**
+   * Selects the operations that go through the log in parts of 256 KiB, so that they delay neither heartbeats nor other operations.
+   * Such an operation may have 64 MiB, and is still applied atomically and once. Later operations may overtake it. Members of 9d0ad4c3
+   * cannot apply it. Default: none.
+   */
+  readonly inParts?: (operation: O) => boolean
 }
 
 /**
@@ -93,14 +100,14 @@ export interface RaftClientOptions {
  */
 export function raftClient<O, R, Q, A>(
   group: Protocol<RaftGroup<O, R, Q, A>>,
-  options?: RaftClientOptions,
+  options?: RaftClientOptions<O>,
 ): Actor<RaftClient<O, R, Q, A>>
 export function raftClient(
   group: Protocol<AnyGroup>,
-  options: RaftClientOptions = {},
+  options: RaftClientOptions<unknown> = {},
 ): Actor<RaftClient<unknown, unknown, unknown, unknown>> {
-  checkOptions('raftClient', options, { reads: is.oneOf('read', 'followerRead', 'staleRead') })
-  const { reads = 'read' } = options
+  checkOptions('raftClient', options, { reads: is.oneOf('read', 'followerRead', 'staleRead'), inParts: is.function })
+  const { reads = 'read', inParts } = options
   const token: Protocol<Inner> = protocol<Inner>('raft-client')
   return actor(
     token,
@@ -108,7 +115,7 @@ export function raftClient(
       const client = new Client(ctx, group.id)
       ctx.subscribe(group, '$members', { reachable: true })
       return {
-        write: (operation) => client.add(operation, 'write'),
+        write: (operation) => (inParts?.(operation) ? client.upload(operation) : client.add(operation, 'write')),
         read: (question) => client.add(question, reads, reads !== 'read'),
         followerRead: (question) => client.add(question, 'followerRead'),
         staleRead: (question) => client.add(question, 'staleRead'),
@@ -125,6 +132,7 @@ export function raftClient(
 class Client {
   readonly #ctx: Context<Inner>
   readonly #group: string
+  #uploader: Uploader | null = null
   /** The members that can be reached; all, if none can. */
   #members: readonly MemberRef[] = []
   /** Null if it is unknown, or does not answer. */
@@ -186,13 +194,48 @@ class Client {
   }
 
   add(payload: unknown, kind: Request['kind'], isForNearest = false): Deferred<unknown> {
-    const { remainingMs, clock } = this.#ctx
+    const untilMs = this.#deadline
     const reply = this.#ctx.reply<unknown>()
-    const untilMs = clock.now() + (remainingMs ?? DEFAULT_MS)
-    const request = { reply, untilMs, kind, payload, place: null, isForNearest, attempt: null, timeouts: 0 }
+    this.#start({ reply, untilMs, kind, payload, place: null, isForNearest, attempt: null, timeouts: 0 })
+    return reply
+  }
+
+  /** Read it before `ctx.reply`, which ends the current message. */
+  get #deadline(): number {
+    return this.#ctx.clock.now() + (this.#ctx.remainingMs ?? DEFAULT_MS)
+  }
+
+  #start(request: Request): void {
     this.#requests.set(++this.#lastNumber, request)
     this.send(this.#lastNumber)
+  }
+
+  upload(operation: unknown): Deferred<unknown> {
+    const untilMs = this.#deadline
+    const reply = this.#ctx.reply<unknown>()
+    this.#uploader ??= new Uploader(this, this.#group)
+    this.#uploader.add(operation, untilMs, reply)
     return reply
+  }
+
+  sendPart(payload: Part, untilMs: number): Promise<PartResult> {
+    return new Promise<unknown>((resolve, reject) => {
+      const reply = { resolve, reject }
+      this.#start({
+        reply,
+        untilMs,
+        kind: 'part',
+        payload,
+        place: null,
+        isForNearest: false,
+        attempt: null,
+        timeouts: 0,
+      })
+    }) as Promise<PartResult>
+  }
+
+  isOver(untilMs: number): boolean {
+    return this.#ctx.signal.aborted || this.#ctx.clock.now() >= untilMs
   }
 
   status(): Deferred<RaftGroupStatus> {
@@ -209,9 +252,12 @@ class Client {
     const request = this.#requests.get(number)
     if (request === undefined || request.attempt !== null) return
     const leftMs = request.untilMs - this.#ctx.clock.now()
-    // The ask of the caller has timed out.
-    if (leftMs <= 0) return void this.#end(number, request)
     const { kind, payload } = request
+    // The ask of the caller has timed out.
+    if (leftMs <= 0) {
+      if (kind === 'part') request.reply.reject(new Error('the upload has timed out'))
+      return void this.#end(number, request)
+    }
     const member = this.#memberFor(request)
     if (member === undefined) {
       this.#noAnswer(
@@ -219,9 +265,9 @@ class Client {
       )
       return void this.#later(number)
     }
-    const attemptMs = kind === 'write' ? ATTEMPT_MS : Math.max(1, request.timeouts) * ATTEMPT_MS
+    const attemptMs = isWrite(kind) ? ATTEMPT_MS : Math.max(1, request.timeouts) * ATTEMPT_MS
     const options = { timeoutMs: Math.min(attemptMs, MAX_ATTEMPT_MS, leftMs) }
-    if (kind !== 'write') return void this.#attempt(number, request, member, member.ask(kind, payload, options))
+    if (!isWrite(kind)) return void this.#attempt(number, request, member, member.ask(kind, payload, options))
     if (request.place === null) {
       if (this.#session === null) return void this.#open(member)
       request.place = { session: this.#session, sequence: ++this.#lastSequence }
@@ -230,12 +276,14 @@ class Client {
     const [first = request.place.sequence] = this.#unanswered
     const { session, sequence } = request.place
     const write = { session, sequence, answered: first - 1, operation: payload }
-    this.#attempt(number, request, member, member.ask('$write', write, options))
+    const answer =
+      kind === 'part' ? member.ask('$part', write as SessionWrite<Part>, options) : member.ask('$write', write, options)
+    this.#attempt(number, request, member, answer)
   }
 
   #memberFor(request: Request): MemberRef | undefined {
     const { kind } = request
-    if (kind === 'write' || kind === 'read') return this.#leader?.member ?? this.#members[this.#substitute]
+    if (isWrite(kind) || kind === 'read') return this.#leader?.member ?? this.#members[this.#substitute]
     if (request.isForNearest) {
       const nearest = this.#members.find(({ address }) => address === this.#ctx.self.address)
       // If it does not answer, the others are asked in turn.
@@ -277,7 +325,7 @@ class Client {
 
   /** Calls `next` for each operation that waits for a session. */
   #eachWaiting(next: (number: number) => void): void {
-    for (const [number, { kind, place }] of this.#requests) if (kind === 'write' && place === null) next(number)
+    for (const [number, { kind, place }] of this.#requests) if (isWrite(kind) && place === null) next(number)
   }
 
   #attempt(number: number, request: Request, member: MemberRef, answer: Promise<unknown>): void {
@@ -349,6 +397,10 @@ class Client {
     this.#requests.delete(number)
     if (place !== null && place.session === this.#session) this.#unanswered.delete(place.sequence)
   }
+}
+
+function isWrite(kind: Request['kind']): kind is 'write' | 'part' {
+  return kind === 'write' || kind === 'part'
 }
 
 /** Whether the state machine or the group has rejected the request for good. */

@@ -48,7 +48,7 @@ const WORDS: Readonly<Record<RaftRefusedError['reason'], string>> = {
     'a majority of the new voters is unreachable, so the group would lose its quorum; ' +
     'start new members first, and remove lost ones',
   refused: 'the change would remove all voters, or the group has no joint configuration to leave',
-  'too-large': 'the encoded operation exceeds 4 MiB; split it',
+  'too-large': 'the encoded operation exceeds 4 MiB (maxOperationBytes), or 64 MiB in parts; split it',
   malformed: 'the fields of the message do not match its type',
   outdated: 'this member has not heard from a leader recently; ask another member',
   arbiter: 'an arbiter controls the membership of this group; use "settle"',

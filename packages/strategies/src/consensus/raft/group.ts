@@ -5,6 +5,7 @@ import type { Entry } from './core/raft-log.ts'
 import type { Stored } from './core/ready.ts'
 import type { SessionMachine } from './sessions.ts'
 import type { RaftStatus } from './status.ts'
+import type { Part, PartResult } from './uploads.ts'
 import type { GroupView } from './views.ts'
 
 /**
@@ -39,6 +40,8 @@ export interface RaftGroup<O, R, Q, A> {
   $open: (request?: string) => number
   /** An operation of a session. It is applied once, however often it is sent. */
   $write: (request: SessionWrite<O>) => R
+  /** A part of a large operation of a session. Members of 9d0ad4c3 lack it. */
+  $part: (request: SessionWrite<Part>) => PartResult
   /** Tells a client whenever this member begins to lead, and at once if it leads now. */
   $follow: (client: Ref<LeaderListener>) => void
 
@@ -114,6 +117,8 @@ export interface Inner extends AnyGroup {
   /** The core may have effects. They are handled behind all messages that are queued now. */
   $turn: () => void
   $tick: () => void
+  /** Drops the uploads that their clients have abandoned. */
+  $sweep: () => void
   $loaded: (loaded: Loaded) => void
   $members: (refs: readonly MemberRef[]) => void
   $meet: (ref: MemberRef) => void

@@ -35,8 +35,9 @@ import { type Command, ONCE, OPEN, type Outcome, PLAIN, type SessionMachine } fr
 import { Snapshots } from './snapshots.ts'
 import { type RaftStatus, statusOf } from './status.ts'
 import type { RaftStorage } from './storage.ts'
+import type { Part, PartResult } from './uploads.ts'
 import { type ArbiterOptions, type GroupView, Views } from './views.ts'
-import { isChange, isMemberList, isMessageTo, isPiece, isSessionWrite, isView } from './well-formed.ts'
+import { isChange, isMemberList, isMessageTo, isPartWrite, isPiece, isSessionWrite, isView } from './well-formed.ts'
 import { Writes } from './writes.ts'
 
 /** The parts of a member, once its storage is loaded. */
@@ -46,6 +47,7 @@ export interface MemberParts {
   readonly machine: SessionMachine
   readonly heartbeatMs: number
   readonly snapshotEvery: number
+  readonly maxOperationBytes: number
   readonly stateBytes: number
   /** Clients that follow the leader, by id. They ask once, so the list outlasts restarts of this actor. */
   readonly clients: Map<string, Ref<LeaderListener>>
@@ -58,11 +60,8 @@ export interface MemberParts {
   readonly firstLeader?: string
 }
 
-/**
- * Heartbeats wait behind an operation that is being sent. Sending a larger one could take as long as an election, and
- * end the leadership.
- */
-const MAX_OPERATION_BYTES = 4 * 1024 * 1024
+/** The leader drops an upload that has made no progress for this long, in ms. A client that still runs starts it again. */
+const IDLE_UPLOAD_MS = 15_000
 
 /** How long a turn may take before the rest of its work waits for the next one, in ms. */
 const TURN_MS = 5
@@ -96,6 +95,7 @@ export function memberHandlers(
     write: (operation) => whenLoaded((member) => member.write([PLAIN, operation])),
     $open: (request) => whenLoaded((member) => member.open(request)),
     $write: (request) => whenLoaded((member) => member.writeOnce(request)),
+    $part: (request) => whenLoaded((member) => member.writePart(request) as Deferred<PartResult> | Forwarded),
     read: (question) => whenLoaded(({ queries }) => queries.read(question)),
     followerRead: (question) => whenLoaded(({ queries }) => queries.followerRead(question)),
     staleRead: (question) => whenLoaded(({ queries }) => queries.staleRead(question)),
@@ -145,6 +145,7 @@ export function memberHandlers(
     $lost: (other) => member?.lost(other),
     $turn: () => member?.turn(),
     $tick: () => member?.tick(),
+    $sweep: () => member?.sweep(),
   }
 }
 
@@ -171,6 +172,7 @@ export class Member {
   readonly #catchUp: CatchUp | null
   readonly #codec = new DataCodec()
   readonly #heartbeatMs: number
+  readonly #maxOperationBytes: number
   readonly #electionMs: readonly [least: number, most: number]
   readonly #reporter: EventReporter | null
   readonly #views: Views | null
@@ -194,6 +196,8 @@ export class Member {
   #isFirst: boolean
   /** False until it has applied the changes of the members in its log. */
   #knowsVoters = false
+  /** Whether a `$sweep` is scheduled. */
+  #willSweep = false
 
   constructor(ctx: Context<Inner>, peers: Peers, parts: MemberParts) {
     this.#ctx = ctx
@@ -203,6 +207,7 @@ export class Member {
     this.#machine = parts.machine
     this.#peers = peers
     this.#heartbeatMs = parts.heartbeatMs
+    this.#maxOperationBytes = parts.maxOperationBytes
     this.#electionMs = parts.electionMs
     this.#reporter = parts.reporter
     this.#clients = parts.clients
@@ -241,7 +246,7 @@ export class Member {
     } catch (error) {
       return this.#ctx.replyError(error)
     }
-    if (data.length > MAX_OPERATION_BYTES) return this.refuse('too-large')
+    if (data.length > this.#maxOperationBytes) return this.refuse('too-large')
     return this.#proposal(this.#core.propose(data.slice()), request)
   }
 
@@ -268,9 +273,26 @@ export class Member {
   writeOnce(request: SessionWrite<unknown>): Deferred<unknown> | Forwarded {
     if (!isSessionWrite(request)) return this.refuse('malformed')
     const { session, sequence, answered, operation } = request
+    return this.#writeUnlessApplied(request, [ONCE, session, sequence, answered, operation])
+  }
+
+  writePart(request: SessionWrite<Part>): Deferred<unknown> | Forwarded {
+    if (!isPartWrite(request)) return this.refuse('malformed')
+    const { session, sequence, answered, operation: part } = request
+    return this.#writeUnlessApplied(request, { session, sequence, answered, part })
+  }
+
+  #writeUnlessApplied({ session, sequence }: SessionWrite<unknown>, command: Command): Deferred<unknown> | Forwarded {
     const outcome = this.#machine.outcomeOf(session, sequence)
-    if (outcome !== undefined) return settle(this.#ctx.reply(), outcome)
-    return this.write([ONCE, session, sequence, answered, operation], `${session} ${sequence}`)
+    return outcome === undefined ? this.write(command, `${session} ${sequence}`) : settle(this.#ctx.reply(), outcome)
+  }
+
+  /** Each member watches the uploads, because it may lead next. A proposal of a follower has no effect. */
+  sweep(): void {
+    this.#willSweep = false
+    for (const session of this.#machine.uploads.takeIdle())
+      this.#core.propose(this.#codec.encode({ session, part: null } satisfies Command).slice())
+    this.wake()
   }
 
   change(change: ConfigurationChange): Deferred<unknown> | Forwarded {
@@ -467,6 +489,10 @@ export class Member {
       break
     }
     if (!this.#knowsVoters) this.#leadIfAlone(nowMs)
+    if (!this.#willSweep && !this.#machine.uploads.isEmpty) {
+      this.#willSweep = true
+      this.#ctx.after(IDLE_UPLOAD_MS, '$sweep')
+    }
     this.queries.answerApplied()
     if (this.#core.log.hasArchive) this.#catchUp?.serve(nowMs)
     this.#reporter?.look(nowMs)

@@ -102,6 +102,11 @@ export interface RaftOptions {
    * so that lagging members can catch up.
    */
   readonly snapshotEvery?: number
+  /**
+   * The size of the largest operation. Heartbeats wait behind an operation that is being sent, so raise it only for a group of one
+   * member, and see `inParts` of `raftClient` otherwise. Default 4 MiB.
+   */
+  readonly maxOperationBytes?: number
   /** Called on this node for each event, for logs, metrics and alerts. */
   readonly onEvent?: (event: RaftEvent) => void
   /**
@@ -122,6 +127,7 @@ const DEFAULTS = {
   restAfterMs: 1_000,
   reads: 'index',
   snapshotEvery: 10_000,
+  maxOperationBytes: 4 * 1024 * 1024,
 } as const
 
 const MIB = 1024 * 1024
@@ -178,6 +184,7 @@ export function raft(
       restAfterMs: is.number(0, Infinity),
       reads: is.oneOf('index', 'lease'),
       snapshotEvery: is.integer(1),
+      maxOperationBytes: is.integer(1),
       onEvent: is.function,
       arbiter: isArbiter,
     },

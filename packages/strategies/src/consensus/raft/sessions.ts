@@ -1,7 +1,8 @@
-import { DiskFailedError, DiskFullError, InvalidOptionError } from '@troupe/core'
+import { DataCodec, DiskFailedError, DiskFullError, InvalidOptionError } from '@troupe/core'
 import { SessionExpiredError } from './errors.ts'
 import type { MachineFiles } from './machine-files.ts'
 import type { RaftMachine } from './raft.ts'
+import { type Part, type PartResult, type SavedUpload, Uploads } from './uploads.ts'
 
 /** Applies an operation. */
 export const PLAIN = 0
@@ -15,6 +16,13 @@ export type Command =
   | readonly [kind: typeof PLAIN, operation: unknown]
   | readonly [kind: typeof OPEN]
   | readonly [kind: typeof ONCE, session: number, sequence: number, answered: number, operation: unknown]
+  | UploadCommand
+
+/** These are no arrays, so that a member of 9d0ad4c3 fails at such an entry. It would skip an array of an unknown kind. */
+export type UploadCommand =
+  | { readonly session: number; readonly sequence: number; readonly answered: number; readonly part: Part }
+  /** Drops the unfinished upload of a session. */
+  | { readonly session: number; readonly part: null }
 
 /** The result of an operation, or its error. */
 export type Outcome = { readonly result: unknown } | { readonly error: unknown }
@@ -36,12 +44,16 @@ export interface Saved {
   ])[]
   readonly founders: readonly string[]
   readonly isUsed: boolean
+  /** Absent if there are none. */
+  readonly uploads?: readonly SavedUpload[]
 }
 
 type AnyMachine = RaftMachine<unknown, unknown, unknown, unknown>
 
 /** Maximum number of sessions. Then the one that was idle for longest is dropped. */
 const MOST = 4_096
+
+const codec = /* @__PURE__ */ new DataCodec()
 
 /**
  * A state machine with the results of its clients, so that a repeated operation is not applied again.
@@ -55,6 +67,7 @@ export class SessionMachine {
   #machine: AnyMachine
   /** In order of their last use, which is the same on all members because it follows from the log. */
   #sessions = new Map<number, Session>()
+  #uploads = new Uploads()
   #founders: readonly string[]
   #isUsed = false
 
@@ -78,7 +91,12 @@ export class SessionMachine {
   }
 
   get sizeBytes(): number | undefined {
-    return this.#machine.sizeBytes?.()
+    const bytes = this.#machine.sizeBytes?.()
+    return bytes === undefined ? undefined : bytes + this.#uploads.sizeBytes
+  }
+
+  get uploads(): Uploads {
+    return this.#uploads
   }
 
   get files(): MachineFiles | undefined {
@@ -92,9 +110,26 @@ export class SessionMachine {
 
   /** @param index the index of the entry, which becomes the number of the session that it opens */
   apply(command: Command, index: number): Outcome {
-    if (command[0] === PLAIN) return this.#do(command[1])
+    if ('part' in command) return this.#upload(command)
+    if (command[0] === PLAIN) return this.#do(() => this.#machine.apply(command[1]))
     if (command[0] === OPEN) return this.#open(index)
     const [, id, sequence, answered, operation] = command
+    return this.#once(id, sequence, answered, () => this.#machine.apply(operation))
+  }
+
+  #upload(command: UploadCommand): Outcome {
+    if (command.part === null) {
+      this.#uploads.drop(command.session)
+      return { result: null }
+    }
+    const { session, sequence, answered, part } = command
+    return this.#once(session, sequence, answered, (): PartResult => {
+      const whole = this.#uploads.add(session, part)
+      return whole === null ? null : { result: this.#machine.apply(codec.decode(whole)) }
+    })
+  }
+
+  #once(id: number, sequence: number, answered: number, apply: () => unknown): Outcome {
     const session = this.#sessions.get(id)
     // The client already has the result of this operation. This is a late copy.
     if (session === undefined || sequence <= session.answered) return { error: new SessionExpiredError(id) }
@@ -102,7 +137,7 @@ export class SessionMachine {
     this.#sessions.set(id, session)
     const before = this.outcomeOf(id, sequence)
     if (before !== undefined) return before
-    const outcome = this.#do(operation)
+    const outcome = this.#do(apply)
     session.outcomes.set(
       sequence,
       'result' in outcome
@@ -120,10 +155,10 @@ export class SessionMachine {
     return kept === undefined || 'result' in kept ? kept : { error: new Error(kept.message) }
   }
 
-  #do(operation: unknown): Outcome {
+  #do(apply: () => unknown): Outcome {
     this.#isUsed = true
     try {
-      return { result: this.#machine.apply(operation) }
+      return { result: apply() }
     } catch (error) {
       // Only this member has failed. It starts again, and applies the operation then.
       if (error instanceof DiskFullError || error instanceof DiskFailedError) throw error
@@ -132,7 +167,11 @@ export class SessionMachine {
   }
 
   #open(index: number): Outcome {
-    if (this.#sessions.size >= MOST) this.#sessions.delete(this.#sessions.keys().next().value!)
+    if (this.#sessions.size >= MOST) {
+      const idlest = this.#sessions.keys().next().value!
+      this.#sessions.delete(idlest)
+      this.#uploads.drop(idlest)
+    }
     this.#sessions.set(index, { answered: 0, outcomes: new Map() })
     return { result: index }
   }
@@ -144,7 +183,8 @@ export class SessionMachine {
   /** All but the state of the machine. */
   saved(): Saved {
     const sessions = [...this.#sessions].map(([id, { answered, outcomes }]) => [id, answered, [...outcomes]] as const)
-    return { sessions, founders: this.#founders, isUsed: this.#isUsed }
+    const saved = { sessions, founders: this.#founders, isUsed: this.#isUsed }
+    return this.#uploads.isEmpty ? saved : { ...saved, uploads: this.#uploads.saved }
   }
 
   snapshot(): unknown {
@@ -163,7 +203,8 @@ export class SessionMachine {
     this.reopenedAt = index
   }
 
-  #restoreSaved({ sessions, founders, isUsed }: Saved): void {
+  #restoreSaved({ sessions, founders, isUsed, uploads }: Saved): void {
+    this.#uploads = new Uploads(uploads)
     this.#founders = founders
     this.#isUsed = isUsed
     this.#sessions = new Map(
@@ -197,6 +238,7 @@ export class SessionMachine {
     this.reopenedAt = 0
     this.#machine = next.#machine
     this.#sessions = next.#sessions
+    this.#uploads = next.#uploads
     this.#founders = next.#founders
     this.#isUsed = next.#isUsed
   }

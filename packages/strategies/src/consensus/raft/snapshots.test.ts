@@ -242,6 +242,8 @@ test('a member stores the pieces of a snapshot as they arrive [real time]', asyn
     raft(Rows, table, { id: 'a', members: ['a'], storage: storage(plainly, counted), ...options }),
   )
   for (let i = 0; i < 40; i++) await first.ask('write', [[`${i}`, new Uint8Array(100_000)]])
+  // A snapshot that is due while another one is being saved is skipped.
+  while ((await first.ask('status')).snapshot.index < 40) await first.ask('write', []).then(pause)
   const second = system.spawn(raft(Rows, table, { id: 'b', storage: storage(slow, plainly), ...options }))
   await first.ask('change', { steps: [{ to: 'learner', id: 'b' }], transition: 'auto' })
 

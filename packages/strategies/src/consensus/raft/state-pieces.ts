@@ -19,6 +19,8 @@ const PIECE_BYTES = 256 * 1024
 const BATCH_BYTES = 128 * 1024
 /** Rows of one value. One by one, rows take seven times as long to encode. */
 const ROWS = 64
+/** Byte strings up to this depth in a row count as its size, so that large rows are not encoded together. */
+const ROW_DEPTH = 3
 
 /** Lets other work of the node go first. */
 export type Pause = () => Promise<unknown>
@@ -52,10 +54,13 @@ async function* listed(codec: DataCodec, head: Uint8Array, rows: Iterable<unknow
   }
   add(head)
   let some: unknown[] = []
+  let someBytes = 0
   for (const row of rows) {
-    if (some.push(row) < ROWS) continue
+    someBytes += bytesIn(row, ROW_DEPTH)
+    if (some.push(row) < ROWS && someBytes < BATCH_BYTES) continue
     add(codec.encode(some))
     some = []
+    someBytes = 0
     if (size < BATCH_BYTES) continue
     yield* cut(batch.slice(0, size))
     size = 0
@@ -63,6 +68,14 @@ async function* listed(codec: DataCodec, head: Uint8Array, rows: Iterable<unknow
   }
   if (some.length > 0) add(codec.encode(some))
   yield* cut(batch.slice(0, size))
+}
+
+function bytesIn(value: unknown, depth: number): number {
+  if (value instanceof Uint8Array) return value.length
+  if (typeof value !== 'object' || value === null || depth === 0) return 0
+  let bytes = 0
+  for (const inner of Array.isArray(value) ? value : Object.values(value)) bytes += bytesIn(inner, depth - 1)
+  return bytes
 }
 
 type StatePieces = AsyncGenerator<Uint8Array, void, undefined>

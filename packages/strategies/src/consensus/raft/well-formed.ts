@@ -1,6 +1,7 @@
 import type { ConfigurationChange } from './core/configuration.ts'
 import type { RaftMessage } from './core/message.ts'
 import type { EntryRange, Introduction, SessionWrite, SnapshotPiece } from './group.ts'
+import type { Part } from './uploads.ts'
 import type { GroupView } from './views.ts'
 
 /** Checks a received value. A handler that throws would stop its member. */
@@ -79,6 +80,13 @@ export const isSessionWrite: (value: SessionWrite<unknown>) => boolean = shaped(
   session: isCount,
   sequence: isCount,
   answered: isCount,
+})
+
+export const isPartWrite: (value: SessionWrite<Part>) => boolean = shaped({
+  session: isCount,
+  sequence: isCount,
+  answered: isCount,
+  operation: shaped({ upload: isCount, index: isCount, bytes: isBytes, isLast: isFlag }),
 })
 
 export const isRange: (value: EntryRange) => boolean = shaped({ from: isCount, to: isCount })
