@@ -45,6 +45,8 @@ export interface AnyActor {
   pathOf?(args: never): string
   /** Set by `urgent`. For the packages of Troupe. */
   readonly isUrgent?: boolean
+  /** Its local messages may exceed the size of a remote one, so they bypass the option `messages`. For the packages of Troupe. */
+  readonly isUnchecked?: boolean
 }
 
 /** How a child is started. */

@@ -202,7 +202,7 @@ export class Cell extends Asker implements Runnable, LocalTarget {
   private enqueueChecked(head: Head, payload: unknown): boolean {
     const { hooks } = this.host
     const isTell = isTold(head)
-    if (hooks === null) return this.enqueuePassed(head, payload, isTell)
+    if (hooks === null || this.actor.isUnchecked === true) return this.enqueuePassed(head, payload, isTell)
     const passing = hooks.passing(this.path, head, payload)
     return passing === null || this.enqueuePassed(passing.head, passing.payload, isTell)
   }

@@ -498,7 +498,7 @@ test('4,096 messages wait while there is no link, and further ones are dead lett
   await world.stop()
 })
 
-slowTest('8 MiB wait while there is no link, and a larger message waits alone', async (t) => {
+slowTest('8 MiB wait while there is no link, and 32 MiB of large messages beside them', async (t) => {
   const { world, b, store, sizes } = await connectedStore()
   world.network.cut(A, B)
   await world.time.advance(5)
@@ -509,10 +509,10 @@ slowTest('8 MiB wait while there is no link, and a larger message waits alone', 
 
   world.network.cut(A, B)
   await world.time.advance(5)
-  store.tell('put', new Uint8Array(12 * MIB))
-  store.tell('put', new Uint8Array(1))
+  for (const size of [2, 12 * MIB, 1, 12 * MIB, 12 * MIB]) store.tell('put', new Uint8Array(size))
   world.network.restore(A, B)
-  await world.until('the large one', () => sizes.at(-1) === 12 * MIB, 2_000)
+  await world.until('the large ones', () => sizes.length === 11, 2_000)
+  t.deepEqual(sizes.slice(7), [2, 12 * MIB, 1, 12 * MIB])
   t.is(eventsOf(b, 'dead-letter').length, 4)
   await world.stop()
 })

@@ -134,6 +134,9 @@ export type Large = OutgoingMessage | OutgoingAnswer
 /** Maximum of waiting user messages for one peer, and of their bytes. */
 const MAX_MESSAGES = 4096
 const MAX_BYTES = 8 * 1024 * 1024
+/** Larger messages have a limit of their own. Otherwise one of them would leave no room for heartbeats, nor find room beside them. */
+const BULK_BYTES = MAX_BYTES / 2
+const MAX_BULK_BYTES = 32 * 1024 * 1024
 /**
  * With so many waiting most new messages are rejected. An accepted one would keep the bytes of the rejected ones in
  * memory.
@@ -152,6 +155,8 @@ export class Backlog {
   /** Payloads that other peers may wait for as well, in bytes. */
   sharedBytes = 0
   answers = 0
+  /** The part of `messageBytes` that is in messages above `BULK_BYTES`. */
+  #bulkBytes = 0
   #answerBytes = 0
   #keptBytes = 0
   readonly #traffic: Traffic
@@ -176,8 +181,8 @@ export class Backlog {
 
   hasRoomFor({ payloadBytes }: OutgoingMessage): boolean {
     if (this.messages >= MAX_MESSAGES) return false
-    // The first message always has room, however large it is.
-    return this.messages === 0 || this.messageBytes + payloadBytes <= MAX_BYTES
+    if (payloadBytes > BULK_BYTES) return this.#bulkBytes + payloadBytes <= MAX_BULK_BYTES
+    return this.messageBytes - this.#bulkBytes + payloadBytes <= MAX_BYTES
   }
 
   add(item: Large): void {
@@ -211,6 +216,7 @@ export class Backlog {
     if (item instanceof OutgoingMessage) {
       this.messages += sign
       this.messageBytes += sign * payloadBytes
+      if (payloadBytes > BULK_BYTES) this.#bulkBytes += sign * payloadBytes
     } else {
       this.answers += sign
       this.#answerBytes += sign * (payloadBytes + ANSWER_BYTES)
