@@ -104,7 +104,7 @@ const STEPS: readonly Feature[] = [
   ['self in answer', 10, DELAYS],
   ['ref in answer', 15],
   ['pad answer', 20, [10_000, 20_000]],
-  ['pad', 3, [5_000, 400_000, 1_040_000]],
+  ['pad', 3, [5_000, 400_000, 1_040_000, 2_200_000]],
 ]
 
 const ENDINGS: readonly Feature[] = [

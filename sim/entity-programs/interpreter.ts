@@ -82,7 +82,7 @@ export const BROKEN_SET_UP = 'the set-up is broken'
 export const PAGE = 'page'
 const NESTED_ASK_MS = 1_000
 const OVERDUE_MS = 100
-const HUGE_BYTES = 4_200_000
+const HUGE_BYTES = 16_100_000
 const WRITE: readonly Part[] = [{ op: 'write' }]
 
 /** An entity that runs the steps of each message on its real context, and records them in the journal. */

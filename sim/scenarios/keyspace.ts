@@ -1,8 +1,8 @@
 import { scenario } from '@troupe/testkit'
-import { drainOne, ROWS_ON_DISKS, startDesk, useRows } from '../workloads/keyspace-desk.ts'
+import { drainOne, ROWS_ON_DISKS, startDesk, useRows, writeLarge } from '../workloads/keyspace-desk.ts'
 
 /**
- * Keyspace on disks: crashes, partitions, disk errors and drained nodes. Each key is linearizable, and each listing has
+ * Keyspace on disks: crashes, partitions, disk errors, drained nodes and large values. Each key is linearizable, and each listing has
  * each key once.
  */
 export const keyspace = scenario({
@@ -12,5 +12,9 @@ export const keyspace = scenario({
   // With more frequent faults the cluster would hardly start.
   faults: { ...ROWS_ON_DISKS.faults, meanGapMs: 1_500 },
   start: (node) => startDesk(node, node.disk),
-  client: (client) => (client.random.below(300) === 0 ? drainOne(client) : useRows(client)),
+  client(client) {
+    const draw = client.random.below(600)
+    if (draw < 2) return drainOne(client)
+    return draw === 2 ? writeLarge(client) : useRows(client)
+  },
 })

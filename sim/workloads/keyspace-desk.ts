@@ -40,6 +40,8 @@ import { lastRead } from './last-read.ts'
 export interface Desk {
   get: (key: string) => number | null
   put: (row: Row) => void
+  /** Stores the value with so much padding that it travels in parts. */
+  putLarge: (row: Row) => void
   /** Returns whether the key had the value `from`. */
   cas: (change: { readonly key: string; readonly from: number | null; readonly to: number }) => boolean
   delete: (key: string) => void
@@ -59,9 +61,13 @@ interface Row {
   readonly value: number
 }
 
+/** A number, or a number that fills a large value. */
+type Value = number | Uint8Array
+
 export const Desk: Protocol<Desk> = protocol<Desk>('desk')
 
 const MIN_SHARDS = 1
+const LARGE_BYTES = 2_200_000
 /** Two keys of one shard, so that one batch may change both. */
 const PAIR = twoKeysOfOneShard()
 const KEYS = ['x', 'y', ...PAIR] as const
@@ -104,7 +110,7 @@ export async function startDesk(
     ...fixed,
   }
   const system = await join(node)
-  const rows = keyspace<number>(system, 'rows', {
+  const rows = keyspace<Value>(system, 'rows', {
     ...common.options,
     ...(disk !== null && { disk, ...rowFilesOf(node, system) }),
   })
@@ -120,10 +126,10 @@ export async function startEngineDesk(node: SimulatedNode, engine: Engine): Prom
   }
   const system = await join(node, {}, { seeds: [], membership: withIdleLinks(engine.membership) })
   store(system, { engine })
-  system.register(Desk, system.spawn(desk(keyspace<number>(system, 'rows', common.options), node), { name: 'desk' }))
+  system.register(Desk, system.spawn(desk(keyspace<Value>(system, 'rows', common.options), node), { name: 'desk' }))
 }
 
-function desk(rows: Keyspace<number>, node: SimulatedNode) {
+function desk(rows: Keyspace<Value>, node: SimulatedNode) {
   return actor(Desk, (ctx) => {
     const answer = <T>(work: (ask: { readonly timeoutMs: number }) => Promise<T>): Deferred<T> => {
       const reply = ctx.reply<T>()
@@ -131,16 +137,19 @@ function desk(rows: Keyspace<number>, node: SimulatedNode) {
       return reply
     }
     return {
-      get: (key) => answer(async (ask) => (await rows.get(key, ask))?.value ?? absent(key)),
+      get: (key) => answer(async (ask) => numberOf((await rows.get(key, ask))?.value) ?? absent(key)),
       put: ({ key, value }) => answer(async (ask) => void (await rows.put(key, value, ask))),
+      putLarge: ({ key, value }) => answer(async (ask) => void (await rows.put(key, padded(value), ask))),
       cas: (change) => answer((ask) => changed(rows, change, ask)),
       delete: (key) => answer(async (ask) => void (await rows.delete(key, ask))),
-      add: ({ key, value }) => answer(async (ask) => void (await rows.update(key, (sum = 0) => sum + value, ask))),
+      add: ({ key, value }) =>
+        answer(async (ask) => void (await rows.update(key, (sum = 0) => numberOf(sum)! + value, ask))),
       batch: (all) => answer(async (ask) => void (await rows.batch(all, ask))),
       list: (reverse) =>
         answer(async (ask) => {
           const found: Row[] = []
-          for await (const { key, value } of rows.list({ reverse, limit: 100, ...ask })) found.push({ key, value })
+          for await (const { key, value } of rows.list({ reverse, limit: 100, ...ask }))
+            found.push({ key, value: numberOf(value)! })
           return found
         }),
       isWhole: () =>
@@ -159,17 +168,30 @@ function desk(rows: Keyspace<number>, node: SimulatedNode) {
   })
 }
 
+function padded(value: number): Uint8Array {
+  return new Uint8Array(new Float64Array(LARGE_BYTES / 8).fill(value).buffer)
+}
+
+/** A large value that was put together from the wrong parts counts as -1, which nobody writes. */
+function numberOf(value: Value | undefined): number | undefined {
+  if (typeof value !== 'object') return value
+  const view = new DataView(value.buffer, value.byteOffset, value.length)
+  const first = view.getFloat64(0, true)
+  for (let at = 0; at < value.length; at += 65_536) if (view.getFloat64(at, true) !== first) return -1
+  return value.length === LARGE_BYTES ? first : -1
+}
+
 function absent(key: string): 0 | null {
   return key === SUM ? 0 : null
 }
 
 async function changed(
-  rows: Keyspace<number>,
+  rows: Keyspace<Value>,
   { key, from, to }: { readonly key: string; readonly from: number | null; readonly to: number },
   ask: { readonly timeoutMs: number },
 ): Promise<boolean> {
   const row = await rows.get(key, ask)
-  if ((row?.value ?? null) !== from) return false
+  if ((numberOf(row?.value) ?? null) !== from) return false
   try {
     await rows.put(key, to, { revision: row?.revision ?? 0, ...ask })
     return true
@@ -187,6 +209,15 @@ export async function drainOne({ system, random }: SimulatedClient): Promise<voi
   const desks = system.findAll(Desk)
   if (desks.length === 0) return
   await desks[random.below(desks.length)]!.ask('drain', undefined, { timeoutMs: TIMEOUT_MS })
+}
+
+/** Writes a large value to a key that all clients use. */
+export async function writeLarge(client: SimulatedClient): Promise<void> {
+  const desks = client.system.findAll(Desk)
+  if (desks.length === 0) return
+  const desk = desks[client.random.below(desks.length)]!
+  const row = { key: KEYS[0], value: client.unique() }
+  await client.operation('write', row, () => desk.ask('putLarge', row, { timeoutMs: TIMEOUT_MS }))
 }
 
 /** Runs one operation of a client, on any node. */

@@ -111,6 +111,8 @@ export interface Finding {
 
 /** The fence of a shard from the start of a restore until its end. Its rows may be incomplete, so nothing may use them. */
 export const CLOSED = -1
+/** Among the offers of a node, it says that the node can run entities with large values. Nodes of 9d0ad4c3 ignore it. */
+export const LARGE_VALUES = -1
 
 /** The rows of one entity type or keyspace. */
 export interface Space {
@@ -126,7 +128,7 @@ export interface Heartbeat {
   readonly uid: string
   readonly name: string
   readonly leaseMs: number
-  /** The spaces whose shards the node accepts. */
+  /** The spaces whose shards the node accepts, and `LARGE_VALUES` if there are any. */
   readonly offers: readonly number[]
   readonly problem: string | null
 }

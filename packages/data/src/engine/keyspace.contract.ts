@@ -89,6 +89,17 @@ export function keyspaceContract(
     t.deepEqual([resumed.seen, initial.seen], [['k3=5'], ['k1=2', 'k3=5']])
   })
 
+  test(`${name}: a batch stores a value of 15 MiB under the longest key, and deletes another key`, async (t) => {
+    const { join, during } = await start(t)
+    const rows = join<Uint8Array>(0, { shards: 1 })
+    const key = 'k'.repeat(1_024)
+    const value = new Uint8Array(15 * 1024 * 1024 - 5).fill(7, -1)
+    await during(rows.put('gone', new Uint8Array(1), PATIENT))
+    await during(rows.batch([{ key: 'gone' }, { key, value }], PATIENT))
+    const [large, gone] = await during(Promise.all([rows.get(key, PATIENT), rows.get('gone', PATIENT)]))
+    t.deepEqual([large?.value.length, large?.value.at(-1), gone], [value.length, 7, undefined])
+  })
+
   test(`${name}: a keyspace places rows by a column`, async (t) => {
     const { join, during } = await start(t)
     const rows = join<never>(0, { partition: byColumn('city') })

@@ -13,7 +13,7 @@ import { checkNoReplicaOptions, type EngineNode } from '../engine/node/engine-no
 import { EngineShards } from '../engine/node/engine-shards.ts'
 import type { KeyspaceOptions } from '../keyspace/keyspace.ts'
 import { HELD, localData } from '../local/local-data.ts'
-import { checkKey } from '../rows/limits.ts'
+import { checkEntityKey } from '../rows/limits.ts'
 import type { KeyspaceStatus, Operations } from '../shards/status.ts'
 import type { Entity } from './api/entity.ts'
 import type { EntityRef } from './api/entity-ref.ts'
@@ -187,7 +187,7 @@ export class Entities<P> {
    * @throws {KeyspaceLimitError}
    */
   get(key: string): EntityRef<P> {
-    checkKey(key)
+    checkEntityKey(key)
     return this.#types.refTo<P>(this.name, key)
   }
 
@@ -203,6 +203,11 @@ export class Entities<P> {
    */
   list<S = unknown>(range: string | EntityListOptions = {}): AsyncGenerator<ListedEntity<S>, void, undefined> {
     return this.#saved.list(range) as AsyncGenerator<ListedEntity<S>, void, undefined>
+  }
+
+  /** Whether values may have 15 MiB. It is false until all nodes are known to run a version of Troupe that supports them. */
+  get allowsLargeValues(): boolean {
+    return this.#types.joined.get(this.name)!.region.type.allowsLargeValues
   }
 
   /** The nodes, and how many replicas are missing or rebalancing. */

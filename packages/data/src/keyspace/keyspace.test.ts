@@ -89,8 +89,9 @@ for (const partition of [undefined, byRange()]) {
 test('a key or a value above its limit is refused, and nothing is stored [real time]', async (t) => {
   const seats = await alone(t, { shards: 1 })
   for (const [key, value, reason] of [
-    ['k'.repeat(513), 1, 'key'],
-    ['k', 'v'.repeat(1024 * 1024 + 1), 'value'],
+    ['k'.repeat(1_025), 1, 'key'],
+    ['茶'.repeat(634), 1, 'key'],
+    ['k', new Uint8Array(15 * 1024 * 1024 - 4), 'value'],
   ] as const) {
     const error = await t.throwsAsync(seats.put(key, value), { instanceOf: KeyspaceLimitError })
     t.is(error?.reason, reason)
@@ -394,7 +395,7 @@ test.serial('keyv reports a value that is too large, and set resolves to false',
   const keyv = new Keyv({ store: store() })
   const errors: Error[] = []
   keyv.on('error', (error: Error) => errors.push(error))
-  t.false(await keyv.set('large', 'v'.repeat(1024 * 1024)))
+  t.false(await keyv.set('large', 'v'.repeat(15 * 1024 * 1024)))
   t.is((errors[0] as { code?: string }).code, 'KEYSPACE_LIMIT')
 })
 

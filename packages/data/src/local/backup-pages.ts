@@ -1,4 +1,5 @@
 import { DataCodec } from '@troupe/core'
+import { isPageFull } from '../rows/limits.ts'
 import type { StoredRow } from '../rows/operations.ts'
 import { type KeyedRow, type PackedRow, packRow, unpackRow } from '../rows/row.ts'
 
@@ -18,12 +19,13 @@ export function* pagesOf(keyspace: string, rows: Iterable<readonly [string, Stor
   let page: PackedRow[] = []
   let bytes = 0
   for (const [key, row] of rows) {
+    if (isPageFull(bytes, PAGE_BYTES, row.value)) {
+      yield codec.encode([keyspace, page]).slice()
+      page = []
+      bytes = 0
+    }
     page.push(packRow(key, row))
     bytes += key.length + row.value.length + 16
-    if (bytes < PAGE_BYTES) continue
-    yield codec.encode([keyspace, page]).slice()
-    page = []
-    bytes = 0
   }
   if (page.length > 0) yield codec.encode([keyspace, page]).slice()
 }

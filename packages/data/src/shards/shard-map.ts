@@ -29,6 +29,8 @@ export interface ShardMap {
   readonly unreplaced?: readonly string[]
   /** The locations of the nodes that have replicas or can get them. Absent in 9d0ad4c3. */
   readonly locations?: readonly Location[]
+  /** Whether values and keys may exceed `OLD_LIMITS`, because no node of 9d0ad4c3 has or can get a replica. */
+  readonly allowsLargeValues?: boolean
 }
 
 /** The place in which a node runs. Nodes in one zone, or on one machine, may fail together. */

@@ -1,8 +1,21 @@
+import { MAX_BATCH_BYTES } from '../rows/limits.ts'
 import type { Batch, BatchResult, Found, Listing, Page } from '../rows/operations.ts'
 import type { Range } from './shard-map.ts'
 
-/** The maximum size of a write, measured by `bytesOfChange`. A Raft operation has at most 4 MiB. */
+/** The maximum size of an ordinary write, measured by `bytesOfChange`. A Raft operation has at most 4 MiB. */
 export const MAX_WRITE_BYTES: number = 4 * 1024 * 1024 - 16 * 1024
+/** The same for a storage that `allowsLargeValues`. An operation in parts has at most 64 MiB. */
+export const MAX_LARGE_WRITE_BYTES: number = 64 * 1024 * 1024 - 16 * 1024
+
+/** Whether a batch is kept apart from other writes, because they would have to wait too long for it. */
+export function isLargeBatch(batch: Batch): boolean {
+  let bytes = 0
+  for (const { key, value } of batch) {
+    if (value !== null && value.length > MAX_BATCH_BYTES) return true
+    bytes += bytesOfChange(key, value?.length ?? 0)
+  }
+  return bytes > MAX_WRITE_BYTES
+}
 
 /** The maximum size of a change in a write, without a revision and an expiry. A character takes up to 3 bytes. */
 export function bytesOfChange(row: string, valueBytes: number): number {
@@ -20,6 +33,8 @@ export type WriteResult = { readonly revision: number } | Exclude<BatchResult, {
 export interface Shards {
   /** Reads the claims of other nodes again soon. Only a storage that publishes claims has it; otherwise nodes announce their own. */
   readonly lookUpClaims?: (() => void) | undefined
+  /** Whether values, keys and writes may exceed `OLD_LIMITS`, because no node of 9d0ad4c3 may have to handle them. */
+  readonly allowsLargeValues: boolean
   /** Starts sending this node's notifications to `listener`. Call it once. */
   start(listener: ShardListener): void
   /**

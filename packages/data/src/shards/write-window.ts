@@ -1,4 +1,5 @@
 import type { Clock } from '@troupe/core'
+import { MAX_BATCH_BYTES } from '../rows/limits.ts'
 
 /** A write that waits for its shard. */
 export interface QueuedWrite {
@@ -8,9 +9,7 @@ export interface QueuedWrite {
   readonly untilMs: number
 }
 
-/** The size of the changes sent to a shard in one operation. */
-export const MAX_BATCH_BYTES: number = 2 * 1024 * 1024
-/** The number of requests sent to a shard in one message. With keys of 512 characters, these reads have at most 3 MiB. */
+/** The number of requests sent to a shard in one message. With the longest keys, these reads have less than 4 MiB. */
 export const MAX_REQUESTS = 2_048
 /** A write costs a shard about as much as this many bytes of a value. */
 export const WRITE_BYTES = 512
@@ -76,8 +75,8 @@ export class WriteWindow<W extends QueuedWrite> {
   #sendNext(nowMs: number): void {
     const waiting = this.#waiting
     const most = Math.min(waiting.length, MAX_REQUESTS)
-    let count = 0
-    let bytes = 0
+    let count = 1
+    let { bytes } = waiting[0]!
     while (count < most && bytes + waiting[count]!.bytes <= MAX_BATCH_BYTES) bytes += waiting[count++]!.bytes
     const sent: Sent = { cost: bytes + count * WRITE_BYTES, sinceMs: nowMs }
     this.#sent.add(sent)

@@ -190,14 +190,8 @@ export class JobStore {
   async take(limit: number, priority: number): Promise<StoredJob[]> {
     const rows = await this.#ready.list({ limit: limit + 1 })
     const jobs = await this.#load(rows.slice(0, limit).filter(({ key }) => priorityAt(key) <= priority))
-    const taken: StoredJob[] = []
-    let bytes = 0
-    for (const job of jobs) {
-      bytes += job.bytes
-      if (bytes > BATCH_BYTES) break
-      this.withdraw(job)
-      taken.push(job)
-    }
+    const taken = fitting(jobs)
+    for (const job of taken) this.withdraw(job)
     const next = rows[taken.length]
     this.#totals.priority = next === undefined ? NO_JOB : priorityAt(next.key)
     return taken
@@ -254,6 +248,15 @@ export class JobStore {
     job.payload = null
     job.bytes = 0
   }
+}
+
+/** The first jobs whose payloads fit in one reply, and at least one. */
+export function fitting(jobs: readonly StoredJob[]): StoredJob[] {
+  let bytes = 0
+  return jobs.filter((job, i) => {
+    bytes += job.bytes
+    return bytes <= BATCH_BYTES || i === 0
+  })
 }
 
 function rowOf(job: StoredJob): JobRow {

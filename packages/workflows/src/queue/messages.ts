@@ -13,7 +13,7 @@ export const PARTITION_KEYS: readonly string[] = /* @__PURE__ */ Array.from(
 )
 /** The most jobs that one turn adds, ends or wakes. Even with the longest ids and errors, such a turn is within the entity limits. */
 export const BATCH_JOBS = 100
-/** The payloads in one request or reply. A node exchanges that much with all partitions concurrently, within the time limit of an ask. */
+/** The payloads in one request or reply, unless it has one job. A node exchanges that much with all partitions concurrently, within the time limit of an ask. */
 export const BATCH_BYTES: number = 1024 * 1024
 /** A priority is from `-MAX_PRIORITY` to `MAX_PRIORITY`. */
 export const MAX_PRIORITY = 100

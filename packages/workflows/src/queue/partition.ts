@@ -3,7 +3,7 @@ import { crashed, holdMs, isPoison, isSuspect, renewed, type SuspectView } from 
 import { finishing, query } from '@troupe/data'
 import { retryDelayMs } from '../options.ts'
 import type { QueueTotals } from '../views.ts'
-import { JobStore, keyOf, type StoredJob, type Totals } from './job-store.ts'
+import { fitting, JobStore, keyOf, type StoredJob, type Totals } from './job-store.ts'
 import {
   type Added,
   BATCH_JOBS,
@@ -57,9 +57,9 @@ interface State extends Totals {
   suspects: { readonly key: string; readonly name: string; readonly crashes: number; readonly atMs: number }[]
 }
 
-/** The leases are part of the state, which has at most 1 MiB. */
+/** The leases are part of the state, which each turn writes. */
 const MAX_LEASES = 1_000
-/** With the largest payloads, a page of this many dead letters has 12.5 MiB. */
+/** The number of dead letters in a page. */
 const PAGE_JOBS = 50
 /** The console shows the errors of this many dead letters of each partition. */
 const CAUSES = 25
@@ -108,7 +108,7 @@ export function partition(ctx: QueueContext, local: Settings, host: PartitionHos
     retry: (name) => retry(keyOf(name)).finally(announce),
     remove: (name) => remove(keyOf(name)).finally(announce),
     next: query(() => state.next),
-    dead: query(async (before) => Promise.all((await jobs.deadBefore(before, PAGE_JOBS)).map(deadLetter))),
+    dead: query(async (before) => Promise.all(fitting(await jobs.deadBefore(before, PAGE_JOBS)).map(deadLetter))),
     causes: query(async () =>
       (await jobs.deadBefore(undefined, CAUSES)).map(({ id, group, error, atMs }) => ({
         id,

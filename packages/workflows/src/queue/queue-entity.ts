@@ -19,10 +19,11 @@ const STEPS = 100
 /** The entity type of a queue: its partitions, its rate limiter, and one entity for each schedule. */
 export function queueEntity(settings: Settings, host: PartitionHost): Entity<QueueMessages> {
   const Queue = protocol<QueueMessages>(`queue-${settings.name}`)
-  return entity(Queue, (ctx) => {
+  const definition = entity(Queue, (ctx) => {
     const role = ctx.key === LIMITER_KEY ? limiter : ctx.key.startsWith(SCHEDULE_PREFIX) ? schedule : partition
     return role(ctx, settings, host) as Handlers<QueueMessages>
   })
+  return { ...definition, wrapsValues: true }
 }
 
 /** A sliding window. It gives each start the earliest free time. */

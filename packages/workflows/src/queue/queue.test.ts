@@ -221,7 +221,7 @@ slowTest('add rejects a bad payload or option, and the jobs beside it are added'
   const jobs = [
     [1],
     [{ f() {} }],
-    ['x'.repeat(300_000)],
+    [new Uint8Array(15 * 1024 * 1024)],
     [2, { priority: 0.5 }],
     [3, { delay: 5 }],
     [4, { id: '' }],

@@ -9,7 +9,7 @@ import {
 } from '@troupe/core'
 import { privateData, statusParts } from '@troupe/core/internal'
 import { type Entities, type EntitiesOptions, type EntityRef, entities, KeyspaceLimitError, store } from '@troupe/data'
-import { codec, encodeData } from '../codec.ts'
+import { codec, encodeData, MAX_VALUE_BYTES } from '../codec.ts'
 import { type Backoff, checkBackoff, isText, MAX_DELAY_MS, STORAGE_OPTIONS } from '../options.ts'
 import type { QueueTotals, QueueView } from '../views.ts'
 import {
@@ -95,7 +95,8 @@ interface Lane {
   bytes: number
 }
 
-const MAX_PAYLOAD_BYTES = 256 * 1024
+/** A larger payload has a request of its own, so that the request fits in a message, and its rejection affects no other job. */
+const SHARED_PAYLOAD_BYTES = 256 * 1024
 /** Long enough for a failover, or for the other nodes of a new cluster. */
 const TIMEOUT_MS = 60_000
 /** Long enough for the restore at the start. */
@@ -207,7 +208,7 @@ export class Queue<T> {
   /**
    * Adds a job, and resolves once it is saved.
    *
-   * @param payload plain data of at most 256 KiB
+   * @param payload plain data of at most 15 MiB
    * @returns `isNew` is false for a duplicate. Rejects with {@link JobQueueFullError}, `KeyspaceLimitError` or `NotSerializableError`
    */
   async add(payload: T, options: AddOptions = {}): Promise<JobName & { readonly isNew: boolean }> {
@@ -216,7 +217,10 @@ export class Queue<T> {
     if (this.#isUnreachable) await this.#requireWorker('add')
     this.#local.options.use()
     const lane = this.#lanes[partitionOf(job)]!
+    const isAlone = job.payload.length > SHARED_PAYLOAD_BYTES
+    if (isAlone) lane.open = null
     const batch = this.#batchFor(lane)
+    if (isAlone) lane.open = null
     const index = batch.jobs.push(job) - 1
     lane.bytes += job.payload.length
     if (lane.bytes >= BATCH_BYTES)
@@ -241,10 +245,10 @@ export class Queue<T> {
     const { id = `${this.#next}~${this.#newId()}`, group = null, priority = 0, delayMs = 0 } = options
     const subject = `a job of queue "${this.name}"`
     const payload = encodeData(subject, value)
-    if (payload.length > MAX_PAYLOAD_BYTES)
+    if (payload.length > MAX_VALUE_BYTES)
       throw new KeyspaceLimitError(
         'value',
-        `${subject} has ${payload.length} bytes; at most 256 KiB are allowed, so store the data elsewhere and add its key`,
+        `${subject} has ${payload.length} bytes; at most 15 MiB is allowed, so store the data elsewhere and add its key`,
       )
     return { id, isNamed: options.id !== undefined, group, priority, delayMs, payload: new Uint8Array(payload) }
   }

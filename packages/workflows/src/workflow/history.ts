@@ -1,12 +1,16 @@
 import type { EntityRows } from '@troupe/data'
-import { codec, encodeData } from '../codec.ts'
+import { codec, encodeData, MAX_VALUE_BYTES } from '../codec.ts'
 import { type RunError, runError, WorkflowError } from './errors.ts'
 
 const MAX_ENTRIES = 10_000
-/** A turn has at most 3 MiB, and may save the result of a step, return it and send it to a parent. */
-const MAX_VALUE_BYTES = 512 * 1024
-/** A reply has at most 15 MiB, and so has a page of rows. */
-const MAX_HISTORY_BYTES = 8 * 1024 * 1024
+/** A run holds all its values in memory while it is active. */
+const MAX_HISTORY_BYTES = 64 * 1024 * 1024
+/** A node of 9d0ad4c3 cannot continue a run beyond these sizes. */
+const OLD_VALUE_BYTES = 512 * 1024
+const OLD_HISTORY_BYTES = 8 * 1024 * 1024
+const UNTIL_UPDATED = 'until all nodes run this version of Troupe, so finish the update and try again'
+/** The values in one page of a timeline, unless it has one entry. A history of 9d0ad4c3 fits in one page. */
+const TIMELINE_BYTES = OLD_HISTORY_BYTES
 const MAX_SIGNALS = 1_000
 const PAGE_ROWS = 500
 
@@ -27,6 +31,9 @@ export interface HistoryEntry {
   /** The result, the input, or the payload of a signal. */
   readonly value: unknown
 }
+
+/** A page of a run's entries. The last one is an array, which is all that a node of 9d0ad4c3 sends or expects. */
+export type Timeline = HistoryEntry[] | { readonly entries: HistoryEntry[]; readonly next: number }
 
 /** An entry with the fields that only the run needs. */
 export type Entry = { -readonly [K in Exclude<keyof HistoryEntry, 'value'>]: HistoryEntry[K] } & {
@@ -79,7 +86,7 @@ const FIELDS = [
 export function encode(what: string, value: unknown): Uint8Array {
   const bytes = encodeData(what, value)
   if (bytes.length <= MAX_VALUE_BYTES) return new Uint8Array(bytes)
-  throw limit(`${what} has ${bytes.length} bytes; at most 512 KiB is allowed, so store it elsewhere and pass its key`)
+  throw limit(`${what} has ${bytes.length} bytes; at most 15 MiB is allowed, so store it elsewhere and pass its key`)
 }
 
 /** Decodes a copy, because decoded byte strings are views into the input. */
@@ -104,16 +111,22 @@ export class History {
   readonly signals: Set<Entry> = new Set()
   readonly #signalKeys = new Set<string>()
   readonly #rows: EntityRows<readonly unknown[], number>
+  readonly #allowsLargeValues: () => boolean
   #lastNumber = 0
   #lastOrder = 0
   #bytes = 0
 
-  private constructor(rows: EntityRows<readonly unknown[], number>) {
+  private constructor(rows: EntityRows<readonly unknown[], number>, allowsLargeValues: () => boolean) {
     this.#rows = rows
+    this.#allowsLargeValues = allowsLargeValues
   }
 
-  static async load(rows: EntityRows<readonly unknown[], number>, rewind: Rewind | null): Promise<History> {
-    const history = new History(rows)
+  static async load(
+    rows: EntityRows<readonly unknown[], number>,
+    rewind: Rewind | null,
+    allowsLargeValues: () => boolean,
+  ): Promise<History> {
+    const history = new History(rows, allowsLargeValues)
     const obsolete = new Set(rewind?.obsolete)
     const rewound = rewind?.lastNumber ?? 0
     for (let start: number | null = 1; start !== null; ) {
@@ -158,8 +171,18 @@ export class History {
 
   /** @returns null if the value fits */
   refusalOf(value: Uint8Array): WorkflowError | null {
-    if (this.#bytes + value.length <= MAX_HISTORY_BYTES) return null
-    return limit('the results and signals of a run have at most 8 MiB; store them elsewhere and pass their keys')
+    const bytes = this.#bytes + value.length
+    if (bytes > MAX_HISTORY_BYTES)
+      return limit('the results and signals of a run have at most 64 MiB; store them elsewhere and pass their keys')
+    if ((value.length <= OLD_VALUE_BYTES && bytes <= OLD_HISTORY_BYTES) || this.#allowsLargeValues()) return null
+    return limit(`a value has at most 512 KiB, and all values of a run have at most 8 MiB, ${UNTIL_UPDATED}`)
+  }
+
+  /** Encodes a value that the run passes on: its result, or the input of a child. @throws {NotSerializableError | WorkflowError} */
+  encodeOutput(what: string, value: unknown): Uint8Array {
+    const bytes = encode(what, value)
+    if (bytes.length <= OLD_VALUE_BYTES || this.#allowsLargeValues()) return bytes
+    throw limit(`${what} has ${bytes.length} bytes; at most 512 KiB is allowed ${UNTIL_UPDATED}`)
   }
 
   add(kind: Entry['kind'], name: string, startedMs: number, fields?: Partial<Entry>): Entry {
@@ -238,12 +261,16 @@ export class History {
     return { lastNumber: this.#lastNumber, obsolete: numbers.concat(previous?.obsolete ?? []) }
   }
 
-  timeline(): HistoryEntry[] {
-    return [...this.entries.values()].map(
-      ({ number, order, after, hasUndo, isLate, signal, phase, value, ...shown }) => ({
-        ...shown,
-        value: decode(value),
-      }),
-    )
+  /** The entries from a number on, as far as they fit in a reply. */
+  timeline(start = 0): Timeline {
+    const entries: HistoryEntry[] = []
+    let bytes = 0
+    for (const { number, order, after, hasUndo, isLate, signal, phase, value, ...shown } of this.entries.values()) {
+      if (number < start) continue
+      bytes += value?.length ?? 0
+      if (bytes > TIMELINE_BYTES && entries.length > 0) return { entries, next: number }
+      entries.push({ ...shown, value: decode(value) })
+    }
+    return entries
   }
 }

@@ -1,6 +1,6 @@
 import type { EntityRef } from '@troupe/data'
 import type { RunError } from './errors.ts'
-import type { HistoryEntry, Rewind } from './history.ts'
+import type { Rewind, Timeline } from './history.ts'
 
 export const POLL_MS = 10_000
 export const STATUSES = ['running', 'undoing', 'blocked', 'completed', 'failed', 'cancelled'] as const
@@ -56,7 +56,7 @@ export interface RunMessages {
   /** A long poll. @returns null if the run is still running or undoing after {@link POLL_MS} */
   $outcome: () => Outcome | null
   $info: () => RunInfo | null
-  $history: () => HistoryEntry[]
+  $history: (start: number | undefined) => Timeline
 }
 
 export function infoOf(

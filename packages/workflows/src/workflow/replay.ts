@@ -10,7 +10,7 @@ import {
 import { toError } from '@troupe/core/internal'
 import { checkBackoff, isText } from '../options.ts'
 import { type RunError, runError, thrownError, WorkflowError } from './errors.ts'
-import { type Entry, encode, type History } from './history.ts'
+import type { Entry, History } from './history.ts'
 import type { StepContext, StepOptions, WorkflowContext } from './workflow.ts'
 
 const MAX_MS = Number.MAX_SAFE_INTEGER
@@ -150,7 +150,7 @@ export class Replay {
     this.#isStarted = true
     try {
       const input = this.#history.valueIn(this.#history.entries.get(1)!)
-      const result = encode('the result', await this.#program.code(this.#context(), input as never))
+      const result = this.#history.encodeOutput('the result', await this.#program.code(this.#context(), input as never))
       this.outcome ??= { result }
     } catch (error) {
       this.thrown = toError(error)
@@ -250,7 +250,7 @@ export class Replay {
         this.#call(savedName(name, options), { kind: 'child', target: protocol?.id, options }, (operation) => {
           requireOptions('ctx.child', { protocol: protocol?.id }, { protocol: is.string })
           checkStepOptions('ctx.child', options)
-          operation.input = encode('its input', input)
+          operation.input = this.#history.encodeOutput('its input', input)
         }),
     }
   }

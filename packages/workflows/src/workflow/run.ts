@@ -23,7 +23,7 @@ const MIN_RECHECK_MS = 1_000
 const MAX_RECHECK_MS = 60_000
 /** Each open call has an alarm or a job, and an entity has at most 1,000. */
 const MAX_OPEN = 500
-/** A turn has at most 3 MiB. Beyond this size, further calls start in the next turn. */
+/** Beyond this size, further calls start in the next turn, so that each turn is within the limits of entities. */
 const MAX_STARTED_BYTES = 512 * 1024
 /** The row and the alarm or message of a call, with the longest ids and without an input. */
 const CALL_BYTES = 4 * 1024
@@ -46,15 +46,18 @@ export interface RunHost extends Pick<Program, 'system' | 'version' | 'code'> {
   readonly keepMs: number
   /** A ref that outlives the activation of the run. */
   runOf(key: string): EntityRef<RunMessages>
+  /** See `Entities`. */
+  readonly allowsLargeValues: () => boolean
   readonly counts: { -readonly [K in keyof WorkflowsView]: number }
 }
 
 /** Defines the entity that has one run per key. */
 export function runEntity(host: RunHost): Entity<RunMessages> {
   host.system.extension(local).ids.add(host.id)
-  return entity(protocol<RunMessages>(host.id), (ctx) => new Run(ctx, host).handlers(), {
+  const definition = entity(protocol<RunMessages>(host.id), (ctx) => new Run(ctx, host).handlers(), {
     index: { status: ({ status }: RunState) => status },
   })
+  return { ...definition, wrapsValues: true }
 }
 
 /**
@@ -127,7 +130,7 @@ class Run {
       $sweep: () => this.#sweep(),
       $outcome: () => this.#poll(),
       $info: query(() => infoOf(ctx.key, state)),
-      $history: query(async () => (await this.#load()).timeline()),
+      $history: query(async (start) => (await this.#load()).timeline(start)),
     }
   }
 
@@ -153,7 +156,7 @@ class Run {
   }
 
   async #load(): Promise<History> {
-    this.#loaded ??= await History.load(this.#ctx.rows('history'), this.#state.rewind)
+    this.#loaded ??= await History.load(this.#ctx.rows('history'), this.#state.rewind, this.#host.allowsLargeValues)
     return this.#loaded
   }
 

@@ -904,7 +904,7 @@ test('the warnings about a failed attempt and a failed run name the run', async 
 })
 
 test('a run whose result cannot be saved is named in the log', async (t) => {
-  const stage = await begun((ctx) => ctx.step('s', () => 'x'.repeat(600_000)))
+  const stage = await begun((ctx) => ctx.step('s', () => new Uint8Array(16_000_000)))
 
   t.regex(stage.log.join('\n'), /^run "r" of flow: step "s" cannot be saved: its result has \d+ bytes/)
 })
@@ -931,14 +931,14 @@ test('a step accepts Infinity for its attempts and its timeout', async (t) => {
 })
 
 test('a mistake fails its own run with a clear error, after the undo', async (t) => {
-  const large = new Uint8Array(600_000)
+  const large = new Uint8Array(16_000_000)
   const mistakes: [RegExp, Code][] = [
     [/two calls have the name "a"/, (ctx) => ctx.step('a', () => {}).catch(() => 'caught')],
     [/two calls have the name "go".*"name" of waitFor/, (ctx) => Promise.all([ctx.waitFor('go'), ctx.waitFor('go')])],
     [/"name" must be a string of 1 to 80/, (ctx) => ctx.step('x'.repeat(81), () => {})],
-    [/step "s" cannot be saved: its result has 600005 bytes/, (ctx) => ctx.step('s', () => large)],
+    [/step "s" cannot be saved: its result has 16000005 bytes/, (ctx) => ctx.step('s', () => large)],
     [/saved: its result cannot be encoded: .*function; send plain data only/, (ctx) => ctx.step('s', () => never)],
-    [/the result has 600005 bytes/, async () => large],
+    [/the result has 16000005 bytes/, async () => large],
     [/step "s" cannot start: its input has/, (ctx) => ctx.child('s', Flow, large)],
     [/step "s" cannot start: .*did you mean "attempts"/, (ctx) => ctx.step('s', () => {}, { attemps: 1 } as object)],
     [/step "s" cannot start: .*got NaN/, (ctx) => ctx.sleep('s', new Date('no date'))],
@@ -1029,8 +1029,8 @@ slowTest('a run fails at the limits of its history, and refuses too many signals
   await stage.during(Promise.all(Array.from({ length: 1_000 }, () => stage.run.signal('go'))))
 
   await t.throwsAsync(stage.during(stage.run.signal('go')), { message: /1000 signals that no wait has taken/ })
-  await t.throwsAsync(stage.during(stage.runs.run('bytes', 500_000)), { message: /"s16" cannot be saved: .* 8 MiB/ })
   // These steps take several seconds.
   if (times(0, 1) === 0) return
+  await t.throwsAsync(stage.during(stage.runs.run('bytes', 15e6)), { message: /"s4" cannot be saved: .* 64 MiB/ })
   await t.throwsAsync(stage.during(stage.runs.run('steps', 0)), { message: /"s10000" cannot start: .* 10000 steps/ })
 })

@@ -64,10 +64,9 @@ export function workflows<P extends WorkflowShape>(
   const { keepMs = KEEP_MS, idleMs = IDLE_MS, ...storage } = options
   const counts = { started: 0, completed: 0, failed: 0, cancelled: 0, blocked: 0, steps: 0, failedAttempts: 0 }
   const runOf = (key: string): EntityRef<RunMessages> => runs.get(key)
-  const runs: Entities<RunMessages> = entities(system, runEntity({ ...definition, system, keepMs, counts, runOf }), {
-    ...storage,
-    idleMs,
-  })
+  const allowsLargeValues = (): boolean => runs.allowsLargeValues
+  const host = { ...definition, system, keepMs, counts, runOf, allowsLargeValues }
+  const runs: Entities<RunMessages> = entities(system, runEntity(host), { ...storage, idleMs })
   const all = new Workflows<P>(system, runs)
   system.extension(statusParts).add({
     kind: 'workflows',
@@ -172,8 +171,12 @@ export class WorkflowRun<P extends WorkflowShape> {
   }
 
   /** The input, the steps, the signals and the undos, in the order of their start. */
-  history(options?: AskOptions): Promise<HistoryEntry[]> {
-    return this.#ref.ask('$history', undefined, options)
+  async history(options?: AskOptions): Promise<HistoryEntry[]> {
+    const earlier: HistoryEntry[] = []
+    let page = await this.#ref.ask('$history', undefined, options)
+    for (; !Array.isArray(page); page = await this.#ref.ask('$history', page.next, options))
+      earlier.push(...page.entries)
+    return earlier.concat(page)
   }
 
   /**

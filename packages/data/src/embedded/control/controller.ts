@@ -156,7 +156,7 @@ export class Controller {
     const planned = mayBootstrap
       ? this.#leaders.withFirstLeaders(this.#withShards(located, options))
       : placed(located, options)
-    const next = withNames(withReplicaCount(planned, hosts), hosts)
+    const next = withLimits(withNames(withReplicaCount(planned, hosts), hosts), hosts)
     if (next !== map) return replace(client, map, next)
     const settled = await Promise.all(groupsOf(map).map((group) => this.#settle(map, group)))
     const done = new Set(groupsOf(map).filter((_, i) => settled[i]))
@@ -219,6 +219,14 @@ function withReplicaCount(map: ShardMap, hosts: readonly HostView[]): ShardMap {
   if (copies === map.terms.copies || following.some((host) => host.copies !== copies)) return map
   const areAll = [...nodesOf(map)].every((node) => following.some((host) => host.node === node))
   return areAll ? { ...map, terms: { ...map.terms, copies } } : map
+}
+
+/** Allows large values once all nodes of the map are known to be updated. The map remembers that while a node is offline. */
+function withLimits(map: ShardMap, hosts: readonly HostView[]): ShardMap {
+  const wereAllowed = map.allowsLargeValues === true
+  const areAllKnown = [...nodesOf(map)].every((node) => hosts.some((host) => host.node === node))
+  const allowsLargeValues = hosts.every((host) => host.allowsLargeValues) && (wereAllowed || areAllKnown)
+  return allowsLargeValues === wereAllowed || map.shards.length === 0 ? map : { ...map, allowsLargeValues }
 }
 
 /** @returns the same map if it already has the names of its nodes */

@@ -36,6 +36,8 @@ export interface HostFacts {
   readonly zone?: string | null
   /** See `Location`. Absent in 9d0ad4c3. */
   readonly machine?: string | null
+  /** See `ShardMap`. Absent in 9d0ad4c3. */
+  readonly allowsLargeValues?: true
   /** The number of replicas that its program requests. */
   readonly copies?: number
   /** See `LeaderOptions`. */

@@ -43,6 +43,7 @@ export class HostReport {
       hasDisk: disk !== null,
       zone,
       machine: machineOf(address),
+      allowsLargeValues: true,
       copies: replicate.copies,
       priority,
       isStarting: replicas.isStarting || !isAdmitted,

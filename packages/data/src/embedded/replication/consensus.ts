@@ -10,7 +10,7 @@ import {
   raftGuarantee,
 } from '@troupe/strategies/consensus'
 import type { Guarantee } from '@troupe/strategies/replication'
-import type { GroupClient } from '../../shards/group-client.ts'
+import { type GroupClient, goesInParts } from '../../shards/group-client.ts'
 import { sleep } from '../../time/sleep.ts'
 import type { CopyOptions, Replication } from './replication.ts'
 
@@ -81,7 +81,7 @@ export class Consensus implements Replication {
   }
 
   client<O, R, Q, A>(group: string): Actor<GroupClient<O, R, Q, A>> {
-    return raftClient(raftGroup<O, R, Q, A>(group))
+    return raftClient(raftGroup<O, R, Q, A>(group), { inParts: goesInParts })
   }
 
   async settle(system: ActorSystem, group: string, wanted: readonly string[]): Promise<boolean> {

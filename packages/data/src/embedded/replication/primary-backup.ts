@@ -2,7 +2,7 @@ import { type Actor, type ActorSystem, checkOptions, InvalidOptionError, is } fr
 import { type ArbiterOptions, raft, raftClient, raftGroup } from '@troupe/strategies/consensus'
 import type { Guarantee } from '@troupe/strategies/replication'
 import type { RowAnswer, RowOperation, RowQuery, RowResult } from '../../rows/operations.ts'
-import type { RowsClient } from '../../shards/group-client.ts'
+import { goesInParts, type RowsClient } from '../../shards/group-client.ts'
 import { isCurrentVoter } from './consensus.ts'
 import type { Replication, RowsCopyOptions } from './replication.ts'
 
@@ -116,7 +116,10 @@ class ArbitratedReplication implements Replication {
   }
 
   client(group: string): Actor<RowsClient> {
-    return raftClient(raftGroup<RowOperation, RowResult, RowQuery, RowAnswer>(group), { reads: this.#reads })
+    return raftClient(raftGroup<RowOperation, RowResult, RowQuery, RowAnswer>(group), {
+      reads: this.#reads,
+      inParts: goesInParts,
+    })
   }
 
   hasCaughtUp(system: ActorSystem, group: string, replica: string): Promise<boolean> {

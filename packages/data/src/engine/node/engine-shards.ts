@@ -1,13 +1,14 @@
 import type { Batch, Change, Found, Listing, Page } from '../../rows/operations.ts'
 import {
   bytesOfChange,
+  isLargeBatch,
   MAX_WRITE_BYTES,
   type ShardListener,
   type Shards,
   type WriteResult,
 } from '../../shards/shards.ts'
 import type { Operations } from '../../shards/status.ts'
-import { CLOSED, type Commit, type Committed, type ShardClaim } from '../engine.ts'
+import { CLOSED, type Commit, type Committed, LARGE_VALUES, type ShardClaim } from '../engine.ts'
 import { Queue, type Queued } from '../queue.ts'
 import type { EngineNode } from './engine-node.ts'
 import { type EntitySpace, encodeHolder } from './entity-space.ts'
@@ -38,6 +39,10 @@ export class EngineShards implements Shards {
   readonly #space: EntitySpace
   /** Odd and even shards take turns, so that this node runs handlers while the database commits. */
   readonly #writes: readonly Queue<PendingWrite>[]
+  /** Takes over the writes of a shard while one of them is large, so that the other shards do not wait. */
+  readonly #slowWrites: Queue<PendingWrite>
+  /** The number of writes in that queue, by shard. */
+  readonly #slowShards = new Map<number, number>()
   readonly #claims: Queue<PendingClaim>
   readonly #reads: ShardReads
   #serial = 0
@@ -48,11 +53,20 @@ export class EngineShards implements Shards {
     const { lease } = node
     this.#node = node
     this.#space = space
-    this.#writes = [0, 1].map(() => new Queue(lease, (writes) => this.#commit(writes)))
+    this.#writes = [0, 1].map(() => new Queue(lease, (writes) => this.#commit(this.#divertSlow(writes))))
+    this.#slowWrites = new Queue(lease, (writes) => this.#commit(writes))
     this.#claims = new Queue(lease, (claims) => this.#claim(claims), MAX_CLAIMS)
     this.#reads = new ShardReads(space)
     this.keyspace = node.operationsOf(space)
     this.lookUpClaims = lease.hasTable ? () => node.lookUp() : undefined
+  }
+
+  get allowsLargeValues(): boolean {
+    if (!this.#space.isOpen) return false
+    const { id, lease } = this.#space
+    return [...lease.peers.census.live.values()].every(
+      ({ offers }) => !offers.includes(id) || offers.includes(LARGE_VALUES),
+    )
   }
 
   start(listener: ShardListener): void {
@@ -113,8 +127,29 @@ export class EngineShards implements Shards {
     return []
   }
 
+  /** The commits of a shard must not overtake each other, so all its writes change the queue together. @returns the other writes */
+  #divertSlow(writes: readonly PendingWrite[]): readonly PendingWrite[] {
+    const counts = this.#slowShards
+    for (const { shard, batches } of writes) if (!counts.has(shard) && batches.some(isLargeBatch)) counts.set(shard, 0)
+    if (counts.size === 0) return writes
+    for (const write of writes) {
+      const { shard } = write
+      if (!counts.has(shard)) continue
+      counts.set(shard, counts.get(shard)! + 1)
+      const ended = (): void => {
+        if (counts.get(shard) === 1) counts.delete(shard)
+        else counts.set(shard, counts.get(shard)! - 1)
+      }
+      void new Promise<readonly WriteResult[]>((resolve, reject) => this.#slowWrites.add({ ...write, resolve, reject }))
+        .then(write.resolve, write.reject)
+        .then(ended)
+    }
+    return writes.filter(({ shard }) => !counts.has(shard))
+  }
+
   /** @returns the writes with batches that did not fit in the commit */
   async #commit(writes: readonly PendingWrite[]): Promise<readonly PendingWrite[]> {
+    if (writes.length === 0) return writes
     const { lease, claimed } = this.#space
     const id = this.#space.id
     const { fences, batches } = packed(writes)

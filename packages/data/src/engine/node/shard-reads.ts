@@ -10,6 +10,8 @@ const MAX_READ_KEYS = 2_048
 /** Listings share a query up to this number, and this many such queries run concurrently. */
 const MAX_LISTINGS = 64
 const LIST_QUEUES = 4
+/** The database returns the first row of a read, however large it is. With this key in front it returns no large row. */
+const NO_ROW: ShardKey = [0, '']
 
 /** The first rows of a read, and the state of their shard at that moment; null if the shard does not exist. */
 export interface ShardRows {
@@ -31,12 +33,15 @@ interface PendingList extends Queued, ShardListing {
 export class ShardReads {
   readonly #space: EngineSpace
   readonly #reads: Queue<PendingRead>
+  /** The reads whose first row exceeds `MAX_READ_BYTES`. Other reads do not wait for them. */
+  readonly #largeReads: Queue<PendingRead>
   readonly #lists: readonly Queue<PendingList>[]
 
   constructor(space: EngineSpace) {
     const { lease } = space
     this.#space = space
-    this.#reads = new Queue(lease, (reads) => this.#read(reads))
+    this.#reads = new Queue(lease, (reads) => this.#readSmall(reads))
+    this.#largeReads = new Queue(lease, (reads) => this.#read(reads, []))
     this.#lists = Array.from(
       { length: LIST_QUEUES },
       () => new Queue(lease, (lists) => this.#list(lists), MAX_LISTINGS),
@@ -76,10 +81,19 @@ export class ShardReads {
   }
 
   /** @returns the reads that have no answer yet */
-  async #read(reads: readonly PendingRead[]): Promise<readonly PendingRead[]> {
+  async #readSmall(reads: readonly PendingRead[]): Promise<readonly PendingRead[]> {
+    const first = reads.find(({ keys }) => keys.length > 0)
+    const unanswered = await this.#read(reads, first === undefined ? [] : [NO_ROW])
+    if (first === undefined || unanswered[0] !== first) return unanswered
+    this.#largeReads.add(first)
+    return unanswered.slice(1)
+  }
+
+  /** @param padding keys to read first, without a result @returns the reads that have no answer yet */
+  async #read(reads: readonly PendingRead[], padding: readonly ShardKey[]): Promise<readonly PendingRead[]> {
     const id = this.#space.id
     const shards = [...new Set(reads.map(({ shard }) => shard))]
-    const keys: ShardKey[] = []
+    const keys: ShardKey[] = [...padding]
     for (const read of reads) if (keys.length < MAX_READ_KEYS) for (const key of read.keys) keys.push([read.shard, key])
     const found = await this.#space.lease.breakers.call(
       'read',
@@ -88,7 +102,7 @@ export class ShardReads {
     )
     const states = new Map(shards.map((shard, i) => [shard, found.shards[i]!]))
     const unanswered: PendingRead[] = []
-    let next = 0
+    let next = padding.length
     for (const read of reads) {
       const rows = found.rows.slice(next, next + read.keys.length)
       next += read.keys.length

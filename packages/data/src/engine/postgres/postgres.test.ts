@@ -2,7 +2,7 @@
 import { once } from 'node:events'
 import { createServer } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { createSystem, protocol, SeededRandom } from '@troupe/core'
+import { createSystem, hash32, protocol, SeededRandom } from '@troupe/core'
 import { createSystem as createPage } from '@troupe/core/client'
 import { webSocketTransport } from '@troupe/transport-ws'
 import test from 'ava'
@@ -114,6 +114,7 @@ const cart = entity(
       get: () => state.n,
       note: (keys) => keys.forEach((key) => void ctx.rows('notes').put(key, 1)),
       notes: async (range) => (await ctx.rows('notes').list(range)).map(({ key }) => key),
+      keep: (photo) => ctx.rows('photos').put(0, photo),
       send: (key) => ctx.tell(ctx.entity(Cart, key), 'add'),
       start: () => ctx.job('work', ctx.fence),
       // Only the next owner finishes it.
@@ -314,6 +315,30 @@ for (const isolation of ['read\\ committed', 'serializable'])
       t.true(outcomes.saved > 0 && outcomes.refused > 0)
     },
   )
+
+slowTest('the longest key of a row fits in the index, and a large row holds up no other shard', async (t) => {
+  const schema = newSchema()
+  const { ask } = await nodeOf(t, poolOf({ max: 6 }), { schema, ...PATIENT })
+  const random = new SeededRandom(1)
+  // PostgreSQL compresses an index entry if it can.
+  const textOf = (length) => String.fromCharCode(...Array.from({ length }, () => 1 + random.below(127)))
+  const [key, rowKey] = [textOf(271), textOf(1_024)]
+  await ask(key, 'note', [rowKey])
+  t.deepEqual(await ask(key, 'notes', {}), [rowKey])
+  await t.throwsAsync(ask(`${key}k`, 'note', [rowKey]), { message: /at most 1,300 characters/ })
+
+  // The shards 1 and 3 share a queue of writes.
+  const [first, third] = [0, 2].map((quarter) => [...'abcdefghijklmnop'].find((one) => hash32(one) >>> 30 === quarter))
+  await Promise.all([ask(first, 'add'), ask(third, 'add')])
+  const blocker = await admin.connect()
+  await blocker.query(`BEGIN; SELECT FROM ${schema}.troupe_rows WHERE shard = 1 FOR UPDATE`)
+  const large = ask(first, 'keep', new Uint8Array(3e6))
+  const waiting = "SELECT FROM pg_stat_activity WHERE wait_event_type = 'Lock'"
+  await until('the large write has not started', async () => (await admin.query(waiting)).rowCount > 0)
+  t.is(await ask(third, 'add', undefined, { timeoutMs: 4_000 }), 2)
+  await blocker.query('COMMIT').finally(() => blocker.release())
+  await large
+})
 
 slowTest('the racing takeovers find a fence that a save only reads', async (t) => {
   const schema = newSchema()

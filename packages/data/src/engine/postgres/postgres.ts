@@ -89,7 +89,10 @@ export function postgres(pool: PostgresPool, options: PostgresOptions = {}): Eng
 
 /** SQLSTATE codes of an object or a row that another node has created at the same time. */
 const DUPLICATE: readonly string[] = ['23505', '42P06', '42P07', '42710', '42723']
-/** Sorts after every key, which has at most 1,024 characters. */
+/** The size of a value from which a statement sends its values in binary. */
+const BINARY_BYTES = 64 * 1024
+const BYTEA_OID = 17
+/** Sorts after every key, because no key has room for so many of these characters. */
 const END = '\uffff'.repeat(1_025)
 
 /** The name of a function without its prefix. */
@@ -219,7 +222,9 @@ class PostgresDatabase implements Database {
       'commit',
       ...[space, serial, nowMs],
       ...columnsOf(shards, 'shard', 'fence', 'revision', 'next'),
-      ...columnsOf(changes, 'slot', 'batch', 'bytes', 'value', 'revision', 'expiresAtMs'),
+      ...columnsOf(changes, 'slot', 'batch', 'bytes'),
+      valuesOf(changes),
+      ...columnsOf(changes, 'revision', 'expiresAtMs'),
     )
     return {
       revisions,
@@ -265,7 +270,9 @@ class PostgresDatabase implements Database {
     const results = await this.#call<{ revision: number; deleted: number; conflict?: number }[] | null>(
       'write',
       ...[space, shard, writer, serial, nowMs, batches.map(({ length }) => length)],
-      ...columnsOf(changes, 'bytes', 'value', 'revision', 'above', 'expiresAtMs'),
+      ...columnsOf(changes, 'bytes'),
+      valuesOf(changes),
+      ...columnsOf(changes, 'revision', 'above', 'expiresAtMs'),
     )
     if (results === null) return null
     return results.map(({ revision, deleted, conflict }) =>
@@ -314,7 +321,9 @@ class PostgresDatabase implements Database {
     return this.#call(
       'restore',
       ...[id, serial, step.kind, spaces, limit ?? space ?? revision],
-      ...columnsOf(rows, 'shard', 'bytes', 'value', 'revision', 'expiresAtMs'),
+      ...columnsOf(rows, 'shard', 'bytes'),
+      valuesOf(rows),
+      ...columnsOf(rows, 'revision', 'expiresAtMs'),
     )
   }
 
@@ -391,6 +400,27 @@ function listedOf([rows, following, fence, revision]: Page): Listed {
 
 function columnsOf<T>(rows: readonly T[], ...names: readonly (keyof T)[]): readonly unknown[] {
   return names.map((name) => rows.map((row) => row[name]))
+}
+
+/**
+ * A parameter of the type `bytea[]`. `pg` sends an array as hexadecimal text, which takes long to write and to parse, but it sends a
+ * `Buffer` in the binary format. So large values get the format of PostgreSQL's `array_send`.
+ */
+function valuesOf(rows: readonly { readonly value: Uint8Array | null }[]): unknown {
+  const values = rows.map(({ value }) => value)
+  if (values.every((value) => value === null || value.length < BINARY_BYTES)) return values
+  // The number of dimensions, whether there may be nulls, the type, the length, and the first index.
+  const head = [1, 1, BYTEA_OID, values.length, 1].map(int32Of)
+  return Buffer.concat([
+    ...head,
+    ...values.flatMap((value) => (value === null ? [int32Of(-1)] : [int32Of(value.length), value])),
+  ])
+}
+
+function int32Of(number: number): Uint8Array {
+  const bytes = Buffer.allocUnsafe(4)
+  bytes.writeInt32BE(number)
+  return bytes
 }
 
 function bytesOf(key: string): Uint8Array {

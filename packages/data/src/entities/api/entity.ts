@@ -175,13 +175,13 @@ export interface NumberedEvent<E> {
 }
 
 /**
- * A collection of an entity. A key is a string of at most 256 characters, or a non-negative integer. Numbers sort before strings.
+ * A collection of an entity. A key is a string of at most 1,024 characters, or a non-negative integer. Numbers sort before strings.
  * A read sees all earlier changes, including those of the current turn. A wrong key or value throws immediately.
  */
 export interface EntityRows<V, K extends string | number = string | number> {
   /** @returns a copy of the value; undefined if there is no such row */
   readonly get: (key: K) => Promise<V | undefined>
-  /** Copies the value, which has at most 1 MiB. @throws {KeyspaceLimitError | NotSerializableError} */
+  /** Copies the value, which has at most 15 MiB. @throws {KeyspaceLimitError | NotSerializableError} */
   readonly put: (key: K, value: V) => void
   readonly delete: (key: K) => void
   /** Adds a row after the highest number that the collection has ever had. @returns its key; the first is 1 */
@@ -263,6 +263,8 @@ export interface Entity<P> {
   readonly setup: (context: EntityContext<P>) => Handlers<P>
   readonly options: Actor<P>['options']
   readonly index?: EntityOptions<P>['index']
+  /** For the packages of Troupe: the entity limits its users' values itself, and stores and returns them with fields of its own. */
+  readonly wrapsValues?: true
 }
 
 /**

@@ -16,8 +16,11 @@ export interface JoinedType {
   readonly router: Router
   readonly polls: LongPolls
   readonly feeds: Feeds
-  /** Finds the actor of an entity that runs on this node. */
-  readonly region: { actorOf(key: string): ActorRef<never> | null }
+  readonly region: {
+    readonly type: { readonly allowsLargeValues: boolean }
+    /** Finds the actor of an entity that runs on this node. */
+    actorOf(key: string): ActorRef<never> | null
+  }
   /** Finds or spawns the proxy that a client gets in place of a ref. */
   readonly fronts: { of(key: string): ActorRef<never> }
 }

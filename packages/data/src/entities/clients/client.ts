@@ -14,7 +14,7 @@ import {
   SystemStoppedError,
 } from '@troupe/core'
 import type { ClientSystem } from '@troupe/core/client'
-import { checkKey } from '../../rows/limits.ts'
+import { checkEntityKey } from '../../rows/limits.ts'
 import { sleep } from '../../time/sleep.ts'
 import { type PackedShown, type Seen, unpackForClient } from '../format/following.ts'
 import { type ClientInbox, type EntityGate, gateOf, packClientRequest, packFollow } from '../format/gate-protocol.ts'
@@ -64,7 +64,7 @@ export function entities<P>(
   const gates = new Gates(system, options.name ?? protocol.id)
   return {
     get(key) {
-      checkKey(key)
+      checkEntityKey(key)
       return new ClientEntityRef<P>(gates, key)
     },
   }

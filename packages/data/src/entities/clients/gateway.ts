@@ -1,6 +1,6 @@
 import { type Actor, actor, alwaysResume, InvalidOptionError } from '@troupe/core'
 import { AccessError, ActorRef, Channel, type Origin, spawnedActor } from '@troupe/core/internal'
-import { checkKey } from '../../rows/limits.ts'
+import { checkEntityKey } from '../../rows/limits.ts'
 import { exposedOf } from '../api/exposure.ts'
 import type { EntityTypes } from '../api/types.ts'
 import {
@@ -147,7 +147,7 @@ const RESERVED: ReadonlySet<unknown> = new Set(['unhandled', 'childFailed'])
 /** Validates untrusted input. @returns null if the request can be forwarded */
 function problemOf({ key, name }: Pick<ClientRequest, 'key' | 'name'>): Error | null {
   try {
-    checkKey(key)
+    checkEntityKey(key)
   } catch (error) {
     return error as Error
   }

@@ -9,7 +9,7 @@ import {
   type SubscribeOptions,
 } from '@troupe/core'
 import { Forwarded } from '@troupe/core/internal'
-import { checkKey } from '../../rows/limits.ts'
+import { checkEntityKey } from '../../rows/limits.ts'
 import { numberAt } from '../../rows/table.ts'
 import { audienceOf, presenceOf } from '../activation/audience.ts'
 import type { FollowListener } from '../activation/presence.ts'
@@ -257,7 +257,7 @@ export class LifeContext {
           'an entity type that this node has joined with entities(...)',
           protocol?.id,
         )
-      checkKey(key)
+      checkEntityKey(key)
       return types.refTo(name, key)
     }
   }

@@ -137,10 +137,12 @@ test('a turn that throws or exceeds a limit saves none of its rows (E2, E9)', as
     return error.cause.message
   }
   t.regex(await failure(() => JSON.parse('')), /JSON/)
-  t.regex(await failure((rows) => rows.put('k', new Uint8Array(2 ** 20))), /a row in "a" of .*x .*at most 1 MiB/)
-  t.regex(await failure((rows) => [1, 2, 3, 4].map(() => rows.append(new Uint8Array(1e6)))), /at most 3 MiB/)
+  t.regex(await failure((rows) => rows.put('k', new Uint8Array(15 * 2 ** 20))), /a row in "a" of .*x .*at most 15 MiB/)
+  t.regex(await failure((rows) => [1, 2, 3, 4, 5].map(() => rows.append(new Uint8Array(14e6)))), /at most 62 MiB/)
+  t.regex(await failure((rows) => Array.from({ length: 50_000 }, () => rows.append(0))), /at most 50,000/)
   t.regex(await failure((rows) => rows.put('k', () => {})), /a row in "a" of .*x cannot be encoded/)
-  for (const key of [-1, 0.5, null, 'k'.repeat(257)]) t.regex(await failure((rows) => rows.get(key)), /a key in "a"/)
+  for (const key of [-1, 0.5, null, 'k'.repeat(1_025), '\0'.repeat(700)])
+    t.regex(await failure((rows) => rows.get(key)), /a key in "a"/)
   t.regex(await failure((rows) => rows.list({ before: 1 })), /"before"/)
   t.regex(await failure((_, ctx) => ctx.rows('')), /1 to 64 characters/)
   t.deepEqual(

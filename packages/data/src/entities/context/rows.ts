@@ -1,5 +1,4 @@
 import { checkOptions, InvalidOptionError, is } from '@troupe/core'
-import { KeyspaceLimitError } from '../../rows/errors.ts'
 import { withoutPrefix } from '../../rows/limits.ts'
 import type { Listing } from '../../rows/operations.ts'
 import { bytesOfChange } from '../../shards/shards.ts'
@@ -9,10 +8,9 @@ import { after, collectionRows, encodedRowKey, type RowKey, rowKeyAt } from '../
 import { lostClassIn } from '../format/values.ts'
 import { overlaid, RowChanges } from '../row/collections.ts'
 import type { Life } from '../runner/life.ts'
-import { checkListed, checkRow, encoded } from '../turn/limits.ts'
+import { checkListed, checkNewRowKey, checkRowKey, checkValue, encoded } from '../turn/limits.ts'
 
 const MAX_NAME_LENGTH = 64
-const MAX_KEY_LENGTH = 256
 
 const isBound = (value: unknown): string | null =>
   typeof value === 'string' || (typeof value === 'number' && !Number.isNaN(value)) ? null : 'a string or a number'
@@ -87,7 +85,8 @@ class Collection {
     const { type, row } = this.#life.activation
     const what = `a row in "${this.#name}"`
     const bytes = encoded(row, what, () => type.codec.encodeStored(value))
-    checkRow(row, what, bytes)
+    checkNewRowKey(row, this.#name, key)
+    checkValue(row, what, bytes)
     const lost = lostClassIn(value)
     if (lost !== null)
       type.warn(
@@ -146,18 +145,14 @@ class Collection {
           bytes += bytesOfChange(stored, value.length)
           rows.push({ key: rowKeyAt(stored, prefix.length), value: type.codec.decode(value) })
         }
-        checkListed(row, this.#name, bytes)
+        checkListed(row, this.#name, rows.length, bytes)
       }
       return rows
     })
   }
 
   #checkKey(key: unknown): void {
-    const isValid =
-      typeof key === 'string' ? key.length <= MAX_KEY_LENGTH : Number.isSafeInteger(key) && Number(key) >= 0
-    if (isValid) return
-    const keys = `a string of at most ${MAX_KEY_LENGTH} characters, or an integer from 0 to 2 ** 53 - 1`
-    throw new KeyspaceLimitError('key', `a key in "${this.#name}" of ${this.#life.activation.path} must be ${keys}`)
+    checkRowKey(this.#life.activation.row, this.#name, key)
   }
 }
 

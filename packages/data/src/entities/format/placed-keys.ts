@@ -7,6 +7,7 @@
  * bijection, which allows computing those characters.
  */
 import { assert, KeyspaceLimitError } from '../../rows/errors.ts'
+import { lengthWithin, MAX_STORED_KEY_BYTES } from '../../rows/limits.ts'
 
 const OFFSET = 0x811c9dc5
 const PRIME = 0x01000193
@@ -19,8 +20,6 @@ const SURROGATES = 0xd800
 const STRIDE = 4_093
 
 export const SUFFIX_LENGTH = 3
-/** LMDB accepts keys of 1,978 bytes, and a longer one would fail on every replica. This leaves room for the suffix. */
-const MAX_BYTES = 1_950
 const SUFFIX_BYTES = 3 * SUFFIX_LENGTH
 
 /**
@@ -29,7 +28,7 @@ const SUFFIX_BYTES = 3 * SUFFIX_LENGTH
  * @throws {KeyspaceLimitError}
  */
 export function placed(row: string, key: string): string {
-  if (lengthWithin(row, MAX_BYTES) < row.length)
+  if (lengthWithin(row, MAX_STORED_KEY_BYTES) < row.length)
     throw new KeyspaceLimitError(
       'key',
       `a row key or an indexed value of the entity "${key}" is too long; at most 1,900 bytes of UTF-8 are allowed, ` +
@@ -52,19 +51,7 @@ export function placed(row: string, key: string): string {
 
 /** Cuts the bound of a listing to a size that every storage accepts. It stays longer than any row, so it selects the same rows. */
 export function storedBound(bound: string): string {
-  return bound.slice(0, lengthWithin(bound, MAX_BYTES + SUFFIX_BYTES) + 1)
-}
-
-/** The number of leading characters that fit in a size, with 1 to 3 bytes each. */
-function lengthWithin(text: string, maxBytes: number): number {
-  if (3 * text.length <= maxBytes) return text.length
-  let bytes = 0
-  for (let i = 0; i < text.length; i++) {
-    const unit = text.charCodeAt(i)
-    bytes += unit < 0x80 ? 1 : unit < 0x800 ? 2 : 3
-    if (bytes > maxBytes) return i
-  }
-  return text.length
+  return bound.slice(0, lengthWithin(bound, MAX_STORED_KEY_BYTES + SUFFIX_BYTES) + 1)
 }
 
 function fnv(text: string, from: number): number {

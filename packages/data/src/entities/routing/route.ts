@@ -12,6 +12,8 @@ export class Route {
   /** Requests carry their place in a stream. A lost request ends the stream, and all are resent in order. */
   stream = 0
   place = 0
+  /** The first request for which the send queue had no room. Unless that stream has ended meanwhile, it continues there. */
+  unsent: { readonly stream: number; readonly number: number } | null = null
   /** By number, in ascending order. */
   pending: RenewedMap<number, Pending> = new RenewedMap()
   /** The retry timer, which runs while requests wait. */

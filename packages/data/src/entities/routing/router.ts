@@ -201,7 +201,9 @@ export class Router {
     // An ask has its own deadline.
     if (ask !== null && reason === 'timeout' && cause === undefined) return
     if (listener !== null || !isFinal(failure)) {
-      if (route.stream === stream) this.#interrupt(route)
+      if (route.stream !== stream) return
+      if (reason === 'outbound-full' && transmission.place === route.place - 1) this.#pause(route, pending)
+      else this.#interrupt(route)
       return
     }
     // The entity did not keep the answer that it sent earlier.
@@ -352,13 +354,22 @@ export class Router {
     this.#wait(route)
   }
 
+  /** Called when the latest request found the send queue full. Resending the earlier ones would keep it full of large requests. */
+  #pause(route: Route, { number }: Pending): void {
+    route.place--
+    route.unsent = { stream: route.stream, number }
+    this.#wait(route)
+  }
+
   #wait(route: Route): void {
     if (route.retry !== null || this.isStopped) return
     route.stalled(this.system.clock.now())
     route.retry = this.system.after(RETRY_MS, () => {
       route.retry = null
       if (route.pending.size > 0) this.askForClaims()
-      this.#restart(route)
+      const { unsent } = route
+      route.unsent = null
+      this.#restart(route, unsent?.stream === route.stream ? unsent.number : null)
       const isDown = route.claim === null || route.stalledMs > EXPLAIN_MS
       if (!isDown) return
       const why = (): string => `${NO_NODE}; ${this.problem() ?? this.stallReason}`
@@ -366,8 +377,8 @@ export class Router {
     })
   }
 
-  /** Resends all requests. */
-  #restart(route: Route): void {
+  /** Resends all requests in a new stream. @param from the first request to send instead, in the current stream */
+  #restart(route: Route, from: number | null = null): void {
     const isOver = route.stalledMs > REPEATED_MS
     for (const pending of route.pending.values()) {
       const { ask, listener } = pending.message
@@ -382,10 +393,10 @@ export class Router {
       if (route.pending.size > 0) this.#wait(route)
       return
     }
-    route.startStream()
+    if (from === null) route.startStream()
     for (const pending of route.pending.values()) {
       if (route.retry !== null) return
-      this.#send(route, claim, pending)
+      if (pending.number >= (from ?? 0)) this.#send(route, claim, pending)
     }
   }
 
@@ -422,6 +433,7 @@ class Transmission implements Origin {
   readonly pending: Pending
   readonly route: Route
   readonly stream: number
+  readonly place: number
   /** Starts at 1. */
   readonly attempt: number
   readonly #router: Router
@@ -431,6 +443,7 @@ class Transmission implements Origin {
     this.pending = pending
     this.route = route
     this.stream = route.stream
+    this.place = route.place - 1
     this.attempt = pending.attempts
   }
 

@@ -22,6 +22,10 @@ const CLEAN_UP_MS = 60_000
 export interface RowType {
   readonly name: string
   readonly codec: EntityCodec
+  /** See `Shards`. */
+  readonly allowsLargeValues: boolean
+  /** See `Entity`. */
+  readonly wrapsValues: boolean
 }
 
 /**

@@ -64,6 +64,14 @@ export class HostedType {
     this.#signal = signal
   }
 
+  get allowsLargeValues(): boolean {
+    return this.shards.allowsLargeValues
+  }
+
+  get wrapsValues(): boolean {
+    return this.definition.wrapsValues === true
+  }
+
   get isStopping(): boolean {
     return this.#signal?.aborted !== false
   }

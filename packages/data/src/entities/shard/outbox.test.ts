@@ -432,7 +432,7 @@ test('a durable message whose turn is beyond a limit is a dead letter after one 
   const cluster = await EntityCluster.start({
     list: list((_, state) => ({ push: (bytes) => state.items.push('x'.repeat(bytes)) })),
   })
-  await cluster.ask('x', 'send', ['y', 2_000_000, 1])
+  await cluster.ask('x', 'send', ['y', 16_000_000, 1])
   await cluster.world.advance(50)
   t.deepEqual([await cluster.ask('y', 'read'), cluster.deadLetters], [['x'], ['rejected push /entities/list/y']])
 })

@@ -4,7 +4,7 @@ import { MAX_WRITE_BYTES } from '../../shards/shards.ts'
 import type { DurableMessage } from '../format/durable-message.ts'
 import type { EntityRow } from '../row/entity-row.ts'
 import type { Write } from '../turn/apply.ts'
-import { checkOutbox, RESERVED_BYTES, type TurnSize } from '../turn/limits.ts'
+import { checkOutbox, maxWriteBytes, RESERVED_BYTES, type TurnSize } from '../turn/limits.ts'
 import type { ClaimedShard, Writer } from './claimed-shard.ts'
 import type { OutboxEntry } from './outbox.ts'
 
@@ -53,7 +53,9 @@ export class OutputGate implements Writer {
   writeFor({ rowBytes, otherBytes, messageBytes }: TurnSize): Write {
     if (messageBytes > 0) checkOutbox(this.#row, this.#shard.outbox.bytesOf(this.#row.key) + messageBytes)
     let write = this.#last
-    if (write?.phase === 'open' && rowBytes + write.otherBytes + otherBytes + RESERVED_BYTES > MAX_WRITE_BYTES)
+    // Turns share a write of a row that is too large for an ordinary one, or each of them would write it again.
+    const countedBytes = rowBytes + RESERVED_BYTES > MAX_WRITE_BYTES ? 0 : rowBytes
+    if (write?.phase === 'open' && countedBytes + write.otherBytes + otherBytes + RESERVED_BYTES > MAX_WRITE_BYTES)
       this.#seal(write)
     if (write?.phase !== 'open') {
       write = new PendingWrite()
@@ -94,7 +96,8 @@ export class OutputGate implements Writer {
   #seal(write: PendingWrite): void {
     const row = this.#row
     const { outbox, type } = this.#shard
-    const spareBytes = MAX_WRITE_BYTES - write.rowBytes - write.otherBytes - RESERVED_BYTES / 2
+    const usedBytes = write.rowBytes + write.otherBytes
+    const spareBytes = maxWriteBytes(row, usedBytes + RESERVED_BYTES) - usedBytes - RESERVED_BYTES / 2
     const changes = row.takeChanges(type.clock.wall(), spareBytes, type.oldMembers.mayExist)
     for (const change of write.changes) changes.push(change)
     write.entries = write.messages.map((message) => outbox.add(row.key, message, changes))

@@ -10,7 +10,7 @@ import { localData } from '../../local/local-data.ts'
 import type { Batch, BatchResult, Found, Listing, Page } from '../../rows/operations.ts'
 import type { RowsClient } from '../../shards/group-client.ts'
 import { groupName, type ShardMap } from '../../shards/shard-map.ts'
-import type { ShardListener, Shards } from '../../shards/shards.ts'
+import { isLargeBatch, type ShardListener, type Shards } from '../../shards/shards.ts'
 import type { WritePause } from '../../shards/write-pause.ts'
 import { type ClusterClock, clusterClockOf } from '../../time/cluster-clock.ts'
 import { byEntity } from '../format/row-keys.ts'
@@ -27,6 +27,8 @@ interface ShardClients {
   readonly leader: Ref<RowsClient>
   /** Its `read` asks the replica on this node. */
   readonly nearest: Ref<RowsClient>
+  /** Sends each write in parts. Null until the first large write. */
+  large: Ref<RowsClient> | null
 }
 
 /** The size of an answer to `get`. */
@@ -97,11 +99,12 @@ export class ReplicatedShards implements Shards {
   #apply(map: ShardMap): void {
     this.#map = map
     const numbers = map.shards.map(({ number }) => number)
-    for (const [number, { leader, nearest }] of this.#clients) {
+    for (const [number, { leader, nearest, large }] of this.#clients) {
       if (numbers.includes(number)) continue
       this.#clients.delete(number)
       void this.#system.stop(leader)
       void this.#system.stop(nearest)
+      if (large !== null) void this.#system.stop(large)
     }
     this.#listener?.layout(map.id, numbers, map.ranges)
   }
@@ -115,9 +118,22 @@ export class ReplicatedShards implements Shards {
     const group = raftGroup(groupName(this.#name, this.#map, shard))
     const client = (reads: 'read' | 'staleRead'): Ref<RowsClient> =>
       ctx.spawn(raftClient(group, { reads })) as unknown as Ref<RowsClient>
-    const clients = { leader: client('read'), nearest: client('staleRead') }
+    const clients = { leader: client('read'), nearest: client('staleRead'), large: null }
     this.#clients.set(shard, clients)
     return clients
+  }
+
+  #largeClientOf(shard: number): Ref<RowsClient> {
+    const clients = this.#clientsOf(shard)
+    const definition = raftClient(raftGroup(groupName(this.#name, this.#map!, shard)), { inParts: () => true })
+    // A turn with several large values is larger than a message between nodes.
+    const unchecked = { ...definition, isUnchecked: true }
+    clients.large ??= this.#ctx!.spawn(unchecked) as unknown as Ref<RowsClient>
+    return clients.large
+  }
+
+  get allowsLargeValues(): boolean {
+    return this.#map?.allowsLargeValues === true
   }
 
   growthRefusal(): Error | null {
@@ -137,7 +153,9 @@ export class ReplicatedShards implements Shards {
   async write(shard: number, fence: number, batches: readonly Batch[]): Promise<readonly BatchResult[]> {
     if (this.#pause.ended !== null) await this.#pause.ended
     const operation = { kind: 'write', nowMs: this.#clock.wall(), batches, fence } as const
-    return (await this.#clientsOf(shard).leader.ask('write', operation, LONG_TIMEOUT)) as readonly BatchResult[]
+    const isLarge = this.allowsLargeValues && batches.some(isLargeBatch)
+    const client = isLarge ? this.#largeClientOf(shard) : this.#clientsOf(shard).leader
+    return (await client.ask('write', operation, LONG_TIMEOUT)) as readonly BatchResult[]
   }
 
   async get(shard: number, keys: readonly string[], revision: number): Promise<Found> {

@@ -1,5 +1,4 @@
 import type { Change } from '../../rows/operations.ts'
-import { MAX_WRITE_BYTES } from '../../shards/shards.ts'
 import type { Alarm } from '../format/alarm.ts'
 import { bytesOfOutcome, type Outcome } from '../format/outcome.ts'
 import { MAX_ID_ANSWER_BYTES } from '../format/request-ids.ts'
@@ -9,7 +8,7 @@ import { Deduplication } from '../row/deduplication.ts'
 import type { EntityRow } from '../row/entity-row.ts'
 import { EventLog } from '../row/event-log.ts'
 import { Inbox } from '../row/inbox.ts'
-import { measure, RESERVED_BYTES, type TurnSize } from './limits.ts'
+import { maxWriteBytes, measure, RESERVED_BYTES, type TurnSize } from './limits.ts'
 import { alarmsAfter } from './schedule.ts'
 import type { DeliveryReceipt, Receipt, RequestReceipt, Result, Turn } from './turn.ts'
 
@@ -101,7 +100,7 @@ export function recordResults(row: EntityRow, turn: Turn, write: Write | null, l
     if (receipt?.kind === 'delivery') recordDelivery(row, receipt, result)
     if (receipt?.kind !== 'request') continue
     recordRequest(row, receipt, result, write !== null, latestWallMs)
-    if (write !== null) recordId(write, receipt, result, latestWallMs)
+    if (write !== null) recordId(row, write, receipt, result, latestWallMs)
   }
   if (write !== null) row.requests?.persistDeferred()
 }
@@ -125,15 +124,22 @@ export function recordRequest(
   if (isSaved) session.persist()
 }
 
-function recordId(write: Write, { id, name }: RequestReceipt, result: Result, latestWallMs: number): void {
+function recordId(
+  row: EntityRow,
+  write: Write,
+  { id, name }: RequestReceipt,
+  result: Result,
+  latestWallMs: number,
+): void {
   if (id === null || result === 'stashed') return
-  const outcome = typeof result === 'string' ? null : keptForId(result, write)
+  const outcome = typeof result === 'string' ? null : keptForId(row, result, write)
   write.changes.push(id.change(name, outcome, latestWallMs))
 }
 
-function keptForId(outcome: Outcome, write: Write): Outcome | null {
+function keptForId(row: EntityRow, outcome: Outcome, write: Write): Outcome | null {
   const bytes = bytesOfOutcome(outcome)
-  const roomBytes = MAX_WRITE_BYTES - RESERVED_BYTES - write.rowBytes - write.otherBytes
+  const usedBytes = RESERVED_BYTES + write.rowBytes + write.otherBytes
+  const roomBytes = maxWriteBytes(row, usedBytes) - usedBytes
   if (bytes > Math.min(MAX_ID_ANSWER_BYTES, roomBytes)) return null
   write.otherBytes += bytes
   return outcome

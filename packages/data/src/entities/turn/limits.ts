@@ -1,6 +1,7 @@
 import { NotSerializableError } from '@troupe/core'
 import { KeyspaceLimitError } from '../../rows/errors.ts'
-import { bytesOfChange, MAX_WRITE_BYTES } from '../../shards/shards.ts'
+import { MAX_KEY_LENGTH, MAX_VALUE_BYTES, MIB, OLD_LIMITS, UNTIL_UPDATED } from '../../rows/limits.ts'
+import { bytesOfChange, MAX_LARGE_WRITE_BYTES, MAX_WRITE_BYTES } from '../../shards/shards.ts'
 import { type Alarm, isPlain, slotOf } from '../format/alarm.ts'
 import { bytesOfMessage } from '../format/durable-message.ts'
 import { bytesOfOutcome } from '../format/outcome.ts'
@@ -12,17 +13,19 @@ import type { EntityRow } from '../row/entity-row.ts'
 import { bytesOfStashed } from '../row/inbox.ts'
 import type { Turn } from './turn.ts'
 
-const MIB = 1024 * 1024
-
-/** In MiB. */
-const MAX_STATE = 1
-const MAX_ROW = 1
-const MAX_LISTED = 15
-/** Leaves room in a write for the deduplication records. */
-const MAX_TURN = 3
-const MAX_OUTBOX = 64
-/** Nodes accept messages of 16 MiB by default. */
-const MAX_ANSWER = 15
+/** Room for the fields around a value: those of a message or an event in a write, and those of an entity that `wrapsValues`. */
+const WRAPPER_BYTES = 64 * 1024
+/** The state with the alarms and the stash, and the same with the deduplication records. The row must fit in a message. */
+const MAX_OWN_BYTES = MAX_VALUE_BYTES + 256 * 1024
+const MAX_OWN_ROW_BYTES = 16 * MIB - 64 * 1024
+/** Four of the largest values. Both limits leave room in a write for the deduplication records. */
+const MAX_TURN_BYTES = 62 * MIB
+const OLD_TURN_BYTES = 3 * MIB
+/** The rows, events and messages of a turn. Each replica applies them without a pause. A turn of `OLD_TURN_BYTES` has fewer. */
+const MAX_CHANGES = 50_000
+const MAX_OUTBOX_BYTES = 64 * MIB
+/** An index entry of PostgreSQL has 2,704 bytes, and stores 2 for each character. This leaves room for the generation and the suffix. */
+const MAX_TOTAL_KEY_LENGTH = 1_300
 /** Each write of an entity contains all of its alarms. */
 const MAX_ALARMS = 1_000
 /** These attempts take about 13 s. */
@@ -47,7 +50,7 @@ export interface TurnSize {
  * @throws {KeyspaceLimitError}
  */
 export function measure(row: EntityRow, turn: Turn, state: Uint8Array | null, alarms: readonly Alarm[]): TurnSize {
-  check(row, 'the state', state?.length ?? 0, MAX_STATE)
+  if (state !== null) checkValue(row, 'the state', state)
   if (turn.alarms !== null) checkAlarms(row, turn.alarms, alarms.length)
 
   let rowBytes = bytesOfRow(state, alarms, turn.declared ?? row.declared, turn.deleted ?? row.deleted)
@@ -64,19 +67,35 @@ export function measure(row: EntityRow, turn: Turn, state: Uint8Array | null, al
     if (id !== null) idBytes += bytesOfChange(id.row, 64 + 3 * (id.id.length + name.length))
   }
   let messageBytes = 0
-  if (turn.messages !== null) for (const message of turn.messages) messageBytes += bytesOfMessage(row.key, message)
+  if (turn.messages !== null)
+    for (const message of turn.messages) {
+      check(row, 'a message', message.payload.length, MAX_VALUE_BYTES + WRAPPER_BYTES)
+      messageBytes += bytesOfMessage(row.key, message)
+    }
   let otherBytes = messageBytes
   if (turn.events !== null && !turn.isForgotten)
-    for (const event of turn.events.slice(-turn.keptEvents))
+    for (const event of turn.events.slice(-turn.keptEvents)) {
+      check(row, 'an event', event.length, MAX_VALUE_BYTES)
       otherBytes += bytesOfChange(eventRow(row.key, 0), event.length)
+    }
   if (turn.rows !== null && !turn.isForgotten) otherBytes += turn.rows.bytes
-  check(row, 'the state, rows, alarms, events and messages of a turn', rowBytes + otherBytes, MAX_TURN)
+  const whole = 'the state, rows, alarms, events and messages of a turn'
+  check(row, 'the state, alarms, jobs and stashed messages', rowBytes, MAX_OWN_BYTES)
+  check(row, whole, rowBytes + otherBytes, MAX_TURN_BYTES)
+  checkChanges(row, turn)
+  checkOld(row, whole, rowBytes + otherBytes, OLD_TURN_BYTES)
 
   rowBytes += (row.requests?.bytes ?? 0) + growthOfRecords(turn.results.size, outcomeBytes)
   otherBytes += idBytes
   const writeBytes = rowBytes + otherBytes + RESERVED_BYTES
-  check(row, 'a turn and the deduplication records', writeBytes, MAX_WRITE_BYTES / MIB, 'batch')
+  check(row, 'the state and the deduplication records', rowBytes, MAX_OWN_ROW_BYTES, 'batch')
+  check(row, 'a turn and the deduplication records', writeBytes, maxWriteBytes(row, writeBytes), 'batch')
   return { rowBytes, otherBytes, messageBytes }
+}
+
+/** The size that a write may reach, if it needs `bytes` now. Only a write that needs it exceeds the size of an ordinary one. */
+export function maxWriteBytes(row: EntityRow, bytes: number): number {
+  return bytes > MAX_WRITE_BYTES && row.type.allowsLargeValues ? MAX_LARGE_WRITE_BYTES : MAX_WRITE_BYTES
 }
 
 /** Whether a turn stores more than before, and deletes nothing. */
@@ -87,6 +106,14 @@ export function addsData(row: EntityRow, turn: Turn): boolean {
   const isNew = (slot: string): boolean => row.alarms.every((alarm) => slotOf(alarm) !== slot)
   const addsAlarm = [...(turn.alarms ?? [])].some(([slot, alarm]) => alarm !== null && isNew(slot))
   return isLonger || addsAlarm || rows.length > 0 || turn.events !== null || turn.messages !== null
+}
+
+function checkChanges(row: EntityRow, { rows, messages, events, keptEvents, isForgotten }: Turn): void {
+  const stored = isForgotten ? 0 : (rows?.changes.size ?? 0) + Math.min(events?.length ?? 0, keptEvents)
+  const count = stored + (messages?.length ?? 0)
+  if (count <= MAX_CHANGES) return
+  const limit = 'at most 50,000 are allowed, so spread them over several turns'
+  throw new KeyspaceLimitError('value', `a turn of ${row.path} has ${count} rows, events and messages; ${limit}`)
 }
 
 function checkAlarms(row: EntityRow, changes: ReadonlyMap<string, Alarm | null>, count: number): void {
@@ -102,25 +129,54 @@ function checkAlarms(row: EntityRow, changes: ReadonlyMap<string, Alarm | null>,
 
 /** @throws {KeyspaceLimitError} */
 export function checkOutbox(row: EntityRow, bytes: number): void {
-  check(row, 'the undelivered messages', bytes, MAX_OUTBOX, 'batch')
+  check(row, 'the undelivered messages', bytes, MAX_OUTBOX_BYTES, 'batch')
 }
 
 /** @throws {KeyspaceLimitError} */
 export function checkAnswer(row: EntityRow, answer: Uint8Array): void {
-  check(row, 'the answer', answer.length, MAX_ANSWER)
+  check(row, 'the answer', answer.length, maxValueBytes(row))
+}
+
+/** Checks a state, or a row of a collection. @throws {KeyspaceLimitError} */
+export function checkValue(row: EntityRow, what: string, value: Uint8Array): void {
+  check(row, what, value.length, maxValueBytes(row))
+  checkOld(row, what, value.length, OLD_LIMITS.valueBytes)
+}
+
+function maxValueBytes({ type }: EntityRow): number {
+  return type.wrapsValues ? MAX_VALUE_BYTES + WRAPPER_BYTES : MAX_VALUE_BYTES
 }
 
 /** @throws {KeyspaceLimitError} */
-export function checkRow(row: EntityRow, what: string, value: Uint8Array): void {
-  check(row, what, value.length, MAX_ROW)
+export function checkRowKey(row: EntityRow, collection: string, key: unknown): void {
+  const refuse = (why: string): never => {
+    throw new KeyspaceLimitError('key', `a key in "${collection}" of ${row.path} ${why}`)
+  }
+  const isValid = typeof key === 'string' ? key.length <= MAX_KEY_LENGTH : Number.isSafeInteger(key) && Number(key) >= 0
+  if (!isValid) refuse('must be a string of at most 1,024 characters, or an integer from 0 to 2 ** 53 - 1')
+  if (typeof key !== 'string' || key.length <= OLD_LIMITS.rowKeyLength) return
+  // A zero character is stored as two.
+  if (row.key.length + collection.length + key.replaceAll('\0', '\0\0').length > MAX_TOTAL_KEY_LENGTH)
+    refuse(
+      "is too long; at most 1,300 characters are allowed, including the entity's key and the name of the collection",
+    )
 }
 
-/** @throws {KeyspaceLimitError} */
-export function checkListed(row: EntityRow, collection: string, bytes: number): void {
-  if (bytes <= MAX_LISTED * MIB) return
+/** Checks the key of a row that is written. @throws {KeyspaceLimitError} */
+export function checkNewRowKey(row: EntityRow, collection: string, key: string | number): void {
+  if (typeof key === 'number' || key.length <= OLD_LIMITS.rowKeyLength || row.type.allowsLargeValues) return
+  throw new KeyspaceLimitError(
+    'key',
+    `a key in "${collection}" of ${row.path} may have only 256 characters ${UNTIL_UPDATED}`,
+  )
+}
+
+/** One row can always be listed. @throws {KeyspaceLimitError} */
+export function checkListed(row: EntityRow, collection: string, rows: number, bytes: number): void {
+  if (bytes <= MAX_VALUE_BYTES || rows === 1 || row.type.wrapsValues) return
   throw new KeyspaceLimitError(
     'value',
-    `the result of listing "${collection}" of ${row.path} exceeds ${MAX_LISTED} MiB; read the rows in pages, with a smaller limit`,
+    `the result of listing "${collection}" of ${row.path} exceeds 15 MiB; read the rows in pages, with a smaller limit`,
   )
 }
 
@@ -144,11 +200,25 @@ export function encoded<T>(row: EntityRow, what: string, encode: () => T): T {
 }
 
 /** @param reason `batch` if the same turn may fit later */
-function check(row: EntityRow, what: string, bytes: number, maxMiB: number, reason: 'value' | 'batch' = 'value'): void {
-  if (bytes <= maxMiB * MIB) return
-  const limit = `at most ${Math.round(maxMiB)} MiB is allowed, so spread the data over several turns or keys`
-  throw new KeyspaceLimitError(
-    reason,
-    `the size of ${what} of ${row.path} (${bytes} bytes) exceeds the limit; ${limit}`,
-  )
+function check(
+  row: EntityRow,
+  what: string,
+  bytes: number,
+  maxBytes: number,
+  reason: 'value' | 'batch' = 'value',
+): void {
+  if (bytes <= maxBytes) return
+  const limit = `at most ${Math.round(maxBytes / MIB)} MiB is allowed, so spread the data over several turns or keys`
+  throw new KeyspaceLimitError(reason, `${tooLarge(row, what, bytes)}; ${limit}`)
+}
+
+/** Checks a limit of 9d0ad4c3. Its nodes would fail each later turn of an entity that has exceeded one. */
+function checkOld(row: EntityRow, what: string, bytes: number, maxBytes: number): void {
+  if (bytes <= maxBytes || row.type.allowsLargeValues) return
+  const limit = `at most ${maxBytes / MIB} MiB is allowed ${UNTIL_UPDATED}`
+  throw new KeyspaceLimitError('value', `${tooLarge(row, what, bytes)}; ${limit}`)
+}
+
+function tooLarge(row: EntityRow, what: string, bytes: number): string {
+  return `the size of ${what} of ${row.path} (${bytes} bytes) exceeds the limit`
 }

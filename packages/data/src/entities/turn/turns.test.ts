@@ -322,16 +322,15 @@ slowTest(
       },
       { nodes: ['a', 'b'] },
     )
-    const limits = { state: 1, event: 3, alarm: 3, message: 3, answer: 15 }
     let n = 0
-    for (const [where, limit] of Object.entries(limits))
-      for (const bytes of [limit * MIB + 1, null]) {
+    for (const where of ['state', 'event', 'alarm', 'message', 'answer'])
+      for (const bytes of [15.5 * MIB, null]) {
         const [error, other] = await cluster.during(
           Promise.all([cluster.send('bad', 'use', [where, bytes]), cluster.send('other', 'add')]),
         )
         t.is(error.outcome, 'failed', where)
         t.regex(error.cause.message, /\/entities\/cell\/bad/)
-        t.regex(error.cause.message, bytes === null ? /deep\[0\] is a function/ : RegExp(`at most ${limit} MiB`))
+        t.regex(error.cause.message, bytes === null ? /deep\[0\] is a function/ : /at most 15 MiB/)
         t.deepEqual([other, await cluster.ask('bad', 'add')], [++n, n])
       }
   },
@@ -398,12 +397,12 @@ slowTest(
   async (t) => {
     const setUp = (ctx) => {
       const handlers = running({}).cell(ctx)
-      if (ctx.key === 'large') ctx.alarm('add', { afterMs: 1 }, new Uint8Array(4 * MIB))
+      if (ctx.key === 'large') ctx.alarm('add', { afterMs: 1 }, new Uint8Array(16 * MIB))
       else ctx.forget()
       return handlers
     }
     const cluster = await EntityCluster.start({ cell: setUp })
-    t.regex((await cluster.ask('large', 'add')).message, /at most 3 MiB/)
+    t.regex((await cluster.ask('large', 'add')).message, /at most 15 MiB/)
     t.deepEqual([await cluster.ask('x', 'add'), await cluster.ask('x', 'add')], [1, 1])
   },
 )

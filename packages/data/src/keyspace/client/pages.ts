@@ -1,3 +1,4 @@
+import { MAX_VALUE_BYTES } from '../../rows/limits.ts'
 import type { Listing, Page, Span, StoredRow } from '../../rows/operations.ts'
 import { overlap } from '../../rows/ownership.ts'
 import { restOf } from '../../rows/row.ts'
@@ -70,8 +71,22 @@ function mergedPage(listing: Listing, pages: readonly Page[], span: Span): Merge
   for (const page of pages) for (const row of page.rows) if (isIncluded(row[0])) rows.push(row)
   rows.sort((a, b) => (isBefore(a[0], b[0]) ? -1 : 1))
   if (rows.length <= limit) return { rows, next: until === null ? null : restOf(listing, until) }
-  const last = rows[limit - 1]![0]
-  return { rows: rows.slice(0, limit), next: restOf(listing, reverse ? last : `${last}\0`) }
+  return cut(listing, rows, limit)
+}
+
+/** The first rows of a page, as far as they fit in a message. Each shard may have added a large row. */
+export function fittingPage(listing: Listing, page: MergedPage): MergedPage {
+  let bytes = 0
+  for (let i = 0; i < page.rows.length; i++) {
+    bytes += page.rows[i]![1].value.length
+    if (bytes > MAX_VALUE_BYTES && i > 0) return cut(listing, page.rows, i)
+  }
+  return page
+}
+
+function cut(listing: Listing, rows: MergedPage['rows'], count: number): MergedPage {
+  const last = rows[count - 1]![0]
+  return { rows: rows.slice(0, count), next: restOf(listing, listing.reverse ? last : `${last}\0`) }
 }
 
 /** Whether each position of a span is in exactly one of the others. */

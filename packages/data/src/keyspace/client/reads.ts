@@ -6,7 +6,7 @@ import type { Found, Listing, Page, RowQuery, StoredRow } from '../../rows/opera
 import { isExpired } from '../../rows/row.ts'
 import type { ShardMap } from '../../shards/shard-map.ts'
 import { MAX_REQUESTS } from '../../shards/write-window.ts'
-import { ALL_POSITIONS, firstShardOf, type MergedPage, orderedPage, pageOfAll } from './pages.ts'
+import { ALL_POSITIONS, firstShardOf, fittingPage, type MergedPage, orderedPage, pageOfAll } from './pages.ts'
 import {
   byShard,
   type ClientOptions,
@@ -141,8 +141,9 @@ export class Reads {
     const attempt = async (): Promise<void> => {
       for (; this.#ctx.clock.now() < untilMs; await this.#ctx.sleep(REDIRECT_MS)) {
         if (this.#routing.refusal !== null) throw this.#routing.refusal
-        const page = await this.#pageOf(listing, untilMs)
-        if (page === null) continue
+        const merged = await this.#pageOf(listing, untilMs)
+        if (merged === null) continue
+        const page = fittingPage(listing, merged)
         const rows: Row<unknown>[] = []
         for (const [key, row] of page.rows) {
           const found = this.#versioned(row)

@@ -34,7 +34,7 @@ test('an update that throws, or whose value cannot be stored, fails alone and le
     if (value !== undefined) value.n = 100
     throw new Error('no')
   }
-  const [large, odd] = [() => 'x'.repeat(2 ** 20 + 1), () => () => {}]
+  const [large, odd] = [() => new Uint8Array(15 * 2 ** 20), () => () => {}]
   const changes = [spoil, large, add, spoil, large, odd, add, () => undefined, add, spoil]
   const results = await settled(changes.map((change) => rows.update('n', change)))
   t.deepEqual(

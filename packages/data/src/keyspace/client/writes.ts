@@ -7,12 +7,21 @@ import {
   WriteRejectedError,
 } from '../../rows/errors.ts'
 import type { DeleteRequest, PutRequest } from '../../rows/keyspace-messages.ts'
-import { checkKey, encodedValue } from '../../rows/limits.ts'
+import {
+  checkKey,
+  encodedValue,
+  MAX_BATCH_BYTES,
+  MAX_VALUE_BYTES,
+  OLD_LIMITS,
+  UNTIL_UPDATED,
+} from '../../rows/limits.ts'
 import type { Batch, BatchResult, Change, RowOperation } from '../../rows/operations.ts'
+import { bytesOfBatch } from '../../shards/group-client.ts'
 import { rangeAt, type ShardMap } from '../../shards/shard-map.ts'
+import { bytesOfChange } from '../../shards/shards.ts'
 import { MAX_PAUSE_MS } from '../../shards/write-pause.ts'
-import { MAX_BATCH_BYTES, WriteWindow } from '../../shards/write-window.ts'
 import { byShard, type ClientOptions, type FlushMessages, type Request, type Routing } from './routing.ts'
+import { ShardWrites } from './shard-writes.ts'
 
 type Done = Extract<BatchResult, { readonly revision: number }>
 
@@ -26,13 +35,17 @@ interface WriteRequest extends Request {
   readonly answer: (done: Done) => unknown
 }
 
+/** A batch fits in one message, also as a page of a watch, which adds some bytes to each change. */
+const MAX_LARGE_BATCH_BYTES = MAX_VALUE_BYTES + 512 * 1024
+const WATCHED_BYTES = 40
+
 /** Checks and queues the writes of this node, and sends them to their shards in batches. */
 export class Writes {
   readonly #ctx: Context<FlushMessages>
   readonly #options: ClientOptions
   readonly #routing: Routing
   readonly #codec = new DataCodec()
-  readonly #windows = new Map<number, WriteWindow<WriteRequest>>()
+  readonly #windows = new Map<number, ShardWrites<WriteRequest>>()
   #writes: WriteRequest[] = []
 
   constructor(ctx: Context<FlushMessages>, options: ClientOptions, routing: Routing) {
@@ -68,13 +81,8 @@ export class Writes {
   }
 
   #write(batch: readonly TimedChange[], answer: WriteRequest['answer']): Deferred<unknown> {
-    let bytes = 0
-    for (const { key, value } of batch) bytes += key.length + (value?.length ?? 0)
-    if (bytes > MAX_BATCH_BYTES)
-      throw new KeyspaceLimitError(
-        'batch',
-        `the batch is too large (${bytes} bytes); at most 2 MiB is allowed, so split the batch`,
-      )
+    const bytes = bytesOfBatch(batch)
+    if (bytes > MAX_BATCH_BYTES) checkLargeBatch(batch)
     const refusal = batch.some(({ value }) => value === null) ? null : this.#options.growth?.refusal()
     if (refusal) throw refusal
     // List the fields one by one: a spread takes a quarter of the CPU time of a single-node write, and of a read.
@@ -112,7 +120,7 @@ export class Writes {
       this.#writes = this.#routing.unexpired(writes, clockNotChecked)
       return void this.#routing.tryLater()
     }
-    const valid = writes.filter((request) => this.#isInOneShard(map, request))
+    const valid = writes.filter((request) => this.#isInOneShard(map, request) && this.#isAllowed(map, request))
     if (this.#isPaused(valid)) {
       this.#writes = valid
       return void this.#routing.tryLater()
@@ -150,11 +158,18 @@ export class Writes {
     return false
   }
 
-  #windowOf(shard: number): WriteWindow<WriteRequest> {
+  /** Rejects a batch that a node of 9d0ad4c3 might have to apply or read, and could not. */
+  #isAllowed(map: ShardMap, { batch, bytes, reply }: WriteRequest): boolean {
+    const refusal = map.allowsLargeValues === true ? null : oldRefusalOf(batch, bytes, this.#routing.spare)
+    if (refusal !== null) reply.reject(refusal)
+    return refusal === null
+  }
+
+  #windowOf(shard: number): ShardWrites<WriteRequest> {
     let window = this.#windows.get(shard)
     if (window === undefined) {
       const send = (requests: readonly WriteRequest[]): Promise<boolean> => this.#sendWrites(shard, requests)
-      window = new WriteWindow(this.#ctx.clock, send, (late) => this.#routing.reject(late, overloaded(shard)))
+      window = new ShardWrites(this.#ctx.clock, send, (late) => this.#routing.reject(late, overloaded(shard)))
       this.#windows.set(shard, window)
     }
     return window
@@ -191,6 +206,30 @@ export class Writes {
     else if ('rejected' in result) request.reply.reject(new WriteRejectedError(result.rejected))
     else request.reply.resolve(request.answer(result))
   }
+}
+
+/** @throws {KeyspaceLimitError} */
+function checkLargeBatch(batch: Batch): void {
+  let bytes = 0
+  for (const { key, value } of batch) bytes += bytesOfChange(key, value?.length ?? 0) + WATCHED_BYTES
+  if (bytes <= MAX_LARGE_BATCH_BYTES) return
+  throw new KeyspaceLimitError(
+    'batch',
+    `the batch is too large (${bytes} bytes); at most 15 MiB is allowed, so split the batch`,
+  )
+}
+
+/** @returns null if a batch is within the limits of 9d0ad4c3 */
+function oldRefusalOf(batch: Batch, bytes: number, spare: number): KeyspaceLimitError | null {
+  for (const { key, value } of batch) {
+    if (key.length > OLD_LIMITS.keyLength + spare)
+      return new KeyspaceLimitError('key', `a key may have only 512 characters ${UNTIL_UPDATED}`)
+    if (value !== null && value.length > OLD_LIMITS.valueBytes + spare)
+      return new KeyspaceLimitError('value', `the value of "${key}" may have only 1 MiB ${UNTIL_UPDATED}`)
+  }
+  return bytes > MAX_BATCH_BYTES
+    ? new KeyspaceLimitError('batch', `a batch may have only 2 MiB ${UNTIL_UPDATED}`)
+    : null
 }
 
 /** Whether the result of a batch depends on the wall clock. A row that has expired has the revision 0. */

@@ -121,9 +121,11 @@ test('a row without a usable column, or that is too large, is refused with a way
     message: 'the value of "a" must be an object whose column "city" is a string, a number, a boolean or null',
   })
   await t.throwsAsync(rows.put('a', 1 as never), { instanceOf: KeyspaceLimitError })
-  await t.throwsAsync(rows.put('k'.repeat(513), { name: '' }), { instanceOf: KeyspaceLimitError })
-  await t.throwsAsync(rows.put('a', { name: 'n'.repeat(1024 * 1024) }), { message: /^the value of "a" is too large/ })
-  await rows.put('k'.repeat(512), { name: 'n'.repeat(1024 * 1024 - 100) })
+  await t.throwsAsync(rows.put('k'.repeat(1_025), { name: '' }), { instanceOf: KeyspaceLimitError })
+  await t.throwsAsync(rows.put('a', { name: 'n'.repeat(15 * 1024 * 1024) }), {
+    message: /^the value of "a" is too large/,
+  })
+  await rows.put('k'.repeat(1_024), { name: '', photo: new Uint8Array(15 * 1024 * 1024 - 18) } as never)
   t.throws(() => byColumn(''), { code: 'INVALID_OPTION' })
 })
 

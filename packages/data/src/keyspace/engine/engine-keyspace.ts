@@ -64,6 +64,8 @@ export class EngineKeyspace {
           transfers: [],
           lastNumber: numbers.length,
           draining: [],
+          // Older nodes can read any row in the database.
+          allowsLargeValues: true,
         }
         follow(this.#map)
       },

@@ -5,6 +5,8 @@ import { type HistoryPages, sizeOf } from './history-pages.ts'
 const MAX_CHANGES = 10_000
 const MAX_BYTES = 8 * 1024 * 1024
 const PAGE_BYTES = 1024 * 1024
+/** A revision with more bytes of rows gets a page of its own. The latest such revision does not count towards `MAX_BYTES`. */
+const LARGE_BYTES = MAX_BYTES / 2
 
 /** The heap of a record beside its key and value. */
 const RECORD_BYTES = 100
@@ -19,6 +21,9 @@ export class History {
   #bytes = 0
   #since = 0
   #keepsRows = true
+  /** The sizes of the latest revision, and of the latest large one. */
+  #latest = { revision: 0, bytes: 0 }
+  #large = { revision: 0, bytes: 0 }
 
   constructor(pages: HistoryPages | null = null) {
     this.#pages = pages
@@ -56,6 +61,9 @@ export class History {
     }
     this.#records.push(record)
     this.#bytes += sizeOf(record)
+    if (record.revision !== this.#latest.revision) this.#latest = { revision: record.revision, bytes: 0 }
+    this.#latest.bytes += sizeOf(record)
+    if (this.#latest.bytes > LARGE_BYTES) this.#large = this.#latest
     if (this.#dropPages()) this.#dropRecords()
   }
 
@@ -65,7 +73,7 @@ export class History {
     if (pages === null) return true
     for (let [oldest] = pages.all; oldest !== undefined; [oldest] = pages.all) {
       const count = pages.count - oldest.count + this.#records.length - this.#first
-      if (count < MAX_CHANGES && this.bytes - oldest.bytes < MAX_BYTES) return false
+      if (count < MAX_CHANGES && this.bytes - oldest.bytes < this.#maxBytes) return false
       pages.dropOldest()
       this.#since = Math.max(this.#since, oldest.lastRevision)
     }
@@ -73,7 +81,7 @@ export class History {
   }
 
   #dropRecords(): void {
-    while (this.#records.length - this.#first > MAX_CHANGES || this.#bytes > MAX_BYTES) {
+    while (this.#records.length - this.#first > MAX_CHANGES || this.#bytes > this.#maxBytes) {
       const oldest = this.#records[this.#first]!
       this.#records[this.#first++] = null
       this.#bytes -= sizeOf(oldest)
@@ -86,19 +94,28 @@ export class History {
     }
   }
 
+  get #maxBytes(): number {
+    return MAX_BYTES + (this.#large.revision > this.#since ? this.#large.bytes : 0)
+  }
+
   /** @param revision the current revision */
   read({ after, start, end, limit }: ChangesRequest, revision: number): Changes {
     if (after < this.#since) return { tooOld: true }
     const changes: ChangeRecord[] = []
     let bytes = 0
     let last = after
+    /** The end of the previous revision. */
+    let before = { length: 0, revision: after }
     for (const record of this.#after(after)) {
       const isFull = changes.length >= limit || bytes >= PAGE_BYTES
       if (isFull && record.revision !== last) return { changes, next: last, isLast: false }
+      if (record.revision !== last) before = { length: changes.length, revision: last }
       last = record.revision
       if ('key' in record && (record.key < start || (end !== null && record.key >= end))) continue
       changes.push(record)
       bytes += sizeOf(record)
+      if (bytes > LARGE_BYTES && before.length > 0)
+        return { changes: changes.slice(0, before.length), next: before.revision, isLast: false }
     }
     // A lagging member may know less than the member that was asked before.
     return { changes, next: Math.max(after, revision), isLast: true }

@@ -1,6 +1,7 @@
 import { NewerFormatError } from '@troupe/core'
 import type { RaftMachine } from '@troupe/strategies/consensus'
 import { FileTables } from '../files/file-tables.ts'
+import { isPageFull } from '../limits.ts'
 import type {
   Batch,
   BatchResult,
@@ -47,7 +48,6 @@ const ROW_BYTES = 12
 const EXPIRED_ROWS = 10_000
 /** The rows that are restored in one change of the tables. */
 const RESTORED = { rows: 1_024, bytes: 256 * 1024 } as const
-/** The size of a page. Nodes accept messages of at most 16 MiB, and one row may have 1 MiB. */
 const PAGE_BYTES = 1024 * 1024
 /** The maximum number of rows scanned for one page. Rows of other shards are skipped. */
 const PAGE_STEPS = 20_000
@@ -268,7 +268,7 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQuer
     let steps = 0
     for (const [key, row] of reverse ? this.#rows.reversed(end) : this.#rows.entries(start)) {
       if (reverse ? key < start : end !== null && key >= end) break
-      const isFull = rows.length >= limit || bytes >= PAGE_BYTES || steps++ === PAGE_STEPS
+      const isFull = rows.length >= limit || isPageFull(bytes, PAGE_BYTES, row.value) || steps++ === PAGE_STEPS
       // The smallest string after a key is the key followed by a zero character.
       if (isFull) return { ...page, next: reverse ? `${key}\0` : key }
       if (!this.#rows.owns(key)) continue

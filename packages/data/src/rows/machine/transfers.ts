@@ -1,3 +1,4 @@
+import { isPageFull } from '../limits.ts'
 import type {
   ExportedRow,
   ExportPage,
@@ -125,7 +126,7 @@ export class Transfers {
     let bytes = 0
     let steps = 0
     for (const [key, row] of this.#shard.rows.entries(after.slice(1))) {
-      if (rows.length >= limit || bytes >= PAGE_BYTES || steps++ === PAGE_STEPS)
+      if (rows.length >= limit || isPageFull(bytes, PAGE_BYTES, row.value) || steps++ === PAGE_STEPS)
         return { rows, next: `k${key}`, isLast: false, revision: null }
       if (!isIn(span, this.#shard.partition.positionOf(key))) continue
       rows.push([key, row])
@@ -142,11 +143,12 @@ export class Transfers {
     for (const [at] of this.#shard.changed.entries(prefix + after.slice(1))) {
       if (!at.startsWith(prefix)) break
       const place = `c${at.slice(prefix.length)}`
-      if (rows.length >= limit || bytes >= PAGE_BYTES) return { rows, next: place, isLast: false, revision: null }
-      // The smallest string after this one.
-      next = `${place}\0`
       const key = at.slice(2 * prefix.length)
       const row = this.#shard.rows.get(key)
+      if (rows.length >= limit || isPageFull(bytes, PAGE_BYTES, row?.value))
+        return { rows, next: place, isLast: false, revision: null }
+      // The smallest string after this one.
+      next = `${place}\0`
       // The key was deleted and set again: the later change follows.
       if (row !== undefined && row.revision !== numberAt(at, prefix.length)) continue
       rows.push([key, row ?? null])

@@ -1,6 +1,7 @@
 import { DataCodec, hash32, NewerFormatError } from '@troupe/core'
 import type { RaftMachine } from '@troupe/strategies/consensus'
 import { BTree } from '../../../rows/b-tree.ts'
+import { isPageFull } from '../../../rows/limits.ts'
 import type {
   Batch,
   BatchResult,
@@ -219,11 +220,11 @@ export class MultiWriterRows
     for (const [place, key] of this.#places.entries(after + 1)) {
       // A snapshot is being restored. Entries arrive before their rows, which would look deleted.
       if (place > this.#place) break
-      if (entries.length === PAGE_ENTRIES || bytes >= PAGE_BYTES) return { entries, next }
-      next = place
       const { versions, stamp, writer, notes, source } = this.#entries.get(key)!
+      const row = source === replica ? null : this.#rowOf(key)
+      if (entries.length === PAGE_ENTRIES || isPageFull(bytes, PAGE_BYTES, row?.value)) return { entries, next }
+      next = place
       if (source === replica) continue
-      const row = this.#rowOf(key)
       const expiry = row?.expiresAtMs === undefined ? {} : { expiresAtMs: row.expiresAtMs }
       const value = row?.value ?? null
       entries.push({ key, value, versions, stamp, writer, ...expiry, ...(notes !== undefined && { notes }) })

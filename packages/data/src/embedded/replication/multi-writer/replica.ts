@@ -179,7 +179,15 @@ export function handOver(options: RowsCopyOptions, rule: MergeRule): Actor<HandO
 /** Each replica stores its rows in a single-member Raft group, which provides a log, snapshots and sessions. */
 function storeOf({ group, id, storage }: RowsCopyOptions, make: () => MultiWriterRows): Actor<Store> {
   const store: Protocol<Store> = raftGroup(`${group}/${id}`)
-  return raft(store, make, { id, members: [id], isNewId: true, ...(storage !== null && { storage }) })
+  // Without followers no heartbeat waits behind an operation, so it may be as large as a message.
+  const maxOperationBytes = 16 * 1024 * 1024
+  return raft(store, make, {
+    id,
+    members: [id],
+    isNewId: true,
+    maxOperationBytes,
+    ...(storage !== null && { storage }),
+  })
 }
 
 /** @returns false if there was nothing to send */
