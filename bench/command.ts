@@ -26,6 +26,7 @@ import { room } from './room/room.ts'
 import { slowReceiver } from './slow-receiver/slow-receiver.ts'
 import { soak } from './soak/soak.ts'
 import { tell } from './tell.ts'
+import { values } from './values/values.ts'
 import { workflows } from './workflows/workflows.ts'
 
 const benches: readonly Bench[] = [
@@ -48,6 +49,7 @@ const benches: readonly Bench[] = [
   outages,
   membership,
   nodes,
+  values,
   connections,
   room,
   checker,

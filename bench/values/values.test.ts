@@ -1,0 +1,17 @@
+// [real time]
+import { anyOf } from '../../scripts/testing/any-of.ts'
+import { slowTest } from '../../scripts/testing/slow-suite.ts'
+import { main } from '../command.ts'
+import type { Figures } from './values.ts'
+
+slowTest('a value of 15 MiB stalls neither heartbeats nor other keys of its shard, over WebSockets', async (t) => {
+  t.timeout(300_000)
+  // A request that waited for the whole write would take as long as it does.
+  await anyOf(t, 0.6, async () => {
+    const lines: string[] = []
+    const print = (line: string): void => void lines.push(line)
+    t.is(await main(['values', '--quick', '--store=embedded', '--json'], { log: print, error: print }), 0, lines.join())
+    const all = JSON.parse(lines[0]!) as readonly Figures[]
+    return Math.max(...all.map(({ elections, busy, writeMs }) => elections + busy[2] / writeMs))
+  })
+})
