@@ -13,7 +13,7 @@ export type Kind = 'keyspace' | 'entities'
 export interface Commands {
   /** Starts to write and read small values of other keys, one request at a time. */
   probe(kind: Kind): Promise<null>
-  /** Ends that. @returns the latencies in ms, and how often a replica on this node has changed its role or its leader meanwhile */
+  /** Ends that. @returns the latencies in ms, and the elections that replicas on this node have won meanwhile */
   report(): Promise<{ readonly latenciesMs: readonly number[]; readonly elections: number }>
   /** Writes values of 15 MiB, one at a time, and checks the last one. @returns the duration of each write, in ms */
   write(kind: Kind, count: number): Promise<readonly number[]>
@@ -28,7 +28,7 @@ const PAUSE_MS = 5
 
 let elections = 0
 const log: LogSink = (level, path, text) => {
-  if (/ in term \d+, leader: /.test(text)) elections++
+  if (text.startsWith('leader in term ')) elections++
   if (level === 'error') console.error(path, text)
 }
 const engine = place.startsWith('postgres') ? postgres(new pg.Pool({ connectionString: place })) : null

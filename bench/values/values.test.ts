@@ -11,7 +11,7 @@ slowTest('a value of 15 MiB stalls neither heartbeats nor other keys of its shar
     const lines: string[] = []
     const print = (line: string): void => void lines.push(line)
     t.is(await main(['values', '--quick', '--store=embedded', '--json'], { log: print, error: print }), 0, lines.join())
-    const all = JSON.parse(lines[0]!) as readonly Figures[]
-    return Math.max(...all.map(({ elections, busy, writeMs }) => elections + busy[2] / writeMs))
+    const { figures } = JSON.parse(lines[0]!) as { readonly figures: readonly Figures[] }
+    return Math.max(...figures.map(({ elections, busy, writeMs }) => elections + busy[2] / writeMs))
   })
 })

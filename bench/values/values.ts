@@ -40,7 +40,7 @@ export const values: Bench = {
       const all: Figures[] = []
       for (const store of stores) all.push(...(await measure(join(node.dir, 'node-main.js'), store, rounds, quick)))
       const lines = [HEADS, ...all.map(rowOf)]
-      return { json: all, text: lines.map((row) => row.map((cell) => cell.padStart(10)).join('')).join('\n') }
+      return { json: { figures: all }, text: lines.map((row) => row.map((cell) => cell.padStart(10)).join('')).join('\n') }
     } finally {
       node.remove()
     }
@@ -72,7 +72,7 @@ async function measure(program: string, store: string, rounds: number, quick: bo
   try {
     await Promise.all(nodes.map(answerOf))
     const figures: Figures[] = []
-    for (const kind of ['keyspace', 'entities'] as const) {
+    for (const kind of quick ? (['keyspace'] as const) : (['keyspace', 'entities'] as const)) {
       // The first pass lets the shards settle.
       if (!quick) await probed(kind, () => sleep(5_000))
       const idle = await probed(kind, () => sleep(quick ? 200 : 3_000))

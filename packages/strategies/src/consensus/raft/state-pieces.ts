@@ -58,11 +58,14 @@ async function* listed(codec: DataCodec, head: Uint8Array, rows: Iterable<unknow
   for (const row of rows) {
     someBytes += bytesIn(row, ROW_DEPTH)
     if (some.push(row) < ROWS && someBytes < BATCH_BYTES) continue
-    add(codec.encode(some))
+    const value = codec.encode(some)
     some = []
     someBytes = 0
-    if (size < BATCH_BYTES) continue
-    yield* cut(batch.slice(0, size))
+    if (size + LENGTH_BYTES + value.length < BATCH_BYTES) {
+      add(value)
+      continue
+    }
+    yield* cut(joined([batch.subarray(0, size), lengthOf(value), value]))
     size = 0
     await pause()
   }
