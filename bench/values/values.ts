@@ -40,7 +40,10 @@ export const values: Bench = {
       const all: Figures[] = []
       for (const store of stores) all.push(...(await measure(join(node.dir, 'node-main.js'), store, rounds, quick)))
       const lines = [HEADS, ...all.map(rowOf)]
-      return { json: { figures: all }, text: lines.map((row) => row.map((cell) => cell.padStart(10)).join('')).join('\n') }
+      return {
+        json: { figures: all },
+        text: lines.map((row) => row.map((cell) => cell.padStart(10)).join('')).join('\n'),
+      }
     } finally {
       node.remove()
     }

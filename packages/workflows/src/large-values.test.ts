@@ -18,7 +18,7 @@ async function start(hasEngine, join) {
   for (const name of 'ab')
     world.add(name, async (node) => {
       const membership = { minMembers: 2, foundAfterMs: 100 }
-      const system = await node.createSystem({ seeds: node.others, membership, log: false })
+      const system = await node.createSystem({ seeds: node.others, membership, messages: 'by-reference', log: false })
       store(system, hasEngine ? { engine: node.outside(memoryEngine) } : { copies: 1 })
       nodes[name] = join(system, { shards: 1, runsEntities: name === 'a', idleMs: 100 })
     })
