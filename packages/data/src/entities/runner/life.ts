@@ -1,5 +1,13 @@
 import { type Caller, type Context, InvalidOptionError, NoMessageError, StashFullError } from '@troupe/core'
-import { Channel, interruptionOf, type Origin, promiseOf, spawnedActor, toError } from '@troupe/core/internal'
+import {
+  type ActorRef,
+  Channel,
+  interruptionOf,
+  type Origin,
+  promiseOf,
+  spawnedActor,
+  toError,
+} from '@troupe/core/internal'
 import { assert } from '../../rows/errors.ts'
 import type { Activation } from '../activation/activation.ts'
 import { reject, startCommit } from '../activation/commit.ts'
@@ -43,6 +51,8 @@ export interface Call {
 /** One incarnation of an entity's actor. It runs the handlers, and collects the effects of each into a turn. */
 export class Life {
   readonly ctx: Context<AnyProtocol>
+  /** Unlike `ctx.self`, this stays the actor's ref after the incarnation has ended. */
+  readonly actor: ActorRef<never>
   readonly runner: Runner
   handlers: object = {}
   /** Null until the entity calls `ctx.state`. */
@@ -62,6 +72,7 @@ export class Life {
 
   constructor(ctx: Context<AnyProtocol>, runner: Runner) {
     this.ctx = ctx
+    this.actor = ctx.self as unknown as ActorRef<never>
     this.runner = runner
   }
 

@@ -1,5 +1,6 @@
 import { type AnyRef, type Caller, inspect, NewerFormatError } from '@troupe/core'
 import { type ActorRef, backoffMs, type Origin, spawnedActor } from '@troupe/core/internal'
+import { assert } from '../../rows/errors.ts'
 import { Activation, type MessageRunner } from '../activation/activation.ts'
 import { reject } from '../activation/commit.ts'
 import type { Inbound } from '../activation/inbound.ts'
@@ -8,7 +9,7 @@ import type { ClaimedShard } from '../shard/claimed-shard.ts'
 import { lend } from '../shard/lending.ts'
 import type { Addresses } from './addresses.ts'
 import type { Deadlocks } from './deadlocks.ts'
-import type { Life } from './life.ts'
+import { Life } from './life.ts'
 
 /** The name of a ticket until it has a message. */
 const TICKET = '$ticket'
@@ -25,60 +26,60 @@ export interface RunnerHost {
   stop(actor: AnyRef): void
 }
 
-/** A series of setups that have failed. */
-interface Broken {
+/** The delay after a setup has thrown. */
+class BackingOff {
   /** The failure for callers; null if they wait, because a newer program can read the state. */
   readonly failure: Failure | null
-  readonly count: number
-  phase: 'backing-off' | 'retrying'
+
+  constructor(failure: Failure | null) {
+    this.failure = failure
+  }
 }
+
+/**
+ * - `dormant`: there is no actor. The next message spawns one, once the row is loaded.
+ * - An actor: it is spawned and its setup has not started, or it is being stopped.
+ * - A `Life`: the current incarnation of the actor, from the start of its setup.
+ * - `BackingOff`: there is no actor, and none is spawned.
+ */
+type Phase = 'dormant' | ActorRef<never> | Life | BackingOff
 
 /**
  * Runs the actor of one entity, and hands it one message at a time. The actor's own mailbox has only a ticket for the next message,
  * so that a restart or a stop of the actor loses none.
  *
- * Invariant: at most one ticket is queued, and only for the current actor.
+ * Invariants:
+ * - At most one ticket is queued, and only for the current actor.
+ * - Only its timer ends a back-off.
  */
 export class Runner implements MessageRunner {
   readonly activation: Activation
-  /** Null until there is a message and the row is loaded. */
-  actor: ActorRef<never> | null = null
-  /** The current incarnation of the actor. Anything that an earlier one still does has no effect. */
-  life: Life | null = null
   readonly #host: RunnerHost
-  /** The ticket that is queued. */
+  #phase: Phase = 'dormant'
+  /** The number of consecutive setups that have thrown. */
+  #failedSetUps = 0
+  /** The ticket in the actor's mailbox. */
   #ticket: Ticket | null = null
-  /** The ticket that has started, until its handler is called. */
+  /** Passes a ticket from `begin` to `handle`, because the runtime does not. */
   #begun: Ticket | null = null
-  /** Null unless the latest setup has thrown. */
-  #broken: Broken | null = null
 
   constructor(host: RunnerHost, key: string) {
     this.#host = host
     this.activation = new Activation(host.shard, key, this)
   }
 
-  get #isBackingOff(): boolean {
-    return this.#broken?.phase === 'backing-off'
-  }
-
-  // The steps of a message, in their order
+  // The steps of a message, in their order: `enqueue`, `wake`, `begin`, `handle`
 
   enqueue(message: Inbound, isUrgent = false): void {
     const { mailbox } = this.activation
     if (isUrgent) mailbox.pushFront(message)
     else mailbox.push(message)
-    if (this.#isBackingOff) this.#failWithSetUp(message)
+    if (this.#phase instanceof BackingOff) failWithSetUp(message, this.#phase)
     this.wake()
     if (this.life?.phase === 'running' && message.receipt?.kind === 'request') this.#host.deadlocks.suspect(this)
   }
 
-  resume(): void {
-    this.activation.mailbox.resume()
-    this.wake()
-  }
-
-  /** Queues a ticket if there is work, and starts the actor for it. */
+  /** Sends a ticket to the actor if there is work. Control continues in `begin`, when the actor reaches that ticket. */
   wake(): void {
     if (this.#ticket !== null || !(this.activation.mailbox.hasWork || this.life?.needsSmallTurn === true)) return
     const actor = this.start()
@@ -87,7 +88,11 @@ export class Runner implements MessageRunner {
     actor.deliver(TICKET, undefined, this.#ticket)
   }
 
-  /** Takes the next message for a ticket that has reached the front of the actor's mailbox. @returns whether it gets a turn */
+  /**
+   * Takes the next message for a ticket. The runtime calls this through `Ticket.begin`.
+   *
+   * @returns whether the ticket gets a turn. Control then continues in `handle`, synchronously
+   */
   begin(ticket: Ticket): boolean {
     const { activation, life } = this
     if (ticket !== this.#ticket || life === null) return false
@@ -109,13 +114,23 @@ export class Runner implements MessageRunner {
     return true
   }
 
-  /** The runtime calls this right after `begin`, and also for the actor's own messages, which have no ticket. */
+  /**
+   * Passes the message to the incarnation: control continues in `Life.handle`. The runtime calls this through `Behaviour`, also for
+   * the actor's own messages, which have no ticket.
+   */
   handle(life: Life, name: string, payload: unknown): unknown {
     if (life !== this.life) return undefined
     const ticket = this.#begun
     this.#begun = null
     if (life.isOver) return this.renew()
     return ticket === null ? life.handleOwn(name, payload) : life.handle(ticket.inbound, ticket)
+  }
+
+  // Other reasons for a ticket
+
+  resume(): void {
+    this.activation.mailbox.resume()
+    this.wake()
   }
 
   /** Called when the actor stopped before it handled a ticket. */
@@ -125,11 +140,25 @@ export class Runner implements MessageRunner {
 
   // The actor
 
+  get actor(): ActorRef<never> | null {
+    const phase = this.#phase
+    if (phase instanceof Life) return phase.actor
+    return phase === 'dormant' || phase instanceof BackingOff ? null : phase
+  }
+
+  /** The current incarnation of the actor. Anything that an earlier one still does has no effect. */
+  get life(): Life | null {
+    return this.#phase instanceof Life ? this.#phase : null
+  }
+
   /** The actor, which is spawned if there is none. @returns null if it cannot start now */
   start(): ActorRef<never> | null {
     const { isLoaded, shard, type } = this.activation
-    if (!isLoaded || shard.isOver || type.isStopping || this.#isBackingOff) return null
-    this.actor ??= this.#host.spawn(this)
+    if (!isLoaded || shard.isOver || type.isStopping) return null
+    if (this.#phase === 'dormant') {
+      assert(this.#ticket === null, 'a ticket is queued only for the current actor')
+      this.#phase = this.#host.spawn(this)
+    }
     return this.actor
   }
 
@@ -140,17 +169,16 @@ export class Runner implements MessageRunner {
 
   /** Whether the latest setup has thrown. */
   get isFailing(): boolean {
-    return this.#broken !== null
+    return this.#failedSetUps > 0
   }
 
   /** Called when a setup starts. */
   starting(life: Life): void {
-    this.#endLife()
-    this.life = life
+    this.#enter(life)
   }
 
   started(): void {
-    this.#broken = null
+    this.#failedSetUps = 0
     this.wake()
   }
 
@@ -158,33 +186,23 @@ export class Runner implements MessageRunner {
   failedToStart(error: unknown): void {
     const { shard, type, key, row, mailbox } = this.activation
     const isNewer = error instanceof NewerFormatError
-    const count = (this.#broken?.count ?? 0) + 1
-    const broken: Broken = { failure: isNewer ? null : failureOf(error), count, phase: 'backing-off' }
-    this.#broken = broken
-    this.#endLife()
-    this.actor = null
+    const backingOff = new BackingOff(isNewer ? null : failureOf(error))
+    this.#failedSetUps++
+    this.#enter(backingOff)
     this.#ticket = null
     mailbox.removeAll((message) => {
-      this.#failWithSetUp(message)
+      failWithSetUp(message, backingOff)
       return message.hasOutcome
     })
     if (isNewer)
       void lend(shard, key, { stateVersion: row.stateVersion }).then((isLent) => {
         if (!isLent) type.warn(error.message, 'newer state')
       })
-    shard.after(backoffMs(MIN_SET_UP_DELAY_MS, MAX_SET_UP_DELAY_MS, count - 1), () => {
-      broken.phase = 'retrying'
+    shard.after(backoffMs(MIN_SET_UP_DELAY_MS, MAX_SET_UP_DELAY_MS, this.#failedSetUps - 1), () => {
+      assert(this.#phase === backingOff, 'only its timer ends a back-off')
+      this.#phase = 'dormant'
       this.wake()
     })
-  }
-
-  /** Messages that nobody waits for stay queued. */
-  #failWithSetUp(message: Inbound): void {
-    const failure = this.#broken?.failure ?? null
-    if (failure === null || message.hasOutcome || !message.isAwaited) return
-    const { receipt } = message
-    // A request whose id is not looked up yet may have been handled before.
-    if (receipt?.kind !== 'request' || receipt.id?.isLoaded !== false) reject(message, failure)
   }
 
   /** Replaces the actor. The next message starts another one. */
@@ -203,25 +221,38 @@ export class Runner implements MessageRunner {
   }
 
   stop(): void {
-    this.#endLife()
-    if (this.actor !== null) this.#host.stop(this.actor)
-    this.actor = null
+    if (this.life !== null) this.#enter(this.life.actor)
+    // The end of the incarnation may have replaced the actor.
+    const { actor } = this
+    if (actor !== null) {
+      this.#host.stop(actor)
+      this.#phase = 'dormant'
+    }
     this.#ticket = null
   }
 
-  #endLife(): void {
+  /** Enters a phase, and ends the current incarnation. The next one gets the stashed messages. */
+  #enter(phase: Phase): void {
     const { life } = this
-    this.life = null
+    this.#phase = phase
     life?.end()
     this.activation.mailbox.unstash()
   }
 
   /** Whether stopping the actor would interrupt nothing. */
   mayStop(): boolean {
-    if (this.#isBackingOff) return false
-    if (this.actor === null) return true
-    return !spawnedActor.isOccupied(this.actor) && (this.life?.mayEnd() ?? true)
+    const { actor } = this
+    if (actor === null) return this.#phase === 'dormant'
+    return !spawnedActor.isOccupied(actor) && (this.life?.mayEnd() ?? true)
   }
+}
+
+/** Rejects a message with the error of the setup. Messages that nobody waits for stay queued. */
+function failWithSetUp(message: Inbound, { failure }: BackingOff): void {
+  if (failure === null || message.hasOutcome || !message.isAwaited) return
+  const { receipt } = message
+  // A request whose id is not looked up yet may have been handled before.
+  if (receipt?.kind !== 'request' || receipt.id?.isLoaded !== false) reject(message, failure)
 }
 
 /** A placeholder in the actor's mailbox for the entity's next message. It gives the runtime that message's name and deadline. */
@@ -264,7 +295,7 @@ export function behaviourOf(life: Life): object {
   return new Behaviour(life)
 }
 
-/** The methods that the runtime calls. Any other method would be treated as a message handler. */
+/** The handlers of the actor. It has none for any message name, so the runtime calls `unhandled` for all. Add no other method. */
 class Behaviour {
   readonly #life: Life
 
