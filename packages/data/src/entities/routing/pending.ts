@@ -1,5 +1,6 @@
 import { type Caller, ReplyError } from '@troupe/core'
 import { type PendingAsk, RenewedMap, textsOf } from '@troupe/core/internal'
+import { assert } from '../../rows/errors.ts'
 import { MOVED, type Mode } from '../format/region-protocol.ts'
 
 /** The outbox that waits for a durable message. */
@@ -85,6 +86,10 @@ export class PendingRequests {
     return true
   }
 
+  get size(): number {
+    return this.#all.size
+  }
+
   has(number: number): boolean {
     return this.#all.has(number)
   }
@@ -93,8 +98,9 @@ export class PendingRequests {
     return this.#all.values()
   }
 
-  /** The lowest number. There must be one. */
+  /** The lowest number. */
   get oldest(): number {
+    assert(this.size > 0, 'the oldest request is read while one is pending')
     while (!this.#all.has(this.#oldest)) this.#oldest++
     return this.#oldest
   }

@@ -1,4 +1,4 @@
-import { type ActorSystem, type Caller, type DeadLetterReason, type Ref, SystemStoppedError } from '@troupe/core'
+import type { ActorSystem, Caller, DeadLetterReason, Ref } from '@troupe/core'
 import {
   type AbandonReason,
   type ActorRef,
@@ -7,9 +7,8 @@ import {
   nodeOf,
   type Origin,
   type PendingAsk,
-  RenewedMap,
-  warnLimited,
 } from '@troupe/core/internal'
+import { assert } from '../../rows/errors.ts'
 import { RequestMeter } from '../../shards/meters.ts'
 import { type Range, rangeAt } from '../../shards/shard-map.ts'
 import type { DurableMessage, Source } from '../format/durable-message.ts'
@@ -19,13 +18,13 @@ import {
   isUpdated,
   type Mode,
   packRequest,
-  pathOf,
   REPEATED_MS,
   type Region,
   TELL,
 } from '../format/region-protocol.ts'
 import { positionOf } from '../format/row-keys.ts'
 import { Copier } from '../format/values.ts'
+import { FailureReports } from './failure-reports.ts'
 import {
   type AttemptFailure,
   type DeliveryListener,
@@ -44,21 +43,21 @@ interface Target {
 }
 
 const RETRY_MS = 50
-/** How often a route to a node of bd99a459 looks for a newer claim. */
-const POLL_MS = 1_000
 /** A route that has stalled for this long is reported as the cause of its timeouts. */
 const EXPLAIN_MS = 500
 /** The timeout of one attempt of an ask without a deadline. */
 const MAX_ASK_MS = 2 ** 31 - 1
 const NO_NODE = 'no node could activate the entity in time'
-const OLD_NODE =
-  'the entity is hosted on a node with an older version of Troupe, which does not support request ids or callers'
 
 /**
  * Sends the requests for one entity type to the nodes that run them, in order, and retries until they are answered.
  *
  * A request keeps its number across attempts. If a node dies after a commit, the router resends the request to the next owner of the
  * shard as a repeated one, and that owner finds the outcome in the entity's row.
+ *
+ * Invariants:
+ * - The requests to one shard are sent in the order of their numbers, which `Route` asserts.
+ * - A router that is refused or stopped has no pending request.
  */
 export class Router {
   readonly system: ActorSystem
@@ -78,6 +77,7 @@ export class Router {
   /** The known problem of this node's storage, which explains any time-out. */
   problem = (): string | null => null
   readonly #carrier: Carrier
+  readonly #failures: FailureReports
   /** By shard. Requests made before the first shards exist wait under null. */
   readonly #routes = new Map<number | null, Route>()
   #layout: { readonly ranges: readonly Range[] } = { ranges: [] }
@@ -90,6 +90,7 @@ export class Router {
   constructor(system: ActorSystem, carrier: Carrier, type: string) {
     this.system = system
     this.#carrier = carrier
+    this.#failures = new FailureReports(system, carrier, type)
     this.type = type
     this.client = firstUidOf(system.uid)
   }
@@ -108,7 +109,7 @@ export class Router {
     return this.#phase === 'stopped'
   }
 
-  // Sending
+  // The way there
 
   /** @param payload a copy that is never mutated */
   ask(to: Target, name: string, payload: unknown, ask: PendingAsk, id?: string): void {
@@ -121,8 +122,7 @@ export class Router {
     const copier = new Copier()
     const copy = copier.copy(payload)
     if (!this.tells.hasRoom(copier.bytes)) {
-      const why = '64 MiB of tells are already queued; use offer or ask for backpressure'
-      this.#deadLetter({ key: to.key, name, payload }, 'outbound-full', why)
+      this.#failures.overflowed({ key: to.key, name, payload })
       return
     }
     const trace = this.#carrier.traceOf(name, 'tell', to)
@@ -139,7 +139,7 @@ export class Router {
     const pending = new Pending(message, positionOf(message.key), ++this.#lastNumber)
     pending.shard = this.#shardAt(pending.position)
     const route = this.#routeTo(pending.shard)
-    route.pending.set(pending.number, pending)
+    route.add(pending)
     this.#pending.add(pending)
     if (message.mode === TELL) this.tells.add(pending.number, bytes)
     if (message.ask !== null) this.#watchEnd(message.ask, pending)
@@ -148,15 +148,16 @@ export class Router {
     else this.#wait(route)
   }
 
+  /** Control continues in the region's `$request`, and comes back to `answered` or `failed` through the `Transmission`. */
   #send(route: Route, claim: Claim, pending: Pending): void {
-    if (!isUpdated(claim) && this.#holdForUpdate(route, pending)) return
+    if (!isUpdated(claim) && route.updateWait.holds(pending.message)) return
     const { key, name, payload, trace, mode, caller, ask } = pending.message
     const request = packRequest({
       shard: claim.shard,
       fence: claim.fence,
       client: this.client,
       stream: route.stream,
-      place: route.place++,
+      place: route.nextPlace(),
       number: pending.number,
       answered: this.#pending.oldestBeside(pending),
       settled: this.#pending.oldest,
@@ -176,7 +177,7 @@ export class Router {
     region.deliver('$request', request, new Transmission(this, pending, route))
   }
 
-  // Outcomes
+  // The way back
 
   /**
    * Called when the entity has handled a request. Only the latest attempt counts: an earlier one may have changed nothing and so
@@ -211,11 +212,7 @@ export class Router {
     route.endStall()
     if (!this.#remove(pending)) return
     pending.outcome = outcome as Pending['outcome']
-    if (ask === null) {
-      if (outcome === 'not-sent') this.#deadLetter(pending.message, reason as DeadLetterReason, cause?.message)
-    } else if (outcome === 'failed') ask.fail(cause!, reason as 'handler' | 'refused')
-    else if (outcome === 'unknown') ask.abandoned(reason as AbandonReason, cause)
-    else ask.undelivered(reason as DeadLetterReason, cause)
+    this.#failures.failed(pending.message, failure)
   }
 
   #watchEnd(ask: PendingAsk, pending: Pending): void {
@@ -236,37 +233,13 @@ export class Router {
     const route = this.#routeTo(pending.shard)
     route.pending.delete(pending.number)
     if (message.mode === TELL) this.tells.ended(pending.number)
-    if (needsUpdate(message) && route.heldKeys.has(message.key)) this.#interrupt(route)
+    if (route.updateWait.isCausedBy(message)) this.#interrupt(route)
     return true
   }
 
   #giveUp(pending: Pending, reason: 'stopped' | 'unreachable'): void {
-    const { name, ask, listener } = pending.message
-    const isSent = pending.attempts > 0
     this.#remove(pending)
-    if (listener !== null) listener.ended(false)
-    else if (ask === null) {
-      const why =
-        reason === 'stopped' ? 'this node is stopping' : (this.#refusal?.message ?? "the entity's shard is unreachable")
-      this.#deadLetter(pending.message, reason, isSent ? `${why}; the message may have been handled` : why)
-    } else if (this.#refusal !== null && !isSent) ask.undelivered('unreachable', this.#refusal)
-    else {
-      const cause = this.#refusal ?? new SystemStoppedError(this.system.name, `wait for "${name}"`)
-      if (isSent) ask.abandoned('stopped', cause)
-      else ask.undelivered('stopped', cause)
-    }
-  }
-
-  #deadLetter(
-    { key, name, payload }: Pick<Outgoing, 'key' | 'name' | 'payload'>,
-    reason: DeadLetterReason,
-    why: string = reason,
-  ): void {
-    const target = pathOf(this.type, key)
-    // The runtime logs messages without a handler.
-    if (reason !== 'unhandled')
-      warnLimited(this.system, `"${name}" to ${target} is a dead letter: ${why}`, undefined, reason)
-    this.#carrier.deadLetter({ reason, target, message: name, payload })
+    this.#failures.gaveUp(pending, reason, this.#refusal)
   }
 
   /** Filters the numbers to those whose requests may be retried. */
@@ -278,13 +251,18 @@ export class Router {
   refuse(refusal: Error): void {
     this.#refusal = refusal
     if (this.#phase === 'open') this.#phase = 'refused'
-    for (const pending of this.#pending.values()) this.#giveUp(pending, 'unreachable')
+    this.#giveUpAll('unreachable')
   }
 
   /** Ends all requests. */
   stop(): void {
     this.#phase = 'stopped'
-    for (const pending of this.#pending.values()) this.#giveUp(pending, 'stopped')
+    this.#giveUpAll('stopped')
+  }
+
+  #giveUpAll(reason: 'stopped' | 'unreachable'): void {
+    for (const pending of this.#pending.values()) this.#giveUp(pending, reason)
+    assert(this.#pending.size === 0, 'a router that is refused or stopped has no pending request')
   }
 
   // Routes
@@ -311,7 +289,7 @@ export class Router {
   #routeTo(shard: number | null): Route {
     let route = this.#routes.get(shard)
     if (route === undefined) {
-      route = new Route()
+      route = new Route(this)
       this.#routes.set(shard, route)
     }
     return route
@@ -329,9 +307,8 @@ export class Router {
     }
     for (const shard of changed) {
       const route = this.#routeTo(shard)
-      route.pending = new RenewedMap()
-      for (const pending of this.#pending.values())
-        if (pending.shard === shard) route.pending.set(pending.number, pending)
+      route.clear()
+      for (const pending of this.#pending.values()) if (pending.shard === shard) route.add(pending)
       this.#restart(route)
     }
   }
@@ -399,31 +376,6 @@ export class Router {
       if (pending.number >= (from ?? 0)) this.#send(route, claim, pending)
     }
   }
-
-  // Nodes of bd99a459
-
-  /** @returns whether a request must wait until an updated node claims its shard */
-  #holdForUpdate(route: Route, { message }: Pending): boolean {
-    if (needsUpdate(message)) route.heldKeys.add(message.key)
-    if (message.listener === null && !route.heldKeys.has(message.key)) return false
-    message.ask?.explain(() => OLD_NODE)
-    this.#poll(route)
-    return true
-  }
-
-  #poll(route: Route): void {
-    route.poll ??= this.system.after(POLL_MS, () => {
-      route.poll = null
-      if (isUpdated(route.claim) || route.pending.size === 0) return
-      this.askForClaims()
-      this.#poll(route)
-    })
-  }
-}
-
-/** Whether a node of bd99a459 would handle a request without its id or its caller. */
-function needsUpdate({ mode, caller }: Outgoing): boolean {
-  return (mode.kind === 'ask' && mode.id !== null) || caller !== null
 }
 
 /** One attempt of a request. It is not an ask of the running actor, whose deadline or termination would abort it. */

@@ -1,4 +1,5 @@
 import type { ActorSystem } from '@troupe/core'
+import { assert } from '../../rows/errors.ts'
 import { sleep } from '../../time/sleep.ts'
 
 /** The memory limit of unhandled tells. Further tells are dead letters. */
@@ -33,7 +34,9 @@ export class Tells {
   }
 
   ended(number: number): void {
-    this.#bytes -= this.#pending.get(number)!
+    const bytes = this.#pending.get(number)
+    assert(bytes !== undefined, 'a tell ends once')
+    this.#bytes -= bytes
     this.#pending.delete(number)
     this.#isStuck = false
   }
