@@ -18,12 +18,12 @@ export async function sweepRows(activation: Activation): Promise<void> {
     // Rows before this moment's generation are garbage only once the turn that ended theirs is saved.
     await new Promise<void>((resolve) => activation.gate.release(resolve))
     for (let start: string | null = rowsOfEntity(key); start !== null; ) {
-      const page = await shard.garbagePage(key, { start, end, reverse: false, limit: PAGE_ROWS })
+      const page = await shard.deletions.garbagePage(key, { start, end, reverse: false, limit: PAGE_ROWS })
       if (clears !== collections.clears) break
       const live = collections.generation === null ? null : generationRows(key, collections.generation)
       const isLive = (row: string): boolean => live !== null && row.startsWith(live)
       const garbage = page.rows.filter(([row]) => !isLive(row))
-      await Promise.all(garbage.map(([row]) => new Promise<void>((resolve) => shard.delete(row, resolve))))
+      await Promise.all(garbage.map(([row]) => new Promise<void>((resolve) => shard.deletions.add(row, resolve))))
       start = page.next !== null && isLive(page.next) ? after(live!) : page.next
     }
   }

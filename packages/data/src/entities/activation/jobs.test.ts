@@ -300,7 +300,7 @@ test('bd99a459 neither runs nor drops jobs and alarms with options', async (t) =
   for (const id of [undefined, '1']) await ask('alarm', ['ring', { at: 2 ** 50, id }, 'b'])
   const codec = new DataCodec()
   const { row } = cluster.regionOf().residents.runnerOf('x').activation
-  const saved = codec.decode(row.takeChanges(0, 0, true)[0].value).slice(0, 7)
+  const saved = codec.decode(row.takeChanges([], 0, 0, true).value).slice(0, 7)
   t.deepEqual(
     saved[3].map(([name, atMs]) => [name, atMs]),
     [

@@ -94,7 +94,7 @@ export class Request extends Inbound implements RequestReceipt {
 
   /** A handler that lists rows cannot be undone, so an ask is rejected before its turn if a listing would take too long. */
   #overload(): Failure | null {
-    const backlogMs = this.activation.shard.listBacklogMs
+    const { backlogMs } = this.activation.shard.listings
     if (backlogMs === 0 || !this.isAwaited || this.sent.isRepeated) return null
     return refusalAfter(backlogMs, this.remainingMs() ?? Number.POSITIVE_INFINITY)
   }

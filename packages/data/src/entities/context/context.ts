@@ -10,7 +10,6 @@ import {
 } from '@troupe/core'
 import { Forwarded } from '@troupe/core/internal'
 import { checkEntityKey } from '../../rows/limits.ts'
-import { numberAt } from '../../rows/table.ts'
 import { audienceOf, presenceOf } from '../activation/audience.ts'
 import type { FollowListener } from '../activation/presence.ts'
 import type {
@@ -24,7 +23,7 @@ import type {
   StateOptions,
 } from '../api/entity.ts'
 import { type Alarm, slotOf } from '../format/alarm.ts'
-import { eventRow } from '../format/row-keys.ts'
+import { eventNumberOf, eventRow } from '../format/row-keys.ts'
 import type { EntityAskOptions } from '../live/live.ts'
 import { ALARM_OPTIONS, type AnyAlarmOptions, type Declaration } from '../runner/declarations.ts'
 import { EntityState } from '../runner/entity-state.ts'
@@ -154,8 +153,8 @@ export class LifeContext {
     return released(this.#life, async () => {
       const events: NumberedEvent<unknown>[] = []
       const end = eventRow(key, Math.min(last + 1, start + READ_EVENTS))
-      for await (const [row, { value }] of shard.rows(eventRow(key, start), end))
-        events.push({ number: numberAt(row, row.length - 4), event: type.codec.decode(value) })
+      for await (const [row, { value }] of shard.listings.rows(eventRow(key, start), end))
+        events.push({ number: eventNumberOf(row), event: type.codec.decode(value) })
       return events
     })
   }

@@ -68,7 +68,7 @@ test('collections survive a write of bd99a459, and end with its forget', async (
   await cluster.ask('x', 'fill', [3])
   const codec = new DataCodec()
   const { row } = cluster.regionOf().residents.runnerOf('x').activation
-  const saved = codec.decode(row.takeChanges(0, 0, true)[0].value).slice(0, 7)
+  const saved = codec.decode(row.takeChanges([], 0, 0, true).value).slice(0, 7)
   const load = (fields) => new EntityRow(row.type, 'x', { value: codec.encode(fields), revision: 1 })
   const { generation, lastNumbers, hasGarbage } = load(saved).collections
   t.deepEqual([generation, [...lastNumbers], hasGarbage], [row.collections.generation, [['lines', 3]], false])

@@ -140,7 +140,7 @@ class Collection {
     return background.untilStop(async () => {
       const rows: { key: RowKey; value: unknown }[] = []
       let bytes = 0
-      for await (const page of overlaid(listing, unsaved, (next) => shard.page(key, next))) {
+      for await (const page of overlaid(listing, unsaved, (next) => shard.listings.page(key, next))) {
         for (const [stored, value] of page) {
           bytes += bytesOfChange(stored, value.length)
           rows.push({ key: rowKeyAt(stored, prefix.length), value: type.codec.decode(value) })

@@ -11,6 +11,8 @@ import { evenStarts, hashOf, type Partition } from '../../rows/partition.ts'
 import { numberAt, ordered } from '../../rows/table.ts'
 import { placed, SUFFIX_LENGTH } from './placed-keys.ts'
 
+/** The length of an `ordered` number. */
+const NUMBER_LENGTH = 4
 const STATE = 'e'
 /** The prefix of the alarm index. */
 export const ALARMS = 'a'
@@ -37,7 +39,7 @@ export const byEntity: Partition = {
 export function keyOf(row: string): string {
   if (row.startsWith(COLLECTIONS)) return row.slice(2, 2 + row.charCodeAt(1))
   if (row.startsWith(INDEXES)) return rowKeyAt(row, 2 + row.charCodeAt(1)) as string
-  if (row.startsWith(BESIDE)) return row.slice(2, -4)
+  if (row.startsWith(BESIDE)) return row.slice(2, -NUMBER_LENGTH)
   return row.slice(row.startsWith(ALARMS) ? 5 : 1)
 }
 
@@ -54,9 +56,19 @@ export function alarmRow(atMs: number, key: string): string {
   return ALARMS + ordered(atMs) + key
 }
 
+/** The time of an `alarmRow`. */
+export function alarmTimeOf(row: string): number {
+  return numberAt(row, ALARMS.length)
+}
+
 /** The events of an entity are adjacent, because the key length separates them from those of other keys. */
 export function eventRow(key: string, number: number): string {
   return BESIDE + String.fromCharCode(key.length) + key + ordered(number)
+}
+
+/** The number of an `eventRow`. */
+export function eventNumberOf(row: string): number {
+  return numberAt(row, row.length - NUMBER_LENGTH)
 }
 
 /** A side row holds the parts of an entity's row that a node of bd99a459 could drop. */

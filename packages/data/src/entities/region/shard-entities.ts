@@ -1,5 +1,6 @@
 import type { AnyRef } from '@troupe/core'
 import type { ActorRef } from '@troupe/core/internal'
+import { assert } from '../../rows/errors.ts'
 import type { Activation } from '../activation/activation.ts'
 import type { Acquittal } from '../format/region-protocol.ts'
 import { Addresses } from '../runner/addresses.ts'
@@ -77,6 +78,7 @@ export class ShardEntities implements RunnerHost {
   evict(runner: Runner): boolean {
     const { activation } = runner
     if (!activation.isIdle || !runner.mayStop()) return false
+    assert(this.#runners.get(activation.key) === runner, 'a key has one active entity in its shard')
     this.#runners.delete(activation.key)
     activation.evict(runner.life?.state?.unsavedFields(activation) ?? null)
     this.addresses.evicted(activation.key)

@@ -79,7 +79,7 @@ test('the inbox and the garbage of events survive when bd99a459 drops all that i
   row.inbox.add(source)
   row.inbox.stashed.add({ name: 'push', payload: Uint8Array.of(1) })
   const codec = new DataCodec()
-  const [version, state, , ...rest] = codec.decode(row.takeChanges(0, 0, true)[0].value).slice(0, 7)
+  const [version, state, , ...rest] = codec.decode(row.takeChanges([], 0, 0, true).value).slice(0, 7)
   t.is(version, 1)
   // It has saved the row without the records, or has deleted it.
   for (const stored of [{ value: codec.encode([version, state, [], ...rest]), revision: 1 }, null]) {

@@ -31,7 +31,7 @@ export interface RowType {
 /**
  * The durable part of an entity after its last applied turn. Only `applyEffects` changes the user's data.
  *
- * Invariant: once all changes returned by `takeChanges` are applied, the alarm index has a row for each time in `#indexed`.
+ * Invariant: once all changes from `takeChanges` are applied, the alarm index has a row for each time in `#indexed`.
  */
 export class EntityRow {
   readonly type: RowType
@@ -169,14 +169,15 @@ export class EntityRow {
   // Writes
 
   /**
-   * The changes since the last call, which the caller must apply in order. The first one changes the row itself.
+   * Takes the changes since the last call. The caller must save them atomically, and in the order of the calls.
    *
+   * @param changes receives the changes to the entity's other rows
    * @param spareBytes room for the deletion of old events
    * @param usesSideRow whether a node of bd99a459 may write the row back
+   * @returns the change to the row itself
    */
-  takeChanges(wallMs: number, spareBytes: number, usesSideRow: boolean): Change[] {
+  takeChanges(changes: Change[], wallMs: number, spareBytes: number, usesSideRow: boolean): Change {
     const { key, type } = this
-    const changes: Change[] = [{ key: stateRow(key), value: null }]
     this.log?.takeChanges(key, changes, spareBytes)
     const saved = this.#saved(wallMs)
     const { garbage, collections, terms, crashes } = saved
@@ -188,8 +189,8 @@ export class EntityRow {
     const side = usesSideRow ? encodeSideRow(saved, type.codec) : null
     if (side !== null || this.side !== null) changes.push(changeOf(sideRow(key), side, keptUntilMs))
     this.side = side
-    if (keptUntilMs > 0) changes[0] = changeOf(stateRow(key), encodeRow(saved, type.codec, usesSideRow), keptUntilMs)
-    return changes
+    const value = keptUntilMs > 0 ? encodeRow(saved, type.codec, usesSideRow) : null
+    return changeOf(stateRow(key), value, keptUntilMs)
   }
 
   #saved(wallMs: number): SavedRow {

@@ -1,6 +1,5 @@
 import type { Cancellable } from '@troupe/core'
-import { numberAt } from '../../rows/table.ts'
-import { ALARMS, alarmRow, keyOf } from '../format/row-keys.ts'
+import { ALARMS, alarmRow, alarmTimeOf, keyOf } from '../format/row-keys.ts'
 import { AT_CLAIM } from '../row/entity-row.ts'
 import type { ClaimedShard } from './claimed-shard.ts'
 
@@ -52,8 +51,8 @@ export class AlarmClock {
     const nowMs = this.#wallMs
     const start = alarmRow(this.#readsFromClaim ? AT_CLAIM : AT_CLAIM + 1, '')
     this.#readsFromClaim = false
-    for await (const [row] of this.#shard.rows(start, `${ALARMS}\uffff`)) {
-      const atMs = numberAt(row, 1)
+    for await (const [row] of this.#shard.listings.rows(start, `${ALARMS}\uffff`)) {
+      const atMs = alarmTimeOf(row)
       if (atMs > nowMs) return this.set(atMs)
       if (!this.#wake(keyOf(row), atMs)) continue
       if (atMs === AT_CLAIM) this.#readsFromClaim = true

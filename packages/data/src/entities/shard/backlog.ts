@@ -1,4 +1,5 @@
 import type { Clock } from '@troupe/core'
+import { assert } from '../../rows/errors.ts'
 import type { Batch } from '../../rows/operations.ts'
 import { bytesOfChange } from '../../shards/shards.ts'
 import { WINDOW, WRITE_BYTES } from '../../shards/write-window.ts'
@@ -47,7 +48,8 @@ export class Backlog {
     const operation: Operation = { sinceMs: this.#clock.now(), cost, ahead: this.#cost }
     this.#operations.add(operation)
     return () => {
-      this.#operations.delete(operation)
+      const wasInProgress = this.#operations.delete(operation)
+      assert(wasInProgress, 'a write finishes once')
       this.#cost -= cost
       if (this.#cost === 0) this.#msPerCost = 0
       else if (operation.ahead >= MEASURED_COST)

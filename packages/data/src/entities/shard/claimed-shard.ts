@@ -1,19 +1,18 @@
 import type { Cancellable, Ref } from '@troupe/core'
-import { EngineError } from '../../rows/errors.ts'
-import type { Batch, Listing, Page, Span, StoredRow } from '../../rows/operations.ts'
+import { assert } from '../../rows/errors.ts'
+import type { Batch, Span, StoredRow } from '../../rows/operations.ts'
 import { isIn } from '../../rows/ownership.ts'
 import { bytesOfChange, type WriteResult } from '../../shards/shards.ts'
-import { sleep } from '../../time/sleep.ts'
 import { MovedError, type Region } from '../format/region-protocol.ts'
 import { generationOf, IDS, keyOf, OUTBOX, positionOf, SIDE_ROWS } from '../format/row-keys.ts'
 import { AlarmClock } from './alarm-clock.ts'
 import { Backlog } from './backlog.ts'
+import { Deletions } from './deletions.ts'
 import { EvictionCache } from './eviction-cache.ts'
 import type { HostedType } from './hosted-type.ts'
+import { Listings, PAGE_ROWS, type Row } from './listings.ts'
 import { Outbox } from './outbox.ts'
 import { Streams } from './streams.ts'
-
-type Row = readonly [key: string, row: StoredRow]
 
 /** A pending read of a row. */
 export interface Load {
@@ -43,19 +42,18 @@ export interface ShardOwner {
 const OPERATION_BYTES = 2 * 1024 * 1024
 /** The size of a row's revision and expiry. */
 const BATCH_BYTES = 48
-/** The number of rows read or deleted together. With the longest keys that is at most 2.6 MiB. */
-const MAX_ROWS = 1_024
-const PAGE_ROWS = 1_000
+/** The number of rows read together. With the longest keys that is at most 2.6 MiB. */
+const MAX_LOADS = 1_024
 const RETRY_MS = 50
-/** Deletions wait this long to share a write. */
-const DELETE_MS = 20
 
 /**
  * A shard that this node has claimed. It is all that an entity sees of the storage: it loads rows, saves them with the claim's
  * fencing token, and confirms that token. The requests of many entities share one operation.
  *
- * Invariant: once the claim is over, no load, write, confirmation or timer calls back. So an output that is not released by then
- * never is, and the router resends its request to the next owner.
+ * Invariants:
+ * - A flush follows each queued load, write and confirmation, unless the claim ends first.
+ * - Once the claim is over, no load, write, confirmation or timer calls back. So an output that is not released by then never is,
+ *   and the router resends its request to the next owner.
  */
 export class ClaimedShard {
   readonly type: HostedType
@@ -67,6 +65,8 @@ export class ClaimedShard {
   readonly claimedAtMs: number
   readonly streams: Streams = new Streams()
   readonly evicted: EvictionCache = new EvictionCache()
+  readonly listings: Listings = new Listings(this)
+  readonly deletions: Deletions = new Deletions(this, () => this.#wake())
   readonly alarms: AlarmClock
   readonly outbox: Outbox
   readonly backlog: Backlog
@@ -75,18 +75,12 @@ export class ClaimedShard {
   readonly #owner: ShardOwner
   /** `awake`: requests are queued, and a flush follows. `over`: another node may run the entities. */
   #phase: 'idle' | 'awake' | 'over' = 'idle'
-  /** The revision of the latest successful write. */
   #revision: number
   #loads: Load[] = []
   #writers: Writer[] = []
-  #deletions: { readonly row: string; readonly done: () => void }[] = []
   /** Outputs that wait for the fencing token to be confirmed: by the next confirmation, and by those in flight. */
   #outputs: (() => void)[] = []
   readonly #confirming: { readonly flush: number; readonly outputs: readonly (() => void)[] }[] = []
-  /** The number of deletions that are not saved yet. */
-  #undeleted = 0
-  /** Resolves when the latest `garbagePage` has been read. */
-  #garbageRead: Promise<void> = Promise.resolve()
   #flushes = 0
   #versions = 0
 
@@ -138,6 +132,11 @@ export class ClaimedShard {
     return this.#phase === 'over'
   }
 
+  /** The revision of the latest successful write. */
+  get revision(): number {
+    return this.#revision
+  }
+
   owns(key: string): boolean {
     const position = positionOf(key)
     for (const span of this.spans) if (isIn(span, position)) return true
@@ -175,119 +174,35 @@ export class ClaimedShard {
     this.#owner.ended(this, moved)
   }
 
-  // Storage
+  // A write, on the way there
 
-  /** Reads a row as this claim last wrote it. Anything that depends on it is confirmed or fenced later. */
-  load(load: Load): void {
-    this.#loads.push(load)
-    this.#wake()
-  }
-
-  /** The rows from `start` to `end`, exclusive. Ends early if the claim ends. Waits for an engine; throws if replicas time out. */
-  async *rows(start: string, end: string): AsyncGenerator<Row, void, undefined> {
-    for (let next: string | null = start; next !== null; ) {
-      const listing: Listing = { start: next, end, reverse: false, limit: PAGE_ROWS }
-      const page: Page | null = await this.type.shards.list(this.number, listing).catch((error) => {
-        if (error instanceof EngineError) return null
-        throw error
-      })
-      if (page === null) {
-        await sleep(this.type.system, RETRY_MS)
-        if (this.isOver) return
-        continue
-      }
-      for (const row of page.rows) {
-        if (this.isOver) return
-        yield row
-      }
-      next = page.next
-    }
-  }
-
-  /** Reads a page of one entity's rows, as this claim last wrote them. Retries until it succeeds; never settles once the claim is over. */
-  page(key: string, listing: Listing): Promise<Page> {
-    return new Promise((resolve) => {
-      const attempt = (): void =>
-        void this.type.shards.list(this.number, listing, revision).then(
-          (page) => {
-            // A transfer has ended the claim, or the storage has lost writes.
-            const isOwned = page.spans.some((span) => isIn(span, positionOf(key)))
-            if (!isOwned || page.revision < revision) this.end()
-            if (!this.isOver) resolve(page)
-          },
-          (error) => {
-            this.type.retries(`read rows of shard ${this.number}`, error)
-            this.after(RETRY_MS, attempt)
-          },
-        )
-      const revision = this.#revision
-      attempt()
-    })
-  }
-
-  /** Like `page`, for rows that the caller then deletes. It waits for earlier deletions, so that many sweeps need little memory. */
-  garbagePage(key: string, listing: Listing): Promise<Page> {
-    const read = async (): Promise<Page> => {
-      while (this.#undeleted >= MAX_ROWS) await new Promise<void>((resolve) => this.after(DELETE_MS, resolve))
-      return this.page(key, listing)
-    }
-    const page = this.#garbageRead.then(read)
-    this.#garbageRead = page.then(() => {})
-    return page
-  }
-
-  /** The expected time for a listing, if listings queue up; otherwise 0. */
-  get listBacklogMs(): number {
-    return this.type.shards.listBacklogMs?.(this.number) ?? 0
-  }
-
+  /** Queues a writer for the next flush. */
   save(writer: Writer): void {
     this.#writers.push(writer)
     this.#wake()
   }
 
-  /** Deletes a row soon. */
-  delete(row: string, done: () => void): void {
-    this.#undeleted++
-    if (this.#deletions.push({ row, done }) === 1) this.after(DELETE_MS, () => this.#wake())
-  }
-
-  /** Calls `output` if the claim is still valid at a moment after this call. Otherwise the claim ends. */
-  confirm(output: () => void = () => {}): void {
-    this.#outputs.push(output)
-    this.#wake()
-  }
-
-  /** The region calls `flush` after the messages that it has already received. */
+  /** Control continues in `flush`, which the region calls after the messages that it has already received. */
   #wake(): void {
     if (this.#phase !== 'idle') return
     this.#phase = 'awake'
     this.type.region?.tell('$flush', this.number)
   }
 
-  /** Sends the requests queued since the last flush. */
+  /** Sends the loads, confirmations and writes that were queued since the last flush. */
   flush(): void {
     if (this.isOver) return
     this.#phase = 'idle'
     const flush = ++this.#flushes
-    for (const loads of chunksOf(this.#loads.splice(0))) this.#load(loads)
-    if (this.#outputs.length > 0) {
-      this.#confirming.push({ flush, outputs: this.#outputs })
-      this.#outputs = []
-      this.#confirm(flush)
-    }
-    for (const deletions of chunksOf(this.#deletions.splice(0)))
-      this.#writers.push({
-        batch: () => deletions.map(({ row }) => ({ key: row, value: null })),
-        saved: () => {
-          this.#undeleted -= deletions.length
-          for (const { done } of deletions) done()
-        },
-        conflicted: () => {},
-      })
+    this.#loadAll()
+    this.#confirmAll(flush)
+    this.deletions.takeWriters(this.#writers)
     this.#writeAll(flush)
+    const queued = this.#loads.length + this.#outputs.length + this.#writers.length
+    assert(queued === 0 || this.#phase !== 'idle', 'a flush follows each request that is queued in a shard')
   }
 
+  /** Takes the batch of each writer, and packs the batches into operations. */
   #writeAll(flush: number): void {
     let writers: Writer[] = []
     let batches: Batch[] = []
@@ -309,21 +224,7 @@ export class ClaimedShard {
     if (writers.length > 0) this.#write(flush, writers, batches)
   }
 
-  #load(loads: readonly Load[]): void {
-    const keys = loads.map(({ row }) => row)
-    this.type.shards.get(this.number, keys, this.#revision).then(
-      (found) => {
-        if (this.isOver) return
-        // A transfer has ended the claim.
-        if ('elsewhere' in found) return this.end()
-        for (const [i, load] of loads.entries())
-          if (i < found.rows.length) load.loaded(found.rows[i]!)
-          else this.load(load)
-      },
-      () => this.after(RETRY_MS, () => this.#load(loads)),
-    )
-  }
-
+  /** Retries until the storage answers. Control continues in `#written`. */
   #write(flush: number, writers: readonly Writer[], batches: readonly Batch[]): void {
     const ended = this.backlog.add(batches)
     const attempt = (): void =>
@@ -337,6 +238,9 @@ export class ClaimedShard {
     attempt()
   }
 
+  // A write, on the way back
+
+  /** Reports each result to its writer. If the storage has rejected the fencing token, the claim ends instead. */
   #written(flush: number, writers: readonly Writer[], results: readonly WriteResult[]): void {
     if (results.some((result) => !('revision' in result || 'conflict' in result))) this.end()
     if (this.isOver) return
@@ -345,6 +249,21 @@ export class ClaimedShard {
     for (const [i, result] of results.entries())
       if ('revision' in result) writers[i]!.saved(result.revision)
       else if ('conflict' in result) writers[i]!.conflicted(result.conflict.revision)
+  }
+
+  // Confirmations
+
+  /** Calls `output` if the claim is still valid at a moment after this call. Otherwise the claim ends. */
+  confirm(output: () => void = () => {}): void {
+    this.#outputs.push(output)
+    this.#wake()
+  }
+
+  #confirmAll(flush: number): void {
+    if (this.#outputs.length === 0) return
+    this.#confirming.push({ flush, outputs: this.#outputs })
+    this.#outputs = []
+    this.#confirm(flush)
   }
 
   #confirm(flush: number): void {
@@ -364,8 +283,32 @@ export class ClaimedShard {
     while (!this.isOver && this.#confirming.length > 0 && this.#confirming[0]!.flush <= flush)
       for (const output of this.#confirming.shift()!.outputs) output()
   }
-}
 
-function* chunksOf<T>(items: readonly T[]): Generator<readonly T[]> {
-  for (let first = 0; first < items.length; first += MAX_ROWS) yield items.slice(first, first + MAX_ROWS)
+  // Loads
+
+  /** Reads a row as this claim last wrote it. Anything that depends on it is confirmed or fenced later. */
+  load(load: Load): void {
+    this.#loads.push(load)
+    this.#wake()
+  }
+
+  #loadAll(): void {
+    const loads = this.#loads.splice(0)
+    for (let first = 0; first < loads.length; first += MAX_LOADS) this.#load(loads.slice(first, first + MAX_LOADS))
+  }
+
+  #load(loads: readonly Load[]): void {
+    const keys = loads.map(({ row }) => row)
+    this.type.shards.get(this.number, keys, this.#revision).then(
+      (found) => {
+        if (this.isOver) return
+        // A transfer has ended the claim.
+        if ('elsewhere' in found) return this.end()
+        for (const [i, load] of loads.entries())
+          if (i < found.rows.length) load.loaded(found.rows[i]!)
+          else this.load(load)
+      },
+      () => this.after(RETRY_MS, () => this.#load(loads)),
+    )
+  }
 }

@@ -1,3 +1,4 @@
+import { assert } from '../../rows/errors.ts'
 import type { Deduplication } from '../row/deduplication.ts'
 import type { EntityRow } from '../row/entity-row.ts'
 
@@ -25,6 +26,7 @@ export class EvictionCache {
 
   /** Called when an entity is evicted. */
   keep({ key, requests, side }: EntityRow, defaults: Uint8Array | null): void {
+    assert(!this.#requests.has(key) && !this.sideRows.has(key), 'a load takes the cached parts of its entity')
     if (requests?.hasUnsaved === true) this.#requests.set(key, requests)
     if (side !== null) this.sideRows.set(key, side)
     if (defaults === null) return

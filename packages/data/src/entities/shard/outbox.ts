@@ -242,7 +242,7 @@ export class Outbox {
     const bytes = this.bytesOf(sender) - bytesOfMessage(sender, message)
     if (bytes === 0) this.#bytes.delete(sender)
     else this.#bytes.set(sender, bytes)
-    this.#shard.delete(outboxRow(sender, stamp.number), () => {
+    this.#shard.deletions.add(outboxRow(sender, stamp.number), () => {
       if (--channel.stored === 0) this.#channels.delete(channel.receiver)
     })
     for (const task of entry.asks ?? []) task()

@@ -10,9 +10,15 @@ import type { OutboxEntry } from './outbox.ts'
 
 /** A write that is not durable yet. */
 class PendingWrite implements Write {
-  /** `sealed`: it has taken the changes of the row, and no turn can join it. */
-  phase: 'open' | 'sealed' = 'open'
-  /** Once the write is sealed, the change of the entity's own row comes first. */
+  /**
+   * - `open`: turns can join it.
+   * - `sealed`: it has taken the changes of the row.
+   * - `in-flight`: the shard has sent it to the storage.
+   */
+  phase: 'open' | 'sealed' | 'in-flight' = 'open'
+  /** The change to the entity's own row; null while the write is open. */
+  rowChange: Change | null = null
+  /** The changes to its other rows. */
   changes: Change[] = []
   readonly outputs: (() => void)[] = []
   rowBytes = 0
@@ -49,7 +55,13 @@ export class OutputGate implements Writer {
     return this.#first === null
   }
 
-  /** The write for a turn. Call it before the turn changes the row. @throws {KeyspaceLimitError} if the outbox is full */
+  // The way there: `startCommit` calls the first three steps in one turn
+
+  /**
+   * The write for a turn, which is queued in the shard. Call it before the turn changes the row.
+   *
+   * @throws {KeyspaceLimitError} if the outbox is full
+   */
   writeFor({ rowBytes, otherBytes, messageBytes }: TurnSize): Write {
     if (messageBytes > 0) checkOutbox(this.#row, this.#shard.outbox.bytesOf(this.#row.key) + messageBytes)
     let write = this.#last
@@ -70,11 +82,6 @@ export class OutputGate implements Writer {
     return write
   }
 
-  /** Saves the row without a turn: after a clean-up, or in the format that the cluster's members now allow. */
-  saveAgain(): void {
-    this.writeFor({ rowBytes: this.#row.bytes, otherBytes: 0, messageBytes: 0 })
-  }
-
   /** Adds the messages of a turn to its write. The outbox sends them when that write is durable. */
   send(messages: readonly DurableMessage[]): void {
     const write = this.#last
@@ -84,7 +91,7 @@ export class OutputGate implements Writer {
     write.outputs.push(() => this.#shard.outbox.saved(write.entries.slice(from, from + messages.length)))
   }
 
-  /** Calls `output` when all turns so far are saved, unless the entity has moved by then. */
+  /** Calls `output` when all turns so far are saved, unless the entity has moved by then. Control continues in `batch`. */
   release(output: () => void): void {
     const write = this.#last
     if (write === null) this.#shard.confirm(output)
@@ -93,36 +100,46 @@ export class OutputGate implements Writer {
     else write.outputs.push(() => this.#shard.confirm(output))
   }
 
-  #seal(write: PendingWrite): void {
+  /**
+   * Hands the first write to the shard, which calls this in its next flush. Control continues in `saved` or `conflicted`, when the
+   * storage has answered.
+   */
+  batch(): Batch {
+    const write = this.#first
+    assert(write !== null, 'only an entity with a write is saved')
+    assert(write.phase !== 'in-flight', 'at most one write of an entity is in flight')
+    const { key, value, expiresAtMs } = write.rowChange ?? this.#seal(write)
+    write.phase = 'in-flight'
+    // The revision keeps a delayed attempt from undoing a later write.
+    const { revision } = this.#row
+    const rowChange = expiresAtMs === undefined ? { key, value, revision } : { key, value, revision, expiresAtMs }
+    return [rowChange, ...write.changes]
+  }
+
+  /** @returns the change to the entity's own row */
+  #seal(write: PendingWrite): Change {
     const row = this.#row
     const { outbox, type } = this.#shard
     const usedBytes = write.rowBytes + write.otherBytes
     const spareBytes = maxWriteBytes(row, usedBytes + RESERVED_BYTES) - usedBytes - RESERVED_BYTES / 2
-    const changes = row.takeChanges(type.clock.wall(), spareBytes, type.oldMembers.mayExist)
+    const changes: Change[] = []
+    write.rowChange = row.takeChanges(changes, type.clock.wall(), spareBytes, type.oldMembers.mayExist)
     for (const change of write.changes) changes.push(change)
     write.entries = write.messages.map((message) => outbox.add(row.key, message, changes))
     write.changes = changes
     write.wakeMs = row.wakeMs
     write.phase = 'sealed'
+    return write.rowChange
   }
 
-  /** The changes to save now. The row's revision keeps a delayed attempt from undoing a later write. */
-  batch(): Batch {
-    const write = this.#first
-    assert(write !== null, 'only an entity with a write is saved')
-    if (write.phase === 'open') this.#seal(write)
-    const { key, value, expiresAtMs } = write.changes[0]!
-    const { revision } = this.#row
-    const batch = write.changes.slice()
-    batch[0] = expiresAtMs === undefined ? { key, value, revision } : { key, value, revision, expiresAtMs }
-    return batch
-  }
+  // The way back
 
-  /** Called when the first write is durable. Its turns are committed now. */
+  /** Called when the first write is durable. Its turns are committed now, so their outputs are released. */
   saved(revision: number): void {
     const write = this.#first
-    assert(write?.phase === 'sealed', 'only a sealed write is saved')
-    this.#row.revision = write.changes[0]!.value === null ? 0 : revision
+    assert(write?.phase === 'in-flight', 'only a write in flight is saved')
+    const isDeleted = write.rowChange?.value === null
+    this.#row.revision = isDeleted ? 0 : revision
     this.#first = write.next
     if (this.#first === null) this.#last = null
     else this.#shard.save(this)
@@ -133,7 +150,17 @@ export class OutputGate implements Writer {
 
   /** The row has another revision because an earlier attempt succeeded, or the row expired. There is no other writer. */
   conflicted(revision: number): void {
+    const write = this.#first
+    assert(write?.phase === 'in-flight', 'only a write in flight has a conflict')
+    write.phase = 'sealed'
     this.#row.revision = revision
     this.#shard.save(this)
+  }
+
+  // Writes without a turn
+
+  /** Saves the row without a turn: after a clean-up, or in the format that the cluster's members now allow. */
+  saveAgain(): void {
+    this.writeFor({ rowBytes: this.#row.bytes, otherBytes: 0, messageBytes: 0 })
   }
 }

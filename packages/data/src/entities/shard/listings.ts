@@ -1,0 +1,70 @@
+import { EngineError } from '../../rows/errors.ts'
+import type { Listing, Page, StoredRow } from '../../rows/operations.ts'
+import { isIn } from '../../rows/ownership.ts'
+import { sleep } from '../../time/sleep.ts'
+import { positionOf } from '../format/row-keys.ts'
+import type { ClaimedShard } from './claimed-shard.ts'
+
+export type Row = readonly [key: string, row: StoredRow]
+
+export const PAGE_ROWS = 1_000
+const RETRY_MS = 50
+
+/** Reads ranges of rows from a claimed shard: events, collections and the alarm index. A listing does not wait for a flush. */
+export class Listings {
+  readonly #shard: ClaimedShard
+
+  constructor(shard: ClaimedShard) {
+    this.#shard = shard
+  }
+
+  /** The rows from `start` to `end`, exclusive. Ends early if the claim ends. Waits for an engine; throws if replicas time out. */
+  async *rows(start: string, end: string): AsyncGenerator<Row, void, undefined> {
+    const shard = this.#shard
+    for (let next: string | null = start; next !== null; ) {
+      const listing: Listing = { start: next, end, reverse: false, limit: PAGE_ROWS }
+      const page: Page | null = await shard.type.shards.list(shard.number, listing).catch((error) => {
+        if (error instanceof EngineError) return null
+        throw error
+      })
+      if (page === null) {
+        await sleep(shard.type.system, RETRY_MS)
+        if (shard.isOver) return
+        continue
+      }
+      for (const row of page.rows) {
+        if (shard.isOver) return
+        yield row
+      }
+      next = page.next
+    }
+  }
+
+  /** Reads a page of one entity's rows, as this claim last wrote them. Retries until it succeeds; never settles once the claim is over. */
+  page(key: string, listing: Listing): Promise<Page> {
+    const shard = this.#shard
+    const { revision } = shard
+    return new Promise((resolve) => {
+      const attempt = (): void =>
+        void shard.type.shards.list(shard.number, listing, revision).then(
+          (page) => {
+            // A transfer has ended the claim, or the storage has lost writes.
+            const isOwned = page.spans.some((span) => isIn(span, positionOf(key)))
+            if (!isOwned || page.revision < revision) shard.end()
+            if (!shard.isOver) resolve(page)
+          },
+          (error) => {
+            shard.type.retries(`read rows of shard ${shard.number}`, error)
+            shard.after(RETRY_MS, attempt)
+          },
+        )
+      attempt()
+    })
+  }
+
+  /** The expected time for a listing, if listings queue up; otherwise 0. */
+  get backlogMs(): number {
+    const { type, number } = this.#shard
+    return type.shards.listBacklogMs?.(number) ?? 0
+  }
+}
