@@ -715,7 +715,7 @@ for (const [name, settings] of Object.entries(READ_BY_TROUPE))
 
 test('the package server documents each setting that it reads', (t) => {
   const source = ['settings', 'server', 'start-node'].map((name) => read(`../../../server/src/${name}.ts`)).join('')
-  const readers = /(?<=(?:#read|\.port|\.nodeEndpoint)\(')[A-Z_]+/g
+  const readers = /(?<=(?:#read|required|\.port|\.nodeEndpoint)\(')[A-Z_]+/g
   t.deepEqual([...new Set(source.match(readers))].sort(), settingsOf('server.ts').sort())
 })
 

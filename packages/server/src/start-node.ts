@@ -28,8 +28,8 @@ const DEFAULT_SEEDS = ['ws://127.0.0.1:7001']
  * const accounts = entities(system, account)
  * ```
  * The settings are `HOST`, `PORT`, `NAME`, `DATA_FOLDER`, `ZONE`, `SEEDS`, `ADVERTISE`, `TROUPE_SECRET`, `CONSOLE_PORT`,
- * `CONSOLE_TOKEN`, `ALLOW_ACTIONS`, `BACKUP_TO`, `BACKUP_CRON`, `BACKUP_KEEP`, `REHEARSAL` and
- * `ROW_MEMORY_MIB`.
+ * `CONSOLE_TOKEN`, `ALLOW_ACTIONS`, `BACKUP_TO`, `BACKUP_CRON`, `BACKUP_KEEP`, `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`,
+ * `AWS_REGION`, `REHEARSAL` and `ROW_MEMORY_MIB`.
  *
  * @returns rejects with {@link InvalidOptionError} for an invalid setting, and with {@link AddressInUseError} or {@link ListenError}
  */
