@@ -1,5 +1,6 @@
 import { type ActorSystem, type Extension, extension, type Memory, type MemoryUse } from '@troupe/core'
 import { internalsOf } from '@troupe/core/internal'
+import type { MemoryBudget } from '../../rows/files/memory-budget.ts'
 import { type Footprint, sumOf } from './footprint.ts'
 
 /** A node is running out of memory. */
@@ -24,6 +25,8 @@ export const capacity: Extension<Capacity> = /* @__PURE__ */ extension('capacity
 
 /** Compares the data of all keyspaces of a node with the limits of its memory. It measures on demand, and has no timer. */
 export class Capacity {
+  /** Null unless rows are in files. */
+  budget: MemoryBudget | null = null
   readonly #system: ActorSystem
   readonly #readMemory: (() => Memory) | undefined
   readonly #footprints: (() => Footprint)[] = []
@@ -97,8 +100,11 @@ export class Capacity {
     remedy: string,
   ): Shortage | null {
     const share = usedBytes / limitBytes / (this.#shortage === null ? 1 : HYSTERESIS)
-    if (share < thresholds.low || dataBytes < SIGNIFICANT * limitBytes) return null
-    const isFull = (this.#shortage?.isFull === true ? share : usedBytes / limitBytes) >= thresholds.full
+    const significantBytes = SIGNIFICANT * limitBytes
+    if (share < thresholds.low || dataBytes + (this.budget?.neededBytes ?? 0) < significantBytes) return null
+    const isAbove = (this.#shortage?.isFull === true ? share : usedBytes / limitBytes) >= thresholds.full
+    // The budget alone causes only a warning: it does not grow with the data, so a refusal would free nothing.
+    const isFull = isAbove && dataBytes >= significantBytes
     const state = isFull ? 'is out of memory for data' : 'is low on memory'
     const wayOut = `delete data, add nodes, or restart the node with ${remedy}`
     return {

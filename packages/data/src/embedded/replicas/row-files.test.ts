@@ -140,6 +140,16 @@ slowTest('the folder of a stopped node has all rows without its row files', asyn
   t.is(lines.filter((line) => line.includes('xxx')).length, 120)
 })
 
+slowTest('a node warns when its budget is a large part of a nearly full heap, and refuses nothing', async (t) => {
+  const { cluster, program, write } = await started('a')
+  const heap = { usedBytes: 1_600_000, limitBytes: 2_000_000 }
+  await cluster.restart('a', { ...program, memory: () => () => ({ heap, resident: null }) })
+  await write(120, 200)
+
+  t.regex((await cluster.health('a')).problem ?? '', /is low on memory: its heap .* --max-old-space-size/)
+  t.is(await cluster.count('a'), 200)
+})
+
 test('a store refuses a budget that is probably meant as megabytes', async (t) => {
   const start = new StoreCluster().start('a', { store: () => ({ memoryBytes: 512 }) })
   await t.throwsAsync(start, { message: /memoryBytes.*65536/ })

@@ -5,6 +5,7 @@ import { LmdbFolder } from '../../rows/files/lmdb-folder.ts'
 import { DEFAULT_BUDGET_BYTES, MemoryBudget } from '../../rows/files/memory-budget.ts'
 import type { RowFolder } from '../../rows/files/row-file.ts'
 import type { RowStore } from '../../rows/table.ts'
+import { capacity } from '../capacity/capacity.ts'
 
 /** Loading the engine takes 50 ms, which a start should not wait for. But an operator should learn early that it is missing. */
 const PROBE_MS = 1_000
@@ -42,6 +43,7 @@ export class RowStores {
     if (known !== undefined) return known
     const folder = typeof place === 'string' ? new LmdbFolder(place) : place
     this.#budget ??= new MemoryBudget(this.memoryBytes ?? this.#defaultBytes())
+    this.#system.extension(capacity).budget = this.#budget
     const rows = new FileRows({ folder, budget: this.#budget, log: this.#system.log })
     this.#byFolder.set(place, rows)
     this.#system.after(PROBE_MS, () => void folder.problem().then((problem) => problem !== null && this.#warn(problem)))

@@ -18,6 +18,8 @@ export class MemoryBudget {
   readonly flushes: Serial = new Serial()
   /** Runs large snapshots one after another. The shards of a keyspace reach their thresholds at the same time. */
   readonly snapshots: Serial = new Serial()
+  /** The limit, once a replica has had to free memory. Until then 0, because the data is too small to use it. */
+  neededBytes = 0
   readonly #limitBytes: number
   readonly #charges = new Map<Account, number>()
   #usedBytes = 0
@@ -68,6 +70,7 @@ export class MemoryBudget {
 
   async #release(account: Account): Promise<void> {
     this.#releasing.add(account)
+    this.neededBytes = this.#limitBytes
     // The caller is in the middle of an operation.
     await undefined
     await account.release()
