@@ -50,7 +50,6 @@ export const values: Bench = {
   },
 }
 
-// biome-ignore format: one line
 const HEADS = ['', '', 'write ms', 'idle p50', 'p99', 'max', 'busy p50', 'p99', 'max', 'elections']
 
 function rowOf({ store, kind, writeMs, idle, busy, elections }: Figures): readonly string[] {

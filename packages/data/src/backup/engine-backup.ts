@@ -71,7 +71,7 @@ async function* pagesIn(
       }
 }
 
-/** What the shards of a store have said about their rows. */
+/** A summary of the rows in all shards of a store. */
 export interface StoreContents {
   /** The ids of the keyspaces, as in the head of a backup. */
   readonly ids: readonly string[]

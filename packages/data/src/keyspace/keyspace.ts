@@ -52,7 +52,7 @@ export interface KeyspaceOptions {
    * logs an error.
    */
   readonly disk?: Disk
-  /** Where the rows are read from. Default: that of `store`, which is files if there is a `nodeDisk`. */
+  /** The storage of the rows. Default: the option of `store`. */
   readonly rows?: RowStore | 'memory'
   /** Whether this node holds replicas. Default true; false for a node that only uses the keyspace. */
   readonly holdsCopies?: boolean

@@ -14,7 +14,7 @@ export interface StoreOptions {
   /** The zone or rack of this node, such as `eu-west-1a`. The replicas of a shard are placed in different zones. Default: none. */
   readonly zone?: string | undefined
   /**
-   * Where the rows are read from. Default: with a `nodeDisk`, files in its subfolder `rows`. `await lmdbRows({ path })` of
+   * The storage of the rows. Default: with a `nodeDisk`, files in its subfolder `rows`. `await lmdbRows({ path })` of
    * `troupe/data/lmdb` puts them in another folder, and `'memory'` keeps all rows in memory. They are durable on `disk` in any case.
    */
   readonly rows?: RowStore | 'memory'

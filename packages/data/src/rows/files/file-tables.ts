@@ -8,7 +8,7 @@ import { CHANGED, EXPIRIES, HISTORY, ROWS } from './encodings.ts'
 import type { Account, MemoryBudget } from './memory-budget.ts'
 import type { FileEntry, FileView, RowFile, RowFolder } from './row-file.ts'
 
-/** What the replicas of a node share. */
+/** The resources that the replicas of a node share. */
 export interface FileNode {
   readonly folder: RowFolder
   readonly budget: MemoryBudget

@@ -141,6 +141,7 @@ export class LmdbFile implements RowFile {
         if (isReleased) return
         isReleased = true
         transaction.done()
+        // The file was sealed or deleted before, so a failure to close it loses nothing.
         if (--this.#views === 0 && this.#phase === 'closing') this.#close().catch(() => {})
         else this.#freeBuffers()
       },

@@ -77,6 +77,7 @@ export class LmdbFolder implements RowFolder {
     for (const number of numbers) {
       const isNeeded: boolean = found === null || 'doubt' in found
       if (isNeeded) found = await this.#reopen(replica, number, accepts).catch(doubtOf)
+      // A file that cannot be deleted only costs space, and the next start checks it again.
       if (!isNeeded || 'doubt' in found!) await LmdbFile.remove(this.#pathOf(replica, number)).catch(() => {})
     }
     return found

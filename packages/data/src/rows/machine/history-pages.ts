@@ -2,7 +2,7 @@ import { DataCodec } from '@troupe/core'
 import type { ChangeRecord } from '../operations.ts'
 import { ordered, type Table } from '../table.ts'
 
-/** What stays in memory of a page. */
+/** The metadata of a page, which stays in memory. */
 export interface HistoryPage {
   readonly number: number
   readonly count: number

@@ -52,7 +52,7 @@ const PAGE_BYTES = 1024 * 1024
 /** The maximum number of rows scanned for one page. Rows of other shards are skipped. */
 const PAGE_STEPS = 20_000
 
-/** What a checkpoint stores beside the tables. */
+/** The state that a checkpoint stores beside the tables. */
 interface Checkpoint {
   readonly header: Header
   readonly totals: Totals

@@ -8,7 +8,7 @@ import type { MachineFiles, MachineOwner } from './machine-files.ts'
 import type { Saved, SessionMachine } from './sessions.ts'
 import type { RaftStorage } from './storage.ts'
 
-/** What a member stores with the files of its machine. */
+/** The position and the sessions that a member stores with the files of its machine. */
 interface Mark {
   /** The last entry that the files include. */
   readonly snapshot: SnapshotId

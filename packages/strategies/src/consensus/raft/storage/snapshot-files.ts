@@ -118,7 +118,7 @@ export class SnapshotFiles {
         await file.close()
         // The part may take the space that the log needs.
         await this.#disk.remove(this.#part).catch(() => {})
-        // The archive goes on, and a start would prefer this file to it.
+        // The member continues to use the archive, but a start would prefer this file.
         if (this.#archive !== null) await this.#disk.remove(name).catch(() => {})
         throw error
       }
