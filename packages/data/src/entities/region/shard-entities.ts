@@ -57,7 +57,7 @@ export class ShardEntities implements RunnerHost {
     return this.#runners.size > 0 || this.shard.evicted.needsTidying
   }
 
-  /** Drops expired requests, records and streams, and the side rows after a rolling update. */
+  /** Drops expired requests, records and streams, and the side rows after a rolling update. Checks the claim for waiting requests. */
   tidy(nowMs: number, wallMs: number): void {
     const { type, evicted, streams } = this.shard
     for (const { activation, life } of this.#runners.values()) {
@@ -70,6 +70,7 @@ export class ShardEntities implements RunnerHost {
       const activation = this.activationOf(key)
       activation.whenLoaded(() => activation.gate.saveAgain())
     }
+    this.shard.confirmIfWaiting(nowMs)
     evicted.prune(wallMs, streams.settledOf)
     streams.prune((client) => type.router.regionOf(client) === undefined)
   }

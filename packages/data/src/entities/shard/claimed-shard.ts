@@ -45,6 +45,8 @@ const BATCH_BYTES = 48
 /** The number of rows read together. With the longest keys that is at most 2.6 MiB. */
 const MAX_LOADS = 1_024
 const RETRY_MS = 50
+/** Requests wait this long in a claim that nothing has confirmed. */
+const UNCONFIRMED_MS = 2_000
 
 /**
  * A shard that this node has claimed. It is all that an entity sees of the storage: it loads rows, saves them with the claim's
@@ -257,6 +259,15 @@ export class ClaimedShard {
   confirm(output: () => void = () => {}): void {
     this.#outputs.push(output)
     this.#wake()
+  }
+
+  /**
+   * The announcement of a newer claim may be lost. A request that waits, for a deferred reply or for a node with a newer program, would
+   * then never learn that its entity has moved. A storage that publishes claims reports that itself.
+   */
+  confirmIfWaiting(nowMs: number): void {
+    const isDue = nowMs - this.confirmedMs > UNCONFIRMED_MS && this.#confirming.length === 0
+    if (isDue && this.type.shards.lookUpClaims === undefined && this.streams.holdsRequests) this.confirm()
   }
 
   #confirmAll(flush: number): void {

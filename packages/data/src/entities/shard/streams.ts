@@ -79,6 +79,11 @@ export class Streams {
     return stream
   }
 
+  get holdsRequests(): boolean {
+    for (const { held } of this.#streams.values()) if (held.size > 0) return true
+    return false
+  }
+
   /** The number below which a client retries no request. */
   readonly settledOf = (client: string): number => this.#streams.get(client)?.settled ?? 0
 
