@@ -56,7 +56,10 @@ export class Controller {
     this.#leaders = new LeaderPlacement(system, options)
     this.checksums = new Checksums(system, options, log)
     this.#moves = new Moves(options, log)
-    this.#splitMerge = new SplitMerge(system, options)
+    this.#splitMerge = new SplitMerge(system, options, (source, error) => {
+      this.#moves.failed(source, error)
+      log.debug('retrying a shard split or merge', error)
+    })
   }
 
   /**
@@ -97,10 +100,7 @@ export class Controller {
         await this.#splitMerge.step(control, map, all)
         await this.#leaders.rebalance(map, all)
       })
-      .catch((error) => {
-        for (const { source } of map.transfers) this.#moves.failed(source, error)
-        this.#log.debug('retrying a shard split or merge', error)
-      })
+      .catch((error) => this.#log.debug('retrying a step of splits, merges and leader placement', error))
       .finally(() => {
         this.#isResizing = false
       })

@@ -1,3 +1,4 @@
+import type { Clock } from '@troupe/core'
 import type { ExportPage, RowOperation, RowQuery, SourceState, TargetState, Transfer } from '../../rows/operations.ts'
 
 /** Requests to a shard. Writes and reads must be linearizable. A rejection leaves the transfer where it is. */
@@ -14,7 +15,13 @@ export interface TransferOptions {
   readonly onOwned?: () => Promise<void>
   /** Default 200, which keeps each shard busy for about 2 ms per page. */
   readonly pageRows?: number
+  /** With a clock, pages grow while the shards answer slowly. Pages of a fixed size would never catch up with a bulk load. */
+  readonly clock?: Pick<Clock, 'now'>
 }
+
+/** A page has `pageRows` for each of these periods that the page before it took. So its own work stays a small part of that time. */
+const PAGE_MS = 20
+const MAX_GROWTH = 16
 
 /**
  * Moves a span from one shard to another while both are in use. When the source stops serving the span, only a few milliseconds of
@@ -28,13 +35,14 @@ export async function transferSpan(
   transfer: Transfer,
   source: ShardClient,
   target: ShardClient,
-  { onOwned, pageRows = 200 }: TransferOptions = {},
+  { onOwned, pageRows = 200, clock }: TransferOptions = {},
 ): Promise<boolean> {
   const begin = async (): Promise<SourceState> => (await source.write({ kind: 'begin', ...transfer })) as SourceState
   const id = { transfer: transfer.transfer }
   let from = await begin()
   let to: TargetState = 'clearing'
   let isAnnounced = false
+  let limit = pageRows
   while (from === 'copying' || from === 'fenced' || from === 'forgetting') {
     if (to === 'refused' && from === 'copying') {
       // Another node may be further ahead.
@@ -48,7 +56,8 @@ export async function transferSpan(
     } else if (to === 'clearing') to = (await target.write({ kind: 'receive', ...transfer })) as TargetState
     else {
       const { after } = to
-      const page = (await source.read({ kind: 'export', ...id, after, limit: pageRows })) as ExportPage | null
+      const startMs = clock?.now() ?? 0
+      const page = (await source.read({ kind: 'export', ...id, after, limit })) as ExportPage | null
       if (page === null) {
         // Another node is further ahead.
         from = await begin()
@@ -59,6 +68,7 @@ export async function transferSpan(
         to = (await target.write({ kind: 'own', ...id, after, next, rows, revision })) as TargetState
       else if (next !== after) to = (await target.write({ kind: 'import', ...id, after, next, rows })) as TargetState
       if (isLast && revision === null) from = (await source.write({ kind: 'fence', ...id })) as SourceState
+      limit = pageRows * Math.min(MAX_GROWTH, Math.ceil(((clock?.now() ?? 0) - startMs) / PAGE_MS) || 1)
     }
   }
   return from === 'moved'

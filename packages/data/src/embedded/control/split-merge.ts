@@ -20,50 +20,66 @@ const LAST_CHANGES_MS = 2_000
 const RETRY_CHANGE = 0.25
 
 /**
- * Splits large or busy shards, and merges small ones, one at a time. It runs on the leader of the control group. The next leader
- * completes an interrupted transfer.
+ * Splits large or busy shards, and merges small ones: one at a time, unless the splits have fallen behind the growth of the data. It
+ * runs on the leader of the control group. The next leader completes interrupted transfers.
  */
 export class SplitMerge {
   readonly #system: ActorSystem
   readonly #options: SplitMergeOptions
   /** The number of rows of each shard that had no middle, because most of its rows share one position. */
   readonly #indivisible = new Map<number, number>()
+  /** The numbers of the transfers that this node is working on. */
+  readonly #running = new Set<number>()
+  readonly #failed: (source: number, error: unknown) => void
 
-  constructor(system: ActorSystem, options: SplitMergeOptions) {
+  /** @param failed called when a transfer was interrupted. The next step resumes it */
+  constructor(system: ActorSystem, options: SplitMergeOptions, failed: (source: number, error: unknown) => void) {
     this.#system = system
     this.#options = options
+    this.#failed = failed
   }
 
   /** Takes the next step. Call it repeatedly. */
   async step(control: ControlClient, map: ShardMap, loads: readonly ShardLoad[]): Promise<void> {
     if (this.#options.replicate.hasFixedShards === true) return
-    const [transfer] = map.transfers
-    if (transfer !== undefined) return this.#complete(control, map, transfer)
+    for (const transfer of map.transfers) this.#resume(control, map, transfer)
     // The rows of a rebalancing replica would be copied twice.
     const isCalm = map.shards.every(({ copies }) => copies.every(({ isLeaving }) => isLeaving !== true))
-    const known = loads.filter(({ shard }) => map.shards.some(({ number }) => number === shard))
+    const known = loads.filter(
+      ({ shard }) => map.shards.some(({ number }) => number === shard) && !isTransferring(map, shard),
+    )
     if (!isCalm) return
     // Such a shard must not keep others from being split, and each search for its middle reads all of its rows.
     const mayDivide = ({ shard, rows }: ShardLoad): boolean => {
       const before = this.#indivisible.get(shard) ?? 0
       return Math.abs(rows - before) >= before * RETRY_CHANGE
     }
-    const large = toSplit(known.filter(mayDivide), this.#options)
-    if (large !== null) return this.#split(control, map, known.find(({ shard }) => shard === large)!)
-    const merge = toMerge(map, known, this.#options)
+    const large = toSplit(known.filter(mayDivide), this.#options, map.transfers.length)
+    if (large.length > 0) return this.#split(control, map, large)
+    const merge = map.transfers.length > 0 ? null : toMerge(map, known, this.#options)
     if (merge !== null) await changeMap(control, (latest) => mergeStarted(latest, ...merge))
   }
 
-  async #split(control: ControlClient, map: ShardMap, { shard, rows }: ShardLoad): Promise<void> {
-    const middle = await this.#with(map, [shard], ([client]) => client!.read({ kind: 'middle' }))
-    this.#indivisible.set(shard, middle === null ? rows : 0)
-    if (typeof middle === 'string') await changeMap(control, (latest) => splitStarted(latest, shard, middle))
+  async #split(control: ControlClient, map: ShardMap, loads: readonly ShardLoad[]): Promise<void> {
+    for (const { shard, rows } of loads) {
+      const middle = await this.#with(map, [shard], ([client]) => client!.read({ kind: 'middle' }))
+      this.#indivisible.set(shard, middle === null ? rows : 0)
+      if (typeof middle === 'string') await changeMap(control, (latest) => splitStarted(latest, shard, middle))
+    }
+  }
+
+  #resume(control: ControlClient, map: ShardMap, transfer: SpanTransfer): void {
+    if (this.#running.has(transfer.transfer)) return
+    this.#running.add(transfer.transfer)
+    this.#complete(control, map, transfer)
+      .catch((error) => this.#failed(transfer.source, error))
+      .finally(() => this.#running.delete(transfer.transfer))
   }
 
   async #complete(control: ControlClient, map: ShardMap, transfer: SpanTransfer): Promise<void> {
     const onOwned = (): Promise<void> => changeMap(control, (latest) => spanMoved(latest, transfer))
     const isMoved = await this.#with(map, [transfer.source, transfer.target], async ([source, target]) => {
-      if (await transferSpan(transfer, source!, target!, { onOwned })) return true
+      if (await transferSpan(transfer, source!, target!, { onOwned, clock: this.#system.clock })) return true
       return !(await cancelTransfer(transfer, source!, target!))
     })
     const isEmptied = isMoved && !spanMoved(map, transfer).ranges.some(({ shard }) => shard === transfer.source)
@@ -92,6 +108,10 @@ export class SplitMerge {
   }
 }
 
+function isTransferring({ transfers }: ShardMap, shard: number): boolean {
+  return transfers.some(({ source, target }) => source === shard || target === shard)
+}
+
 /** Measured by the leader of a shard. */
 export interface ShardLoad {
   readonly shard: number
@@ -114,12 +134,22 @@ export interface ResizeLimits {
 /** Neighbours are merged if together they stay below this fraction of each limit. It is far below 1, so that no split follows. */
 const SMALL = 0.25
 
-/** The shard that most needs to be split; null if none does. A shard with a single row cannot be split. */
-function toSplit(loads: readonly ShardLoad[], limits: ResizeLimits): number | null {
+/** A shard of this many times the size limit does not wait for the split of another one. */
+const OVERDUE = 1.25
+/** Each split takes a few milliseconds of each turn of the event loop. */
+const MAX_SPLITS = 8
+
+/**
+ * The shards to split now, in the order of their need. A shard with a single row cannot be split.
+ *
+ * @param running the number of transfers in progress
+ */
+function toSplit(loads: readonly ShardLoad[], limits: ResizeLimits, running: number): readonly ShardLoad[] {
   const excess = ({ bytes, writesPerSecond, rows }: ShardLoad): number =>
     rows < 2 ? 0 : Math.max(bytes / limits.bytes, writesPerSecond / limits.writesPerSecond)
-  const [first] = [...loads].sort((a, b) => excess(b) - excess(a))
-  return first !== undefined && excess(first) > 1 ? first.shard : null
+  const due = loads.filter((load) => excess(load) > 1).sort((a, b) => excess(b) - excess(a))
+  const urgent = due.filter(({ bytes }, i) => running + i === 0 || bytes > OVERDUE * limits.bytes)
+  return urgent.slice(0, Math.max(0, MAX_SPLITS - running))
 }
 
 /** Two small shards with neighbouring ranges; null if there are none. */
@@ -146,7 +176,7 @@ function toMerge(
 function splitStarted(map: ShardMap, number: number, at: string): ShardMap {
   const span = spanOf(map, number, at)
   const shard = map.shards.find((one) => one.number === number)
-  if (span === null || shard === undefined) return map
+  if (span === null || shard === undefined || isTransferring(map, number)) return map
   const target = map.lastNumber + 1
   const copies = shard.copies
     .filter(({ isLeaving }) => isLeaving !== true)
@@ -161,7 +191,7 @@ function splitStarted(map: ShardMap, number: number, at: string): ShardMap {
 function mergeStarted(map: ShardMap, source: number, target: number): ShardMap {
   const range = map.ranges.find(({ shard }) => shard === source)
   const span = range === undefined ? null : spanOf(map, source, range.from)
-  if (span === null) return map
+  if (span === null || map.transfers.length > 0) return map
   const lastNumber = map.lastNumber + 1
   return { ...map, lastNumber, transfers: [...map.transfers, { transfer: lastNumber, span, source, target }] }
 }

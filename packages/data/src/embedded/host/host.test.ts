@@ -196,12 +196,12 @@ slowTest('a small shard is split while it gets more than 5,000 writes a second',
   t.is(await shardsAfter(10_000, 9), 2)
 })
 
-test('the map names the new owner of a span before the transfer ends, in a split and in a merge', async (t) => {
+/** One node, and all maps that it has seen. */
+async function withMaps(options: KeyspaceOptions) {
   const world = new World({ seed: 1 })
   const maps: ShardMap[] = []
   let rows!: Keyspace<string>
   world.add('n1', async (node) => {
-    const options = { partition: byRange(), shards: 1, maxShardBytes: 1_000 }
     const membership = { minMembers: 1, foundAfterMs: 100 }
     const listener = {
       follow: (map: ShardMap) => void maps.push(map),
@@ -215,6 +215,11 @@ test('the map names the new owner of a span before the transfer ends, in a split
   const untilShards = async (shards: number): Promise<void> => {
     while (maps.at(-1)!.shards.length !== shards || maps.at(-1)!.transfers.length > 0) await world.sleep(100)
   }
+  return { world, rows, maps, untilShards }
+}
+
+test('the map names the new owner of a span before the transfer ends, in a split and in a merge', async (t) => {
+  const { world, rows, maps, untilShards } = await withMaps({ partition: byRange(), shards: 1, maxShardBytes: 1_000 })
   const growAndShrink = async (): Promise<void> => {
     for (const key of ['a', 'b']) await rows.put(key, 'x'.repeat(600))
     await untilShards(2)
@@ -229,6 +234,19 @@ test('the map names the new owner of a span before the transfer ends, in a split
     ),
   )
   t.deepEqual(owners, ['source', 'target', 'source', 'target'])
+})
+
+test('shards that a bulk load has made far too large split at the same time, and keep all rows', async (t) => {
+  const { world, rows, maps, untilShards } = await withMaps({ shards: 4, maxShardBytes: 4_500 })
+  const keys = Array.from({ length: 240 }, (_, i) => `key ${i}`)
+  const load = async (): Promise<readonly (string | undefined)[]> => {
+    await Promise.all(keys.map((key) => rows.put(key, key.padEnd(100))))
+    await untilShards(8)
+    return Promise.all(keys.map(async (key) => (await rows.get(key))?.value.trim()))
+  }
+
+  t.deepEqual(await world.during(load(), 60_000), keys)
+  t.true(maps.some(({ transfers }) => transfers.length > 1))
 })
 
 slowTest('watch gives all changes of a key in order while shards split', async (t) => {

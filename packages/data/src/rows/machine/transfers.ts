@@ -126,7 +126,7 @@ export class Transfers {
     let bytes = 0
     let steps = 0
     for (const [key, row] of this.#shard.rows.entries(after.slice(1))) {
-      if (rows.length >= limit || isPageFull(bytes, PAGE_BYTES, row.value) || steps++ === PAGE_STEPS)
+      if (rows.length >= limit || isPageFull(bytes, pageBytes(limit), row.value) || steps++ === PAGE_STEPS)
         return { rows, next: `k${key}`, isLast: false, revision: null }
       if (!isIn(span, this.#shard.partition.positionOf(key))) continue
       rows.push([key, row])
@@ -145,7 +145,7 @@ export class Transfers {
       const place = `c${at.slice(prefix.length)}`
       const key = at.slice(2 * prefix.length)
       const row = this.#shard.rows.get(key)
-      if (rows.length >= limit || isPageFull(bytes, PAGE_BYTES, row?.value))
+      if (rows.length >= limit || isPageFull(bytes, pageBytes(limit), row?.value))
         return { rows, next: place, isLast: false, revision: null }
       // The smallest string after this one.
       next = `${place}\0`
@@ -280,6 +280,10 @@ export class Transfers {
 }
 
 /** Each page and each step takes a few milliseconds. */
-const PAGE_BYTES = 256 * 1024
+const PAGE_BYTES = { min: 256 * 1024, perRow: 1024, max: 1024 * 1024 } as const
 const PAGE_STEPS = 20_000
 const DROPPED_CHANGES = 5_000
+
+function pageBytes(limit: number): number {
+  return Math.min(PAGE_BYTES.max, Math.max(PAGE_BYTES.min, limit * PAGE_BYTES.perRow))
+}
