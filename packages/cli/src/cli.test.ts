@@ -391,7 +391,10 @@ slowTest('status ends with status 0 at each step of an update that adds a keyspa
     keyspace(system, 'seats')
     const status = () => called(['status'], { env: { TROUPE_CONSOLE: url } })
     let shown = await status()
-    while (shown.status !== 0 || !lines[i]!.test(shown.out)) shown = await status()
+    for (let left = 200; left > 0 && (shown.status !== 0 || !lines[i]!.test(shown.out)); left--)
+      shown = await sleep(100).then(status)
+    t.regex(shown.out, lines[i]!)
+    t.is(shown.status, 0)
     // A node waits up to 3 s for members that lack the keyspace.
     for (let i = 0; i < 100 && !(await fetch(`${url}/readyz`)).ok; i++) await sleep(100)
     t.is((await fetch(`${url}/readyz`)).status, 200)
