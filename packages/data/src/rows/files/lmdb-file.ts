@@ -38,8 +38,8 @@ export class LmdbFile implements RowFile {
   readonly #sealOf: (stamp: Stamp, note: Uint8Array) => Uint8Array
   /** Null until it is needed. */
   #root: lmdb.RootDatabase<Uint8Array, string> | null = null
-  /** Whether `#root` has written since it was opened. */
-  #hasWritten = false
+  /** Whether `#root` was opened for writing. */
+  #isWritable = false
   #isSealed = false
   #views = 0
   /** `closing`: it waits for its views. LMDB crashes the process if it is used after it was closed. */
@@ -74,14 +74,21 @@ export class LmdbFile implements RowFile {
   }
 
   get #database(): lmdb.RootDatabase<Uint8Array, string> {
+    // Only a writer creates the file.
+    return this.#open(this.sizeBytes === 0)
+  }
+
+  #open(isWritable: boolean): lmdb.RootDatabase<Uint8Array, string> {
     if (this.#phase === 'closed') throw new Error(`${this.name} is closed`)
-    if (this.#root !== null) return this.#root
+    if (this.#root !== null && (this.#isWritable || !isWritable)) return this.#root
+    this.#closeRoot()
     // LMDB would create an empty file, or crash on a short one.
     if (this.sizeBytes > 0 && fs().statSync(this.name).size < this.sizeBytes) throw new Error('it was cut or replaced')
     // `seal` syncs, and does that outside the event loop. With `eventTurnBatching`, a failed commit rejects a promise that cannot be
     // caught (kriszyp/lmdb-js, issue 368).
     this.#root = this.#engine.open({
       path: this.name,
+      readOnly: !isWritable,
       noSubdir: true,
       noSync: true,
       overlappingSync: false,
@@ -90,13 +97,16 @@ export class LmdbFile implements RowFile {
       encoding: 'binary',
       keyEncoder: { writeKey, readKey },
     } as lmdb.RootDatabaseOptionsWithPath)
+    this.#isWritable = isWritable
     return this.#root
   }
 
-  /** LMDB keeps the buffers of its largest transaction until it is closed. They would add megabytes for each shard. */
+  /** A writable environment keeps 3.5 MiB of lists, and the pages of its largest transaction. So files are read-only between writes. */
   #freeBuffers(): void {
-    if (!this.#hasWritten || this.#views > 0 || this.#phase !== 'open') return
-    this.#hasWritten = false
+    if (this.#isWritable && this.#views === 0 && this.#phase === 'open') this.#closeRoot()
+  }
+
+  #closeRoot(): void {
     void this.#root?.close()
     this.#root = null
   }
@@ -131,8 +141,10 @@ export class LmdbFile implements RowFile {
   }
 
   view(): FileView {
+    // The environment cannot be reopened for a write while it has a view.
+    const database = this.#open(true)
     // biome-ignore lint/correctness/useHookAtTopLevel: a method of LMDB, not a hook of React
-    const transaction = this.#database.useReadTransaction()
+    const transaction = database.useReadTransaction()
     let isReleased = false
     this.#views++
     return {
@@ -160,7 +172,6 @@ export class LmdbFile implements RowFile {
       for (let isDone = false; !isDone; ) {
         const step = takeStep(source, isAppend ? STEP.appends : STEP.changes)
         isDone = step.isLast
-        this.#hasWritten = true
         this.#commit(step.changes, isAppend)
         await process.getBuiltinModule('node:timers/promises').setImmediate()
       }
@@ -172,7 +183,7 @@ export class LmdbFile implements RowFile {
   }
 
   #commit(changes: readonly (readonly [string, Uint8Array | null])[], isAppend: boolean): void {
-    const database = this.#database
+    const database = this.#open(true)
     database.transactionSync(() => {
       for (const [key, bytes] of changes) {
         if (bytes === null) database.removeSync(key)
@@ -187,6 +198,7 @@ export class LmdbFile implements RowFile {
     const bytes = new Uint8Array(TOKEN_AT + token.length)
     bytes.set(new TextEncoder().encode(token), TOKEN_AT)
     this.#commit([[TOKEN, checked(TOKEN, bytes)]], false)
+    this.#freeBuffers()
     await withFile(this.name, 'r+', (file) => file.sync())
     const stamp = { ...(await LmdbFile.measure(this.name)), token }
     this.#isSealed = true
