@@ -19,13 +19,18 @@ export interface TransferOptions {
   readonly clock?: Pick<Clock, 'now'>
 }
 
-/** A page has `pageRows` for each of these periods that the page before it took. So its own work stays a small part of that time. */
+/** An idle shard moves a page in a small part of this time. */
 const PAGE_MS = 20
 const MAX_GROWTH = 16
 
+/** The size of the next page, as a multiple of the usual one. @param tookMs the time that the previous page took */
+function growthAfter(tookMs: number): number {
+  return Math.min(MAX_GROWTH, Math.max(1, Math.ceil(tookMs / PAGE_MS)))
+}
+
 /**
- * Moves a span from one shard to another while both are in use. When the source stops serving the span, only a few milliseconds of
- * changes are left to move. Call it again if it rejects or its node fails: it resumes, even while another node runs the same
+ * Moves a span from one shard to another while both are in use. When the source stops serving the span, only the changes during one
+ * page are left to move. Call it again if it rejects or its node fails: it resumes, even while another node runs the same
  * transfer.
  *
  * @returns whether the source has given the span to the target; false if the transfer was cancelled, the source did not own the
@@ -68,7 +73,7 @@ export async function transferSpan(
         to = (await target.write({ kind: 'own', ...id, after, next, rows, revision })) as TargetState
       else if (next !== after) to = (await target.write({ kind: 'import', ...id, after, next, rows })) as TargetState
       if (isLast && revision === null) from = (await source.write({ kind: 'fence', ...id })) as SourceState
-      limit = pageRows * Math.min(MAX_GROWTH, Math.ceil(((clock?.now() ?? 0) - startMs) / PAGE_MS) || 1)
+      if (clock !== undefined) limit = pageRows * growthAfter(clock.now() - startMs)
     }
   }
   return from === 'moved'

@@ -54,7 +54,7 @@ export class SplitMerge {
       const before = this.#indivisible.get(shard) ?? 0
       return Math.abs(rows - before) >= before * RETRY_CHANGE
     }
-    const large = toSplit(known.filter(mayDivide), this.#options, map.transfers.length)
+    const large = toSplit(map, known.filter(mayDivide), this.#options)
     if (large.length > 0) return this.#split(control, map, large)
     const merge = map.transfers.length > 0 ? null : toMerge(map, known, this.#options)
     if (merge !== null) await changeMap(control, (latest) => mergeStarted(latest, ...merge))
@@ -108,7 +108,7 @@ export class SplitMerge {
   }
 }
 
-function isTransferring({ transfers }: ShardMap, shard: number): boolean {
+function isTransferring({ transfers }: Pick<ShardMap, 'transfers'>, shard: number): boolean {
   return transfers.some(({ source, target }) => source === shard || target === shard)
 }
 
@@ -136,20 +136,19 @@ const SMALL = 0.25
 
 /** A shard of this many times the size limit does not wait for the split of another one. */
 const OVERDUE = 1.25
-/** Each split takes a few milliseconds of each turn of the event loop. */
+/** Concurrent splits share the event loop with the requests. */
 const MAX_SPLITS = 8
 
-/**
- * The shards to split now, in the order of their need. A shard with a single row cannot be split.
- *
- * @param running the number of transfers in progress
- */
-function toSplit(loads: readonly ShardLoad[], limits: ResizeLimits, running: number): readonly ShardLoad[] {
+/** The shards to split now, in the order of their need. A shard with a single row cannot be split. */
+function toSplit(map: ShardMap, loads: readonly ShardLoad[], limits: ResizeLimits): readonly ShardLoad[] {
   const excess = ({ bytes, writesPerSecond, rows }: ShardLoad): number =>
     rows < 2 ? 0 : Math.max(bytes / limits.bytes, writesPerSecond / limits.writesPerSecond)
   const due = loads.filter((load) => excess(load) > 1).sort((a, b) => excess(b) - excess(a))
-  const urgent = due.filter(({ bytes }, i) => running + i === 0 || bytes > OVERDUE * limits.bytes)
-  return urgent.slice(0, Math.max(0, MAX_SPLITS - running))
+  const first = map.transfers.length === 0 ? due.splice(0, 1) : []
+  // Nodes of 9d0ad4c3 run only the first transfer of a map. A span that another one has fenced would wait for it.
+  const areAllUpdated = map.allowsLargeValues === true
+  const overdue = areAllUpdated ? due.filter(({ bytes }) => bytes > OVERDUE * limits.bytes) : []
+  return [...first, ...overdue].slice(0, Math.max(0, MAX_SPLITS - map.transfers.length))
 }
 
 /** Two small shards with neighbouring ranges; null if there are none. */
@@ -213,13 +212,13 @@ function spanMoved(map: ShardMap, moved: SpanTransfer): ShardMap {
   return { ...map, ranges: reassigned(map.ranges, moved.span, moved.target) }
 }
 
-/** Ends a transfer, and removes shards that then own nothing. @param isMoved whether the target owns the span */
+/** Ends a transfer, and removes shards that then own nothing and take part in no other transfer. @param isMoved whether the target owns the span */
 function transferEnded(map: ShardMap, ended: SpanTransfer, isMoved: boolean): ShardMap {
   if (!map.transfers.some(({ transfer }) => transfer === ended.transfer)) return map
   const ranges = isMoved ? reassigned(map.ranges, ended.span, ended.target) : map.ranges
   const transfers = map.transfers.filter(({ transfer }) => transfer !== ended.transfer)
   const isUsed = (number: number): boolean =>
-    ranges.some(({ shard }) => shard === number) || transfers.some(({ target }) => target === number)
+    ranges.some(({ shard }) => shard === number) || isTransferring({ transfers }, number)
   return { ...map, ranges, transfers, shards: map.shards.filter(({ number }) => isUsed(number)) }
 }
 

@@ -249,6 +249,25 @@ test('shards that a bulk load has made far too large split at the same time, and
   t.true(maps.some(({ transfers }) => transfers.length > 1))
 })
 
+test('a split that ends during a merge leaves the merge its source', async (t) => {
+  const { world, rows, maps, untilShards } = await withMaps({ partition: byRange(), shards: 1, maxShardBytes: 1_000 })
+  const fill = (keys: string, length: number) => Promise.all([...keys].map((key) => rows.put(key, 'x'.repeat(length))))
+  const mergeBesideSplit = async (): Promise<void> => {
+    await fill('abcd', 600)
+    await untilShards(4)
+    await fill('ab', 0)
+    await world.sleep(1_000)
+    await fill('e', 900)
+    await world.sleep(10_000)
+  }
+  await world.during(mergeBesideSplit(), 60_000)
+
+  t.true(maps.some(({ transfers }) => transfers.length > 1))
+  for (const { transfers, shards } of maps)
+    for (const { source } of transfers) t.true(shards.some(({ number }) => number === source))
+  t.deepEqual(maps.at(-1)!.transfers, [])
+})
+
 slowTest('watch gives all changes of a key in order while shards split', async (t) => {
   const options = { partition: byRange(), maxShardBytes: 2_000 }
   const { world, on, during } = await simulated<number>(['n1'], () => options, false)

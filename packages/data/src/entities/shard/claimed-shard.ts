@@ -45,7 +45,7 @@ const BATCH_BYTES = 48
 /** The number of rows read together. With the longest keys that is at most 2.6 MiB. */
 const MAX_LOADS = 1_024
 const RETRY_MS = 50
-/** Requests wait this long in a claim that nothing has confirmed. */
+/** A claim with waiting requests is confirmed when its last confirmation is older than this. */
 const UNCONFIRMED_MS = 2_000
 
 /**
@@ -267,7 +267,9 @@ export class ClaimedShard {
    */
   confirmIfWaiting(nowMs: number): void {
     const isDue = nowMs - this.confirmedMs > UNCONFIRMED_MS && this.#confirming.length === 0
-    if (isDue && this.type.shards.lookUpClaims === undefined && this.streams.holdsRequests) this.confirm()
+    const { shards, router } = this.type
+    const mayMissClaim = shards.lookUpClaims === undefined && router.regions.length > 0
+    if (isDue && mayMissClaim && this.streams.holdsRequests) this.confirm()
   }
 
   #confirmAll(flush: number): void {

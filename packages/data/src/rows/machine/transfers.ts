@@ -279,7 +279,7 @@ export class Transfers {
   }
 }
 
-/** Each page and each step takes a few milliseconds. */
+/** The smallest page and each step take a few milliseconds. */
 const PAGE_BYTES = { min: 256 * 1024, perRow: 1024, max: 1024 * 1024 } as const
 const PAGE_STEPS = 20_000
 const DROPPED_CHANGES = 5_000
