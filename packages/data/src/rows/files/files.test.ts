@@ -230,15 +230,17 @@ slowTest('the view of a discarded file does not delete the next file of that nam
 })
 
 slowTest('a row file that is deleted under a running node is never taken for an empty one', async (t) => {
-  const { machine: make, file } = node()
-  const machine = make()
-  write(machine, 0, 10, VALUE)
-  await machine.files!.checkpoint(MARK, false)
-  rmSync(file())
-  write(machine, 10, 20, VALUE)
+  for (const next of ['read', 'checkpoint']) {
+    const { machine: make, file } = node()
+    const machine = make()
+    write(machine, 0, 10, VALUE)
+    await machine.files!.checkpoint(MARK, false)
+    if (next === 'checkpoint') write(machine, 10, 20, VALUE)
+    rmSync(file())
 
-  t.false(await machine.files!.checkpoint(MARK, false))
-  t.throws(() => [...machine.entries()], { code: 'DISK_FAILED' })
+    if (next === 'checkpoint') t.false(await machine.files!.checkpoint(MARK, false))
+    t.throws(() => [...machine.entries()], { code: 'DISK_FAILED' }, next)
+  }
 })
 
 test('a replica that is slow to free its memory does not keep the others from it', async (t) => {
