@@ -349,6 +349,7 @@ class Incoming {
   #give!: (piece: Uint8Array | null) => void
   #fail!: (error: Error) => void
   #taken: () => void = () => {}
+  #isAborted = false
 
   constructor(from: string, snapshot: SnapshotId, storage: RaftStorage) {
     this.from = from
@@ -370,6 +371,8 @@ class Incoming {
   async *#pieces(): AsyncGenerator<Uint8Array> {
     for (let piece = await this.#next; piece !== null; piece = await this.#next) {
       this.#renew()
+      // The abort came while this piece waited for the storage. Without the error, the storage would wait for the next one forever.
+      if (this.#isAborted) this.abort()
       yield piece
       this.#taken()
     }
@@ -392,6 +395,7 @@ class Incoming {
   }
 
   abort(): void {
+    this.#isAborted = true
     this.#fail(new Error('the rest of the snapshot did not arrive'))
   }
 }
