@@ -215,7 +215,8 @@ class Restoration {
 }
 
 function hasData({ keyspace }: Target): BackupError {
-  const advice = 'restore into a new cluster with empty folders, before the application writes to it'
+  const advice =
+    'restore into a new cluster with empty folders and without BACKUP_TO, before the application writes to it'
   return new BackupError('has-data', `nothing was restored: "${keyspace}" already has data; ${advice}`)
 }
 

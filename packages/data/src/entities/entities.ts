@@ -145,7 +145,12 @@ export function joinEntities<P>(
   system.extension(statusParts).add({
     kind: 'entities',
     name,
-    read: () => ({ ...residents.counts(), suspects: residents.suspects(), requests: { ask: router.asks.view } }),
+    read: () => ({
+      ...residents.counts(),
+      suspects: residents.suspects(),
+      requests: { ask: router.asks.view },
+      ...(system.extension(localData).defaults?.rehearsal === true && { isRehearsal: true }),
+    }),
     keyed: {
       find: async (prefix, limit) => residents.find(prefix, limit),
       refOf: (key) => all.get(key),

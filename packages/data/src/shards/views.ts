@@ -86,6 +86,8 @@ export interface DiskView {
 
 /** The report of a node about the entities of one type that it runs. */
 export interface EntitiesView {
+  /** Present if the node holds back alarms, jobs and durable messages. */
+  readonly isRehearsal?: boolean
   /** Entities in memory. */
   readonly active?: number
   readonly overdueAlarms?: number
@@ -118,6 +120,9 @@ export interface Durations {
 export interface BackupsView {
   /** The age of the newest backup. Without one, the time since this node has started the schedule. */
   readonly ageMs: number
+  readonly hasBackup: boolean
+  /** The end of a sentence about the backups; null if they work. */
+  readonly problem: string | null
   /** Why the requests of this node wait; null unless they wait for the restore at the start. */
   readonly waiting: string | null
 }

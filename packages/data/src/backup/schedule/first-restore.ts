@@ -54,8 +54,21 @@ export async function restoreNewest(
   { ids }: StoreContents,
 ): Promise<BackupSummary | null> {
   const [newest] = await series.list()
-  if (newest === undefined) return null
-  const { keyspaces } = await series.headOf(newest)
+  if (newest === undefined) {
+    system.log.warn(
+      'this cluster has no data and finds no backup, so it starts empty; if that is wrong, stop it before it writes',
+    )
+    return null
+  }
+  const unreadable = (error: unknown): never => {
+    if (!(error instanceof BackupError) || error.reason !== 'corrupt') throw error
+    throw new BackupError(
+      'corrupt',
+      `${newest.name}: ${error.message}; move it away to restore the one before it`,
+      error,
+    )
+  }
+  const { keyspaces } = await series.headOf(newest).catch(unreadable)
   // The application has deleted all of its rows since that backup.
   if (keyspaces.some(({ id }) => ids.includes(id))) return null
   const data = system.extension(localData)
@@ -63,12 +76,12 @@ export async function restoreNewest(
   const untilMs = system.clock.now() + JOIN_MS
   while (keyspaces.some(({ name }) => !joined.has(name)) && system.clock.now() < untilMs) await sleep(system, POLL_MS)
   try {
-    system.log.info(`this cluster is new, and restores the backup ${newest.name}`)
+    system.log.warn(`this cluster is new, and restores the backup ${newest.name}`)
     const summary = await restore(system, () => series.archive.read(newest.name))
     system.log.info(`the backup ${newest.name} is restored`)
     return summary
   } catch (error) {
-    if (!(error instanceof BackupError) || error.reason !== 'has-data') throw error
+    if (!(error instanceof BackupError) || error.reason !== 'has-data') return unreadable(error)
     system.log.warn(`the backup ${newest.name} is skipped: ${error.message}`)
     return null
   }

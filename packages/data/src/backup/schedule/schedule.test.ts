@@ -110,6 +110,7 @@ slowTest('a backup that is not intact replaces no good one, is reported, and let
   await site.world.advance(4 * MINUTE)
   t.deepEqual([...bucket.objects.keys()], good)
   t.regex(site.log.join('\n'), /backups "troupe" have failed.*incomplete/)
+  t.regex([...site.nodes.values()].map(({ system }) => viewOn(system).problem).join(), /have failed/)
   for (const name of 'abc') t.true(site.ageMs(name) > 4 * MINUTE)
   bucket.corrupts = false
   await site.world.advance(2 * MINUTE)
@@ -168,6 +169,23 @@ for (const hasEngine of [false, true])
     t.is(site.restorers.length, 1)
   })
 
+slowTest('a cluster keeps the backups of another one that shares its bucket, and reports that', async (t) => {
+  const foreign = [...(await bucketWithBackup({ seed: 2 })).objects.values()][0]
+  const bucket = new MemoryBucket()
+  const site = await new Site(bucket).start()
+  t.regex(site.log.join('\n'), /finds no backup, so it starts empty/)
+  await site.world.run(1.5 * MINUTE)
+  const name = [...bucket.objects.keys()][0].replace(/-00\.\d+Z/, '-20.000Z')
+  bucket.objects.set(name, foreign)
+  await site.world.run(2.5 * MINUTE)
+  const problems = [...site.nodes.values()].map(({ system }) => viewOn(system).problem)
+  t.regex(problems.join(), /share their place with another cluster/)
+
+  await site.world.run(4.5 * MINUTE)
+  t.true(bucket.objects.has(name))
+  t.is(bucket.objects.size, 3)
+})
+
 slowTest('a backup survives an upload of a part that fails twice', async (t) => {
   const bucket = new MemoryBucket()
   const upload = bucket.uploadPart.bind(bucket)
@@ -176,7 +194,7 @@ slowTest('a backup survives an upload of a part that fails twice', async (t) => 
   const site = await new Site(bucket).start()
   await site.world.run(1.5 * MINUTE)
   t.is(bucket.objects.size, 1)
-  t.deepEqual(site.log, [])
+  t.notRegex(site.log.join(), /failed/)
 })
 
 slowTest('a rehearsal restores the newest backup, and neither adds nor deletes one', async (t) => {

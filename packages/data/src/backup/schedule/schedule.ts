@@ -120,6 +120,9 @@ class Schedule {
   /** The wall times at which this node opened, and of the newest backup that it knows. */
   #openedMs: number
   #newestMs: number | null = null
+  /** Why the last check has failed, and what the last backup has found wrong with the archive. */
+  #failure: string | null = null
+  #conflict: string | null = null
 
   constructor(
     system: ActorSystem,
@@ -167,7 +170,8 @@ class Schedule {
 
   get #view(): BackupsView {
     const ageMs = Math.max(0, this.#clock.wall() - (this.#newestMs ?? this.#openedMs))
-    return { ageMs, waiting: this.#holds.has(this) ? HELD : null }
+    const waiting = this.#holds.has(this) ? HELD : null
+    return { ageMs, hasBackup: this.#newestMs !== null, waiting, problem: this.#failure ?? this.#conflict }
   }
 
   /** The other reachable nodes that have this schedule. */
@@ -219,11 +223,19 @@ class Schedule {
   async #run(): Promise<void> {
     const system = this.#system
     for (;;) {
-      const waitMs = await this.#check().catch((error) => {
-        const line = `the scheduled backups "${this.#name}" have failed, and are retried in a minute: ${toError(error).message}`
-        warnLimited(system, line, undefined, `backups ${this.#name}`)
-        return CHECK_MS
-      })
+      let waitMs = CHECK_MS
+      try {
+        waitMs = await this.#check()
+        this.#failure = null
+      } catch (error) {
+        this.#failure = `have failed, and are retried in a minute: ${toError(error).message}`
+        warnLimited(
+          system,
+          `the scheduled backups "${this.#name}" ${this.#failure}`,
+          undefined,
+          `backups ${this.#name}`,
+        )
+      }
       await sleep(system, Math.min(waitMs, CHECK_MS))
     }
   }
@@ -236,13 +248,17 @@ class Schedule {
     // A backup that a wrong clock has dated far ahead must not suspend the schedule.
     this.#newestMs = kept.find(({ atMs }) => atMs <= nowMs + CHECK_MS)?.atMs ?? null
     // A new cluster does not catch up on missed times: its empty backup would become the newest one.
-    const dueMs = nextTime(this.#repetition, Math.max(this.#openedMs, this.#newestMs ?? 0)) ?? Number.POSITIVE_INFINITY
+    const dueMs = nextTime(this.#repetition, Math.max(this.#openedMs, this.#newestMs ?? 0))
+    if (dueMs === null) throw new Error(`the pattern "${this.#repetition.pattern}" matches no future time`)
     if (dueMs > nowMs) return dueMs - nowMs
     if (!this.#isFirst) return CHECK_MS
     const made = await this.#series.add(nowMs, backup(system, { omit: this.#omit }))
     this.#newestMs = made.atMs
     system.log.info(`the backup ${made.name} is written and verified`)
-    await this.#series.prune(made, this.#keep)
+    const foreign = await this.#series.prune(made, this.#keep)
+    const wayOut = 'a restore could load its data, so give each cluster its own folder, bucket or name'
+    this.#conflict = foreign && `share their place with another cluster, which has made ${foreign.name}; ${wayOut}`
+    if (this.#conflict !== null) system.log.warn(`the scheduled backups "${this.#name}" ${this.#conflict}`)
     return 0
   }
 }

@@ -2,6 +2,7 @@ import { execFileSync } from 'node:child_process'
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setImmediate } from 'node:timers/promises'
 import test from 'ava'
 import fc from 'fast-check'
 import { anyCharacter } from '../../../../../scripts/testing/any-character.ts'
@@ -242,6 +243,26 @@ slowTest('a row file that is deleted under a running node is never taken for an 
     t.throws(() => [...machine.entries()], { code: 'DISK_FAILED' }, next)
   }
 })
+
+for (const [fate, change] of Object.entries({
+  'overwritten with an older copy': (file: string, old: Buffer) =>
+    writeFileSync(file, Buffer.concat([old], statSync(file).size)),
+  cut: (file: string) => truncateSync(file, 0),
+}))
+  slowTest(`a row file that is ${fate} under a running node gives no row`, async (t) => {
+    const { machine: make, file } = node()
+    const machine = make()
+    write(machine, 0, 100, VALUE)
+    await machine.files!.checkpoint(MARK, false)
+    const old = readFileSync(file())
+    write(machine, 0, 100, new Uint8Array(200))
+    await machine.files!.checkpoint(MARK, false)
+    t.is([...machine.entries()].length, 100)
+    await setImmediate()
+    change(file(), old)
+
+    t.throws(() => [...machine.entries()], { code: 'DISK_FAILED' })
+  })
 
 test('a replica that is slow to free its memory does not keep the others from it', async (t) => {
   const budget = new MemoryBudget(100)

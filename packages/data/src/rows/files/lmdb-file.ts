@@ -41,6 +41,10 @@ export class LmdbFile implements RowFile {
   /** Whether `#root` was opened for writing. */
   #isWritable = false
   #isSealed = false
+  /** The random string that the last commit has put into the file; null before the first one. */
+  #token: string | null = null
+  /** Whether the current synchronous run of code has compared the file with `#token`. */
+  #isVerified = false
   #views = 0
   /** `closing`: it waits for its views. LMDB crashes the process if it is used after it was closed. */
   #phase: 'open' | 'closing' | 'closed' = 'open'
@@ -65,17 +69,38 @@ export class LmdbFile implements RowFile {
   continueFrom({ sizeBytes, token }: Stamp): boolean {
     this.sizeBytes = sizeBytes
     this.#isSealed = true
+    this.#token = token
     try {
-      const bytes = this.get(TOKEN)
-      return bytes !== undefined && String.fromCharCode(...bytes.subarray(TOKEN_AT)) === token
+      this.#verify(this.#open(false))
+      return true
     } catch {
       return false
     }
   }
 
+  /** Another program may cut or overwrite the file at any time. LMDB would then crash, or return old rows with valid checksums. */
+  #verify(database: lmdb.RootDatabase<Uint8Array, string>): void {
+    // Views keep reading a file that was deleted on purpose.
+    if (this.#isVerified || this.#token === null || this.#phase !== 'open') return
+    this.#checkSize()
+    const bytes = database.getBinary(TOKEN)
+    if (bytes === undefined || String.fromCharCode(...bytes.subarray(TOKEN_AT)) !== this.#token)
+      throw new Error('another program has changed it')
+    this.#isVerified = true
+    void Promise.resolve().then(() => {
+      this.#isVerified = false
+    })
+  }
+
+  #checkSize(): void {
+    if (this.sizeBytes > 0 && fs().statSync(this.name).size < this.sizeBytes) throw new Error('it was cut or replaced')
+  }
+
   get #database(): lmdb.RootDatabase<Uint8Array, string> {
     // Only a writer creates the file.
-    return this.#open(this.sizeBytes === 0)
+    const database = this.#open(this.sizeBytes === 0)
+    this.#verify(database)
+    return database
   }
 
   #open(isWritable: boolean): lmdb.RootDatabase<Uint8Array, string> {
@@ -83,7 +108,7 @@ export class LmdbFile implements RowFile {
     if (this.#root !== null && (this.#isWritable || !isWritable)) return this.#root
     this.#closeRoot()
     // LMDB would create an empty file, or crash on a short one.
-    if (this.sizeBytes > 0 && fs().statSync(this.name).size < this.sizeBytes) throw new Error('it was cut or replaced')
+    this.#checkSize()
     // `seal` syncs, and does that outside the event loop. With `eventTurnBatching`, a failed commit rejects a promise that cannot be
     // caught (kriszyp/lmdb-js, issue 368).
     this.#root = this.#engine.open({
@@ -127,6 +152,8 @@ export class LmdbFile implements RowFile {
     const isCut = start.length > SAFE_KEY_LENGTH
     for (const { key, value } of this.#database.getRange({ ...options, start: start.slice(0, SAFE_KEY_LENGTH) }))
       if (!isCut || key >= start) yield [key, value]
+    // A view is read over many turns.
+    if (this.#root !== null) this.#verify(this.#root)
   }
 
   *reversed(end: string): Generator<FileEntry> {
@@ -184,20 +211,24 @@ export class LmdbFile implements RowFile {
 
   #commit(changes: readonly (readonly [string, Uint8Array | null])[], isAppend: boolean): void {
     const database = this.#open(true)
+    this.#verify(database)
+    const token = process.getBuiltinModule('node:crypto').randomUUID()
+    const mark = new Uint8Array(TOKEN_AT + token.length)
+    mark.set(new TextEncoder().encode(token), TOKEN_AT)
     database.transactionSync(() => {
+      database.putSync(TOKEN, checked(TOKEN, mark))
       for (const [key, bytes] of changes) {
         if (bytes === null) database.removeSync(key)
         else if (isAppend) database.putSync(key, bytes, APPEND)
         else database.putSync(key, bytes)
       }
     })
+    this.#token = token
   }
 
   async seal(note: Uint8Array): Promise<void> {
-    const token = process.getBuiltinModule('node:crypto').randomUUID()
-    const bytes = new Uint8Array(TOKEN_AT + token.length)
-    bytes.set(new TextEncoder().encode(token), TOKEN_AT)
-    this.#commit([[TOKEN, checked(TOKEN, bytes)]], false)
+    this.#commit([], false)
+    const token = this.#token!
     this.#freeBuffers()
     await withFile(this.name, 'r+', (file) => file.sync())
     const stamp = { ...(await LmdbFile.measure(this.name)), token }
