@@ -37,6 +37,8 @@ export class RunRecord {
   cancel: 'sent' | 'saved' | null = null
   /** A retry repeats steps, so only the laws about effects apply afterwards. */
   isRetried = false
+  /** A run that may have been terminated may keep any of its effects. */
+  isTerminated = false
   hasCrashed = false
   chargedMs = Number.POSITIVE_INFINITY
   readonly tokens: Map<string, number> = new Map()
@@ -94,11 +96,17 @@ export class Ledger {
     this.#check(later === undefined, 'W4', run, `undid ${name} before ${later}`)
   }
 
+  /** Checks the output of a completed run, whose function publishes one value. */
+  published(run: RunRecord, count: number): void {
+    this.#check(count === 1 || (run.isRetried && count > 1), 'W3', run, `has published ${count} values`)
+  }
+
   /** Checks a run after all faults. @param result null unless it has completed */
   audit(run: RunRecord, info: RunInfo | null, history: readonly HistoryEntry[], result: Seen | null): void {
     const { plan, starts, effects, isRetried, cancel, signal } = run
     const status = info?.status ?? 'missing'
     this.#check(starts.filter(Boolean).length <= 1, 'W1', run, 'started twice')
+    if (run.isTerminated && status === 'cancelled') return
     const expected = [
       ...(starts.length === 0 ? ['missing'] : []),
       ...(cancel === null ? [] : ['cancelled']),

@@ -15,8 +15,8 @@ import { faultyEngine } from '../faults/engine.ts'
 import { rowFilesOf } from '../faults/row-files.ts'
 import { Ledger, type Plan, type Receipt, RunRecord, type Seen, UNDOABLE } from './checkout-ledger.ts'
 
-/** Version 2 adds a step. Version 3 also renames one, by mistake, and version 2 accepts both names. */
-export const VERSIONS: readonly string[] = ['1', '2', '3']
+/** Version 2 adds a step. Version 3 also renames one, by mistake, and version 2 accepts both names. Version 4 has a bug. */
+export const VERSIONS: readonly string[] = ['1', '2', '3', '4']
 const FIXED = '2'
 const STEPS = [...UNDOABLE, 'quote a', 'quote b']
 const POINTS = [...STEPS, ...UNDOABLE.map((name) => `undo ${name}`)]
@@ -57,7 +57,7 @@ export async function startCheckouts(node: SimulatedNode): Promise<void> {
   )
   store(system, engine === null ? { disk: node.disk, ...rowFilesOf(node, system) } : { engine })
   const { checkout, pack } = program(node)
-  const checkouts = workflows(system, checkout, options)
+  const checkouts = workflows(system, checkout, { ...options, concurrency: 6 })
   workflows(system, pack, options)
   shared.joined.set(node.name, checkouts)
   const desk = actor(Desk, (ctx) => ({
@@ -112,7 +112,8 @@ function program(node: SimulatedNode) {
     return ctx.step(name === 'charge' && version === 3 ? 'pay' : name, work, {
       retryIf: ({ message }) => message === 'flaky',
       ...(!name.startsWith('quote') && undoOptions(run, name, ({ id }) => id)),
-      ...(name === 'charge' && version === 2 && { formerly: 'pay' }),
+      ...(name === 'charge' && version % 2 === 0 && { formerly: 'pay' }),
+      ...(name === 'audit' && plan.waitMs % 2 === 0 && { added: true }),
     })
   }
 
@@ -123,17 +124,20 @@ function program(node: SimulatedNode) {
       if (version > 1) seen.audit = await step(ctx, plan, 'audit', seen)
       seen.reserve = await step(ctx, plan, 'reserve', seen)
       seen.quote = await Promise.race([step(ctx, plan, 'quote a', seen), step(ctx, plan, 'quote b', seen)])
+      ctx.publish('quoted')
+      if (version === 4 && plan.sleepMs % 3 === 0) JSON.parse('a bug')
       const unpack = undoOptions(ledger.runs.get(plan.key)!, 'pack', ({ id, result }) => result?.id ?? id)
       ;[seen.charge, seen.pack] = await Promise.all([
         step(ctx, plan, 'charge', seen),
         ctx.child('pack', Pack, plan, unpack),
       ])
       await ctx.sleep('cool', plan.sleepMs)
+      if (version === 4 && plan.sleepMs % 3 === 1) await new Promise<void>((resolve) => node.system.after(5, resolve))
       await ctx.waitFor('decide', { timeoutMs: plan.waitMs })
       seen.ship = await step(ctx, plan, 'ship', seen)
       return seen
     },
-    { version: Math.min(version, 2) },
+    { version: Math.min(version, 2), blockOnBugs: true },
   )
   return { checkout, pack: workflow(Pack, (ctx, plan) => step(ctx, plan, 'pack', {})) }
 }
@@ -158,9 +162,12 @@ async function act(checkouts: Workflows<Checkout>, ledger: Ledger, random: Rando
   } else if (one < 11) {
     record.cancel ??= 'sent'
     if (await run.cancel(undefined, ASK)) record.cancel = 'saved'
+  } else if (random.below(4) === 0) {
+    record.isTerminated = true
+    await run.terminate(undefined, ASK)
   } else {
     record.isRetried = true
-    await run.retry(ASK)
+    await run.retry({ from: pick([undefined, 'reserve']), ...ASK }).catch(unlessRefused)
   }
 }
 
@@ -193,7 +200,11 @@ export async function auditCheckouts(cluster: SimulatedCluster): Promise<void> {
     let info = await run.status(patient)
     for (; info?.endedMs === null && cluster.nowMs < endMs; info = await run.status(patient)) await cluster.sleep(500)
     const result = info?.status === 'completed' ? await run.result() : null
-    ledger.audit(record, info, await run.history(patient), result)
+    const history = (await run.history(patient)).filter(({ isRetried }) => !isRetried)
+    ledger.audit(record, info, history, result)
+    let published = 0
+    if (result !== null) for await (const _ of run.output()) published++
+    if (result !== null) ledger.published(record, published)
   }
   if (ledger.violation !== null) await cluster.operation(BROKEN, { value: ledger.violation }, () => Promise.resolve())
 }

@@ -15,6 +15,8 @@ interface Task {
   readonly runsMs: number
   /** The number of first attempts that throw. */
   readonly failures: number
+  /** Whether its first start postpones it. */
+  readonly postpones?: boolean
 }
 
 /** Gives the clients of the simulation access to the queue through each node. */
@@ -23,6 +25,8 @@ interface Desk {
   /** Adds a job, and removes it again. */
   cancel: (job: readonly [task: Task, options: AddOptions]) => void
   schedule: () => void
+  /** Pauses the queue for a moment. */
+  pause: () => void
   /** Stops the node's worker gracefully, and starts another one. */
   replace: () => void
 }
@@ -78,8 +82,9 @@ function work(tasks: Queue<Task>, node: SimulatedNode): () => Promise<void> {
   const signals = new Set<AbortSignal>()
   const running = (): number => [...signals].filter(({ aborted }) => !aborted).length
   const worker: Worker = tasks.work(
-    async ({ name, runsMs, failures }, { id, attempt: count, signal }) => {
+    async ({ name, runsMs, failures, postpones }, { id, attempt: count, starts, signal, postpone }) => {
       const attempt = ledger.start(ledger.entryOf(name || id), number, count)
+      if (postpones && starts === 1) return postpone(TICK_MS)
       signals.add(signal)
       ledger.check(running() <= CONCURRENCY, 'Q6', `a worker of ${node.name} runs ${running()} jobs`)
       for (let leftMs = ledger.isRepaired ? 0 : runsMs; leftMs > 0 && !signal.aborted; leftMs -= TICK_MS) {
@@ -132,6 +137,7 @@ function desk(tasks: Queue<Task>, node: SimulatedNode) {
       add: (job) => answer(add(job)),
       cancel: (job) => answer(cancel(job)),
       schedule: () => answer(tasks.schedule('tick', { name: '', runsMs: 0, failures: 0 }, { cron: '* * * * * *' })),
+      pause: () => answer(tasks.pause().then(() => node.system.after(300, () => void tasks.resume().catch(() => {})))),
       replace: () => {
         const stopOld = stop
         stop = work(tasks, node)
@@ -152,6 +158,7 @@ export async function useQueue(client: SimulatedClient): Promise<void> {
     name,
     runsMs: oneOf(0, 0, 0, 0, 30, 30, 30, 300, 300, 2_000, 1e9),
     failures: oneOf(0, 0, 0, 0, 1, 2, 3),
+    postpones: random.below(8) === 0,
   }
   const options = {
     group: oneOf(undefined, undefined, 'a', 'b', 'c'),
@@ -161,7 +168,7 @@ export async function useQueue(client: SimulatedClient): Promise<void> {
   const send = (f: keyof Desk, payload?: unknown): Promise<unknown> =>
     client.operation(f, { key: name }, () => oneOf(...desks).ask(f, payload as never, { timeoutMs: 2_000 }))
   const one = random.below(30)
-  if (one < 2) await send(oneOf('schedule', 'replace', 'replace'))
+  if (one < 2) await send(oneOf('schedule', 'pause', 'replace', 'replace'))
   else if (one < 5) await send('cancel', [task, options])
   else if (one < 18) await send('add', [task, options])
   else for (let i = 0; i < 2; i++) await send('add', [task, { ...options, id: name }])
@@ -190,6 +197,7 @@ export async function auditQueue(cluster: SimulatedCluster): Promise<void> {
   }
   const drained = async (tasks: Queue<Task>) => {
     await tasks.unschedule('tick')
+    await tasks.resume()
     const status = await tasks.status()
     last = status.counts
     const { waiting, delayed, active } = status.counts
@@ -206,7 +214,8 @@ export async function auditQueue(cluster: SimulatedCluster): Promise<void> {
     await cluster.sleep(2_000)
     await until(drained)
     ledger.drained(await until(deadOf))
-    await until(async (tasks) => Promise.all((await deadOf(tasks)).map((job) => tasks.retry(job))))
+    const retryAll = (tasks: Queue<Task>) => tasks.each({ status: 'dead' }, (job) => tasks.retry(job))
+    await until(async (tasks) => ((await retryAll(tasks)).failed === 0 ? true : null))
     ledger.audit(await until(drained))
   } catch (error) {
     world.violations.push({ kind: 'liveness', name: 'Q1', message: (error as Error).message, atMs: world.nowMs })

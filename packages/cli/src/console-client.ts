@@ -43,8 +43,8 @@ export class ConsoleClient {
     this.#silenceMs = Math.min(SILENCE_MS, this.#actionMs)
   }
 
-  get(path: string): Promise<unknown> {
-    return this.#json(path, null, this.#silenceMs)
+  get(path: string, limitMs: number = this.#silenceMs): Promise<unknown> {
+    return this.#json(path, null, limitMs)
   }
 
   /** Requests an action, which the node must allow. */

@@ -11,6 +11,7 @@ import type { NodeCommandOptions } from './commands/node.ts'
 import type { GivenOptions } from './commands/simulation.ts'
 import { status } from './commands/status.ts'
 import { watch } from './commands/watch.ts'
+import { type WorkCall, type WorkOptions, work } from './commands/work.ts'
 import type { NodeOptions } from './console-client.ts'
 import type { HistoryOptions } from './histories/check-history.ts'
 import { ProcessTerminal } from './process-terminal.ts'
@@ -107,6 +108,45 @@ export async function run(
     .action(async (actor: string, message: string, json: string | undefined, options: ActionOptions) => {
       result = await tell({ actor, message, json }, options, terminal)
     })
+  /** A command that shows and changes runs or jobs. */
+  const operating = (kind: WorkCall['kind'], name: string, about: string, actions: readonly string[]): Command =>
+    querying(name, about)
+      .argument('[name]', 'default: count all')
+      .addArgument(new Argument('[action]').choices(['counts', 'list', 'get', ...actions]))
+      .argument('[id]', 'without one, the action applies to all that match the filters')
+      .option('--status <status>', 'filter: the status')
+      .option('--since <time>', 'filter: at or after this time, such as 2027-01-31T09:00Z')
+      .option('--until <time>', 'filter: before this time')
+      .option('--error <text>', 'filter: a part of the error message')
+      .option('--all', 'apply the action without a filter')
+      .option('--limit <n>', 'how many to list, default 50')
+      .option('--rate <n>', 'actions a second, default 200, and 5000 for purge')
+      .option('--yes', 'skip the confirmation')
+      .action(
+        async (name: string | undefined, action: string | undefined, id: string | undefined, options: WorkOptions) => {
+          result = await work({ kind, name, action, id }, options, terminal)
+        },
+      )
+  operating('workflows', 'workflows', 'count, list, retry, cancel, signal, terminate or remove runs', [
+    'retry',
+    'cancel',
+    'signal',
+    'terminate',
+    'remove',
+  ])
+    .option('--prefix <text>', 'filter: the start of the id')
+    .option('--code-version <n>', 'filter: the version that the run started with')
+    .option('--from <name>', 'for retry: a further call to repeat')
+    .option('--reason <text>', 'for cancel and terminate')
+    .option('--signal <name>', 'for signal: its name')
+    .option('--payload <json>', 'for signal: its payload')
+  operating('queue', 'queues', 'count, list, retry or remove jobs; pause, resume or purge a queue', [
+    'retry',
+    'remove',
+    'pause',
+    'resume',
+    'purge',
+  ]).option('--group <name>', 'the group of the job, or a filter')
   querying('drain [node]', 'stop a node gracefully and wait for it; by default the one at --url')
     .option('--replicas', 'move all its replicas to other nodes instead, and leave it running')
     .action(async (node: string | undefined, options: ActionOptions) => {

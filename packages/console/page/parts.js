@@ -27,6 +27,11 @@ export function typeTabs({ nodes }, kind, page, search) {
   return { name, tabs: html`<nav class="sorts" aria-label="Names">${links}</nav>` }
 }
 
+/** Makes all answers stale, because an action has changed the data. */
+export function refetch() {
+  for (const answer of answers.values()) if (answer.askedMs !== Infinity) answer.askedMs = -Infinity
+}
+
 /**
  * Shows the answer of a part to a query, and keeps it fresh while the page is drawn.
  *

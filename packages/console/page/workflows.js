@@ -1,3 +1,4 @@
+import { actionButton, actionStatus, confirmed } from './actions.js'
 import { count, duration } from './format.js'
 import { html, svg } from './html.js'
 import { fetched, typeTabs } from './parts.js'
@@ -39,7 +40,8 @@ export function workflowsPage(view, search, draw) {
   return html`
     <section>
       ${tabs}${counts}<p class="dim">Each node counts from its start.</p>
-      ${fetched('blocked', { ...part, status: 'blocked' }, draw, (/** @type {RunRow[]} */ runs) => blocked(name, runs.length))}
+      ${fetched('blocked', { ...part, status: 'blocked', show: 'counts' }, draw, (/** @type {{ blocked: number }} */ counts) => blocked(name, counts.blocked))}
+      ${actionStatus(part)}
     </section>
     ${
       id === null
@@ -47,7 +49,7 @@ export function workflowsPage(view, search, draw) {
         : html`<section class="detail" tabindex="-1">
             <h2>${id}</h2>
             <p class="tools"><a class="close" href=${link(filter)}>Close</a></p>
-            ${fetched('run', { ...part, id }, draw, timeline)}
+            ${fetched('run', { ...part, id }, draw, (/** @type {RunView} */ run) => html`${buttons({ ...part, id }, run.status, `the run "${id}"`, draw)}${timeline(run)}`)}
           </section>`
     }
     <section>
@@ -61,14 +63,58 @@ export function workflowsPage(view, search, draw) {
           ${STATUSES.map((one) => html`<a href=${link({ name, status: one })} aria-current=${one === status}>${one}</a>`)}
         </nav>
       </div>
+      ${status === null ? null : buttons({ ...part, filter: { status, prefix } }, status, selection(status), draw)}
       ${fetched('runs', { ...part, ...filter, prefix }, draw, (/** @type {RunRow[]} */ runs) => runTable(runs, filter, id))}
     </section>
   `
 }
 
+/** @param {string} status */
+function selection(status) {
+  return `all ${status} runs${prefix === '' ? '' : ` whose id starts with "${prefix}"`}`
+}
+
+/**
+ * The actions that suit a status.
+ *
+ * @param {{ kind: string, name: string, id?: string, filter?: object }} target one run, or a filter
+ * @param {string} status @param {string} subject names the target in questions @param {() => void} draw
+ */
+function buttons(target, status, subject, draw) {
+  const isOpen = ['running', 'undoing', 'blocked'].includes(status)
+  /** @param {string} title @param {() => object | null} prepare */
+  const button = (title, prepare) =>
+    actionButton(target.filter ? `${title} all` : title, { ...target, action: title.toLowerCase() }, prepare, draw)
+  const retry = target.filter ? confirmed(`Retry ${subject}?`) : () => ({})
+  return html`<p class="tools">
+    ${['blocked', 'failed', 'cancelled'].includes(status) ? button('Retry', retry) : null}
+    ${isOpen && status !== 'undoing' ? button('Signal', () => askForSignal(subject)) : null}
+    ${isOpen && status !== 'undoing' ? button('Cancel', confirmed(`Cancel ${subject}, and undo the steps?`)) : null}
+    ${isOpen ? button('Terminate', confirmed(`Terminate ${subject}? Nothing is undone, and no retry is possible.`)) : null}
+    ${isOpen ? null : button('Remove', confirmed(`Remove ${subject} permanently?`))}
+  </p>`
+}
+
+/** @param {string} subject */
+function askForSignal(subject) {
+  const signal = prompt(`The name of the signal for ${subject}:`)
+  let question = 'Its payload as JSON, or nothing:'
+  for (let text = ''; signal; question = 'That is not JSON. A string needs double quotes:') {
+    const typed = prompt(question, text)
+    if (typed === null) return null
+    text = typed
+    try {
+      return { signal, payload: text.trim() === '' ? undefined : JSON.parse(text) }
+    } catch {
+      // The next question says so.
+    }
+  }
+  return null
+}
+
 /** A blocked run needs an operator, but is rarely among the first ids. @param {string} name @param {number} runs */
 function blocked(name, runs) {
-  const text = runs === 1 ? '1 run is' : `${runs === SHOWN_RUNS ? 'At least ' : ''}${runs} runs are`
+  const text = runs === 1 ? '1 run is' : `${runs.toLocaleString()} runs are`
   return runs === 0 ? null : html`<p><a class="error" href=${link({ name, status: 'blocked' })}>${text} blocked</a></p>`
 }
 
@@ -97,7 +143,7 @@ function runTable(runs, filter, chosen) {
 }
 
 /** @param {RunView} run */
-function timeline({ status, startedMs, endedMs, nowMs, error, entries, omitted }) {
+function timeline({ status, startedMs, endedMs, nowMs, error, progress, entries, omitted }) {
   const fromMs = entries[0]?.startedMs ?? startedMs
   const spanMs = Math.max(1, (endedMs ?? nowMs) - fromMs)
   const rows = entries.map((entry) => {
@@ -109,7 +155,7 @@ function timeline({ status, startedMs, endedMs, nowMs, error, entries, omitted }
     const isShown = entry.status !== 'completed' && entry.error !== null
     return html`<tr>
       <th title=${name}>${title} <span class="dim">${kind === 'step' || kind === 'input' ? '' : kind}</span></th>
-      <td>${entry.status}</td>
+      <td>${entry.status}${entry.isRetried ? html`<span class="dim">, retried</span>` : null}</td>
       <td class="span"><svg viewBox="0 0 100 10" preserveAspectRatio="none" aria-hidden="true">${svg`<rect class=${entry.status} x=${x} width=${width} height="10"></rect>`}</svg></td>
       <td>${duration(tookMs)}</td>
       <td class="more" title=${entry.error?.message ?? ''}>${failures}</td>
@@ -119,6 +165,8 @@ function timeline({ status, startedMs, endedMs, nowMs, error, entries, omitted }
   return html`
     <p><b>${status}</b> <span class="dim">Started ${new Date(startedMs).toLocaleString()}.</span></p>
     ${error === null ? null : html`<p class="error brief">${error.message}</p>`}
+    ${error?.cause?.stack === undefined ? null : html`<pre class="stack" tabindex="0">${error.cause.stack}</pre>`}
+    ${progress === undefined ? null : html`<p class="brief">Progress: ${JSON.stringify(progress)}</p>`}
     ${omitted === 0 ? null : html`<p class="dim">The first ${count(omitted)} entries are not shown.</p>`}
     <div class="scroll" tabindex="0"><table class="timeline">
       <thead><tr><th>Step</th><th>Status</th><th class="span">Timeline of ${duration(spanMs)}</th><th>Took</th><th class="more">Failures</th><th class="value">Result or error</th></tr></thead>

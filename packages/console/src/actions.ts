@@ -13,6 +13,8 @@ import {
 } from '@troupe/core'
 import { internalsOf, nodeOf, type StoreActions, storeActions, textsOf } from '@troupe/core/internal'
 import { entityAt } from './entities.ts'
+import { partsOf } from './parts.ts'
+import { streamAction } from './responses.ts'
 import { BACKUP_TYPE, receiveBackup, sendBackup } from './store-routes.ts'
 
 /** The actions that a console may take on a node that allows it. */
@@ -80,7 +82,7 @@ export class Actions {
 
   /** Whether a path stands for an action. */
   has(path: string): boolean {
-    return path === '/ask' || path === '/tell' || path === '/stop' || STORE_PATHS.includes(path)
+    return ['/ask', '/tell', '/stop', '/part', ...STORE_PATHS].includes(path)
   }
 
   /** @param request from somebody who may use the console @returns null if the answer was streamed to `response` */
@@ -99,6 +101,7 @@ export class Actions {
     const action = parsed(body)
     if (typeof action === 'string') return refused(400, action)
     if (STORE_PATHS.includes(path)) return this.#operate(path, action, response)
+    if (path === '/part') return this.#actOnPart({ ...action }, response)
     const { node = this.#system.uid } = action
     const agent = this.#system.findAll(ActionAgent).find((ref) => nodeOf(ref) === node)
     if (agent === undefined) return refused(403, `No node with that uid allows actions. ${WAY_OUT}`)
@@ -106,6 +109,15 @@ export class Actions {
     this.#system.log.info(`console: stopping node ${node}`)
     agent.tell('stop')
     return { status: 202, body: { node } }
+  }
+
+  #actOnPart(request: Readonly<Record<string, unknown>>, response: ServerResponse): ActionAnswer | null {
+    const { kind, name, action, id, filter } = request
+    const act = partsOf(this.#system).find((part) => part.kind === kind && part.name === name)?.act
+    if (act === undefined) return refused(404, 'This node has no workflow or queue with that "kind" and "name".')
+    this.#system.log.info(`console: received the action ${JSON.stringify({ kind, name, action, id, filter })}`)
+    streamAction(response, this.#system, (options) => act(request, options))
+    return null
   }
 
   /** The query names the entity. The content is a backup, unless `before` selects a scheduled one. */

@@ -72,9 +72,11 @@ export interface Console {
  * - `/entities?name=NAME&prefix=PREFIX`: up to 50 active entities with that key prefix.
  * - `/entities/saved?name=NAME&prefix=PREFIX`: the first 50 keys of saved entities. `&index=INDEX&value=VALUE` searches an index.
  * - `/entity?name=NAME&key=KEY`: one entity with its state, alarms and last rows. The request does not activate the entity.
- * - `/part?kind=workflows&name=NAME`: the first 50 runs of a workflow, optionally filtered by `&status=` and `&prefix=`. `&id=ID`
- *   returns one run with its last 500 entries.
- * - `/part?kind=queue&name=NAME`: the status of a queue.
+ * - `/part?kind=workflows&name=NAME`: the first 50 runs of a workflow, or `&limit=N`. The fields of a `RunFilter`, such as `&status=`,
+ *   select runs, and `&show=counts` counts them. `&id=ID` returns one run with its last 500 entries.
+ * - `/part?kind=queue&name=NAME`: the status of a queue. `&show=jobs` lists the jobs that match a `JobFilter`, and `&id=ID` returns one.
+ * - `POST /part`: an action of `troupe workflows` or `troupe queues`, such as `{ "kind": "queue", "name": "mails", "action": "retry",
+ *   "filter": { "status": "dead" } }`. The progress comes as server-sent events, and closing them ends the action. Requires `allowActions`.
  * - `/explain?code=CODE`: the error reference for a code.
  * - `/follow?path=PATH`: a trace of the next request to an actor, as server-sent events that end with `"state":"over"`. Nodes
  *   record messages only while a trace is pending or in progress.

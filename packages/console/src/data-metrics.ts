@@ -21,6 +21,7 @@ type Part =
   | PartRow
   | { readonly kind: 'silent'; readonly name: string }
   | { readonly kind: 'jobs'; readonly name: string; readonly status: QueueTotals }
+  | { readonly kind: 'runs'; readonly name: string; readonly blocked: number }
 
 type Definition = readonly [
   name: string,
@@ -94,15 +95,24 @@ const DEFINITIONS: readonly Definition[] = [
   ],
   ofWorkflows(
     'blocked',
-    'Times a run was found blocked; each blocked run is counted at least once a minute',
+    'Times a run was found blocked; blocked runs are checked repeatedly',
     ({ blocked }) => blocked,
   ),
+  [
+    'workflows_blocked_runs',
+    'gauge',
+    'Blocked runs in the whole cluster',
+    (part, labels) => (part.kind === 'runs' ? gauge(part.blocked, labels) : []),
+  ],
   ofWorkflows('steps', 'Successful attempts of steps and undos', ({ steps }) => steps),
   ofWorkflows('failed_attempts', 'Failed attempts of steps and undos', ({ failedAttempts }) => failedAttempts),
   ofJobs('jobs', 'Jobs in the whole queue, by status', ({ counts }, labels) =>
     (['waiting', 'delayed', 'active', 'dead'] as const).flatMap((status) =>
       gauge(counts[status], { ...labels, status }),
     ),
+  ),
+  ofJobs('paused', '1 while the queue is paused, else 0', ({ isPaused }, labels) =>
+    gauge(Number(isPaused === true), labels),
   ),
   ofJobs('oldest_job_seconds', 'Time that the oldest waiting job has waited for a worker', ({ oldest }, labels) =>
     gauge((oldest?.waitedMs ?? 0) / 1_000, labels),
@@ -139,7 +149,11 @@ export async function dataMetrics(system: ActorSystem): Promise<string> {
 
 function labelOf({ kind }: Part): string {
   if (kind === 'backups') return 'name'
-  return kind === 'workflows' ? 'workflow' : kind === 'queue' || kind === 'jobs' ? 'queue' : 'keyspace'
+  return kind === 'workflows' || kind === 'runs'
+    ? 'workflow'
+    : kind === 'queue' || kind === 'jobs'
+      ? 'queue'
+      : 'keyspace'
 }
 
 async function readParts(system: ActorSystem): Promise<readonly Part[]> {
@@ -152,7 +166,13 @@ async function readParts(system: ActorSystem): Promise<readonly Part[]> {
     const status = kind === 'queue' ? await inspect?.({}, STATUS_MS).catch(() => null) : null
     return status == null ? [] : [{ kind: 'jobs', name, status: status as QueueTotals }]
   })
-  return (await Promise.all([...parts, ...jobs])).flat()
+  const runs = partsOf(system).map(async ({ kind, name, inspect }): Promise<Part[]> => {
+    if (kind !== 'workflows' || inspect === undefined) return []
+    const counted = inspect({ show: 'counts', status: 'blocked' }, STATUS_MS) as Promise<{ readonly blocked: number }>
+    const counts = await within(system, STATUS_MS, counted, () => null).catch(() => null)
+    return counts === null ? [] : [{ kind: 'runs', name, blocked: counts.blocked }]
+  })
+  return (await Promise.all([...parts, ...jobs, ...runs])).flat()
 }
 
 function ofKeyspace(name: string, help: string, read: (status: KeyspaceView) => number | undefined): Definition {

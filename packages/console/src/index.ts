@@ -1,4 +1,5 @@
 export type { KeyspaceNode, KeyspaceView } from '@troupe/data/internal'
+export type { JobInfo, Progress, QueueTotals, RunRow, RunView } from '@troupe/workflows/internal'
 export { appearInConsole, type Console, type ConsoleOptions, serveConsole } from './console.ts'
 export type { ClusterView } from './live.ts'
 export { type Explanation, explain } from './manual.ts'

@@ -1,11 +1,13 @@
 import type { ServerResponse } from 'node:http'
 import type { ActorSystem } from '@troupe/core'
+import { textsOf } from '@troupe/core/internal'
 import type { History } from './history.ts'
 
 /** A quiet stream gets a comment so often, in ms. Proxies and `fetch` close a connection that is idle for long. */
 const HEARTBEAT_MS = 10_000
 /** A viewer that has read nothing for so long is disconnected, in ms. */
 const STUCK_MS = 30_000
+const PROGRESS_MS = 200
 const MAX_BUFFERED_BYTES = 1024 * 1024
 
 export function json(response: ServerResponse, status: number, value: unknown): void {
@@ -76,6 +78,33 @@ export function streamEvents(response: ServerResponse, system: ActorSystem, hist
   })
 }
 
+/** Streams the progress of an action, and then its result or error. The action is aborted if the viewer goes. */
+export function streamAction(
+  response: ServerResponse,
+  system: ActorSystem,
+  act: (options: {
+    readonly signal: AbortSignal
+    readonly onProgress: (progress: unknown) => void
+  }) => Promise<unknown>,
+): void {
+  stream(response, system, (send) => {
+    const controller = new AbortController()
+    let nextMs = system.clock.now() + PROGRESS_MS
+    const onProgress = (progress: unknown): void => {
+      if (system.clock.now() < nextMs || response.writableNeedDrain) return
+      nextMs = system.clock.now() + PROGRESS_MS
+      send({ progress })
+    }
+    void act({ signal: controller.signal, onProgress })
+      .then(
+        (progress) => send({ progress, isDone: true }),
+        (error) => send({ error: textsOf(error).message }),
+      )
+      .then(() => response.end())
+    return () => controller.abort()
+  })
+}
+
 /** Sends server-sent events until the viewer is gone. @param subscribe returns a function that ends the subscription */
 function stream(
   response: ServerResponse,
@@ -89,7 +118,7 @@ function stream(
   response.flushHeaders()
   const beat = (): void => {
     // No empty line follows: the command of bd99a459 expects data before each one.
-    if (!response.writableNeedDrain) response.write(':\n')
+    if (!response.writableNeedDrain && !response.writableEnded) response.write(':\n')
     heartbeat = system.after(HEARTBEAT_MS, beat)
   }
   let heartbeat = system.after(HEARTBEAT_MS, beat)

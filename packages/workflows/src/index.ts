@@ -1,4 +1,12 @@
-export { type DeadJob, type JobName, JobQueueFullError } from './queue/messages.ts'
+export type { EachOptions, Progress } from './bulk.ts'
+export {
+  type DeadJob,
+  type JobFilter,
+  type JobInfo,
+  type JobName,
+  JobQueueFullError,
+  type JobStatus,
+} from './queue/messages.ts'
 export {
   type AddOptions,
   Queue,
@@ -8,15 +16,18 @@ export {
   type ScheduleOptions,
 } from './queue/queue.ts'
 export type { WorkContext, Worker, WorkOptions } from './queue/worker.ts'
+export type { Schedule, ScheduleTimes } from './schedule.ts'
 export { type RunError, WorkflowError } from './workflow/errors.ts'
 export type { HistoryEntry } from './workflow/history.ts'
 export type { RunInfo, RunStatus } from './workflow/messages.ts'
 export {
+  type CallOptions,
   type StepContext,
   type StepOptions,
   type Workflow,
   type WorkflowContext,
+  type WorkflowOptions,
   type WorkflowShape,
   workflow,
 } from './workflow/workflow.ts'
-export { WorkflowRun, Workflows, type WorkflowsOptions, workflows } from './workflow/workflows.ts'
+export { type RunFilter, WorkflowRun, Workflows, type WorkflowsOptions, workflows } from './workflow/workflows.ts'

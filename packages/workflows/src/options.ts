@@ -1,8 +1,8 @@
 // The options that workflows and queues have in common.
 
-import { checkOptions, is, type OptionCheck } from '@troupe/core'
+import { type ActorSystem, checkOptions, is, type OptionCheck, type Random } from '@troupe/core'
 import { backoffMs } from '@troupe/core/internal'
-import type { EntitiesOptions } from '@troupe/data'
+import { type EntitiesOptions, store } from '@troupe/data'
 
 /** A hundred years. */
 export const MAX_DELAY_MS: number = 36_525 * 86_400_000
@@ -37,10 +37,20 @@ export function checkBackoff(where: string, backoff: Backoff | undefined): void 
   })
 }
 
-/** The delay after a failed attempt. @param failures the number of earlier failures */
-export function retryDelayMs(backoff: Backoff | undefined, failures: number): number {
+/**
+ * The delay after a failed attempt. It is up to a fifth longer, within `maxMs`, so that work that failed together is not retried together.
+ *
+ * @param failures the number of earlier failures
+ */
+export function retryDelayMs(backoff: Backoff | undefined, failures: number, random: Random): number {
   const { minMs = 1_000, maxMs = Math.max(minMs, 3_600_000) } = backoff ?? {}
-  return backoffMs(minMs, maxMs, failures)
+  const delayMs = backoffMs(minMs, maxMs, failures)
+  return Math.min(maxMs, delayMs + Math.floor((delayMs * random.below(200)) / 1_000))
+}
+
+/** The timeout of a request that must outlast a failover, the start of a cluster, or the restore at its start. */
+export function patientMs(system: ActorSystem): number {
+  return store(system).isHeld ? 6 * 3_600_000 : 60_000
 }
 
 export function isText(maxLength: number): OptionCheck {

@@ -7,7 +7,7 @@ export interface WorkflowsView {
   readonly completed: number
   readonly failed: number
   readonly cancelled: number
-  /** The checks that found a run blocked. Each blocked run is checked at least once a minute. */
+  /** The checks that found a run blocked. Each blocked run is checked repeatedly. */
   readonly blocked: number
   /** Successful attempts of steps and undos. */
   readonly steps: number
@@ -22,7 +22,9 @@ export interface RunRow {
   readonly endedMs: number | null
   readonly steps: number
   readonly pending: readonly string[]
-  readonly error: { readonly message: string } | null
+  readonly error: { readonly message: string; readonly cause?: { readonly stack?: string } | null } | null
+  readonly version?: number
+  readonly progress?: unknown
 }
 
 /** A run with the last entries of its history. */
@@ -38,6 +40,7 @@ export interface RunView extends RunRow {
     readonly failures: number
     readonly error: { readonly message: string } | null
     readonly value: unknown
+    readonly isRetried?: boolean
   }[]
   /** The number of earlier entries. */
   readonly omitted: number
@@ -57,6 +60,8 @@ export interface QueueView {
 export interface QueueTotals {
   /** The jobs by status. `completed` counts all jobs that were ever completed. */
   readonly counts: Readonly<Record<'waiting' | 'delayed' | 'active' | 'dead' | 'completed', number>>
+  /** Present while the queue is paused. */
+  readonly isPaused?: boolean
   /** The job that has waited longest for a worker. */
   readonly oldest: { readonly id: string; readonly waitedMs: number } | null
   /** The last 10 failed or stalled attempts, the latest first. */

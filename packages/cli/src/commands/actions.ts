@@ -90,7 +90,7 @@ export function timeoutMsOf(timeout: string): number {
   throw new CommandError(`--timeout must be a number of seconds above 0 and up to 600, not ${timeout}`, CALLED_WRONGLY)
 }
 
-function payloadOf(json: string | undefined): unknown {
+export function payloadOf(json: string | undefined): unknown {
   if (json === undefined) return undefined
   // Node decodes arguments as UTF-8, and puts this character in place of anything else.
   if (json.includes('\uFFFD'))

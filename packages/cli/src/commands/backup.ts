@@ -1,7 +1,6 @@
 import { createReadStream, type Stats } from 'node:fs'
 import { open, realpath, rename, rm, stat } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
-import { createInterface } from 'node:readline'
 import type { Writable } from 'node:stream'
 import { FileInUseError, TroupeError } from '@troupe/core'
 import { nodeDisk } from '@troupe/core/node-disk'
@@ -13,6 +12,7 @@ import {
   type RestoredEntity,
   readFolders,
 } from '@troupe/data'
+import { confirms } from '../confirm.ts'
 import { ConsoleClient, type NodeOptions } from '../console-client.ts'
 import { CALLED_WRONGLY, CommandError, DONE, escaped, plain, type Terminal, table } from '../terminal.ts'
 import { timeoutMsOf } from './actions.ts'
@@ -221,17 +221,6 @@ function lossesOf({ keyspaces, warnings }: Recovery): string {
   if (lines.length === 1)
     lines.push('These folders contain all writes that were acknowledged before their nodes stopped.')
   return lines.join('\n')
-}
-
-async function confirms(question: string, terminal: Terminal): Promise<boolean> {
-  terminal.err(`${question} [yes/no]`)
-  const lines = createInterface({ input: terminal.input ?? process.stdin })
-  try {
-    const { value = '' } = await lines[Symbol.asyncIterator]().next()
-    return /^y(es)?$/i.test(value.trim())
-  } finally {
-    lines.close()
-  }
 }
 
 /** Writes a backup, and checks it on the way. A file gets its name only when it is complete and durable. */

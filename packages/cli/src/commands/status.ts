@@ -1,15 +1,17 @@
-import type { ClusterView, KeyspaceView, MemberView, NodeReport } from '@troupe/console'
+import type { ClusterView, KeyspaceView, MemberView, NodeReport, QueueTotals } from '@troupe/console'
 import { ConsoleClient, type NodeOptions } from '../console-client.ts'
 import { coloured, DONE, FAILED, plain, type Terminal, table } from '../terminal.ts'
 
-/** `troupe status`. @returns FAILED if a node cannot be reached, is not ready or has a problem, replicas are missing, entities cannot start, or a job keeps crashing */
+/** `troupe status`. @returns FAILED if a node cannot be reached, is not ready or has a problem, replicas are missing, entities cannot start, a job keeps crashing, backups fail, or runs are blocked */
 export async function status(options: NodeOptions & { readonly json?: boolean }, terminal: Terminal): Promise<number> {
-  const view = await new ConsoleClient(options, terminal).measured(MEASURED_MS)
-  const faults = faultsOf(view)
+  const client = new ConsoleClient(options, terminal)
+  const view = await client.measured(MEASURED_MS)
+  const work = await workOf(client, view)
+  const faults = [...faultsOf(view), ...work.faults]
   if (options.json) terminal.out(JSON.stringify({ ...view, faults }))
   else {
     terminal.out(table([HEADING, ...nodesOf(view).map((node) => rowOf(node, view))]))
-    for (const line of linesOf(view)) terminal.out(line)
+    for (const line of [...linesOf(view), ...work.lines]) terminal.out(line)
     for (const fault of faults) terminal.out(coloured(terminal, 'bad', fault))
   }
   return faults.length === 0 ? DONE : FAILED
@@ -27,6 +29,33 @@ interface Node {
   readonly state: string
   /** Undefined for a node that has no console, or does not respond. */
   readonly report: NodeReport | undefined
+}
+
+/** Reports the blocked runs and the jobs. A part that does not answer is left out, because the faults of its keyspace say why. */
+async function workOf(
+  client: ConsoleClient,
+  { nodes, self }: ClusterView,
+): Promise<Record<'lines' | 'faults', string[]>> {
+  const parts = nodes.find(({ uid }) => uid === self)?.parts ?? []
+  const ask = async <T>(query: Readonly<Record<string, string>>): Promise<T | null> =>
+    (await client.get(`/part?${new URLSearchParams(query)}`).catch(() => null)) as T | null
+  const blocked = async ({ kind, name }: NodeReport['parts'][number]): Promise<string[]> => {
+    const { blocked = 0 } = (await ask<{ blocked?: number }>({ kind, name, show: 'counts', status: 'blocked' })) ?? {}
+    const wayOut = `see "troupe workflows ${plain(name)} list --status blocked"`
+    return blocked === 0
+      ? []
+      : [`workflow ${plain(name)} has ${blocked} blocked ${blocked === 1 ? 'run' : 'runs'}; ${wayOut}`]
+  }
+  const jobs = async ({ kind, name }: NodeReport['parts'][number]): Promise<string[]> => {
+    const status = await ask<QueueTotals>({ kind, name })
+    if (status === null) return []
+    const { waiting, delayed, active, dead } = status.counts
+    const counts = `${waiting} waiting, ${delayed} delayed, ${active} active, ${dead} dead`
+    return [`queue ${plain(name)}: ${counts}${status.isPaused ? ', paused' : ''}`]
+  }
+  const faults = Promise.all(parts.filter(({ kind }) => kind === 'workflows').map(blocked))
+  const lines = Promise.all(parts.filter(({ kind }) => kind === 'queue').map(jobs))
+  return { lines: (await lines).flat(), faults: (await faults).flat() }
 }
 
 /** The members as the queried node sees them, and connected nodes that are not members. */
@@ -88,6 +117,44 @@ function keyspacesOn({ parts }: NodeReport): readonly (readonly [name: string, v
 }
 
 function linesOf(view: ClusterView): readonly string[] {
+  const rehearsing = rehearsingOf(view).map(({ name }) => plain(name))
+  const rehearsal = `rehearsal on ${rehearsing.join(', ')}: no alarms, jobs, steps or backups run there`
+  return [...keyspaceLinesOf(view), ...backupLinesOf(view), ...(rehearsing.length === 0 ? [] : [rehearsal])]
+}
+
+function rehearsingOf({ nodes }: ClusterView): readonly NodeReport[] {
+  return nodes.filter(({ parts }) => parts.some(({ kind, status }) => kind === 'entities' && status.isRehearsal))
+}
+
+function rehearsalFaultsOf(view: ClusterView): readonly string[] {
+  const rehearsing = rehearsingOf(view)
+  const real = view.nodes.filter(
+    (node) => !rehearsing.includes(node) && node.parts.some(({ kind }) => kind === 'entities'),
+  )
+  if (rehearsing.length === 0) return []
+  return real.map(
+    ({ name }) => `${plain(name)} runs real jobs, although other nodes rehearse; set REHEARSAL on all or none`,
+  )
+}
+
+/** The node that makes the backups knows the newest one first. */
+function backupLinesOf({ nodes }: ClusterView): readonly string[] {
+  const all = nodes.flatMap(({ parts }) => parts).filter((part) => part.kind === 'backups')
+  return [...new Set(all.map(({ name }) => name))].map((name) => {
+    const agesMs = all.filter((part) => part.name === name && part.status.hasBackup).map(({ status }) => status.ageMs)
+    const age =
+      agesMs.length === 0 ? 'none is known' : `the newest is ${Math.round(Math.min(...agesMs) / 60_000)} min old`
+    return `backups ${plain(name)}: ${age}`
+  })
+}
+
+function backupFaultsOf({ name: node, parts }: NodeReport): readonly string[] {
+  return parts.flatMap(({ kind, name, status }) =>
+    kind === 'backups' && status.problem ? `backups ${plain(name)} on ${plain(node)} ${plain(status.problem)}` : [],
+  )
+}
+
+function keyspaceLinesOf(view: ClusterView): readonly string[] {
   return [...keyspaces(view)].flatMap(([name, status]) => [
     `keyspace ${plain(name)}: ${summaryOf(status)}`,
     ...zoneLinesOf(name, status),
@@ -189,6 +256,8 @@ function faultsOf(view: ClusterView): readonly string[] {
     ...problemsOf(view),
     ...view.nodes.flatMap(entityFaultsOf),
     ...view.nodes.flatMap(suspectsOf),
+    ...view.nodes.flatMap(backupFaultsOf),
+    ...rehearsalFaultsOf(view),
   ]
 }
 

@@ -200,7 +200,9 @@ export class Dispatcher {
 
   #wake(): void {
     this.#awake = true
-    this.#scheduler.defer(this.#drain)
+    // A drain serves many senders, so it must not run in the context of the first one.
+    if (this.#scheduler.detach === undefined) this.#scheduler.defer(this.#drain)
+    else this.#scheduler.detach(this.#drain)
   }
 
   /** Throws what a bug of the runtime throws, and continues with the next entry. */

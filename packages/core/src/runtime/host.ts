@@ -40,10 +40,32 @@ const resolved = /* @__PURE__ */ Promise.resolve()
 class HostScheduler implements Scheduler {
   /** Browsers have no `setImmediate`. */
   readonly #turns = typeof setImmediate === 'function' ? null : new MessageTurns(new MessageChannel())
+  #detached: (() => void)[] = []
+  #startDetached = this.#prepareDetached()
 
   defer(task: () => void): void {
     // The reaction of a settled promise costs 52 ns, queueMicrotask 158.
     void resolved.then(task)
+  }
+
+  detach(task: () => void): void {
+    if (this.#detached.push(task) === 1) this.#startDetached()
+  }
+
+  /** A promise reaction runs in the asynchronous context in which it was added, whoever resolves the promise. */
+  #prepareDetached(): () => void {
+    let start!: () => void
+    const started = new Promise<void>((resolve) => {
+      start = resolve
+    })
+    void started.then(() => {
+      const tasks = this.#detached
+      this.#detached = []
+      this.#startDetached = this.#prepareDetached()
+      for (let i = 1; i < tasks.length; i++) this.defer(tasks[i]!)
+      tasks[0]!()
+    })
+    return start
   }
 
   yield(task: () => void): void {

@@ -46,6 +46,11 @@ export interface Cancellable {
 export interface Scheduler {
   /** Runs `task` after the current JavaScript turn, before timers and I/O. It must not throw. */
   defer(task: () => void): void
+  /**
+   * Like `defer`, but `task` sees the `AsyncLocalStorage` values that the creator of the scheduler saw, and not those of the caller.
+   * Optional: without it a handler may see the values of another request.
+   */
+  detach?(task: () => void): void
   /** Runs `task` after timers and I/O have had a turn. It must not throw. */
   yield(task: () => void): void
   /**
@@ -59,6 +64,12 @@ export interface Scheduler {
    * Optional: without it the wait is a guess.
    */
   afterInput?(task: () => void): void
+}
+
+/** Starts work that does not belong to the caller's request. It runs immediately if the scheduler cannot detach it. */
+export function runDetached(scheduler: Scheduler, task: () => void): void {
+  if (scheduler.detach === undefined) task()
+  else scheduler.detach(task)
 }
 
 /** In a busy process timers are late by up to two slices of the dispatcher. A later one, in ms, means that it was stalled. */

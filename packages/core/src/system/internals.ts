@@ -18,6 +18,7 @@ export type SystemInternals = Pick<
   | 'stopAsSignalled'
   | 'stopPhases'
   | 'trace'
+  | 'tracing'
 >
 
 export function internalsOf(system: ActorSystem): SystemInternals {

@@ -1,6 +1,6 @@
-import { isInternal, type TracedMessage, type Tracer } from '../actor/cell/tracing.ts'
+import { isInternal, type TracedMessage, type Tracer, type WorkSpan } from '../actor/cell/tracing.ts'
 import { bytesOf, textOf } from '../codec/text.ts'
-import { InvalidOptionError } from '../errors.ts'
+import { InvalidOptionError, toError } from '../errors.ts'
 import type { ActorSystem } from './actor-system.ts'
 import { internalsOf } from './internals.ts'
 
@@ -125,15 +125,22 @@ class OpenTelemetryTracer implements Tracer {
     if (!trace.isSpanContextValid(sender)) return void call(() => {})
     const scope = trace.setSpanContext(ROOT_CONTEXT, sender)
     const span = this.#start('process', CONSUMER, message, scope, [{ context: sender }])
-    const onEnd = (error: Error | null): void => {
-      if (error !== null) {
-        span.recordException(error)
-        span.setAttribute('error.type', error.name)
-        span.setStatus({ code: ERROR, message: error.message })
-      }
-      span.end()
-    }
-    context.with(trace.setSpan(scope, span), () => call(onEnd))
+    context.with(trace.setSpan(scope, span), () => call((error) => end(span, error)))
+  }
+
+  span<T>({ name, attributes }: WorkSpan, work: () => Promise<T>): Promise<T> {
+    const { context, trace, ROOT_CONTEXT } = this.#api
+    const span = trace.getTracer('troupe').startSpan(name, { kind: CONSUMER, attributes }, ROOT_CONTEXT)
+    return context.with(trace.setSpan(ROOT_CONTEXT, span), work).then(
+      (result) => {
+        end(span, null)
+        return result
+      },
+      (error) => {
+        end(span, toError(error))
+        throw error
+      },
+    )
   }
 
   outside(task: () => void): void {
@@ -175,6 +182,15 @@ class OpenTelemetryTracer implements Tracer {
     if (bytes.length <= STATE_AT) return identity
     return { ...identity, traceState: this.#api.createTraceState(textOf(bytes.subarray(STATE_AT))) }
   }
+}
+
+function end(span: OpenSpan, error: Error | null): void {
+  if (error !== null) {
+    span.recordException(error)
+    span.setAttribute('error.type', error.name)
+    span.setStatus({ code: ERROR, message: error.message })
+  }
+  span.end()
 }
 
 /** The fields of W3C Trace Context: 16 bytes for the trace, 8 for the span, 1 for the flags, and `tracestate` if there is one. */

@@ -12,6 +12,11 @@ export interface StatusPart<Kind extends string = string, View = unknown> {
   readonly keyed?: KeyedPart
   /** Answers a query of the part's page in the dashboard, with plain data. @returns null if there is no such thing */
   inspect?(query: Readonly<Record<string, string>>, timeoutMs: number): Promise<unknown>
+  /** Performs an action of an operator. It calls `onProgress` meanwhile, and resolves to the last progress. */
+  act?(
+    request: Readonly<Record<string, unknown>>,
+    options: { readonly signal: AbortSignal; readonly onProgress: (progress: unknown) => void },
+  ): Promise<unknown>
 }
 
 export const statusParts: Extension<Set<StatusPart>> = extension('status-parts', () => new Set<StatusPart>())

@@ -1,10 +1,18 @@
 import type { EntityRows } from '@troupe/data'
-import { BATCH_BYTES, type JobName, MAX_PRIORITY, type NewJob, NO_JOB, type QueueContext } from './messages.ts'
+import {
+  BATCH_BYTES,
+  type JobName,
+  MAX_PRIORITY,
+  type NewJob,
+  NO_JOB,
+  type QueueContext,
+  type Retries,
+} from './messages.ts'
 
 /** A `blocked` job waits for an earlier one of its group. A `ready` job may be leased. */
 export type Phase = 'blocked' | 'delayed' | 'ready' | 'dead' | 'completed'
 
-export interface StoredJob extends Omit<NewJob, 'delayMs' | 'payload'> {
+export interface StoredJob extends Pick<NewJob, 'id' | 'isNamed' | 'group' | 'priority'> {
   /** Null if it is stored in a row of its own, or the job is completed. */
   payload: Uint8Array | null
   bytes: number
@@ -20,6 +28,10 @@ export interface StoredJob extends Omit<NewJob, 'delayMs' | 'payload'> {
   /** The number of the latest stalls in which it ran alone. */
   alone: number
   error: string | null
+  postponements: number
+  retries: Retries | null
+  /** Whether a replacement waits for the end of its lease. */
+  isReplaced: boolean
 }
 
 /** The stored form of a job. The names of its fields would be half of the row. */
@@ -38,6 +50,9 @@ type JobRow = readonly [
   stalls: number,
   error: string | null,
   alone?: number,
+  postponements?: number,
+  retries?: Retries | null,
+  isReplaced?: boolean,
 ]
 
 /** The part of a partition's state that describes its rows. */
@@ -51,6 +66,8 @@ export interface Totals {
   priority: number
   /** The time of the alarm `wake`. */
   wakeMs: number
+  /** Whether the next job is the one that was added first, instead of the one that became ready first. Absent if `resumed` is empty. */
+  isTurnOfResumed?: boolean
 }
 
 /** A larger payload has its own row, so that a change of the job does not write it again. */
@@ -62,7 +79,8 @@ const ORDERS_PER_PRIORITY = 2 ** 45
  *
  * Invariants:
  * - A job is in the index of its phase, unless it is blocked or leased.
- * - A job of a group is in `groups` until it is completed or dead. All but the first of each group are blocked.
+ * - A job of a group is in `groups` until it is completed or dead. All but the first `groupConcurrency` of each group are blocked.
+ * - A job in `resumed` is also in `ready`, unless a node of 9d0ad4c3 has taken it.
  */
 export class JobStore {
   readonly #ctx: QueueContext
@@ -74,6 +92,9 @@ export class JobStore {
   readonly #timers: EntityRows<string, string>
   readonly #dead: EntityRows<string, number>
   readonly #groups: EntityRows<string, string>
+  /** The ready jobs that have waited for their group, at the positions that they had when they were added. */
+  readonly #resumed: EntityRows<string, number>
+  readonly #replacements: EntityRows<NewJob, string>
 
   constructor(ctx: QueueContext, totals: Totals) {
     this.#ctx = ctx
@@ -84,6 +105,8 @@ export class JobStore {
     this.#timers = ctx.rows('timers')
     this.#dead = ctx.rows('dead')
     this.#groups = ctx.rows('groups')
+    this.#resumed = ctx.rows('resumed')
+    this.#replacements = ctx.rows('replacements')
   }
 
   get(key: string): Promise<StoredJob | undefined> {
@@ -94,13 +117,16 @@ export class JobStore {
     return job.payload ?? (await this.#payloads.get(keyOf(job)))!
   }
 
-  /** The key of the first job of a group. */
-  async firstOf(group: string): Promise<string | undefined> {
-    return (await this.#groups.list({ prefix: prefixOf(group), limit: 1 }))[0]?.value
+  /** The number of further jobs that a group can take without blocking them. */
+  async roomIn(group: string, concurrency: number): Promise<number> {
+    const first = await this.#groups.list({ prefix: prefixOf(group), limit: concurrency })
+    if (first.length === 0 || first.length === concurrency) return concurrency - first.length
+    // The concurrency may have been raised, and a new job must not pass the blocked ones.
+    return (await this.get(first.at(-1)!.value))?.phase === 'blocked' ? 0 : concurrency - first.length
   }
 
-  /** @param isBlocked whether its group has a job */
-  add({ id, isNamed, group, priority, delayMs, payload }: NewJob, isBlocked: boolean): void {
+  /** @param isBlocked whether its group has no room */
+  add({ id, isNamed, group, priority, delayMs, atMs, payload, retries }: NewJob, isBlocked: boolean): void {
     const isInline = payload.length <= INLINE_BYTES
     const job: StoredJob = {
       id,
@@ -117,11 +143,27 @@ export class JobStore {
       stalls: 0,
       alone: 0,
       error: null,
+      postponements: 0,
+      retries: retries ?? null,
+      isReplaced: false,
     }
     if (!isInline) this.#payloads.put(keyOf(job), payload)
     this.#totals.bytes += job.bytes
     // Without a delay, a blocked job must not depend on the clock, which may be set back.
-    this.admit(job, delayMs === 0 ? 0 : this.#ctx.clock.wall() + delayMs, isBlocked)
+    this.admit(job, atMs ?? (delayMs === 0 ? 0 : this.#ctx.clock.wall() + delayMs), isBlocked)
+  }
+
+  /** Keeps a job until the lease of the job with its id has ended. */
+  replaceLater(leased: StoredJob, replacement: NewJob): void {
+    this.#replacements.put(keyOf(leased), replacement)
+    leased.isReplaced = true
+    this.save(leased)
+  }
+
+  async takeReplacement(job: StoredJob): Promise<NewJob> {
+    const replacement = await this.#replacements.get(keyOf(job))
+    this.#replacements.delete(keyOf(job))
+    return replacement!
   }
 
   /** Puts a new or dead job at the end of its group. */
@@ -166,13 +208,27 @@ export class JobStore {
     this.#jobs.delete(keyOf(job))
   }
 
-  /** Takes a job out of its group, and unblocks the next one. */
-  async leaveGroup({ group, turn }: StoredJob): Promise<void> {
-    if (group === null) return
-    this.#groups.delete(prefixOf(group) + padded(turn))
-    const key = await this.firstOf(group)
-    const next = key === undefined ? undefined : await this.get(key)
-    if (next?.phase === 'blocked') this.schedule(next, next.atMs)
+  /** Takes a job out of its group. Call `unblock` afterwards. */
+  leaveGroup({ group, turn }: StoredJob): void {
+    if (group !== null) this.#groups.delete(prefixOf(group) + padded(turn))
+  }
+
+  /** Unblocks the jobs that are now among the first of their group. Two calls for one group must not overlap. */
+  async unblock(group: string, concurrency: number): Promise<void> {
+    const blocked: StoredJob[] = []
+    for (const { value } of (await this.#groups.list({ prefix: prefixOf(group), limit: concurrency })).toReversed()) {
+      const job = await this.get(value)
+      if (job?.phase !== 'blocked') break
+      blocked.unshift(job)
+    }
+    for (const job of blocked) {
+      // A job that is missing from `resumed` could be passed by a later one of its group.
+      const hasRivals = this.#totals.priority !== NO_JOB || concurrency > 1
+      this.schedule(job, job.atMs)
+      if (job.phase !== 'ready' || !hasRivals) continue
+      this.#resumed.put(positionOf(job.priority, job.turn), keyOf(job))
+      this.#totals.isTurnOfResumed ??= true
+    }
   }
 
   /** Lets workers take a ready job. A job that has been leased returns to its position. */
@@ -184,17 +240,56 @@ export class JobStore {
   /** Removes a ready job from its index. */
   withdraw(job: StoredJob): void {
     this.#ready.delete(positionOf(job.priority, job.order))
+    if (job.group !== null && this.#totals.isTurnOfResumed !== undefined)
+      this.#resumed.delete(positionOf(job.priority, job.turn))
   }
 
   /** Removes the first jobs from the index `ready`, up to a priority. */
   async take(limit: number, priority: number): Promise<StoredJob[]> {
     const rows = await this.#ready.list({ limit: limit + 1 })
     const jobs = await this.#load(rows.slice(0, limit).filter(({ key }) => priorityAt(key) <= priority))
-    const taken = fitting(jobs)
+    const taken = fitting(this.#totals.isTurnOfResumed === undefined ? jobs : await this.#withResumed(jobs))
     for (const job of taken) this.withdraw(job)
-    const next = rows[taken.length]
+    const positions = new Set(taken.map((job) => positionOf(job.priority, job.order)))
+    const next = rows.find(({ key }) => !positions.has(key))
     this.#totals.priority = next === undefined ? NO_JOB : priorityAt(next.key)
     return taken
+  }
+
+  /**
+   * Gives every second place to a job that has waited for its group, if it was added before the job in that place. Such a job thus
+   * waits for no later backlog, and a group with a backlog takes at most half of the places from the others.
+   */
+  async #withResumed(ready: readonly StoredJob[]): Promise<StoredJob[]> {
+    const totals = this.#totals
+    const rows = await this.#resumed.list({ limit: ready.length + 1 })
+    if (rows.length === 0) delete totals.isTurnOfResumed
+    if (rows.length === 0) return [...ready]
+    const resumed = (await Promise.all(rows.map((row) => this.#resumedAt(row)))).filter((job) => job !== null)
+    const chosen = new Map<string, StoredJob>()
+    const isFree = (job: StoredJob): boolean => !chosen.has(keyOf(job))
+    while (chosen.size < ready.length) {
+      const first = ready.find(isFree)!
+      const rival = totals.isTurnOfResumed ? resumed.find(isFree) : undefined
+      const job = rival?.priority === first.priority && rival.turn < first.order ? rival : first
+      chosen.set(keyOf(job), job)
+      totals.isTurnOfResumed = job !== rival
+    }
+    return [...chosen.values()]
+  }
+
+  /** @returns null, and deletes the row, if its job is no longer ready */
+  async #resumedAt({ key, value }: { readonly key: number; readonly value: string }): Promise<StoredJob | null> {
+    const job = await this.get(value)
+    const isReady = job?.phase === 'ready' && (await this.#ready.get(positionOf(job.priority, job.order))) !== undefined
+    if (isReady && positionOf(job.priority, job.turn) === key) return job
+    this.#resumed.delete(key)
+    return null
+  }
+
+  /** The jobs from a key on. */
+  async from(start: string, limit: number): Promise<StoredJob[]> {
+    return (await this.#jobs.list({ start, limit })).map(({ value }) => jobOf(value))
   }
 
   /** The ready job that has waited longest. It is the first of its priority. */
@@ -262,13 +357,33 @@ export function fitting(jobs: readonly StoredJob[]): StoredJob[] {
 function rowOf(job: StoredJob): JobRow {
   const { id, isNamed, group, priority, payload, bytes, phase, atMs, order, turn, failures, stalls, error, alone } = job
   const row = [id, isNamed, group, priority, payload, bytes, phase, atMs, order, turn, failures, stalls, error] as const
+  const { postponements, retries, isReplaced } = job
+  if (postponements > 0 || retries !== null || isReplaced) return [...row, alone, postponements, retries, isReplaced]
   return alone === 0 ? row : [...row, alone]
 }
 
 function jobOf(row: JobRow): StoredJob {
-  const [id, isNamed, group, priority, payload, bytes, phase, atMs, order, turn, failures, stalls, error, alone = 0] =
-    row
-  return { id, isNamed, group, priority, payload, bytes, phase, atMs, order, turn, failures, stalls, error, alone }
+  const [id, isNamed, group, priority, payload, bytes, phase, atMs, order, turn, failures, stalls, error, ...rest] = row
+  const [alone = 0, postponements = 0, retries = null, isReplaced = false] = rest
+  return {
+    id,
+    isNamed,
+    group,
+    priority,
+    payload,
+    bytes,
+    phase,
+    atMs,
+    order,
+    turn,
+    failures,
+    stalls,
+    error,
+    alone,
+    postponements,
+    retries,
+    isReplaced,
+  }
 }
 
 export function keyOf({ id, group }: JobName): string {

@@ -2,6 +2,7 @@
 import { hash32, TroupeError } from '@troupe/core'
 import type { EntityContext } from '@troupe/data'
 import type { Backoff } from '../options.ts'
+import type { StoredSchedule } from '../schedule.ts'
 import type { QueueTotals } from '../views.ts'
 
 /** The number of entities that hold a queue's jobs. It is part of the stored format: another one would strand jobs and split groups. */
@@ -35,6 +36,14 @@ export interface Settings {
   readonly rateLimit: { readonly max: number; readonly perMs: number } | null
   readonly maxPartitionJobs: number
   readonly maxPartitionBytes: number
+  /** Absent for 1. */
+  readonly groupConcurrency?: number
+}
+
+/** The options of a job that replace those of its queue. */
+export interface Retries {
+  readonly attempts?: number | undefined
+  readonly backoff?: Backoff | undefined
 }
 
 /** The options that all partitions apply. */
@@ -75,7 +84,39 @@ export interface NewJob extends JobName {
   readonly delayMs: number
   /** Encoded. */
   readonly payload: Uint8Array
+  /** The earliest start. A node of 9d0ad4c3 ignores this field and the next two, and uses `delayMs`. */
+  readonly atMs?: number
+  readonly retries?: Retries
+  readonly replaces?: true
 }
+
+export const JOB_STATUSES = ['waiting', 'delayed', 'active', 'dead', 'completed'] as const
+export type JobStatus = (typeof JOB_STATUSES)[number]
+
+/** A job without its payload. A completed job is known only while its `id` is kept. */
+export interface JobInfo extends JobName {
+  readonly status: JobStatus
+  readonly priority: number
+  /** The time at which it may start, or became a dead letter, in ms since 1970. Null if it waits for its group or is completed. */
+  readonly atMs: number | null
+  readonly failures: number
+  /** The message of the last error; null if there was none. */
+  readonly error: string | null
+}
+
+/** Selects the jobs that meet all conditions. */
+export interface JobFilter {
+  readonly status?: JobStatus | undefined
+  readonly group?: string | undefined
+  /** The `atMs` of the job is at least `sinceMs`, and less than `untilMs`. */
+  readonly sinceMs?: number | undefined
+  readonly untilMs?: number | undefined
+  /** A part of the message of its last error. */
+  readonly error?: string | undefined
+}
+
+/** The position of a listing in a partition: a key of its jobs, or a number of its dead letters. */
+export type Cursor = string | number
 
 /** A full partition answers with its limits, because the caller's node may have other options. */
 export type Added = 'new' | 'duplicate' | Limits
@@ -97,6 +138,11 @@ export interface LeasedJob extends JobName {
   /** Both absent for a job that has never stalled. */
   readonly stalls?: number
   readonly isSuspect?: boolean
+  /** The next three are absent from a node of 9d0ad4c3. */
+  readonly priority?: number
+  readonly starts?: number
+  /** Whether a failure makes it a dead letter. */
+  readonly isLast?: boolean
 }
 
 /** The tokens of a worker's suspects: the one that runs alone, and those that have not started. */
@@ -105,7 +151,8 @@ export type Trial = readonly [alone: number | null, waiting: readonly number[]]
 /** The end of an attempt. */
 export type Outcome =
   | readonly [token: number, 'completed' | 'stalled']
-  | readonly [token: number, 'failed', error: string]
+  | readonly [token: number, 'failed', error: string, isFinal?: true]
+  | readonly [token: number, 'postponed', delayMs: number]
 
 /** A worker's only request to a partition. It is idempotent, apart from the new leases, which the next request confirms or returns. */
 export interface Exchange {
@@ -137,13 +184,6 @@ export interface Exchanged {
   readonly version?: number
 }
 
-export interface StoredSchedule {
-  readonly cron: string
-  readonly timeZone: string
-  /** Its `id` is that of the schedule. */
-  readonly job: NewJob
-}
-
 export interface PartitionMessages {
   add: (jobs: readonly NewJob[]) => readonly Added[]
   /** A durable message, which becomes a dead letter if the partition is full. */
@@ -163,6 +203,13 @@ export interface PartitionMessages {
   causes: () => QueueTotals['failures']
   retry: (job: JobName) => boolean
   remove: (job: JobName) => boolean
+  /** Nodes of 9d0ad4c3 lack this message and the next two. */
+  pause: (isPaused: boolean) => void
+  get: (job: JobName) => (JobInfo & { readonly payload: Uint8Array | null }) | null
+  list: (request: readonly [filter: JobFilter, from: Cursor | null]) => {
+    readonly jobs: readonly JobInfo[]
+    readonly next: Cursor | null
+  }
   status: () => QueueTotals
   wake: () => void
 }
@@ -173,10 +220,11 @@ export interface QueueMessages extends PartitionMessages {
   reserve: (starts: number) => readonly number[]
   /** Like `reserve`, with the stored limit instead of that of the limiter's node. */
   reserveWithin: (request: readonly [starts: number, rateLimit: Settings['rateLimit']]) => readonly number[]
-  /** For a schedule. @returns null, or what its pattern must be */
-  schedule: (schedule: StoredSchedule) => string | null
+  /** For a schedule, whose job has its id. @returns null, or what its pattern must be */
+  schedule: (schedule: StoredSchedule<NewJob>) => string | null
   unschedule: () => boolean
   due: () => void
+  interval: () => void
 }
 
 export type QueueContext = EntityContext<QueueMessages>

@@ -3,6 +3,7 @@ import { crashed, holdMs, isPoison, isSuspect, renewed, type SuspectView } from 
 import { finishing, query } from '@troupe/data'
 import { retryDelayMs } from '../options.ts'
 import type { QueueTotals } from '../views.ts'
+import { infoOf, listPage } from './job-listing.ts'
 import { fitting, JobStore, keyOf, type StoredJob, type Totals } from './job-store.ts'
 import {
   type Added,
@@ -55,6 +56,7 @@ interface State extends Totals {
   options: StoredOptions | null
   /** The latest jobs that keep stalling, for reports. */
   suspects: { readonly key: string; readonly name: string; readonly crashes: number; readonly atMs: number }[]
+  isPaused?: boolean
 }
 
 /** The leases are part of the state, which each turn writes. */
@@ -69,10 +71,7 @@ const KEPT_SUSPECTS = 10
 /** An older version may have completed a suspect, so its report expires. */
 const REPORTED_MS = 3_600_000
 
-/**
- * An entity with a share of a queue's jobs, which it leases to workers. Concurrent steps of a turn concern different groups, because
- * only one job of a group is leased or due.
- */
+/** An entity with a share of a queue's jobs, which it leases to workers. */
 export function partition(ctx: QueueContext, local: Settings, host: PartitionHost): Handlers<PartitionMessages> {
   const state = ctx.state<State>({
     counts: { blocked: 0, delayed: 0, ready: 0, dead: 0, completed: 0 },
@@ -107,6 +106,16 @@ export function partition(ctx: QueueContext, local: Settings, host: PartitionHos
     wake: finishing(() => wake().finally(announce)),
     retry: (name) => retry(keyOf(name)).finally(announce),
     remove: (name) => remove(keyOf(name)).finally(announce),
+    pause: finishing((isPaused) => {
+      state.isPaused = isPaused
+      announce()
+    }),
+    get: query(async (name) => {
+      const job = await jobs.get(keyOf(name))
+      if (job === undefined) return null
+      return { ...infoOf(job, leasedKeys()), payload: job.phase === 'completed' ? null : await jobs.payloadOf(job) }
+    }),
+    list: query(([filter, from]) => listPage(jobs, leasedKeys(), filter, from)),
     next: query(() => state.next),
     dead: query(async (before) => Promise.all(fitting(await jobs.deadBefore(before, PAGE_JOBS)).map(deadLetter))),
     causes: query(async () =>
@@ -137,8 +146,20 @@ export function partition(ctx: QueueContext, local: Settings, host: PartitionHos
     if (options.version > (state.options?.version ?? 0)) state.options = options
   }
 
+  function groupConcurrency(): number {
+    return settings().groupConcurrency ?? 1
+  }
+
+  function leasedKeys(): ReadonlySet<string> {
+    return new Set(state.holders.flatMap(({ leases }) => leases.map(([, key]) => key)))
+  }
+
+  function leaseOf(key: string): Lease | undefined {
+    return state.holders.flatMap(({ leases }) => leases).find(([, leased]) => leased === key)
+  }
+
   function suspects(): readonly SuspectView[] {
-    const leased = new Set(state.holders.flatMap(({ leases }) => leases.map(([, key]) => key)))
+    const leased = leasedKeys()
     return state.suspects
       .filter(({ atMs }) => atMs > ctx.clock.wall() - REPORTED_MS)
       .map(({ key, name, crashes }) => ({ name, crashes, isRunning: leased.has(key) }))
@@ -154,31 +175,66 @@ export function partition(ctx: QueueContext, local: Settings, host: PartitionHos
 
   /** Tells the workers if the priority of the next job has changed. */
   function announce(): void {
-    const priority = activeJobs() < MAX_LEASES ? state.priority : NO_JOB
+    const priority = activeJobs() < MAX_LEASES && !state.isPaused ? state.priority : NO_JOB
     if (priority !== state.next[0]) state.next = [priority, state.next[1] + 1]
   }
 
   async function add(added: readonly NewJob[]): Promise<readonly Added[]> {
     host.onAdd()
+    if (!added.some(({ replaces }) => replaces)) return addNew(added)
+    const results: Added[] = []
+    for (const job of added) results.push(job.replaces ? await replace(job) : (await addNew([job]))[0]!)
+    return results
+  }
+
+  async function addNew(added: readonly NewJob[]): Promise<readonly Added[]> {
     const keys = new Set<string>()
-    const groups = new Set<string | null>()
-    await Promise.all(
-      added.flatMap((job) => [
-        job.isNamed && jobs.get(keyOf(job)).then((known) => known && keys.add(keyOf(job))),
-        job.group !== null && jobs.firstOf(job.group).then((first) => first && groups.add(job.group)),
-      ]),
-    )
-    const { name, maxPartitionJobs, maxPartitionBytes } = settings()
+    const rooms = new Map<string | null, number>()
+    const groups = new Set(added.flatMap(({ group }) => group ?? []))
+    await Promise.all([
+      ...added.map((job) => job.isNamed && jobs.get(keyOf(job)).then((known) => known && keys.add(keyOf(job)))),
+      ...[...groups].map(async (group) => rooms.set(group, await jobs.roomIn(group, groupConcurrency()))),
+    ])
     return added.map((job) => {
-      const { blocked, delayed, ready, dead } = state.counts
       if (keys.has(keyOf(job))) return 'duplicate'
-      if (blocked + delayed + ready + dead >= maxPartitionJobs || state.bytes + job.payload.length > maxPartitionBytes)
-        return { name, maxPartitionJobs, maxPartitionBytes }
-      jobs.add(job, job.group !== null && groups.has(job.group))
+      const limits = exceededLimits(1, job.payload.length)
+      if (limits !== null) return limits
+      const room = rooms.get(job.group) ?? Number.POSITIVE_INFINITY
+      jobs.add(job, room <= 0)
       keys.add(keyOf(job))
-      groups.add(job.group)
+      rooms.set(job.group, room - 1)
       return 'new'
     })
+  }
+
+  /** @returns null if the partition has room for that many more jobs and bytes */
+  function exceededLimits(count: number, bytes: number): Exclude<Added, string> | null {
+    const { name, maxPartitionJobs, maxPartitionBytes } = settings()
+    const { blocked, delayed, ready, dead } = state.counts
+    const hasTooMany = count > 0 && blocked + delayed + ready + dead + count > maxPartitionJobs
+    return hasTooMany || state.bytes + bytes > maxPartitionBytes ? { name, maxPartitionJobs, maxPartitionBytes } : null
+  }
+
+  /** Puts a job in the place of the one with its id. An active job first ends its attempt. */
+  async function replace(job: NewJob): Promise<Added> {
+    const key = keyOf(job)
+    const lease = leaseOf(key)
+    const old = (lease && leasedJobs.get(lease[0])) ?? (await jobs.get(key))
+    const limits = exceededLimits(
+      old === undefined || old.phase === 'completed' ? 1 : 0,
+      job.payload.length - (old?.bytes ?? 0),
+    )
+    if (limits !== null) return limits
+    if (lease !== undefined) jobs.replaceLater(old!, job)
+    else {
+      await remove(key)
+      await addAdmitted(job)
+    }
+    return 'new'
+  }
+
+  async function addAdmitted(job: NewJob): Promise<void> {
+    jobs.add(job, job.group !== null && (await jobs.roomIn(job.group, groupConcurrency())) === 0)
   }
 
   async function exchange(request: Exchange): Promise<Exchanged> {
@@ -194,7 +250,7 @@ export function partition(ctx: QueueContext, local: Settings, host: PartitionHos
     const ended = holder.leases.filter(([token]) => !lost.delete(token))
     await end(holder, ended, outcomes)
     const count = Math.min(wanted, BATCH_JOBS, MAX_LEASES - activeJobs())
-    const taken = count > 0 && state.priority !== NO_JOB ? await jobs.take(count, priority) : []
+    const taken = count > 0 && state.priority !== NO_JOB && !state.isPaused ? await jobs.take(count, priority) : []
     if (holder.leases.length === 0 && taken.length > 0) state.holders.push(holder)
     const leased = await Promise.all(taken.map((job) => lease(job, holder)))
     const suspected = leased.filter(({ isSuspect }) => isSuspect).map(({ token }) => token)
@@ -213,8 +269,11 @@ export function partition(ctx: QueueContext, local: Settings, host: PartitionHos
     const token = ++state.lastNumber
     leasedJobs.set(token, job)
     holder.leases.push([token, keyOf(job)])
-    const { id, group, failures, stalls, alone } = job
-    const leased = { token, id, group, attempt: failures + 1, payload: await jobs.payloadOf(job) }
+    const { id, group, priority, failures, stalls, alone, postponements } = job
+    const attempt = failures + 1
+    const starts = attempt + stalls + postponements
+    const isLast = attempt >= (job.retries?.attempts ?? settings().attempts)
+    const leased = { token, id, group, priority, attempt, starts, isLast, payload: await jobs.payloadOf(job) }
     if (stalls === 0) return leased
     return { ...leased, stalls, isSuspect: isSuspect({ count: stalls, alone }, settings().maxStalls) }
   }
@@ -225,53 +284,73 @@ export function partition(ctx: QueueContext, local: Settings, host: PartitionHos
     const byToken = new Map(outcomes.map((outcome) => [outcome[0], outcome]))
     holder.leases = holder.leases.filter((lease) => !ended.has(lease))
     state.holders = state.holders.filter((one) => one.leases.length > 0)
-    const endings = leases.map(async ([token, key]) => {
-      const job = leasedJobs.get(token) ?? (await jobs.get(key))!
+    const endedJobs = await Promise.all(leases.map(([token, key]) => leasedJobs.get(token) ?? jobs.get(key)))
+    const groups = new Set<string>()
+    const replaced: StoredJob[] = []
+    for (const [i, [token]] of leases.entries()) {
+      const job = endedJobs[i]!
       leasedJobs.delete(token)
-      const outcome = byToken.get(token)
-      if (outcome === undefined) return jobs.offer(job)
-      clearSuspect(job)
-      if (outcome[1] === 'completed') return complete(job)
-      if (outcome[1] === 'failed') return fail(job, outcome[2])
-      return stall(job, holder.trial === undefined || holder.trial[0] === token)
-    })
-    await Promise.all(endings)
+      settle(job, byToken.get(token), holder.trial === undefined || holder.trial[0] === token)
+      if (job.group !== null) groups.add(job.group)
+      if (job.isReplaced) replaced.push(job)
+    }
     leasedJobs = renewed(leasedJobs)
+    if (groups.size > 0) await Promise.all([...groups].map((group) => jobs.unblock(group, groupConcurrency())))
+    for (const job of replaced) {
+      await remove(keyOf(job))
+      await addAdmitted(await jobs.takeReplacement(job))
+    }
   }
 
-  function complete(job: StoredJob): Promise<void> {
+  function settle(job: StoredJob, outcome: Outcome | undefined, wasAlone: boolean): void {
+    if (outcome === undefined) return void jobs.offer(job)
+    clearSuspect(job)
+    if (outcome[1] === 'completed') complete(job)
+    else if (outcome[1] === 'failed') fail(job, outcome[2], outcome[3] === true)
+    else if (outcome[1] === 'postponed') postpone(job, outcome[2])
+    else stall(job, wasAlone)
+  }
+
+  function postpone(job: StoredJob, delayMs: number): void {
+    job.postponements++
+    job.alone = 0
+    jobs.schedule(job, ctx.clock.wall() + delayMs)
+  }
+
+  function complete(job: StoredJob): void {
     const { keepIdsMs } = settings()
     state.completed++
     if (!job.isNamed || keepIdsMs === 0) jobs.delete(job)
     else jobs.move(job, 'completed', Math.ceil((ctx.clock.wall() + keepIdsMs) / EXPIRY_MS) * EXPIRY_MS)
-    return jobs.leaveGroup(job)
+    jobs.leaveGroup(job)
   }
 
-  function fail(job: StoredJob, error: string): Promise<void> {
-    const { attempts, backoff } = settings()
+  function fail(job: StoredJob, error: string, isFinal: boolean): void {
+    const { attempts = settings().attempts, backoff = settings().backoff } = job.retries ?? {}
     job.alone = 0
-    const delayMs = retryDelayMs(backoff, job.failures)
-    return requeue(job, error, ++job.failures < attempts ? delayMs : null)
+    const delayMs = retryDelayMs(backoff, job.failures, ctx.random)
+    job.failures++
+    requeue(job, error, job.failures < attempts && !isFinal ? delayMs : null)
   }
 
   /** A stall is no failed attempt, because the job is rarely its cause. It counts as a crash. */
-  function stall(job: StoredJob, wasAlone: boolean): Promise<void> {
+  function stall(job: StoredJob, wasAlone: boolean): void {
     const crashes = crashed({ count: job.stalls, alone: job.alone }, wasAlone)
     const { count, alone } = crashes
     job.stalls = count
     job.alone = alone
     const times = count === 1 ? 'once' : `${count} times`
     const error = `the job has stalled ${times}: its worker crashed, was cut off, or was blocked for longer than leaseMs`
-    if (isPoison(crashes, settings().maxStalls)) return requeue(job, error, null)
+    if (isPoison(crashes, settings().maxStalls)) return void requeue(job, error, null)
     if (isSuspect(crashes)) {
       const suspect = { key: keyOf(job), name: titleOf(job, local.name), crashes: count, atMs: ctx.clock.wall() }
       state.suspects = [suspect, ...state.suspects].sort((a, b) => b.crashes - a.crashes).slice(0, KEPT_SUSPECTS)
     }
-    return requeue(job, error, holdMs(count))
+    requeue(job, error, holdMs(count))
   }
 
   /** @param delayMs null makes the job a dead letter, and 0 returns it to its position */
-  async function requeue(job: StoredJob, error: string, delayMs: number | null): Promise<void> {
+  function requeue(job: StoredJob, error: string, delayMs: number | null): void {
     const atMs = ctx.clock.wall()
     job.error = error
     failures.put(state.failures++ % KEPT_FAILURES, {
@@ -283,7 +362,7 @@ export function partition(ctx: QueueContext, local: Settings, host: PartitionHos
     })
     if (delayMs === null) {
       jobs.move(job, 'dead', atMs)
-      await jobs.leaveGroup(job)
+      jobs.leaveGroup(job)
     } else if (delayMs === 0) {
       jobs.save(job)
       jobs.offer(job)
@@ -314,18 +393,19 @@ export function partition(ctx: QueueContext, local: Settings, host: PartitionHos
   async function retry(key: string): Promise<boolean> {
     const job = await jobs.get(key)
     if (job?.phase !== 'dead') return false
-    const isBlocked = job.group !== null && (await jobs.firstOf(job.group)) !== undefined
-    jobs.admit({ ...job, failures: 0, stalls: 0, alone: 0 }, 0, isBlocked)
+    const isBlocked = job.group !== null && (await jobs.roomIn(job.group, groupConcurrency())) === 0
+    jobs.admit({ ...job, failures: 0, stalls: 0, alone: 0, postponements: 0 }, 0, isBlocked)
     return true
   }
 
   async function remove(key: string): Promise<boolean> {
     const job = await jobs.get(key)
-    if (job === undefined || state.holders.some(({ leases }) => leases.some((one) => one[1] === key))) return false
+    if (job === undefined || leaseOf(key) !== undefined) return false
     if (job.phase === 'ready') jobs.withdraw(job)
     clearSuspect(job)
     jobs.delete(job)
-    await jobs.leaveGroup(job)
+    jobs.leaveGroup(job)
+    if (job.group !== null) await jobs.unblock(job.group, groupConcurrency())
     return true
   }
 
@@ -337,6 +417,7 @@ export function partition(ctx: QueueContext, local: Settings, host: PartitionHos
       counts: { waiting: blocked + ready - active, delayed, active, dead, completed: state.completed },
       oldest: oldest === undefined ? null : { id: oldest.id, waitedMs: Math.max(0, ctx.clock.wall() - oldest.atMs) },
       failures: latest.map(({ value }) => value),
+      ...(state.isPaused && { isPaused: true }),
     }
   }
 }

@@ -1,7 +1,9 @@
-import { type Handlers, InvalidOptionError, protocol } from '@troupe/core'
+import { type Handlers, protocol } from '@troupe/core'
 import { type Entity, entity, finishing } from '@troupe/data'
+import { scheduleHandlers } from '../schedule.ts'
 import {
   LIMITER_KEY,
+  type NewJob,
   PARTITION_KEYS,
   partitionOf,
   type QueueContext,
@@ -9,7 +11,6 @@ import {
   RESERVED_MS,
   SCHEDULE_PREFIX,
   type Settings,
-  type StoredSchedule,
 } from './messages.ts'
 import { type PartitionHost, partition } from './partition.ts'
 
@@ -64,29 +65,11 @@ function limiter(ctx: QueueContext, settings: Settings): Partial<Handlers<QueueM
 }
 
 function schedule(ctx: QueueContext, { name }: Settings): Partial<Handlers<QueueMessages>> {
-  const state = ctx.state({ schedule: null as StoredSchedule | null })
-  return {
-    schedule: (schedule) => {
-      const { cron, timeZone } = schedule
-      try {
-        // Programs set their schedules at each start, which must not skip a time that is overdue.
-        if (cron !== state.schedule?.cron || timeZone !== state.schedule.timeZone) ctx.alarm('due', { cron, timeZone })
-      } catch (error) {
-        if (!(error instanceof InvalidOptionError)) throw error
-        return error.message.replace(/^.*? must be (.*), got .*$/s, '$1')
-      }
-      state.schedule = schedule
-      return null
-    },
-    unschedule: () => {
-      ctx.forget()
-      return state.schedule !== null
-    },
-    due: () => {
-      const template = state.schedule!.job
-      const job = { ...template, id: `${template.id}@${new Date(ctx.alarms()[0]!.atMs).toISOString()}` }
-      const to = ctx.entity(protocol<QueueMessages>(`queue-${name}`), PARTITION_KEYS[partitionOf(job)]!)
-      ctx.tell(to, 'addScheduled', job)
-    },
-  }
+  const alarms = { cron: 'due', interval: 'interval' }
+  const { set, remove, due } = scheduleHandlers<NewJob>(ctx as never, alarms, (template, suffix) => {
+    const job = { ...template, id: template.id + suffix }
+    const to = ctx.entity(protocol<QueueMessages>(`queue-${name}`), PARTITION_KEYS[partitionOf(job)]!)
+    ctx.tell(to, 'addScheduled', job)
+  })
+  return { schedule: set, unschedule: remove, due, interval: due }
 }

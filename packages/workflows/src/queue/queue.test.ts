@@ -174,12 +174,11 @@ slowTest('a failing job backs off, becomes a dead letter, and runs again after r
   work((payload) => payload === 'bad' && !isFixed && fail())
   await add(['bad', { id: 'one' }])
   await ran(10_000)
+  const [first, second, third] = gapsOf(runs)
+  t.true(first >= 500 && first <= 600 && second >= 1_000 && second <= 1_200 && third === 1_500, `${gapsOf(runs)}`)
   t.deepEqual(
-    [gapsOf(runs), runs.map(({ attempt }) => attempt)],
-    [
-      [500, 1_000, 1_500],
-      [1, 2, 3, 4],
-    ],
+    runs.map(({ attempt }) => attempt),
+    [1, 2, 3, 4],
   )
   t.like(await all('deadLetters'), [{ id: 'one', group: null, payload: 'bad', failures: 4, error: 'no luck' }])
   t.deepEqual(

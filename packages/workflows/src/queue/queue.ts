@@ -8,15 +8,28 @@ import {
   requireOptions,
 } from '@troupe/core'
 import { privateData, statusParts } from '@troupe/core/internal'
-import { type Entities, type EntitiesOptions, type EntityRef, entities, KeyspaceLimitError, store } from '@troupe/data'
+import { type Entities, type EntitiesOptions, type EntityRef, entities, KeyspaceLimitError } from '@troupe/data'
+import { type EachOptions, each, type Progress } from '../bulk.ts'
 import { codec, encodeData, MAX_VALUE_BYTES } from '../codec.ts'
-import { type Backoff, checkBackoff, isText, MAX_DELAY_MS, STORAGE_OPTIONS } from '../options.ts'
+import { type Backoff, checkBackoff, isText, MAX_DELAY_MS, patientMs, STORAGE_OPTIONS } from '../options.ts'
+import {
+  SCHEDULE_ID,
+  type Schedule,
+  type ScheduleTimes,
+  type StoredSchedule,
+  scheduleOf,
+  timesOf,
+} from '../schedule.ts'
 import type { QueueTotals, QueueView } from '../views.ts'
 import {
   type Added,
   BATCH_BYTES,
   BATCH_JOBS,
+  type Cursor,
   type DeadJob,
+  JOB_STATUSES,
+  type JobFilter,
+  type JobInfo,
   type JobName,
   JobQueueFullError,
   KEPT_FAILURES,
@@ -28,8 +41,8 @@ import {
   type QueueMessages,
   SCHEDULE_PREFIX,
   type Settings,
-  type StoredSchedule,
 } from './messages.ts'
+import { queuePart } from './operations.ts'
 import type { PartitionHost } from './partition.ts'
 import { queueEntity } from './queue-entity.ts'
 import { SharedOptions } from './shared-options.ts'
@@ -43,7 +56,7 @@ import { type LocalQueue, type WorkContext, Worker, type WorkOptions } from './w
 export interface QueueOptions extends Omit<EntitiesOptions, 'name'> {
   /** A job becomes a dead letter after this many failed attempts. Default 3. */
   readonly attempts?: number | undefined
-  /** The delay after a failure doubles from `minMs` (default 1,000) up to `maxMs` (default one hour). */
+  /** The delay after a failure doubles from `minMs` (default 1,000) up to `maxMs` (default one hour), with up to 20 % of jitter. */
   readonly backoff?: Backoff | undefined
   /** A job becomes a dead letter if it loses its worker more often, the last times while it ran alone. Default 3. */
   readonly maxStalls?: number | undefined
@@ -55,25 +68,35 @@ export interface QueueOptions extends Omit<EntitiesOptions, 'name'> {
   readonly maxPartitionJobs?: number | undefined
   /** The maximum size of their payloads. Default 256 MiB. */
   readonly maxPartitionBytes?: number | undefined
+  /** The maximum number of running jobs of each group, at most 1,000. Default 1. */
+  readonly groupConcurrency?: number | undefined
 }
 
-export interface AddOptions {
+/** `attempts` and `backoff` replace those of the queue. */
+export interface AddOptions extends Pick<QueueOptions, 'attempts' | 'backoff'> {
   /** The job is not added if its group already has one with this id. 1 to 128 characters. Default: a unique id. */
   readonly id?: string | undefined
-  /** The jobs of a group run one at a time, in the order in which they were added. 1 to 120 characters. */
+  /** The jobs of a group start in the order in which they were added, by default one at a time. 1 to 120 characters. */
   readonly group?: string | undefined
   /** An integer from -100 to 100. Lower numbers run first. Default 0. */
   readonly priority?: number | undefined
   /** The job starts no earlier than this long after it is added. Default 0. */
   readonly delayMs?: number | undefined
+  /** The earliest start, instead of `delayMs`: a date, or ms since 1970. */
+  readonly at?: Date | number | undefined
+  /** Replaces the job with the same `id`, instead of counting as a duplicate. An active job first ends its attempt. Default false. */
+  readonly replace?: boolean | undefined
 }
 
-export interface ScheduleOptions extends Pick<AddOptions, 'group' | 'priority'> {
+export interface ScheduleOptions extends Pick<AddOptions, 'group' | 'priority' | 'attempts' | 'backoff'> {
   /** A pattern such as `0 8 * * mon-fri`. */
   readonly cron: string
   /** A name such as `Europe/Berlin`. Default `UTC`. */
   readonly timeZone?: string | undefined
 }
+
+/** Names a job. */
+type JobAddress = { readonly id: string; readonly group?: string | null | undefined }
 
 /** The counts, the oldest job and the latest failures of a queue. */
 export interface QueueStatus extends QueueTotals {}
@@ -97,19 +120,24 @@ interface Lane {
 
 /** A larger payload has a request of its own, so that the request fits in a message, and its rejection affects no other job. */
 const SHARED_PAYLOAD_BYTES = 256 * 1024
-/** Long enough for a failover, or for the other nodes of a new cluster. */
-const TIMEOUT_MS = 60_000
-/** Long enough for the restore at the start. */
-const HELD_MS = 6 * 3_600_000
+const PURGED_PER_SECOND = 5_000
 
 const ID = { id: isText(128) }
 const PLACE = { group: isText(120), priority: is.integer(-MAX_PRIORITY, MAX_PRIORITY) }
-const ADD = { ...ID, ...PLACE, delayMs: is.number(0, MAX_DELAY_MS) }
-/** Leaves room for the time in the ids of its jobs. */
-const SCHEDULE_ID = { id: isText(100) }
+const RETRIES = { attempts: is.integer(1), backoff: is.object }
+const isTime = (value: unknown): string | null =>
+  is.number(0, 8.64e15)(value instanceof Date ? value.getTime() : value) && 'a valid date, or ms since 1970'
+const ADD = { ...ID, ...PLACE, ...RETRIES, delayMs: is.number(0, MAX_DELAY_MS), at: isTime, replace: is.boolean }
+const FILTER = {
+  status: is.oneOf(...JOB_STATUSES),
+  group: PLACE.group,
+  sinceMs: is.number(0, Number.POSITIVE_INFINITY),
+  untilMs: is.number(0, Number.POSITIVE_INFINITY),
+  error: is.string,
+} as const
 const OWN_OPTIONS = {
-  attempts: is.integer(1),
-  backoff: is.object,
+  ...RETRIES,
+  groupConcurrency: is.integer(1, 1_000),
   maxStalls: is.integer(0),
   keepIdsMs: is.number(0, MAX_DELAY_MS),
   rateLimit: is.object,
@@ -141,6 +169,7 @@ export function queue<T>(system: ActorSystem, name: string, options: QueueOption
     rateLimit = null,
     maxPartitionJobs = 250_000,
     maxPartitionBytes = 256 * 1024 * 1024,
+    groupConcurrency = 1,
     shards = PARTITIONS,
     ...storage
   } = options
@@ -148,7 +177,7 @@ export function queue<T>(system: ActorSystem, name: string, options: QueueOption
   if (rateLimit !== null)
     requireOptions('rateLimit of queue', rateLimit, { max: is.integer(1), perMs: is.number(1, MAX_DELAY_MS) })
   const limits = { maxStalls, keepIdsMs, rateLimit, maxPartitionJobs, maxPartitionBytes }
-  const settings: Settings = { name, attempts, backoff, ...limits }
+  const settings: Settings = { name, attempts, backoff, ...limits, ...(groupConcurrency > 1 && { groupConcurrency }) }
   const host: PartitionHost = { suspects: new Set(), onAdd: () => shared.use() }
   const partitions = entities(system, queueEntity(settings, host), { ...storage, shards })
   const shared = new SharedOptions(system, settings, partitions)
@@ -190,19 +219,12 @@ export class Queue<T> {
     system.onStop('actors-stopped', `jobs of queue "${name}"`, () => {
       for (const worker of workers) worker.abandon()
     })
-    system.extension(statusParts).add({
-      kind: 'queue',
-      name,
-      read: (): QueueView => ({
-        workers: workers.size,
-        attempts: { ...attempts },
-        suspects: [...suspects].flatMap((list) => list()),
-      }),
-      inspect: async ({ show }, timeoutMs) =>
-        show === 'causes'
-          ? (await Promise.all(this.#lanes.map(({ ref }) => ref.ask('causes', undefined, { timeoutMs })))).flat()
-          : this.status({ timeoutMs }),
+    const read = (): QueueView => ({
+      workers: workers.size,
+      attempts: { ...attempts },
+      suspects: [...suspects].flatMap((list) => list()),
     })
+    system.extension(statusParts).add({ kind: 'queue', name, read, ...queuePart(this, this.#local) })
   }
 
   /**
@@ -213,9 +235,24 @@ export class Queue<T> {
    */
   async add(payload: T, options: AddOptions = {}): Promise<JobName & { readonly isNew: boolean }> {
     checkOptions('add', options, ADD)
-    const job = this.#jobOf(payload, options)
+    let job = this.#jobOf('add', payload, options)
     if (this.#isUnreachable) await this.#requireWorker('add')
     this.#local.options.use()
+    let added = await this.#send(job)
+    // A job without an id or a group fits in any partition.
+    for (
+      let left = PARTITIONS - 1;
+      typeof added === 'object' && !job.isNamed && job.group === null && left > 0;
+      left--
+    ) {
+      job = { ...job, id: `${(partitionOf(job) + 1) % PARTITIONS}${job.id.slice(1)}` }
+      added = await this.#send(job)
+    }
+    if (typeof added === 'object') throw new JobQueueFullError(added)
+    return { id: job.id, group: job.group, isNew: added === 'new' }
+  }
+
+  #send(job: NewJob): Promise<Added> {
     const lane = this.#lanes[partitionOf(job)]!
     const isAlone = job.payload.length > SHARED_PAYLOAD_BYTES
     if (isAlone) lane.open = null
@@ -226,9 +263,7 @@ export class Queue<T> {
     if (lane.bytes >= BATCH_BYTES)
       Object.assign(lane, { open: null, gate: Promise.allSettled([batch.added]), bytes: 0 })
     if (index === BATCH_JOBS - 1) this.#next = (this.#next + 1) % PARTITIONS
-    const added = (await batch.added)[index]
-    if (typeof added === 'object') throw new JobQueueFullError(added)
-    return { id: job.id, group: job.group, isNew: added === 'new' }
+    return batch.added.then((added) => added[index]!)
   }
 
   /** @throws {InvalidOptionError} unless the current synchronous run of code starts a worker */
@@ -241,7 +276,13 @@ export class Queue<T> {
     throw new InvalidOptionError(call, 'system', expected, this.#local.system.name)
   }
 
-  #jobOf(value: T, options: AddOptions): NewJob {
+  #jobOf(call: string, value: T, options: AddOptions): NewJob {
+    const { attempts, backoff, at, replace = false } = options
+    checkBackoff(call, backoff)
+    if (at !== undefined && options.delayMs !== undefined)
+      throw new InvalidOptionError(call, 'at', 'left out with "delayMs"', at)
+    if (replace && options.id === undefined)
+      throw new InvalidOptionError(call, 'id', 'set, because "replace" is', undefined)
     const { id = `${this.#next}~${this.#newId()}`, group = null, priority = 0, delayMs = 0 } = options
     const subject = `a job of queue "${this.name}"`
     const payload = encodeData(subject, value)
@@ -250,11 +291,22 @@ export class Queue<T> {
         'value',
         `${subject} has ${payload.length} bytes; at most 15 MiB is allowed, so store the data elsewhere and add its key`,
       )
-    return { id, isNamed: options.id !== undefined, group, priority, delayMs, payload: new Uint8Array(payload) }
+    let job: NewJob = {
+      id,
+      isNamed: options.id !== undefined,
+      group,
+      priority,
+      delayMs,
+      payload: new Uint8Array(payload),
+    }
+    if (at !== undefined)
+      job = { ...job, atMs: Number(at), delayMs: Math.max(0, Number(at) - this.#local.system.clock.wall()) }
+    if (attempts !== undefined || backoff !== undefined) job = { ...job, retries: { attempts, backoff } }
+    return replace ? { ...job, replaces: true } : job
   }
 
   get #timeoutMs(): number {
-    return store(this.#local.system).isHeld ? HELD_MS : TIMEOUT_MS
+    return patientMs(this.#local.system)
   }
 
   #newId(): string {
@@ -281,19 +333,22 @@ export class Queue<T> {
    *
    * @throws {InvalidOptionError | UnknownOptionError | SystemStoppedError}
    */
-  work(handler: (payload: T, context: WorkContext) => unknown, options: WorkOptions = {}): Worker {
+  work(handler: (payload: T, context: WorkContext) => unknown, options: WorkOptions<T> = {}): Worker {
     this.#isUnreachable = false
     return new Worker(this.#local, this.#newId(), handler, options)
   }
 
-  /** Adds a job at each time of a cron pattern. It replaces the schedule with the same id, which has 1 to 100 characters. */
-  async schedule(id: string, payload: T, options: ScheduleOptions): Promise<void> {
-    requireOptions('schedule', options, { cron: is.string }, { timeZone: is.string, ...PLACE })
-    const { cron, timeZone = 'UTC' } = options
-    const job = this.#jobOf(payload, { ...options, id })
+  /** Adds a job at each time of a cron pattern or an interval. It replaces the schedule with the same id, which has 1 to 100 characters. */
+  async schedule(
+    id: string,
+    payload: T,
+    options: ScheduleOptions | (ScheduleTimes & Omit<ScheduleOptions, 'cron' | 'timeZone'>),
+  ): Promise<void> {
+    const times = timesOf(options, { ...PLACE, ...RETRIES })
+    const job = this.#jobOf('schedule', payload, { ...options, id })
     if (this.#isUnreachable) await this.#requireWorker('schedule')
-    const expected = await this.#scheduleOf(id).ask('schedule', { cron, timeZone, job }, { timeoutMs: this.#timeoutMs })
-    if (expected !== null) throw new InvalidOptionError('schedule', 'cron', expected, cron)
+    const expected = await this.#scheduleOf(id).ask('schedule', { ...times, job }, { timeoutMs: this.#timeoutMs })
+    if (expected !== null) throw new InvalidOptionError('schedule', 'cron', expected, times.cron)
   }
 
   /** Deletes a schedule, but not the jobs that it has added. @returns whether there was one */
@@ -307,11 +362,66 @@ export class Queue<T> {
   }
 
   /** Yields the schedules, in the order of their ids. */
-  async *schedules(): AsyncGenerator<{ readonly id: string; readonly cron: string; readonly timeZone: string }> {
-    for await (const { state } of this.#local.entities.list<{ schedule: StoredSchedule }>(SCHEDULE_PREFIX)) {
-      const { job, cron, timeZone } = state!.schedule
-      yield { id: job.id, cron, timeZone }
+  async *schedules(): AsyncGenerator<Schedule> {
+    for await (const { state } of this.#local.entities.list<{ schedule: StoredSchedule<NewJob> }>(SCHEDULE_PREFIX))
+      yield scheduleOf(state.schedule.job.id, state.schedule)
+  }
+
+  /** @returns null if there is no such job. A completed job has no payload */
+  async get(job: JobAddress): Promise<(JobInfo & { readonly payload: T | undefined }) | null> {
+    const found = await this.#inOrder('get', job, (partition, name) => partition.ask('get', name))
+    return found && { ...found, payload: found.payload === null ? undefined : (codec.decode(found.payload) as T) }
+  }
+
+  /** Yields the jobs that match, partition by partition. Unless `status` is `dead`, it reads all jobs. */
+  async *list(filter: JobFilter = {}): AsyncGenerator<JobInfo> {
+    checkOptions('list', filter, FILTER)
+    const { group } = filter
+    for (const { ref } of group === undefined ? this.#lanes : [this.#lanes[partitionOf({ id: '', group })]!]) {
+      let from: Cursor | null = null
+      do {
+        const page: ReturnType<QueueMessages['list']> = await ref.ask('list', [filter, from])
+        yield* page.jobs
+        from = page.next
+      } while (from !== null)
     }
+  }
+
+  /**
+   * Calls an action for each job that matches, at a limited rate.
+   *
+   * ```ts
+   * await mails.each({ status: 'dead' }, (job) => mails.retry(job))
+   * ```
+   */
+  each(filter: JobFilter, action: (job: JobInfo) => unknown, options?: EachOptions): Promise<Progress> {
+    return each(this.#local.system, this.list(filter), action, options)
+  }
+
+  /** Removes all waiting and delayed jobs, by default 5,000 a second. Pause the queue first, or its workers may still take some. */
+  purge(options?: EachOptions): Promise<Progress> {
+    const all = this.list()
+    async function* backlog(): AsyncGenerator<JobInfo> {
+      for await (const job of all) if (job.status === 'waiting' || job.status === 'delayed') yield job
+    }
+    return each(this.#local.system, backlog(), (job) => this.remove(job), {
+      ...options,
+      perSecond: options?.perSecond ?? PURGED_PER_SECOND,
+    })
+  }
+
+  /** Lets no worker take a job, also after restarts. Running jobs continue, and new ones are accepted. */
+  pause(): Promise<void> {
+    return this.#setPaused(true)
+  }
+
+  resume(): Promise<void> {
+    return this.#setPaused(false)
+  }
+
+  async #setPaused(isPaused: boolean): Promise<void> {
+    const timeoutMs = this.#timeoutMs
+    await Promise.all(this.#lanes.map((lane) => afterAdds(lane, () => lane.ref.ask('pause', isPaused, { timeoutMs }))))
   }
 
   /** Yields the jobs that have run out of attempts, partition by partition. */
@@ -324,23 +434,25 @@ export class Queue<T> {
   }
 
   /** Gives a dead letter all its attempts again, at the end of its group. @returns whether there was one */
-  retry(job: { readonly id: string; readonly group?: string | null | undefined }): Promise<boolean> {
-    return this.#change('retry', job)
+  retry(job: JobAddress): Promise<boolean> {
+    return this.#inOrder('retry', job, (partition, name) => partition.ask('retry', name))
   }
 
   /** Deletes a job that is not active, and frees its id. @returns whether there was one */
-  remove(job: { readonly id: string; readonly group?: string | null | undefined }): Promise<boolean> {
-    return this.#change('remove', job)
+  remove(job: JobAddress): Promise<boolean> {
+    return this.#inOrder('remove', job, (partition, name) => partition.ask('remove', name))
   }
 
-  async #change(message: 'retry' | 'remove', job: Parameters<Queue<T>['retry']>[0]): Promise<boolean> {
-    if (is.object(job) !== null) throw new InvalidOptionError(message, 'job', 'an object with its id and group', job)
+  async #inOrder<R>(
+    call: string,
+    job: JobAddress,
+    ask: (partition: Lane['ref'], name: JobName) => Promise<R>,
+  ): Promise<R> {
+    if (is.object(job) !== null) throw new InvalidOptionError(call, 'job', 'an object with its id and group', job)
     const { id, group = null } = job
-    requireOptions(message, { id, group: group ?? undefined }, ID, PLACE)
-    // The jobs that were just added are sent first.
-    const { ref, gate } = this.#lanes[partitionOf({ id, group })]!
-    await gate
-    return ref.ask(message, { id, group })
+    requireOptions(call, { id, group: group ?? undefined }, ID, PLACE)
+    const lane = this.#lanes[partitionOf({ id, group })]!
+    return afterAdds(lane, () => ask(lane.ref, { id, group }))
   }
 
   /** The counts, the oldest job and the latest failures of the whole queue. */
@@ -351,6 +463,13 @@ export class Queue<T> {
       for (const one of all) counts[status] += one.counts[status]
     const [oldest = null] = all.flatMap(({ oldest }) => oldest ?? []).sort((a, b) => b.waitedMs - a.waitedMs)
     const failures = all.flatMap(({ failures }) => failures).sort((a, b) => b.atMs - a.atMs)
-    return { counts, oldest, failures: failures.slice(0, KEPT_FAILURES) }
+    const isPaused = all.some((one) => one.isPaused)
+    return { counts, oldest, failures: failures.slice(0, KEPT_FAILURES), ...(isPaused && { isPaused }) }
   }
+}
+
+/** Sends a request after the jobs that were added before it, and ahead of those that are added later. */
+function afterAdds<R>(lane: Lane, ask: () => Promise<R>): Promise<R> {
+  lane.open = null
+  return lane.gate.then(ask)
 }

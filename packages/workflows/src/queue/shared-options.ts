@@ -107,7 +107,7 @@ export class SharedOptions {
 
 /** Describes each option in which two settings differ. */
 export function differencesOf(own: Settings, stored: Settings): readonly string[] {
-  return (Object.keys(own) as (keyof Settings)[]).flatMap((name) => {
+  return (Object.keys({ ...own, ...stored }) as (keyof Settings)[]).flatMap((name) => {
     const here = textOf(own[name])
     const there = textOf(stored[name])
     return here === there ? [] : `"${name}" is ${here} here, and ${there} in the store`
@@ -115,6 +115,7 @@ export function differencesOf(own: Settings, stored: Settings): readonly string[
 }
 
 function textOf(value: Settings[keyof Settings]): string {
+  if (value === undefined) return 'the default'
   if (typeof value !== 'object') return String(value)
   return value === null ? 'none' : JSON.stringify(value, Object.keys(value).sort())
 }

@@ -1,7 +1,9 @@
-import { type ActorSystem, type Cancellable, checkOptions, InvalidOptionError, is } from '@troupe/core'
-import { Attempt, internalsOf, renewed, textsOf, toError, warnLimited } from '@troupe/core/internal'
+import { type ActorSystem, type Cancellable, checkOptions, InvalidOptionError, is, requireOptions } from '@troupe/core'
+import { Attempt, internalsOf, renewed, runDetached, type WorkSpan, warnLimited } from '@troupe/core/internal'
 import { type Entities, type EntityRef, store } from '@troupe/data'
 import { codec } from '../codec.ts'
+import { MAX_DELAY_MS } from '../options.ts'
+import { errorOf, explanationOf } from '../thrown.ts'
 import {
   BATCH_JOBS,
   type Exchanged,
@@ -18,7 +20,7 @@ import {
 import { Restarts } from './restarts.ts'
 import type { SharedOptions } from './shared-options.ts'
 
-export interface WorkOptions {
+export interface WorkOptions<T = unknown> {
   /** The maximum number of jobs that this worker runs concurrently. Default 1. */
   readonly concurrency?: number | undefined
   /** An attempt fails after this time, and its `signal` aborts. Default 10 minutes. */
@@ -27,12 +29,22 @@ export interface WorkOptions {
   readonly leaseMs?: number | undefined
   /** `system.stop` waits this long for the running jobs. It then aborts them, and returns them to the queue. Default 25,000. */
   readonly stopTimeoutMs?: number | undefined
+  /** Whether an error may be retried. Otherwise the job becomes a dead letter immediately. Default: every error. */
+  readonly retryIf?: ((error: Error) => boolean) | undefined
+  /** Called when this worker has saved that a job is completed. A crash may prevent the call. */
+  onCompleted?(job: JobName & { readonly payload: T }): unknown
+  /** The same for a failed attempt. `isDead` says that the job has become a dead letter. */
+  onFailed?(job: JobName & { readonly payload: T; readonly error: Error; readonly isDead: boolean }): unknown
 }
 
 /** The second argument of a worker's handler. Its `id` is the same in each attempt, so it can make calls to other systems idempotent. */
 export interface WorkContext extends JobName {
   /** One more than the number of failed attempts. */
   readonly attempt: number
+  /** The number of starts of the job, with this one. Unlike `attempt`, it also counts crashes, stalls and postponements. */
+  readonly starts: number
+  /** Lets the job run again after a delay, without a failure. It takes effect when the handler returns. */
+  postpone(delayMs: number): void
   /** Aborts at the timeout, and when another worker may get the job. */
   readonly signal: AbortSignal
 }
@@ -60,12 +72,20 @@ interface Run {
   timer: Cancellable | null
 }
 
+/** An attempt whose outcome is not saved yet. */
+interface Ended {
+  readonly outcome: Outcome
+  /** The priority of the job if it has a group, whose next job the outcome may unblock. Otherwise `NO_JOB`. */
+  readonly unblocks: number
+  readonly onSaved?: (() => unknown) | undefined
+}
+
 /** A worker's view of one partition. At most one exchange is in flight, so each one lists all jobs that the worker has. */
 class Link {
   readonly ref: EntityRef<QueueMessages>
   /** By token. */
   runs: Map<number, Run> = new Map()
-  readonly outcomes: Outcome[] = []
+  readonly ended: Ended[] = []
   readonly restarts: Restarts
   /** The version of the options that the partition is known to have. */
   version = 0
@@ -115,6 +135,7 @@ export class Worker {
   readonly #id: string
   readonly #handler: Handler
   readonly #concurrency: number
+  readonly #options: WorkOptions
   readonly #timeoutMs: number
   readonly #termMs: number
   readonly #renewalMs: number
@@ -141,6 +162,9 @@ export class Worker {
       timeoutMs: is.number(1, Number.POSITIVE_INFINITY),
       leaseMs: is.number(100, 24 * 3_600_000),
       stopTimeoutMs: is.number(0, Number.POSITIVE_INFINITY),
+      retryIf: is.function,
+      onCompleted: is.function,
+      onFailed: is.function,
     })
     // Kubernetes kills a process 30 s after SIGTERM by default.
     const { stopTimeoutMs = 25_000, leaseMs = 30_000 } = options
@@ -155,6 +179,7 @@ export class Worker {
     this.#queue = queue
     this.#id = id
     this.#handler = handler
+    this.#options = options
     this.#concurrency = options.concurrency ?? 1
     this.#timeoutMs = options.timeoutMs ?? 600_000
     this.#termMs = Math.round(TERM * leaseMs)
@@ -235,10 +260,12 @@ export class Worker {
   #dispatchSoon(): void {
     if (this.#isDispatching || !this.#queue.workers.has(this)) return
     this.#isDispatching = true
-    void this.#queue.system.yield().then(() => {
+    const { system } = this.#queue
+    const dispatch = (): void => {
       this.#isDispatching = false
       this.#dispatch()
-    })
+    }
+    void system.yield().then(() => runDetached(internalsOf(system).runtime.scheduler, dispatch))
   }
 
   /** Shares the free slots among the partitions with the most urgent jobs, and sends all outcomes. */
@@ -246,7 +273,7 @@ export class Worker {
     const links = [...this.#links]
     if (this.#stopping !== null && links.every(({ expiry }) => expiry === null)) {
       const { system, name, workers } = this.#queue
-      const unsaved = links.reduce((sum, { outcomes }) => sum + outcomes.length, 0)
+      const unsaved = links.reduce((sum, { ended }) => sum + ended.length, 0)
       if (workers.delete(this) && unsaved > 0)
         system.log.warn(
           `a worker of queue "${name}" has stopped with ${unsaved} unsaved outcomes; those jobs may run again`,
@@ -256,12 +283,16 @@ export class Worker {
       return
     }
     if (this.#onIdle !== null && links.every(({ runs }) => runs.size === 0)) this.#onIdle()
-    const priority = Math.min(NO_JOB, ...links.map((link) => (link.isDown ? NO_JOB : link.priority)))
+    const announced = Math.min(NO_JOB, ...links.map((link) => (link.isDown ? NO_JOB : link.priority)))
+    // The next job of an urgent group is not announced until the outcome before it is saved.
+    const priority = announced === NO_JOB ? NO_JOB : Math.min(announced, ...links.map(unblockedBy))
     if (Number.isFinite(priority) && priority !== NO_JOB) this.#queue.options.use()
     const idle = links.filter(({ isBusy }) => !isBusy)
     // With no job in sight, an outcome may still unblock the next job of its group.
     const canGive = (link: Link): boolean =>
-      !link.isDown && link.priority === priority && (priority !== NO_JOB || link.outcomes.length > 0)
+      priority < announced
+        ? unblockedBy(link) === priority
+        : !link.isDown && link.priority === priority && (priority !== NO_JOB || link.ended.length > 0)
     let givers = idle.filter(canGive).length
     let free = priority === Number.NEGATIVE_INFINITY ? 0 : this.#freeSlots()
     for (const link of idle) {
@@ -269,7 +300,7 @@ export class Worker {
       // Each exchange is a write, so partitions with a backlog take turns instead of sharing the slots.
       const wanted = share > 0 && link.hasBacklog ? Math.max(share, Math.min(free, BATCH_JOBS)) : share
       free -= wanted
-      if (wanted > 0 || link.isDue || link.outcomes.length > 0) void this.#exchange(link, wanted, priority)
+      if (wanted > 0 || link.isDue || link.ended.length > 0) void this.#exchange(link, wanted, priority)
     }
   }
 
@@ -289,8 +320,8 @@ export class Worker {
     const { stored } = options
     const version = stored?.version ?? 0
     const { trial, saved } = link.restarts.report()
-    const outcomes = link.outcomes.slice(0, BATCH_JOBS)
-    const held = [...link.runs.keys(), ...link.outcomes.slice(BATCH_JOBS).map(([token]) => token)]
+    const outcomes = link.ended.slice(0, BATCH_JOBS).map(({ outcome }) => outcome)
+    const held = [...link.runs.keys(), ...link.ended.slice(BATCH_JOBS).map(({ outcome: [token] }) => token)]
     // The partition counts from a later moment, so the worker gives a job up before another worker can get it.
     const untilMs = system.clock.now() + leaseMs
     Object.assign(link, { isBusy: true, isDue: false, announced: NO_JOB })
@@ -310,7 +341,8 @@ export class Worker {
         link.version = answer.options?.version ?? answer.version ?? version
         link.isDue ||= link.version < version
         if (answer.options !== undefined) options.learn(answer.options)
-        link.outcomes.splice(0, outcomes.length)
+        for (const { onSaved } of link.ended.splice(0, outcomes.length))
+          if (onSaved !== undefined) void this.#callHook(onSaved)
         if (wanted > 0) link.hasBacklog = answer.priority !== NO_JOB
         this.#receive(link, answer, held.length, untilMs)
         saved()
@@ -400,20 +432,60 @@ export class Worker {
     const timeoutMs = this.#timeoutMs
     const timeout = (): Error =>
       new DOMException(`the job took longer than ${timeoutMs} ms (timeoutMs)`, 'TimeoutError')
-    const context = run.attempt.contextOf({ id, group, attempt })
+    let postponedMs: number | null = null
+    const postpone = (delayMs: number): void => {
+      requireOptions('postpone', { delayMs }, { delayMs: is.number(0, MAX_DELAY_MS) })
+      postponedMs = delayMs
+    }
+    const starts = job.starts ?? attempt + (job.stalls ?? 0)
+    const context = run.attempt.contextOf({ id, group, attempt, starts, postpone })
     const work = (): unknown => this.#handler(codec.decode(job.payload) as never, context)
-    const error = await run.attempt.run(work, { timers: system, timeoutMs, error: timeout }).then(() => null, toError)
+    const perform = (): Promise<unknown> => run.attempt.run(work, { timers: system, timeoutMs, error: timeout })
+    const { tracing } = internalsOf(system)
+    const error = await (tracing?.span(spanOf(name, job), perform) ?? perform()).then(() => null, errorOf)
     // An attempt whose lease has ended has already counted as a stall.
     if (!link.runs.delete(token)) return
     link.restarts.leave(token)
     attempts[error === null ? 'completed' : 'failed']++
     attempts.sumMs += system.clock.now() - sinceMs
-    if (error === null) link.outcomes.push([token, 'completed'])
-    else {
-      link.outcomes.push([token, 'failed', textsOf(error).message.slice(0, MAX_ERROR_LENGTH)])
-      warnLimited(system, `attempt ${attempt} of ${titleOf(job, name)} failed`, error, name)
-    }
+    if (error !== null) link.ended.push(this.#failed(job, error))
+    else if (postponedMs === null) link.ended.push(this.#completed(job))
+    else link.ended.push({ outcome: [token, 'postponed', postponedMs], unblocks: NO_JOB })
     this.#dispatchSoon()
+  }
+
+  #completed(job: LeasedJob): Ended {
+    const { onCompleted } = this.#options
+    const onSaved = onCompleted && (() => onCompleted(shown(job)))
+    return { outcome: [job.token, 'completed'], unblocks: priorityInGroup(job), onSaved }
+  }
+
+  #failed(job: LeasedJob, error: Error): Ended {
+    const { system, name, options } = this.#queue
+    const { retryIf, onFailed } = this.#options
+    warnLimited(system, `attempt ${job.attempt} of ${titleOf(job, name)} failed`, error, name)
+    let isFinal = true
+    try {
+      isFinal = retryIf !== undefined && !retryIf(error)
+    } catch (mistake) {
+      system.log.error(`retryIf of queue "${name}" threw an error, so ${titleOf(job, name)} is not retried`, mistake)
+    }
+    const isDead = isFinal || (job.isLast ?? job.attempt >= options.settings.attempts)
+    const text = explanationOf(error).slice(0, MAX_ERROR_LENGTH)
+    return {
+      outcome: isFinal ? [job.token, 'failed', text, true] : [job.token, 'failed', text],
+      unblocks: isDead ? priorityInGroup(job) : NO_JOB,
+      onSaved: onFailed && (() => onFailed({ ...shown(job), error, isDead })),
+    }
+  }
+
+  async #callHook(hook: () => unknown): Promise<void> {
+    const { system, name } = this.#queue
+    try {
+      await hook()
+    } catch (error) {
+      warnLimited(system, `onCompleted or onFailed of a worker of queue "${name}" threw an error`, error)
+    }
   }
 
   #expire(link: Link, why = 'its worker could not renew the lease within leaseMs'): void {
@@ -427,7 +499,8 @@ export class Worker {
   #abort(run: Run | undefined, why: string, isStalled = true): void {
     if (run === undefined) return
     const line = `${titleOf(run.job, this.#queue.name)} is aborted: ${why}`
-    if (isStalled && !this.#unstarted.has(run)) run.link.outcomes.push([run.job.token, 'stalled'])
+    if (isStalled && !this.#unstarted.has(run))
+      run.link.ended.push({ outcome: [run.job.token, 'stalled'], unblocks: NO_JOB })
     this.#putBack(run)
     warnLimited(this.#queue.system, line, undefined, why)
     run.attempt.giveUp(new DOMException(line, 'AbortError'))
@@ -441,5 +514,32 @@ export class Worker {
     run.link.isDue = true
     this.#unstarted.delete(run)
     this.#dispatchSoon()
+  }
+}
+
+function unblockedBy({ isDown, ended }: Link): number {
+  return isDown ? NO_JOB : ended.reduce((least, { unblocks }) => Math.min(least, unblocks), NO_JOB)
+}
+
+function priorityInGroup({ group, priority = NO_JOB }: LeasedJob): number {
+  return group === null ? NO_JOB : priority
+}
+
+function shown({ id, group, payload }: LeasedJob): JobName & { readonly payload: unknown } {
+  return { id, group, payload: codec.decode(payload) }
+}
+
+/** It follows the conventions of OpenTelemetry for messaging. */
+function spanOf(queue: string, { id, attempt }: LeasedJob): WorkSpan {
+  return {
+    name: `process ${queue}`,
+    attributes: {
+      'messaging.system': 'troupe',
+      'messaging.operation.name': 'process',
+      'messaging.operation.type': 'process',
+      'messaging.destination.name': queue,
+      'messaging.message.id': id,
+      'troupe.attempt': String(attempt),
+    },
   }
 }

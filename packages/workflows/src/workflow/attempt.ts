@@ -1,7 +1,18 @@
-import type { ActorSystem } from '@troupe/core'
-import { type Attempt, type Crashes, poisonError, RESUMED, toError, warnLimited } from '@troupe/core/internal'
+import type { ActorSystem, Random } from '@troupe/core'
+import {
+  type Attempt,
+  type Crashes,
+  internalsOf,
+  poisonError,
+  RESUMED,
+  toError,
+  type WorkSpan,
+  warnLimited,
+} from '@troupe/core/internal'
 import type { JobContext } from '@troupe/data'
+import { lostClassIn } from '@troupe/data/internal'
 import { retryDelayMs } from '../options.ts'
+import { errorOf } from '../thrown.ts'
 import { type RunError, thrownError } from './errors.ts'
 import { type Entry, encode } from './history.ts'
 import type { StepContext, StepOptions } from './workflow.ts'
@@ -18,51 +29,85 @@ const TIMEOUT_MS = 10 * 60_000
 /** The end of an attempt. `retryMs` is the delay before the next one; null if there is none. */
 export type Attempted = { readonly value: Uint8Array } | { readonly error: RunError; readonly retryMs: number | null }
 
+/** The parts of a run that its attempts use. */
+export interface StepHost {
+  readonly system: ActorSystem
+  /** The id of the protocol, and that of the run. */
+  readonly workflow: string
+  readonly key: string
+  /** Names the run in the log. */
+  readonly label: string
+  readonly random: () => Random
+  readonly publish: (value: unknown, job: JobContext) => Promise<void>
+}
+
 /**
  * Runs one attempt of a step or of its undo.
  *
- * @param run names the run in the log
  * @param attempt aborting it asks the work to stop. The step still waits for the work, so that an undo cannot overtake the step
  */
 export async function runStep(
-  system: ActorSystem,
-  run: string,
-  { kind, name, id, failures }: Entry,
+  host: StepHost,
+  entry: Entry,
   options: StepOptions<never>,
   work: (step: StepContext) => unknown,
   attempt: Attempt,
   job: JobContext,
 ): Promise<Attempted> {
+  const { system, label: run } = host
+  const { kind, name, id, failures } = entry
   const { timeoutMs = TIMEOUT_MS, attempts = ATTEMPTS, backoff, retryIf } = options
   const timeout = (): Error => new DOMException(`it took more than ${timeoutMs} ms (timeoutMs)`, 'TimeoutError')
-  const step = attempt.contextOf({ id: id!, attempt: failures + 1 }, job)
+  const publish = (value: unknown): Promise<void> => host.publish(value, job)
+  const step = attempt.contextOf({ id: id!, attempt: failures + 1, publish }, job)
   let result: unknown
   try {
-    result = await attempt.run(() => work(step), { timers: system, timeoutMs, error: timeout })
+    const perform = (): Promise<unknown> => attempt.run(() => work(step), { timers: system, timeoutMs, error: timeout })
+    result = await (internalsOf(system).tracing?.span(spanOf(host, entry), perform) ?? perform())
   } catch (thrown) {
     const subject = subjectOf(kind, name)
     const error = thrownError(thrown, `${subject} failed in attempt ${failures + 1}: `, name)
     if (attempt.signal.reason?.name !== 'AbortError' && !job.signal.aborted)
       warnLimited(system, `${run}: ${error.message}`, toError(thrown), subject)
     try {
-      if (kind === 'undo' || (failures + 1 < attempts && (retryIf?.(toError(thrown)) ?? true)))
-        return { error, retryMs: retryDelayMs(backoff, failures) }
+      if (kind === 'undo' || (failures + 1 < attempts && (retryIf?.(errorOf(thrown)) ?? true)))
+        return { error, retryMs: retryDelayMs(backoff, failures, host.random()) }
     } catch (mistake) {
       system.log.error(`${run}: retryIf of ${subject} threw an error, so the step is not retried`, mistake)
     }
     return { error, retryMs: null }
   }
   try {
-    return { value: encode('its result', kind === 'undo' ? undefined : result) }
+    if (kind === 'undo') return { value: encode('its result', undefined) }
+    const value = encode('its result', result)
+    warnOfLostClass(host, name, result)
+    return { value }
   } catch (error) {
-    return unsaved(system, run, name, error)
+    return unsaved(host, name, error)
   }
+}
+
+/** The names of steps may contain ids, so they are too many for names of spans. */
+function spanOf({ workflow, key }: StepHost, { kind, name, failures }: Entry): WorkSpan {
+  const attributes = {
+    'troupe.workflow': workflow,
+    'troupe.run': key,
+    'troupe.step': name,
+    'troupe.attempt': String(failures + 1),
+  }
+  return { name: `${kind} ${workflow}`, attributes }
+}
+
+function warnOfLostClass({ system, label }: StepHost, name: string, result: unknown): void {
+  const lost = lostClassIn(result)
+  if (lost === null) return
+  const what = `the result of step "${name}" contains an instance of ${lost}, which the workflow gets without its class`
+  warnLimited(system, `${label}: ${what}; return plain data only`, undefined, `result with ${lost}`)
 }
 
 /** Names a step that a crash has interrupted. @returns its failure if it keeps crashing its process; null if it may run again */
 export async function poisoned(
-  system: ActorSystem,
-  run: string,
+  { system, label: run }: StepHost,
   { kind, name, failures }: Entry,
   { attempts = ATTEMPTS }: StepOptions<never>,
   job: JobContext & Resumable,
@@ -82,7 +127,7 @@ function subjectOf(kind: Entry['kind'], name: string): string {
 }
 
 /** A result that cannot be saved is never retried: another attempt would repeat the effect, and fail in the same way. */
-export function unsaved(system: ActorSystem, run: string, name: string, thrown: unknown): Attempted {
+export function unsaved({ system, label: run }: StepHost, name: string, thrown: unknown): Attempted {
   const error = thrownError(thrown, `step "${name}" cannot be saved: `, name)
   warnLimited(system, `${run}: ${error.message}`, undefined, `result of step "${name}"`)
   return { error, retryMs: null }

@@ -1,9 +1,13 @@
 import { TroupeError } from '@troupe/core'
-import { textsOf, toError } from '@troupe/core/internal'
+import { read, textsOf } from '@troupe/core/internal'
+import { causeOf, errorOf, explanationOf, messageOf } from '../thrown.ts'
 
 /** One turn may save the errors of all open steps of a run. */
 const MAX_MESSAGE_BYTES = 1_000
+const MAX_INNER_MESSAGE_BYTES = 200
+const MAX_STACK_BYTES = 800
 const MAX_NAME_BYTES = 100
+const MAX_CAUSES = 4
 
 /** A run or a step has no result. */
 export class WorkflowError extends TroupeError {
@@ -16,7 +20,7 @@ export class WorkflowError extends TroupeError {
   readonly step: string | null
 
   constructor({ reason, message, step, cause }: RunError) {
-    super(message, cause === null ? undefined : { cause: Object.assign(new Error(cause.message), cause) })
+    super(message, cause === null ? undefined : { cause: rebuilt(cause) })
     this.reason = reason
     this.step = step
     this.retryable = reason === 'blocked' || reason === 'timeout'
@@ -29,7 +33,19 @@ export interface RunError {
   readonly message: string
   readonly step: string | null
   /** The error that the application threw; null if there is none. */
-  readonly cause: { readonly name: string; readonly message: string; readonly code: string | null } | null
+  readonly cause: SavedError | null
+}
+
+/** An error of the application as plain data. */
+interface SavedError {
+  readonly name: string
+  readonly message: string
+  readonly code: string | null
+  /** The first lines of the stack trace, without the message. Only the outermost error has them. */
+  readonly stack?: string
+  /** The call that has failed, if this is a `WorkflowError`. */
+  readonly step?: string
+  readonly cause?: SavedError
 }
 
 export function runError(reason: RunError['reason'], message: string, step: string | null = null): RunError {
@@ -38,27 +54,50 @@ export function runError(reason: RunError['reason'], message: string, step: stri
 
 /** Converts a thrown value. @param prefix starts the message */
 export function thrownError(thrown: unknown, prefix = '', step: string | null = null): RunError {
-  const isOwn = thrown instanceof WorkflowError
-  const { name, message, code } = textsOf(toError(thrown))
-  const cause = !isOwn ? { name, message, code } : thrown.cause === undefined ? null : textsOf(thrown.cause)
+  if (!(thrown instanceof WorkflowError)) {
+    const error = errorOf(thrown)
+    return { reason: 'failed', message: cut(prefix + explanationOf(error)), step, cause: saved(error, 1) }
+  }
+  const cause = causeOf(thrown)
   return {
-    reason: isOwn && thrown.reason === 'limit' ? 'limit' : 'failed',
-    message: cut(prefix + message + (isOwn ? '' : detailOf(thrown, message))),
-    step: step ?? (isOwn ? thrown.step : null),
-    cause: cause && {
-      name: cut(cause.name, MAX_NAME_BYTES),
-      message: cut(cause.message),
-      code: cause.code && cut(cause.code, MAX_NAME_BYTES),
-    },
+    reason: thrown.reason === 'limit' ? 'limit' : 'failed',
+    message: cut(prefix + thrown.message),
+    step: step ?? thrown.step,
+    cause: cause && saved(cause, 1),
   }
 }
 
-/** The text of an error's own cause. `fetch`, for example, reports only "fetch failed" in its message. */
-function detailOf(thrown: unknown, message: string): string {
-  if (!(thrown instanceof Error && thrown.cause instanceof Error)) return ''
-  const cause = textsOf(thrown.cause)
-  const detail = cause.message || cause.code
-  return detail === null || message.includes(detail) ? '' : ` (${detail})`
+/** The name of the call whose failure an error reports, itself or in a cause. */
+export function failedCallOf({ step, cause }: RunError): string | null {
+  for (let one = cause ?? undefined; step === null && one !== undefined; one = one.cause)
+    if (one.step !== undefined) return one.step
+  return step
+}
+
+function saved(error: Error, depth: number): SavedError {
+  const { name, code } = textsOf(error)
+  const stack = depth === 1 ? framesOf(error) : ''
+  const cause = depth < MAX_CAUSES ? causeOf(error) : null
+  return {
+    name: cut(name, MAX_NAME_BYTES),
+    message: cut(messageOf(error), depth === 1 ? MAX_MESSAGE_BYTES : MAX_INNER_MESSAGE_BYTES),
+    code: code && cut(code, MAX_NAME_BYTES),
+    ...(stack !== '' && { stack }),
+    ...(error instanceof WorkflowError && error.step !== null && { step: error.step }),
+    ...(cause !== null && { cause: saved(cause, depth + 1) }),
+  }
+}
+
+function framesOf(error: Error): string {
+  const stack = read(error, 'stack')
+  const start = typeof stack === 'string' ? stack.indexOf('\n    at ') : -1
+  return start === -1 ? '' : cut((stack as string).slice(start + 1), MAX_STACK_BYTES)
+}
+
+function rebuilt({ stack, cause, ...fields }: SavedError): Error {
+  const error = new Error(fields.message, cause === undefined ? undefined : { cause: rebuilt(cause) })
+  error.stack = `${fields.name}: ${fields.message}${stack === undefined ? '' : `\n${stack}`}`
+  return Object.assign(error, fields)
 }
 
 /** Shortens a string to its first whole characters that fit in `maxBytes` of UTF-8. */

@@ -9,8 +9,6 @@ const MAX_HISTORY_BYTES = 64 * 1024 * 1024
 const OLD_VALUE_BYTES = 512 * 1024
 const OLD_HISTORY_BYTES = 8 * 1024 * 1024
 const UNTIL_UPDATED = 'until all nodes run this version of Troupe, so finish the update and try again'
-/** The values in one page of a timeline, unless it has one entry. A history of 9d0ad4c3 fits in one page. */
-const TIMELINE_BYTES = OLD_HISTORY_BYTES
 const MAX_SIGNALS = 1_000
 const PAGE_ROWS = 500
 
@@ -30,13 +28,12 @@ export interface HistoryEntry {
   readonly error: RunError | null
   /** The result, the input, or the payload of a signal. */
   readonly value: unknown
+  /** Present if a `retry` has replaced the entry. It then keeps a `value` of at most 4 KiB. */
+  readonly isRetried?: true
 }
 
-/** A page of a run's entries. The last one is an array, which is all that a node of 9d0ad4c3 sends or expects. */
-export type Timeline = HistoryEntry[] | { readonly entries: HistoryEntry[]; readonly next: number }
-
 /** An entry with the fields that only the run needs. */
-export type Entry = { -readonly [K in Exclude<keyof HistoryEntry, 'value'>]: HistoryEntry[K] } & {
+export type Entry = { -readonly [K in Exclude<keyof HistoryEntry, 'value' | 'isRetried'>]: HistoryEntry[K] } & {
   /** The key of its row. */
   number: number
   value: Uint8Array | null
@@ -51,17 +48,27 @@ export type Entry = { -readonly [K in Exclude<keyof HistoryEntry, 'value'>]: His
   signal: number | null
   /** `parked`: a step has no job, because the code has not called it. `stopping`: the code does not get the result. */
   phase: 'parked' | 'stopping' | null
+  /** The end of a sleep or wait that has no alarm of its own, by the cluster's clock. */
+  dueMs: number | null
 }
+
+export type EntryRows = EntityRows<readonly unknown[], number>
 
 /** The effect of the latest retry on the history. It is part of the run's state, because one turn cannot change all rows. */
 export interface Rewind {
   /** The highest number of an entry at that time. The entries up to this number are no longer `stopping`. */
   readonly lastNumber: number
-  /** The numbers of the rows that are no longer part of the history, until they are deleted. */
+  /** The numbers of the rows that are no longer part of the history, until they are moved out of it. */
   readonly obsolete: number[]
+  /** The highest `order` at that time. This field and the next two are absent if a node of 9d0ad4c3 made the retry. */
+  readonly lastOrder?: number
+  /** The kept calls that followed a repeated one. The code need not reach them, because the new result may lead elsewhere. */
+  readonly optional?: readonly number[]
+  /** The completed calls that `retry({ from })` has named, with the round that gives each a new id. */
+  readonly renewed?: readonly (readonly [name: string, round: number])[]
 }
 
-/** A row is an array of these fields, because their names would double its size. Add new fields only at the end, after an unused one that older rows have. */
+/** A row is an array of these fields, because their names would double its size. An unused one and `dueMs` may follow. */
 const FIELDS = [
   'number',
   'kind',
@@ -82,6 +89,17 @@ const FIELDS = [
   'phase',
 ] satisfies (keyof Entry)[]
 
+export function entryOf(row: readonly unknown[]): Entry {
+  const entry = Object.fromEntries(FIELDS.map((field, i) => [field, row[i]])) as Entry
+  entry.dueMs = (row[FIELDS.length + 1] as number | undefined) ?? null
+  return entry
+}
+
+export function rowOf(entry: Entry): readonly unknown[] {
+  const row = FIELDS.map((field) => entry[field])
+  return entry.dueMs === null ? row : [...row, null, entry.dueMs]
+}
+
 /** @throws {NotSerializableError | WorkflowError} */
 export function encode(what: string, value: unknown): Uint8Array {
   const bytes = encodeData(what, value)
@@ -94,7 +112,7 @@ export function decode(bytes: Uint8Array | null): unknown {
   return bytes === null ? undefined : codec.decode(new Uint8Array(bytes))
 }
 
-function limit(message: string): WorkflowError {
+export function limit(message: string): WorkflowError {
   return new WorkflowError(runError('limit', message))
 }
 
@@ -109,31 +127,32 @@ export class History {
   readonly undos: Map<string, Entry> = new Map()
   /** The signals that no wait has taken, oldest first. */
   readonly signals: Set<Entry> = new Set()
+  /** The open entries with a `dueMs`. */
+  readonly timers: Set<Entry> = new Set()
   readonly #signalKeys = new Set<string>()
-  readonly #rows: EntityRows<readonly unknown[], number>
+  readonly #optional: ReadonlySet<number>
+  readonly #rows: EntryRows
   readonly #allowsLargeValues: () => boolean
   #lastNumber = 0
   #lastOrder = 0
   #bytes = 0
 
-  private constructor(rows: EntityRows<readonly unknown[], number>, allowsLargeValues: () => boolean) {
+  private constructor(rows: EntryRows, rewind: Rewind | null, allowsLargeValues: () => boolean) {
     this.#rows = rows
+    this.#optional = new Set(rewind?.optional)
+    this.#lastOrder = rewind?.lastOrder ?? 0
     this.#allowsLargeValues = allowsLargeValues
   }
 
-  static async load(
-    rows: EntityRows<readonly unknown[], number>,
-    rewind: Rewind | null,
-    allowsLargeValues: () => boolean,
-  ): Promise<History> {
-    const history = new History(rows, allowsLargeValues)
+  static async load(rows: EntryRows, rewind: Rewind | null, allowsLargeValues: () => boolean): Promise<History> {
+    const history = new History(rows, rewind, allowsLargeValues)
     const obsolete = new Set(rewind?.obsolete)
     const rewound = rewind?.lastNumber ?? 0
     for (let start: number | null = 1; start !== null; ) {
       const page = await rows.list({ start, limit: PAGE_ROWS })
       for (const { key, value } of page) {
         if (obsolete.has(key)) continue
-        const entry = Object.fromEntries(FIELDS.map((field, i) => [field, value[i]])) as Entry
+        const entry = entryOf(value)
         if (key <= rewound) entry.phase = null
         history.#index(entry)
       }
@@ -150,15 +169,34 @@ export class History {
     if (entry.kind === 'undo') this.undos.set(entry.name, entry)
     else if (entry.kind === 'signal') this.signals.add(entry)
     else if (entry.kind !== 'input') this.calls.set(entry.name, entry)
-    if (entry.kind === 'signal' && entry.id !== null) this.#signalKeys.add(JSON.stringify([entry.name, entry.id]))
+    if (entry.kind === 'signal' && entry.id !== null) this.#signalKeys.add(signalKey(entry.name, entry.id))
     if (entry.status === 'running') this.open.add(entry)
+    if (entry.status === 'running' && entry.dueMs !== null) this.timers.add(entry)
     this.#lastNumber = entry.number
     this.#lastOrder = Math.max(this.#lastOrder, entry.order)
     this.#bytes += entry.value?.length ?? 0
   }
 
+  get lastNumber(): number {
+    return this.#lastNumber
+  }
+
+  get lastOrder(): number {
+    return this.#lastOrder
+  }
+
+  /** Whether the code need not make the call of an entry: a rollback may have removed it, or a retry may have led past it. */
+  isOptional({ isLate, number }: Entry): boolean {
+    return isLate || this.#optional.has(number)
+  }
+
+  /** Whether an entry has an undo that has not completed. */
+  needsUndo({ hasUndo, name }: Entry): boolean {
+    return hasUndo && this.undos.get(name)?.status !== 'completed'
+  }
+
   hasSignal(name: string, id: string | null): boolean {
-    return this.#signalKeys.has(JSON.stringify([name, id]))
+    return this.#signalKeys.has(signalKey(name, id))
   }
 
   /** @returns null if another call or signal fits */
@@ -166,7 +204,7 @@ export class History {
     if (kind === 'signal' && this.signals.size >= MAX_SIGNALS)
       return limit(`it has ${MAX_SIGNALS} signals that no wait has taken; send this one later`)
     if (this.entries.size <= MAX_ENTRIES) return null
-    return limit(`a run has at most ${MAX_ENTRIES} steps and signals; split the work into child workflows`)
+    return limit(`a run has at most ${MAX_ENTRIES} steps and signals; use ctx.continueAsNew or child workflows`)
   }
 
   /** @returns null if the value fits */
@@ -204,6 +242,7 @@ export class History {
       isLate: false,
       signal: null,
       phase: null,
+      dueMs: null,
     }
     this.#index(Object.assign(entry, fields))
     this.#save(entry)
@@ -215,16 +254,33 @@ export class History {
   }
 
   #save(entry: Entry): void {
-    this.#rows.put(
-      entry.number,
-      FIELDS.map((field) => entry[field]),
-    )
+    this.#rows.put(entry.number, rowOf(entry))
   }
 
   end(entry: Entry, status: Entry['status'], endedMs: number, changes?: Partial<Entry>): void {
     this.open.delete(entry)
+    this.timers.delete(entry)
     this.#bytes += changes?.value?.length ?? 0
     this.update(Object.assign(entry, changes), { status, endedMs, order: ++this.#lastOrder })
+  }
+
+  /** Gives an open sleep or wait the time of its end. */
+  setTimer(entry: Entry, dueMs: number): void {
+    this.timers.add(entry)
+    this.update(entry, { dueMs })
+  }
+
+  /** Lets a failed step run again. */
+  reopen(entry: Entry): void {
+    this.open.add(entry)
+    this.update(entry, { status: 'running', endedMs: null, failures: 0, order: 0 })
+  }
+
+  /** Deletes all entries but the signals that no wait has taken, and replaces the input. Load the history again afterwards. */
+  restart(input: Uint8Array, nowMs: number): void {
+    for (const entry of this.entries.values())
+      if (entry.kind === 'input') this.update(entry, { value: input, startedMs: nowMs, endedMs: nowMs })
+      else if (!this.signals.has(entry)) this.#rows.delete(entry.number)
   }
 
   /** Deletes a call that has ended without taking a signal. */
@@ -237,40 +293,8 @@ export class History {
   valueIn(entry: Entry): unknown {
     return decode((entry.signal === null ? entry : this.entries.get(entry.signal)!).value)
   }
+}
 
-  /**
-   * Selects the entries that a retry discards: the undos, the calls that were undone or interrupted, the failures and timeouts after
-   * which the code made no call, and all calls that may depend on one of these. Load the history again with the result.
-   *
-   * @param error the error that ended the run
-   */
-  rewind(error: RunError, previous: Rewind | null): Rewind {
-    const calls = [...this.calls.values()]
-    const continued = new Set(calls.map(({ after }) => after))
-    const seen = calls.filter(({ phase }) => phase !== 'stopping').map(({ order }) => order)
-    // If the code threw after a sleep while other calls were open, that sleep was a timeout in a race.
-    const raced = error.reason === 'failed' && error.step === null && seen.length < calls.length ? Math.max(...seen) : 0
-    const isRepeated = ({ kind, name, status, order }: Entry): boolean =>
-      this.undos.has(name) ||
-      status === 'cancelled' ||
-      (kind === 'sleep' && order === raced) ||
-      (status !== 'completed' && (name === error.step || !continued.has(order)))
-    const first = Math.min(...calls.filter(isRepeated).map(({ order }) => order))
-    const discarded = [...calls.filter((entry) => isRepeated(entry) || entry.after >= first), ...this.undos.values()]
-    const numbers = discarded.flatMap(({ number, signal }) => (signal === null ? [number] : [number, signal]))
-    return { lastNumber: this.#lastNumber, obsolete: numbers.concat(previous?.obsolete ?? []) }
-  }
-
-  /** The entries from a number on, as far as they fit in a reply. */
-  timeline(start = 0): Timeline {
-    const entries: HistoryEntry[] = []
-    let bytes = 0
-    for (const { number, order, after, hasUndo, isLate, signal, phase, value, ...shown } of this.entries.values()) {
-      if (number < start) continue
-      bytes += value?.length ?? 0
-      if (bytes > TIMELINE_BYTES && entries.length > 0) return { entries, next: number }
-      entries.push({ ...shown, value: decode(value) })
-    }
-    return entries
-  }
+export function signalKey(name: string, id: string | null): string {
+  return JSON.stringify([name, id])
 }

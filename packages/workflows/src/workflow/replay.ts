@@ -11,13 +11,15 @@ import { toError } from '@troupe/core/internal'
 import { checkBackoff, isText } from '../options.ts'
 import { type RunError, runError, thrownError, WorkflowError } from './errors.ts'
 import type { Entry, History } from './history.ts'
-import type { StepContext, StepOptions, WorkflowContext } from './workflow.ts'
+import { encodePublished } from './output.ts'
+import { placeholders, QuietPromise } from './placeholder.ts'
+import type { CallOptions, StepContext, StepOptions, WorkflowContext } from './workflow.ts'
 
 const MAX_MS = Number.MAX_SAFE_INTEGER
 /** A rehearsal gives up after this many added steps in a row, because a loop may wait for their results. */
 const MAX_REHEARSED = 100
-/** A stand-in throws after this many reads, because a loop such as `while (list.length)` would never end. */
-const MAX_STAND_IN_READS = 1_000_000
+const BUGS = [TypeError, ReferenceError, RangeError, SyntaxError] as const
+const CALL_OPTIONS = { added: is.boolean } as const
 
 export const isName: OptionCheck = isText(80)
 
@@ -28,6 +30,7 @@ const STEP_OPTIONS = {
   retryIf: is.function,
   undo: is.function,
   formerly: isName,
+  ...CALL_OPTIONS,
 } as const
 
 /** Two consecutive yields. Only promise reactions run between them, so no timer or I/O callback can wake a step there. */
@@ -66,6 +69,30 @@ export interface Program {
 }
 
 /**
+ * The kind of an error that has ended the function.
+ * - `intended`: the function has thrown it on purpose, or a step has failed.
+ * - `bug`: an error that JavaScript throws for a mistake, an invalid call of `ctx`, or a limit.
+ * - `regression`: any error at a place that the run has already passed.
+ * - `stray`: the function awaits something other than a call of `ctx`.
+ */
+export type Fault = 'intended' | 'bug' | 'regression' | 'stray'
+
+export type Ending =
+  | { readonly result: Uint8Array }
+  /** The input for `continueAsNew`. */
+  | { readonly next: Uint8Array }
+  | { readonly error: RunError; readonly fault: Fault }
+
+interface ReplayOptions {
+  /** See `RunState`. */
+  readonly passed: number
+  /** The code does not get the results of these entries. */
+  readonly withheld?: ReadonlySet<Entry>
+  /** Called if the function ends while the replay is not running it. */
+  readonly onStrayEnd?: () => void
+}
+
+/**
  * Runs the code of a workflow against its history, and has no effects. A call is matched with its entry by name. The code gets one
  * result at a time, in the order in which the entries ended, so a race has the same winner in every replay.
  */
@@ -74,9 +101,14 @@ export class Replay {
   readonly calls: Map<string, Call> = new Map()
   /** The calls without an entry. */
   readonly fresh: Set<Call> = new Set()
+  /** The sleeps and waits among them. */
+  readonly freshTimers: Set<Call> = new Set()
+  /** The values that the code has published since the place that the run had passed. */
+  readonly published: Uint8Array[] = []
   /** Null while the code runs. */
-  outcome: { readonly result: Uint8Array } | { readonly error: RunError } | null = null
+  outcome: Ending | null = null
   thrown: Error | undefined
+  readonly #options: ReplayOptions
   readonly #program: Program
   readonly #history: History
   /** The entries that the code has not called. */
@@ -87,6 +119,11 @@ export class Replay {
   readonly #added = new Set<Call>()
   /** The highest `order` that the code has received. */
   #seen = 0
+  /** The same without late entries, which the code receives out of order. */
+  #reached = 0
+  /** Whether the code runs at a place that the run has already passed. */
+  #isPassed: boolean
+  #nowMs: number
   #isStarted = false
   /** Whether the workflow function is running. At any other time, a call comes from a step or a timer. */
   #isRunning = false
@@ -96,7 +133,10 @@ export class Replay {
   /** An entry that the code has called as another kind. */
   #conflict: Entry | undefined
 
-  constructor(program: Program, history: History) {
+  constructor(program: Program, history: History, options: ReplayOptions) {
+    this.#options = options
+    this.#isPassed = options.passed >= 0
+    this.#nowMs = history.entries.get(1)!.startedMs
     this.#program = program
     this.#history = history
     this.#missing = new Set(history.calls.values())
@@ -125,6 +165,11 @@ export class Replay {
     const call = this.calls.get(entry.name)!
     this.#added.delete(call)
     this.#seen = Math.max(this.#seen, entry.order)
+    if (!entry.isLate) {
+      this.#reached = Math.max(this.#reached, entry.order)
+      this.#nowMs = Math.max(this.#nowMs, entry.endedMs!)
+    }
+    this.#isPassed = (entry.isLate ? entry.order : this.#reached) <= this.#options.passed
     if (entry.status === 'failed') call.reject(new WorkflowError(entry.error!))
     else if (entry.kind !== 'wait') call.resolve(this.#history.valueIn(entry))
     else call.resolve(entry.status === 'timed-out' ? null : orTrue(this.#history.valueIn(entry)))
@@ -137,9 +182,10 @@ export class Replay {
   #next(): Entry | undefined {
     const next = this.#ready.at(-1)
     if (next === undefined || next.isLate || this.#added.size === 0) return this.#ready.pop()
-    for (const { after, order, isLate } of this.#missing) {
+    for (const missing of this.#missing) {
+      const { after, order } = missing
       if (after >= next.order) break
-      if (isLate || order === 0 || order > next.order) continue
+      if (this.#history.isOptional(missing) || order === 0 || order > next.order) continue
       const late = this.#ready.findLastIndex((entry) => entry.isLate)
       return late === -1 ? undefined : this.#ready.splice(late, 1)[0]
     }
@@ -150,22 +196,56 @@ export class Replay {
     this.#isStarted = true
     try {
       const input = this.#history.valueIn(this.#history.entries.get(1)!)
-      const result = this.#history.encodeOutput('the result', await this.#program.code(this.#context(), input as never))
-      this.outcome ??= { result }
+      const result = await this.#program.code(this.#context(), input as never)
+      this.#guarded('', null, () => {
+        this.outcome ??= { result: this.#history.encodeOutput('the result', result) }
+      })
     } catch (error) {
       this.thrown = toError(error)
-      this.fail(thrownError(error))
+      if (this.#isRunning) this.#threw(thrownError(error), this.#isBug(error) ? 'bug' : 'intended')
+      else this.failAsStray()
+    }
+    if (!this.#isRunning) this.#options.onStrayEnd?.()
+  }
+
+  #isBug(thrown: unknown): boolean {
+    if (!(thrown instanceof WorkflowError)) return BUGS.some((type) => thrown instanceof type)
+    return thrown.reason === 'limit' && this.#history.calls.get(thrown.step!)?.kind === 'step'
+  }
+
+  #threw(error: RunError, fault: Fault): void {
+    this.fail(error, this.#isPassed ? 'regression' : fault)
+  }
+
+  /** Ends the code if `work` throws, because the code has passed something invalid. */
+  #guarded(prefix: string, name: string | null, work: () => void): void {
+    try {
+      work()
+    } catch (error) {
+      this.#threw(thrownError(error, prefix, name), 'bug')
     }
   }
 
   /** Ends the code with an error that it cannot catch. */
-  fail(error: RunError): void {
-    this.outcome ??= { error }
+  fail(error: RunError, fault: Fault): void {
+    this.outcome ??= { error, fault }
+  }
+
+  failAsStray(): void {
+    const message = 'the workflow awaits something other than a step; move that work into ctx.step'
+    this.fail(runError('failed', message), 'stray')
+  }
+
+  /** Called when a fresh call has got its entry. */
+  started(call: Call): void {
+    this.fresh.delete(call)
+    this.freshTimers.delete(call)
   }
 
   /** Queues the result of an entry that has ended, if the code has called it. */
   ended(entry: Entry): void {
     if (entry.kind === 'undo' || entry.phase === 'stopping' || this.#missing.has(entry)) return
+    if (this.#options.withheld?.has(entry) === true) return
     // A binary search, because the replay of parallel steps queues thousands of results at once.
     let low = 0
     let high = this.#ready.length
@@ -180,25 +260,25 @@ export class Replay {
   /** The first entry that the code has not called. A run that is undoing needs only the entries with an undo. */
   missing(isUndoing: boolean): Entry | undefined {
     for (const entry of this.#missing)
-      if (isUndoing ? entry.hasUndo && this.#history.undos.get(entry.name)?.status !== 'completed' : !entry.isLate)
-        return entry
+      if (isUndoing ? this.#history.needsUndo(entry) : !this.#history.isOptional(entry)) return entry
     return isUndoing ? undefined : this.#conflict
   }
 
   /**
    * Decides whether the fresh calls were added in front of the missing entries. Otherwise they may be renamed steps, which must not
-   * run a second time. A rehearsal finds out without running them: it replays the code with stand-ins for their results.
+   * run a second time. Unless all are marked as added, a rehearsal finds out: it replays the code with placeholders for their results.
    *
    * @returns an entry that the code no longer reaches
    */
   async unreachable(missing: Entry): Promise<Entry | undefined> {
     if (this.outcome !== null || this.#added.size === 0) return this.#conflict ?? missing
-    // A real result may lead to calls that its stand-in did not.
-    if (this.#rehearsed !== null && [...this.fresh].every(({ name }) => this.#rehearsed!.has(name))) return undefined
+    // A real result may lead to calls that its placeholder did not.
+    if ([...this.#added].every(({ name, options }) => options.added === true || this.#rehearsed?.has(name)))
+      return undefined
     let entry: Entry | undefined
-    for (const standIn of [anything(), undefined]) {
-      const rehearsal = new Replay(this.#program, this.#history)
-      entry = await rehearsal.#rehearse(standIn)
+    for (const placeholder of placeholders()) {
+      const rehearsal = new Replay(this.#program, this.#history, { passed: Number.POSITIVE_INFINITY })
+      entry = await rehearsal.#rehearse(placeholder)
       this.#rehearsed = entry === undefined ? rehearsal.calls : null
       if (entry === undefined) break
     }
@@ -206,19 +286,19 @@ export class Replay {
   }
 
   /** @returns the first entry that the code has not called */
-  async #rehearse(standIn: unknown): Promise<Entry | undefined> {
+  async #rehearse(placeholder: unknown): Promise<Entry | undefined> {
     this.#isRehearsal = true
     await this.advance()
     for (let stalls = 0; stalls < MAX_REHEARSED && this.#missing.size > 0 && this.#added.size > 0; ) {
       const { size } = this.#missing
       await this.#resume(() => {
-        for (const { resolve } of this.#added) resolve(standIn)
+        for (const { resolve } of this.#added) resolve(placeholder)
         this.#added.clear()
       })
       await this.advance()
       stalls = this.#missing.size < size ? 0 : stalls + 1
     }
-    return this.#missing.values().next().value
+    return [...this.#missing].find((entry) => entry.isLate || !this.#history.isOptional(entry))
   }
 
   #context(): WorkflowContext<never> {
@@ -226,24 +306,43 @@ export class Replay {
     const { calls } = this.#history
     const savedName = (name: string, options: StepOptions<never>): string =>
       options?.formerly !== undefined && !calls.has(name) && calls.has(options.formerly) ? options.formerly : name
-    return {
+    const context: WorkflowContext<{ run: (input: unknown) => unknown }> = {
       key,
       version,
+      now: () => this.#nowMs,
+      publish: (value) => {
+        this.#requireRunning('publish')
+        if (!this.#isPassed && !this.#isRehearsal && this.outcome === null)
+          this.#guarded('', null, () => this.published.push(encodePublished(value)))
+      },
+      continueAsNew: (...[input]) => {
+        this.#requireRunning('continueAsNew')
+        this.#guarded('', null, () => {
+          this.outcome ??= { next: this.#history.encodeOutput('the input of continueAsNew', input) }
+        })
+        return new Promise(() => {})
+      },
       step: (name, work, options = {}) =>
         this.#call(savedName(name, options), { kind: 'step', target: null, work, options }, () => {
           requireOptions('ctx.step', { work }, { work: is.function })
           checkStepOptions('ctx.step', options)
         }),
-      sleep: (name, time) =>
-        this.#call(name, { kind: 'sleep', target: null, time, options: {} }, () => {
+      sleep: (name, time, options = {}) =>
+        this.#call(name, { kind: 'sleep', target: null, time, options }, () => {
+          checkOptions('ctx.sleep', options, CALL_OPTIONS)
           const ms = time instanceof Date ? time.getTime() : time
           requireOptions('ctx.sleep', { time: ms }, { time: is.number(-MAX_MS, MAX_MS) })
         }),
-      waitFor: (signal: string, options?: { readonly timeoutMs?: number; readonly name?: string }) => {
-        const operation: Operation = { kind: 'wait', target: signal, time: options?.timeoutMs, options: {} }
+      waitFor: (signal: string, options?: CallOptions & { readonly timeoutMs?: number; readonly name?: string }) => {
+        const operation: Operation = {
+          kind: 'wait',
+          target: signal,
+          time: options?.timeoutMs,
+          options: { added: options?.added === true },
+        }
         return this.#call(options?.name ?? signal, operation, () => {
           requireOptions('ctx.waitFor', { signal }, { signal: isName })
-          checkOptions('ctx.waitFor', options, { timeoutMs: is.number(0, MAX_MS), name: is.string })
+          checkOptions('ctx.waitFor', options, { timeoutMs: is.number(0, MAX_MS), name: is.string, ...CALL_OPTIONS })
         })
       },
       child: (name, protocol, input, options = {}) =>
@@ -253,25 +352,29 @@ export class Replay {
           operation.input = this.#history.encodeOutput('its input', input)
         }),
     }
+    return context as never
   }
 
-  /** @param prepare checks and encodes the arguments. A rehearsal skips it, because the arguments may contain stand-ins */
+  #requireRunning(name: string): void {
+    if (this.#isRunning) return
+    const wayOut = 'use ctx only in the workflow function, and await only its promises there'
+    throw new WorkflowError(runError('failed', `"${name}" was called by a step or a timer; ${wayOut}`))
+  }
+
+  /** @param prepare checks and encodes the arguments. A rehearsal skips it, because the arguments may contain placeholders */
   #call(name: string, operation: Operation, prepare: (operation: Operation) => void): Promise<never> {
-    if (!this.#isRunning) {
-      const wayOut = 'use ctx only in the workflow function, and await only its promises there'
-      throw new WorkflowError(runError('failed', `"${name}" was called by a step or a timer; ${wayOut}`))
-    }
-    const promise = new Promise<unknown>((resolve, reject) => {
+    this.#requireRunning(name)
+    const promise = new (this.#isRehearsal ? QuietPromise : Promise)<unknown>((resolve, reject) => {
       const wayOut = 'in a loop, add a counter to the name, or to the option "name" of waitFor'
-      if (this.calls.has(name)) return this.fail(runError('failed', `two calls have the name "${name}"; ${wayOut}`))
+      if (this.calls.has(name))
+        return this.#threw(runError('failed', `two calls have the name "${name}"; ${wayOut}`), 'bug')
       const expected = isName(name)
-      if (expected !== null) return this.fail(thrownError(new InvalidOptionError('step', 'name', expected, name)))
-      try {
+      if (expected !== null)
+        return this.#threw(thrownError(new InvalidOptionError('step', 'name', expected, name)), 'bug')
+      this.#guarded(`step "${name}" cannot start: `, name, () => {
         if (!this.#isRehearsal) prepare(operation)
         this.#match(Object.assign(operation, { name, after: this.#seen, resolve, reject }))
-      } catch (error) {
-        this.fail(thrownError(error, `step "${name}" cannot start: `, name))
-      }
+      })
     })
     // The code may await the call later, or never. The history has its failure.
     promise.catch(() => {})
@@ -282,11 +385,12 @@ export class Replay {
     const entry = this.#history.calls.get(call.name)
     if (entry !== undefined && (entry.kind !== call.kind || entry.target !== call.target)) {
       this.#conflict ??= entry
-      this.fail(runError('blocked', `the code calls it as ${describe(call)}`, call.name))
+      this.fail(runError('blocked', `the code calls it as ${describe(call)}`, call.name), 'regression')
       return
     }
     this.calls.set(call.name, call)
     if (entry?.isLate ?? true) this.#added.add(call)
+    if (entry === undefined && isTimer(call)) this.freshTimers.add(call)
     if (entry === undefined) this.fresh.add(call)
     else if (this.#missing.delete(entry) && entry.status !== 'running') this.ended(entry)
   }
@@ -306,6 +410,10 @@ function nextWindow(system: ActorSystem): Window {
   return shared.next
 }
 
+export function isTimer({ kind }: Pick<Entry, 'kind'>): boolean {
+  return kind === 'sleep' || kind === 'wait'
+}
+
 export function describe({ kind, target }: Pick<Entry, 'kind' | 'target'>): string {
   return target === null ? `a ${kind}` : `a ${kind} of "${target}"`
 }
@@ -317,19 +425,4 @@ function checkStepOptions(where: string, options: StepOptions<never>): void {
 
 function orTrue(payload: unknown): unknown {
   return payload === undefined ? true : payload
-}
-
-/** Creates a truthy value that can be read, called and iterated without an error. It has no `then`, so that it can be a result. */
-function anything(): unknown {
-  let reads = 0
-  const standIn: unknown = new Proxy(() => {}, {
-    get: (_, key) => {
-      if (++reads > MAX_STAND_IN_READS) throw new RangeError('a loop over the result of an added step does not end')
-      if (key === Symbol.toPrimitive) return () => 0
-      if (key === Symbol.iterator) return () => [].values()
-      return key === 'then' ? undefined : standIn
-    },
-    apply: () => standIn,
-  })
-  return standIn
 }

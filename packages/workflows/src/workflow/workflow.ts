@@ -25,10 +25,14 @@ export interface WorkflowContext<P> {
   readonly key: string
   /** The `version` of the workflow when the run started. */
   readonly version: number
+  /** The time at which the function got its latest result, or the run started, in ms since 1970. Every replay reads the same time. */
+  now(): number
+  /** Adds a value of at most 16 KiB to the run's `output`, and makes it the run's `progress`. A replay does not add it again. */
+  publish(value: unknown): void
   /** Runs `work` at least once, and saves its result once. @returns a copy of the result; rejects with a `WorkflowError` */
   step<T>(name: string, work: (step: StepContext) => T, options?: StepOptions<Awaited<T>>): Promise<Awaited<T>>
   /** Waits for a number of ms, or until a date. The run leaves memory meanwhile. */
-  sleep(name: string, time: number | Date): Promise<void>
+  sleep(name: string, time: number | Date, options?: CallOptions): Promise<void>
   /**
    * Takes the oldest signal of that name, or waits for one. The `name` of the wait defaults to that of the signal.
    *
@@ -36,11 +40,11 @@ export interface WorkflowContext<P> {
    */
   waitFor<K extends SignalName<P>>(
     signal: K,
-    options?: { readonly timeoutMs?: never; readonly name?: string },
+    options?: CallOptions & { readonly timeoutMs?: never; readonly name?: string },
   ): Promise<Signalled<Payload<P, K>[0]>>
   waitFor<K extends SignalName<P>>(
     signal: K,
-    options?: { readonly timeoutMs?: number; readonly name?: string },
+    options?: CallOptions & { readonly timeoutMs?: number; readonly name?: string },
   ): Promise<Signalled<Payload<P, K>[0]> | null>
   /** Runs another workflow. Every node must have called `workflows` for it. @returns its result; rejects with a `WorkflowError` */
   child<Q extends WorkflowShape>(
@@ -49,6 +53,16 @@ export interface WorkflowContext<P> {
     input: Input<Q>,
     options?: StepOptions<Result<Q>>,
   ): Promise<Result<Q>>
+  /**
+   * Starts the function again with an empty history, a new input and the current code. The run keeps its id, its output and the signals
+   * that no wait has taken. Like a `return`, it cancels the open calls and undoes nothing.
+   */
+  continueAsNew(...input: P extends WorkflowShape ? Payload<P, 'run'> : never): Promise<never>
+}
+
+export interface CallOptions {
+  /** Marks a call that older code lacks. A run that is already past it makes the call, without checking that it is not a renamed one. */
+  readonly added?: boolean
 }
 
 export interface StepContext {
@@ -58,12 +72,14 @@ export interface StepContext {
   readonly attempt: number
   /** Aborts on a timeout, when the run fails or is cancelled, and when it moves to another node. */
   readonly signal: AbortSignal
+  /** Like `ctx.publish`, but each attempt adds its own values. Resolves when the value is saved. */
+  publish(value: unknown): Promise<void>
 }
 
-export interface StepOptions<T> {
+export interface StepOptions<T> extends CallOptions {
   /** The step fails after this many failed attempts, which may be `Infinity`. Default 5. */
   readonly attempts?: number
-  /** The delay after a failure doubles from `minMs` (default 1,000) up to `maxMs` (default one hour). */
+  /** The delay after a failure doubles from `minMs` (default 1,000) up to `maxMs` (default one hour), with up to 20 % of jitter. */
   readonly backoff?: Backoff
   /** An attempt fails after this time. Default 10 minutes. */
   readonly timeoutMs?: number
@@ -84,22 +100,32 @@ export interface Workflow<P extends WorkflowShape> {
   /** The id of the protocol. */
   readonly id: string
   readonly version: number
+  readonly blockOnBugs?: boolean
   readonly code: (context: WorkflowContext<P>, input: Input<P>) => Promise<Result<P>>
+}
+
+export interface WorkflowOptions {
+  /** An increasing integer. A run keeps the version that it started with, as `ctx.version`. Default 1. */
+  readonly version?: number
+  /**
+   * Blocks a run until its code is fixed, instead of undoing it, after a `TypeError`, `ReferenceError`, `RangeError` or `SyntaxError`
+   * of the function itself, an invalid call of `ctx`, or an exceeded limit. Default false; set it in every new workflow.
+   */
+  readonly blockOnBugs?: boolean
 }
 
 /**
  * Defines a workflow: an async function that survives crashes. The function is replayed with the saved results of its steps, so all
  * I/O, clocks and random numbers belong in steps.
  *
- * @param options `version` is an increasing integer, by default 1. A run keeps the version that it started with, as `ctx.version`
  * @throws {InvalidOptionError | UnknownOptionError}
  */
 export function workflow<P extends WorkflowShape>(
   protocol: Protocol<P>,
   code: Workflow<P>['code'],
-  options?: { readonly version?: number },
+  options?: WorkflowOptions,
 ): Workflow<P> {
   requireOptions('workflow', { protocol: protocol?.id, code }, { protocol: is.string, code: is.function })
-  checkOptions('workflow', options, { version: is.integer(1) })
-  return { id: protocol.id, version: options?.version ?? 1, code }
+  checkOptions('workflow', options, { version: is.integer(1), blockOnBugs: is.boolean })
+  return { id: protocol.id, version: options?.version ?? 1, blockOnBugs: options?.blockOnBugs ?? false, code }
 }

@@ -1,114 +1,11 @@
 import { isDeepStrictEqual } from 'node:util'
-import { type ActorSystem, createSystem, protocol } from '@troupe/core'
-import { type Entities, entities, entity, memoryEngine, store } from '@troupe/data'
-import { manualRuntime, type SimulatedNode, World, within } from '@troupe/testkit'
-import test, { type ExecutionContext } from 'ava'
+import { createSystem, protocol } from '@troupe/core'
+import { entities, entity, memoryEngine, store } from '@troupe/data'
+import { manualRuntime, within } from '@troupe/testkit'
+import test from 'ava'
 import { slowTest, times } from '../../../../scripts/testing/slow-suite.ts'
-import {
-  type StepContext,
-  type WorkflowContext,
-  WorkflowError,
-  type Workflows,
-  type WorkflowsOptions,
-  workflow,
-  workflows,
-} from '../index.ts'
-
-interface Flow {
-  run: (input: unknown) => unknown
-  go: (payload?: unknown) => void
-}
-type Code = (ctx: WorkflowContext<Flow>, input: unknown) => Promise<unknown>
-
-const Flow = protocol<Flow>('flow')
-const Child = protocol<Flow>('child')
-const DAY = 86_400_000
-const ONCE = { attempts: 1 } as const
-
-/** One node with a disk, on virtual time. */
-class Stage {
-  readonly world = new World({ seed: 1, mode: 'fifo', turnLimitMs: 60_000 })
-  readonly log: string[] = []
-  system!: ActorSystem
-  runs!: Workflows<Flow>
-  id = 'r'
-  #code!: Code
-  #version = 1
-
-  static async start(code: Code, options: WorkflowsOptions = {}, child?: Code): Promise<Stage> {
-    const stage = new Stage()
-    stage.#code = code
-    stage.world.add('a', async (node: SimulatedNode) => {
-      const system = await node.createSystem({
-        membership: { minMembers: 1, foundAfterMs: 10 },
-        log: (level, _, line) => void (['warn', 'error'].includes(level) && stage.log.push(line)),
-      })
-      stage.system = system
-      const own = { shards: 1, disk: node.disk, ...options }
-      stage.runs = workflows(system, workflow(Flow, stage.#code, { version: stage.#version }), own)
-      if (child !== undefined) workflows(system, workflow(Child, child), own)
-    })
-    await stage.world.start()
-    return stage
-  }
-
-  get run() {
-    return this.runs.get(this.id)
-  }
-
-  during<T>(work: Promise<T>): Promise<T> {
-    return this.world.during(work, 120_000)
-  }
-
-  /** Starts the run, and lets it get as far as it can. */
-  async begin(input?: unknown): Promise<this> {
-    await this.during(this.runs.start(this.id, input))
-    await this.world.advance(200)
-    return this
-  }
-
-  result(): Promise<unknown> {
-    return this.during(this.run.result())
-  }
-
-  async error(t: ExecutionContext): Promise<WorkflowError> {
-    return t.throwsAsync(this.result(), { instanceOf: WorkflowError })
-  }
-
-  async timeline(): Promise<string[]> {
-    const entries = await this.during(this.run.history())
-    return entries.slice(1).map(({ kind, name, status }) => `${kind} ${name} ${status}`)
-  }
-
-  /** Restarts the entity of the run. The entry 0 does not exist, so its turn fails. */
-  async restart(t: ExecutionContext): Promise<void> {
-    const entities = this.runs.entities as Entities<{ $due: (_: number) => void }>
-    await t.throwsAsync(this.during(entities.get(this.id).ask('$due', 0)))
-  }
-
-  /** Crashes the node, and starts it with that code. */
-  async deploy(code: Code = this.#code, version = 1): Promise<void> {
-    this.#code = code
-    this.#version = version
-    this.world.crash('a')
-    await this.during(this.world.boot('a'))
-    await this.during(this.run.status())
-  }
-}
-
-const begun = async (code: Code, child?: Code): Promise<Stage> => (await Stage.start(code, {}, child)).begin()
-const never = (): Promise<never> => new Promise(() => {})
-const fail = (message: string): never => {
-  throw Object.assign(new Error(message), { code: 'MINE' })
-}
-
-/** Steps that record their calls. */
-function recorder() {
-  const calls: string[] = []
-  const step = (ctx: WorkflowContext<Flow>, name: string, work: () => unknown = () => name) =>
-    ctx.step(name, () => calls.push(name) && work(), { ...ONCE, undo: () => calls.push(`undo ${name}`) })
-  return { calls, step }
-}
+import { type StepContext, type WorkflowContext, WorkflowError, workflow, workflows } from '../index.ts'
+import { begun, Child, type Code, DAY, Flow, fail, never, ONCE, recorder, Stage } from '../testing/stage.ts'
 
 test('a run that is started twice runs once, with its first input (W1)', async (t) => {
   const { calls, step } = recorder()
@@ -451,11 +348,12 @@ slowTest('retry keeps more late results than a turn holds, also after a crash', 
   t.is(await stage.result(), 7)
 })
 
-slowTest('retry repeats more calls than a turn can delete, also if its node crashes meanwhile', async (t) => {
+slowTest('retry repeats more calls than a turn can move, also if its node crashes meanwhile', async (t) => {
   let rounds = 0
   const stage = await Stage.start(async (ctx) => {
     if ((await ctx.step('round', () => ++rounds, { undo: () => {} })) > 1) return ctx.waitFor('go')
-    for (let i = 0; i < 20; i++) await Promise.all(Array.from({ length: 100 }, (_, j) => ctx.sleep(`${i} ${j}`, 0)))
+    for (let i = 0; i < 6; i++)
+      await Promise.all(Array.from({ length: 100 }, (_, j) => ctx.step(`${i} ${j}`, () => {})))
     return fail('no')
   })
   stage.id = 'x'.repeat(512)
@@ -469,6 +367,7 @@ slowTest('retry repeats more calls than a turn can delete, also if its node cras
   await stage.world.advance(1_000)
   await stage.deploy()
   t.deepEqual(await stage.timeline(), ['step round completed', 'signal go completed', 'wait go completed'])
+  t.is((await stage.during(stage.run.history())).filter(({ isRetried }) => isRetried).length, 602)
 })
 
 test('retry repeats a sleep that has failed the run by winning a race, and no other sleep', async (t) => {
@@ -947,7 +846,6 @@ test('a mistake fails its own run with a clear error, after the undo', async (t)
       (ctx) => ctx.step('s', never, { ...ONCE, timeoutMs: 50 }),
     ],
     [/"inner" was called by a step or a timer/, (ctx) => ctx.step('s', () => ctx.sleep('inner', 1), ONCE)],
-    [/awaits something other than a step/, never],
     [/fetch failed \(refused\)$/, () => Promise.reject(new Error('fetch failed', { cause: new Error('refused') }))],
     [/thrown: null/, () => Promise.reject(null)],
     [/x$/, async () => fail(`${'x'.repeat(999)}😀`)],
@@ -1020,15 +918,16 @@ slowTest('a run starts more calls than an entity has alarms, and more child inpu
   t.deepEqual(await stage.result(), [1_100, true, new Set([500_000])])
 })
 
-slowTest('a run fails at the limits of its history, and refuses too many signals', async (t) => {
+slowTest('a run fails at the limits of its history, and refuses too many signals, but no awaited one', async (t) => {
   const stage = await Stage.start(async (ctx, input) => {
-    if (input === undefined) return ctx.sleep('deaf', DAY)
+    if (input === undefined) return ctx.waitFor('awaited' as 'go')
     for (let i = 0; ; i++) await ctx.step(`s${i}`, () => new Uint8Array(Number(input)))
   })
   await stage.begin()
   await stage.during(Promise.all(Array.from({ length: 1_000 }, () => stage.run.signal('go'))))
 
   await t.throwsAsync(stage.during(stage.run.signal('go')), { message: /1000 signals that no wait has taken/ })
+  await stage.during(stage.run.signal('awaited' as 'go'))
   // These steps take several seconds.
   if (times(0, 1) === 0) return
   await t.throwsAsync(stage.during(stage.runs.run('bytes', 15e6)), { message: /"s4" cannot be saved: .* 64 MiB/ })

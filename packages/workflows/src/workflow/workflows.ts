@@ -3,11 +3,12 @@ import {
   AskError,
   type AskOptions,
   checkOptions,
+  InvalidOptionError,
   is,
   type Payload,
   requireOptions,
 } from '@troupe/core'
-import { copyState, statusParts } from '@troupe/core/internal'
+import { statusParts } from '@troupe/core/internal'
 import {
   type Entities,
   type EntitiesOptions,
@@ -17,20 +18,47 @@ import {
   entities,
   type Live,
 } from '@troupe/data'
-import { isText, STORAGE_OPTIONS } from '../options.ts'
-import type { RunView, WorkflowsView } from '../views.ts'
+import { type EachOptions, each, type Progress } from '../bulk.ts'
+import { isText, patientMs, STORAGE_OPTIONS } from '../options.ts'
+import {
+  SCHEDULE_ID,
+  type Schedule,
+  type ScheduleTimes,
+  type StoredSchedule,
+  scheduleOf,
+  timesOf,
+} from '../schedule.ts'
+import type { WorkflowsView } from '../views.ts'
 import { type RunError, runError, WorkflowError } from './errors.ts'
 import { decode, encode, type HistoryEntry } from './history.ts'
-import { infoOf, POLL_MS, type RunInfo, type RunMessages, type RunState, type RunStatus, STATUSES } from './messages.ts'
-import { isName } from './replay.ts'
-import { runEntity } from './run.ts'
-import type { Result, SignalName, Workflow, WorkflowShape } from './workflow.ts'
+import { RunHost } from './host.ts'
+import {
+  infoOf,
+  KEEP_MS,
+  POLL_MS,
+  type RunInfo,
+  type RunMessages,
+  type RunState,
+  type RunStatus,
+  SCHEDULE_PREFIX,
+  STATUSES,
+} from './messages.ts'
+import { workflowsPart } from './operations.ts'
+import { isName, type Program } from './replay.ts'
+import { runEntity, watchRetention } from './run-entity.ts'
+import type { Input, Result, SignalName, Workflow, WorkflowShape } from './workflow.ts'
 
-const KEEP_MS = 7 * 24 * 3_600_000
 /** Most runs are either busy, or wait for a long time. */
 const IDLE_MS = 5_000
-const SHOWN_RUNS = 50
-const SHOWN_ENTRIES = 500
+const OWN_OPTIONS = { keepMs: is.number(1_000, Number.POSITIVE_INFINITY), concurrency: is.integer(1), name: is.string }
+const FILTER = {
+  status: is.oneOf(...STATUSES),
+  sinceMs: is.number(0, Number.POSITIVE_INFINITY),
+  untilMs: is.number(0, Number.POSITIVE_INFINITY),
+  error: is.string,
+  version: is.integer(1),
+  limit: is.integer(0),
+} as const
 const SIGNAL_OPTIONS = { id: isText(128) }
 const WAIT_OPTIONS = {
   timeoutMs: is.number(0, Number.POSITIVE_INFINITY),
@@ -41,8 +69,21 @@ type StartArguments<P extends WorkflowShape> = [...input: Payload<P, 'run'>, opt
 
 /** The options of `entities` apply, but `idleMs` defaults to 5,000. */
 export interface WorkflowsOptions extends EntitiesOptions {
-  /** The time after its end at which a run is removed, at least 1,000. Default 7 days. */
+  /** The time after its end at which a run is removed, at least 1,000. A change also applies to the runs that have ended. Default 7 days. */
   readonly keepMs?: number
+  /** Each node runs at most this many attempts of steps and undos concurrently. Default: no limit. */
+  readonly concurrency?: number
+}
+
+/** Selects the runs that meet all conditions. `prefix`, `start` and `end` apply to their ids. */
+export interface RunFilter extends Omit<EntityListOptions, 'where'> {
+  readonly status?: RunStatus | undefined
+  /** The run has started at or after `sinceMs`, and before `untilMs`. Both are in ms since 1970. */
+  readonly sinceMs?: number | undefined
+  readonly untilMs?: number | undefined
+  /** A part of the message of its error. */
+  readonly error?: string | undefined
+  readonly version?: number | undefined
 }
 
 /**
@@ -60,19 +101,20 @@ export function workflows<P extends WorkflowShape>(
   options: WorkflowsOptions = {},
 ): Workflows<P> {
   requireOptions('workflows', { definition }, { definition: is.objectWith('the result of workflow(...)', 'code') })
-  checkOptions('workflows', options, { keepMs: is.number(1_000, Infinity), name: is.string, ...STORAGE_OPTIONS })
-  const { keepMs = KEEP_MS, idleMs = IDLE_MS, ...storage } = options
-  const counts = { started: 0, completed: 0, failed: 0, cancelled: 0, blocked: 0, steps: 0, failedAttempts: 0 }
-  const runOf = (key: string): EntityRef<RunMessages> => runs.get(key)
-  const allowsLargeValues = (): boolean => runs.allowsLargeValues
-  const host = { ...definition, system, keepMs, counts, runOf, allowsLargeValues }
-  const runs: Entities<RunMessages> = entities(system, runEntity(host), { ...storage, idleMs })
+  checkOptions('workflows', options, { ...OWN_OPTIONS, ...STORAGE_OPTIONS })
+  const { keepMs = KEEP_MS, concurrency = Number.POSITIVE_INFINITY, idleMs = IDLE_MS, ...storage } = options
+  const { id, version, blockOnBugs = false } = definition
+  const code = definition.code as Program['code']
+  const host = new RunHost(system, { id, version, code, blockOnBugs, keepMs, concurrency })
+  const runs = entities(system, runEntity(host), { ...storage, idleMs })
+  host.runs = runs
+  if (options.runsEntities !== false) watchRetention(host)
   const all = new Workflows<P>(system, runs)
   system.extension(statusParts).add({
     kind: 'workflows',
     name: runs.name,
-    read: (): WorkflowsView => ({ ...counts }),
-    inspect: (query, timeoutMs) => inspect(system, all, query, timeoutMs),
+    read: (): WorkflowsView => ({ ...host.counts }),
+    ...workflowsPart(system, all as never),
   })
   return all
 }
@@ -110,19 +152,64 @@ export class Workflows<P extends WorkflowShape> {
   }
 
   /** Yields the runs in the order of their ids, and loads none of them into memory. */
-  async *list({
-    status,
-    ...range
-  }: Omit<EntityListOptions, 'where'> & { readonly status?: RunStatus } = {}): AsyncGenerator<
-    RunInfo,
-    void,
-    undefined
-  > {
-    checkOptions('list', { status }, { status: is.oneOf(...STATUSES) })
+  async *list(filter: RunFilter = {}): AsyncGenerator<RunInfo, void, undefined> {
+    const { status, sinceMs, untilMs, error, version, limit, ...range } = filter
+    checkOptions('list', { status, sinceMs, untilMs, error, version, limit }, FILTER)
+    const matches = (run: RunInfo): boolean =>
+      run.startedMs >= (sinceMs ?? 0) &&
+      run.startedMs < (untilMs ?? Number.POSITIVE_INFINITY) &&
+      run.version === (version ?? run.version) &&
+      (error === undefined || run.error?.message.includes(error) === true)
+    let left = limit ?? Number.POSITIVE_INFINITY
+    if (left === 0) return
     for await (const { key, state } of this.#runs.list<RunState>({ ...range, ...(status && { where: { status } }) })) {
-      const info = state === undefined ? null : infoOf(key, state)
-      if (info !== null) yield info
+      const run = state === undefined ? null : infoOf(key, state)
+      if (run === null || !matches(run)) continue
+      yield run
+      if (--left === 0) return
     }
+  }
+
+  /** Counts the runs by status. It reads each of them, so pass a `status` if only one matters. */
+  async counts(filter?: RunFilter): Promise<Record<RunStatus, number>> {
+    const counts = { running: 0, undoing: 0, blocked: 0, completed: 0, failed: 0, cancelled: 0 }
+    for await (const { status } of this.list(filter)) counts[status]++
+    return counts
+  }
+
+  /**
+   * Calls an action for each run that matches, at a limited rate.
+   *
+   * ```ts
+   * await checkouts.each({ status: 'failed', error: 'timeout' }, (run) => run.retry())
+   * ```
+   */
+  each(filter: RunFilter, action: (run: WorkflowRun<P>) => unknown, options?: EachOptions): Promise<Progress> {
+    requireOptions('each', { action }, { action: is.function })
+    return each(this.#system, this.list(filter), ({ id }) => action(this.get(id)), options)
+  }
+
+  /** Starts a run at each time of a cron pattern or an interval. It replaces the schedule with the same id, which has 1 to 100 characters. */
+  async schedule(id: string, input: Input<P>, options: ScheduleTimes): Promise<void> {
+    const schedule = { ...timesOf(options, {}), job: encode('the input', input) }
+    const expected = await this.#scheduleOf(id).ask('$schedule', schedule, { timeoutMs: patientMs(this.#system) })
+    if (expected !== null) throw new InvalidOptionError('schedule', 'cron', expected, schedule.cron)
+  }
+
+  /** Deletes a schedule, but not the runs that it has started. @returns whether there was one */
+  async unschedule(id: string): Promise<boolean> {
+    return this.#scheduleOf(id).ask('$unschedule')
+  }
+
+  #scheduleOf(id: string): EntityRef<RunMessages> {
+    requireOptions('schedule', { id }, SCHEDULE_ID)
+    return this.#runs.get(SCHEDULE_PREFIX + id)
+  }
+
+  /** Yields the schedules, in the order of their ids. */
+  async *schedules(): AsyncGenerator<Schedule> {
+    for await (const { key, state } of this.#runs.list<{ schedule: StoredSchedule<unknown> }>(SCHEDULE_PREFIX))
+      yield scheduleOf(key.slice(SCHEDULE_PREFIX.length), state.schedule)
   }
 }
 
@@ -170,6 +257,14 @@ export class WorkflowRun<P extends WorkflowShape> {
     return this.#ref.follow('$info')
   }
 
+  /** Yields the published values after a key, each once and in order, until the run has ended. The run stays in memory meanwhile. */
+  async *output(after = 0): AsyncGenerator<{ readonly key: number; readonly value: unknown }, void, undefined> {
+    for await (const { key, value } of this.#ref.stream('$output', after)) {
+      if (value === null) return
+      yield { key, value: decode(value) }
+    }
+  }
+
   /** The input, the steps, the signals and the undos, in the order of their start. */
   async history(options?: AskOptions): Promise<HistoryEntry[]> {
     const earlier: HistoryEntry[] = []
@@ -201,33 +296,32 @@ export class WorkflowRun<P extends WorkflowShape> {
     return this.#ref.ask('$cancel', reason, options)
   }
 
-  /** Continues a failed, cancelled or blocked run, and returns true. Any other open run is only checked against the current code. */
-  retry(options?: AskOptions): Promise<boolean> {
-    return this.#ref.ask('$retry', undefined, options)
+  /** Ends the run and its children immediately as `cancelled`, and undoes nothing. It cannot be retried. @returns false unless it was open */
+  async terminate(reason = 'the run was terminated', options?: AskOptions): Promise<boolean> {
+    checkOptions('terminate', { reason }, { reason: is.string })
+    return this.#ref.ask('$terminate', reason, options)
+  }
+
+  /** Deletes a run that has ended, and frees its id. @returns whether there was one */
+  remove(options?: AskOptions): Promise<boolean> {
+    return this.#ref.ask('$remove', undefined, options)
+  }
+
+  /**
+   * Continues a failed, cancelled or blocked run, and returns true. Any other open run is only checked against the current code.
+   *
+   * @param options `from` names a further call that a failed or cancelled run repeats
+   */
+  async retry(options: AskOptions & { readonly from?: string | undefined } = {}): Promise<boolean> {
+    const { from, ...waiting } = options
+    checkOptions('retry', { from }, { from: isName })
+    if (from === undefined) return this.#ref.ask('$retry', undefined, waiting)
+    const answer = await this.#ref.ask('$retryFrom', from, waiting)
+    if (typeof answer !== 'boolean') throw this.#error(answer)
+    return answer
   }
 
   #error(error: RunError): WorkflowError {
     return new WorkflowError({ ...error, message: `run "${this.#ref.key}" of ${this.#ref.type}: ${error.message}` })
   }
-}
-
-/** Answers the dashboard with the timeline of the run `id`. Without an `id`, lists the first runs with a `status` and a `prefix`. */
-async function inspect<P extends WorkflowShape>(
-  system: ActorSystem,
-  all: Workflows<P>,
-  { id, status, prefix = '' }: Readonly<Record<string, string>>,
-  timeoutMs: number,
-): Promise<RunView | RunInfo[] | null> {
-  if (id === undefined) {
-    const runs: RunInfo[] = []
-    const filter = status === undefined ? {} : { status: status as RunStatus }
-    for await (const run of all.list({ ...filter, prefix, limit: SHOWN_RUNS, timeoutMs })) runs.push(run)
-    return runs
-  }
-  const run = all.get(id)
-  const [info, history] = await Promise.all([run.status({ timeoutMs }), run.history({ timeoutMs })])
-  const entries = history
-    .slice(-SHOWN_ENTRIES)
-    .map((one) => ({ ...one, value: one.value === undefined ? undefined : copyState(one.value, {}, system.clock) }))
-  return info && { ...info, entries, omitted: history.length - entries.length, nowMs: system.clock.wall() }
 }

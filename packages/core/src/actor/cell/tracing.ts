@@ -16,6 +16,12 @@ export interface TracedMessage {
   readonly isRemote: boolean
 }
 
+/** Describes work that no message starts, such as an attempt of a job. */
+export interface WorkSpan {
+  readonly name: string
+  readonly attributes: Readonly<Record<string, string>>
+}
+
 /**
  * Gives messages a context, and calls their handlers in it, also on other nodes that have this tracer. Its methods are called
  * only while it is in use. What they throw is reported, and the message is handled all the same.
@@ -33,6 +39,8 @@ export interface Tracer {
   handle(message: TracedMessage, context: Uint8Array, call: (onEnd: (error: Error | null) => void) => void): void
   /** A message with a context never reaches a handler. */
   lost?(message: TracedMessage, context: Uint8Array, reason: DeadLetterReason): void
+  /** Calls `work` in a new context, which lasts until its promise settles. */
+  span?<T>(span: WorkSpan, work: () => Promise<T>): Promise<T>
   /** Runs a task of the runtime, which serves many messages, outside of all contexts. */
   outside(task: () => void): void
   /** @returns a task that runs in the present context, whenever it is called */
@@ -55,6 +63,21 @@ export class Tracing {
   constructor(tracers: readonly Tracer[], onError: (step: string, thrown: unknown) => void) {
     this.#tracers = tracers
     this.#onError = onError
+  }
+
+  /** Calls `work` in a span of the first tracer that has spans. */
+  span<T>(span: WorkSpan, work: () => Promise<T>): Promise<T> {
+    let started: Promise<T> | undefined
+    const once = (): Promise<T> => (started ??= work())
+    try {
+      this.#tracers
+        .find((tracer) => tracer.span !== undefined)
+        ?.span?.(span, once)
+        .catch(() => {})
+    } catch (error) {
+      this.#onError('span', error)
+    }
+    return once()
   }
 
   /** How a message is queued on this node. */

@@ -1,5 +1,5 @@
 import { InvalidOptionError } from '@troupe/core'
-import { Attempt, onAbort, RESUMED, toError } from '@troupe/core/internal'
+import { Attempt, internalsOf, onAbort, RESUMED, runDetached, toError } from '@troupe/core/internal'
 import type { Handler, JobContext } from '../api/handlers.ts'
 import { type Alarm, slotOf } from '../format/alarm.ts'
 import type { Failure, Outcome } from '../format/outcome.ts'
@@ -90,9 +90,10 @@ export class Jobs {
     const run: Run = { alarm, attempt: new Attempt(), sinceMs: type.clock.now() }
     this.#running.set(alarm, run)
     answerWhenSaved(due, null)
-    activation.gate.release(() => {
+    const begin = (): void => {
       if (this.runs(alarm)) void this.#run(run, handler)
-    })
+    }
+    activation.gate.release(() => runDetached(internalsOf(type.system).runtime.scheduler, begin))
   }
 
   async #run({ alarm, attempt }: Run, handler: JobHandler): Promise<void> {

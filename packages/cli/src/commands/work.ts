@@ -1,0 +1,256 @@
+// `troupe workflows` and `troupe queues`.
+import type { JobInfo, Progress, QueueTotals, RunRow, RunView } from '@troupe/console'
+import { confirms } from '../confirm.ts'
+import { ConsoleClient, type NodeOptions } from '../console-client.ts'
+import { CALLED_WRONGLY, CommandError, DONE, FAILED, plain, type Terminal, table, UNREACHABLE } from '../terminal.ts'
+import { payloadOf } from './actions.ts'
+import { eventData } from './watch.ts'
+
+export interface WorkOptions extends NodeOptions {
+  readonly json?: boolean
+  readonly status?: string
+  readonly since?: string
+  readonly until?: string
+  readonly error?: string
+  readonly prefix?: string
+  readonly codeVersion?: string
+  readonly group?: string
+  readonly all?: boolean
+  readonly limit?: string
+  readonly rate?: string
+  readonly yes?: boolean
+  readonly from?: string
+  readonly reason?: string
+  readonly signal?: string
+  readonly payload?: string
+}
+
+/** The arguments of the command. Without an action it prints counts. */
+export interface WorkCall {
+  readonly kind: 'workflows' | 'queue'
+  readonly name: string | undefined
+  readonly action: string | undefined
+  readonly id: string | undefined
+}
+
+type Part = Pick<WorkCall, 'kind'> & { readonly name: string }
+type Counts = Readonly<Record<string, number>>
+type Filter = Readonly<Record<string, string | number>>
+
+/** The actions that ask for a confirmation even for one item, with their consequences. */
+const DESTRUCTIVE: Readonly<Record<string, string>> = {
+  cancel: 'Their steps are undone.',
+  terminate: 'Nothing is undone, and they cannot be retried.',
+  remove: 'They cannot be restored.',
+  purge: 'They cannot be restored.',
+}
+const QUEUE_ACTIONS: readonly string[] = ['pause', 'resume', 'purge']
+/** Counting reads every run. */
+const READ_MS = 600_000
+const SHOWN_LENGTH = 120
+
+export async function work(call: WorkCall, options: WorkOptions, terminal: Terminal): Promise<number> {
+  const { kind, name, action = 'counts', id } = call
+  const client = new ConsoleClient(options, terminal)
+  const filter = filterOf(options)
+  const names = await namesOf(client, kind)
+  const what = kind === 'queue' ? 'queue' : 'workflow'
+  if (name !== undefined && !names.includes(name))
+    throw new CommandError(`This node has no ${what} "${name}". It has: ${names.join(', ') || 'none'}`)
+  const print = (value: unknown, text: () => string): number => {
+    terminal.out(options.json ? JSON.stringify(value) : text())
+    return DONE
+  }
+  if (id !== undefined && ['counts', 'list', ...QUEUE_ACTIONS].includes(action))
+    throw new CommandError(`${action} takes no id.`, CALLED_WRONGLY)
+  if (name === undefined || action === 'counts') {
+    if (kind === 'queue') requireNone(filter, 'counts')
+    const shown = name === undefined ? names : [name]
+    const all = await Promise.all(shown.map((one) => countsOf(client, { kind, name: one }, filter)))
+    const counts = Object.fromEntries(shown.map((one, i) => [one, all[i]!]))
+    return print(counts, () => (shown.length === 0 ? `This node has no ${what}.` : countTable(counts)))
+  }
+  const part = { kind, name }
+  if (action === 'list') {
+    const { limit = '50' } = options
+    const items = (await read(client, { ...part, ...filter, limit, show: 'jobs' })) as readonly never[]
+    if (items.length === Number(limit)) terminal.err(`These are the first ${limit}. Pass --limit for more.`)
+    return print(items, () => (kind === 'queue' ? jobTable(items) : runTable(items)))
+  }
+  if (action === 'get') {
+    if (id === undefined) throw new CommandError('get needs an id.', CALLED_WRONGLY)
+    const item = await read(client, { ...part, ...filter, id })
+    return print(item, () => (kind === 'queue' ? JSON.stringify(item, null, 2) : runText(item as RunView)))
+  }
+  const request = await requestOf(client, { ...part, action, id }, options, terminal)
+  const progress = await perform(client, request, terminal)
+  print(progress, () => `${action}: ${progressText(progress)}`)
+  return progress.failed > 0 || (id !== undefined && progress.changed === 0) ? FAILED : DONE
+}
+
+async function namesOf(client: ConsoleClient, kind: Part['kind']): Promise<readonly string[]> {
+  const { nodes, self } = await client.cluster()
+  const parts = nodes.find(({ uid }) => uid === self)?.parts ?? []
+  return parts.flatMap((part) => (part.kind === kind ? part.name : [])).sort()
+}
+
+function filterOf({ status, prefix, group, error, since, until, codeVersion }: WorkOptions): Filter {
+  const times = { sinceMs: timeOf('--since', since), untilMs: timeOf('--until', until) }
+  const version = codeVersion === undefined ? undefined : Number(codeVersion)
+  if (Number.isNaN(version)) throw new CommandError('--code-version needs a number.', CALLED_WRONGLY)
+  const fields = Object.entries({ status, prefix, group, error, version, ...times })
+  return Object.fromEntries(fields.filter(([, value]) => value !== undefined)) as Filter
+}
+
+function timeOf(option: string, text: string | undefined): number | undefined {
+  if (text === undefined) return undefined
+  if (/^\d{4}-\d\d-\d\dT.*(Z|[+-]\d\d:\d\d)$/.test(text) && Date.parse(text) >= 0) return Date.parse(text)
+  throw new CommandError(`${option} needs a time with its zone, such as 2027-01-31T09:00Z.`, CALLED_WRONGLY)
+}
+
+function requireNone(filter: Filter, what: string): void {
+  if (Object.keys(filter).length > 0) throw new CommandError(`${what} takes no filter.`, CALLED_WRONGLY)
+}
+
+function read(client: ConsoleClient, query: Filter): Promise<unknown> {
+  const search = new URLSearchParams(Object.entries(query).map(([name, value]) => [name, String(value)]))
+  return client.get(`/part?${search}`, READ_MS)
+}
+
+async function countsOf(client: ConsoleClient, part: Part, filter: Filter): Promise<Counts> {
+  const answer = await read(client, { ...part, ...filter, show: 'counts' })
+  if (Array.isArray(answer))
+    throw new CommandError('The version of Troupe on this node cannot count runs. Update the node.')
+  if (part.kind === 'workflows') return answer as Counts
+  const { counts, isPaused } = answer as QueueTotals
+  return { ...counts, paused: Number(isPaused === true) }
+}
+
+/** Checks the arguments of an action, and asks for a confirmation unless it is harmless. */
+async function requestOf(
+  client: ConsoleClient,
+  { action, id, ...part }: Part & { readonly action: string; readonly id: string | undefined },
+  options: WorkOptions,
+  terminal: Terminal,
+): Promise<object> {
+  const { group, from, reason, signal, rate } = options
+  const filter = filterOf(options)
+  const isWhole = QUEUE_ACTIONS.includes(action)
+  if (isWhole) requireNone(filter, action)
+  else if (id !== undefined) requireNone(filterOf({ ...options, group: undefined as never }), 'An action on one id')
+  else if (Object.keys(filter).length === 0 && !options.all)
+    throw new CommandError(`${action} needs an id, a filter such as --status, or --all.`, CALLED_WRONGLY)
+  if (action === 'signal' && signal === undefined) throw new CommandError('signal needs --signal NAME.', CALLED_WRONGLY)
+  if (rate !== undefined && !(Number(rate) > 0 && Number.isFinite(Number(rate))))
+    throw new CommandError('--rate needs a number above 0.', CALLED_WRONGLY)
+  const perSecond = rate === undefined ? undefined : Number(rate)
+  const payload = payloadOf(options.payload)
+  const isMany = id === undefined && !isWhole
+  if (!options.yes && (isMany || Object.hasOwn(DESTRUCTIVE, action))) {
+    const subject = id === undefined ? await subjectOf(client, part, action, filter) : JSON.stringify(id)
+    const question = `${action} ${subject} of ${part.name}? ${DESTRUCTIVE[action] ?? ''}`.trimEnd()
+    if (!(await confirms(question, terminal)))
+      throw new CommandError('Nothing was changed. Answer "yes", or pass --yes.')
+  }
+  return { ...part, action, id, group, from, reason, signal, payload, perSecond, ...(isMany && { filter }) }
+}
+
+/** Describes the items that an action selects. */
+async function subjectOf(client: ConsoleClient, part: Part, action: string, filter: Filter): Promise<string> {
+  const counts = await countsOf(client, part, part.kind === 'queue' ? {} : filter)
+  if (part.kind === 'workflows') return `${Object.values(counts).reduce((sum, count) => sum + count, 0)} runs`
+  if (action === 'purge') return `${counts.waiting! + counts.delayed!} waiting and delayed jobs`
+  const { status, ...others } = filter
+  const isCounted = status !== undefined && status !== 'completed' && Object.keys(others).length === 0
+  return isCounted ? `${counts[status] ?? 0} ${status} jobs` : 'all matching jobs'
+}
+
+async function perform(client: ConsoleClient, request: object, terminal: Terminal): Promise<Progress> {
+  const response = await client.download('/part', request)
+  let latest: Progress | null = null
+  try {
+    for await (const data of eventData(decoded(response))) {
+      const event = JSON.parse(data) as {
+        readonly progress?: Progress
+        readonly isDone?: true
+        readonly error?: string
+      }
+      if (latest !== null) terminal.progress?.('\r\u001B[K')
+      if (event.error !== undefined) throw new CommandError(event.error)
+      latest = event.progress!
+      if (event.isDone) return latest
+      terminal.progress?.(plain(progressText({ ...latest, error: null })))
+    }
+  } catch (error) {
+    // Errors of the connection have a code.
+    if (!(error instanceof Error && 'code' in error)) throw error
+  }
+  const what = `The connection was lost after at least ${latest?.done ?? 0} items, which has ended the action. Run it again.`
+  throw new CommandError(what, UNREACHABLE)
+}
+
+async function* decoded(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<string> {
+  const decoder = new TextDecoder()
+  for await (const chunk of chunks) yield decoder.decode(chunk, { stream: true })
+}
+
+function progressText({ done, changed, failed, error }: Progress): string {
+  const counts = `${changed} changed, ${done - changed - failed} unchanged, ${failed} failed`
+  return error === null ? counts : `${counts}; the first error: ${error}`
+}
+
+function countTable(counts: Readonly<Record<string, Counts>>): string {
+  const fields = Object.keys(Object.values(counts)[0]!)
+  const cell = (field: string, count: number): string => (field !== 'paused' ? String(count) : count ? 'yes' : 'no')
+  const rows = Object.entries(counts).map(([name, one]) => [name, ...fields.map((field) => cell(field, one[field]!))])
+  return table([['NAME', ...fields.map((field) => field.toUpperCase())], ...rows])
+}
+
+function runTable(runs: readonly RunRow[]): string {
+  const rows = runs.map(({ id, status, startedMs, version, steps, pending, error }) => [
+    plain(id),
+    status,
+    new Date(startedMs).toISOString(),
+    String(version ?? '-'),
+    String(steps),
+    brief(error?.message ?? pending.join(', ')),
+  ])
+  return table([['ID', 'STATUS', 'STARTED', 'VERSION', 'STEPS', 'IN PROGRESS, OR ERROR'], ...rows])
+}
+
+function jobTable(jobs: readonly JobInfo[]): string {
+  const rows = jobs.map(({ id, group, status, atMs, failures, error }) => [
+    plain(id),
+    plain(group ?? '-'),
+    status,
+    atMs === null ? '-' : new Date(atMs).toISOString(),
+    String(failures),
+    brief(error ?? ''),
+  ])
+  return table([['ID', 'GROUP', 'STATUS', 'TIME', 'FAILURES', 'ERROR'], ...rows])
+}
+
+function runText({ id, status, error, progress, entries, omitted }: RunView): string {
+  const rows = entries.map((entry) => [
+    entry.kind,
+    plain(entry.name),
+    entry.isRetried ? `${entry.status}, retried` : entry.status,
+    new Date(entry.startedMs).toISOString(),
+    brief(
+      entry.status !== 'completed' && entry.error !== null ? entry.error.message : (JSON.stringify(entry.value) ?? ''),
+    ),
+  ])
+  return [
+    `${plain(id)}: ${status}`,
+    ...(error === null ? [] : [plain(error.message)]),
+    ...(error?.cause?.stack === undefined ? [] : [error.cause.stack]),
+    ...(progress === undefined ? [] : [`progress: ${brief(JSON.stringify(progress))}`]),
+    ...(omitted === 0 ? [] : [`The first ${omitted} entries are not shown.`]),
+    table([['KIND', 'NAME', 'STATUS', 'STARTED', 'RESULT OR ERROR'], ...rows]),
+  ].join('\n')
+}
+
+function brief(text: string): string {
+  const characters = [...plain(text.slice(0, 2 * SHOWN_LENGTH + 2))]
+  return characters.length > SHOWN_LENGTH ? `${characters.slice(0, SHOWN_LENGTH).join('')}…` : characters.join('')
+}

@@ -1,0 +1,78 @@
+import { Readable } from 'node:stream'
+import { serveConsole } from '@troupe/console'
+import { createSystem, protocol } from '@troupe/core'
+import test from 'ava'
+import { queue, workflow, workflows } from '../../workflows/src/index.ts'
+import { run } from './index.ts'
+
+const PATIENT = { timeoutMs: 60_000 }
+
+async function site(t, allowActions = true) {
+  const system = await createSystem({ name: 'a', log: false })
+  t.teardown(() => system.stop())
+  const { url } = await serveConsole(system, { allowActions })
+  /** @param answer the line for a confirmation */
+  const troupe = async (line, answer = '') => {
+    const printed = []
+    const print = (text) => void printed.push(text)
+    const terminal = { out: print, err: print, input: Readable.from([answer]), isTerminal: false, env: {}, folder: '.' }
+    const status = await run([...line.split(' '), '--url', url], terminal)
+    return `${status} ${printed.join('\n')}`
+  }
+  return { system, url, troupe }
+}
+
+test('the command finds blocked runs, and retries, signals, cancels and removes runs [real time]', async (t) => {
+  const { system, url, troupe } = await site(t)
+  let order = null
+  const code = async (ctx) => [order.cents, await ctx.waitFor('decide')]
+  const runs = workflows(system, workflow(protocol('checkout'), code, { blockOnBugs: true }), { shards: 1 })
+  await Promise.all(['a', 'b', 'c\u001b'].map((id) => runs.start(id, 0, PATIENT)))
+
+  t.regex(await troupe('status'), /^1 .*workflow checkout has 3 blocked runs/s)
+  t.regex(await (await fetch(`${url}/metrics`)).text(), /^troupe_workflows_blocked_runs\{workflow="checkout"\} 3$/m)
+  t.regex(await troupe('workflows'), /^0 NAME .*\ncheckout +0 +0 +3 /)
+  t.regex(
+    await troupe('workflows checkout list --error TypeError --prefix c'),
+    /^0 ID .*\nc +blocked .*TypeError[^\n]*$/,
+  )
+  t.regex(await troupe('workflows checkout get a'), /^0 a: blocked\nTypeError.*\n {4}at /)
+  t.regex(await troupe('workflows checkout retry'), /^2 retry needs an id, a filter/)
+  t.regex(await troupe('workflows checkout retry --status blocked', 'no'), /^1 retry 3 runs .*\nNothing was changed/)
+  t.regex(await troupe('workflows checkout retry --status blokked --yes'), /^1 .*"status" must be/)
+
+  order = { cents: 30 }
+  t.regex(
+    await troupe('workflows checkout retry --status blocked', 'yes'),
+    /^0 .*\nretry: 3 changed, 0 unchanged, 0 failed$/,
+  )
+  t.regex(await troupe('workflows checkout signal a --signal decide --payload true'), /^0 signal: 1 changed/)
+  t.deepEqual(await runs.get('a').result(), [30, true])
+  t.regex(await troupe('workflows checkout cancel a --yes'), /^1 cancel: 0 changed, 1 unchanged/)
+  t.regex(await troupe('workflows checkout terminate --all --yes'), /^0 terminate: 2 changed, 1 unchanged/)
+  t.regex(await troupe('workflows checkout remove --status cancelled --yes'), /^0 remove: 2 changed/)
+  t.like(await runs.counts(), { completed: 1, cancelled: 0 })
+})
+
+test('the command pauses a queue, retries its dead letters, and purges it [real time]', async (t) => {
+  const { system, troupe } = await site(t)
+  const mails = queue(system, 'mails', { shards: 1, attempts: 1 })
+  await new Promise(
+    (onFailed) => mails.work(() => Promise.reject(new Error('down')), { onFailed }) && mails.add('ada', { id: 'x' }),
+  )
+
+  t.regex(await troupe('queues mails pause'), /^0 /)
+  t.regex(await troupe('status'), /queue mails: 0 waiting, 0 delayed, 0 active, 1 dead, paused/)
+  t.regex(await troupe('queues mails list --status dead'), /\nx +- +dead .* down$/)
+  t.regex(await troupe('queues mails get x'), /"payload": "ada"/)
+  t.regex(await troupe('queues mails retry --status dead', 'y'), /^0 retry 1 dead jobs .*\nretry: 1 changed/)
+  t.regex(await troupe('queues mails purge', 'yes'), /^0 purge 1 waiting and delayed jobs .*\npurge: 1 changed/)
+  t.regex(await troupe('queues mail'), /^1 This node has no queue "mail". It has: mails/)
+})
+
+test('a console without allowActions changes no queue [real time]', async (t) => {
+  const { system, troupe } = await site(t, false)
+  queue(system, 'mails', { shards: 1 })
+
+  t.regex(await troupe('queues mails pause'), /^1 This console is read-only/)
+})

@@ -1,0 +1,85 @@
+import { type ActorSystem, checkOptions, is, requireOptions } from '@troupe/core'
+import { toError } from '@troupe/core/internal'
+
+/** The counts of an action on many runs or jobs. */
+export interface Progress {
+  /** The items on which the action has ended. */
+  readonly done: number
+  /** Those for which it did not return false. */
+  readonly changed: number
+  /** Those for which it threw, and the message of the first such error. */
+  readonly failed: number
+  readonly error: string | null
+}
+
+export interface EachOptions {
+  /** The maximum rate of actions. Default 200. */
+  readonly perSecond?: number | undefined
+  /** Called after each action. */
+  readonly onProgress?: ((progress: Progress) => void) | undefined
+  /** Stops starting actions. The promise rejects with its reason when the running ones have ended. */
+  readonly signal?: AbortSignal | undefined
+}
+
+const PER_SECOND = 200
+/** Concurrent actions share their writes. */
+const MAX_RUNNING = 256
+/** After a stall, the rate is exceeded for at most this much time. */
+const CATCH_UP_MS = 50
+
+/** Calls an action for each item, at a limited rate. A failed action does not stop the others. */
+export async function each<T>(
+  system: ActorSystem,
+  items: AsyncIterable<T>,
+  action: (item: T) => unknown,
+  options: EachOptions = {},
+): Promise<Progress> {
+  requireOptions('each', { action }, { action: is.function })
+  checkOptions('each', options, {
+    perSecond: is.number(0.001, Number.POSITIVE_INFINITY),
+    onProgress: is.function,
+    signal: is.objectWith('an AbortSignal', 'addEventListener'),
+  })
+  const { perSecond = PER_SECOND, onProgress, signal } = options
+  const progress = { done: 0, changed: 0, failed: 0, error: null as string | null }
+  const perform = async (item: T): Promise<void> => {
+    try {
+      if ((await action(item)) !== false) progress.changed++
+    } catch (error) {
+      progress.failed++
+      progress.error ??= toError(error).message
+    }
+    progress.done++
+    try {
+      onProgress?.({ ...progress })
+    } catch (error) {
+      system.log.error('onProgress of each threw an error', error)
+    }
+  }
+  const running: Promise<void>[] = []
+  let dueMs = system.clock.now()
+  try {
+    for await (const item of items) {
+      if (running.length >= MAX_RUNNING) await running.shift()
+      const waitMs = dueMs - system.clock.now()
+      if (waitMs >= 1) await pause(system, waitMs)
+      signal?.throwIfAborted()
+      dueMs = Math.max(dueMs, system.clock.now() - CATCH_UP_MS) + 1_000 / perSecond
+      running.push(perform(item))
+    }
+  } finally {
+    await Promise.all(running)
+  }
+  return progress
+}
+
+/** Resolves after a time, or when the system stops. */
+function pause(system: ActorSystem, ms: number): Promise<void> {
+  return new Promise((resolve) => {
+    const forget = system.onStop('actors-stopped', 'an action on many items', () => resolve())
+    system.after(ms, () => {
+      forget()
+      resolve()
+    })
+  })
+}

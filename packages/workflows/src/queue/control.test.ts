@@ -1,0 +1,147 @@
+import { createSystem } from '@troupe/core'
+import { manualRuntime, within } from '@troupe/testkit'
+import test from 'ava'
+import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
+import { queue } from '../index.ts'
+
+const range = (count) => Array.from({ length: count }, (_, i) => i)
+
+async function start(options = {}) {
+  const runtime = manualRuntime()
+  const system = await createSystem({ name: 'a', runtime, log: false })
+  const jobs = queue(system, 'jobs', { shards: 1, ...options })
+  const done = (work) => within(runtime, work)
+  const sleep = (ms) => new Promise((resolve) => system.after(ms, resolve))
+  const addAll = (count, payload, optionsOf) =>
+    done(Promise.all(range(count).map((i) => jobs.add(payload, optionsOf(i)))))
+  /** Runs all jobs. @returns their payloads in the order of their starts */
+  const order = async (concurrency, forMs) => {
+    const started = []
+    jobs.work((payload) => started.push(payload) && sleep(10), { concurrency })
+    await runtime.advance(forMs)
+    return started
+  }
+  return { runtime, jobs, done, sleep, addAll, order }
+}
+
+test('the next job of an urgent group starts before jobs of a low priority', async (t) => {
+  const { addAll, order } = await start()
+  await addAll(16, 'low', (i) => ({ id: `${i}`, priority: 10 }))
+  await addAll(5, 'urgent', () => ({ group: 'g', priority: -10 }))
+
+  t.is((await order(1, 1_000)).lastIndexOf('urgent'), 4)
+})
+
+slowTest('a group waits neither for later groups nor for the backlog of an earlier one', async (t) => {
+  const { addAll, order } = await start()
+  await addAll(60, 'large', () => ({ group: 'large' }))
+  await addAll(3, 'early', () => ({ group: 'early' }))
+  await addAll(200, 'late', (i) => ({ group: `${i}` }))
+  const started = await order(1, 4_000)
+
+  t.is(started.length, 263)
+  t.true(started.lastIndexOf('early') < 60, `${started.lastIndexOf('early')}`)
+  t.true(started.indexOf('late') < 8)
+})
+
+test('a group runs at most groupConcurrency jobs, and starts them in order (Q3, Q4)', async (t) => {
+  const { runtime, jobs, done, sleep } = await start({ groupConcurrency: 3 })
+  await done(Promise.all(range(12).map((i) => jobs.add(i, { group: 'g' }))))
+  const started = []
+  let running = 0
+  let most = 0
+  const handle = async (i) => {
+    started.push(i)
+    most = Math.max(most, ++running)
+    await sleep(10 + 10 * (i % 2))
+    running--
+  }
+  jobs.work(handle, { concurrency: 10 })
+  await runtime.advance(1_000)
+
+  t.deepEqual([started, most], [range(12), 3])
+})
+
+test('a full partition refuses no job that fits in another one', async (t) => {
+  const { jobs, done, addAll } = await start({ maxPartitionJobs: 2 })
+  await addAll(2, 0, () => ({ group: 'g' }))
+  await addAll(14, 0, () => ({}))
+
+  await t.throwsAsync(done(jobs.add(0)), { code: 'JOB_QUEUE_FULL' })
+})
+
+test('adds and removes of one process take effect in the order of the calls', async (t) => {
+  const { jobs, done, order } = await start()
+  await done(
+    Promise.all(['first', 'second'].flatMap((text) => [jobs.remove({ id: 'x' }), jobs.add(text, { id: 'x' })])),
+  )
+
+  t.deepEqual(await order(1, 100), ['second'])
+})
+
+test('replace keeps only the last job with an id, and waits for an active one', async (t) => {
+  const { runtime, jobs, done, sleep } = await start()
+  const ran = []
+  const replace = (text) => jobs.add(text, { id: 'x', delayMs: 100, replace: true })
+  jobs.work((text) => ran.push(text) && sleep(1_000), { concurrency: 2 })
+  await done(Promise.all([replace('a'), replace('b')]))
+  await runtime.advance(300)
+  for (const text of ['c', 'd']) await done(replace(text))
+  await runtime.advance(300)
+  t.deepEqual(ran, ['b'])
+
+  await runtime.advance(2_000)
+  await done(replace('e'))
+  await runtime.advance(300)
+  t.deepEqual(ran, ['b', 'd', 'e'])
+})
+
+test('a job has its own start, attempts and backoff, and hooks report its attempts (Q5)', async (t) => {
+  const { runtime, jobs, done } = await start()
+  const events = []
+  const at = runtime.clock.wall() + 3_000
+  const handle = (text, { attempt, starts, postpone }) => {
+    if (text === 'later') return starts === 1 ? postpone(500) : events.push(`attempt ${attempt}, start ${starts}`)
+    return Promise.reject(text === 'fatal' ? new TypeError() : { message: `early: ${runtime.clock.wall() < at}` })
+  }
+  jobs.work(handle, {
+    retryIf: (error) => !(error instanceof TypeError),
+    onCompleted: ({ payload }) => events.push(`${payload} completed`),
+    onFailed: ({ payload, isDead }) => events.push(`${payload} ${isDead ? 'dead' : 'failed'}`),
+  })
+  await done(jobs.add('fatal', { id: 'fatal' }))
+  await done(jobs.add('later'))
+  await done(jobs.add('own', { id: 'own', at: new Date(at), attempts: 2, backoff: { minMs: 10 } }))
+  await runtime.advance(3_200)
+
+  t.deepEqual(events, ['fatal dead', 'attempt 1, start 2', 'later completed', 'own failed', 'own dead'])
+  t.like(await done(jobs.get({ id: 'own' })), { status: 'dead', failures: 2, error: 'early: false', payload: 'own' })
+  t.like(await done(jobs.get({ id: 'fatal' })), { failures: 1, error: 'TypeError' })
+})
+
+test('a schedule with an interval adds a job at each of its multiples', async (t) => {
+  const { jobs, done, order } = await start()
+  await done(jobs.schedule('tick', 1, { everyMs: 1_000 }))
+
+  t.deepEqual(await order(1, 3_000), [1, 1, 1])
+})
+
+slowTest('a paused queue starts no job, each retries dead letters, and purge removes the backlog', async (t) => {
+  const { runtime, jobs, done, addAll } = await start({ attempts: 1 })
+  let runs = 0
+  jobs.work((text) => ++runs && Promise.reject(new Error(text)), { concurrency: 100 })
+  await addAll(510, 'down', () => ({ group: 'g' }))
+  await addAll(2, 'other', () => ({}))
+  await runtime.advance(3_000)
+  await done(jobs.pause())
+  await addAll(1, 'delayed', () => ({ delayMs: 60_000 }))
+
+  t.like(await done(jobs.each({ status: 'dead', error: 'down' }, (job) => jobs.retry(job))), { changed: 510 })
+  t.like(await done(jobs.purge()), { changed: 511 })
+  t.like(await done(jobs.status()), { isPaused: true, counts: { waiting: 0, delayed: 0, dead: 2 } })
+  await addAll(1, 'last', () => ({}))
+  t.is(runs, 512)
+  await done(jobs.resume())
+  await runtime.advance(100)
+  t.is(runs, 513)
+})

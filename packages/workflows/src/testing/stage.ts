@@ -1,0 +1,122 @@
+import { type ActorSystem, type Protocol, protocol } from '@troupe/core'
+import type { Entities } from '@troupe/data'
+import { type SimulatedNode, World } from '@troupe/testkit'
+import type { ExecutionContext } from 'ava'
+import {
+  type WorkflowContext,
+  WorkflowError,
+  type WorkflowRun,
+  type Workflows,
+  type WorkflowsOptions,
+  workflow,
+  workflows,
+} from '../index.ts'
+
+export interface Flow {
+  run: (input: unknown) => unknown
+  go: (payload?: unknown) => void
+}
+export type Code = (ctx: WorkflowContext<Flow>, input: unknown) => Promise<unknown>
+
+export const Flow: Protocol<Flow> = protocol<Flow>('flow')
+export const Child: Protocol<Flow> = protocol<Flow>('child')
+export const DAY = 86_400_000
+export const ONCE = { attempts: 1 } as const
+
+/** One node with a disk, on virtual time. */
+export class Stage {
+  readonly world: World = new World({ seed: 1, mode: 'fifo', turnLimitMs: 60_000 })
+  readonly log: string[] = []
+  system!: ActorSystem
+  runs!: Workflows<Flow>
+  id = 'r'
+  #code!: Code
+  #version = 1
+  options: WorkflowsOptions = {}
+
+  static async start(
+    code: Code,
+    options: WorkflowsOptions & { readonly blockOnBugs?: boolean } = {},
+    child?: Code,
+  ): Promise<Stage> {
+    const stage = new Stage()
+    const { blockOnBugs = false, ...others } = options
+    stage.options = others
+    stage.#code = code
+    stage.world.add('a', async (node: SimulatedNode) => {
+      const system = await node.createSystem({
+        membership: { minMembers: 1, foundAfterMs: 10 },
+        log: (level, _, line) => void (['warn', 'error'].includes(level) && stage.log.push(line)),
+      })
+      stage.system = system
+      const own = { shards: 1, disk: node.disk, ...stage.options }
+      stage.runs = workflows(system, workflow(Flow, stage.#code, { version: stage.#version, blockOnBugs }), own)
+      if (child !== undefined) workflows(system, workflow(Child, child), own)
+    })
+    await stage.world.start()
+    return stage
+  }
+
+  get run(): WorkflowRun<Flow> {
+    return this.runs.get(this.id)
+  }
+
+  during<T>(work: Promise<T>): Promise<T> {
+    return this.world.during(work, 120_000)
+  }
+
+  /** Starts the run, and lets it get as far as it can. */
+  async begin(input?: unknown): Promise<this> {
+    await this.during(this.runs.start(this.id, input))
+    await this.world.advance(200)
+    return this
+  }
+
+  result(): Promise<unknown> {
+    return this.during(this.run.result())
+  }
+
+  async error(t: ExecutionContext): Promise<WorkflowError> {
+    return t.throwsAsync(this.result(), { instanceOf: WorkflowError })
+  }
+
+  async timeline(): Promise<string[]> {
+    const entries = await this.during(this.run.history())
+    return entries
+      .slice(1)
+      .filter(({ isRetried }) => !isRetried)
+      .map(({ kind, name, status }) => `${kind} ${name} ${status}`)
+  }
+
+  /** Restarts the entity of the run. The entry 0 does not exist, so its turn fails. */
+  async restart(t: ExecutionContext): Promise<void> {
+    const entities = this.runs.entities as Entities<{ $due: (_: number) => void }>
+    await t.throwsAsync(this.during(entities.get(this.id).ask('$due', 0)))
+  }
+
+  /** Crashes the node, and starts it with that code. */
+  async deploy(code: Code = this.#code, version = 1): Promise<void> {
+    this.#code = code
+    this.#version = version
+    this.world.crash('a')
+    await this.during(this.world.boot('a'))
+    await this.during(this.run.status())
+  }
+}
+
+export const begun = async (code: Code, child?: Code): Promise<Stage> => (await Stage.start(code, {}, child)).begin()
+export const never = (): Promise<never> => new Promise(() => {})
+export const fail = (message: string): never => {
+  throw Object.assign(new Error(message), { code: 'MINE' })
+}
+
+/** Steps that record their calls. */
+export function recorder(): {
+  readonly calls: string[]
+  readonly step: (ctx: WorkflowContext<Flow>, name: string, work?: () => unknown) => Promise<unknown>
+} {
+  const calls: string[] = []
+  const step = (ctx: WorkflowContext<Flow>, name: string, work: () => unknown = () => name) =>
+    ctx.step(name, () => calls.push(name) && work(), { ...ONCE, undo: () => calls.push(`undo ${name}`) })
+  return { calls, step }
+}

@@ -1,0 +1,236 @@
+import { hash32, protocol } from '@troupe/core'
+import type { Attempt } from '@troupe/core/internal'
+import type { EntityContext, EntityRef } from '@troupe/data'
+import { thrownError, WorkflowError } from './errors.ts'
+import type { Entry, History } from './history.ts'
+import type { RunHost } from './host.ts'
+import type { Outcome, RunMessages, RunState } from './messages.ts'
+import { type Call, isTimer, type Replay } from './replay.ts'
+
+/** Each open step has a job, and an entity has at most 1,000 jobs and alarms. */
+const MAX_OPEN_WORK = 500
+const MAX_ALARMS = 990
+/** With more open calls, further sleeps and waits share one alarm. */
+const MAX_OWN_TIMERS = 400
+/** Beyond this size, further calls start in the next turn, so that each turn is within the limits of entities. */
+const MAX_STARTED_BYTES = 512 * 1024
+/** The row and the alarm or message of a call, with the longest ids and without an input. */
+const CALL_BYTES = 4 * 1024
+/** Maps each byte to a distinct character, so that an input can be hashed as a string. */
+const latin1 = /* @__PURE__ */ new TextDecoder('latin1')
+
+/** Starts, ends and stops the calls of one run. An attempt is a job, and a sleep is an alarm, so a waiting run can leave memory. */
+export class Calls {
+  /** The history and the replay are caches. A failed turn discards them, because it restarts the entity. */
+  loaded: History | null = null
+  replay: Replay | null = null
+  /** The running attempts, by the number of their entry. */
+  readonly attempts: Map<number, Attempt> = new Map()
+  readonly #ctx: EntityContext<RunMessages>
+  readonly #host: RunHost
+  readonly #state: RunState
+  /** The size of the calls that the current turn has started. */
+  #startedBytes = 0
+
+  constructor(ctx: EntityContext<RunMessages>, host: RunHost, state: RunState) {
+    this.#ctx = ctx
+    this.#host = host
+    this.#state = state
+  }
+
+  get history(): History {
+    return this.loaded!
+  }
+
+  /** The call of an open entry; undefined if the code has not made it, or the entry is stopping. */
+  callOf(number: number): Call | undefined {
+    const entry = this.loaded?.entries.get(number)
+    return entry?.status === 'running' && entry.phase !== 'stopping' ? this.replay?.calls.get(entry.name) : undefined
+  }
+
+  /** A node that is starting may resume a parent before it has the workflow of the child. */
+  lacksWorkflow({ kind, target }: Call): boolean {
+    return kind === 'child' && !this.#host.hasWorkflow(target!)
+  }
+
+  // Turns
+
+  beginTurn(): void {
+    const { timers } = this.history
+    this.#startedBytes = 0
+    if (timers.size === 0) return
+    const nowMs = this.#ctx.clock.wall()
+    const due = [...timers].filter(({ dueMs }) => dueMs! <= nowMs)
+    for (const entry of due.sort((a, b) => a.dueMs! - b.dueMs!)) this.timeIsUp(entry)
+  }
+
+  endTurn(): void {
+    if (this.loaded === null) return
+    const { open, timers } = this.history
+    for (const entry of open) if (entry.phase === 'parked' && this.callOf(entry.number)) this.schedule(entry)
+    if (timers.size > 0)
+      this.#ctx.alarm('$advance', { at: Math.min(...[...timers].map(({ dueMs }) => dueMs!)), id: 'timers' })
+  }
+
+  /** Continues the run in a turn of its own. */
+  continueSoon(): void {
+    this.#ctx.alarm('$advance', { afterMs: 0, id: 'soon' })
+  }
+
+  // Starting
+
+  /** Starts the fresh calls. Sleeps and waits pass the steps that exceed the limit. @returns whether the code can continue in this turn */
+  start(replay: Replay): boolean {
+    const { open } = this.history
+    const isLate = replay.missing(false) !== undefined
+    // A wait that newer code has added takes a signal only here, because a rollback may have removed its call.
+    const waits = [...open].filter(({ isLate, kind, name }) => isLate && kind === 'wait' && replay.calls.has(name))
+    const timers: (readonly [Entry, Call['time']])[] = []
+    for (const call of this.#startable(replay)) {
+      try {
+        const entry = this.#startCall(call, isLate)
+        if (call.kind === 'wait') waits.push(entry)
+        if (call.time !== undefined) timers.push([entry, call.time])
+      } catch (error) {
+        replay.fail(thrownError(error, `step "${call.name}" cannot start: `, call.name), 'bug')
+        break
+      }
+      replay.started(call)
+      this.#startedBytes += CALL_BYTES + (call.input?.length ?? 0)
+    }
+    const hasTaken = this.takeSignals(waits)
+    for (const [entry, time] of timers) if (entry.status === 'running') this.#setTimer(entry, time!)
+    return hasTaken || replay.outcome !== null
+  }
+
+  *#startable(replay: Replay): Generator<Call> {
+    let room = this.#roomForWork()
+    for (const calls of [replay.fresh, replay.freshTimers])
+      for (const call of calls) {
+        if (this.lacksWorkflow(call)) return
+        if (!isTimer(call) && room-- <= 0) break
+        if (this.#startedBytes > MAX_STARTED_BYTES) return this.continueSoon()
+        yield call
+      }
+  }
+
+  #roomForWork(): number {
+    const { open } = this.history
+    let room = MAX_OPEN_WORK
+    for (const entry of open) if (!isTimer(entry)) room--
+    // A node of 9d0ad4c3 may have given 500 sleeps their own alarms.
+    return open.size <= MAX_OWN_TIMERS ? room : Math.min(room, MAX_ALARMS - this.#ctx.alarms().length)
+  }
+
+  /** @throws {WorkflowError} before any effect, if the history is full */
+  #startCall(call: Call, isLate: boolean): Entry {
+    const { kind, name, target, after, options, input } = call
+    const ctx = this.#ctx
+    const refusal = this.history.refusalOfEntry(kind)
+    if (refusal !== null) throw refusal
+    const hasUndo = options.undo !== undefined
+    const id = isTimer(call) ? null : this.#idOf(call)
+    const child = kind === 'child' ? this.#runOf(target!, id!) : null
+    const entry = this.history.add(kind, name, ctx.clock.wall(), { target, id, after, hasUndo, isLate })
+    if (kind === 'step') this.schedule(entry)
+    if (child !== null) {
+      const parent = { ref: this.#runOf(this.#host.settings.id, ctx.key), id: id! }
+      ctx.tell(child, '$start', { input: input!, parent })
+    }
+    return entry
+  }
+
+  /** After a retry, an undone step needs a new id, or an outside system would ignore it as a duplicate. So does a child with a new input. */
+  #idOf({ name, options, input }: Call): string {
+    const { uid, round, rewind } = this.#state
+    const seed = options.undo === undefined ? (rewind?.renewed?.find(([one]) => one === name)?.[1] ?? 0) : round
+    const variant = input === undefined ? seed : hash32(latin1.decode(input), seed).toString(36)
+    return `${uid}.${variant}.${name}`
+  }
+
+  #setTimer(entry: Entry, time: number | Date): void {
+    const ctx = this.#ctx
+    const due = time instanceof Date ? { at: Math.max(0, time.getTime()) } : { afterMs: Math.max(0, time) }
+    if (this.history.open.size > MAX_OWN_TIMERS) this.history.setTimer(entry, due.at ?? ctx.clock.wall() + due.afterMs)
+    else ctx.alarm('$due', { ...due, id: String(entry.number) }, entry.number)
+  }
+
+  schedule(entry: Entry): void {
+    if (entry.phase === 'parked') this.history.update(entry, { phase: null })
+    this.#ctx.job('$attempt', entry.number, { id: String(entry.number) })
+  }
+
+  #runOf(workflow: string, id: string): EntityRef<RunMessages> {
+    return this.#ctx.entity(protocol<RunMessages>(workflow), id)
+  }
+
+  // Ending
+
+  /** Gives the signals to waits in the order in which they were saved, so that the earliest wins a race. @returns whether any was taken */
+  takeSignals(waits: readonly Entry[]): boolean {
+    const { signals } = this.history
+    const open = [...waits]
+    for (const signal of signals) {
+      if (open.length === 0) break
+      const at = open.findIndex(({ target }) => target === signal.name)
+      if (at === -1) continue
+      this.end(open.splice(at, 1)[0]!, 'completed', { signal: signal.number })
+      signals.delete(signal)
+    }
+    return open.length < waits.length
+  }
+
+  timeIsUp(entry: Entry): void {
+    this.end(entry, entry.kind === 'wait' ? 'timed-out' : 'completed')
+  }
+
+  childEnded({ id, result, error }: Outcome & { id: string }): void {
+    const entry = [...this.history.open].find((one) => one.kind === 'child' && one.id === id)
+    if (entry === undefined) return
+    const failure = error === null ? this.history.refusalOf(result!) : new WorkflowError(error)
+    if (failure === null) return void this.end(entry, 'completed', { value: result })
+    const status = entry.phase === 'stopping' ? 'cancelled' : 'failed'
+    this.end(entry, status, { error: thrownError(failure, `child "${entry.name}" failed: `, entry.name) })
+  }
+
+  end(entry: Entry, status: Entry['status'], changes?: Partial<Entry>): void {
+    const { history, replay } = this
+    history.end(entry, status, this.#ctx.clock.wall(), changes)
+    replay?.ended(entry)
+    // A rollback has removed this call. If the newer code is deployed again, the call must run again, or the code could not reach the
+    // steps behind it to undo them.
+    if (entry.phase === 'stopping' && entry.isLate && !entry.hasUndo && replay?.calls.has(entry.name) === false)
+      history.delete(entry)
+    if (isTimer(entry)) this.#ctx.cancel('$due', String(entry.number))
+    else if (status === 'cancelled') this.#ctx.cancel('$attempt', String(entry.number))
+  }
+
+  /** @param waits whether a running attempt or a child stays open until it has ended */
+  stop(entry: Entry, waits: boolean): void {
+    if (entry.kind === 'undo') return
+    const attempt = this.attempts.get(entry.number)
+    if (entry.phase !== 'stopping') {
+      this.history.update(entry, { phase: 'stopping' })
+      attempt?.abort(new DOMException('the run is ending', 'AbortError'))
+      if (entry.kind === 'child')
+        this.#ctx.tell(this.#runOf(entry.target!, entry.id!), '$cancel', 'the run was cancelled by its parent')
+    }
+    if (!waits || (attempt === undefined && entry.kind !== 'child')) this.end(entry, 'cancelled')
+  }
+
+  /** Ends all open entries, undos and children included, without waiting for them. */
+  terminate(): void {
+    for (const entry of this.history.open) {
+      this.attempts.get(entry.number)?.abort(new DOMException('the run is terminated', 'AbortError'))
+      if (entry.kind === 'child')
+        this.#ctx.tell(this.#runOf(entry.target!, entry.id!), '$terminate', 'the run was terminated with its parent')
+      this.end(entry, 'cancelled')
+    }
+  }
+
+  /** Frees the memory of a history that has ended. */
+  unload(): void {
+    this.loaded = this.replay = null
+    this.attempts.clear()
+  }
+}

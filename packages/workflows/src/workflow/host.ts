@@ -1,0 +1,124 @@
+import { type ActorSystem, extension } from '@troupe/core'
+import { onAbort } from '@troupe/core/internal'
+import type { Entities } from '@troupe/data'
+import { each } from '../bulk.ts'
+import type { WorkflowsView } from '../views.ts'
+import type { RunMessages } from './messages.ts'
+import type { Program } from './replay.ts'
+
+/** The delay before a blocked run checks its code again doubles between these bounds. */
+const MIN_RECHECK_MS = 1_000
+const MAX_RECHECK_MS = 60_000
+/** The minimum time between two such checks on a node. A check costs about 3 ms of CPU time. */
+const RECHECK_GAP_MS = 250
+
+/** The protocol ids of a node's workflows, and the number of runs that have started on it. */
+const local = /* @__PURE__ */ extension('workflows', () => ({ ids: new Set<string>(), starts: 0 }))
+
+interface HostSettings extends Pick<Program, 'version' | 'code'> {
+  /** The id of the protocol. */
+  readonly id: string
+  readonly blockOnBugs: boolean
+  readonly keepMs: number
+  readonly concurrency: number
+}
+
+/** The parts that all runs of one workflow share on a node. */
+export class RunHost {
+  readonly system: ActorSystem
+  readonly settings: HostSettings
+  /** Set once the entities exist, which is before any run starts. */
+  runs!: Entities<RunMessages>
+  readonly counts: { -readonly [K in keyof WorkflowsView]: number } = {
+    started: 0,
+    completed: 0,
+    failed: 0,
+    cancelled: 0,
+    blocked: 0,
+    steps: 0,
+    failedAttempts: 0,
+  }
+  #freeSlots: number
+  /** The attempts that wait for a slot, the oldest first. */
+  readonly #waiting = new Set<() => void>()
+  /** The time of the latest check that was scheduled, by the monotonic clock. */
+  #lastRecheckMs = 0
+  /** `again`: the pass over the blocked runs must be repeated when it ends. */
+  #pass: 'idle' | 'running' | 'again' = 'idle'
+
+  constructor(system: ActorSystem, settings: HostSettings) {
+    this.system = system
+    this.settings = settings
+    this.#freeSlots = settings.concurrency
+    system.extension(local).ids.add(settings.id)
+  }
+
+  readonly allowsLargeValues = (): boolean => this.runs.allowsLargeValues
+
+  /** Unique among all runs of the cluster. */
+  newUid(): string {
+    return this.system.uid + (this.system.extension(local).starts++).toString(36)
+  }
+
+  hasWorkflow(id: string): boolean {
+    return this.system.extension(local).ids.has(id)
+  }
+
+  // The limit on concurrent steps
+
+  /** Takes a slot for an attempt, if one is free. */
+  takeSlot(): boolean {
+    if (this.#freeSlots === 0) return false
+    this.#freeSlots--
+    return true
+  }
+
+  /** @returns true with a slot; false if one of the signals has aborted */
+  waitForSlot(signals: readonly AbortSignal[]): Promise<boolean> {
+    return new Promise((resolve) => {
+      const listeners: ((() => void) | null)[] = []
+      const end = (hasSlot: boolean): void => {
+        this.#waiting.delete(grant)
+        for (const remove of listeners) remove?.()
+        resolve(hasSlot)
+      }
+      const grant = (): void => end(true)
+      this.#waiting.add(grant)
+      for (const signal of signals) listeners.push(onAbort(signal, () => end(false)))
+    })
+  }
+
+  freeSlot(): void {
+    const [grant] = this.#waiting
+    if (grant === undefined) this.#freeSlots++
+    else grant()
+  }
+
+  // Blocked runs
+
+  /** The delay before a blocked run checks its code again. Many blocked runs take turns, so their cost does not grow. */
+  recheckDelayMs(blockedForMs: number): number {
+    const nowMs = this.system.clock.now()
+    this.#lastRecheckMs = Math.max(this.#lastRecheckMs, nowMs) + RECHECK_GAP_MS
+    return Math.max(Math.min(MAX_RECHECK_MS, blockedForMs), MIN_RECHECK_MS, this.#lastRecheckMs - nowMs)
+  }
+
+  /** Called when a run continues that another process had blocked. The code may be fixed, so all blocked runs check it now. */
+  recheckBlocked(): void {
+    const isIdle = this.#pass === 'idle'
+    this.#pass = isIdle ? 'running' : 'again'
+    // A timer, so that the requests do not count as asks of the running entity.
+    if (isIdle) this.system.after(0, () => void this.#passOverBlocked())
+  }
+
+  async #passOverBlocked(): Promise<void> {
+    const { system, runs } = this
+    const blocked = runs.list({ where: { status: 'blocked' } })
+    await each(system, blocked, ({ key }) => runs.get(key).ask('$advance')).catch((error) =>
+      system.log.debug(`cannot list the blocked runs of ${runs.name}, so each checks its code later`, error),
+    )
+    const isRepeated = this.#pass === 'again' && !system.stopped
+    this.#pass = 'idle'
+    if (isRepeated) this.recheckBlocked()
+  }
+}

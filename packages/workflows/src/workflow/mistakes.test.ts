@@ -1,0 +1,292 @@
+import test from 'ava'
+import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
+import { begun, Child, DAY, fail, never, ONCE, recorder, Stage } from '../testing/stage.ts'
+
+const status = async (stage) => (await stage.during(stage.run.status())).status
+
+// Bugs
+
+test('a throw at a place that the run has passed blocks it, and a rollback continues it (W7)', async (t) => {
+  const { calls, step } = recorder()
+  const code = (isBroken) => async (ctx) => {
+    await step(ctx, 'charge')
+    await Promise.all([ctx.waitFor('go'), isBroken && fail('on purpose')])
+    return step(ctx, 'ship')
+  }
+  const stage = await begun(code(false))
+  await stage.deploy(code(true))
+  await stage.during(stage.run.signal('go'))
+  t.like(await stage.error(t), { reason: 'blocked', cause: { message: 'on purpose' } })
+
+  await stage.deploy(code(false))
+  t.is(await stage.result(), 'ship')
+  t.deepEqual(calls, ['charge', 'ship'])
+})
+
+test('with blockOnBugs, only bugs block a run, and a cancel undoes it (W7)', async (t) => {
+  const bugs = [
+    async () => undefined.field,
+    async () => JSON.parse('{'),
+    async () => new Array(-1),
+    (ctx) => ctx.step('a', () => {}),
+    (ctx) => ctx.sleep('s', Number.NaN),
+    async () => () => {},
+  ]
+  const intended = [async () => fail('no'), (ctx) => ctx.step('s', () => undefined.field, ONCE)]
+  const undone = []
+  const code = async (ctx, i) => {
+    await ctx.step('a', () => {}, { undo: () => undone.push(i) })
+    return [...bugs, ...intended][i](ctx)
+  }
+  const stage = await Stage.start(code, { blockOnBugs: true })
+  const reasons = []
+  for (let i = 0; i < 8; i++) reasons.push(await stage.during(stage.runs.run(`${i}`, i).catch(({ reason }) => reason)))
+  t.deepEqual(reasons, [...bugs.map(() => 'blocked'), 'failed', 'failed'])
+  t.deepEqual(undone, [6, 7])
+
+  const progress = await stage.during(stage.runs.each({ status: 'blocked' }, (run) => run.cancel()))
+  await stage.world.advance(500)
+  t.like(progress, { done: 6, changed: 6, failed: 0 })
+  t.is(undone.length, 8)
+})
+
+test('without blockOnBugs, a bug undoes the run, and a warning names the option', async (t) => {
+  const stage = await begun(async () => undefined.field)
+
+  t.is(await status(stage), 'failed')
+  t.regex(stage.log.join(), /pass \{ blockOnBugs: true \}/)
+})
+
+slowTest('retry repeats a step whose result has exceeded a limit, under its id (W7)', async (t) => {
+  const ids = []
+  const work = ({ id }) => new Uint8Array(ids.push(id) === 1 ? 16_000_000 : 1)
+  const code = async (ctx) => (await ctx.step('s', work, { undo: () => t.fail() })).length
+  const stage = await (await Stage.start(code, { blockOnBugs: true })).begin()
+  t.is(await status(stage), 'blocked')
+  await stage.during(stage.run.retry())
+
+  t.is(await stage.result(), 1)
+  t.is(ids[0], ids[1])
+})
+
+for (const hasWait of [false, true])
+  test(`a foreign await blocks a run ${hasWait ? 'with' : 'without'} an open wait, until it is fixed (W7)`, async (t) => {
+    const { calls, step } = recorder()
+    const code = (isBroken) => async (ctx) => {
+      if (hasWait) void ctx.waitFor('go')
+      await step(ctx, 'charge')
+      if (isBroken) await stage.world.sleep(5)
+      return step(ctx, 'ship')
+    }
+    const stage = await Stage.start(code(true), { idleMs: 100 })
+    await stage.begin()
+    await stage.world.advance(5_000)
+    t.regex((await stage.error(t)).message, /awaits something other than a step/)
+    t.is(stage.log.length, 1)
+
+    await stage.deploy(code(false))
+    t.is(await stage.result(), 'ship')
+    t.deepEqual(calls, ['charge', 'ship'])
+  })
+
+slowTest('many blocked runs are checked at a fixed rate, and all continue soon after a fix (W7)', async (t) => {
+  let replays = 0
+  const broken = async () => replays++ + undefined.field
+  const stage = await Stage.start(broken, { blockOnBugs: true, idleMs: 50 })
+  await stage.during(Promise.all(Array.from({ length: 300 }, (_, i) => stage.runs.start(`${i}`))))
+  replays = 0
+  await stage.world.advance(10_000)
+  t.true(replays > 0 && replays <= 41, `${replays} replays`)
+
+  await stage.deploy(async () => 'fixed')
+  await stage.world.advance(6_000)
+  t.like(await stage.during(stage.runs.counts()), { blocked: 0, completed: 300 })
+})
+
+test('a cancel ends a run of a newer version that has nothing to undo', async (t) => {
+  const code = (ctx) => ctx.step('quote', () => 1).then(() => ctx.waitFor('go'))
+  const stage = await Stage.start(code)
+  await stage.deploy(code, 2)
+  await stage.begin()
+  await stage.deploy(code, 1)
+  await stage.during(stage.run.cancel())
+
+  t.is(await status(stage), 'cancelled')
+})
+
+// Changed code
+
+test('a call that is marked as added runs without a placeholder, and an error names the mark (W6)', async (t) => {
+  const code = (options) => async (ctx) => {
+    if ((await ctx.step('plan', () => 'pro', options)) === 'pro') return ctx.waitFor('go')
+  }
+  const stage = await begun((ctx) => ctx.waitFor('go'))
+  await stage.deploy(code({}))
+  await stage.during(stage.run.signal('go', 1))
+  t.regex((await stage.error(t)).message, /if "plan" is new, pass it \{ added: true \}/)
+
+  await stage.deploy(code({ added: true }))
+  t.is(await stage.result(), 1)
+})
+
+test('a placeholder ends a loop that counts with it, and leaves no rejection unhandled (W6)', async (t) => {
+  let laps = 0
+  const stage = await begun((ctx) => ctx.step('old', () => {}).then(() => ctx.waitFor('go')))
+  await stage.deploy(async (ctx) => {
+    const settings = ctx.step('new', () => ({ size: 2 }))
+    void settings.then(({ size }) => size)
+    for (let i = 0, { size } = await settings; i < 4 && laps < 1_000; i += size) laps++
+    return ctx.waitFor('go')
+  })
+  await stage.during(stage.run.signal('go'))
+
+  t.is((await stage.error(t)).reason, 'blocked')
+  t.true(laps < 100, `${laps} laps`)
+})
+
+// Retries
+
+for (const slow of ['undone', 'other'])
+  test(`retry repeats the same calls if the branch "${slow}" has ended last (W8)`, async (t) => {
+    const calls = []
+    let isDown = true
+    const stage = await Stage.start(
+      async (ctx) => {
+        const step = (name, work = () => {}, options = {}) =>
+          ctx.step(name, () => calls.push(name) && stage.world.sleep(name === slow ? 50 : 1).then(work), {
+            ...ONCE,
+            ...options,
+          })
+        await step('handled', () => fail('no')).catch(() => step('fallback'))
+        await Promise.all([
+          step('undone', undefined, { undo: () => {} }),
+          step('other').then(() => step('after other')),
+        ])
+        await ctx.child('child', Child)
+        await ctx.sleep('nap', 1_000)
+        const decision = await ctx.waitFor('go')
+        await step('last', () => isDown && fail('down'))
+        return decision
+      },
+      {},
+      async (ctx) => ctx.step('pay', () => calls.push('child')),
+    )
+    await stage.begin()
+    await stage.during(stage.run.signal('go', 'yes'))
+    await stage.error(t)
+    calls.length = 0
+    isDown = false
+    await stage.during(stage.run.retry())
+
+    t.is(await stage.world.during(stage.run.result(), 500), 'yes')
+    t.deepEqual(calls, ['undone', 'last'])
+    const retried = (await stage.during(stage.run.history())).filter(({ isRetried }) => isRetried)
+    t.deepEqual(
+      retried.map(({ kind, name, status }) => `${kind} ${name} ${status}`),
+      ['step undone completed', 'step last failed', 'undo undone completed'],
+    )
+  })
+
+test('retry repeats the step that is the cause of the error, and skips what its failure led to (W8)', async (t) => {
+  let isDown = true
+  const stage = await begun(async (ctx) => {
+    try {
+      return await ctx.step('charge', () => (isDown ? fail('down') : 'paid'), ONCE)
+    } catch (cause) {
+      await ctx.sleep('pause', 1)
+      await ctx.step('alert', () => {})
+      throw new Error('the payment failed', { cause })
+    }
+  })
+  isDown = false
+  await stage.during(stage.run.retry())
+
+  t.is(await stage.result(), 'paid')
+})
+
+test('retry keeps a finished sleep, unless it has lost a race against a repeated step (W8)', async (t) => {
+  let isDown = true
+  const stage = await Stage.start(async (ctx) => {
+    const limit = ctx.sleep('limit', 500).then(() => 'too slow')
+    const winner = await Promise.race([ctx.step('work', () => stage.world.sleep(10), { undo: () => {} }), limit])
+    await Promise.all([ctx.sleep('trial', 2_000).then(() => isDown && fail('no')), ctx.waitFor('go')])
+    return winner ?? 'in time'
+  })
+  await stage.begin()
+  await stage.error(t)
+  isDown = false
+  await stage.during(stage.run.retry())
+  await stage.during(stage.run.signal('go'))
+
+  t.is(await stage.world.during(stage.run.result(), 400), 'in time')
+})
+
+test('retry from a call repeats it under a new id, and needs a run that has ended (W8)', async (t) => {
+  const ids = []
+  const stage = await begun(async (ctx) => {
+    if ((await ctx.step('stock', ({ id }) => ids.push(id))) === 1) fail('sold out')
+    return ctx.waitFor('go')
+  })
+  await t.throwsAsync(stage.during(stage.run.retry({ from: 'stok' })), { message: /no call with the name "stok"/ })
+  t.true(await stage.during(stage.run.retry({ from: 'stock' })))
+  await stage.world.advance(100)
+
+  t.is(new Set(ids).size, 2)
+  await t.throwsAsync(stage.during(stage.run.retry({ from: 'stock' })), { message: /is running; cancel it before/ })
+})
+
+// Waits and errors
+
+slowTest('a deadline ends on time behind more open calls than an entity has alarms (W5)', async (t) => {
+  const stage = await begun((ctx) => {
+    const waits = Array.from({ length: 1_100 }, (_, i) => ctx.waitFor('go', { name: `go ${i}`, timeoutMs: DAY }))
+    const steps = Array.from({ length: 510 }, (_, i) => ctx.step(`step ${i}`, never))
+    return Promise.race([...waits, ...steps, ctx.sleep('deadline', 3_000).then(() => 'over')])
+  })
+  await stage.deploy()
+
+  t.is(await stage.world.during(stage.run.result(), 6_000), 'over')
+})
+
+test('of two waits, the one whose signal was saved first wins (W5)', async (t) => {
+  const stage = await begun(async (ctx) => {
+    await ctx.sleep('nap', 1_000)
+    return Promise.race([ctx.waitFor('yes'), ctx.waitFor('no')])
+  })
+  for (const name of ['no', 'yes']) await stage.during(stage.run.signal(name, name))
+
+  t.is(await stage.result(), 'no')
+})
+
+test('an error keeps its message, code, causes and stack, whatever was thrown', async (t) => {
+  const thrown = [
+    { code: '23505', message: 'duplicate key' },
+    new AggregateError([new Error('refused ::1'), new Error('refused 127.0.0.1')]),
+    new Error('outer', { cause: new Error('middle', { cause: Object.assign(new Error('inner'), { code: 7 }) }) }),
+  ]
+  const stage = await Stage.start((ctx, i) => ctx.step('s', () => Promise.reject(thrown[i]), ONCE))
+  const [plain, many, nested] = await stage.during(
+    Promise.all([0, 1, 2].map((i) => t.throwsAsync(stage.runs.run(`${i}`, i)))),
+  )
+
+  t.like(plain.cause, { message: 'duplicate key', code: '23505' })
+  t.regex(many.message, /refused ::1; refused 127.0.0.1$/)
+  t.like(nested.cause, { message: 'outer', cause: { message: 'middle', cause: { message: 'inner', code: '7' } } })
+  t.regex(nested.cause.stack, /^Error: outer\n {4}at .*mistakes\.test/)
+})
+
+test('steps that fail together are not retried together', async (t) => {
+  const times = []
+  const work = ({ attempt }) => (attempt === 1 ? fail('no') : times.push(stage.world.nowMs))
+  const stage = await Stage.start((ctx) => Promise.all(Array.from({ length: 20 }, (_, i) => ctx.step(`${i}`, work))))
+  await stage.begin()
+  await stage.result()
+
+  t.true(times.at(-1) - times[0] > 100)
+})
+
+test('a warning names a step whose result loses its class', async (t) => {
+  const stage = await begun((ctx) => ctx.step('read', () => Buffer.from('tea')))
+
+  t.regex(stage.log.join(), /step "read" contains an instance of Buffer/)
+})

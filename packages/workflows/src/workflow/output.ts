@@ -1,0 +1,32 @@
+import type { EntityRows } from '@troupe/data'
+import { encodeData } from '../codec.ts'
+import { limit } from './history.ts'
+import type { OutputRow } from './messages.ts'
+
+/** The latest value is part of the run's state, which each turn writes. */
+const MAX_BYTES = 16 * 1024
+const KEPT_VALUES = 10_000
+const PAGE_VALUES = 200
+
+/** @throws {NotSerializableError | WorkflowError} */
+export function encodePublished(value: unknown): Uint8Array {
+  const bytes = encodeData('a published value', value)
+  if (bytes.length <= MAX_BYTES) return new Uint8Array(bytes)
+  throw limit(`a published value has ${bytes.length} bytes; at most 16 KiB is allowed, so publish it in chunks`)
+}
+
+/** Adds a value to the output of a run, and deletes the oldest one if the output is full. */
+export function appendOutput(rows: EntityRows<Uint8Array, number>, value: Uint8Array): void {
+  const key = rows.append(value)
+  if (key > KEPT_VALUES) rows.delete(key - KEPT_VALUES)
+}
+
+/** The values after a key. The last page of a run that has ended is the mark of its end. */
+export async function outputAfter(
+  rows: EntityRows<Uint8Array, number>,
+  after: number,
+  hasEnded: boolean,
+): Promise<readonly OutputRow[]> {
+  const page = await rows.list({ start: after + 1, limit: PAGE_VALUES })
+  return page.length === 0 && hasEnded ? [{ key: after + 1, value: null }] : page
+}

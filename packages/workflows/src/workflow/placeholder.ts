@@ -1,0 +1,40 @@
+// Stand-ins for the result of an added call, in a replay that only looks for the calls behind it.
+
+/** A placeholder throws after this many reads, because a loop such as `while (list.length)` would never end. */
+const MAX_READS = 100_000
+
+/**
+ * The placeholders in the order in which they are tried. None converts to 0, because a loop would never end with that as its increment.
+ * NaN comes first: it ends every loop that compares with `<` or `>`.
+ */
+export function placeholders(): readonly unknown[] {
+  return [anything(Number.NaN), anything(1), undefined]
+}
+
+/** Creates a truthy value that can be read, called and iterated without an error. It has no `then`, so that it can be a result. */
+function anything(primitive: number): unknown {
+  let reads = 0
+  const placeholder: unknown = new Proxy(() => {}, {
+    get: (_, key) => {
+      if (++reads > MAX_READS) throw new RangeError('a loop over the result of an added step does not end')
+      if (key === Symbol.toPrimitive) return () => primitive
+      if (key === Symbol.iterator) return () => [].values()
+      return key === 'then' ? undefined : placeholder
+    },
+    apply: () => placeholder,
+  })
+  return placeholder
+}
+
+/** Neither this promise nor any that is chained to it counts as an unhandled rejection, which would end the process. */
+export class QuietPromise<T> extends Promise<T> {
+  // biome-ignore lint/suspicious/noThenProperty: it is a promise
+  override then<A = T, B = never>(
+    onValue?: ((value: T) => A | PromiseLike<A>) | null,
+    onError?: ((error: unknown) => B | PromiseLike<B>) | null,
+  ): Promise<A | B> {
+    const chained = super.then(onValue, onError)
+    Promise.prototype.then.call(chained, undefined, () => {})
+    return chained
+  }
+}

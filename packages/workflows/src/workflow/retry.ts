@@ -1,0 +1,95 @@
+import { failedCallOf, type RunError } from './errors.ts'
+import type { Entry, History, Rewind } from './history.ts'
+import { type Program, Replay } from './replay.ts'
+
+/** Each of the failures that a retry examines costs a replay. */
+const MAX_EXAMINED = 16
+
+/** A run that has failed or was cancelled. */
+export interface EndedRun {
+  /** Null if this node has an older version of the code. */
+  readonly program: Program | null
+  readonly history: History
+  readonly error: RunError
+  readonly rewind: Rewind | null
+  /** The number of this retry. */
+  readonly round: number
+}
+
+/**
+ * Decides which entries a retry discards: the call that failed the run, the calls that were undone or interrupted, and the steps that
+ * the function reaches only through one of them. Load the history again with the result.
+ *
+ * @param from a further call to repeat
+ */
+export async function planRetry(run: EndedRun, from: Entry | null): Promise<Rewind> {
+  const { history, rewind: previous } = run
+  const calls = [...history.calls.values()]
+  const roots = new Set(calls.filter(({ name, status }) => status === 'cancelled' || history.undos.has(name)))
+  for (const entry of await culpritsOf(run)) roots.add(entry)
+  if (from !== null) roots.add(from)
+
+  const firstOrder = Math.min(...[...roots].map(({ order }) => order))
+  const later = calls.filter((entry) => entry.after >= firstOrder && !roots.has(entry))
+  const reached = later.length === 0 ? null : await replayWithout(run, roots)
+  const isWork = ({ kind, status }: Entry): boolean => kind === 'step' || (kind === 'child' && status !== 'completed')
+  const repeated = new Set([...roots, ...later.filter((entry) => isWork(entry) && !reached?.calls.has(entry.name))])
+  for (const sleep of overtakenSleeps(calls, repeated)) repeated.add(sleep)
+
+  const discarded = [...repeated, ...history.undos.values()]
+  const numbers = discarded.flatMap(({ number, signal }) => (signal === null ? [number] : [number, signal]))
+  const optional = new Set([...(previous?.optional ?? []), ...later.map(({ number }) => number)])
+  const renewed = new Map(previous?.renewed)
+  if (from?.status === 'completed') renewed.set(from.name, run.round)
+  return {
+    lastNumber: history.lastNumber,
+    obsolete: numbers.concat(previous?.obsolete ?? []),
+    lastOrder: history.lastOrder,
+    optional: calls.filter((entry) => optional.has(entry.number) && !repeated.has(entry)).map(({ number }) => number),
+    renewed: [...renewed],
+  }
+}
+
+/** The calls that have failed the run: the one that its error names, and the failures after which the function did nothing more. */
+async function culpritsOf(run: EndedRun): Promise<readonly Entry[]> {
+  const calls = [...run.history.calls.values()]
+  const failures = calls.filter(({ status }) => status === 'failed' || status === 'timed-out')
+  const name = failedCallOf(run.error)
+  const named = failures.filter((entry) => entry.name === name)
+  const lastAfter = Math.max(...calls.map(({ after }) => after))
+  const culprits = [...named, ...failures.filter(({ order }) => order > lastAfter)]
+  // The calls that started after the other failures may all belong to parallel branches.
+  for (const failure of failures.filter((entry) => !culprits.includes(entry)).slice(-MAX_EXAMINED)) {
+    const replay = await replayWithout(run, new Set([failure]))
+    if (calls.every((entry) => replay?.calls.has(entry.name))) culprits.push(failure)
+  }
+  const deadline = name === null ? await deadlineOf(run) : undefined
+  return deadline === undefined ? culprits : [...culprits, deadline]
+}
+
+/** A sleep that has failed the run by winning a race: it ended last, other calls were open, and the function still throws on purpose. */
+async function deadlineOf(run: EndedRun): Promise<Entry | undefined> {
+  const calls = [...run.history.calls.values()]
+  const delivered = calls.filter(({ phase }) => phase !== 'stopping')
+  const lastOrder = Math.max(...delivered.map(({ order }) => order))
+  const sleep = delivered.find(({ kind, order }) => kind === 'sleep' && order === lastOrder)
+  if (sleep === undefined || run.error.reason !== 'failed' || delivered.length === calls.length) return undefined
+  const outcome = (await replayWithout(run, new Set()))?.outcome
+  return outcome != null && 'error' in outcome && outcome.fault === 'intended' ? sleep : undefined
+}
+
+/** The sleeps that have lost a race against a repeated call. They would win it if they kept their results. */
+function overtakenSleeps(calls: readonly Entry[], repeated: ReadonlySet<Entry>): readonly Entry[] {
+  const continued = new Set(calls.map(({ after }) => after))
+  const winners = [...repeated].filter(({ status, order }) => status === 'completed' && continued.has(order))
+  const isOvertaken = (sleep: Entry): boolean => winners.some(({ order }) => sleep.after < order && order < sleep.order)
+  return calls.filter((entry) => entry.kind === 'sleep' && !continued.has(entry.order) && isOvertaken(entry))
+}
+
+/** Replays the function, and withholds the results of some calls. */
+async function replayWithout({ program, history }: EndedRun, withheld: ReadonlySet<Entry>): Promise<Replay | null> {
+  if (program === null) return null
+  const replay = new Replay(program, history, { passed: -1, withheld })
+  await replay.advance()
+  return replay
+}

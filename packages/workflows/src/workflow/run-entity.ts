@@ -1,0 +1,89 @@
+import { type Handlers, protocol } from '@troupe/core'
+import { internalsOf } from '@troupe/core/internal'
+import { type Entity, type EntityContext, entity, finishing, job } from '@troupe/data'
+import { each } from '../bulk.ts'
+import { scheduleHandlers } from '../schedule.ts'
+import type { RunHost } from './host.ts'
+import { KEEP_MS, type RunMessages, type RunState, SCHEDULE_PREFIX } from './messages.ts'
+import { Run } from './run.ts'
+
+const RETENTION_KEY = '$troupe/retention'
+/** A node compares its `keepMs` with the stored one this long after its start, when a rolling update has mostly ended. */
+const RETENTION_CHECK_MS = 60_000
+const RETENTION_PAGE = 1_000
+
+type Context = EntityContext<RunMessages>
+
+/** The entity type of a workflow. Each key is a run, apart from those of the schedules and of the retention. */
+export function runEntity(host: RunHost): Entity<RunMessages> {
+  const handlersOf = (ctx: Context): Partial<Handlers<RunMessages>> => {
+    if (ctx.key === RETENTION_KEY) return retention(ctx, host)
+    return ctx.key.startsWith(SCHEDULE_PREFIX) ? schedule(ctx, host) : new Run(ctx, host).handlers()
+  }
+  const definition = entity(
+    protocol<RunMessages>(host.settings.id),
+    (ctx) => handlersOf(ctx) as Handlers<RunMessages>,
+    {
+      index: { status: (state: Partial<RunState>) => state.status ?? null },
+    },
+  )
+  return { ...definition, wrapsValues: true }
+}
+
+function schedule(ctx: Context, { settings }: RunHost): Partial<Handlers<RunMessages>> {
+  const id = ctx.key.slice(SCHEDULE_PREFIX.length)
+  const { set, remove, due } = scheduleHandlers<Uint8Array>(
+    ctx as never,
+    { cron: '$cron', interval: '$interval' },
+    (input, suffix) =>
+      ctx.tell(ctx.entity(protocol<RunMessages>(settings.id), id + suffix), '$start', { input, parent: null }),
+  )
+  return { $schedule: set, $unschedule: remove, $cron: due, $interval: due }
+}
+
+/** Remembers the `keepMs` that the ended runs have, and applies another one to all of them. */
+function retention(ctx: Context, host: RunHost): Partial<Handlers<RunMessages>> {
+  const { system, settings } = host
+  const state = ctx.state({ keepMs: KEEP_MS, next: null as string | null })
+  return {
+    $checkRetention: finishing(() => {
+      if (state.keepMs === settings.keepMs) return
+      Object.assign(state, { keepMs: settings.keepMs, next: '' })
+      ctx.job('$applyRetention')
+    }),
+    $applyRetention: job(async (_, { signal }) => {
+      let next: string | null = null
+      async function* endedRuns(): AsyncGenerator<string> {
+        let count = 0
+        for await (const run of host.runs.list<Partial<RunState>>({ start: state.next ?? '', signal })) {
+          if (count++ === RETENTION_PAGE) {
+            next = run.key
+            return
+          }
+          if (run.state?.endedMs != null) yield run.key
+        }
+      }
+      const { error } = await each(system, endedRuns(), (key) => host.runs.get(key).ask('$advance'), { signal })
+      if (error !== null) throw new Error(`cannot apply keepMs to all runs: ${error}`)
+      return () => {
+        state.next = next
+        if (next !== null) ctx.job('$applyRetention')
+      }
+    }),
+  }
+}
+
+/** Lets the runs that have already ended follow a changed `keepMs`. */
+export function watchRetention({ system, runs }: RunHost): void {
+  const check = async (): Promise<void> => {
+    if (!runs.allowsLargeValues) return later()
+    // Nothing is written to an empty store, which must stay empty for a restore.
+    for await (const _ of runs.list({ limit: 1 })) await runs.get(RETENTION_KEY).ask('$checkRetention')
+  }
+  const { scheduler } = internalsOf(system).runtime
+  let timer = scheduler.after(RETENTION_CHECK_MS, () => void check().catch(later), true)
+  function later(): void {
+    if (!system.stopped) timer = scheduler.after(RETENTION_CHECK_MS, () => void check().catch(later), true)
+  }
+  system.onStop('actors-stopped', `retention of ${runs.name}`, () => timer.cancel())
+}

@@ -1,0 +1,133 @@
+import { Attempt, RESUMED } from '@troupe/core/internal'
+import type { EntityContext, JobContext } from '@troupe/data'
+import { type Attempted, poisoned, runStep, type StepHost, unsaved } from './attempt.ts'
+import type { Calls } from './calls.ts'
+import type { Entry } from './history.ts'
+import type { RunHost } from './host.ts'
+import type { RunMessages } from './messages.ts'
+import { encodePublished } from './output.ts'
+import type { Call } from './replay.ts'
+import type { Run } from './run.ts'
+import type { StepContext } from './workflow.ts'
+
+/** A step that takes this long may have blocked its process until the shard moved. */
+const SLOW_STEP_MS = 250
+const HAND_IN_MS = 60_000
+
+/** Runs the attempts of one run's steps and undos as jobs of its entity, and saves their results. */
+export class Steps {
+  readonly #ctx: EntityContext<RunMessages>
+  readonly #host: RunHost
+  readonly #run: Run
+  readonly #calls: Calls
+
+  constructor(ctx: EntityContext<RunMessages>, host: RunHost, run: Run, calls: Calls) {
+    this.#ctx = ctx
+    this.#host = host
+    this.#run = run
+    this.#calls = calls
+  }
+
+  get #stepHost(): StepHost {
+    return {
+      system: this.#host.system,
+      workflow: this.#host.settings.id,
+      key: this.#ctx.key,
+      label: this.#run.label,
+      random: () => this.#ctx.random,
+      publish: (value, job) => {
+        const bytes = encodePublished(value)
+        return job.commit(() => this.#run.publish(bytes))
+      },
+    }
+  }
+
+  /** The job of an attempt. @returns its last turn */
+  async attempt(number: number, job: JobContext): Promise<(() => unknown) | undefined> {
+    const calls = this.#calls
+    if (calls.callOf(number) === undefined) await this.#resume(number, job)
+    const failure = RESUMED in job ? await this.#poisoned(number, job) : null
+    if (failure !== null) return () => this.#run.turn(({ entries }) => this.#attempted(entries.get(number)!, failure))
+    const call = calls.callOf(number)
+    if (call === undefined) return undefined
+    const entry = calls.history.entries.get(number)!
+    const attempt = new Attempt()
+    calls.attempts.set(number, attempt)
+    const work = entry.kind === 'undo' ? this.#undoOf(call) : call.work!
+    const hasSlot = this.#host.takeSlot() || (await this.#host.waitForSlot([attempt.signal, job.signal]))
+    if (!hasSlot) job.signal.throwIfAborted()
+    const { clock } = this.#host.system
+    const startedMs = clock.now()
+    const attempted = await runStep(this.#stepHost, entry, call.options, work, attempt, job)
+    if (hasSlot) this.#host.freeSlot()
+    if (entry.kind === 'step' && 'value' in attempted && clock.now() - startedMs >= SLOW_STEP_MS)
+      this.#handIn(entry.id!, attempted.value)
+    return () => this.#run.turn(() => this.#attempted(entry, attempted))
+  }
+
+  #undoOf({ name, options }: Call): (step: StepContext) => unknown {
+    const { history } = this.#calls
+    return (step) => options.undo?.({ ...step, result: history.valueIn(history.calls.get(name)!) as never })
+  }
+
+  /** Also sends a result to the current owner of the run. Otherwise a step that always blocks would never be saved on a cluster. */
+  #handIn(id: string, value: Uint8Array): void {
+    const { system, runs } = this.#host
+    const run = runs.get(this.#ctx.key)
+    system.after(0, () =>
+      run
+        .ask('$stepEnded', { id, value }, { timeoutMs: HAND_IN_MS })
+        .catch((error) => system.log.debug('cannot hand in the result of a step, which may run again', error)),
+    )
+  }
+
+  /** Takes a result that was handed in. An attempt that is running here saves its own result, because an undo must wait for it. */
+  async handedIn(id: string, value: Uint8Array): Promise<void> {
+    const entry = [...this.#calls.history.open].find((one) => one.kind === 'step' && one.id === id)
+    if (entry === undefined || entry.phase !== null || this.#calls.attempts.has(entry.number)) return
+    await this.#run.turn(() => {
+      this.#ctx.cancel('$attempt', String(entry.number))
+      this.#attempted(entry, { value })
+    })
+  }
+
+  /** Replays the run, because only the code can provide the function of a step. */
+  async #resume(number: number, job: JobContext): Promise<void> {
+    const calls = this.#calls
+    await job.commit(async () => {
+      await this.#run.turn()
+      const entry = calls.loaded?.entries.get(number)
+      if (entry?.status !== 'running' || calls.callOf(number) !== undefined) return
+      calls.history.update(entry, { phase: 'parked' })
+      this.#ctx.cancel('$attempt', String(number))
+    })
+    job.signal.throwIfAborted()
+  }
+
+  /** @returns the failure of a step that keeps crashing its process */
+  async #poisoned(number: number, job: JobContext): Promise<Attempted | null> {
+    const call = this.#calls.callOf(number)
+    if (call === undefined) return null
+    const failure = await poisoned(this.#stepHost, this.#calls.history.entries.get(number)!, call.options, job)
+    job.signal.throwIfAborted()
+    return failure
+  }
+
+  #attempted(entry: Entry, attempted: Attempted): void {
+    const { number, name, kind } = entry
+    const { counts } = this.#host
+    const calls = this.#calls
+    calls.attempts.delete(number)
+    if ('value' in attempted) {
+      const refusal = kind === 'step' ? calls.history.refusalOf(attempted.value) : null
+      if (refusal !== null) return void this.#attempted(entry, unsaved(this.#stepHost, name, refusal))
+      counts.steps++
+      return void calls.end(entry, 'completed', attempted)
+    }
+    counts.failedAttempts++
+    const changes = { failures: entry.failures + 1, error: attempted.error }
+    if (attempted.retryMs === null) return void calls.end(entry, 'failed', changes)
+    calls.history.update(entry, changes)
+    this.#ctx.alarm('$attempt', { afterMs: attempted.retryMs, id: String(number) }, number)
+  }
+}
