@@ -51,8 +51,9 @@ const server = createServer()
 const system = await startServer({
   server,
   admit: () => null,
-  log: (level, _, line) => {
-    if (level === 'warn' || level === 'error' || line.includes('backup')) console.error(`${process.env.NAME}: ${line}`)
+  log: (level, path, line, error) => {
+    if (level === 'error') console.error(`${process.env.NAME} ${path}: ${line}`, error)
+    else if (level === 'warn' || line.includes('backup')) console.error(`${process.env.NAME}: ${line}`)
   },
 })
 const shelves = entities(system, shelf)

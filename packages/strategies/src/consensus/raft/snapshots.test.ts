@@ -418,3 +418,40 @@ test('a member catches up although its storage kept the first piece of a snapsho
 
   t.is(await within(runtime, second.ask('staleRead', 'size')), 40)
 })
+
+test('a member gets its snapshot although the leader loses and regains its role during the transfer', async (t) => {
+  const runtime = manualRuntime()
+  const system = await createSystem({ name: 'a', runtime, log: false })
+  const Rows = raftGroup<readonly Row[], number, string, unknown>('rows')
+  const inner = memoryRaftStorage()
+  async function* slowly(state: StateChunks): AsyncGenerator<Uint8Array> {
+    for await (const piece of state) {
+      await new Promise<void>((resolve) => system.after(500, resolve))
+      yield piece
+    }
+  }
+  const storage: RaftStorage = {
+    load: () => inner.load(),
+    write: (persist) => inner.write(persist),
+    writeSnapshot: (id, state) => inner.writeSnapshot(id, id.index > 0 ? slowly(state) : state),
+    readSnapshot: () => inner.readSnapshot(),
+    compact: (index) => inner.compact(index),
+    close: () => inner.close(),
+  }
+  const [a, b] = ['a', 'b'].map((id) =>
+    system.spawn(raft(Rows, table, { id, members: ['a', 'b'], storage: memoryRaftStorage(), snapshotEvery: 10 })),
+  )
+  for (let i = 0; i < 40; i++) await within(runtime, a.ask('write', [[`${i}`, new Uint8Array(100_000)]]))
+  await within(runtime, a.ask('transfer', 'a'))
+  await runtime.advance(100)
+  const late = system.spawn(raft(Rows, table, { id: 'c', storage }))
+  await within(runtime, a.ask('change', { steps: [{ to: 'learner', id: 'c' }], transition: 'auto' }))
+  await runtime.advance(1_200)
+  for (const to of ['b', 'a']) {
+    await within(runtime, b.ask('transfer', to))
+    await runtime.advance(20)
+  }
+  await runtime.advance(30_000)
+
+  t.is(await within(runtime, late.ask('staleRead', 'size')), 40)
+})

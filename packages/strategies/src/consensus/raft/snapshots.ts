@@ -45,6 +45,8 @@ export class Snapshots {
   /** The entry of the last snapshot that could not be read. */
   #unreadable = -1
   #incoming: Incoming | null = null
+  /** The latest transfer to each member, while it runs. */
+  readonly #outgoing = new Map<string, InstallRequest>()
 
   /** @param wake called when the core may have effects */
   constructor(ctx: Context<Inner>, parts: SnapshotParts, codec: DataCodec, wake: () => void) {
@@ -249,13 +251,18 @@ export class Snapshots {
     }
   }
 
-  /** Transfers the latest snapshot to a member. */
-  send({ to, term, from }: InstallRequest): void {
+  /**
+   * Transfers the latest snapshot to a member, instead of any earlier transfer. If that one reported its failure, the core would start
+   * a third one, which would interrupt this one, and so on.
+   */
+  send(request: InstallRequest): void {
+    const { to, term, from } = request
+    this.#outgoing.set(to, request)
     this.#ctx.task(async () => {
       const peer = this.#peers.get(to)
       // The storage keeps a snapshot until it is read.
       const stored = peer === undefined ? null : await this.#storage.readSnapshot()
-      if (peer === undefined || stored === null) return this.#ended(to, false)
+      if (peer === undefined || stored === null) return this.#ended(request, false)
       try {
         let place = 0
         let last: Uint8Array | null = null
@@ -264,15 +271,16 @@ export class Snapshots {
           return this.#ctx.ask(peer, '$piece', piece, { timeoutMs: PIECE_MS })
         }
         for await (const bytes of stored.state) {
+          if (this.#outgoing.get(to) !== request) return
           if (last !== null) await send(last, false)
           last = bytes
         }
         await send(last ?? new Uint8Array(0), true)
-        this.#ended(to, true)
+        this.#ended(request, true)
       } catch (error) {
         // A member that does not answer, or rejects a piece, is sent the snapshot again.
         if (!(error instanceof AskError)) this.#cannotRead(stored.snapshot, error)
-        this.#ended(to, false)
+        this.#ended(request, false)
       }
     })
   }
@@ -286,9 +294,10 @@ export class Snapshots {
   }
 
   /** The core then probes the member, and sends another snapshot if it still needs one. */
-  #ended(to: string, isInstalled: boolean): void {
-    if (this.#ctx.signal.aborted) return
-    this.#core.snapshotEnded(to, isInstalled)
+  #ended(request: InstallRequest, isInstalled: boolean): void {
+    if (this.#ctx.signal.aborted || this.#outgoing.get(request.to) !== request) return
+    this.#outgoing.delete(request.to)
+    this.#core.snapshotEnded(request.to, isInstalled)
     this.#wake()
   }
 
