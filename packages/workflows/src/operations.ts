@@ -19,7 +19,7 @@ export function filterOf<F>(query: Readonly<Record<string, string>>, fields: rea
 }
 
 /** The first items of a listing. @param limit the field of the query */
-export async function firstOf<T>(items: AsyncIterable<T>, limit = String(SHOWN)): Promise<T[]> {
+export async function firstOf<T>(items: AsyncIterable<T>, limit: string = String(SHOWN)): Promise<T[]> {
   const count = Number(limit)
   if (!Number.isInteger(count) || count < 1 || count > MAX_SHOWN)
     throw new InvalidOptionError('list', 'limit', `an integer from 1 to ${MAX_SHOWN}`, limit)

@@ -113,7 +113,9 @@ function requireNone(filter: Filter, what: string): void {
 }
 
 function read(client: ConsoleClient, query: Filter): Promise<unknown> {
-  const search = new URLSearchParams(Object.entries(query).map(([name, value]) => [name, String(value)]))
+  const search = new URLSearchParams(
+    Object.entries(query).map(([name, value]): [string, string] => [name, String(value)]),
+  )
   return client.get(`/part?${search}`, READ_MS)
 }
 
