@@ -414,3 +414,37 @@ test.serial('the pages fit on a phone, and say when the node is gone', async (t)
   await a.stop()
   await page.getByText('No connection to this node').waitFor(PATIENCE)
 })
+
+test.serial('buttons retry a blocked run and dead letters, and ask before they purge', async (t) => {
+  const system = await createSystem({ name: 'a', log: false })
+  t.teardown(() => system.stop())
+  let text = '{'
+  const checkout = workflow(protocol<{ run: () => unknown }>('checkout'), async () => JSON.parse(text), {
+    blockOnBugs: true,
+  })
+  const runs = workflows(system, checkout, { shards: 1 })
+  const mails = queue<string>(system, 'mails', { attempts: 1, shards: 1 })
+  mails.work(() => Promise.reject(new Error('down')))
+  await Promise.all([runs.start('order-1', undefined, PATIENCE_OF_ASKS), mails.add('ada')])
+  const page = await open(t, `${(await serveConsole(system, { allowActions: true })).url}/#workflows`, 1_280)
+  const answers = [true, true, false, true]
+  page.on('dialog', (dialog) => (answers.shift() ? dialog.accept() : dialog.dismiss()))
+  const press = async (name: string, result: RegExp) => {
+    await page.getByRole('button', { name }).click(PATIENCE)
+    await page.getByRole('status').filter({ hasText: result }).waitFor(PATIENCE)
+  }
+
+  await page.getByRole('link', { name: '1 run is blocked' }).click(PATIENCE)
+  await page.getByRole('row', { name: /^order-1 blocked/ }).waitFor(PATIENCE)
+  text = '42'
+  await press('Retry all', /Retry all: 1 changed/)
+  t.is(await runs.get('order-1').result(), 42)
+
+  await page.getByRole('link', { name: 'Queues' }).click(PATIENCE)
+  await press('Pause', /Pause: 1 changed/)
+  await press('Retry dead letters', /Retry dead letters: 1 changed/)
+  await page.getByRole('button', { name: 'Purge' }).click(PATIENCE)
+  t.is((await mails.status()).counts.waiting, 1)
+  await press('Purge', /Purge: 1 changed/)
+  t.is((await mails.status()).counts.waiting, 0)
+})
