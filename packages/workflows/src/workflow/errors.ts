@@ -6,6 +6,7 @@ import { causeOf, errorOf, explanationOf, messageOf } from '../thrown.ts'
 const MAX_MESSAGE_BYTES = 1_000
 const MAX_INNER_MESSAGE_BYTES = 200
 const MAX_STACK_BYTES = 800
+const MAX_FRAMES = 10
 const MAX_NAME_BYTES = 100
 const MAX_CAUSES = 4
 
@@ -41,7 +42,7 @@ interface SavedError {
   readonly name: string
   readonly message: string
   readonly code: string | null
-  /** The first lines of the stack trace, without the message. Only the outermost error has them. */
+  /** The first frames of the stack trace, without folders. Only the outermost error has them. */
   readonly stack?: string
   /** The call that has failed, if this is a `WorkflowError`. */
   readonly step?: string
@@ -88,10 +89,21 @@ function saved(error: Error, depth: number): SavedError {
   }
 }
 
+/** It omits folders and Node's own frames, so that a simulation saves the same bytes on every machine. */
 function framesOf(error: Error): string {
   const stack = read(error, 'stack')
   const start = typeof stack === 'string' ? stack.indexOf('\n    at ') : -1
-  return start === -1 ? '' : cut((stack as string).slice(start + 1), MAX_STACK_BYTES)
+  if (start === -1) return ''
+  const frames = (stack as string).slice(start + 1).split('\n', MAX_FRAMES)
+  const own = frames.filter((frame) => !frame.includes('node:'))
+  return cut(own.map(withoutFolder).join('\n'), MAX_STACK_BYTES)
+}
+
+function withoutFolder(frame: string): string {
+  const end = Math.max(frame.lastIndexOf('/'), frame.lastIndexOf('\\'))
+  const open = frame.indexOf('(')
+  if (end === -1) return frame
+  return (open !== -1 && open < end ? frame.slice(0, open + 1) : '    at ') + frame.slice(end + 1)
 }
 
 function rebuilt({ stack, cause, ...fields }: SavedError): Error {

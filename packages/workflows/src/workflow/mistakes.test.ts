@@ -272,7 +272,7 @@ test('an error keeps its message, code, causes and stack, whatever was thrown', 
   t.like(plain.cause, { message: 'duplicate key', code: '23505' })
   t.regex(many.message, /refused ::1; refused 127.0.0.1$/)
   t.like(nested.cause, { message: 'outer', cause: { message: 'middle', cause: { message: 'inner', code: '7' } } })
-  t.regex(nested.cause.stack, /^Error: outer\n {4}at .*mistakes\.test/)
+  t.regex(nested.cause.stack, /^Error: outer\n {4}at [^/\n]*mistakes\.test/)
 })
 
 test('steps that fail together are not retried together', async (t) => {

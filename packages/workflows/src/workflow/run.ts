@@ -108,7 +108,8 @@ export class Run {
     if (this.#calls.loaded !== null) return this.#calls.loaded
     const history = await this.#reload()
     // A node of 9d0ad4c3 does not save `passed`. Only added calls can keep results from the code of a running run.
-    if (this.#state.status === 'running' && ![...history.calls.values()].some(({ isLate }) => isLate))
+    const calls = [...history.calls.values()]
+    if (this.#state.status === 'running' && calls.length > 0 && !calls.some(({ isLate }) => isLate))
       this.#state.passed = history.lastOrder
     return history
   }
@@ -221,7 +222,9 @@ export class Run {
 
   /** Removes a run that has ended, or sets the time for that. */
   #expire(): void {
-    const at = this.#state.endedMs! + this.#host.settings.keepMs
+    const { endedMs } = this.#state
+    if (endedMs === null) return
+    const at = endedMs + this.#host.settings.keepMs
     if (at <= this.#nowMs) this.#ctx.forget()
     else if (at === Number.POSITIVE_INFINITY) this.#ctx.cancel('$expire')
     else this.#ctx.alarm('$expire', { at })
