@@ -2,7 +2,7 @@ import { Readable } from 'node:stream'
 import { serveConsole } from '@troupe/console'
 import { createSystem, protocol } from '@troupe/core'
 import test from 'ava'
-import { queue, workflow, workflows } from '../../workflows/src/index.ts'
+import { queue, workflow, workflows } from 'troupe/workflows'
 import { run } from './index.ts'
 
 const PATIENT = { timeoutMs: 60_000 }

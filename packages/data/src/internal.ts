@@ -1,6 +1,5 @@
-// For the console and for workflows: these types may change with any version.
+// For the console: these types may change with any version.
 
-export { lostClassIn } from './entities/format/values.ts'
 export type {
   BackupsView,
   EntitiesView,

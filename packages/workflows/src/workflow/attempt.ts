@@ -3,6 +3,7 @@ import {
   type Attempt,
   type Crashes,
   internalsOf,
+  lostClassIn,
   poisonError,
   RESUMED,
   toError,
@@ -10,7 +11,6 @@ import {
   warnLimited,
 } from '@troupe/core/internal'
 import type { JobContext } from '@troupe/data'
-import { lostClassIn } from '@troupe/data/internal'
 import { retryDelayMs } from '../options.ts'
 import { errorOf } from '../thrown.ts'
 import { type RunError, thrownError } from './errors.ts'

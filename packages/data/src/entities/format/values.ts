@@ -1,5 +1,3 @@
-import { ActorRef } from '@troupe/core/internal'
-
 /** The depth limit of the codec. A deeper or circular value cannot be encoded. */
 const MAX_DEPTH = 64
 /** The approximate memory of a value without its characters and bytes. */
@@ -67,30 +65,6 @@ function hasOnlyPublicFields(value: object): boolean {
 
 export function copyOf<T>(value: T): T {
   return typeof value === 'object' && value !== null ? new Copier().copy(value) : value
-}
-
-/** The name of a class whose instance in a value would be decoded as another kind of object; null if there is none. */
-export function lostClassIn(value: unknown): string | null {
-  if (typeof value !== 'object' || value === null) return null
-  const prototype: unknown = Object.getPrototypeOf(value)
-  if (prototype === Object.prototype || prototype === null) {
-    for (const key in value) {
-      const name = lostClassIn((value as Record<string, unknown>)[key])
-      if (name !== null) return name
-    }
-    return null
-  }
-  if (prototype === Array.prototype || prototype === Set.prototype || prototype === Map.prototype) {
-    for (const item of value as Iterable<unknown>) {
-      const name = lostClassIn(item)
-      if (name !== null) return name
-    }
-    return null
-  }
-  if (value instanceof ActorRef || value instanceof Error) return null
-  const name = value.constructor?.name ?? 'without a name'
-  // Classes of another realm have other prototypes, and the same names.
-  return /^(Object|Array|Map|Set|Date|\w+\d+(Clamped)?Array)$/.test(name) ? null : name
 }
 
 /** Whether a value references one mutable object twice, among its first 1,000 objects. Decoding turns it into two. */
