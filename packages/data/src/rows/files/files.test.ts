@@ -2,7 +2,6 @@ import { execFileSync } from 'node:child_process'
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { setImmediate } from 'node:timers/promises'
 import test from 'ava'
 import fc from 'fast-check'
 import { anyCharacter } from '../../../../../scripts/testing/any-character.ts'
@@ -258,7 +257,7 @@ for (const [fate, change] of Object.entries({
     write(machine, 0, 100, new Uint8Array(200))
     await machine.files!.checkpoint(MARK, false)
     t.is([...machine.entries()].length, 100)
-    await setImmediate()
+    await new Promise((resolve) => setImmediate(resolve))
     change(file(), old)
 
     t.throws(() => [...machine.entries()], { code: 'DISK_FAILED' })
