@@ -57,7 +57,8 @@ export class Operator {
   }
 
   copyFolder(node: string): void {
-    this.#copies.set(node, this.#world.files(node))
+    // The copy would keep that mistake, which the undo of a later `old-folder` does not correct.
+    if (this.#current?.node !== node) this.#copies.set(node, this.#world.files(node))
   }
 
   makeMistake({ node, kind, seed }: Action<'mistake'>): void {
