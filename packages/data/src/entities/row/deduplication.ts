@@ -180,8 +180,10 @@ export class Deduplication {
     const record = session.records.find((one) => one.number === number)
     if (record === undefined) return number <= (session.collapsed?.number ?? 0) ? null : undefined
     if (record.outcome !== null || record.isDurable) return record.outcome
-    // The request changed nothing, and neither did any later request of its sender.
-    session.retain((other) => other !== record)
+    // The request changed nothing, and neither did any later request of its sender. Their retries run again too, to stay in order.
+    const later = session.records.slice(session.records.indexOf(record) + 1).filter(({ phase }) => phase === 'settled')
+    const repeated = new Set([record, ...later])
+    session.retain((other) => !repeated.has(other))
     return undefined
   }
 
