@@ -326,8 +326,10 @@ export class Run {
     const ctx = this.#ctx
     const state = this.#state
     const { replay } = this.#calls
-    const { system, counts } = this.#host
-    if (state.block === null) ctx.log.warn(`the run is blocked: ${error.message}`, replay?.thrown)
+    const { system, settings, counts } = this.#host
+    // A bad deployment blocks thousands of runs.
+    if (state.block === null)
+      warnLimited(system, `${this.label} is blocked: ${error.message}`, replay?.thrown, `blocked ${settings.id}`)
     const sinceMs = state.block?.sinceMs ?? this.#nowMs
     const isStray =
       state.error === null && (replay === null ? error === state.block?.error : faultOf(replay) === 'stray')
