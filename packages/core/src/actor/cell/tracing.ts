@@ -70,6 +70,7 @@ export class Tracing {
     let started: Promise<T> | undefined
     const once = (): Promise<T> => (started ??= work())
     try {
+      // The caller gets the rejection of the work from `once`.
       this.#tracers
         .find((tracer) => tracer.span !== undefined)
         ?.span?.(span, once)
