@@ -31,7 +31,7 @@ interface Node {
   readonly report: NodeReport | undefined
 }
 
-/** Reports the blocked runs and the jobs. A part that does not answer is left out, because the faults of its keyspace say why. */
+/** Reports the blocked runs and the jobs. A queue that does not answer is left out, because the faults of its keyspace say why. */
 async function workOf(
   client: ConsoleClient,
   { nodes, self }: ClusterView,
@@ -40,7 +40,9 @@ async function workOf(
   const ask = async <T>(query: Readonly<Record<string, string>>): Promise<T | null> =>
     (await client.get(`/part?${new URLSearchParams(query)}`).catch(() => null)) as T | null
   const blocked = async ({ kind, name }: NodeReport['parts'][number]): Promise<string[]> => {
-    const { blocked = 0 } = (await ask<{ blocked?: number }>({ kind, name, show: 'counts', status: 'blocked' })) ?? {}
+    const counts = await ask<{ blocked?: number }>({ kind, name, show: 'counts', status: 'blocked' })
+    if (counts === null) return [`the blocked runs of workflow ${plain(name)} cannot be counted; try again`]
+    const { blocked = 0 } = counts
     const wayOut = `see "troupe workflows ${plain(name)} list --status blocked"`
     return blocked === 0
       ? []
