@@ -93,9 +93,13 @@ export class Consensus implements Replication {
     if (leader === undefined || leader === null || leader.configuration.outgoing.length > 0) return false
     const isCurrent = (id: string): boolean =>
       known.some((answer) => answer.id === id && leader.commit - answer.applied < MAX_LAG)
-    const { voters } = leader.configuration
-    // A replica becomes a voter when it has caught up. A voter that is offline now does not block the others.
-    if (voters.length === wanted.length && wanted.every((id) => voters.includes(id))) return true
+    const isFinal = ({ id, configuration: { voters, outgoing } }: RaftStatus): boolean =>
+      wanted.includes(id) &&
+      outgoing.length === 0 &&
+      voters.length === wanted.length &&
+      wanted.every((one) => voters.includes(one))
+    // The other replicas are deleted next, so a quorum must be able to elect a leader without their votes.
+    if (isFinal(leader)) return known.filter(isFinal).length > wanted.length / 2
     const step = nextStep(leader, wanted, isCurrent)
     const ref = members[at]!
     if (typeof step === 'string') await ref.ask('transfer', step)

@@ -428,6 +428,19 @@ test('the commit index needs no write of its own while entries are written', asy
   t.is((await storage.load())!.hard.commit, commit)
 })
 
+test('the last voter leads again if it crashes right after it has confirmed the removal of the others', async (t) => {
+  const { world, client, refs, leader } = await group()
+  const last = await leader()
+  const others = MEMBERS.filter((id) => id !== last)
+  for (const id of others)
+    await world.during(refs.get(last)!.ask('change', { steps: [{ to: 'removed', id }], transition: 'auto' }))
+  for (const id of MEMBERS) world.crash(id)
+  await world.during(world.boot(last))
+
+  await world.during(client.ask('write', 1, { timeoutMs: 30_000 }))
+  t.deepEqual(await world.during(client.ask('read', null)), [0, 1])
+})
+
 slowTest('a change that would leave the group without a majority is refused, and the group continues', async (t) => {
   const { world, client, refs, leader } = await group()
   const id = await leader()

@@ -145,6 +145,7 @@ const LIMITS = {
   // Takes some milliseconds. The member looks at the clock after each such part of a long log.
   maxApplyingBytes: 16 * 1024,
   pipelinesWrites: true,
+  syncsChanges: true,
 } as const
 
 /**

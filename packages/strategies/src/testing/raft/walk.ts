@@ -54,6 +54,7 @@ export class Walk {
         maxUncommittedBytes: 1_000,
         maxApplyingBytes: 16,
         pipelinesWrites: this.#random.below(4) > 0,
+        syncsChanges: random.stream('changes').below(2) === 0,
         ...options,
       }
       // Clocks run up to a tenth apart.

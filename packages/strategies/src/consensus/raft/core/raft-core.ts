@@ -46,6 +46,11 @@ export interface RaftCoreOptions {
    */
   readonly pipelinesWrites: boolean
   /**
+   * Whether a change of the members is applied only when its commit is durable. Without that, a member that restarts may wait for
+   * the votes of members that were removed and shut down. Default false.
+   */
+  readonly syncsChanges?: boolean
+  /**
    * Present if an arbiter gives terms to leaders and decides who votes: see `claim` and `configure`. `lossy`: a leader may lack
    * committed entries. A member that has them then fails, as its state has taken another way.
    */
@@ -92,7 +97,7 @@ export class RaftCore {
     this.#snapshot = stored.snapshot
     this.log = new RaftLog(stored.snapshot, stored.entries, stored.hard.commit, options.maxApplyingBytes)
     this.#voter = new Voter(this, options, stored.hard, nowMs)
-    this.#effects = new Effects(this.log, options.pipelinesWrites, this.#hard)
+    this.#effects = new Effects(this.log, options, this.#hard)
   }
 
   get term(): number {
@@ -362,7 +367,9 @@ export class RaftCore {
   }
 
   /** The write with this token is on disk, and so are all earlier ones. */
-  persisted({ term, last, snapshot }: PersistToken): void {
+  persisted(token: PersistToken): void {
+    const { term, last, snapshot } = token
+    this.#effects.persisted(token)
     // In a later term these entries may have been replaced, by a write that is not on disk yet.
     if (term === this.term) this.log.written(last)
     if (snapshot !== null) this.log.installed(snapshot)
@@ -422,7 +429,7 @@ const NONE: readonly never[] = []
 /** Collects effects until the host takes them. */
 class Effects {
   readonly #log: RaftLog
-  readonly #pipelinesWrites: boolean
+  readonly #options: RaftCoreOptions
   #now: RaftMessage[] = []
   #promises: RaftMessage[] = []
   /** Confirmed reads, by rising index. */
@@ -432,11 +439,16 @@ class Effects {
   #hard: HardState
   #role: Role = 'follower'
   #leader: string | null = null
+  /** The commit index on disk is at least this one. */
+  #durableCommit: number
+  /** The write that makes the commit of a change durable, while it is in progress. */
+  #commitSync: { readonly token: PersistToken; readonly commit: number } | null = null
 
   /** @param hard as it is on disk */
-  constructor(log: RaftLog, pipelinesWrites: boolean, hard: HardState) {
+  constructor(log: RaftLog, options: RaftCoreOptions, hard: HardState) {
     this.#log = log
-    this.#pipelinesWrites = pipelinesWrites
+    this.#options = options
+    this.#durableCommit = hard.commit
     this.#hard = hard
   }
 
@@ -457,8 +469,10 @@ class Effects {
 
   /** @returns null when there is nothing to do */
   take({ hard, role, leader }: Situation): Ready | null {
-    const persist = this.#persist(hard)
-    const committed = this.#log.takeCommitted(!this.#pipelinesWrites)
+    const { pipelinesWrites, syncsChanges = false } = this.#options
+    const change = syncsChanges ? this.#log.changeAfter(Math.max(this.#durableCommit, this.#log.applying)) : null
+    const persist = this.#persist(hard, change !== null && this.#commitSync === null)
+    const committed = this.#log.takeCommitted(!pipelinesWrites, (change ?? Infinity) - 1)
     const reads = this.#takeReads()
     const isRoleNew = role !== this.#role || leader !== this.#leader
     const messages = this.#now.length + this.#promises.length
@@ -481,22 +495,25 @@ class Effects {
     return ready
   }
 
-  #persist(hard: HardState): Persist | null {
+  persisted(token: PersistToken): void {
+    if (token !== this.#commitSync?.token) return
+    this.#durableCommit = this.#commitSync.commit
+    this.#commitSync = null
+  }
+
+  /** @param syncsCommit whether the commit index must become durable */
+  #persist(hard: HardState, syncsCommit: boolean): Persist | null {
     const log = this.#log
     const isVoteNew = hard.term !== this.#hard.term || hard.vote !== this.#hard.vote
-    const isHardNew = isVoteNew || hard.commit !== this.#hard.commit
+    const isHardNew = isVoteNew || syncsCommit || hard.commit !== this.#hard.commit
     if (!isHardNew && !log.hasUnwritten) return null
     this.#hard = hard
     const snapshot = log.takeSnapshot()
     const entries = log.takeUnwritten()
-    const sync = isVoteNew || entries.length > 0 || snapshot !== null
-    return {
-      hard: isHardNew ? hard : null,
-      entries,
-      snapshot,
-      sync,
-      token: { term: hard.term, last: log.last, snapshot },
-    }
+    const sync = isVoteNew || syncsCommit || entries.length > 0 || snapshot !== null
+    const token = { term: hard.term, last: log.last, snapshot }
+    if (syncsCommit) this.#commitSync = { token, commit: hard.commit }
+    return { hard: isHardNew ? hard : null, entries, snapshot, sync, token }
   }
 
   /** The reads whose entries the host has been told to apply. */

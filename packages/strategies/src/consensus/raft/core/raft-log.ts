@@ -86,6 +86,13 @@ export class RaftLog {
     return this.#entries.slice(Math.max(0, from), Math.max(0, to)).some(({ change }) => change !== null)
   }
 
+  /** The index of the first committed change of the members after `index`; null if there is none. */
+  changeAfter(index: number): number | null {
+    for (let at = Math.max(index + 1, this.firstIndex); at <= this.#committed; at++)
+      if (this.#entries[at - this.firstIndex]!.change !== null) return at
+    return null
+  }
+
   /** @returns null if there is no such entry, or it is compacted */
   termAt(index: number): number | null {
     if (index === this.#base.index) return this.#base.term
@@ -197,11 +204,11 @@ export class RaftLog {
     return this.#snapshot === null && !this.#isApplyingMuch && this.#applying < this.#lastToApply(unwritten)
   }
 
-  /** Takes the entries that the host has to apply. */
-  takeCommitted(unwritten: boolean): readonly Entry[] {
-    if (!this.hasToApply(unwritten)) return []
+  /** Takes the entries that the host has to apply. @param last no later entry is taken */
+  takeCommitted(unwritten: boolean, last: number = Infinity): readonly Entry[] {
+    if (!this.hasToApply(unwritten) || this.#applying >= last) return []
     const from = this.#applying + 1 - this.firstIndex
-    const to = this.#lastToApply(unwritten) + 1 - this.firstIndex
+    const to = Math.min(last, this.#lastToApply(unwritten)) + 1 - this.firstIndex
     const entries = limited(this.#entries, from, to, this.#maxApplyingBytes - this.#applyingBytes)
     this.#applying += entries.length
     this.#applyingBytes += bytesOf(entries)
