@@ -63,6 +63,16 @@ test('an old folder is the earlier copy, and a node that has written to it keeps
   t.deepEqual(await logs(true), ['1', '1', '13'])
 })
 
+test('an old folder meets one other outage, but no second one that would hide it', async (t) => {
+  const copy = { atMs: 100, op: 'copy-folder', node: 'n1' }
+  const crash = (atMs, node) => ({ atMs, op: 'crash', node })
+  const applied = async (...nemesis) => (await operate([copy, ...nemesis])).run.nemesis.slice(1).map(({ atMs }) => atMs)
+
+  t.deepEqual(await applied(crash(200, 'n2'), mistake(300, 'old-folder'), crash(400, 'n3')), [200, 300])
+  t.deepEqual(await applied(crash(200, 'n2'), crash(300, 'n3'), mistake(400, 'old-folder')), [200, 300])
+  t.deepEqual(await applied(mistake(200, 'old-folder'), crash(300, 'n2'), crash(400, 'n3')), [200, 300, 400])
+})
+
 test('a foreign folder comes from another run of the scenario, and the own one returns', async (t) => {
   const nemesis = [...restart(100), mistake(200, 'foreign-folder'), undo(300)]
 

@@ -7,6 +7,16 @@ import type { NemesisAction } from './nemesis.ts'
 
 type Action<Op> = Extract<NemesisAction, { readonly op: Op }>
 
+/** An earlier copy of a node's folder. */
+interface Copy {
+  readonly files: Files
+  /** The outages that have lasted or begun since then. */
+  readonly outages: Set<string>
+}
+
+/** The name of the outage that a partition causes. Other outages have the name of their node. */
+const PARTITION = ''
+
 /** Errors of a wrong clock, in ms: a minute, an hour and a day. */
 const CLOCK_ERRORS_MS = [60_000, 3_600_000, 86_400_000] as const
 
@@ -15,6 +25,9 @@ const CLOCK_ERRORS_MS = [60_000, 3_600_000, 86_400_000] as const
  *
  * No program could survive every combination. So there is one mistake or procedure at a time, and only a minority of the nodes
  * ever loses data.
+ *
+ * A node with an old folder and a node that lags have the same files as after a crash of both. Only a third node can tell them that
+ * they lack acknowledged writes. So an old folder is combined with one other outage, but never with a second one.
  */
 export class Operator {
   /** The folders of another cluster, by node. */
@@ -25,7 +38,10 @@ export class Operator {
   readonly #nodes: readonly string[]
   readonly #atlas: DiskAtlas
   readonly #start: (procedure: string) => Promise<void> | undefined
-  readonly #copies = new Map<string, Files>()
+  readonly #copies = new Map<string, Copy>()
+  readonly #outages = new Set<string>()
+  /** The only outages that may still occur; null for all. */
+  #tolerated: ReadonlySet<string> | null = null
   #current: { readonly node: string; readonly undo: () => void } | null = null
 
   /** @param start runs a procedure, and never rejects; returns undefined for an unknown name */
@@ -43,6 +59,8 @@ export class Operator {
 
   /** Whether an operation leaves the cluster a chance. */
   permits(action: NemesisAction): boolean {
+    const outage = this.#outageOf(action)
+    if (outage !== null && this.#tolerated?.has(outage) === false) return false
     const isIdle = this.#current === null && this.procedure === null
     if (action.op === 'procedure') return isIdle
     if (action.op === 'wipe') return !this.#nodes.includes(action.node) || (isIdle && this.#atlas.mayLose(action.node))
@@ -52,13 +70,35 @@ export class Operator {
     if (kind === 'wrong-options') return true
     // A node can notice lost files by itself. It needs a majority of others to notice the rest.
     if (this.#nodes.length < 3) return kind === 'lost-files'
-    if (kind === 'old-folder' && !this.#copies.has(node)) return false
+    if (kind === 'old-folder' && (!this.#copies.has(node) || this.#outagesSinceCopy(node).length > 1)) return false
     return kind === 'wrong-clock' || this.#atlas.mayLose(node)
+  }
+
+  /** Call it for each operation that is applied. */
+  observe(action: NemesisAction): void {
+    if (action.op === 'start' || action.op === 'undo') this.#outages.delete(action.node)
+    if (action.op === 'heal') this.#outages.delete(PARTITION)
+    const outage = this.#outageOf(action)
+    if (outage === null) return
+    this.#outages.add(outage)
+    for (const { outages } of this.#copies.values()) outages.add(outage)
+  }
+
+  #outageOf(action: NemesisAction): string | null {
+    if (action.op === 'partition') return PARTITION
+    const endsNode =
+      action.op === 'mistake' ? action.kind !== 'wrong-clock' : ['crash', 'stop', 'wipe'].includes(action.op)
+    return endsNode && 'node' in action && this.#nodes.includes(action.node) ? action.node : null
+  }
+
+  #outagesSinceCopy(node: string): readonly string[] {
+    return [...this.#copies.get(node)!.outages].filter((outage) => outage !== node)
   }
 
   copyFolder(node: string): void {
     // The copy would keep that mistake, which the undo of a later `old-folder` does not correct.
-    if (this.#current?.node !== node) this.#copies.set(node, this.#world.files(node))
+    if (this.#current?.node === node) return
+    this.#copies.set(node, { files: this.#world.files(node), outages: new Set(this.#outages) })
   }
 
   makeMistake({ node, kind, seed }: Action<'mistake'>): void {
@@ -71,6 +111,8 @@ export class Operator {
       this.#current = { node, undo: () => world.setClockError(node, 0) }
       return
     }
+    const lagging = kind === 'old-folder' ? this.#outagesSinceCopy(node) : []
+    if (lagging.length > 0) this.#tolerated = new Set([node, ...lagging.filter((outage) => outage !== PARTITION)])
     world.crash(node)
     const right = world.files(node)
     const wrong = this.#wrongFolder(node, kind, right, random)
@@ -101,7 +143,7 @@ export class Operator {
   }
 
   #wrongFolder(node: string, kind: Mistake, right: Files, random: Random): Files {
-    if (kind === 'old-folder') return this.#copies.get(node)!
+    if (kind === 'old-folder') return this.#copies.get(node)!.files
     if (kind === 'foreign-folder') return this.foreign.get(node) ?? new Map()
     if (kind !== 'lost-files') return right
     const lost = drawLost([...right.keys()], random)

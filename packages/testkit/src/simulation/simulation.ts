@@ -162,6 +162,7 @@ export class Simulation {
     const operation = namedLeader(drawn, this.#nodes, leader)
     if (operation === null || drawn.atMs > this.#durationMs) return
     if (!this.#operator.permits(operation)) return
+    this.#operator.observe(operation)
     this.#nemesis.push(operation)
     const { atMs: _, ...action } = operation
     this.#world.trace.add({ atMs: this.#world.nowMs, node: '', kind: 'nemesis', text: JSON.stringify(action) })
