@@ -1,19 +1,23 @@
-/** A node with a disk, workflows and a queue: `node-main.js FOLDER [PORT SEED...]`. */
+/** A node with workflows and a queue: `node-main.js FOLDER [PORT SEED...]`, or `node-main.js POSTGRES_URL`. */
 import { basename } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { createSystem, protocol } from '@troupe/core'
 import { nodeDisk } from '@troupe/core/node-disk'
 import { store } from '@troupe/data'
+import { postgres } from '@troupe/data/postgres'
 import { webSocketTransport } from '@troupe/transport-ws'
-import { queue, workflow, workflows } from '@troupe/workflows'
-import { countdown, IN_FLIGHT, inFlight, MAIL, serve, workflowsOf } from './work.ts'
+import { queue, type Workflows, workflow, workflows } from '@troupe/workflows'
+import pg from 'pg'
+import { countdown, IN_FLIGHT, inFlight, jobsOf, MAIL, serve, workflowsOf } from './work.ts'
 
 const MONTH_MS = 30 * 86_400_000
 const FILL_IN_FLIGHT = 1_000
+/** A long run leaves the memory within this time. */
+const UNLOADED_MS = 1_000
 
-const [folder, port, ...seeds] = process.argv.slice(2) as [string, ...string[]]
+const [place, port, ...seeds] = process.argv.slice(2) as [string, ...string[]]
 const system = await createSystem({
-  name: basename(folder),
+  name: basename(place),
   log: false,
   ...(port !== undefined && {
     transport: webSocketTransport({ port: Number(port) }),
@@ -21,7 +25,21 @@ const system = await createSystem({
     membership: { minMembers: 3 },
   }),
 })
-const data = store(system, { disk: nodeDisk(folder) })
+let queries = 0
+const data = store(
+  system,
+  place.startsWith('postgres') ? { engine: postgres(countingPool()) } : { disk: nodeDisk(place) },
+)
+
+function countingPool(): pg.Pool {
+  return new pg.Pool({ connectionString: place }).on('connect', (client) => {
+    const query = client.query.bind(client) as (...all: unknown[]) => never
+    client.query = (...all: unknown[]) => {
+      queries++
+      return query(...all)
+    }
+  })
+}
 
 /** The sleeping runs have the type of the measured ones, and so share their shards. */
 const steps = workflow(protocol<{ run: (input: number | null) => number }>('steps'), async (ctx, input) => {
@@ -33,8 +51,45 @@ const steps = workflow(protocol<{ run: (input: number | null) => number }>('step
 const runs = workflows(system, steps)
 const mails = queue<typeof MAIL>(system, 'mails')
 
+interface Long {
+  run: (steps: number) => void
+  wake: () => void
+}
+const long = workflow(protocol<Long>('long'), async (ctx, count) => {
+  for (let i = 0; i < count; i++) await ctx.step(`step ${i}`, () => i)
+  for (let i = 0; ; i++) await ctx.waitFor('wake', { name: `wait ${i}` })
+})
+let longRuns: Workflows<Long> | undefined
+
+const { loneJobs } = jobsOf({
+  add: () => mails.add(MAIL),
+  async work(onCompleted) {
+    const worker = mails.work(() => {}, { concurrency: IN_FLIGHT, onCompleted })
+    return () => worker.stop()
+  },
+})
+
 serve({
-  workflows: workflowsOf((id, input) => runs.run(id, input)),
+  ...workflowsOf((id, input) => runs.run(id, input)),
+  loneJobs,
+  queries: async () => queries,
+  async wake(count) {
+    longRuns ??= workflows(system, long, { idleMs: 100 })
+    const run = longRuns.get(String(count))
+    await longRuns.start(String(count), count)
+    while ((await run.status())!.steps < count) await sleep(200)
+    await sleep(UNLOADED_MS)
+    const startMs = performance.now()
+    await run.signal('wake')
+    return performance.now() - startMs
+  },
+  async block(count) {
+    const code = (): Promise<void> => Promise.reject(new TypeError('a bug'))
+    const buggy = workflows(system, workflow(protocol<{ run: () => void }>('buggy'), code, { blockOnBugs: true }))
+    await inFlight(count, (i) => buggy.start(`blocked-${i}`), FILL_IN_FLIGHT)
+    const { blocked } = await buggy.counts()
+    if (blocked !== count) throw new Error(`${blocked} of ${count} runs are blocked`)
+  },
   async jobs(count) {
     const before = (await mails.status()).counts
     const { add, reached } = countdown(count)

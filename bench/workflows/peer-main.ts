@@ -7,7 +7,8 @@ import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { json } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { countdown, IN_FLIGHT, inFlight, MAIL, serve, type Works, workflowsOf } from './work.ts'
+import type { PeerName } from './peers.ts'
+import { IN_FLIGHT, jobsOf, MAIL, serve, type Works, workflowsOf } from './work.ts'
 
 // The peers are not among the project's dependencies, so these interfaces have the parts that are used.
 
@@ -45,7 +46,17 @@ interface BullMq {
   }
 }
 
-const [folder, name, ...urls] = process.argv.slice(2) as [string, 'dbos' | 'restate' | 'bullmq', ...string[]]
+interface GraphileWorker {
+  Logger: new (factory: () => () => void) => object
+  makeWorkerUtils(
+    options: object,
+  ): Promise<{ migrate(): Promise<void>; addJob(task: string, payload: object): Promise<unknown> }>
+  run(
+    options: object,
+  ): Promise<{ events: { on(event: 'job:complete', listener: () => void): void }; stop(): Promise<void> }>
+}
+
+const [folder, name, ...urls] = process.argv.slice(2) as [string, PeerName, ...string[]]
 const load = createRequire(join(folder, 'package.json'))
 
 async function dbos(systemDatabaseUrl: string): Promise<Partial<Works>> {
@@ -58,7 +69,7 @@ async function dbos(systemDatabaseUrl: string): Promise<Partial<Works>> {
   const steps = DBOS.registerWorkflow(code, { name: 'steps' })
   DBOS.setConfig({ name: 'bench', systemDatabaseUrl, logLevel: 'error' })
   await DBOS.launch()
-  return { workflows: workflowsOf((id, input) => DBOS.withNextWorkflowID(id, () => steps(input))) }
+  return workflowsOf((id, input) => DBOS.withNextWorkflowID(id, () => steps(input)))
 }
 
 async function restate(ingress: string, admin: string): Promise<Partial<Works>> {
@@ -95,7 +106,7 @@ async function restate(ingress: string, admin: string): Promise<Partial<Works>> 
   const uri = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
   await whenUp(() => post(`${admin}/deployments`, { uri }))
   await whenUp(() => post(`${ingress}/steps/first/run`, 0))
-  return { workflows: workflowsOf((id, input) => post(`${ingress}/steps/${id}/run`, input)) }
+  return workflowsOf((id, input) => post(`${ingress}/steps/${id}/run`, input))
 }
 
 /** Repeats a request while its server starts. */
@@ -113,19 +124,30 @@ async function bullmq(url: string): Promise<Partial<Works>> {
   const connection = { url }
   // Troupe deletes a completed job too.
   const mails = new Queue('mails', { connection, defaultJobOptions: { removeOnComplete: true } })
-  return {
-    async jobs(count) {
-      const { add, reached } = countdown(count)
+  return jobsOf({
+    add: () => mails.add('mail', MAIL),
+    async work(onCompleted) {
       const worker = new Worker('mails', async () => {}, { connection, concurrency: IN_FLIGHT })
-      worker.on('completed', add)
+      worker.on('completed', onCompleted)
       await worker.waitUntilReady()
-      const startMs = performance.now()
-      await Promise.all([inFlight(count, () => mails.add('mail', MAIL)), reached])
-      const tookMs = performance.now() - startMs
-      await worker.close()
-      return tookMs
+      return () => worker.close()
     },
-  }
+  })
 }
 
-serve(await { dbos, restate, bullmq }[name](urls[0]!, urls[1]!))
+async function graphile(connectionString: string): Promise<Partial<Works>> {
+  const { Logger, makeWorkerUtils, run } = load('graphile-worker') as GraphileWorker
+  const options = { connectionString, logger: new Logger(() => () => {}) }
+  const mails = await makeWorkerUtils(options)
+  await mails.migrate()
+  return jobsOf({
+    add: () => mails.addJob('mail', MAIL),
+    async work(onCompleted) {
+      const runner = await run({ ...options, concurrency: IN_FLIGHT, noHandleSignals: true, taskList: { mail() {} } })
+      runner.events.on('job:complete', onCompleted)
+      return () => runner.stop()
+    },
+  })
+}
+
+serve(await { dbos, restate, bullmq, graphile }[name](urls[0]!, urls[1]!))

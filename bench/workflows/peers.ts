@@ -9,7 +9,7 @@ import { freePort } from '../../scripts/testing/free-port.ts'
 import { noPostgres, PostgresServer } from '../../scripts/testing/postgres-server.ts'
 import { killAll, spawnServer } from '../replication/processes.ts'
 
-export const PEERS = ['dbos', 'restate', 'bullmq'] as const
+export const PEERS = ['dbos', 'restate', 'bullmq', 'graphile'] as const
 export type PeerName = (typeof PEERS)[number]
 
 /** The server of a peer, on loopback. */
@@ -23,6 +23,8 @@ const PACKAGES: Readonly<Record<PeerName, Readonly<Record<string, string>>>> = {
   dbos: { '@dbos-inc/dbos-sdk': '5.3.0' },
   restate: { '@restatedev/restate-server': '1.7.12', '@restatedev/restate-sdk': '1.17.2' },
   bullmq: { bullmq: '6.7.6', ioredis: '6.1.0' },
+  // Later versions need Node 22.
+  graphile: { 'graphile-worker': '0.16.6' },
 }
 /** Git ignores this folder. */
 const FOLDER = fileURLToPath(new URL('../dist/workflow-peers', import.meta.url))
@@ -31,12 +33,12 @@ const START_MS = 60_000
 /** Installs a peer if necessary, and starts its server. @returns the reason if it cannot run here */
 export async function startPeer(name: PeerName, dataFolder: string): Promise<PeerServer | string> {
   const hasRedis = (): boolean => spawnSync('redis-server', ['--version']).status === 0
-  const missing =
-    name === 'dbos' ? noPostgres : name === 'bullmq' && !hasRedis() ? 'needs redis-server on the path' : null
+  const noRedis = name === 'bullmq' && !hasRedis() ? 'needs redis-server on the path' : null
+  const missing = name === 'dbos' || name === 'graphile' ? noPostgres : noRedis
   const problem = missing ?? install(PACKAGES[name])
   if (problem !== null) return problem
   mkdirSync(dataFolder, { recursive: true })
-  const [urls, stop] = await { dbos: postgres, restate, bullmq: redis }[name](dataFolder)
+  const [urls, stop] = await { dbos: postgres, restate, bullmq: redis, graphile: postgres }[name](dataFolder)
   return { args: [FOLDER, name, ...urls], stop }
 }
 

@@ -3,27 +3,34 @@ import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { freePort } from '../../scripts/testing/free-port.ts'
+import { noPostgres, PostgresServer } from '../../scripts/testing/postgres-server.ts'
 import { type Bench, chosen, listOf, median, type RunOptions, rotated } from '../bench.ts'
 import { type Bundle, bundle, COMMIT } from '../bundle.ts'
 import { answerOf, killAll, start } from '../replication/processes.ts'
 import { PEERS, type PeerName, startPeer } from './peers.ts'
 import { IN_FLIGHT, type Works } from './work.ts'
 
-type Load = 'workflows' | 'jobs'
+/** The name of each load in the figures. */
+const LOADS = { workflows: 'Runs', jobs: 'Jobs', loneWorkflows: 'LoneRuns', loneJobs: 'LoneJobs' } as const
+type Load = keyof typeof LOADS
 
 /** The loads of each column. */
 const COLUMNS = {
-  troupe: ['workflows', 'jobs'],
+  troupe: ['workflows', 'jobs', 'loneWorkflows', 'loneJobs'],
+  postgres: ['workflows', 'jobs', 'loneWorkflows', 'loneJobs'],
   three: ['workflows', 'jobs'],
   sleeping: ['workflows'],
   waiting: ['jobs'],
+  blocked: [],
+  long: [],
   troupeBefore: ['workflows', 'jobs'],
   threeBefore: ['workflows', 'jobs'],
   sleepingBefore: ['workflows'],
   waitingBefore: ['jobs'],
-  dbos: ['workflows'],
-  restate: ['workflows'],
-  bullmq: ['jobs'],
+  dbos: ['workflows', 'loneWorkflows'],
+  restate: ['workflows', 'loneWorkflows'],
+  bullmq: ['jobs', 'loneJobs'],
+  graphile: ['jobs', 'loneJobs'],
 } as const satisfies Record<string, readonly Load[]>
 type Column = keyof typeof COLUMNS
 
@@ -41,10 +48,16 @@ const NAMES = (Object.keys(COLUMNS) as Column[]).filter((name) => !isBefore(name
 const RATIOS: readonly (readonly [figure: string, load: Load, of: Column, to: Column, least: number])[] = [
   ['workflowsVsDbos', 'workflows', 'troupe', 'dbos', 5],
   ['workflowsVsRestate', 'workflows', 'troupe', 'restate', 3],
+  ['loneRunsVsDbos', 'loneWorkflows', 'troupe', 'dbos', 1],
+  ['loneRunsVsRestate', 'loneWorkflows', 'troupe', 'restate', 1],
+  ['postgresRunsVsDbos', 'workflows', 'postgres', 'dbos', 1],
   ['threeNodesVsDbos', 'workflows', 'three', 'dbos', 1],
   ['threeNodesVsRestate', 'workflows', 'three', 'restate', 1],
   ['sleepingVsNone', 'workflows', 'sleeping', 'troupe', 0.8],
   ['jobsVsBullMq', 'jobs', 'troupe', 'bullmq', 2],
+  ['loneJobsVsBullMq', 'loneJobs', 'troupe', 'bullmq', 1],
+  ['postgresJobsVsGraphile', 'jobs', 'postgres', 'graphile', 1],
+  ['postgresLoneJobsVsGraphile', 'loneJobs', 'postgres', 'graphile', 1],
   ['waitingVsNone', 'jobs', 'waiting', 'troupe', 0.8],
   ['troupeRunsVsBefore', 'workflows', 'troupe', 'troupeBefore', 0.9],
   ['troupeJobsVsBefore', 'jobs', 'troupe', 'troupeBefore', 0.9],
@@ -55,6 +68,8 @@ const RATIOS: readonly (readonly [figure: string, load: Load, of: Column, to: Co
 ]
 
 const SAMPLE_MS = 3_000
+/** The steps of a short and a long run. A history also needs room for the signals that wake it. */
+const WOKEN_STEPS = [100, 9_900] as const
 const WARM_UPS = 3
 /** Entities leave the memory after a minute, and V8 then shrinks its heap. */
 const QUIET_MS = 90_000
@@ -64,7 +79,7 @@ const IDLE_WINDOW_MS = 10_000
 export const workflows: Bench = {
   name: 'workflows',
   about:
-    'workflows and queues beside DBOS, Restate and BullMQ, also with many that sleep or wait; [--only=NAME,...] [--before=COMMIT]',
+    'workflows and queues beside DBOS, Restate, BullMQ and Graphile Worker, also with many that sleep, wait or are blocked; [--only=NAME,...] [--before=COMMIT]',
   rounds: 5,
   extra: { only: listOf(NAMES), before: COMMIT },
   async run(options) {
@@ -78,7 +93,8 @@ export const workflows: Bench = {
       const idle = await contest.measureIdle(names)
       for (const name of names) await contest.start(name)
       const { rates, ratios, missed } = await contest.measureRates()
-      const figures = Object.entries({ ...rates, ...ratios, ...idle })
+      const others = { ...(await contest.countQueries()), ...(await contest.measureWakes()) }
+      const figures = Object.entries({ ...rates, ...ratios, ...idle, ...others })
       const width = Math.max(0, ...figures.map(([name]) => name.length))
       return {
         json: Object.fromEntries(figures),
@@ -90,6 +106,10 @@ export const workflows: Bench = {
       for (const built of [nodes, before, peers]) built?.remove()
     }
   },
+}
+
+function isLone(load: Load): boolean {
+  return load.startsWith('lone')
 }
 
 /** The programs of the columns. */
@@ -118,6 +138,7 @@ class Contest {
   async start(name: Column): Promise<void> {
     if (this.#columns.has(name)) return
     if (PEERS.includes(name as PeerName)) return this.#startPeer(name as PeerName)
+    if (name === 'postgres') return this.#startOnPostgres()
     const { quick } = this.#options
     const { dir } = isBefore(name) ? this.#bundles.before! : this.#bundles.nodes
     const ports = name.startsWith('three') ? [await freePort(), await freePort(), await freePort()] : [null]
@@ -133,6 +154,14 @@ class Contest {
     await this.#ask(name, 'settle', nodes.length)
     if (name.startsWith('sleeping')) await this.#ask(name, 'sleep', quick ? 100 : 100_000)
     if (name.startsWith('waiting')) await this.#ask(name, 'fill', quick ? 1_000 : 1_000_000)
+    if (name === 'blocked') await this.#ask(name, 'block', quick ? 100 : 10_000)
+  }
+
+  async #startOnPostgres(): Promise<void> {
+    if (noPostgres !== null) return console.error(`postgres is skipped: it ${noPostgres}`)
+    const server = await PostgresServer.start()
+    this.#stops.push(() => server.stop())
+    this.#columns.set('postgres', await this.#fork(join(this.#bundles.nodes.dir, 'node-main.js'), server.url))
   }
 
   async #startPeer(name: PeerName): Promise<void> {
@@ -160,7 +189,7 @@ class Contest {
   /** Measures the single nodes at the same time, before the other columns start. */
   async measureIdle(chosen: readonly Column[]): Promise<Record<string, number>> {
     const { quick } = this.#options
-    const names = chosen.filter((name) => /^(troupe|sleeping|waiting)/.test(name))
+    const names = chosen.filter((name) => /^(troupe|sleeping|waiting|blocked)/.test(name))
     if (names.every((name) => name.startsWith('troupe'))) return {}
     for (const name of names) await this.start(name)
     await sleep(quick ? 0 : QUIET_MS)
@@ -178,10 +207,10 @@ class Contest {
   async measureRates(): Promise<{ rates: Record<string, number>; ratios: Record<string, number>; missed: string[] }> {
     const { rounds, quick } = this.#options
     const rows = [...this.#columns.keys()].flatMap((name) =>
-      COLUMNS[name].map((load: Load) => ({
+      (COLUMNS[name] as readonly Load[]).map((load) => ({
         name,
         load,
-        count: quick ? IN_FLIGHT : 8 * IN_FLIGHT,
+        count: quick || isLone(load) ? IN_FLIGHT : 8 * IN_FLIGHT,
         rates: [] as number[],
       })),
     )
@@ -189,13 +218,11 @@ class Contest {
       for (const row of rotated(rows, round + WARM_UPS)) {
         const rate = (1_000 * row.count) / (await this.#ask(row.name, row.load, row.count))
         if (round >= 0) row.rates.push(rate)
-        // All samples take about the same time.
-        if (!quick) row.count = Math.max(4 * IN_FLIGHT, Math.round((rate * SAMPLE_MS) / 1_000))
+        if (quick) continue
+        // All samples of a load take about the same time.
+        row.count = Math.ceil(isLone(row.load) ? rate : Math.max(4 * IN_FLIGHT, (rate * SAMPLE_MS) / 1_000))
       }
-    const rates = rows.map(({ name, load, rates }) => [
-      `${name}${load === 'jobs' ? 'Jobs' : 'Runs'}PerSecond`,
-      median(rates),
-    ])
+    const rates = rows.map(({ name, load, rates }) => [`${name}${LOADS[load]}PerSecond`, median(rates)])
     const ratios: Record<string, number> = {}
     const missed: string[] = []
     for (const [figure, load, of, to, least] of RATIOS) {
@@ -206,6 +233,34 @@ class Contest {
         missed.push(`${figure} is ${ratios[figure].toFixed(2)}, and should be at least ${least}`)
     }
     return { rates: Object.fromEntries(rates), ratios, missed }
+  }
+
+  /** The round trips to PostgreSQL for a run and for a job, when nothing else is in flight. */
+  async countQueries(): Promise<Record<string, number>> {
+    if (!this.#columns.has('postgres')) return {}
+    const count = this.#options.quick ? 10 : 400
+    const queriesOf = async (load: Load): Promise<number> => {
+      const before = await this.#ask('postgres', 'queries', 0)
+      await this.#ask('postgres', load, count)
+      return ((await this.#ask('postgres', 'queries', 0)) - before) / count
+    }
+    return { queriesPerRun: await queriesOf('loneWorkflows'), queriesPerJob: await queriesOf('loneJobs') }
+  }
+
+  async measureWakes(): Promise<Record<string, number>> {
+    if (!this.#columns.has('long')) return {}
+    const { rounds, quick } = this.#options
+    const [few, many] = quick ? [10, 100] : WOKEN_STEPS
+    const samples: { readonly shortMs: number; readonly longMs: number }[] = []
+    for (let round = quick ? 0 : -1; round < rounds; round++) {
+      const sample = { shortMs: await this.#ask('long', 'wake', few), longMs: await this.#ask('long', 'wake', many) }
+      if (round >= 0) samples.push(sample)
+    }
+    return {
+      shortWakeMs: median(samples.map(({ shortMs }) => shortMs)),
+      longWakeMs: median(samples.map(({ longMs }) => longMs)),
+      longWakeVsShort: median(samples.map(({ shortMs, longMs }) => longMs / shortMs)),
+    }
   }
 
   async stop(): Promise<void> {
