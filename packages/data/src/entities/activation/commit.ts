@@ -47,10 +47,13 @@ export function startCommit(activation: Activation, turn: Turn<Inbound>): void {
 
   // 4. Start the work that follows from the changes.
   const { audience } = activation
-  if (audience !== null && (existed !== row.exists || audience.sees(turn, alarms !== row.alarms)))
-    audience.followers?.changed('stopped')
+  const areAlarmsChanged = alarms !== row.alarms
+  const isSeen = audience !== null && (existed !== row.exists || audience.sees(turn, areAlarmsChanged))
+  if (isSeen) audience.followers?.changed('stopped')
   if (turn.isForgotten) void sweepRows(activation)
-  if (alarms !== row.alarms) activation.alarms.changed(alarms)
+  if (areAlarmsChanged) activation.alarms.changed(alarms)
+  // The answers to followers and the starts of jobs are then released by the write of this turn.
+  if ((isSeen || areAlarmsChanged) && activation.mailbox.hasWork) activation.shard.linger()
 }
 
 /**

@@ -75,8 +75,13 @@ export class ClaimedShard {
   /** The time at which the fencing token was last confirmed, in ms of the system's clock. */
   confirmedMs = 0
   readonly #owner: ShardOwner
-  /** `awake`: requests are queued, and a flush follows. `over`: another node may run the entities. */
-  #phase: 'idle' | 'awake' | 'over' = 'idle'
+  /**
+   * - `awake`: requests are queued, and a flush follows.
+   * - `lingering`: that flush will wait for the next turn of the event loop.
+   * - `due`: it has begun to wait, and is not delayed again.
+   * - `over`: another node may run the entities.
+   */
+  #phase: 'idle' | 'awake' | 'lingering' | 'due' | 'over' = 'idle'
   #revision: number
   #loads: Load[] = []
   #writers: Writer[] = []
@@ -191,9 +196,19 @@ export class ClaimedShard {
     this.type.region?.tell('$flush', this.number)
   }
 
+  /** Lets the turns that are queued now join the next flush. Their outputs would otherwise need a confirmation after it. */
+  linger(): void {
+    if (this.#phase === 'awake') this.#phase = 'lingering'
+  }
+
   /** Sends the loads, confirmations and writes that were queued since the last flush. */
   flush(): void {
     if (this.isOver) return
+    if (this.#phase === 'lingering') {
+      this.#phase = 'due'
+      void this.type.system.yield().then(() => this.isOver || this.type.region?.tell('$flush', this.number))
+      return
+    }
     this.#phase = 'idle'
     const flush = ++this.#flushes
     this.#loadAll()
