@@ -73,6 +73,8 @@ export interface Totals {
 /** A larger payload has its own row, so that a change of the job does not write it again. */
 const INLINE_BYTES = 1_024
 const ORDERS_PER_PRIORITY = 2 ** 45
+/** A longer backlog is read from the rows. */
+const MAX_MIRRORED = 256
 
 /**
  * The jobs of one partition, with an index for each phase. No operation depends on the number of jobs.
@@ -95,6 +97,11 @@ export class JobStore {
   /** The ready jobs that have waited for their group, at the positions that they had when they were added. */
   readonly #resumed: EntityRows<string, number>
   readonly #replacements: EntityRows<NewJob, string>
+  /**
+   * All jobs of `ready` by position, so that a partition without a backlog leases them without a read. Null until that index is next
+   * empty. A failed turn restarts the entity, and so discards it.
+   */
+  #mirror: Map<number, StoredJob> | null = null
 
   constructor(ctx: QueueContext, totals: Totals) {
     this.#ctx = ctx
@@ -233,21 +240,29 @@ export class JobStore {
 
   /** Lets workers take a ready job. A job that has been leased returns to its position. */
   offer(job: StoredJob): void {
-    this.#ready.put(positionOf(job.priority, job.order), keyOf(job))
+    const position = positionOf(job.priority, job.order)
+    this.#ready.put(position, keyOf(job))
+    if (this.#totals.priority === NO_JOB) this.#mirror = new Map()
+    this.#mirror?.set(position, job)
+    if (this.#mirror !== null && this.#mirror.size > MAX_MIRRORED) this.#mirror = null
     this.#totals.priority = Math.min(this.#totals.priority, job.priority)
   }
 
   /** Removes a ready job from its index. */
   withdraw(job: StoredJob): void {
-    this.#ready.delete(positionOf(job.priority, job.order))
+    const position = positionOf(job.priority, job.order)
+    this.#ready.delete(position)
+    this.#mirror?.delete(position)
     if (job.group !== null && this.#totals.isTurnOfResumed !== undefined)
       this.#resumed.delete(positionOf(job.priority, job.turn))
   }
 
   /** Removes the first jobs from the index `ready`, up to a priority. */
   async take(limit: number, priority: number): Promise<StoredJob[]> {
-    const rows = await this.#ready.list({ limit: limit + 1 })
-    const jobs = await this.#load(rows.slice(0, limit).filter(({ key }) => priorityAt(key) <= priority))
+    const mirror = this.#mirror
+    const rows = mirror === null ? await this.#ready.list({ limit: limit + 1 }) : indexOf(mirror)
+    const first = rows.slice(0, limit).filter(({ key }) => priorityAt(key) <= priority)
+    const jobs = mirror === null ? await this.#load(first) : first.map(({ key }) => mirror.get(key)!)
     const taken = fitting(this.#totals.isTurnOfResumed === undefined ? jobs : await this.#withResumed(jobs))
     for (const job of taken) this.withdraw(job)
     const positions = new Set(taken.map((job) => positionOf(job.priority, job.order)))
@@ -352,6 +367,11 @@ export function fitting(jobs: readonly StoredJob[]): StoredJob[] {
     bytes += job.bytes
     return bytes <= BATCH_BYTES || i === 0
   })
+}
+
+/** The rows of the index `ready` that has these jobs. */
+function indexOf(jobs: ReadonlyMap<number, StoredJob>): { readonly key: number; readonly value: string }[] {
+  return Array.from(jobs, ([key, job]) => ({ key, value: keyOf(job) })).sort((a, b) => a.key - b.key)
 }
 
 function rowOf(job: StoredJob): JobRow {
