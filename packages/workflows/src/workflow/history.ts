@@ -52,7 +52,7 @@ export type Entry = { -readonly [K in Exclude<keyof HistoryEntry, 'value' | 'isR
   dueMs: number | null
 }
 
-export type EntryRows = EntityRows<readonly unknown[], number>
+export type EntryRows = EntityRows<EntryRow, number>
 
 /** The effect of the latest retry on the history. It is part of the run's state, because one turn cannot change all rows. */
 export interface Rewind {
@@ -68,36 +68,77 @@ export interface Rewind {
   readonly renewed?: readonly (readonly [name: string, round: number])[]
 }
 
-/** A row is an array of these fields, because their names would double its size. An unused one and `dueMs` may follow. */
-const FIELDS = [
-  'number',
-  'kind',
-  'name',
-  'target',
-  'id',
-  'status',
-  'startedMs',
-  'endedMs',
-  'failures',
-  'error',
-  'value',
-  'order',
-  'after',
-  'hasUndo',
-  'isLate',
-  'signal',
-  'phase',
-] satisfies (keyof Entry)[]
+/** The stored form of an entry. The names of its fields would double the size of a row. */
+export type EntryRow = readonly [
+  number: Entry['number'],
+  kind: Entry['kind'],
+  name: Entry['name'],
+  target: Entry['target'],
+  id: Entry['id'],
+  status: Entry['status'],
+  startedMs: Entry['startedMs'],
+  endedMs: Entry['endedMs'],
+  failures: Entry['failures'],
+  error: Entry['error'],
+  value: Entry['value'],
+  order: Entry['order'],
+  after: Entry['after'],
+  hasUndo: Entry['hasUndo'],
+  isLate: Entry['isLate'],
+  signal: Entry['signal'],
+  phase: Entry['phase'],
+  unused?: null,
+  dueMs?: number,
+]
 
-export function entryOf(row: readonly unknown[]): Entry {
-  const entry = Object.fromEntries(FIELDS.map((field, i) => [field, row[i]])) as Entry
-  entry.dueMs = (row[FIELDS.length + 1] as number | undefined) ?? null
-  return entry
+export function entryOf(row: EntryRow): Entry {
+  const [number, kind, name, target, id, status, startedMs, endedMs, failures, error, value, ...rest] = row
+  const [order, after, hasUndo, isLate, signal, phase, _unused, dueMs = null] = rest
+  return {
+    number,
+    kind,
+    name,
+    target,
+    id,
+    status,
+    startedMs,
+    endedMs,
+    failures,
+    error,
+    value,
+    order,
+    after,
+    hasUndo,
+    isLate,
+    signal,
+    phase,
+    dueMs,
+  }
 }
 
-export function rowOf(entry: Entry): readonly unknown[] {
-  const row = FIELDS.map((field) => entry[field])
-  return entry.dueMs === null ? row : [...row, null, entry.dueMs]
+export function rowOf(entry: Entry): EntryRow {
+  const { number, kind, name, target, id, status, startedMs, endedMs, failures, error, value } = entry
+  const { order, after, hasUndo, isLate, signal, phase, dueMs } = entry
+  const row = [
+    number,
+    kind,
+    name,
+    target,
+    id,
+    status,
+    startedMs,
+    endedMs,
+    failures,
+    error,
+    value,
+    order,
+    after,
+    hasUndo,
+    isLate,
+    signal,
+    phase,
+  ] as const
+  return dueMs === null ? row : [...row, null, dueMs]
 }
 
 /** @throws {NotSerializableError | WorkflowError} */
