@@ -60,7 +60,7 @@ class Changes<V> {
   }
 
   isDeleted(key: string): boolean {
-    return this.deleted.size > 0 && this.deleted.has(key)
+    return this.deleted.size > 0 && this.deleted.get(key) === true
   }
 
   forget(key: string): void {
@@ -150,13 +150,21 @@ export class BufferedTable<V> implements Table<V> {
     if (file === null) return written.reversed(end)
     const { prefix } = this.#encoding
     const before = end === null ? String.fromCharCode(prefix.charCodeAt(0) + 1) : prefix + end
-    return merged(written.reversed(end), this.#stored(file.reversed(before), deleted, -1), -1)
+    return merged(
+      written.reversed(end),
+      without(this.#stored(file.reversed(before), -1), deleted.entriesReversed(end ?? undefined), -1),
+      -1,
+    )
   }
 
   /** @param count the number of entries. A view that has another number fails at its end, because the file has lost some */
   frozen(count?: number): Iterable<Entry<V>> {
     const view = this.#file.current()?.view()
-    const stored = this.#stored(view?.entries(this.#encoding.prefix) ?? [], this.#changes.deleted.clone(), 1)
+    const stored = without(
+      this.#stored(view?.entries(this.#encoding.prefix) ?? [], 1),
+      this.#changes.deleted.clone().entries(),
+      1,
+    )
     return releasing(this.#counted(merged(this.#changes.written.frozen(), stored, 1), count), view)
   }
 
@@ -192,7 +200,7 @@ export class BufferedTable<V> implements Table<V> {
     return {
       changes: () => this.#encoded(merged<V | true>(written, deleted.entries(), 1), deleted),
       entries: (old) => {
-        const all = merged(written, this.#stored(old?.entries(prefix) ?? [], deleted, 1), 1)
+        const all = merged(written, without(this.#stored(old?.entries(prefix) ?? [], 1), deleted.entries(), 1), 1)
         return this.#encoded(all, null) as Iterable<FileEntry>
       },
       end: (isWritten) => {
@@ -210,7 +218,7 @@ export class BufferedTable<V> implements Table<V> {
   ): Generator<readonly [string, Uint8Array | null]> {
     for (const [key, value] of entries) {
       const stored = this.#encoding.prefix + key
-      const isDeleted = value === true && deleted?.has(key) === true
+      const isDeleted = value === true && deleted?.get(key) === true
       yield [stored, isDeleted ? null : checked(stored, this.#encoding.encode(value as V))]
     }
   }
@@ -219,12 +227,11 @@ export class BufferedTable<V> implements Table<V> {
     const [gapStart = start, gapEnd = start] = this.#gaps.getPairOrNextLower(start) ?? []
     const isInGap = start < gapEnd
     const from = isInGap ? gapEnd : start
-    const { deleted } = this.#changes
     let skipped = 0
     let last = from
-    for (const entry of this.#stored(file.entries(this.#encoding.prefix + from), null, 1)) {
+    for (const entry of this.#stored(file.entries(this.#encoding.prefix + from), 1)) {
       last = entry[0]
-      if (deleted.size > 0 && deleted.has(last)) {
+      if (this.#changes.isDeleted(last)) {
         skipped++
         continue
       }
@@ -236,7 +243,7 @@ export class BufferedTable<V> implements Table<V> {
   }
 
   /** Decodes and verifies the entries of this table. @param direction 1 for ascending keys, -1 for descending ones */
-  *#stored(entries: Iterable<FileEntry>, deleted: BTree<string, true> | null, direction: 1 | -1): Generator<Entry<V>> {
+  *#stored(entries: Iterable<FileEntry>, direction: 1 | -1): Generator<Entry<V>> {
     let previous: string | null = null
     try {
       for (const [stored, bytes] of entries) {
@@ -245,8 +252,7 @@ export class BufferedTable<V> implements Table<V> {
         if (previous !== null && compareKeys(stored, previous) !== direction)
           throw new Error('its keys are out of order')
         previous = stored
-        const key = stored.slice(1)
-        if (deleted === null || deleted.size === 0 || !deleted.has(key)) yield [key, value]
+        yield [stored.slice(1), value]
       }
     } catch (error) {
       this.#file.corrupt(error)
@@ -263,6 +269,19 @@ export class BufferedTable<V> implements Table<V> {
   #decoded(stored: string, bytes: Uint8Array): V {
     if (!isIntact(stored, bytes)) throw new Error('an entry has a wrong checksum')
     return this.#encoding.decode(bytes)
+  }
+}
+
+/** The entries of a sorted list whose keys are not in a second one. */
+function* without<V>(
+  entries: Iterable<Entry<V>>,
+  deleted: Iterator<Entry<true>>,
+  direction: 1 | -1,
+): Generator<Entry<V>> {
+  let next = deleted.next()
+  for (const entry of entries) {
+    while (next.done !== true && compareKeys(next.value[0], entry[0]) * direction < 0) next = deleted.next()
+    if (next.done === true || next.value[0] !== entry[0]) yield entry
   }
 }
 
