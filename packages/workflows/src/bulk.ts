@@ -1,4 +1,4 @@
-import { type ActorSystem, checkOptions, is, requireOptions } from '@troupe/core'
+import { type ActorSystem, checkOptions, is, type OptionCheck, requireOptions } from '@troupe/core'
 import { toError } from '@troupe/core/internal'
 
 /** The counts of an action on many runs or jobs. */
@@ -21,8 +21,21 @@ export interface EachOptions {
   readonly signal?: AbortSignal | undefined
 }
 
+/** An action on `size` items. */
+export interface BulkAction {
+  readonly size: number
+  /** @returns the number of items that it has changed */
+  run(): Promise<number>
+}
+
+export const EACH_OPTIONS: Readonly<Record<keyof EachOptions, OptionCheck>> = {
+  perSecond: is.number(0.001, Number.POSITIVE_INFINITY),
+  onProgress: is.function,
+  signal: is.objectWith('an AbortSignal', 'addEventListener'),
+}
+
 const PER_SECOND = 200
-/** Concurrent actions share their writes. */
+/** The items whose actions run concurrently, and so share their writes. */
 const MAX_RUNNING = 256
 /** After a stall, the rate is exceeded for at most this much time. */
 const CATCH_UP_MS = 50
@@ -35,21 +48,30 @@ export async function each<T>(
   options: EachOptions = {},
 ): Promise<Progress> {
   requireOptions('each', { action }, { action: is.function })
-  checkOptions('each', options, {
-    perSecond: is.number(0.001, Number.POSITIVE_INFINITY),
-    onProgress: is.function,
-    signal: is.objectWith('an AbortSignal', 'addEventListener'),
-  })
+  checkOptions('each', options, EACH_OPTIONS)
+  async function* actions(): AsyncGenerator<BulkAction> {
+    for await (const item of items) yield { size: 1, run: async () => Number((await action(item)) !== false) }
+  }
+  return runActions(system, actions(), options)
+}
+
+/** Like `each`, for actions on several items. The rate and the progress count the items. */
+export async function runActions(
+  system: ActorSystem,
+  actions: AsyncIterable<BulkAction>,
+  options: EachOptions,
+): Promise<Progress> {
   const { perSecond = PER_SECOND, onProgress, signal } = options
   const progress = { done: 0, changed: 0, failed: 0, error: null as string | null }
-  const perform = async (item: T): Promise<void> => {
+  const perform = async ({ size, run }: BulkAction): Promise<void> => {
     try {
-      if ((await action(item)) !== false) progress.changed++
+      const changed = await run()
+      progress.changed += changed
     } catch (error) {
-      progress.failed++
+      progress.failed += size
       progress.error ??= toError(error).message
     }
-    progress.done++
+    progress.done += size
     try {
       onProgress?.({ ...progress })
     } catch (error) {
@@ -59,13 +81,13 @@ export async function each<T>(
   const running: Promise<void>[] = []
   let dueMs = system.clock.now()
   try {
-    for await (const item of items) {
-      if (running.length >= MAX_RUNNING) await running.shift()
+    for await (const action of actions) {
+      if (running.length * action.size >= MAX_RUNNING) await running.shift()
       const waitMs = dueMs - system.clock.now()
       if (waitMs >= 1) await pause(system, waitMs)
       signal?.throwIfAborted()
-      dueMs = Math.max(dueMs, system.clock.now() - CATCH_UP_MS) + 1_000 / perSecond
-      running.push(perform(item))
+      dueMs = Math.max(dueMs, system.clock.now() - CATCH_UP_MS) + (1_000 * action.size) / perSecond
+      running.push(perform(action))
     }
   } finally {
     await Promise.all(running)

@@ -126,6 +126,22 @@ test('a schedule with an interval adds a job at each of its multiples', async (t
   t.deepEqual(await order(1, 3_000), [1, 1, 1])
 })
 
+test('purge removes a backlog in batches at its rate, and spares an active job', async (t) => {
+  const { runtime, jobs, done, sleep, addAll } = await start()
+  await addAll(1_201, 'job', () => ({ group: 'g' }))
+  jobs.work(() => sleep(60_000))
+  await runtime.advance(100)
+  const reports = []
+  const startMs = runtime.clock.now()
+
+  const purged = await done(jobs.purge({ perSecond: 1_000, onProgress: ({ done }) => reports.push(done) }))
+
+  t.like(purged, { done: 1_200, changed: 1_200, failed: 0 })
+  t.is(reports.length, 13)
+  t.true(runtime.clock.now() - startMs >= 1_000)
+  t.like(await done(jobs.status()), { counts: { waiting: 0, active: 1 } })
+})
+
 slowTest('a paused queue starts no job, each retries dead letters, and purge removes the backlog', async (t) => {
   const { runtime, jobs, done, addAll } = await start({ attempts: 1 })
   let runs = 0

@@ -27,6 +27,11 @@ export function infoOf(job: StoredJob, leased: ReadonlySet<string>): JobInfo {
   return { id, group, status: statusOf(job, leased), priority, atMs, failures, error }
 }
 
+/** Whether `purge` removes a job. */
+export function isBacklog({ status }: JobInfo): boolean {
+  return status === 'waiting' || status === 'delayed'
+}
+
 function statusOf(job: StoredJob, leased: ReadonlySet<string>): JobStatus {
   if (job.phase !== 'blocked' && job.phase !== 'ready') return job.phase!
   return leased.has(keyOf(job)) ? 'active' : 'waiting'

@@ -203,8 +203,10 @@ export interface PartitionMessages {
   causes: () => QueueTotals['failures']
   retry: (job: JobName) => boolean
   remove: (job: JobName) => boolean
-  /** Nodes of 9d0ad4c3 lack this message and the next two. */
+  /** Nodes of 9d0ad4c3 lack this message and the next three. */
   pause: (isPaused: boolean) => void
+  /** Removes those of the jobs that are waiting or delayed. @returns their number */
+  purge: (jobs: readonly JobName[]) => number
   get: (job: JobName) => (JobInfo & { readonly payload: Uint8Array | null }) | null
   list: (request: readonly [filter: JobFilter, from: Cursor | null]) => {
     readonly jobs: readonly JobInfo[]

@@ -3,7 +3,7 @@ import { crashed, holdMs, isPoison, isSuspect, renewed, type SuspectView } from 
 import { finishing, query } from '@troupe/data'
 import { retryDelayMs } from '../options.ts'
 import type { QueueTotals } from '../views.ts'
-import { infoOf, listPage } from './job-listing.ts'
+import { infoOf, isBacklog, listPage } from './job-listing.ts'
 import { fitting, JobStore, keyOf, type StoredJob, type Totals } from './job-store.ts'
 import {
   type Added,
@@ -11,6 +11,7 @@ import {
   type DeadJob,
   type Exchange,
   type Exchanged,
+  type JobName,
   JobQueueFullError,
   KEPT_FAILURES,
   type LeasedJob,
@@ -106,6 +107,7 @@ export function partition(ctx: QueueContext, local: Settings, host: PartitionHos
     wake: finishing(() => wake().finally(announce)),
     retry: (name) => retry(keyOf(name)).finally(announce),
     remove: (name) => remove(keyOf(name)).finally(announce),
+    purge: (names) => purge(names).finally(announce),
     pause: finishing((isPaused) => {
       state.isPaused = isPaused
       announce()
@@ -401,12 +403,28 @@ export function partition(ctx: QueueContext, local: Settings, host: PartitionHos
   async function remove(key: string): Promise<boolean> {
     const job = await jobs.get(key)
     if (job === undefined || leaseOf(key) !== undefined) return false
-    if (job.phase === 'ready') jobs.withdraw(job)
-    clearSuspect(job)
-    jobs.delete(job)
-    jobs.leaveGroup(job)
-    if (job.group !== null) await jobs.unblock(job.group, groupConcurrency())
+    await removeAll([job])
     return true
+  }
+
+  async function purge(names: readonly JobName[]): Promise<number> {
+    const leased = leasedKeys()
+    const found = await Promise.all(names.map((name) => jobs.get(keyOf(name))))
+    const backlog = found.filter((job) => job !== undefined).filter((job) => isBacklog(infoOf(job, leased)))
+    await removeAll(backlog)
+    return backlog.length
+  }
+
+  /** @param removed none of them is leased */
+  async function removeAll(removed: readonly StoredJob[]): Promise<void> {
+    for (const job of removed) {
+      if (job.phase === 'ready') jobs.withdraw(job)
+      clearSuspect(job)
+      jobs.delete(job)
+      jobs.leaveGroup(job)
+    }
+    const groups = new Set(removed.flatMap(({ group }) => group ?? []))
+    await Promise.all([...groups].map((group) => jobs.unblock(group, groupConcurrency())))
   }
 
   async function status(): Promise<QueueTotals> {

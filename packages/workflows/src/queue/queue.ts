@@ -9,7 +9,7 @@ import {
 } from '@troupe/core'
 import { privateData, statusParts } from '@troupe/core/internal'
 import { type Entities, type EntitiesOptions, type EntityRef, entities, KeyspaceLimitError } from '@troupe/data'
-import { type EachOptions, each, type Progress } from '../bulk.ts'
+import { type BulkAction, EACH_OPTIONS, type EachOptions, each, type Progress, runActions } from '../bulk.ts'
 import { codec, encodeData, MAX_VALUE_BYTES } from '../codec.ts'
 import { type Backoff, checkBackoff, isText, MAX_DELAY_MS, patientMs, STORAGE_OPTIONS } from '../options.ts'
 import {
@@ -21,11 +21,11 @@ import {
   timesOf,
 } from '../schedule.ts'
 import type { QueueTotals, QueueView } from '../views.ts'
+import { isBacklog } from './job-listing.ts'
 import {
   type Added,
   BATCH_BYTES,
   BATCH_JOBS,
-  type Cursor,
   type DeadJob,
   JOB_STATUSES,
   type JobFilter,
@@ -377,14 +377,8 @@ export class Queue<T> {
   async *list(filter: JobFilter = {}): AsyncGenerator<JobInfo> {
     checkOptions('list', filter, FILTER)
     const { group } = filter
-    for (const { ref } of group === undefined ? this.#lanes : [this.#lanes[partitionOf({ id: '', group })]!]) {
-      let from: Cursor | null = null
-      do {
-        const page: ReturnType<QueueMessages['list']> = await ref.ask('list', [filter, from])
-        yield* page.jobs
-        from = page.next
-      } while (from !== null)
-    }
+    for (const lane of group === undefined ? this.#lanes : [this.#lanes[partitionOf({ id: '', group })]!])
+      for await (const page of pagesOf(lane, filter)) yield* page
   }
 
   /**
@@ -399,15 +393,24 @@ export class Queue<T> {
   }
 
   /** Removes all waiting and delayed jobs, by default 5,000 a second. Pause the queue first, or its workers may still take some. */
-  purge(options?: EachOptions): Promise<Progress> {
-    const all = this.list()
-    async function* backlog(): AsyncGenerator<JobInfo> {
-      for await (const job of all) if (job.status === 'waiting' || job.status === 'delayed') yield job
-    }
-    return each(this.#local.system, backlog(), (job) => this.remove(job), {
-      ...options,
-      perSecond: options?.perSecond ?? PURGED_PER_SECOND,
-    })
+  async purge(options: EachOptions = {}): Promise<Progress> {
+    checkOptions('purge', options, EACH_OPTIONS)
+    const { perSecond = PURGED_PER_SECOND } = options
+    const removals = this.#removals(Math.min(BATCH_JOBS, Math.ceil(perSecond / 10)))
+    return runActions(this.#local.system, removals, { ...options, perSecond })
+  }
+
+  /** @param size the maximum number of jobs in each */
+  async *#removals(size: number): AsyncGenerator<BulkAction> {
+    const timeoutMs = this.#timeoutMs
+    for (const lane of this.#lanes)
+      for await (const page of pagesOf(lane, {})) {
+        const backlog = page.filter(isBacklog)
+        while (backlog.length > 0) {
+          const names = backlog.splice(0, size).map(({ id, group }) => ({ id, group }))
+          yield { size: names.length, run: () => lane.ref.ask('purge', names, { timeoutMs }) }
+        }
+      }
   }
 
   /** Lets no worker take a job, also after restarts. Running jobs continue, and new ones are accepted. */
@@ -465,6 +468,16 @@ export class Queue<T> {
     const failures = all.flatMap(({ failures }) => failures).sort((a, b) => b.atMs - a.atMs)
     const isPaused = all.some((one) => one.isPaused)
     return { counts, oldest, failures: failures.slice(0, KEPT_FAILURES), ...(isPaused && { isPaused }) }
+  }
+}
+
+/** Lists the jobs of a partition, including those that this process has added before. */
+async function* pagesOf(lane: Lane, filter: JobFilter): AsyncGenerator<readonly JobInfo[]> {
+  let page = await afterAdds(lane, () => lane.ref.ask('list', [filter, null]))
+  yield page.jobs
+  while (page.next !== null) {
+    page = await lane.ref.ask('list', [filter, page.next])
+    yield page.jobs
   }
 }
 
