@@ -28,6 +28,12 @@ export interface Entry {
   /** The number of answers with `isNew`. */
   news: number
   removal: 'none' | 'unknown' | 'done'
+  /** Whether a purge or a replacement may have removed it. */
+  mayBeDropped: boolean
+  /** A replacement of an active job joins its group only when that attempt has ended. */
+  isReplacement: boolean
+  /** The earlier jobs of its group that have started after it. */
+  readonly passed: Set<Entry>
   readonly attempts: Attempt[]
 }
 
@@ -40,7 +46,10 @@ export class Ledger {
   /** Set when the dead letters are retried. From then on no handler fails, and those jobs are at the end of their groups. */
   isRepaired = false
   hasRateLimit = false
+  groupConcurrency = 1
   workers = 0
+  /** The number of purges that have not ended. */
+  #purges = 0
   readonly #started: Attempt[] = []
 
   constructor(clock: Clock) {
@@ -61,10 +70,21 @@ export class Ledger {
       savedMs: null,
       news: 0,
       removal: 'none',
+      mayBeDropped: this.#purges > 0,
+      isReplacement: false,
+      passed: new Set(),
       attempts: [],
     }
     this.entries.set(name, entry)
     return entry
+  }
+
+  /** A purge may remove every job that is added before its end. */
+  async purging(purge: () => Promise<unknown>): Promise<void> {
+    for (const entry of this.entries.values()) entry.mayBeDropped = true
+    this.#purges++
+    await purge()
+    this.#purges--
   }
 
   start(entry: Entry, worker: number, number: number): Attempt {
@@ -76,9 +96,15 @@ export class Ledger {
     const failedMs = Math.min(...attempts.flatMap((one) => (one.number === number - 1 ? one.startMs : [])))
     const dueMs = number === 1 ? entry.sentMs + entry.delayMs : failedMs + BACKOFF.minMs
     this.check(startMs + ROUNDING_MS >= dueMs, 'Q5', `attempt ${number} of ${name} starts ${dueMs - startMs} ms early`)
-    for (const later of this.isRepaired ? [] : this.#groupOf(entry))
-      if (entry.savedMs !== null && later.sentMs > entry.savedMs)
-        this.check(later.attempts.length === 0, 'Q4', `${name} starts after ${later.name}, which was added later`)
+    for (const later of this.isRepaired || entry.isReplacement ? [] : this.#groupOf(entry)) {
+      if (entry.savedMs === null || later.sentMs <= entry.savedMs || later.attempts.length === 0) continue
+      later.passed.add(entry)
+      this.check(
+        later.passed.size < this.groupConcurrency,
+        'Q4',
+        `${name} starts after ${later.name}, which was added later`,
+      )
+    }
     attempts.push(attempt)
     this.#started.push(attempt)
     const recent = this.#started.filter((one) => one.startMs > startMs - RATE_LIMIT.perMs + ROUNDING_MS)
@@ -103,21 +129,22 @@ export class Ledger {
   audit({ counts }: QueueStatus): void {
     const entries = [...this.entries.values()]
     const hasRun = ({ attempts }: Entry): boolean => attempts.some(({ end }) => end?.isCompleted === true)
+    const isKept = ({ removal, mayBeDropped }: Entry): boolean => removal === 'none' && !mayBeDropped
     for (const entry of entries) {
-      const { name, savedMs, removal, news } = entry
-      this.check(savedMs === null || removal !== 'none' || hasRun(entry), 'Q1', `${name} was added, and is lost`)
+      const { name, savedMs, news } = entry
+      this.check(savedMs === null || !isKept(entry) || hasRun(entry), 'Q1', `${name} was added, and is lost`)
       this.check(news <= 1, 'Q2', `${name} was added ${news} times`)
-      const others = this.#groupOf(entry).flatMap(({ attempts }) => attempts)
-      for (const { startMs, aliveMs } of entry.attempts)
-        this.check(
-          !others.some((other) => other.startMs > startMs && other.startMs + ROUNDING_MS < aliveMs),
-          'Q3',
-          `another attempt of ${entry.group ?? name} starts while ${name} runs, since ${startMs} ms`,
-        )
+      for (const { startMs } of entry.attempts) {
+        const isRunning = ({ attempts }: Entry): boolean =>
+          attempts.some((other) => other.startMs < startMs && startMs + ROUNDING_MS < other.aliveMs)
+        const running = this.#groupOf(entry).filter(isRunning)
+        const hasRoom = !running.includes(entry) && running.length < this.groupConcurrency
+        this.check(hasRoom, 'Q3', `${name} starts at ${startMs} ms, beside ${running.map((one) => one.name)}`)
+      }
     }
     // A job may be removed after an attempt whose outcome was lost.
     const most = entries.filter(hasRun)
-    const least = most.filter(({ removal }) => removal === 'none')
+    const least = most.filter(isKept)
     const isExact = counts.completed >= least.length && counts.completed <= most.length
     this.check(isExact, 'Q2', `${counts.completed} jobs count as completed, and ${most.length} have run`)
     this.check(counts.dead === 0, 'Q1', `${counts.dead} dead letters remain after their retry`)

@@ -15,6 +15,8 @@ export interface Plan {
   readonly crash: { readonly at: string; readonly isAfterEffect: boolean }
   readonly sleepMs: number
   readonly waitMs: number
+  /** The run continues as new this often before its first step. */
+  readonly laps: number
 }
 
 /** The result of a step. Each attempt returns another `token`. */

@@ -120,6 +120,10 @@ function program(node: SimulatedNode) {
   const checkout = workflow(
     Checkout,
     async (ctx, plan) => {
+      if (plan.laps > 0) {
+        await ctx.sleep('lap', plan.sleepMs / 4)
+        return ctx.continueAsNew({ ...plan, laps: plan.laps - 1 })
+      }
       const seen: Record<string, Receipt> = {}
       if (version > 1) seen.audit = await step(ctx, plan, 'audit', seen)
       seen.reserve = await step(ctx, plan, 'reserve', seen)
@@ -151,7 +155,7 @@ async function act(checkouts: Workflows<Checkout>, ledger: Ledger, random: Rando
     const fails = random.below(3) === 0 ? pick(UNDOABLE.slice(1)) : null
     const crash = { at: pick(POINTS), isAfterEffect: random.below(2) === 0 }
     const times = { sleepMs: random.below(2_000), waitMs: random.below(3_000) }
-    ledger.runs.set(key, new RunRecord({ key, fails, flaky: pick(POINTS), crash, ...times }))
+    ledger.runs.set(key, new RunRecord({ key, fails, flaky: pick(POINTS), crash, laps: pick([0, 0, 1, 2]), ...times }))
   }
   const record = pick([...ledger.runs.values()].slice(one < 5 ? -1 : -5))
   const run = checkouts.get(record.plan.key)

@@ -24,6 +24,9 @@ interface Desk {
   add: (job: readonly [task: Task, options: AddOptions]) => void
   /** Adds a job, and removes it again. */
   cancel: (job: readonly [task: Task, options: AddOptions]) => void
+  /** Adds a job, and then replaces it. */
+  debounce: (job: readonly [task: Task, options: AddOptions]) => void
+  purge: () => void
   schedule: () => void
   /** Pauses the queue for a moment. */
   pause: () => void
@@ -53,7 +56,9 @@ export async function startQueue(node: SimulatedNode): Promise<void> {
   if (terms.options === null) {
     terms.hasEngine = random.below(2) === 0
     ledger.hasRateLimit = random.below(3) === 0
+    ledger.groupConcurrency = random.below(3) === 0 ? 2 : 1
     terms.options = {
+      groupConcurrency: ledger.groupConcurrency,
       attempts: ATTEMPTS,
       backoff: BACKOFF,
       maxStalls: 1 + random.below(3),
@@ -124,6 +129,21 @@ function desk(tasks: Queue<Task>, node: SimulatedNode) {
     entry.removal = 'unknown'
     entry.removal = (await tasks.remove({ id, group: job[1].group })) ? 'done' : 'none'
   }
+  const debounce = async ([task, options]: readonly [Task, AddOptions]): Promise<void> => {
+    const named = { ...options, id: task.name }
+    await add([task, named])
+    await new Promise<void>((resolve) => node.system.after(node.random.below(TICK_MS), resolve))
+    const first = ledger.entryOf(task.name)
+    const second = ledger.entryOf(`${task.name} again`, options.group, options.delayMs)
+    second.isReplacement = true
+    // A purge may still have a request for the first job on its way.
+    second.mayBeDropped ||= first.mayBeDropped
+    first.mayBeDropped = true
+    await add([
+      { ...task, name: second.name },
+      { ...named, replace: true },
+    ])
+  }
   return actor(Desk, (ctx) => {
     const answer = (work: Promise<unknown>): Deferred<void> => {
       const reply = ctx.reply<void>()
@@ -136,6 +156,8 @@ function desk(tasks: Queue<Task>, node: SimulatedNode) {
     return {
       add: (job) => answer(add(job)),
       cancel: (job) => answer(cancel(job)),
+      debounce: (job) => answer(debounce(job)),
+      purge: () => answer(ledger.purging(() => tasks.purge())),
       schedule: () => answer(tasks.schedule('tick', { name: '', runsMs: 0, failures: 0 }, { cron: '* * * * * *' })),
       pause: () => answer(tasks.pause().then(() => node.system.after(300, () => void tasks.resume().catch(() => {})))),
       replace: () => {
@@ -168,8 +190,9 @@ export async function useQueue(client: SimulatedClient): Promise<void> {
   const send = (f: keyof Desk, payload?: unknown): Promise<unknown> =>
     client.operation(f, { key: name }, () => oneOf(...desks).ask(f, payload as never, { timeoutMs: 2_000 }))
   const one = random.below(30)
-  if (one < 2) await send(oneOf('schedule', 'pause', 'replace', 'replace'))
+  if (one < 2) await send(random.below(12) === 0 ? 'purge' : oneOf('schedule', 'pause', 'replace', 'replace'))
   else if (one < 5) await send('cancel', [task, options])
+  else if (one < 8) await send('debounce', [task, options])
   else if (one < 18) await send('add', [task, options])
   else for (let i = 0; i < 2; i++) await send('add', [task, { ...options, id: name }])
 }
