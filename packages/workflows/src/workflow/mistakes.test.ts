@@ -144,6 +144,21 @@ test('a placeholder ends a loop that counts with it, and leaves no rejection unh
   t.true(laps < 100, `${laps} laps`)
 })
 
+test('a placeholder that fails an async function of the workflow does not end the process (W6)', async (t) => {
+  const stage = await begun((ctx) => ctx.step('old', () => {}).then(() => ctx.waitFor('go')))
+  await stage.deploy(async (ctx) => {
+    const check = async () => JSON.parse(await ctx.step('new', () => '{}'))
+    const checked = check()
+    await ctx.step('another', () => {})
+    await ctx.step('old', () => {})
+    await ctx.waitFor('go')
+    return checked
+  })
+  await stage.during(stage.run.signal('go'))
+
+  t.deepEqual(await stage.result(), {})
+})
+
 // Retries
 
 for (const slow of ['undone', 'other'])

@@ -26,6 +26,56 @@ function anything(primitive: number): unknown {
   return placeholder
 }
 
+type PromiseHook = (promise: Promise<unknown>) => void
+
+interface NodeProcess {
+  getBuiltinModule?(name: 'node:v8'): {
+    readonly promiseHooks: { createHook(hooks: Record<'init' | 'before' | 'after', PromiseHook>): () => void }
+  }
+}
+
+/**
+ * Marks the promises of one replay as handled: those that its code creates, also in later reactions. This covers the promises of
+ * async functions, which are never a `QuietPromise`. It needs the promise hooks of Node, and does nothing elsewhere.
+ */
+export class QuietScope {
+  readonly #own = new WeakSet<Promise<unknown>>()
+  #isInside = false
+  #removeHooks: (() => void) | undefined
+
+  constructor() {
+    const { process } = globalThis as { readonly process?: NodeProcess }
+    try {
+      this.#removeHooks = process?.getBuiltinModule?.('node:v8').promiseHooks.createHook({
+        init: (promise) => this.#mark(promise),
+        before: (promise) => (this.#isInside = this.#own.has(promise)),
+        after: () => (this.#isInside = false),
+      })
+    } catch {
+      // Another runtime may have the module without its hooks.
+    }
+  }
+
+  run(code: () => void): void {
+    this.#isInside = true
+    code()
+    this.#isInside = false
+  }
+
+  close(): void {
+    this.#removeHooks?.()
+  }
+
+  #mark(promise: Promise<unknown>): void {
+    if (!this.#isInside) return
+    this.#own.add(promise)
+    // The handler creates another promise, which must not be marked in turn.
+    this.#isInside = false
+    Promise.prototype.then.call(promise, undefined, () => {})
+    this.#isInside = true
+  }
+}
+
 /** Neither this promise nor any that is chained to it counts as an unhandled rejection, which would end the process. */
 export class QuietPromise<T> extends Promise<T> {
   // biome-ignore lint/suspicious/noThenProperty: it is a promise

@@ -12,7 +12,7 @@ import { checkBackoff, isText } from '../options.ts'
 import { type RunError, runError, thrownError, WorkflowError } from './errors.ts'
 import type { Entry, History } from './history.ts'
 import { encodePublished } from './output.ts'
-import { placeholders, QuietPromise } from './placeholder.ts'
+import { placeholders, QuietPromise, QuietScope } from './placeholder.ts'
 import type { CallOptions, StepContext, StepOptions, WorkflowContext } from './workflow.ts'
 
 const MAX_MS = Number.MAX_SAFE_INTEGER
@@ -127,7 +127,8 @@ export class Replay {
   #isStarted = false
   /** Whether the workflow function is running. At any other time, a call comes from a step or a timer. */
   #isRunning = false
-  #isRehearsal = false
+  /** Null unless this replay is a rehearsal. */
+  #quiet: QuietScope | null = null
   /** The calls of the last rehearsal that reached all entries. */
   #rehearsed: ReadonlyMap<string, Call> | null = null
   /** An entry that the code has called as another kind. */
@@ -156,7 +157,8 @@ export class Replay {
     const { opened, closed } = nextWindow(this.#program.system)
     await opened
     this.#isRunning = true
-    wake()
+    if (this.#quiet === null) wake()
+    else this.#quiet.run(wake)
     await closed
     this.#isRunning = false
   }
@@ -287,7 +289,7 @@ export class Replay {
 
   /** @returns the first entry that the code has not called */
   async #rehearse(placeholder: unknown): Promise<Entry | undefined> {
-    this.#isRehearsal = true
+    this.#quiet = new QuietScope()
     await this.advance()
     for (let stalls = 0; stalls < MAX_REHEARSED && this.#missing.size > 0 && this.#added.size > 0; ) {
       const { size } = this.#missing
@@ -298,7 +300,12 @@ export class Replay {
       await this.advance()
       stalls = this.#missing.size < size ? 0 : stalls + 1
     }
+    this.#quiet.close()
     return [...this.#missing].find((entry) => entry.isLate || !this.#history.isOptional(entry))
+  }
+
+  get #isRehearsal(): boolean {
+    return this.#quiet !== null
   }
 
   #context(): WorkflowContext<never> {
