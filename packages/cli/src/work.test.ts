@@ -54,6 +54,19 @@ test('the command finds blocked runs, and retries, signals, cancels and removes 
   t.like(await runs.counts(), { completed: 1, cancelled: 0 })
 })
 
+test('the status fails if it cannot count the blocked runs [real time]', async (t) => {
+  const { system, troupe } = await site(t)
+  const runs = workflows(
+    system,
+    workflow(protocol('checkout'), async () => {}),
+    { shards: 1 },
+  )
+  await runs.run('a', 0, PATIENT)
+  runs.counts = () => Promise.reject(new Error('overloaded'))
+
+  t.regex(await troupe('status'), /^1 .*blocked runs of workflow checkout cannot be counted/s)
+})
+
 test('the command pauses a queue, retries its dead letters, and purges it [real time]', async (t) => {
   const { system, troupe } = await site(t)
   const mails = queue(system, 'mails', { shards: 1, attempts: 1 })

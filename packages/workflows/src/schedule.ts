@@ -41,6 +41,13 @@ interface ScheduleHandlers<T> {
   due(): void
 }
 
+/** The context of an entity with alarms of these names. */
+interface ScheduleContext<Name extends string> extends Pick<EntityContext<unknown>, 'state' | 'clock' | 'forget'> {
+  alarm(name: Name, time: { readonly at: number } | Pick<Schedule, 'cron' | 'timeZone'>): void
+  cancel(name: Name): unknown
+  alarms(): readonly { readonly atMs: number }[]
+}
+
 /** Leaves room for the time in the ids of its jobs or runs. */
 export const SCHEDULE_ID: Readonly<Record<'id', OptionCheck>> = { id: isText(100) }
 
@@ -60,15 +67,14 @@ export function scheduleOf(id: string, { cron, timeZone, everyMs }: StoredSchedu
 }
 
 /**
- * @param alarms an interval has an alarm of its own, which waits after a rollback. A node of 9d0ad4c3 would not set it again
+ * @param alarms the names of their messages. An interval has an alarm of its own, which waits after a rollback. A node of 9d0ad4c3 would not set it again
  * @param fire gets the template, and the suffix for the id of its job or run
  */
-export function scheduleHandlers<T>(
-  context: EntityContext<never>,
-  alarms: { readonly cron: string; readonly interval: string },
+export function scheduleHandlers<T, Name extends string>(
+  ctx: ScheduleContext<Name>,
+  alarms: { readonly cron: Name; readonly interval: Name },
   fire: (job: T, suffix: string) => void,
 ): ScheduleHandlers<T> {
-  const ctx = context as unknown as EntityContext<Record<string, () => void>>
   const state = ctx.state({ schedule: null as StoredSchedule<T> | null })
   const arm = ({ cron, timeZone, everyMs }: StoredSchedule<T>): void => {
     if (everyMs === undefined) ctx.alarm(alarms.cron, { cron, timeZone })

@@ -65,8 +65,8 @@ function limiter(ctx: QueueContext, settings: Settings): Partial<Handlers<QueueM
 }
 
 function schedule(ctx: QueueContext, { name }: Settings): Partial<Handlers<QueueMessages>> {
-  const alarms = { cron: 'due', interval: 'interval' }
-  const { set, remove, due } = scheduleHandlers<NewJob>(ctx as never, alarms, (template, suffix) => {
+  const alarms = { cron: 'due', interval: 'interval' } as const
+  const { set, remove, due } = scheduleHandlers(ctx, alarms, (template: NewJob, suffix) => {
     const job = { ...template, id: template.id + suffix }
     const to = ctx.entity(protocol<QueueMessages>(`queue-${name}`), PARTITION_KEYS[partitionOf(job)]!)
     ctx.tell(to, 'addScheduled', job)

@@ -32,10 +32,10 @@ export function runEntity(host: RunHost): Entity<RunMessages> {
 
 function schedule(ctx: Context, { settings }: RunHost): Partial<Handlers<RunMessages>> {
   const id = ctx.key.slice(SCHEDULE_PREFIX.length)
-  const { set, remove, due } = scheduleHandlers<Uint8Array>(
-    ctx as never,
+  const { set, remove, due } = scheduleHandlers(
+    ctx,
     { cron: '$cron', interval: '$interval' },
-    (input, suffix) =>
+    (input: Uint8Array, suffix) =>
       ctx.tell(ctx.entity(protocol<RunMessages>(settings.id), id + suffix), '$start', { input, parent: null }),
   )
   return { $schedule: set, $unschedule: remove, $cron: due, $interval: due }
