@@ -16,10 +16,11 @@ function anything(primitive: number): unknown {
   let reads = 0
   const placeholder: unknown = new Proxy(() => {}, {
     get: (_, key) => {
+      if (key === 'then') return undefined
       if (++reads > MAX_READS) throw new RangeError('a loop over the result of an added step does not end')
       if (key === Symbol.toPrimitive) return () => primitive
       if (key === Symbol.iterator) return () => [].values()
-      return key === 'then' ? undefined : placeholder
+      return placeholder
     },
     apply: () => placeholder,
   })
