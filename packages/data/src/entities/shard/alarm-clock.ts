@@ -7,6 +7,8 @@ import type { ClaimedShard } from './claimed-shard.ts'
 const MAX_WAIT_MS = 60_000
 /** The delay before the index is read again while it has due rows. */
 const RETRY_MS = 1_000
+/** Usually only the first rows of the index are due. */
+const FIRST_ROWS = 16
 
 /** Wakes the entities of a shard at the times in its alarm index. It uses one timer for all of them. */
 export class AlarmClock {
@@ -51,7 +53,7 @@ export class AlarmClock {
     const nowMs = this.#wallMs
     const start = alarmRow(this.#readsFromClaim ? AT_CLAIM : AT_CLAIM + 1, '')
     this.#readsFromClaim = false
-    for await (const [row] of this.#shard.listings.rows(start, `${ALARMS}\uffff`)) {
+    for await (const [row] of this.#shard.listings.rows(start, `${ALARMS}\uffff`, FIRST_ROWS)) {
       const atMs = alarmTimeOf(row)
       if (atMs > nowMs) return this.set(atMs)
       if (!this.#wake(keyOf(row), atMs)) continue

@@ -18,11 +18,16 @@ export class Listings {
     this.#shard = shard
   }
 
-  /** The rows from `start` to `end`, exclusive. Ends early if the claim ends. Waits for an engine; throws if replicas time out. */
-  async *rows(start: string, end: string): AsyncGenerator<Row, void, undefined> {
+  /**
+   * The rows from `start` to `end`, exclusive. Ends early if the claim ends. Waits for an engine; throws if replicas time out.
+   *
+   * @param firstRows the size of the first page, for a caller that often stops early. Each page is four times the one before
+   */
+  async *rows(start: string, end: string, firstRows: number = PAGE_ROWS): AsyncGenerator<Row, void, undefined> {
     const shard = this.#shard
+    let limit = firstRows
     for (let next: string | null = start; next !== null; ) {
-      const listing: Listing = { start: next, end, reverse: false, limit: PAGE_ROWS }
+      const listing: Listing = { start: next, end, reverse: false, limit }
       const page: Page | null = await shard.type.shards.list(shard.number, listing).catch((error) => {
         if (error instanceof EngineError) return null
         throw error
@@ -37,6 +42,7 @@ export class Listings {
         yield row
       }
       next = page.next
+      limit = Math.min(PAGE_ROWS, 4 * limit)
     }
   }
 
