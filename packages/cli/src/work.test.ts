@@ -40,6 +40,8 @@ test('the command finds blocked runs, and retries, signals, cancels and removes 
   t.regex(await troupe('workflows checkout retry'), /^2 retry needs an id, a filter/)
   t.regex(await troupe('workflows checkout retry --status blocked', 'no'), /^1 retry 3 runs .*\nNothing was changed/)
   t.regex(await troupe('workflows checkout retry --status blokked --yes'), /^1 .*"status" must be/)
+  t.regex(await troupe('workflows checkout terminate --all --limit 1 --yes'), /^2 terminate takes no --limit/)
+  t.regex(await troupe('workflows checkout terminate --prefix  --yes'), /^2 --prefix is empty/)
 
   order = { cents: 30 }
   t.regex(

@@ -99,6 +99,9 @@ function filterOf({ status, prefix, group, error, since, until, codeVersion }: W
   const version = codeVersion === undefined ? undefined : Number(codeVersion)
   if (Number.isNaN(version)) throw new CommandError('--code-version needs a number.', CALLED_WRONGLY)
   const fields = Object.entries({ status, prefix, group, error, version, ...times })
+  // An unset variable of a shell would otherwise select everything.
+  const [empty] = fields.find(([, value]) => value === '') ?? []
+  if (empty !== undefined) throw new CommandError(`--${empty} is empty. Leave it out, or pass --all.`, CALLED_WRONGLY)
   return Object.fromEntries(fields.filter(([, value]) => value !== undefined)) as Filter
 }
 
@@ -135,11 +138,14 @@ async function requestOf(
   options: WorkOptions,
   terminal: Terminal,
 ): Promise<object> {
-  const { group, from, reason, signal, rate } = options
+  const { group, from, reason, signal, rate, limit } = options
+  if (limit !== undefined)
+    throw new CommandError(`${action} takes no --limit. Pass an id, or a narrower filter.`, CALLED_WRONGLY)
   const filter = filterOf(options)
+  const { group: _, ...conditions } = filter
   const isWhole = QUEUE_ACTIONS.includes(action)
   if (isWhole) requireNone(filter, action)
-  else if (id !== undefined) requireNone(filterOf({ ...options, group: undefined as never }), 'An action on one id')
+  else if (id !== undefined) requireNone(conditions, 'An action on one id')
   else if (Object.keys(filter).length === 0 && !options.all)
     throw new CommandError(`${action} needs an id, a filter such as --status, or --all.`, CALLED_WRONGLY)
   if (action === 'signal' && signal === undefined) throw new CommandError('signal needs --signal NAME.', CALLED_WRONGLY)
