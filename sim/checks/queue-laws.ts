@@ -30,8 +30,6 @@ export interface Entry {
   removal: 'none' | 'unknown' | 'done'
   /** Whether a purge or a replacement may have removed it. */
   mayBeDropped: boolean
-  /** A replacement of an active job joins its group only when that attempt has ended. */
-  isReplacement: boolean
   /** The earlier jobs of its group that have started after it. */
   readonly passed: Set<Entry>
   readonly attempts: Attempt[]
@@ -71,7 +69,6 @@ export class Ledger {
       news: 0,
       removal: 'none',
       mayBeDropped: this.#purges > 0,
-      isReplacement: false,
       passed: new Set(),
       attempts: [],
     }
@@ -96,7 +93,7 @@ export class Ledger {
     const failedMs = Math.min(...attempts.flatMap((one) => (one.number === number - 1 ? one.startMs : [])))
     const dueMs = number === 1 ? entry.sentMs + entry.delayMs : failedMs + BACKOFF.minMs
     this.check(startMs + ROUNDING_MS >= dueMs, 'Q5', `attempt ${number} of ${name} starts ${dueMs - startMs} ms early`)
-    for (const later of this.isRepaired || entry.isReplacement ? [] : this.#groupOf(entry)) {
+    for (const later of this.isRepaired ? [] : this.#groupOf(entry)) {
       if (entry.savedMs === null || later.sentMs <= entry.savedMs || later.attempts.length === 0) continue
       later.passed.add(entry)
       this.check(

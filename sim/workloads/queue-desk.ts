@@ -135,7 +135,6 @@ function desk(tasks: Queue<Task>, node: SimulatedNode) {
     await new Promise<void>((resolve) => node.system.after(node.random.below(TICK_MS), resolve))
     const first = ledger.entryOf(task.name)
     const second = ledger.entryOf(`${task.name} again`, options.group, options.delayMs)
-    second.isReplacement = true
     // A purge may still have a request for the first job on its way.
     second.mayBeDropped ||= first.mayBeDropped
     first.mayBeDropped = true

@@ -126,6 +126,30 @@ test('a schedule with an interval adds a job at each of its multiples', async (t
   t.deepEqual(await order(1, 3_000), [1, 1, 1])
 })
 
+test('the replacement of an active job starts before a later job of its group (Q4)', async (t) => {
+  const { runtime, jobs, done, sleep } = await start()
+  const started = []
+  jobs.work((text) => started.push(text) && sleep(1_000))
+  await done(jobs.add('save', { id: 'save', group: 'g' }))
+  await runtime.advance(100)
+  await done(jobs.add('earlier', { group: 'g' }))
+  await done(jobs.add('save again', { id: 'save', group: 'g', replace: true }))
+  await done(jobs.add('later', { group: 'g' }))
+  await runtime.advance(5_000)
+
+  t.deepEqual(started, ['save', 'earlier', 'save again', 'later'])
+})
+
+test('purge keeps the jobs that its process adds after the call', async (t) => {
+  const { jobs, done, addAll } = await start()
+  await done(jobs.add('old'))
+  const purged = jobs.purge()
+  await addAll(20, 'new', (i) => ({ id: `${i}` }))
+
+  t.like(await done(purged), { changed: 1 })
+  t.is((await done(jobs.status())).counts.waiting, 20)
+})
+
 test('purge removes a backlog in batches at its rate, and spares an active job', async (t) => {
   const { runtime, jobs, done, sleep, addAll } = await start()
   await addAll(1_201, 'job', () => ({ group: 'g' }))

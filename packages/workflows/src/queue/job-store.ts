@@ -34,6 +34,9 @@ export interface StoredJob extends Pick<NewJob, 'id' | 'isNamed' | 'group' | 'pr
   isReplaced: boolean
 }
 
+/** A job that waits for the end of a lease, with the position that it has had in its group since it was saved. */
+type Replacement = NewJob & { readonly turn: number }
+
 /** The stored form of a job. The names of its fields would be half of the row. */
 type JobRow = readonly [
   id: string,
@@ -73,6 +76,8 @@ export interface Totals {
 /** A larger payload has its own row, so that a change of the job does not write it again. */
 const INLINE_BYTES = 1_024
 const ORDERS_PER_PRIORITY = 2 ** 45
+/** A job that leaves its group unblocks at most this many, so that a raised `groupConcurrency` cannot exceed the limits of a turn. */
+const RAMP = 16
 /** A longer backlog is read from the rows. */
 const MAX_MIRRORED = 256
 
@@ -96,7 +101,7 @@ export class JobStore {
   readonly #groups: EntityRows<string, string>
   /** The ready jobs that have waited for their group, at the positions that they had when they were added. */
   readonly #resumed: EntityRows<string, number>
-  readonly #replacements: EntityRows<NewJob, string>
+  readonly #replacements: EntityRows<Replacement, string>
   /**
    * All jobs of `ready` by position, so that a partition without a backlog leases them without a read. Null until that index is next
    * empty. A failed turn restarts the entity, and so discards it.
@@ -132,8 +137,12 @@ export class JobStore {
     return (await this.get(first.at(-1)!.value))?.phase === 'blocked' ? 0 : concurrency - first.length
   }
 
-  /** @param isBlocked whether its group has no room */
-  add({ id, isNamed, group, priority, delayMs, atMs, payload, retries }: NewJob, isBlocked: boolean): void {
+  /** @param isBlocked whether its group has no room @param turn its position in its group; by default the end */
+  add(
+    { id, isNamed, group, priority, delayMs, atMs, payload, retries }: NewJob,
+    isBlocked: boolean,
+    turn?: number,
+  ): void {
     const isInline = payload.length <= INLINE_BYTES
     const job: StoredJob = {
       id,
@@ -157,26 +166,35 @@ export class JobStore {
     if (!isInline) this.#payloads.put(keyOf(job), payload)
     this.#totals.bytes += job.bytes
     // Without a delay, a blocked job must not depend on the clock, which may be set back.
-    this.admit(job, atMs ?? (delayMs === 0 ? 0 : this.#ctx.clock.wall() + delayMs), isBlocked)
+    this.admit(job, atMs ?? (delayMs === 0 ? 0 : this.#ctx.clock.wall() + delayMs), isBlocked, turn)
   }
 
   /** Keeps a job until the lease of the job with its id has ended. */
   replaceLater(leased: StoredJob, replacement: NewJob): void {
-    this.#replacements.put(keyOf(leased), replacement)
+    this.#replacements.put(keyOf(leased), { ...replacement, turn: ++this.#totals.lastNumber })
     leased.isReplaced = true
     this.save(leased)
   }
 
-  async takeReplacement(job: StoredJob): Promise<NewJob> {
-    const replacement = await this.#replacements.get(keyOf(job))
+  /** Adds the replacement of a job that was deleted at the end of its lease. Call `unblock` afterwards. */
+  async addReplacement(job: StoredJob): Promise<void> {
+    const { turn, ...replacement } = (await this.#replacements.get(keyOf(job)))!
     this.#replacements.delete(keyOf(job))
-    return replacement!
+    // If a later job is unblocked, the replacement takes the slot that the deleted job has freed.
+    this.add(replacement, job.group !== null && !(await this.#hasUnblockedAfter(job.group, turn)), turn)
   }
 
-  /** Puts a new or dead job at the end of its group. */
-  admit(job: StoredJob, atMs: number, isBlocked: boolean): void {
+  async #hasUnblockedAfter(group: string, turn: number): Promise<boolean> {
+    const prefix = prefixOf(group)
+    const range = { start: prefix + padded(turn), end: prefix + padded(Number.MAX_SAFE_INTEGER), limit: 1 }
+    const [next] = await this.#load(await this.#groups.list(range))
+    return next !== undefined && next.phase !== 'blocked'
+  }
+
+  /** Puts a new or dead job into its group, by default at the end. */
+  admit(job: StoredJob, atMs: number, isBlocked: boolean, turn?: number): void {
     if (job.group !== null) {
-      job.turn = ++this.#totals.lastNumber
+      job.turn = turn ?? ++this.#totals.lastNumber
       this.#groups.put(prefixOf(job.group) + padded(job.turn), keyOf(job))
     }
     if (isBlocked) this.move(job, 'blocked', atMs)
@@ -220,15 +238,21 @@ export class JobStore {
     if (group !== null) this.#groups.delete(prefixOf(group) + padded(turn))
   }
 
-  /** Unblocks the jobs that are now among the first of their group. Two calls for one group must not overlap. */
-  async unblock(group: string, concurrency: number): Promise<void> {
+  /** Unblocks the jobs that are now among the first of the groups that some jobs have left. */
+  async unblock(left: readonly StoredJob[], concurrency: number): Promise<void> {
+    const counts = new Map<string, number>()
+    for (const { group } of left) if (group !== null) counts.set(group, (counts.get(group) ?? 0) + 1)
+    await Promise.all([...counts].map(([group, count]) => this.#unblock(group, concurrency, RAMP * count)))
+  }
+
+  async #unblock(group: string, concurrency: number, limit: number): Promise<void> {
     const blocked: StoredJob[] = []
     for (const { value } of (await this.#groups.list({ prefix: prefixOf(group), limit: concurrency })).toReversed()) {
       const job = await this.get(value)
       if (job?.phase !== 'blocked') break
       blocked.unshift(job)
     }
-    for (const job of blocked) {
+    for (const job of blocked.slice(0, limit)) {
       // A job that is missing from `resumed` could be passed by a later one of its group.
       const hasRivals = this.#totals.priority !== NO_JOB || concurrency > 1
       this.schedule(job, job.atMs)

@@ -230,13 +230,9 @@ export function partition(ctx: QueueContext, local: Settings, host: PartitionHos
     if (lease !== undefined) jobs.replaceLater(old!, job)
     else {
       await remove(key)
-      await addAdmitted(job)
+      jobs.add(job, job.group !== null && (await jobs.roomIn(job.group, groupConcurrency())) === 0)
     }
     return 'new'
-  }
-
-  async function addAdmitted(job: NewJob): Promise<void> {
-    jobs.add(job, job.group !== null && (await jobs.roomIn(job.group, groupConcurrency())) === 0)
   }
 
   async function exchange(request: Exchange): Promise<Exchanged> {
@@ -286,22 +282,20 @@ export function partition(ctx: QueueContext, local: Settings, host: PartitionHos
     const byToken = new Map(outcomes.map((outcome) => [outcome[0], outcome]))
     holder.leases = holder.leases.filter((lease) => !ended.has(lease))
     state.holders = state.holders.filter((one) => one.leases.length > 0)
-    const endedJobs = await Promise.all(leases.map(([token, key]) => leasedJobs.get(token) ?? jobs.get(key)))
-    const groups = new Set<string>()
-    const replaced: StoredJob[] = []
+    const loading = leases.map(([token, key]) => leasedJobs.get(token) ?? jobs.get(key))
+    const endedJobs = (await Promise.all(loading)) as StoredJob[]
     for (const [i, [token]] of leases.entries()) {
-      const job = endedJobs[i]!
       leasedJobs.delete(token)
-      settle(job, byToken.get(token), holder.trial === undefined || holder.trial[0] === token)
-      if (job.group !== null) groups.add(job.group)
-      if (job.isReplaced) replaced.push(job)
+      settle(endedJobs[i]!, byToken.get(token), holder.trial === undefined || holder.trial[0] === token)
     }
     leasedJobs = renewed(leasedJobs)
-    if (groups.size > 0) await Promise.all([...groups].map((group) => jobs.unblock(group, groupConcurrency())))
-    for (const job of replaced) {
-      await remove(keyOf(job))
-      await addAdmitted(await jobs.takeReplacement(job))
+    for (const job of endedJobs.filter(({ isReplaced }) => isReplaced)) {
+      // The row is gone if the job is completed, and its id is not kept.
+      const settled = await jobs.get(keyOf(job))
+      if (settled !== undefined) drop(settled)
+      await jobs.addReplacement(job)
     }
+    if (endedJobs.some(({ group }) => group !== null)) await jobs.unblock(endedJobs, groupConcurrency())
   }
 
   function settle(job: StoredJob, outcome: Outcome | undefined, wasAlone: boolean): void {
@@ -403,7 +397,8 @@ export function partition(ctx: QueueContext, local: Settings, host: PartitionHos
   async function remove(key: string): Promise<boolean> {
     const job = await jobs.get(key)
     if (job === undefined || leaseOf(key) !== undefined) return false
-    await removeAll([job])
+    drop(job)
+    await jobs.unblock([job], groupConcurrency())
     return true
   }
 
@@ -411,20 +406,17 @@ export function partition(ctx: QueueContext, local: Settings, host: PartitionHos
     const leased = leasedKeys()
     const found = await Promise.all(names.map((name) => jobs.get(keyOf(name))))
     const backlog = found.filter((job) => job !== undefined).filter((job) => isBacklog(infoOf(job, leased)))
-    await removeAll(backlog)
+    for (const job of backlog) drop(job)
+    await jobs.unblock(backlog, groupConcurrency())
     return backlog.length
   }
 
-  /** @param removed none of them is leased */
-  async function removeAll(removed: readonly StoredJob[]): Promise<void> {
-    for (const job of removed) {
-      if (job.phase === 'ready') jobs.withdraw(job)
-      clearSuspect(job)
-      jobs.delete(job)
-      jobs.leaveGroup(job)
-    }
-    const groups = new Set(removed.flatMap(({ group }) => group ?? []))
-    await Promise.all([...groups].map((group) => jobs.unblock(group, groupConcurrency())))
+  /** Deletes a job that is not leased. Unblock its group afterwards. */
+  function drop(job: StoredJob): void {
+    if (job.phase === 'ready') jobs.withdraw(job)
+    clearSuspect(job)
+    jobs.delete(job)
+    jobs.leaveGroup(job)
   }
 
   async function status(): Promise<QueueTotals> {

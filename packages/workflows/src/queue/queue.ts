@@ -22,6 +22,7 @@ import {
 } from '../schedule.ts'
 import type { QueueTotals, QueueView } from '../views.ts'
 import { isBacklog } from './job-listing.ts'
+import { keyOf } from './job-store.ts'
 import {
   type Added,
   BATCH_BYTES,
@@ -193,6 +194,8 @@ export class Queue<T> {
   /** The partition of the next job without an id or a group. It changes with each batch. */
   #next: number
   #lastId = 0
+  /** For each running purge, the keys of the jobs that this process has added since its call. */
+  readonly #spared = new Set<Set<string>>()
   /** Whether no worker could ever get a job: the queue is in the private memory of this process, which has started none. */
   #isUnreachable: boolean
 
@@ -254,6 +257,7 @@ export class Queue<T> {
 
   #send(job: NewJob): Promise<Added> {
     const lane = this.#lanes[partitionOf(job)]!
+    for (const keys of this.#spared) keys.add(keyOf(job))
     const isAlone = job.payload.length > SHARED_PAYLOAD_BYTES
     if (isAlone) lane.open = null
     const batch = this.#batchFor(lane)
@@ -396,19 +400,24 @@ export class Queue<T> {
   async purge(options: EachOptions = {}): Promise<Progress> {
     checkOptions('purge', options, EACH_OPTIONS)
     const { perSecond = PURGED_PER_SECOND } = options
-    const removals = this.#removals(Math.min(BATCH_JOBS, Math.ceil(perSecond / 10)))
-    return runActions(this.#local.system, removals, { ...options, perSecond })
+    const spared = new Set<string>()
+    const removals = this.#removals(Math.min(BATCH_JOBS, Math.ceil(perSecond / 10)), spared)
+    this.#spared.add(spared)
+    return runActions(this.#local.system, removals, { ...options, perSecond }).finally(() =>
+      this.#spared.delete(spared),
+    )
   }
 
   /** @param size the maximum number of jobs in each */
-  async *#removals(size: number): AsyncGenerator<BulkAction> {
+  async *#removals(size: number, spared: ReadonlySet<string>): AsyncGenerator<BulkAction> {
     const timeoutMs = this.#timeoutMs
     for (const lane of this.#lanes)
       for await (const page of pagesOf(lane, {})) {
         const backlog = page.filter(isBacklog)
         while (backlog.length > 0) {
-          const names = backlog.splice(0, size).map(({ id, group }) => ({ id, group }))
-          yield { size: names.length, run: () => lane.ref.ask('purge', names, { timeoutMs }) }
+          const some = backlog.splice(0, size).map(({ id, group }) => ({ id, group }))
+          const names = (): JobName[] => some.filter((job) => !spared.has(keyOf(job)))
+          yield { size: some.length, run: () => lane.ref.ask('purge', names(), { timeoutMs }) }
         }
       }
   }
