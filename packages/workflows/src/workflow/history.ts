@@ -64,7 +64,7 @@ export interface Rewind {
   readonly lastOrder?: number
   /** The kept calls that followed a repeated one. The code need not reach them, because the new result may lead elsewhere. */
   readonly optional?: readonly number[]
-  /** The completed calls that `retry({ from })` has named, with the round that gives each a new id. */
+  /** The calls that `retry({ from })` has named, with the round that gives each a new id. */
   readonly renewed?: readonly (readonly [name: string, round: number])[]
 }
 

@@ -155,6 +155,8 @@ for (const [before, after] of [
       ]
     }
     const [old, oldRuns] = await start(before)
+    // The first check finds an empty store.
+    await runtime.advance(61_000)
     await within(runtime, oldRuns.run('r'))
     await runtime.advance(61_000)
     await within(runtime, old.stop())

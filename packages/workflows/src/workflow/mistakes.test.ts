@@ -161,6 +161,43 @@ test('a placeholder that fails an async function of the workflow does not end th
 
 // Retries
 
+test('retry({ from }) gives a failed step a new id', async (t) => {
+  const ids = []
+  const stage = await begun((ctx) => ctx.step('pay', ({ id }) => ids.push(id) === 1 && fail('declined'), ONCE))
+  await stage.during(stage.run.retry({ from: 'pay' }))
+  await stage.world.advance(500)
+  t.is(ids.length, 2)
+  t.not(ids[0], ids[1])
+})
+
+test('a signal id prevents a duplicate after retry({ from }) of its wait', async (t) => {
+  const stage = await begun(async (ctx) => ((await ctx.waitFor('go')) ? 'ok' : fail('rejected')))
+  await stage.during(stage.run.signal('go', false, { id: 'once' }))
+  await stage.world.advance(500)
+  await stage.during(stage.run.retry({ from: 'go' }))
+  await stage.during(stage.run.signal('go', false, { id: 'once' }))
+  await stage.world.advance(500)
+  t.is(await status(stage), 'running')
+})
+
+test('a retry under a deployment with a bug at a passed place undoes nothing again', async (t) => {
+  const { calls, step } = recorder()
+  const code = (isBroken) => async (ctx) => {
+    await step(ctx, 'charge')
+    if (isBroken) undefined.field
+    await ctx.waitFor('go')
+    await step(ctx, 'ship', () => fail('down'))
+  }
+  const stage = await begun(code(false))
+  await stage.during(stage.run.signal('go'))
+  await stage.world.advance(500)
+  await stage.deploy(code(true))
+  calls.length = 0
+  await stage.during(stage.run.retry())
+  await stage.world.advance(500)
+  t.is(await status(stage), 'blocked', calls.join())
+})
+
 for (const slow of ['undone', 'other'])
   test(`retry repeats the same calls if the branch "${slow}" has ended last (W8)`, async (t) => {
     const calls = []

@@ -216,7 +216,9 @@ export class Replay {
   }
 
   #threw(error: RunError, fault: Fault): void {
-    this.fail(error, this.#isPassed ? 'regression' : fault)
+    // After a retry, the run has also passed the places in front of the calls that it has kept.
+    const isBeforeKept = fault === 'bug' && [...this.#missing].some(({ isLate }) => !isLate)
+    this.fail(error, this.#isPassed || isBeforeKept ? 'regression' : fault)
   }
 
   /** Ends the code if `work` throws, because the code has passed something invalid. */

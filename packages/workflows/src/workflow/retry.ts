@@ -40,7 +40,7 @@ export async function planRetry(run: EndedRun, from: Entry | null): Promise<Rewi
   const numbers = discarded.flatMap(({ number, signal }) => (signal === null ? [number] : [number, signal]))
   const optional = new Set([...(previous?.optional ?? []), ...later.map(({ number }) => number)])
   const renewed = new Map(previous?.renewed)
-  if (from?.status === 'completed') renewed.set(from.name, run.round)
+  if (from !== null) renewed.set(from.name, run.round)
   return {
     lastNumber: history.lastNumber,
     obsolete: numbers.concat(previous?.obsolete ?? []),

@@ -74,11 +74,14 @@ function retention(ctx: Context, host: RunHost): Partial<Handlers<RunMessages>> 
 }
 
 /** Lets the runs that have already ended follow a changed `keepMs`. */
-export function watchRetention({ system, runs }: RunHost): void {
+export function watchRetention({ system, runs, counts }: RunHost): void {
+  let wasEmpty = false
   const check = async (): Promise<void> => {
-    if (!runs.allowsLargeValues) return later()
+    if (!runs.allowsLargeValues || (wasEmpty && counts.started === 0)) return later()
     // Nothing is written to an empty store, which must stay empty for a restore.
-    for await (const _ of runs.list({ limit: 1 })) await runs.get(RETENTION_KEY).ask('$checkRetention')
+    for await (const _ of runs.list({ limit: 1 })) return runs.get(RETENTION_KEY).ask('$checkRetention')
+    wasEmpty = true
+    later()
   }
   const { scheduler } = internalsOf(system).runtime
   let timer = scheduler.after(RETENTION_CHECK_MS, () => void check().catch(later), true)

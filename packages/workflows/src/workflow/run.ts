@@ -16,7 +16,7 @@ import { archive, type Timeline, timelineOf } from './timeline.ts'
 /** The number of retried entries that one turn moves. Each has less than 2 KiB of key, and 9 KiB of value. */
 const SWEPT_ROWS = 100
 const MAX_PENDING = 10
-/** The ids of this many signals of earlier generations still prevent a duplicate. */
+/** The ids of this many signals that have left the history still prevent a duplicate. */
 const KEPT_SIGNAL_IDS = 1_000
 
 /**
@@ -54,9 +54,7 @@ export class Run {
       $start: ({ input, parent }) =>
         state.status === null ? this.#start(input, parent) : parent !== null && this.#rejoin(),
       $signal: ({ name, payload, id }) => this.#signal(name, payload, id),
-      $cancel: finishing(
-        (reason) => state.error === null && this.turn(() => (state.error = runError('cancelled', reason))),
-      ),
+      $cancel: finishing((reason) => this.#cancel(reason)),
       $terminate: finishing((reason) => this.#terminate(reason)),
       $remove: finishing(() => this.#remove()),
       $retry: () => this.#retry(),
@@ -189,10 +187,23 @@ export class Run {
     return null
   }
 
-  /** The keys of the latest signals that earlier generations have taken. */
+  /** The keys of the latest signals that have left the history, by `continueAsNew` or a retry. */
   async #earlierSignals(): Promise<readonly string[]> {
-    if (this.#state.generationStart === undefined) return []
+    if (this.#state.rewind === null) return []
     return (await this.#ctx.rows<readonly string[], string>('signals').get('taken')) ?? []
+  }
+
+  async #keepIds(signals: readonly Entry[]): Promise<void> {
+    const keys = signals.flatMap(({ name, id }) => (id === null ? [] : [signalKey(name, id)]))
+    if (keys.length === 0) return
+    this.#ctx.rows('signals').put('taken', [...(await this.#earlierSignals()), ...keys].slice(-KEPT_SIGNAL_IDS))
+  }
+
+  async #cancel(reason: string): Promise<boolean> {
+    if (this.#state.error !== null) return false
+    return this.turn(() => {
+      this.#state.error = runError('cancelled', reason)
+    })
   }
 
   async #terminate(reason: string): Promise<boolean> {
@@ -263,6 +274,7 @@ export class Run {
     const round = state.round + 1
     const history = await this.#load()
     const ended = { program: this.#program, history, error: state.error!, rewind: state.rewind, round }
+    if (from?.signal != null) await this.#keepIds([history.entries.get(from.signal)!])
     state.rewind = await planRetry(ended, from)
     Object.assign(state, { status: 'running', round, endedMs: null, error: null, passed: -1 })
     this.#ctx.cancel('$expire')
@@ -459,14 +471,11 @@ export class Run {
 
   /** The next generation starts in a turn of its own, so that a function that only continues cannot hold its node. */
   async #continueAsNew(input: Uint8Array, replay: Replay): Promise<null> {
-    const ctx = this.#ctx
     const state = this.#state
     const { history } = this.#calls
     this.#abandonCalls(replay)
     const taken = [...history.entries.values()].filter((one) => one.kind === 'signal' && !history.signals.has(one))
-    const keys = taken.flatMap(({ name, id }) => (id === null ? [] : [signalKey(name, id)]))
-    if (keys.length > 0)
-      ctx.rows('signals').put('taken', [...(await this.#earlierSignals()), ...keys].slice(-KEPT_SIGNAL_IDS))
+    await this.#keepIds(taken)
     history.restart(input, this.#nowMs)
     Object.assign(state, {
       uid: this.#host.newUid(),
