@@ -19,6 +19,8 @@ export interface FileNode {
 export interface TableUser {
   /** The size of all of its data. */
   sizeBytes(): number
+  /** The part of that size that is its history. */
+  historyBytes(): number
   /** The memory that `save` frees. */
   memoryBytes(): number
   /** Moves what it can into the tables, and returns the rest. */
@@ -38,7 +40,10 @@ interface Note {
 
 /** A file of another version is rebuilt, so any change of the encodings needs only a new number. */
 const VERSION = 1
-/** A smaller shard stays in memory while the budget has room. It starts from its snapshot within milliseconds. */
+/**
+ * A shard with fewer bytes of rows stays in memory while the budget has room. It starts from its snapshot within milliseconds. Its
+ * history does not count: that is bounded, and a file for its sake would slow the writes and reads of a few hot keys by a third.
+ */
 const LARGE_BYTES = 1024 * 1024
 /** A file is rewritten when it has this many times the size of a new one. Deletes, splits of pages and long reads all leave gaps. */
 const MAX_GROWTH = { idle: 1.3, busy: 3 } as const
@@ -145,7 +150,8 @@ export class FileTables implements RowTables, MachineFiles {
   // Checkpoints
 
   get isLarge(): boolean {
-    return this.#file !== null || (this.user?.sizeBytes() ?? 0) > LARGE_BYTES
+    const { user } = this
+    return this.#file !== null || (user !== null && user.sizeBytes() - user.historyBytes() > LARGE_BYTES)
   }
 
   checkpoint(mark: Uint8Array, isIdle: boolean): Promise<boolean> {

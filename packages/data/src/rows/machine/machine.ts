@@ -372,6 +372,7 @@ export class RowsMachine implements RaftMachine<RowOperation, RowResult, RowQuer
     const history = new History(pages)
     files.user = {
       sizeBytes: () => this.sizeBytes(),
+      historyBytes: () => history.bytes,
       memoryBytes: () => history.memoryBytes,
       save: (): Checkpoint => {
         history.moveToPages()
