@@ -21,7 +21,7 @@ async function start(options = {}) {
     await runtime.advance(forMs)
     return started
   }
-  return { runtime, jobs, done, sleep, addAll, order }
+  return { runtime, system, jobs, done, sleep, addAll, order }
 }
 
 test('the next job of an urgent group starts before jobs of a low priority', async (t) => {
@@ -138,6 +138,17 @@ test('the replacement of an active job starts before a later job of its group (Q
   await runtime.advance(5_000)
 
   t.deepEqual(started, ['save', 'earlier', 'save again', 'later'])
+})
+
+test('a graceful stop waits for a hook, which can still add a job', async (t) => {
+  const { runtime, system, jobs, done, sleep } = await start()
+  let added = null
+  jobs.work(() => {}, { onCompleted: async () => (added = await sleep(300).then(() => jobs.add('audit'))) })
+  await done(jobs.add('mail'))
+  await runtime.advance(100)
+  await done(system.stop())
+
+  t.like(added, { isNew: true })
 })
 
 test('purge keeps the jobs that its process adds after the call', async (t) => {

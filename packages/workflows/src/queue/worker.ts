@@ -123,7 +123,7 @@ const RETRY_MS = 500
  */
 const RENEWAL = 0.1
 const TERM = 1.2
-/** A node that stops waits this long for the partitions to save its last outcomes. */
+/** A node that stops waits this long for the partitions to save its last outcomes, and then for its hooks. */
 const SAVE_MS = 4_000
 const MAX_ERROR_LENGTH = 1_000
 /** A worker takes jobs ahead of the rate limit for at most this much time, or one job. */
@@ -153,6 +153,8 @@ export class Worker {
   /** Set while the system stops. Called when the worker has no more jobs. */
   #onIdle: (() => void) | null = null
   readonly #removeStopTask: () => void
+  /** The calls of `onCompleted` and `onFailed` that have not ended. */
+  readonly #hooks = new Set<Promise<void>>()
 
   /** @internal */
   constructor(queue: LocalQueue, id: string, handler: Handler, options: WorkOptions) {
@@ -222,6 +224,13 @@ export class Worker {
       timer = system.after(SAVE_MS, () => this.abandon())
     }
     await stopped
+    timer.cancel()
+    if (this.#hooks.size === 0) return
+    // A hook may itself be waiting for this stop.
+    await new Promise<unknown>((resolve) => {
+      timer = system.after(SAVE_MS, () => resolve(undefined))
+      void Promise.all(this.#hooks).then(resolve)
+    })
     timer.cancel()
   }
 
@@ -342,7 +351,7 @@ export class Worker {
         link.isDue ||= link.version < version
         if (answer.options !== undefined) options.learn(answer.options)
         for (const { onSaved } of link.ended.splice(0, outcomes.length))
-          if (onSaved !== undefined) void this.#callHook(onSaved)
+          if (onSaved !== undefined) this.#startHook(onSaved)
         if (wanted > 0) link.hasBacklog = answer.priority !== NO_JOB
         this.#receive(link, answer, held.length, untilMs)
         saved()
@@ -477,6 +486,11 @@ export class Worker {
       unblocks: isDead ? priorityInGroup(job) : NO_JOB,
       onSaved: onFailed && (() => onFailed({ ...shown(job), error, isDead })),
     }
+  }
+
+  #startHook(hook: () => unknown): void {
+    const called: Promise<void> = this.#callHook(hook).then(() => void this.#hooks.delete(called))
+    this.#hooks.add(called)
   }
 
   async #callHook(hook: () => unknown): Promise<void> {

@@ -9,8 +9,8 @@ import type { Program } from './replay.ts'
 /** The delay before a blocked run checks its code again doubles between these bounds. */
 const MIN_RECHECK_MS = 1_000
 const MAX_RECHECK_MS = 60_000
-/** The minimum time between two such checks on a node. A check costs about 3 ms of CPU time. */
-const RECHECK_GAP_MS = 250
+/** The minimum time between two such checks on a node. On an otherwise idle node, a check costs about 10 ms of CPU time. */
+const RECHECK_GAP_MS = 1_000
 
 /** The protocol ids of a node's workflows, and the number of runs that have started on it. */
 const local = /* @__PURE__ */ extension('workflows', () => ({ ids: new Set<string>(), starts: 0 }))

@@ -159,6 +159,12 @@ test('a placeholder that fails an async function of the workflow does not end th
   t.deepEqual(await stage.result(), {})
 })
 
+test('the output of a run that does not exist rejects', async (t) => {
+  const stage = await Stage.start(async () => {})
+
+  await t.throwsAsync(stage.during(stage.run.output().next()), { message: /no run has this id/ })
+})
+
 // Retries
 
 test('retry({ from }) gives a failed step a new id', async (t) => {

@@ -3,7 +3,7 @@ import { warnLimited } from '@troupe/core/internal'
 import { type EntityContext, finishing, job, query } from '@troupe/data'
 import { ATTEMPTS } from './attempt.ts'
 import { Calls } from './calls.ts'
-import { type RunError, runError, thrownError } from './errors.ts'
+import { type RunError, runError, thrownError, WorkflowError } from './errors.ts'
 import { type Entry, History, signalKey } from './history.ts'
 import type { RunHost } from './host.ts'
 import { infoOf, newRunState, type Outcome, POLL_MS, type RunMessages, type RunState } from './messages.ts'
@@ -522,13 +522,18 @@ function bugError(error: RunError): RunError {
   return { ...error, reason: 'blocked', message }
 }
 
-function disagreement(entry: Entry, { outcome, fresh }: Replay): RunError {
+function disagreement(entry: Entry, { outcome, fresh, thrown: original }: Replay): RunError {
   const thrown = outcome !== null && 'error' in outcome ? outcome.error : null
+  const saved = `the history has "${entry.name}" as ${describe(entry)}`
+  if (thrown !== null && original !== undefined && !(original instanceof WorkflowError)) {
+    const message = `${saved}, but the code throws before it (${original.name}: ${thrown.message}); deploy a fix or roll back`
+    return { ...runError('blocked', message, entry.name), cause: thrown.cause }
+  }
   const added = [...fresh].find(({ options }) => options.added !== true)
   const mark =
     thrown !== null || added === undefined ? '' : `if "${added.name}" is new, pass it { added: true }; otherwise `
   const why = thrown?.message ?? 'the code no longer reaches it'
   const wayOut = `${mark}restore the call, pass its old name as "formerly", guard the change with ctx.version, or retry a failed step`
-  const message = `the history has "${entry.name}" as ${describe(entry)}, but ${why}; ${wayOut}`
+  const message = `${saved}, but ${why}; ${wayOut}`
   return { ...runError('blocked', message, entry.name), cause: thrown?.cause ?? null }
 }

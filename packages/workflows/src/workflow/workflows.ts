@@ -259,10 +259,13 @@ export class WorkflowRun<P extends WorkflowShape> {
 
   /** Yields the published values after a key, each once and in order, until the run has ended. The run stays in memory meanwhile. */
   async *output(after = 0): AsyncGenerator<{ readonly key: number; readonly value: unknown }, void, undefined> {
+    let last = after
     for await (const { key, value } of this.#ref.stream('$output', after)) {
-      if (value === null) return
+      if (value === null) break
+      last = key
       yield { key, value: decode(value) }
     }
+    if (last === after && (await this.status()) === null) throw this.#error(runError('not-found', 'no run has this id'))
   }
 
   /** The input, the steps, the signals and the undos, in the order of their start. */
