@@ -140,6 +140,7 @@ export async function run(
     .option('--reason <text>', 'for cancel and terminate')
     .option('--signal <name>', 'for signal: its name')
     .option('--payload <json>', 'for signal: its payload')
+    .option('--signal-id <id>', 'for signal: a run takes only one signal with this id, so the command can be repeated')
   operating('queue', 'queues', 'count, list, retry or remove jobs; pause, resume or purge a queue', [
     'retry',
     'remove',

@@ -50,7 +50,14 @@ test('the command finds blocked runs, and retries, signals, cancels and removes 
   )
   t.regex(await troupe('workflows checkout signal a --signal decide --payload true'), /^0 signal: 1 changed/)
   t.deepEqual(await runs.get('a').result(), [30, true])
-  t.regex(await troupe('workflows checkout cancel a --yes'), /^1 cancel: 0 changed, 1 unchanged/)
+  t.regex(
+    await troupe('workflows checkout cancel a --yes'),
+    /^1 cancel: 0 changed, 1 unchanged.*\ncancel needs the id of a run that is running/,
+  )
+  for (const _ of ['first', 'again']) await troupe('workflows checkout signal b --signal other --signal-id once')
+  t.is((await runs.get('b').history()).filter(({ kind }) => kind === 'signal').length, 1)
+  t.regex(await troupe('workflows checkout retry --all', 'no'), /^1 retry 3 runs \(2 running, 1 completed\)/)
+  t.regex(await troupe('workflows checkout list --since 2026-02-30T00:00Z'), /^2 --since needs a time/)
   t.regex(await troupe('workflows checkout terminate --all --yes'), /^0 terminate: 2 changed, 1 unchanged/)
   t.regex(await troupe('workflows checkout remove --status cancelled --yes'), /^0 remove: 2 changed/)
   t.like(await runs.counts(), { completed: 1, cancelled: 0 })

@@ -1,4 +1,5 @@
 // `troupe workflows` and `troupe queues`.
+import { randomUUID } from 'node:crypto'
 import type { JobInfo, Progress, QueueTotals, RunRow, RunView } from '@troupe/console'
 import { confirms } from '../confirm.ts'
 import { ConsoleClient, type NodeOptions } from '../console-client.ts'
@@ -22,6 +23,7 @@ export interface WorkOptions extends NodeOptions {
   readonly from?: string
   readonly reason?: string
   readonly signal?: string
+  readonly signalId?: string
   readonly payload?: string
 }
 
@@ -41,8 +43,17 @@ type Filter = Readonly<Record<string, string | number>>
 const DESTRUCTIVE: Readonly<Record<string, string>> = {
   cancel: 'Their steps are undone.',
   terminate: 'Nothing is undone, and they cannot be retried.',
-  remove: 'They cannot be restored.',
+  remove: 'They cannot be restored, and their ids no longer prevent duplicates.',
   purge: 'They cannot be restored.',
+}
+/** The items that an action changes. */
+const TARGETS: Readonly<Record<string, string>> = {
+  'workflows retry': 'a run that is failed, blocked or cancelled, but not terminated',
+  'workflows cancel': 'a run that is running or blocked',
+  'workflows terminate': 'a run that has not ended',
+  'workflows remove': 'a run that has ended',
+  'queue retry': 'a dead letter, with its --group if it has one',
+  'queue remove': 'a job that is not active, with its --group if it has one',
 }
 const QUEUE_ACTIONS: readonly string[] = ['pause', 'resume', 'purge']
 /** Counting reads every run. */
@@ -82,9 +93,14 @@ export async function work(call: WorkCall, options: WorkOptions, terminal: Termi
     const item = await read(client, { ...part, ...filter, id })
     return print(item, () => (kind === 'queue' ? JSON.stringify(item, null, 2) : runText(item as RunView)))
   }
+  const { signalId = randomUUID() } = options
   const request = await requestOf(client, { ...part, action, id }, options, terminal)
-  const progress = await perform(client, request, terminal)
+  const again = action === 'signal' ? `Run it again with --signal-id ${signalId}.` : 'Run it again.'
+  const progress = await perform(client, { ...request, signalId }, again, terminal)
   print(progress, () => `${action}: ${progressText(progress)}`)
+  const target = TARGETS[`${kind} ${action}`]
+  if (id !== undefined && progress.changed + progress.failed === 0 && target !== undefined)
+    terminal.err(`${action} needs the id of ${target}. See its status with "get".`)
   return progress.failed > 0 || (id !== undefined && progress.changed === 0) ? FAILED : DONE
 }
 
@@ -107,7 +123,9 @@ function filterOf({ status, prefix, group, error, since, until, codeVersion }: W
 
 function timeOf(option: string, text: string | undefined): number | undefined {
   if (text === undefined) return undefined
-  if (/^\d{4}-\d\d-\d\dT.*(Z|[+-]\d\d:\d\d)$/.test(text) && Date.parse(text) >= 0) return Date.parse(text)
+  const day = /^(\d{4}-\d\d-\d\d)T.*(?:Z|[+-]\d\d:\d\d)$/.exec(text)?.[1]
+  // `Date.parse` moves 30 February into March.
+  if (day !== undefined && Date.parse(text) >= 0 && new Date(day).toISOString().startsWith(day)) return Date.parse(text)
   throw new CommandError(`${option} needs a time with its zone, such as 2027-01-31T09:00Z.`, CALLED_WRONGLY)
 }
 
@@ -166,14 +184,19 @@ async function requestOf(
 /** Describes the items that an action selects. */
 async function subjectOf(client: ConsoleClient, part: Part, action: string, filter: Filter): Promise<string> {
   const counts = await countsOf(client, part, part.kind === 'queue' ? {} : filter)
-  if (part.kind === 'workflows') return `${Object.values(counts).reduce((sum, count) => sum + count, 0)} runs`
+  if (part.kind === 'workflows') {
+    const found = Object.entries(counts).filter(([, count]) => count > 0)
+    const statuses = found.length > 1 ? ` (${found.map(([status, count]) => `${count} ${status}`).join(', ')})` : ''
+    return `${found.reduce((sum, [, count]) => sum + count, 0)} runs${statuses}`
+  }
   if (action === 'purge') return `${counts.waiting! + counts.delayed!} waiting and delayed jobs`
   const { status, ...others } = filter
   const isCounted = status !== undefined && status !== 'completed' && Object.keys(others).length === 0
   return isCounted ? `${counts[status] ?? 0} ${status} jobs` : 'all matching jobs'
 }
 
-async function perform(client: ConsoleClient, request: object, terminal: Terminal): Promise<Progress> {
+/** @param again how to continue an action that was interrupted */
+async function perform(client: ConsoleClient, request: object, again: string, terminal: Terminal): Promise<Progress> {
   const response = await client.download('/part', request)
   let latest: Progress | null = null
   try {
@@ -184,7 +207,12 @@ async function perform(client: ConsoleClient, request: object, terminal: Termina
         readonly error?: string
       }
       if (latest !== null) terminal.progress?.('\r\u001B[K')
-      if (event.error !== undefined) throw new CommandError(event.error)
+      if (event.error !== undefined)
+        throw new CommandError(
+          latest === null
+            ? event.error
+            : `The action has ended after at least ${latest.done} items: ${event.error}. ${again}`,
+        )
       latest = event.progress!
       if (event.isDone) return latest
       terminal.progress?.(plain(progressText({ ...latest, error: null })))
@@ -193,7 +221,7 @@ async function perform(client: ConsoleClient, request: object, terminal: Termina
     // Errors of the connection have a code.
     if (!(error instanceof Error && 'code' in error)) throw error
   }
-  const what = `The connection was lost after at least ${latest?.done ?? 0} items, which has ended the action. Run it again.`
+  const what = `The connection was lost after at least ${latest?.done ?? 0} items, which has ended the action. ${again}`
   throw new CommandError(what, UNREACHABLE)
 }
 

@@ -29,12 +29,12 @@ export function workflowsPart(system: ActorSystem, runs: Workflows<AnyWorkflow>)
       return query.show === 'counts' ? runs.counts(filter) : (await firstOf(runs.list(filter), query.limit)).map(shown)
     },
     async act(request, watching) {
-      const { id, reason, from, signal, perSecond } = request as Readonly<Record<string, never>>
+      const { id, reason, from, signal, signalId, perSecond } = request as Readonly<Record<string, never>>
       const perform = actionOf<(run: WorkflowRun<AnyWorkflow>) => Promise<unknown>>(
         {
           retry: (run) => run.retry({ from }),
           cancel: (run) => run.cancel(reason),
-          signal: (run) => run.signal(signal!, request.payload as never),
+          signal: (run) => run.signal(signal!, request.payload as never, { id: signalId! }),
           terminate: (run) => run.terminate(reason),
           remove: (run) => run.remove(),
         },
