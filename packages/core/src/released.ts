@@ -11,4 +11,7 @@ import type { CreateSystemOptions } from './system/system-options.ts'
  *
  * @deprecated Use {@link CreateSystemOptions}.
  */
-export type SystemOptions = Omit<CreateSystemOptions, 'exitWhenDown' | 'supervise' | 'admit' | 'token' | 'clientRate'>
+export type SystemOptions = Omit<
+  CreateSystemOptions,
+  'exitWhenDown' | 'supervise' | 'admit' | 'token' | 'clientRate' | 'clientErrors'
+>

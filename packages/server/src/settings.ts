@@ -112,6 +112,10 @@ export class Settings {
     throw this.invalid('ROW_MEMORY_MIB', 'a number of MiB, such as 256, or "all"', text)
   }
 
+  isDevelopment(): boolean {
+    return this.#read('NODE_ENV') === 'development'
+  }
+
   /** The origins of the pages that may connect. */
   origins(port: number): string[] {
     const listed = listOf(this.#read('ORIGIN'))

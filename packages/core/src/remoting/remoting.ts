@@ -6,6 +6,7 @@ import { SystemStoppedError } from '../errors.ts'
 import type { Transport } from '../transport/transport.ts'
 import type { Access } from './clients/access.ts'
 import { type Admit, isRevoked, type Revoked } from './clients/admission.ts'
+import type { HiddenErrors } from './clients/hidden-errors.ts'
 import { type ClientRate, type RateLimits, rateLimits } from './clients/rate-limit.ts'
 import type { Session } from './clients/session.ts'
 import { RevokedClients } from './clients/sign-in.ts'
@@ -33,6 +34,7 @@ export interface RemotingHost extends CellHost {
   readonly cbor: Cbor
   readonly clusterRefs: ClusterRefs
   readonly access: Access
+  readonly hiddenErrors: HiddenErrors
   /** Logs that a function of the user has failed, at a decreasing rate. */
   threw(line: string, error: unknown): void
   local(to: To): LocalTarget | null
@@ -243,6 +245,7 @@ export interface RemotingSettings {
   /** The token that this system sends as a client. */
   readonly token?: string | (() => string | undefined | Promise<string | undefined>) | undefined
   readonly clientRate: ClientRate | false
+  readonly clientErrors?: 'replied' | 'all' | undefined
   /** Secrets that let in clients only. */
   readonly clientSecrets: readonly Uint8Array[]
   /** Makes a client log a warning. */

@@ -9,6 +9,7 @@ export type SystemInternals = Pick<
   | 'askTimeoutMs'
   | 'declareStore'
   | 'hasMemberTable'
+  | 'hiddenErrors'
   | 'holdsData'
   | 'isOutsider'
   | 'missesSeeds'

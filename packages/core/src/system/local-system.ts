@@ -25,6 +25,7 @@ import { InvalidOptionError, SystemStoppedError, toError } from '../errors.ts'
 import { delayOf, timeoutOf } from '../options.ts'
 import { Access } from '../remoting/clients/access.ts'
 import type { Revoked } from '../remoting/clients/admission.ts'
+import { HiddenErrors } from '../remoting/clients/hidden-errors.ts'
 import { clientUid } from '../remoting/handshake/proofs.ts'
 import { firstUidOf, type Peer, type PeerEvent, type RemoteStats, returnedUid } from '../remoting/peers/peer.ts'
 import { Dispatcher, TURN_MESSAGES } from '../runtime/dispatcher.ts'
@@ -79,6 +80,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   readonly cbor: Cbor
   readonly clusterRefs: ClusterRefs = new ClusterRefs()
   readonly access: Access
+  readonly hiddenErrors: HiddenErrors
   readonly hooks: MessageHooks | null
   /** Set while there are tracers. */
   tracing: Tracing | null = null
@@ -149,6 +151,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
     this.access = new Access(settings.exposeRules, settings.admit !== undefined, (ref) =>
       this.registry.protocolsOf(ref),
     )
+    this.hiddenErrors = new HiddenErrors(this.runtime, () => this.log, settings.clientErrors === 'all')
     this.unawaited = new UnawaitedAsks((delayMs, task) => this.timers.after(delayMs, task), report)
     this.clock = clockOf(clock, this.unawaited)
     if (clock.busyMs !== undefined) this.clock.busyMs = () => clock.busyMs!()

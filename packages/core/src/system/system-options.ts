@@ -67,6 +67,12 @@ export interface CreateSystemOptions {
    */
   readonly clientRate?: ClientRate | false
   /**
+   * The errors whose texts reach clients. With `replied` a client gets only what a handler has replied on purpose, as with
+   * `ctx.replyError`. Any other error reaches it as the code `INTERNAL` and an id that the log has too. Default: `replied` over
+   * HTTP and for workflows, and otherwise `all`.
+   */
+  readonly clientErrors?: 'replied' | 'all'
+  /**
    * Addresses to connect to, in the background, until each answers. Or a discovery that looks them up repeatedly: `staticSeeds`,
    * `memorySeeds`, those of `@troupe/core/node-cluster`, or your own. With `membership` the lowest address found begins the
    * cluster. Without it, this node dials these addresses only. Default none.
@@ -168,7 +174,7 @@ export interface CreateSystemOptions {
 }
 
 /** Options without a default. */
-type Optional = 'transport' | 'log' | 'supervise' | 'admit' | 'token'
+type Optional = 'transport' | 'log' | 'supervise' | 'admit' | 'token' | 'clientErrors'
 
 /** The options with all defaults. */
 export type Settings = Required<
@@ -223,6 +229,7 @@ const KNOWN = {
     typeof value === 'string' || typeof value === 'function' ? null : 'a string or a function',
   clientRate: (value: unknown) =>
     value === false || is.object(value) === null ? null : '{ perSecond, burst } or false',
+  clientErrors: is.oneOf('replied', 'all'),
   seeds: seedsOrDiscovery,
   lookupPeriodMs: is.number(1),
   membership: (value: unknown) =>

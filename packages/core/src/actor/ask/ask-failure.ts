@@ -16,8 +16,12 @@ const CAUSE: unique symbol = Symbol.for('troupe.relayed')
  * @returns `error`, be it the failure of an ask or not
  */
 export function relayed<E>(error: E, cause?: Error): E {
-  if (isInstance(error, AskError)) Reflect.defineProperty(error, CAUSE, { configurable: true, value: cause ?? error })
+  if (isInstance(error, Error)) Reflect.defineProperty(error, CAUSE, { configurable: true, value: cause ?? error })
   return error
+}
+
+export function isRelayed(error: Error): boolean {
+  return read(error, CAUSE as never) !== undefined
 }
 
 /** Answers whoever stands behind `origin` with an error that the actor has chosen. */

@@ -4,6 +4,7 @@ import type { Random } from '../../runtime/random.ts'
 import type { Cancellable } from '../../runtime/runtime.ts'
 import { refuse } from '../ask/ask-failure.ts'
 import { type Origin, OwnMessage } from '../ask/origin.ts'
+import { asReplied } from '../ask/replied.ts'
 import type { Logger } from '../logger.ts'
 import type { Deferred } from '../protocol.ts'
 import type { ActorRef } from '../ref.ts'
@@ -209,7 +210,7 @@ export class OwedReply implements Deferred<unknown> {
 
   reject(error: unknown): void {
     const origin = this.#take()
-    if (origin !== null) refuse(origin, error)
+    if (origin !== null) refuse(origin, asReplied(error))
   }
 
   abandon(): void {

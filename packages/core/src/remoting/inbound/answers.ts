@@ -2,15 +2,17 @@ import { ABANDONED, UNDELIVERED } from '../../actor/ask/ask.ts'
 import type { Caller } from '../../actor/ask/caller.ts'
 import type { AbandonReason, Origin } from '../../actor/ask/origin.ts'
 import type { PendingAsk } from '../../actor/ask/pending-ask.ts'
+import { isReplied, markReplied } from '../../actor/ask/replied.ts'
 import type { DeadLetterReason } from '../../actor/dead-letter.ts'
 import type { NoteRef } from '../../codec/cbor.ts'
 import type { Encoded } from '../../codec/encoded.ts'
-import { ActorFailedError, isInstance, isRetryable, ReplyError, textsOf, unsentAnswer } from '../../errors.ts'
+import { ActorFailedError, describe, isInstance, isRetryable, ReplyError, textsOf, unsentAnswer } from '../../errors.ts'
 import { RenewedMap } from '../../runtime/renewed.ts'
 import type { Clock } from '../../runtime/runtime.ts'
 import type { Association } from '../peers/association.ts'
 import type { OpenLink } from '../peers/link.ts'
 import type { Remoting } from '../remoting.ts'
+import { Feature } from '../wire/dialect.ts'
 import { type Envelope, encodePayload, Kind } from '../wire/envelopes.ts'
 
 /** Says that an ask gets no answer. */
@@ -32,6 +34,8 @@ export class AnswerRoute {
   readonly #note: NoteRef | null
   /** The largest answer that the peer accepts. */
   readonly #maxBytes: number
+  /** Whether the peer understands the flag `REPLIED`. */
+  readonly #marksReplies: boolean
   /** Null until there is one. */
   #endListeners: Set<() => void> | null = null
 
@@ -42,6 +46,7 @@ export class AnswerRoute {
     this.#link = link
     this.#note = note
     this.#maxBytes = association.links.terms.messageBytes
+    this.#marksReplies = (association.links.terms.features & Feature.repliedErrors) !== 0
   }
 
   get association(): Association {
@@ -70,18 +75,29 @@ export class AnswerRoute {
       encoded = encodePayload(cbor, value, 'reply', this.#note, this.#maxBytes)
     } catch (thrown) {
       node.logger('/').error('an answer cannot be sent', thrown)
-      const reason = 'abandoned:not-serializable'
-      this.fail([Kind.failure, correlation, reason, ...causeOf(unsentAnswer(thrown), reason)], question)
+      this.fail(correlation, 'abandoned:not-serializable', unsentAnswer(thrown), question)
       return
     }
     const answer = [Kind.reply, correlation, encoded] as const
     this.#association.answer(this.#link, answer, encoded.end - encoded.start, question)
   }
 
-  fail(failure: Failure, question: Question): void {
-    this.#association.answer(this.#link, failure, failure[3].length, question)
+  fail(correlation: number, reason: WireReason, error: Error | null, question: Question): void {
+    const shown = error && this.#shown(error, question)
+    const cause: Cause = shown === null ? ['', '', null] : causeOf(shown, reason, this.#marksReplies)
+    this.#association.answer(this.#link, [Kind.failure, correlation, reason, ...cause], cause[0].length, question)
+  }
+
+  #shown(error: Error, { message, target }: Question): Error {
+    const { settings, node } = this.#remoting
+    if (settings.clientErrors !== 'replied' || this.#association.peer.role !== 'client') return error
+    return node.hiddenErrors.forClient(error, `ask ${describe(message)} to ${target}`)
   }
 }
+
+/** The flags of a failure. */
+const RETRYABLE = 1
+const REPLIED = 2
 
 /** Maximum length of a text in a failure, in characters. Some errors contain whole responses. */
 const MAX_TEXT = 16 * 1024
@@ -159,14 +175,13 @@ export class RemoteReply implements Origin, Question {
 
   #send(reason: WireReason, error: Error | null): void {
     this.#answered = true
-    const cause = error === null ? (['', '', null] as const) : causeOf(error, reason)
-    this.route.fail([Kind.failure, this.#correlation, reason, ...cause], this)
+    this.route.fail(this.#correlation, reason, error, this)
   }
 }
 
-type Cause = [message: string, name: string, code: string | null, retryable?: number]
+type Cause = [message: string, name: string, code: string | null, flags?: number]
 
-function causeOf(error: Error, reason: WireReason): Cause {
+function causeOf(error: Error, reason: WireReason, marksReplies: boolean): Cause {
   const { message, name, code } = textsOf(error)
   // An actor in between has wrapped the error already. As within a node, the original one counts.
   const isWrapped = isInstance<ActorFailedError | ReplyError>(
@@ -175,7 +190,9 @@ function causeOf(error: Error, reason: WireReason): Cause {
   )
   const [causeName, causeCode] = isWrapped ? [error.causeName, error.causeCode] : [name, code]
   const cause: Cause = [cut(message), cut(causeName), causeCode === null ? null : cut(causeCode)]
-  if (reason === 'refused' && isRetryable(error)) cause.push(1)
+  if (reason !== 'refused') return cause
+  const flags = (isRetryable(error) ? RETRYABLE : 0) | (marksReplies && isReplied(error) ? REPLIED : 0)
+  if (flags !== 0) cause.push(flags)
   return cause
 }
 
@@ -188,10 +205,11 @@ export type WireReason = 'handler' | 'refused' | `abandoned:${AbandonReason}` | 
 
 /** Fails an ask with a received failure. Unknown reasons of later versions count as `stopped`. */
 export function failFromWire(origin: Origin, target: string, failure: Failure): void {
-  const [, , reason, message, causeName, causeCode, retryable] = failure
+  const [, , reason, message, causeName, causeCode, flags = 0] = failure
   const detail = reason.slice(reason.indexOf(':') + 1)
   if (reason === 'handler') return void origin.fail(new ActorFailedError(target, message, causeName, causeCode), reason)
-  const cause = new ReplyError(message, causeName, causeCode, undefined, retryable === 1)
+  const cause = new ReplyError(message, causeName, causeCode, undefined, (flags & RETRYABLE) !== 0)
+  if ((flags & REPLIED) !== 0) markReplied(cause)
   if (reason === 'refused') return void origin.fail(cause, reason)
   // The failure of another ask, which the actor made for this one. Nodes of 5d15697 do not send it.
   const behind = causeName === '' ? undefined : cause

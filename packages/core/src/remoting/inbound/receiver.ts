@@ -1,6 +1,7 @@
 import { type Caller, CallerTell } from '../../actor/ask/caller.ts'
 import { type OfferError, type OfferFailureReason, PendingOffer } from '../../actor/ask/offer.ts'
 import { type Head, nameOf, originOf } from '../../actor/ask/origin.ts'
+import { markReplied } from '../../actor/ask/replied.ts'
 import type { LocalTarget } from '../../actor/cell/cell-host.ts'
 import type { DeadLetterReason } from '../../actor/dead-letter.ts'
 import type { Encoded } from '../../codec/encoded.ts'
@@ -206,7 +207,7 @@ export class Receiver {
     }
     const reject = (error: Error, payload: unknown): void => {
       if (origin === null) session.notify(error)
-      else origin.fail(error, 'refused')
+      else origin.fail(markReplied(error), 'refused')
       node.undelivered('denied', target?.path ?? this.#scope.nameOf(to), name, payload, null)
     }
     // A flood is not even decoded.

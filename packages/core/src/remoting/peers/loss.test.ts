@@ -833,7 +833,7 @@ test('a greeting has versions, features and limits, and a welcome the highest ve
   const connecting = a.system.connect(raw.address).catch(() => {})
   await world.until('hello', () => raw.links[0]?.frames.length === 1)
   const { messageBytes, frameBytes } = DIALECT
-  t.like(raw.links[0]!.frames[0] as object, { min: 1, max: 3, features: 0b1011, messageBytes, frameBytes })
+  t.like(raw.links[0]!.frames[0] as object, { min: 1, max: 3, features: 0b11011, messageBytes, frameBytes })
   raw.links[0]!.send(raw.welcome({ version: 2, uid: 'other' }))
   await world.during(connecting)
   await world.stop()

@@ -14,6 +14,8 @@ export const Feature = {
   flowControl: 4,
   /** Frames have no checksum if both sides have the same name for the wire. */
   sureWires: 8,
+  /** A failure says whether its error was replied on purpose. */
+  repliedErrors: 16,
 } as const
 export type Feature = (typeof Feature)[keyof typeof Feature]
 
@@ -50,7 +52,7 @@ const BESIDE_BYTES = 128 * 1024
 /** The dialect of this version. Nodes of 5d15697 and later speak the same. */
 export const DIALECT: Dialect = {
   versions: PROTOCOL_VERSIONS,
-  features: Feature.sequencing | Feature.flowControl | Feature.sureWires,
+  features: Feature.sequencing | Feature.flowControl | Feature.sureWires | Feature.repliedErrors,
   messageBytes: MAX_MESSAGE_BYTES,
   frameBytes: MAX_MESSAGE_BYTES + BESIDE_BYTES,
 }

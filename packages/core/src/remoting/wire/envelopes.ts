@@ -61,8 +61,8 @@ export type Envelope =
       message: string,
       causeName: string,
       causeCode: string | null,
-      /** 1 if the same ask may succeed later. Older nodes do not send it. */
-      retryable?: number,
+      /** 1 if the same ask may succeed later, plus 2 if the error was replied on purpose. Older nodes do not send it. */
+      flags?: number,
     ]
   | SystemEnvelope
   | readonly [kind: typeof Kind.ping]

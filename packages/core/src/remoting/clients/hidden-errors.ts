@@ -1,0 +1,63 @@
+import { isReplied } from '../../actor/ask/replied.ts'
+import type { Logger } from '../../actor/logger.ts'
+import { isInstance, isRetryable, TroupeError, textsOf } from '../../errors.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
+import { AccessError } from './access.ts'
+
+/** Stands in for an error that stays on the server. A client gets the code as `cause.causeCode`. */
+export class InternalError extends TroupeError {
+  static override readonly brand: symbol = Symbol.for('troupe.InternalError')
+  override readonly name = 'InternalError'
+  readonly code = 'INTERNAL'
+  override readonly retryable: boolean
+  /** The server's log has the error under this id. */
+  readonly errorId: string
+
+  constructor(errorId: string, retryable: boolean) {
+    super(`internal error; the server's log has it under the id ${errorId}`)
+    this.errorId = errorId
+    this.retryable = retryable
+  }
+}
+
+/** Equal errors share an id and a line of the log for this time, because each request may cause one. */
+const SHARED_MS = 60_000
+/** At most so many errors are remembered; then the oldest is forgotten. Longer texts are compared by their start. */
+const MAX_KNOWN = 1_000
+const MAX_TEXT = 2_000
+
+/** Keeps accidental errors on the server: it logs each under an id, and gives the client only that id. */
+export class HiddenErrors {
+  /** True with `clientErrors: 'all'`. */
+  readonly showsAll: boolean
+  readonly #runtime: Runtime
+  readonly #log: () => Logger
+  /** By the text of the error, the oldest first. */
+  readonly #known = new Map<string, { readonly id: string; readonly atMs: number }>()
+
+  constructor(runtime: Runtime, log: () => Logger, showsAll: boolean) {
+    this.#runtime = runtime
+    this.#log = log
+    this.showsAll = showsAll
+  }
+
+  /** The error as a client may see it. @param subject names the failed request in the log */
+  forClient(error: Error, subject: string): Error {
+    if (this.showsAll || isReplied(error) || isInstance(error, AccessError)) return error
+    return new InternalError(this.#idOf(error, subject), isRetryable(error))
+  }
+
+  #idOf(error: Error, subject: string): string {
+    const { name, message } = textsOf(error)
+    const text = `${subject} ${name} ${message}`.slice(0, MAX_TEXT)
+    const atMs = this.#runtime.clock.now()
+    const known = this.#known.get(text)
+    if (known !== undefined && atMs - known.atMs < SHARED_MS) return known.id
+    const id = this.#runtime.ids.next()
+    this.#known.delete(text)
+    this.#known.set(text, { id, atMs })
+    if (this.#known.size > MAX_KNOWN) this.#known.delete(this.#known.keys().next().value!)
+    this.#log().error(`${subject} failed, and a client got the error id ${id}`, error)
+    return id
+  }
+}
