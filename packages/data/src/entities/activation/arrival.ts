@@ -1,5 +1,6 @@
 /* The first step of a request in its entity. A request that has been handled gets its first outcome, and any other one is queued. */
 import { InvalidOptionError } from '@troupe/core'
+import { markReplied } from '@troupe/core/internal'
 import { plainId, scopedId } from '../format/callers.ts'
 import { type Failure, failureOf, notKept, type Outcome } from '../format/outcome.ts'
 import { REMEMBERED_MS } from '../format/region-protocol.ts'
@@ -60,7 +61,6 @@ export function answerDuplicates(request: Request, id: string, outcome: Outcome 
 }
 
 function reused(id: string, name: string): Failure {
-  return failureOf(
-    new InvalidOptionError('ask', 'id', `unique, but this id was already used for a "${name}" request`, plainId(id)),
-  )
+  const expected = `unique, but this id was already used for a "${name}" request`
+  return failureOf(markReplied(new InvalidOptionError('ask', 'id', expected, plainId(id))))
 }

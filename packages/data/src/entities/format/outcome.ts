@@ -3,7 +3,9 @@ import {
   type AbandonReason,
   Channel,
   failFor,
+  isReplied,
   isRetryable,
+  markReplied,
   type Origin,
   refuse,
   textsOf,
@@ -91,6 +93,8 @@ export type StoredFailure = readonly [
   name: string,
   code: string | null,
   isRetryable: boolean,
+  /** Whether the handler has replied with the error on purpose. Nodes of 9d0ad4c3 do not store it. */
+  isReplied?: true,
 ]
 
 /** Each string of a stored failure is truncated to this length. */
@@ -101,11 +105,14 @@ export function storedFailure({ outcome, reason, cause }: Failure): StoredFailur
   // An intermediate actor may have wrapped the error; store the original one.
   const { causeName = name, causeCode = code } = cause as Partial<ReplyError>
   const cut = (text: string): string => String(text).slice(0, MAX_TEXT)
-  return [outcome, reason, cut(message), cut(causeName), causeCode === null ? null : cut(causeCode), isRetryable(cause)]
+  const texts = [cut(message), cut(causeName), causeCode === null ? null : cut(causeCode)] as const
+  const stored = [outcome, reason, ...texts, isRetryable(cause)] as const
+  return isReplied(cause) ? [...stored, true] : stored
 }
 
-export function loadedFailure([outcome, reason, message, name, code, retryable]: StoredFailure): Failure {
-  return { outcome, reason, cause: new ReplyError(message, name, code, undefined, retryable) }
+export function loadedFailure([outcome, reason, message, name, code, retryable, replied]: StoredFailure): Failure {
+  const cause = new ReplyError(message, name, code, undefined, retryable)
+  return { outcome, reason, cause: replied === true ? markReplied(cause) : cause }
 }
 
 /** The maximum stored size of an outcome. */

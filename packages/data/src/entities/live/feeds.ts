@@ -1,5 +1,5 @@
 import { AskError, type Caller, InvalidOptionError, ReplyError } from '@troupe/core'
-import { SharedPayload } from '@troupe/core/internal'
+import { markReplied, SharedPayload } from '@troupe/core/internal'
 import { StreamError } from '../../rows/errors.ts'
 import { identityOf } from '../format/callers.ts'
 import type { EntityCodec } from '../format/codec.ts'
@@ -175,7 +175,7 @@ export class Feeds {
 
   #refusal({ key, name }: Position, code: StreamError['code'], why: string): AskError {
     const error = new StreamError(code, why)
-    const cause = new ReplyError(why, error.name, code, error)
+    const cause = markReplied(new ReplyError(why, error.name, code, error))
     return new AskError(pathOf(this.#type, key), name, 'failed', 'refused', why, { cause })
   }
 }

@@ -1,5 +1,5 @@
 import type { Deferred } from '@troupe/core'
-import { spawnedActor, toError } from '@troupe/core/internal'
+import { asReplied, spawnedActor, toError } from '@troupe/core/internal'
 import type { Activation } from '../activation/activation.ts'
 import { answerWhenSaved } from '../activation/commit.ts'
 import type { Inbound } from '../activation/inbound.ts'
@@ -66,7 +66,7 @@ function isNeeded(message: Inbound): boolean {
 
 /** The failure for an error that a handler has replied with. */
 export function refusalOf({ receipt }: Inbound, error: unknown): Failure {
-  const failure = failureOf(error)
+  const failure = failureOf(asReplied(error))
   const isSaved = receipt?.kind === 'request' && receipt.record?.isDurable === true
   // `not-sent` would tell the caller that nothing was done, although a turn of its request has been saved.
   return failure.outcome === 'not-sent' && isSaved ? { ...failure, outcome: 'failed', reason: 'refused' } : failure
