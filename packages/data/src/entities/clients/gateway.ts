@@ -1,5 +1,5 @@
 import { type Actor, actor, alwaysResume, InvalidOptionError } from '@troupe/core'
-import { AccessError, ActorRef, Channel, type Origin, spawnedActor } from '@troupe/core/internal'
+import { AccessError, ActorRef, Channel, markReplied, type Origin, spawnedActor } from '@troupe/core/internal'
 import { checkEntityKey } from '../../rows/limits.ts'
 import { exposedOf } from '../api/exposure.ts'
 import type { EntityTypes } from '../api/types.ts'
@@ -55,7 +55,7 @@ export function gateway(types: EntityTypes, router: Router, feeds: Feeds, fronts
           try {
             if (origin !== null) subscriptions.add(request, origin)
           } catch (error) {
-            origin?.fail(error as Error, 'refused')
+            origin?.fail(markReplied(error as Error), 'refused')
           }
           return null
         },
