@@ -45,6 +45,7 @@ export async function createSystemSpeaking(options: CreateSystemOptions, dialect
     )
   const system = new LocalSystem(settings)
   if (transport !== undefined) await connect(system, transport, settings, dialect)
+  else acceptRevocations(system, null)
   system.stopOnSignals(settings.stopOnSignals)
   return system
 }
@@ -106,7 +107,7 @@ async function connect(system: LocalSystem, transport: Transport, settings: Sett
     },
   }
   system.attach(remote, address)
-  if (settings.admit !== undefined) system.revocations.accept((revoked, atMs) => remoting.revoke(revoked, atMs))
+  acceptRevocations(system, remoting)
   if (membership?.table !== undefined) {
     members = new TableMembership(system, remoting, membership.table, membership)
     return members.start()
@@ -115,6 +116,16 @@ async function connect(system: LocalSystem, transport: Transport, settings: Sett
   if (discovery === null) return remoting.followSeeds(settings.seeds)
   search = new SeedSearch(discovery, settings, system, remoting, members)
   search.start()
+}
+
+/** Lets all nodes end the sessions of a node that has `admit`. */
+function acceptRevocations(system: LocalSystem, remoting: Remoting | null): void {
+  const { requests } = system
+  if (requests === null) return
+  system.revocations.accept((revoked, atMs) => {
+    remoting?.revoke(revoked, atMs)
+    requests.revoke(revoked, atMs)
+  })
 }
 
 /** Transports that a system has used. They keep state of it, so no other system can use them. */

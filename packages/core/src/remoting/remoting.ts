@@ -7,7 +7,7 @@ import type { Transport } from '../transport/transport.ts'
 import type { Access } from './clients/access.ts'
 import { type Admit, isRevoked, type Revoked } from './clients/admission.ts'
 import type { HiddenErrors } from './clients/hidden-errors.ts'
-import { type ClientRate, type RateLimits, rateLimits } from './clients/rate-limit.ts'
+import type { RateLimits } from './clients/rate-limit.ts'
 import type { Session } from './clients/session.ts'
 import { RevokedClients } from './clients/sign-in.ts'
 import { Acceptor } from './handshake/accept.ts'
@@ -35,6 +35,8 @@ export interface RemotingHost extends CellHost {
   readonly clusterRefs: ClusterRefs
   readonly access: Access
   readonly hiddenErrors: HiddenErrors
+  /** Null without a rate limit. */
+  readonly rates: RateLimits | null
   /** Logs that a function of the user has failed, at a decreasing rate. */
   threw(line: string, error: unknown): void
   local(to: To): LocalTarget | null
@@ -85,7 +87,7 @@ export class Remoting {
     this.clientLimits = clientLimits(settings.dialect, settings.clientMessageBytes)
     this.clientMemory = new ClientMemory(settings.clientMemoryBytes, this.traffic)
     this.clientLoad = new ClientLoad(settings.clientMemoryBytes)
-    this.rates = settings.clientRate ? rateLimits(node.runtime.clock, settings.clientRate) : null
+    this.rates = node.rates
     this.screensClients = this.rates !== null || node.access.isRestricted
     this.#transport = transport
     this.#acceptor = new Acceptor(this)
@@ -244,7 +246,6 @@ export interface RemotingSettings {
   readonly admit?: Admit | undefined
   /** The token that this system sends as a client. */
   readonly token?: string | (() => string | undefined | Promise<string | undefined>) | undefined
-  readonly clientRate: ClientRate | false
   readonly clientErrors?: 'replied' | 'all' | undefined
   /** Secrets that let in clients only. */
   readonly clientSecrets: readonly Uint8Array[]

@@ -13,6 +13,7 @@ export type SystemInternals = Pick<
   | 'holdsData'
   | 'isOutsider'
   | 'missesSeeds'
+  | 'requests'
   | 'runtime'
   | 'sampleLoad'
   | 'startedMs'

@@ -26,6 +26,8 @@ import { delayOf, timeoutOf } from '../options.ts'
 import { Access } from '../remoting/clients/access.ts'
 import type { Revoked } from '../remoting/clients/admission.ts'
 import { HiddenErrors } from '../remoting/clients/hidden-errors.ts'
+import { type RateLimits, rateLimits } from '../remoting/clients/rate-limit.ts'
+import { RequestAdmission } from '../remoting/clients/requests.ts'
 import { clientUid } from '../remoting/handshake/proofs.ts'
 import { firstUidOf, type Peer, type PeerEvent, type RemoteStats, returnedUid } from '../remoting/peers/peer.ts'
 import { Dispatcher, TURN_MESSAGES } from '../runtime/dispatcher.ts'
@@ -81,6 +83,9 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   readonly clusterRefs: ClusterRefs = new ClusterRefs()
   readonly access: Access
   readonly hiddenErrors: HiddenErrors
+  readonly rates: RateLimits | null
+  /** Null without `admit`. */
+  readonly requests: RequestAdmission | null
   readonly hooks: MessageHooks | null
   /** Set while there are tracers. */
   tracing: Tracing | null = null
@@ -152,6 +157,9 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
       this.registry.protocolsOf(ref),
     )
     this.hiddenErrors = new HiddenErrors(this.runtime, () => this.log, settings.clientErrors === 'all')
+    this.rates = settings.clientRate ? rateLimits(clock, settings.clientRate) : null
+    const { admit } = settings
+    this.requests = admit === undefined ? null : new RequestAdmission(this, { ...settings, admit })
     this.unawaited = new UnawaitedAsks((delayMs, task) => this.timers.after(delayMs, task), report)
     this.clock = clockOf(clock, this.unawaited)
     if (clock.busyMs !== undefined) this.clock.busyMs = () => clock.busyMs!()

@@ -98,14 +98,22 @@ export class Access {
     const rules = this.#rulesOf(target, relay, sent.name)
     if (rules === null) return sent
     const call = relay?.unpack(sent.name, sent.payload) ?? sent
-    if (call instanceof Error) return { error: call }
-    const { name } = call
-    const schema = rules.messages.get(name)
-    if (schema === undefined) return denied(`${describe(name)} is not listed in "messages" of the server's "expose"`)
-    const verdict = permission(rules, caller, call)?.() ?? ALLOWED
-    return after(verdict, (allowed) =>
-      allowed !== ALLOWED ? allowed : schema === null ? sent : validated(schema, call),
-    )
+    return call instanceof Error ? { error: call } : applied(rules, caller, call, sent)
+  }
+
+  /** Like `check`, for a message that names its exposed protocol instead of an actor. */
+  checkListed(caller: Caller, id: string, call: Call): Verdict | Promise<Verdict> {
+    return applied(this.#rules.get(id) ?? CLOSED, caller, call, call)
+  }
+
+  /** Repeats the call of `allow` for a message that has passed `checkListed`. */
+  permits(caller: Caller, id: string, call: Call): Verdict | Promise<Verdict> {
+    return permission(this.#rules.get(id) ?? CLOSED, caller, call)?.() ?? ALLOWED
+  }
+
+  /** @returns null unless `expose` has rules for the protocol */
+  rulesFor(id: string): Rules | null {
+    return this.#rules.get(id) ?? null
   }
 
   /** Repeats the call of `allow` for a message that has passed `check`. @returns null if its rules have no `allow` */
@@ -124,6 +132,15 @@ export class Access {
     const all = ids.flatMap((id) => this.#rules.get(id) ?? [])
     return all.find(({ messages }) => messages.has(name)) ?? all[0] ?? null
   }
+}
+
+/** @param sent the verdict for a message without a schema */
+function applied(rules: Rules, caller: Caller | null, call: Call, sent: Call): Verdict | Promise<Verdict> {
+  const schema = rules.messages.get(call.name)
+  const list = rules.facade?.definedBy ?? '"messages"'
+  if (schema === undefined) return denied(`${describe(call.name)} is not listed in ${list} of the server's "expose"`)
+  const verdict = permission(rules, caller, call)?.() ?? ALLOWED
+  return after(verdict, (allowed) => (allowed !== ALLOWED ? allowed : schema === null ? sent : validated(schema, call)))
 }
 
 function permission({ allow }: Rules, caller: Caller | null, { name, key }: Call): Check | null {

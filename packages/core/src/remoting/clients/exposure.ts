@@ -45,6 +45,39 @@ export interface Exposure {
   readonly rules?: object | undefined
   /** Whether the protocol leads to entities. @internal */
   readonly isKeyed?: boolean
+  /** @internal */
+  readonly facade?: Facade
+}
+
+/**
+ * Stands between clients and the entities of a library, such as the runs of a workflow. The rules list its messages, and it
+ * translates them. The package of entities calls it.
+ */
+export interface Facade {
+  /** The function that has made it. */
+  readonly definedBy: 'workflowsOf' | 'queueOf'
+  /** Handles a message that has passed the rules. Only errors that are marked as replied are meant for the client. */
+  ask(request: FacadeRequest): Promise<unknown>
+  /** @returns null if the message cannot be followed, or streamed */
+  viewOf(name: string, isStream: boolean): FacadeView | null
+}
+
+export interface FacadeRequest {
+  /** The `ActorSystem`, and the `EntityRef` of the key. */
+  readonly system: unknown
+  readonly entity: unknown
+  readonly name: string
+  readonly payload: unknown
+  /** The request id, which is unique to the caller. */
+  readonly id: string | undefined
+  readonly timeoutMs: number
+}
+
+/** The query of the entity behind a followed message. */
+export interface FacadeView {
+  readonly name: string
+  /** Makes the value for the client from the answer of the query, which it must not change. */
+  show(answer: unknown, source: Pick<FacadeRequest, 'system' | 'entity'>): unknown
 }
 
 /**
@@ -60,6 +93,7 @@ export interface Rules {
   /** Null in place of a schema accepts any payload. */
   readonly messages: ReadonlyMap<string, Schema<unknown> | null>
   readonly allow: ((caller: Caller, ...subject: readonly string[]) => unknown) | undefined
+  readonly facade?: Facade | undefined
 }
 
 /**
@@ -68,14 +102,15 @@ export interface Rules {
  */
 export function rulesOf(expose: readonly Exposure[], hasAdmit: boolean): ReadonlyMap<string, Rules | null> {
   const all = new Map<string, Rules | null>()
-  for (const { id, rules, isKeyed = false } of expose) {
+  for (const { id, rules, isKeyed = false, facade } of expose) {
     if (rules === undefined && isKeyed && hasAdmit) {
       const expected = 'restricted to listed messages if "admit" is set: entitiesOf(Room, { messages: [...] })'
       throw new InvalidOptionError('createSystem', 'expose', expected, id)
     }
     if (all.has(id) && (rules !== undefined || all.get(id) !== null))
       throw new InvalidOptionError('createSystem', 'expose', 'a list with one entry for each protocol', id)
-    all.set(id, rules === undefined ? null : checked(isKeyed ? 'entitiesOf' : 'exposed', rules, hasAdmit))
+    const where = facade?.definedBy ?? (isKeyed ? 'entitiesOf' : 'exposed')
+    all.set(id, rules === undefined ? null : { ...checked(where, rules, hasAdmit), facade })
   }
   return all
 }

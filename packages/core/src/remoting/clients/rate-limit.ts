@@ -75,6 +75,18 @@ export class RateLimit {
     return Math.max(0, fullAtMs - nowMs - this.#toleranceMs)
   }
 
+  /** Counts the size of a message that has passed with the size 0. */
+  charge(caller: string, sizeBytes: number): void {
+    if (sizeBytes < UNIT_BYTES) return
+    const fullAtMs = Math.max(this.#clock.now(), this.#fullAtMs.get(caller) ?? Number.NEGATIVE_INFINITY)
+    this.#fullAtMs.set(caller, fullAtMs + this.#intervalMs * Math.floor(sizeBytes / UNIT_BYTES))
+  }
+
+  /** The time until a message may pass, in ms. */
+  waitMs(caller: string): number {
+    return Math.max(0, (this.#fullAtMs.get(caller) ?? Number.NEGATIVE_INFINITY) - this.#clock.now() - this.#toleranceMs)
+  }
+
   /** Empties a bucket, and keeps it empty for a time. */
   block(caller: string, forMs: number): void {
     this.#fullAtMs.set(caller, this.#clock.now() + this.#toleranceMs + forMs)

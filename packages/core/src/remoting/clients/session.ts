@@ -5,7 +5,7 @@ import type { Deadline } from '../../runtime/timer-queue.ts'
 import type { RemoteReply } from '../inbound/answers.ts'
 import type { Association } from '../peers/association.ts'
 import { firstUidOf } from '../peers/peer.ts'
-import type { Remoting } from '../remoting.ts'
+import type { Remoting, RemotingHost } from '../remoting.ts'
 import { AccessError, type Call, type Check, type Relay, type Verdict } from './access.ts'
 import type { SignIn } from './sign-in.ts'
 
@@ -112,7 +112,7 @@ export class Session {
   screen(target: LocalTarget, relay: Relay | null, sent: Call, decided: (verdict: Verdict) => void): void {
     const waiting = this.#enqueue()
     const check: Check = () => this.#remoting.node.access.check(this.caller, target, relay, sent)
-    this.#decide(check, (verdict) => {
+    decide(this.#remoting.node, check, (verdict) => {
       waiting.run = () => decided(this.#isRevoked ? revokedVerdict() : verdict)
       this.#drain()
     })
@@ -127,7 +127,7 @@ export class Session {
   /** Makes `allow` decide again on each value for a follower, because the caller may have lost access while it waited. */
   guard(reply: RemoteReply, target: LocalTarget, relay: Relay, sent: Call): void {
     const check = this.#remoting.node.access.recheck(this.caller, target, relay, sent)
-    if (check !== null) reply.guard = (decided) => this.#decide(check, ({ error }) => decided(error))
+    if (check !== null) reply.guard = (decided) => decide(this.#remoting.node, check, ({ error }) => decided(error))
   }
 
   /** Tells the client why a tell was rejected. */
@@ -136,29 +136,6 @@ export class Session {
     if (nowMs - this.#noticedMs < NOTICE_MS || !this.#association.connected) return
     this.#noticedMs = nowMs
     this.#remoting.settings.notify(this.#association.peer, `the server rejected a tell: ${error.message}`)
-  }
-
-  /** Checks run concurrently, each with the time limit of an ask. A check that fails rejects its message. */
-  #decide(check: Check, decided: (verdict: Verdict) => void): void {
-    let verdict: Verdict | Promise<Verdict>
-    try {
-      verdict = check()
-    } catch (thrown) {
-      verdict = this.#failed(thrown)
-    }
-    if (!(verdict instanceof Promise)) return void decided(verdict)
-    const { timers, askTimeoutMs } = this.#remoting.node
-    const pending = verdict
-    const limit = { timers, timeoutMs: askTimeoutMs, error: () => new Error(`no result within ${askTimeoutMs} ms`) }
-    void new Attempt().run(() => pending, limit).then(decided, (thrown) => decided(this.#failed(thrown)))
-  }
-
-  /** The client does not learn the cause. */
-  #failed(thrown: unknown): Verdict {
-    const { node } = this.#remoting
-    // A stop fails the asks of the checks in progress.
-    if (node.whyStopped('allow') === undefined) node.threw('"allow" or a schema in "expose" threw', thrown)
-    return { error: new AccessError('ACCESS_DENIED', 'the server could not check the message; see its log', true) }
   }
 
   #enqueue(): Waiting {
@@ -185,4 +162,26 @@ export class Session {
 
 function revokedVerdict(): Verdict {
   return { error: new AccessError('ACCESS_DENIED', 'the session was revoked') }
+}
+
+/** Runs a check, with the time limit of an ask. Checks run concurrently. A check that fails rejects its message. */
+export function decide(node: RemotingHost, check: Check, decided: (verdict: Verdict) => void): void {
+  let verdict: Verdict | Promise<Verdict>
+  try {
+    verdict = check()
+  } catch (thrown) {
+    verdict = failedVerdict(node, thrown)
+  }
+  if (!(verdict instanceof Promise)) return void decided(verdict)
+  const { timers, askTimeoutMs } = node
+  const pending = verdict
+  const limit = { timers, timeoutMs: askTimeoutMs, error: () => new Error(`no result within ${askTimeoutMs} ms`) }
+  void new Attempt().run(() => pending, limit).then(decided, (thrown) => decided(failedVerdict(node, thrown)))
+}
+
+/** The client does not learn the cause. */
+function failedVerdict(node: RemotingHost, thrown: unknown): Verdict {
+  // A stop fails the asks of the checks in progress.
+  if (node.whyStopped('allow') === undefined) node.threw('"allow" or a schema in "expose" threw', thrown)
+  return { error: new AccessError('ACCESS_DENIED', 'the server could not check the message; see its log', true) }
 }
