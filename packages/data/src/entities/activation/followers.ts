@@ -1,5 +1,5 @@
 import { type Caller, InvalidOptionError, type TerminationReason } from '@troupe/core'
-import type { Origin } from '@troupe/core/internal'
+import { markReplied, type Origin } from '@troupe/core/internal'
 import { identityOf } from '../format/callers.ts'
 import { type Cursor, packShown } from '../format/following.ts'
 import { fail, failureOf, type Outcome, UnencodedAnswer } from '../format/outcome.ts'
@@ -230,7 +230,7 @@ export class Followers {
 }
 
 function notReadOnly(name: string): Error {
-  return new InvalidOptionError('follow', 'name', 'a read-only message', name)
+  return markReplied(new InvalidOptionError('follow', 'name', 'a read-only message', name))
 }
 
 function suspectOf({ caller, name }: Follower): string {
