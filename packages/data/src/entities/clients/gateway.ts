@@ -1,10 +1,8 @@
-import { type Actor, actor, alwaysResume, InvalidOptionError } from '@troupe/core'
+import { type Actor, actor, alwaysResume, InvalidOptionError, relayed } from '@troupe/core'
 import { AccessError, ActorRef, Channel, markReplied, type Origin, spawnedActor } from '@troupe/core/internal'
-import { checkEntityKey } from '../../rows/limits.ts'
 import { exposedOf } from '../api/exposure.ts'
 import type { EntityTypes } from '../api/types.ts'
 import {
-  type ClientRequest,
   type EntityGate,
   gateOf,
   type PackedClientRequest,
@@ -16,12 +14,14 @@ import {
 import { digestOf } from '../format/values.ts'
 import type { Feeds } from '../live/feeds.ts'
 import type { Router } from '../routing/router.ts'
+import { ExposedType, problemOf } from './exposed-type.ts'
 import type { Fronts } from './fronts.ts'
 import { type ClientSubscription, PolledSubscription, PushedSubscription } from './subscriptions.ts'
 
 /** Forwards the messages of clients. */
 export function gateway(types: EntityTypes, router: Router, feeds: Feeds, fronts: Fronts): Actor<EntityGate> {
   const token = gateOf(router.type)
+  const exposed = new ExposedType(types, router.type)
   return actor(
     token,
     (ctx) => {
@@ -39,12 +39,17 @@ export function gateway(types: EntityTypes, router: Router, feeds: Feeds, fronts
       for (const name of listed ?? [undefined]) ctx.register(exposedOf(router.type, name))
       // Users' actors stop before this one, and their cleanups may send tells to entities.
       ctx.onStop(() => router.tells.drain(types.system))
-      const subscriptions = new ClientSubscriptions(types, feeds)
+      const subscriptions = new ClientSubscriptions(types, feeds, exposed)
       ctx.onStop(() => subscriptions.end())
       const request = (packed: PackedClientRequest): unknown => {
         const request = unpackClientRequest(packed)
         const wrong = problemOf(request)
-        return wrong === null ? fronts.pass(ctx, request) : ctx.replyError(wrong)
+        if (wrong !== null) return ctx.replyError(wrong)
+        if (exposed.facade === null) return fronts.pass(ctx, request)
+        const answer = exposed.ask(request, ctx.caller, ctx.remainingMs ?? undefined)
+        const reply = ctx.reply<unknown>()
+        answer.then(reply.resolve, (error) => reply.reject(relayed(error)))
+        return reply
       }
       return {
         request,
@@ -75,14 +80,16 @@ const MAX_OF_CALLER = 256
 class ClientSubscriptions {
   readonly #types: EntityTypes
   readonly #feeds: Feeds
+  readonly #exposed: ExposedType
   readonly #open = new Set<ClientSubscription>()
   /** By the uid of the client. */
   readonly #bytes = new Map<string, number>()
   /** By caller and key. */
   readonly #counts = new Map<string, number>()
 
-  constructor(types: EntityTypes, feeds: Feeds) {
+  constructor(types: EntityTypes, feeds: Feeds, exposed: ExposedType) {
     this.#types = types
+    this.#exposed = exposed
     this.#feeds = feeds
   }
 
@@ -97,7 +104,7 @@ class ClientSubscriptions {
     // The server must not push to another actor in a client's name.
     if (inbox !== undefined && !(inbox instanceof ActorRef && inbox.nodeUid === client && Number.isSafeInteger(number)))
       throw new InvalidOptionError('follow', 'inbox', 'an actor of this client, followed by an integer', inbox)
-    const position = this.#feeds.positionOf({ key, name, payload, isStream, cursor })
+    const { position, show } = this.#exposed.viewOf({ key, name, payload, isStream, cursor })
     const encoded = types.codec.view(payload, name)
     const bytes = SUBSCRIPTION_BYTES + encoded.length
     if ((this.#bytes.get(client) ?? 0) + bytes > MAX_CLIENT_BYTES)
@@ -121,7 +128,7 @@ class ClientSubscriptions {
       this.#open.delete(subscription)
       count(-1)
     }
-    const followed = { system: types.system, feeds: this.#feeds, origin, channel, position, id, ended }
+    const followed = { system: types.system, feeds: this.#feeds, origin, channel, position, show, id, ended }
     const subscription =
       inbox === undefined ? new PolledSubscription(followed) : new PushedSubscription(followed, inbox)
     this.#open.add(subscription)
@@ -139,20 +146,4 @@ function addTo(sums: Map<string, number>, key: string, amount: number): void {
   const sum = (sums.get(key) ?? 0) + amount
   if (sum === 0) sums.delete(key)
   else sums.set(key, sum)
-}
-
-/** The runtime's own message names, which clients must not send to any actor. */
-const RESERVED: ReadonlySet<unknown> = new Set(['unhandled', 'childFailed'])
-
-/** Validates untrusted input. @returns null if the request can be forwarded */
-function problemOf({ key, name }: Pick<ClientRequest, 'key' | 'name'>): Error | null {
-  try {
-    checkEntityKey(key)
-  } catch (error) {
-    return error as Error
-  }
-  const isMessage = typeof name === 'string' && !name.startsWith('$') && !RESERVED.has(name)
-  return isMessage
-    ? null
-    : new InvalidOptionError('entities', 'name', 'a message name that does not start with $', name)
 }

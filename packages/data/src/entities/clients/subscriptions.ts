@@ -1,12 +1,13 @@
 /** The subscriptions of clients, on their server. */
 
 import { type ActorSystem, type AskError, type Cancellable, type Ref, relayed } from '@troupe/core'
-import { type ActorRef, type Channel, type Origin, refuse, type Watcher } from '@troupe/core/internal'
-import type { PackedShown } from '../format/following.ts'
+import { type ActorRef, type Channel, type Origin, refuse, SharedPayload, type Watcher } from '@troupe/core/internal'
+import { type PackedShown, unpackForClient } from '../format/following.ts'
 import type { ClientInbox } from '../format/gate-protocol.ts'
 import { copyOf } from '../format/values.ts'
 import type { Feeds, Position, Update } from '../live/feeds.ts'
 import { Subscription } from '../live/subscription.ts'
+import type { View } from './exposed-type.ts'
 
 /** A follower stays this long after its connection or its long poll has ended, because its client may continue. */
 const GRACE_MS = 2_000
@@ -27,6 +28,7 @@ export interface Followed {
   /** Null if the client is this node. */
   readonly channel: Channel | null
   readonly position: Position
+  readonly show: View['show']
   /** The id of the follower. */
   readonly id: string
   /** Called once, when the subscription has ended. */
@@ -38,14 +40,16 @@ export abstract class ClientSubscription extends Subscription {
   protected readonly system: ActorSystem
   protected readonly origin: Origin
   protected readonly channel: Channel | null
+  readonly #show: View['show']
   readonly #ended: Followed['ended']
   #stopListening: (() => void) | undefined
 
-  constructor({ system, feeds, origin, channel, position, id, ended }: Followed) {
+  constructor({ system, feeds, origin, channel, position, show, id, ended }: Followed) {
     super(feeds, position.key, id, origin.caller ?? null)
     this.system = system
     this.origin = origin
     this.channel = channel
+    this.#show = show
     this.#ended = ended
   }
 
@@ -56,6 +60,12 @@ export abstract class ClientSubscription extends Subscription {
 
   protected abstract open(position: Position): void
   protected abstract close(): void
+
+  /** The message for the client about an update that has one. */
+  protected shownOf({ shown, answer }: Update): SharedPayload<PackedShown> {
+    if (this.#show === null) return shown!
+    return new SharedPayload<PackedShown>([unpackForClient(shown!.payload).seen, this.#show(answer)])
+  }
 
   /** Ends the ask. The client then continues from the last value that it has received. */
   answer(shown: PackedShown | null, graceMs: number = GRACE_MS): void {
@@ -92,9 +102,9 @@ export class PolledSubscription extends ClientSubscription {
     this.#timer?.cancel()
   }
 
-  updated({ position, shown }: Update): void {
-    if (shown === null) this.continueFrom(position)
-    else this.answer(shown.payload)
+  updated(update: Update): void {
+    if (update.shown === null) this.continueFrom(update.position)
+    else this.answer(this.shownOf(update).payload)
   }
 }
 
@@ -140,12 +150,14 @@ export class PushedSubscription extends ClientSubscription implements Watcher {
     else this.channel.check((error) => (error === undefined ? this.#push(update) : this.failed(error)))
   }
 
-  #push({ position, shown, bytes }: Update): void {
+  #push(update: Update): void {
     if (this.isOver) return
+    const { position, bytes } = update
     try {
-      if (this.channel === null) this.#inbox.tell('push', copyOf(shown!.payload))
+      const shown = this.shownOf(update)
+      if (this.channel === null) this.#inbox.tell('push', copyOf(shown.payload))
       // A later push must not follow one that is lost.
-      else if (!this.channel.push(this.#inbox, 'push', shown!)) return void this.answer(null)
+      else if (!this.channel.push(this.#inbox, 'push', shown)) return void this.answer(null)
     } catch (error) {
       return void this.failed(error)
     }

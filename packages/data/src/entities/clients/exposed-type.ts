@@ -1,0 +1,97 @@
+import { type ActorSystem, type Caller, InvalidOptionError } from '@troupe/core'
+import { clientUid, type Facade, internalsOf, markReplied } from '@troupe/core/internal'
+import { checkEntityKey } from '../../rows/limits.ts'
+import { type EntityTypes, entityTypesOf } from '../api/types.ts'
+import { scopedId } from '../format/callers.ts'
+import { type ClientRequest, gateOf } from '../format/gate-protocol.ts'
+import { copyOf } from '../format/values.ts'
+import type { Feeds, Position } from '../live/feeds.ts'
+import { wrongId } from '../live/live.ts'
+
+/** The start of a client's subscription. */
+export interface View {
+  readonly position: Position
+  /** Makes the value for the client from an answer. Null if the client gets the answer itself. */
+  readonly show: ((answer: unknown) => unknown) | null
+}
+
+/** @returns null unless `expose` has rules for the type */
+export function exposedType(system: ActorSystem, name: string): ExposedType | null {
+  const types = entityTypesOf(system)
+  return types.carrier.access.rulesFor(gateOf(name).id) === null ? null : new ExposedType(types, name)
+}
+
+/** An entity type as clients use it, over WebSockets and over HTTP. It handles the messages that have passed the rules. */
+export class ExposedType {
+  /** The protocol id under which `expose` has the rules. */
+  readonly id: string
+  /** Null unless the entities belong to a workflow or a queue. */
+  readonly facade: Facade | null
+  readonly #types: EntityTypes
+  readonly #name: string
+
+  constructor(types: EntityTypes, name: string) {
+    this.id = gateOf(name).id
+    this.facade = types.carrier.access.rulesFor(this.id)?.facade ?? null
+    this.#types = types
+    this.#name = name
+  }
+
+  /** Null until this node has joined the type. */
+  get feeds(): Feeds | null {
+    return this.#types.joined.get(this.#name)?.feeds ?? null
+  }
+
+  isListed(message: string): boolean {
+    return this.#types.carrier.access.rulesFor(this.id)?.messages.has(message) === true
+  }
+
+  /** Asks in the name of a caller. */
+  ask({ key, name, payload, id }: ClientRequest, caller: Caller | null, timeoutMs?: number): Promise<unknown> {
+    const { system, carrier } = this.#types
+    const entity = this.#types.refTo<Record<string, (payload: unknown) => unknown>>(this.#name, key)
+    if (this.facade === null) {
+      const waiting = entity.waitOptionsOf(timeoutMs === undefined ? undefined : { timeoutMs })
+      return carrier.ask(entity, name, waiting, (ask) => entity.carry(name, copyOf(payload), ask.actFor(caller), id))
+    }
+    const wrong = wrongId(id)
+    if (wrong !== null) return Promise.reject(markReplied(wrong))
+    return this.facade.ask({
+      system,
+      entity,
+      name,
+      payload,
+      // Ids of signals and jobs have no room for the id of a caller.
+      id: id === undefined ? undefined : clientUid(scopedId(id, caller)),
+      timeoutMs: timeoutMs ?? internalsOf(system).askTimeoutMs,
+    })
+  }
+
+  /** The node must have joined the type. @throws {InvalidOptionError | NotSerializableError} */
+  viewOf(followed: Omit<Position, 'id'>): View {
+    const feeds = this.feeds!
+    if (this.facade === null) return { position: feeds.positionOf(followed), show: null }
+    const { key, name, payload, isStream } = followed
+    const view = this.facade.viewOf(name, isStream)
+    if (view === null) throw new InvalidOptionError('follow', 'name', 'a message that can be followed', name)
+    const source = { system: this.#types.system, entity: this.#types.refTo(this.#name, key) }
+    const position = feeds.positionOf({ ...followed, name: view.name, payload: isStream ? payload : undefined })
+    return { position, show: (answer) => view.show(answer, source) }
+  }
+}
+
+/** The runtime's own message names, which clients must not send to any actor. */
+const RESERVED: ReadonlySet<unknown> = new Set(['unhandled', 'childFailed'])
+
+/** Validates untrusted input. @returns null if the request can be forwarded */
+export function problemOf({ key, name }: Pick<ClientRequest, 'key' | 'name'>): Error | null {
+  try {
+    checkEntityKey(key)
+  } catch (error) {
+    return error as Error
+  }
+  const isMessage = typeof name === 'string' && !name.startsWith('$') && !RESERVED.has(name)
+  return isMessage
+    ? null
+    : new InvalidOptionError('entities', 'name', 'a message name that does not start with $', name)
+}
