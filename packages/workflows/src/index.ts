@@ -1,4 +1,6 @@
 export type { EachOptions, Progress } from './bulk.ts'
+export { type QueueRules, queueOf } from './clients/queue-of.ts'
+export { type WorkflowRules, workflowsOf } from './clients/workflows-of.ts'
 export {
   type DeadJob,
   type JobFilter,

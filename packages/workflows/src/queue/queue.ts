@@ -2,6 +2,8 @@ import {
   type ActorSystem,
   type AskOptions,
   checkOptions,
+  type Extension,
+  extension,
   hash32,
   InvalidOptionError,
   is,
@@ -183,8 +185,13 @@ export function queue<T>(system: ActorSystem, name: string, options: QueueOption
   const partitions = entities(system, queueEntity(settings, host), { ...storage, shards })
   const shared = new SharedOptions(system, settings, partitions)
   if (Object.keys(OWN_OPTIONS).some((option) => options[option as keyof QueueOptions] !== undefined)) shared.open()
-  return new Queue(system, shared, partitions, host)
+  const joined = new Queue<T>(system, shared, partitions, host)
+  system.extension(joinedQueues).set(name, joined)
+  return joined
 }
+
+/** The queues of a node by name, for the jobs of clients. */
+export const joinedQueues: Extension<Map<string, Queue<unknown>>> = /* @__PURE__ */ extension('queues', () => new Map())
 
 /** A job queue of a cluster. Its asynchronous methods reject with an `AskError` if a partition is unreachable. */
 export class Queue<T> {
