@@ -65,7 +65,7 @@ const DIRECTIONS: Record<string, { allowed: (specifier: string) => boolean; wayO
     wayOut: 'data imports @troupe/core, @troupe/strategies, croner, sorted-btree and, in react.ts, react',
   },
   workflows: {
-    allowed: (specifier) => /^@troupe\/(core(\/internal)?|data)$/.test(specifier),
+    allowed: (specifier) => /^@troupe\/(core(\/internal|\/client)?|data(\/client)?)$/.test(specifier),
     wayOut: 'workflows imports @troupe/core and the public API of @troupe/data only',
   },
   console: {
@@ -75,7 +75,9 @@ const DIRECTIONS: Record<string, { allowed: (specifier: string) => boolean; wayO
   },
   server: {
     allowed: (specifier) =>
-      /^(@troupe\/(core(\/node-disk|\/internal)?|console|data|transport-ws)|s3mini|node:.*)$/.test(specifier),
+      /^(@troupe\/(core(\/node-disk|\/internal)?|console|data(\/internal)?|transport-ws)|s3mini|node:.*)$/.test(
+        specifier,
+      ),
     wayOut: 'server imports @troupe/core, console, data and transport-ws, s3mini and node: only',
   },
   demo: {
