@@ -100,6 +100,9 @@ importers:
       '@troupe/data':
         specifier: workspace:^
         version: link:../packages/data
+      '@troupe/server':
+        specifier: workspace:^
+        version: link:../packages/server
       '@troupe/strategies':
         specifier: workspace:^
         version: link:../packages/strategies
@@ -125,6 +128,9 @@ importers:
       '@grpc/proto-loader':
         specifier: 0.8.1
         version: 0.8.1
+      '@hono/node-server':
+        specifier: 2.1.13
+        version: 2.1.13(hono@4.13.28)
       '@nats-io/transport-node':
         specifier: 3.4.0
         version: 3.4.0
@@ -146,6 +152,9 @@ importers:
       esbuild:
         specifier: 0.28.2
         version: 0.28.2
+      hono:
+        specifier: 4.13.28
+        version: 4.13.28
       lmdb:
         specifier: 3.5.6
         version: 3.5.6
@@ -487,9 +496,27 @@ importers:
         specifier: workspace:^
         version: link:../transport-ws
     devDependencies:
+      '@hono/node-server':
+        specifier: 2.1.13
+        version: 2.1.13(hono@4.13.28)
+      '@troupe/testkit':
+        specifier: workspace:^
+        version: link:../testkit
+      '@troupe/workflows':
+        specifier: workspace:^
+        version: link:../workflows
+      express:
+        specifier: 5.3.0
+        version: 5.3.0
+      hono:
+        specifier: 4.13.28
+        version: 4.13.28
       s3mini:
         specifier: 1.0.2
         version: 1.0.2
+      zod:
+        specifier: 4.6.7
+        version: 4.6.7
 
   packages/socket.io:
     dependencies:

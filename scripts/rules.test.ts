@@ -109,7 +109,9 @@ test('the package troupe has each entry, dependency and optional peer of its pac
       .filter(([entry]) => entry !== './server')
       .map(([entry, target]) => [
         // These entries are at the top, like a transport.
-        name === 'core' || ['./postgres', './react'].includes(entry) ? entry : `./${name}${entry.slice(1)}`,
+        name === 'core' || ['./postgres', './react', './http-client'].includes(entry)
+          ? entry
+          : `./${name}${entry.slice(1)}`,
         {
           '@troupe/source': target['@troupe/source']!.replace('./', `./${folder}/`),
           types: target.types!.replace('./dist/', `./dist/${name}/`),

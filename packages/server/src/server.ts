@@ -4,6 +4,8 @@ import { resolve } from 'node:path'
 import { type ActorSystem, type CreateSystemOptions, checkOptions, InvalidOptionError, is } from '@troupe/core'
 import type { Engine } from '@troupe/data'
 import { webSocketTransport } from '@troupe/transport-ws'
+import { httpHandler } from './http/handler.ts'
+import { mount } from './http/node-exchange.ts'
 import { drainOnStop } from './http-drain.ts'
 import { launch } from './launch.ts'
 import { type Environment, listenError, Settings } from './settings.ts'
@@ -20,6 +22,8 @@ export interface ServerOptions extends Partial<Omit<CreateSystemOptions, 'transp
   readonly admit: NonNullable<CreateSystemOptions['admit']>
   /** Stores the data in a database, such as `postgres(pool)`, instead of `DATA_FOLDER`. The nodes then need no `SEEDS`. */
   readonly engine?: Engine | undefined
+  /** Whether the server has the routes of {@link httpHandler} below `/troupe`. Default true, and false with a `clientSecret`. */
+  readonly http?: boolean | undefined
   /** A stop waits this long for the HTTP requests in progress. Default 15,000. */
   readonly drainTimeoutMs?: number | undefined
   /** The settings. Default: `process.env`. */
@@ -27,8 +31,8 @@ export interface ServerOptions extends Partial<Omit<CreateSystemOptions, 'transp
 }
 
 /**
- * Starts a node with a store on disk and a console, and lets an HTTP server listen. Pages connect to that server at `/troupe`.
- * Without `SEEDS` or an `engine` the node runs alone, and opens no port for other nodes.
+ * Starts a node with a store on disk and a console, and lets an HTTP server listen. Pages connect to that server at `/troupe`,
+ * and HTTP clients use the routes below that path. Without `SEEDS` or an `engine` the node runs alone, and opens no port for other nodes.
  *
  * ```ts
  * const system = await startServer({ server: createServer(app), admit, expose })
@@ -47,6 +51,7 @@ export async function startServer({
   engine,
   env = process.env,
   drainTimeoutMs = 15_000,
+  http,
   ...options
 }: ServerOptions): Promise<ActorSystem> {
   if (server?.listening !== false) {
@@ -55,7 +60,11 @@ export async function startServer({
   }
   if (typeof options.admit !== 'function')
     throw new InvalidOptionError('startServer', 'admit', 'a function that authenticates each client', options.admit)
-  checkOptions('startServer', { drainTimeoutMs }, { drainTimeoutMs: is.number(0, Number.POSITIVE_INFINITY) })
+  checkOptions(
+    'startServer',
+    { drainTimeoutMs, http },
+    { drainTimeoutMs: is.number(0, Number.POSITIVE_INFINITY), http: is.boolean },
+  )
 
   const settings = new Settings('startServer', env)
   const host = settings.host()
@@ -73,6 +82,8 @@ export async function startServer({
   return launch({
     ...planStoredNode(settings, { port, transport, endpoint, portSetting: 'NODE_PORT', seeds, engine, options }),
     start: async (system, url) => {
+      // An HTTP client proves no secret, so the routes would bypass `clientSecret`.
+      if (http ?? options.clientSecret === undefined) mount(server, httpHandler(system, { origins }).node)
       drainOnStop(system, server, drainTimeoutMs)
       await once(server.listen(port, host), 'listening').catch((error) => {
         throw listenError(error, 'PORT', { host, port })

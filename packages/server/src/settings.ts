@@ -112,8 +112,9 @@ export class Settings {
     throw this.invalid('ROW_MEMORY_MIB', 'a number of MiB, such as 256, or "all"', text)
   }
 
-  isDevelopment(): boolean {
-    return this.#read('NODE_ENV') === 'development'
+  /** The options of `createSystem` that development mode replaces. */
+  development(): { readonly clientErrors?: 'all' } {
+    return this.#read('NODE_ENV') === 'development' ? { clientErrors: 'all' } : {}
   }
 
   /** The origins of the pages that may connect. */

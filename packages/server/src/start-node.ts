@@ -10,7 +10,7 @@ import { planStoredNode } from './stored-node.ts'
 export interface NodeOptions extends Partial<Omit<CreateSystemOptions, 'transport'>> {
   /** Stores the data and the member list in a database, such as `postgres(pool)`. `DATA_FOLDER`, `ZONE` and `SEEDS` are then ignored. */
   readonly engine?: Engine | undefined
-  /** Starts a node without a transport and without a store. It reads only `NAME` and the settings of the console. */
+  /** Starts a node without a transport and without a store. It reads only `NAME`, `NODE_ENV` and the settings of the console. */
   readonly local?: boolean | undefined
   /** The settings. Default: `process.env`. */
   readonly env?: Environment
@@ -75,7 +75,7 @@ function seedsOf(settings: Settings, options: Partial<CreateSystemOptions>): rea
 function planLocalNode(settings: Settings, options: Partial<CreateSystemOptions>): Plan {
   const console = settings.console()
   return {
-    system: { name: settings.name(`${hostname()}-${process.pid}`), ...options },
+    system: { name: settings.name(`${hostname()}-${process.pid}`), ...options, ...settings.development() },
     console,
     explain: (error) => listenError(error, 'CONSOLE_PORT', console),
   }

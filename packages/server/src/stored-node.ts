@@ -39,7 +39,7 @@ export function planStoredNode(settings: Settings, node: StoredNode): Omit<Launc
       ...(seeds.length > 0 && { seeds, membership: { minMembers: Math.floor(seeds.length / 2) + 1 } }),
       ...(secret !== undefined && { secret }),
       ...options,
-      ...(settings.isDevelopment() && { clientErrors: 'all' }),
+      ...settings.development(),
     },
     prepare: async (system) => {
       const place =

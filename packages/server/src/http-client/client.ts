@@ -1,0 +1,151 @@
+/** A client of `httpHandler` for scripts and edge functions. It needs only `fetch`, and imports only types from the other packages. */
+import type { MessageName, Payload, Protocol, Reply } from '@troupe/core'
+import type { StreamName, StreamRow } from '@troupe/data'
+import { Endpoint, type HttpClientOptions, type HttpRequestOptions, type HttpWaitOptions } from './endpoint.ts'
+import { toJson } from './tagged-json.ts'
+
+export { type HttpClientOptions, HttpError, type HttpRequestOptions, type HttpWaitOptions } from './endpoint.ts'
+
+/** The exposed parts of a cluster. Requests reject with an {@link HttpError}, or with the reason of their signal. */
+export interface HttpClient {
+  /** @param type the protocol of the entities, or the name of their type */
+  entities<P>(type: Protocol<P> | string): { get(key: string): HttpEntity<P> }
+  /** @param workflow its protocol, or its name */
+  workflows<P extends Flow>(workflow: Protocol<P> | string): HttpWorkflows<P>
+  queue<T>(name: string): {
+    /** Adds a job, and resolves once it is saved. */
+    add(payload: T, options?: HttpRequestOptions): Promise<{ readonly id: string; readonly isNew: boolean }>
+  }
+}
+
+/** Its followers and streams reconnect until their loop or their signal ends them, or the server rejects them. */
+export interface HttpEntity<P> {
+  ask<K extends MessageName<P>>(
+    name: K,
+    ...payloadAndOptions: [...payload: Payload<P, K>, options?: HttpRequestOptions]
+  ): Promise<Reply<P, K>>
+  /** Yields the answer to a read-only message: the current one, and each later one that differs. */
+  follow<K extends MessageName<P>>(
+    name: K,
+    ...payloadAndOptions: [...payload: Payload<P, K>, options?: HttpWaitOptions]
+  ): AsyncGenerator<Reply<P, K>, void, undefined>
+  /** Yields the rows after a key, each once and in order, and waits for new ones. */
+  stream<K extends StreamName<P>>(
+    name: K,
+    after?: number,
+    options?: HttpWaitOptions,
+  ): AsyncGenerator<StreamRow<P, K>, void, undefined>
+}
+
+/** The protocol of a workflow. */
+export interface Flow {
+  run: (input: never) => unknown
+}
+
+export interface HttpWorkflows<P extends Flow> {
+  /** Starts a run, unless one with that id exists. @returns whether the run is new, once it is saved */
+  start(id: string, ...start: [...input: Payload<P, 'run'>, options?: HttpRequestOptions]): Promise<boolean>
+  /** The run with an id, which need not exist. */
+  get(id: string): HttpRun<P>
+}
+
+export interface HttpRun<P extends Flow> {
+  /** @returns null if no run has this id */
+  status(options?: HttpRequestOptions): Promise<HttpRunInfo | null>
+  /** Yields the `status`: the current one, and each later one, until the run has ended. */
+  follow(options?: HttpWaitOptions): AsyncGenerator<HttpRunInfo | null, void, undefined>
+  /** Yields the published values after a key, each once and in order, until the run has ended. */
+  output(
+    after?: number,
+    options?: HttpWaitOptions,
+  ): AsyncGenerator<{ readonly key: number; readonly value: unknown }, void, undefined>
+  /** Waits until the run has ended, also through outages. @returns rejects with `RUN_FAILED`, `RUN_CANCELLED` or `RUN_NOT_FOUND` */
+  result(options?: HttpWaitOptions): Promise<Reply<P, 'run'>>
+  signal<K extends Exclude<MessageName<P>, 'run'>>(
+    name: K,
+    ...payloadAndOptions: [...payload: Payload<P, K>, options?: HttpRequestOptions]
+  ): Promise<void>
+  /** Stops the run, and undoes its steps. @returns false if it does not exist, has ended or is already undoing */
+  cancel(options?: HttpRequestOptions): Promise<boolean>
+}
+
+/** The `RunInfo` of `troupe/workflows`. */
+export interface HttpRunInfo {
+  readonly id: string
+  readonly status: 'running' | 'undoing' | 'blocked' | 'completed' | 'failed' | 'cancelled'
+  readonly startedMs: number
+  readonly endedMs: number | null
+  readonly steps: number
+  readonly pending: readonly string[]
+  readonly error: { readonly reason: string; readonly message: string; readonly step: string | null } | null
+  readonly version: number
+  readonly progress?: unknown
+}
+
+/**
+ * Makes a client. It opens no connection, and needs no stop.
+ *
+ * ```ts
+ * const troupe = httpClient('https://app.example.org/troupe', { token })
+ * await troupe.queue<Mail>('mails').add(mail, { id: 'welcome-ada' })
+ * ```
+ * @param url the address of the handler. A page may pass a path
+ */
+export function httpClient(url: string | URL, options: HttpClientOptions = {}): HttpClient {
+  const endpoint = new Endpoint(String(url), options)
+  const client = {
+    entities: (type: Named) => ({ get: (key: string) => entityAt(endpoint, pathOf('entities', nameOf(type), key)) }),
+    workflows: (type: Named) => ({
+      async start(id: string, input: unknown, options?: HttpRequestOptions) {
+        const answer = await endpoint.post(pathOf('workflows', nameOf(type), id), input, options, true)
+        return (answer as { readonly isNew: boolean }).isNew
+      },
+      get: (id: string) => runAt(endpoint, pathOf('workflows', nameOf(type), id)),
+    }),
+    queue: (name: string) => ({
+      add: (payload: unknown, options?: HttpRequestOptions) => endpoint.post(pathOf('queues', name), payload, options),
+    }),
+  }
+  // The interfaces give the messages their types.
+  return client as unknown as HttpClient
+}
+
+type Named = string | { readonly id: string }
+
+function nameOf(type: Named): string {
+  return typeof type === 'string' ? type : type.id
+}
+
+function entityAt(endpoint: Endpoint, path: string): object {
+  return {
+    ask: (name: string, payload: unknown, options?: HttpRequestOptions) =>
+      endpoint.post(path + pathOf(name), payload, options),
+    follow(name: string, payload: unknown, options?: HttpWaitOptions) {
+      const query = payload === undefined ? '' : `?payload=${encodeURIComponent(toJson(payload))}`
+      return endpoint.events(path + pathOf(name, 'follow') + query, options)
+    },
+    stream: (name: string, after = 0, options?: HttpWaitOptions) =>
+      endpoint.events(`${path + pathOf(name)}/stream?after=${after}`, options),
+  }
+}
+
+function runAt(endpoint: Endpoint, path: string): object {
+  return {
+    status: (options?: HttpRequestOptions) =>
+      endpoint.get(path, options).catch((error) => (error?.code === 'RUN_NOT_FOUND' ? null : Promise.reject(error))),
+    follow: (options?: HttpWaitOptions) => endpoint.events(`${path}/follow`, options),
+    output: (after = 0, options?: HttpWaitOptions) => endpoint.events(`${path}/output?after=${after}`, options),
+    result: (options?: HttpWaitOptions) => endpoint.get(`${path}/result`, { ...options, timeoutMs: Infinity }),
+    signal: (name: string, payload: unknown, options?: HttpRequestOptions) =>
+      endpoint.post(path + pathOf('signals', name), payload, options),
+    cancel: (options?: HttpRequestOptions) => endpoint.post(`${path}/cancel`, undefined, options, true),
+  }
+}
+
+/** @throws {TypeError} for a segment that would lead to another route, because `fetch` resolves dots even if they are encoded */
+function pathOf(...segments: readonly string[]): string {
+  for (const segment of segments)
+    if (typeof segment !== 'string' || /^\.{0,2}$/.test(segment))
+      throw new TypeError(`${JSON.stringify(segment)} cannot be a key or a name over HTTP; use another string`)
+  return segments.map((segment) => `/${encodeURIComponent(segment)}`).join('')
+}

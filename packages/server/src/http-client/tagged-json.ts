@@ -1,0 +1,90 @@
+/** JSON in which an object with one field, such as `{"$date":"..."}`, stands for a value that JSON lacks. Both sides use it. */
+
+/** Each reads the content of its field. @returns null for an invalid one */
+const TAGS: Readonly<Record<string, (content: unknown) => { readonly value: unknown } | null>> = {
+  $undefined: () => ({ value: undefined }),
+  // The length is that of the largest integer of a message.
+  $bigint: (text) => (matches(text, /^-?\d{1,2466}$/) ? { value: BigInt(text) } : null),
+  $number: (text) => (matches(text, /^(NaN|-?Infinity|-?\d[\d.e+-]*)$/) ? { value: Number(text) } : null),
+  $date: (text) =>
+    typeof text === 'string' && !Number.isNaN(new Date(text).getTime()) ? { value: new Date(text) } : null,
+  $bytes: (text) => (typeof text === 'string' ? { value: bytesOf(text) } : null),
+  $set: (items) => (Array.isArray(items) ? { value: new Set(items.map(revived)) } : null),
+  $map: (pairs) =>
+    Array.isArray(pairs) && pairs.every((pair) => Array.isArray(pair) && pair.length === 2)
+      ? { value: new Map(pairs.map(revived) as [unknown, unknown][]) }
+      : null,
+  $object: (object) => (isPlain(object) ? { value: revivedFields(object) } : null),
+}
+
+/** @throws {TypeError} for a value that has no JSON form, such as a ref */
+export function toJson(value: unknown): string {
+  return JSON.stringify(tagged(value))
+}
+
+/** Replaces the tags in the result of `JSON.parse`, in place. @throws for an invalid tag */
+export function revived(json: unknown): unknown {
+  if (Array.isArray(json)) return json.map(revived)
+  if (!isPlain(json)) return json
+  const tag = tagOf(json)
+  if (tag === null) return revivedFields(json)
+  const read = TAGS[tag]!(json[tag])
+  if (read === null) throw new TypeError(`the content of "${tag}" is invalid`)
+  return read.value
+}
+
+function revivedFields(object: Record<string, unknown>): object {
+  for (const name of Object.keys(object)) object[name] = revived(object[name])
+  return object
+}
+
+function tagged(value: unknown): unknown {
+  if (typeof value === 'number') return isExact(value) ? value : { $number: String(value) }
+  if (value === null || typeof value === 'string' || typeof value === 'boolean') return value
+  if (value === undefined) return { $undefined: true }
+  if (typeof value === 'bigint') return { $bigint: String(value) }
+  if (Array.isArray(value)) return Array.from(value, tagged)
+  if (value instanceof Date) return { $date: value.toISOString() }
+  if (value instanceof Uint8Array) return { $bytes: base64Of(value) }
+  if (value instanceof Set) return { $set: tagged([...value]) }
+  if (value instanceof Map) return { $map: tagged([...value]) }
+  if (!isPlain(value)) throw new TypeError(`${(value as object).constructor?.name} has no JSON form; send plain data`)
+  const fields = Object.entries(value).filter(([, field]) => field !== undefined)
+  const object = Object.fromEntries(fields.map(([name, field]) => [name, tagged(field)]))
+  return tagOf(object) === null ? object : { $object: object }
+}
+
+/** A server rejects an integer beyond 2^53, because its digits may have been lost. From 1e21 on, JSON has an exponent. */
+function isExact(number: number): boolean {
+  const size = Math.abs(number)
+  return size <= Number.MAX_SAFE_INTEGER || (size >= 1e21 && size < Infinity)
+}
+
+function tagOf(object: object): string | null {
+  const names = Object.keys(object)
+  return names.length === 1 && Object.hasOwn(TAGS, names[0]!) ? names[0]! : null
+}
+
+/** Also true for an object of another realm. */
+function isPlain(value: unknown): value is Record<string, unknown> {
+  if (typeof value !== 'object' || value === null) return false
+  const prototype = Object.getPrototypeOf(value)
+  return prototype === null || Object.getPrototypeOf(prototype) === null
+}
+
+function matches(text: unknown, pattern: RegExp): text is string {
+  return typeof text === 'string' && pattern.test(text)
+}
+
+function base64Of(bytes: Uint8Array): string {
+  let text = ''
+  for (let at = 0; at < bytes.length; at += 4_096) text += String.fromCharCode(...bytes.subarray(at, at + 4_096))
+  return btoa(text)
+}
+
+function bytesOf(base64: string): Uint8Array {
+  const text = atob(base64)
+  const bytes = new Uint8Array(text.length)
+  for (let at = 0; at < text.length; at++) bytes[at] = text.charCodeAt(at)
+  return bytes
+}

@@ -1,0 +1,98 @@
+import type { Exchange, ResponseHeaders, ResponseStream } from './exchange.ts'
+
+const utf8 = new TextEncoder()
+
+/** A `Request` of the Fetch API. */
+export class FetchExchange implements Exchange {
+  readonly method: string
+  readonly url: string
+  readonly headers: Exchange['headers']
+  readonly address: string
+  readonly #request: Request
+  readonly #send: (response: Response) => void
+  /** Servers report a lost client by the signal of the request, by cancelling the body of the response, or by both. */
+  readonly #closeListeners: (() => void)[] = []
+
+  constructor(request: Request, address: string, send: (response: Response) => void) {
+    const { pathname, search } = new URL(request.url)
+    this.method = request.method
+    this.url = pathname + search
+    const headers: Record<string, string> = {}
+    request.headers.forEach((value, name) => {
+      headers[name] = value
+    })
+    this.headers = headers
+    this.address = address
+    this.#request = request
+    this.#send = send
+  }
+
+  get isBodyUsed(): boolean {
+    return this.#request.bodyUsed
+  }
+
+  async read(maxBytes: number): Promise<Uint8Array | null> {
+    // The server holds a client to this length. A stream takes half the time of a request in the bench `handler`.
+    if (Number(this.headers['content-length']) <= maxBytes) {
+      const body = new Uint8Array(await this.#request.arrayBuffer())
+      return body.length <= maxBytes ? body : null
+    }
+    const reader = this.#request.body?.getReader()
+    const chunks: Uint8Array[] = []
+    let size = 0
+    for (let next = await reader?.read(); next?.done === false; next = await reader!.read()) {
+      size += next.value.length
+      // Cancelling the body would make some servers close the connection before the response.
+      if (size > maxBytes) return null
+      chunks.push(next.value)
+    }
+    return Buffer.concat(chunks)
+  }
+
+  respond(status: number, headers: ResponseHeaders, body: string | null): void {
+    this.#send(new Response(body, { status, headers }))
+  }
+
+  open(headers: ResponseHeaders): ResponseStream {
+    /** Null once the body is cancelled. */
+    let body: ReadableStreamDefaultController<Uint8Array> | null = null
+    let taken: (() => void) | null = null
+    const stream = new ReadableStream<Uint8Array>({
+      start: (controller) => {
+        body = controller
+      },
+      pull: () => {
+        taken?.()
+        taken = null
+      },
+      cancel: () => {
+        body = null
+        this.#closed()
+      },
+    })
+    this.#send(new Response(stream, { headers }))
+    return {
+      write: (text) =>
+        new Promise((resolve) => {
+          taken = resolve
+          body?.enqueue(utf8.encode(text))
+        }),
+      end: (last) => {
+        if (taken !== null) return body?.error(new Error('the client has stopped reading its events'))
+        if (last !== '') body?.enqueue(utf8.encode(last))
+        body?.close()
+      },
+    }
+  }
+
+  onClose(listener: () => void): void {
+    const { signal } = this.#request
+    if (signal.aborted) return void listener()
+    this.#closeListeners.push(listener)
+    signal.addEventListener('abort', () => this.#closed())
+  }
+
+  #closed(): void {
+    for (const listener of this.#closeListeners.splice(0)) listener()
+  }
+}

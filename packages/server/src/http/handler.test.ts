@@ -1,0 +1,499 @@
+// Tests of `httpHandler` through `Request` and `Response`, on virtual time.
+import { createSystem, protocol } from '@troupe/core'
+import { entitiesOf } from '@troupe/data'
+import { entities as clientEntities } from '@troupe/data/client'
+import { World } from '@troupe/testkit'
+import { queue, queueOf, workflowsOf } from '@troupe/workflows'
+import { queue as clientQueue, workflows as clientWorkflows } from '@troupe/workflows/client'
+import test from 'ava'
+import { Board, Refund, SECRET, Shop } from '../testing/shop.ts'
+import { httpHandler } from './handler.ts'
+
+const APP = 'https://app.example'
+const JSON_TYPE = { 'content-type': 'application/json' }
+
+async function setUp(options = {}) {
+  const world = new World({ seed: 1, mode: 'fifo', turnLimitMs: 60_000, trap: false })
+  const shop = new Shop()
+  const [logged, visitors] = [[], []]
+  const admit = (visitor) => {
+    visitors.push(visitor)
+    const id = visitor.token ?? visitor.headers.cookie
+    return id === undefined ? null : { id }
+  }
+  let node = null
+  world.add('a', async (machine) => {
+    const log = (_level, _path, line, error) => logged.push(`${line}: ${error?.message}`)
+    const expose = [...shop.expose, entitiesOf(protocol('late'), { messages: ['get'] })]
+    const system = await machine.createSystem({ membership: { foundAfterMs: 100 }, admit, expose, log, ...options })
+    node = { system, ...shop.join(system), handler: httpHandler(system, { origins: [APP] }) }
+  })
+  await world.start()
+  await world.advance(1_000)
+  const during = (work) => world.during(work, 300_000)
+  const send = (path, { as = 'ada', headers, ...init } = {}) => {
+    const all = { ...(as !== null && { authorization: `Bearer ${as}` }), ...headers }
+    return node.handler.fetch(new Request(`${APP}/troupe/${path}`, { ...init, headers: all, duplex: 'half' }))
+  }
+  const read = async (response) => {
+    const text = await response.text()
+    const headers = Object.fromEntries(response.headers)
+    return {
+      status: response.status,
+      headers,
+      text,
+      body: /json/.test(headers['content-type']) ? JSON.parse(text) : null,
+    }
+  }
+  const get = (path, init) => during(send(path, init).then(read))
+  const raw = (path, body, init = {}) => get(path, { method: 'POST', body, headers: JSON_TYPE, ...init })
+  const post = (path, value, { headers, ...init } = {}) =>
+    raw(path, JSON.stringify(value), { ...init, headers: { ...JSON_TYPE, ...headers } })
+  /** Reads all events in the background. */
+  const listen = async (path, init) => {
+    const response = await during(send(path, init))
+    const reader = response.body.pipeThrough(new TextDecoderStream()).getReader()
+    const seen = { text: '', isOver: false, close: () => reader.cancel() }
+    const fields = (name) => [...seen.text.matchAll(new RegExp(`^${name}: (.*)$`, 'gm'))].map(([, text]) => text)
+    void (async () => {
+      for (let next = await reader.read(); !next.done; next = await reader.read()) seen.text += next.value
+      seen.isOver = true
+    })()
+    await world.advance(100)
+    return Object.assign(seen, { fields, values: () => fields('data').map((text) => JSON.parse(text)) })
+  }
+  const write = async (...notes) => {
+    for (const note of notes) await during(node.boards.get('ada').ask('write', note))
+    await world.advance(100)
+  }
+  const page = async (token) => {
+    const created = {}
+    const seeds = [node.system.address]
+    world.add(token, (machine) => machine.createClient({ seeds, token }).then((one) => (created.system = one)), true)
+    await during(world.boot(token))
+    return created.system
+  }
+  return { ...node, world, shop, logged, visitors, during, send, get, raw, post, listen, write, page }
+}
+
+const problem = (status, code, more) => ({
+  status,
+  headers: { 'content-type': 'application/problem+json' },
+  body: { type: 'about:blank', status, code, ...more },
+})
+const BOARD = 'entities/board/ada'
+const RUN = 'workflows/refund/ada-1'
+
+// Asks
+
+test('a POST asks an entity as its caller, and the handler gets the output of the schema', async (t) => {
+  const { post, boards, during } = await setUp()
+  t.like(await post(`${BOARD}/write`, ' tea '), { status: 200, text: '1', headers: { 'cache-control': 'no-store' } })
+  t.like(await post(`${BOARD}/whoami`), { status: 200, body: 'ada' })
+  t.deepEqual(await during(boards.get('ada').ask('lines', 0)), [{ key: 1, value: 'tea' }])
+  t.like(await post(`${BOARD}/clear`), { status: 204, text: '' })
+})
+
+test('a request that admit, the rules or a schema rejects starts nothing', async (t) => {
+  const { post, get, shop } = await setUp()
+  const anonymous = await post(`${BOARD}/write`, 'x', { as: null })
+  t.like(anonymous, problem(401, 'UNAUTHENTICATED', { title: 'Unauthorized', outcome: 'not-sent' }))
+  t.is(anonymous.headers['www-authenticate'], 'Bearer')
+  t.like(await post('entities/nothing/ada/write', 'x', { as: null }), problem(401, 'UNAUTHENTICATED'))
+  t.like(await post(`${BOARD}/write`, 'x', { as: 'eve' }), problem(403, 'ACCESS_DENIED'))
+  for (const path of ['count/follow', 'lines/stream'])
+    t.like(await get(`${BOARD}/${path}`, { as: 'eve' }), problem(403, 'ACCESS_DENIED'))
+  t.like(await post(`${BOARD}/write`, 5), problem(422, 'INVALID_PAYLOAD'))
+  for (const name of ['hidden', '$start', 'constructor', '__proto__'])
+    t.like(await post(`${BOARD}/${name}`), problem(404, 'NOT_FOUND'))
+  const others = ['entities/nothing/ada/write', 'entities/refund/ada/start', 'entities/queue-mails/0/add', 'queues/x']
+  for (const path of [...others, 'workflows/board/ada', 'entities/board//write', BOARD, `${BOARD}/count/x`, 'x'])
+    t.like(await post(path), problem(404, 'NOT_FOUND'), path)
+  t.like(await get(`${BOARD}/write`), { status: 405, headers: { allow: 'POST' } })
+  t.like(await post('entities/late/ada/get'), { status: 503, headers: { 'retry-after': '1' } })
+  t.deepEqual(shop.started, [])
+})
+
+test('a bad body, key or header gets a clear problem, and starts nothing', async (t) => {
+  const { raw, get, shop } = await setUp()
+  const echo = `${BOARD}/echo`
+  for (const type of ['text/plain', 'application/x-www-form-urlencoded', 'application/json; charset=utf-16'])
+    t.like(await raw(echo, '1', { headers: { 'content-type': type } }), problem(415, 'UNSUPPORTED_MEDIA_TYPE'))
+  t.is((await raw(echo, Uint8Array.of(49), { headers: {} })).status, 415)
+  t.is((await raw(echo, '1', { headers: { ...JSON_TYPE, 'content-encoding': 'gzip' } })).status, 415)
+  const bodies = [
+    ['{"a":', /not valid JSON/],
+    ['['.repeat(500_000), /nested more than 48/],
+    ['{"id":9007199254740993}', /9007199254740993 is too large.*as a string/],
+    ['[-18446744073709551615]', /too large/],
+    ['1e999', /too large/],
+    ['{"a":{"__proto__":{}}}', /__proto__/],
+    ['{"$date":"soon"}', /\$date/],
+    ['{"$bytes":"!"}', /not valid/],
+    [JSON.stringify({ $set: Array.from({ length: 4_097 }, (_, i) => i) }), /use arrays/],
+    [Uint8Array.of(34, 0xff, 34), /UTF-8/],
+  ]
+  for (const [body, detail] of bodies) {
+    const response = await raw(echo, body)
+    t.like(response, problem(400, 'MALFORMED_REQUEST', { outcome: 'not-sent' }))
+    t.regex(response.body.detail, detail)
+  }
+  const endless = new ReadableStream({ pull: (controller) => controller.enqueue(new Uint8Array(65_536)) })
+  t.like(await raw(echo, endless), problem(413, 'PAYLOAD_TOO_LARGE'))
+  for (const key of ['ada%ff', `ada${'x'.repeat(510)}`]) t.is((await raw(`entities/board/${key}/echo`)).status, 400)
+  t.is((await raw(echo, '1', { headers: { ...JSON_TYPE, 'idempotency-key': 'x'.repeat(129) } })).status, 400)
+  for (const path of ['lines/stream?after=-1', 'page/follow?payload={'])
+    t.is((await get(`${BOARD}/${path}`)).status, 400)
+  t.deepEqual(shop.started, [])
+})
+
+test('a byte-order mark, a trailing slash, another letter case and an encoded slash give the clean result', async (t) => {
+  const { raw, shop } = await setUp()
+  const headers = { 'Content-Type': 'Application/JSON; Charset="UTF-8"', AUTHORIZATION: 'bearer ada' }
+  t.like(await raw('entities/board/ada%2F%C3%BC%20+/write/?x=1', '\uFEFF"tea"', { as: null, headers }), { body: 1 })
+  t.deepEqual(shop.started, ['ada/ü +'])
+  const deep = `${'['.repeat(48)}${']'.repeat(48)}`
+  const text = String.raw`["\\",9007199254740991,"[[9007199254740993\"",0.12345678901234568,{"$ref":1}]`
+  for (const body of [deep, text]) t.is((await raw(`${BOARD}/echo`, body)).text, body)
+})
+
+test('Idempotency-Key gives a repeated request its first answer, for each caller apart', async (t) => {
+  const { post } = await setUp()
+  const write = (key, as = 'ada') => post(`${BOARD}/write`, 'x', { as, headers: { 'idempotency-key': key } })
+  const counts = []
+  for (const [key, as] of [['k'], ['k'], ['"k"'], ['k', 'a'], ['other']]) counts.push((await write(key, as)).body)
+  t.deepEqual(counts, [1, 1, 1, 2, 3])
+  t.like(
+    await post(`${BOARD}/clear`, undefined, { headers: { 'idempotency-key': 'k' } }),
+    problem(422, 'INVALID_OPTION'),
+  )
+})
+
+test('HTTP and WebSocket requests of a caller share one rate limit, and Retry-After says when it ends', async (t) => {
+  const { post, page, during, world } = await setUp({ clientRate: { perSecond: 0.1, burst: 2 } })
+  const board = clientEntities(await page('ada'), Board).get('ada')
+  await during(board.ask('count'))
+  t.is((await post(`${BOARD}/count`)).status, 200)
+  const limited = await post(`${BOARD}/count`)
+  t.like(limited, problem(429, 'RATE_LIMITED', { outcome: 'not-sent' }))
+  t.is((await post('entities/board/eve/echo', 'x'.repeat(40_000), { as: 'eve' })).status, 200)
+  t.is((await post('entities/board/eve/count', undefined, { as: 'eve' })).status, 429, 'a large body counts more')
+  await world.advance(1_000 * (limited.headers['retry-after'] - 1.5))
+  t.is((await post(`${BOARD}/count`)).status, 429)
+  await world.advance(1_500)
+  t.is((await post(`${BOARD}/count`)).status, 200)
+})
+
+test('a cookie alone admits no request from another origin', async (t) => {
+  const { post, get, visitors } = await setUp()
+  const withCookie = (headers) => ({ as: null, headers: { cookie: 'ada', ...headers } })
+  const foreign = [
+    { origin: 'https://evil.example' },
+    { origin: 'null' },
+    { 'sec-fetch-site': 'cross-site' },
+    { 'sec-fetch-site': 'same-site', referer: 'https://blog.app.example/' },
+    { referer: 'http://evil.example/' },
+  ]
+  for (const headers of foreign) {
+    t.like(await post(`${BOARD}/count`, undefined, withCookie(headers)), problem(403, 'ORIGIN_REFUSED'))
+    t.like(await get(`${BOARD}/count/follow`, withCookie(headers)), problem(403, 'ORIGIN_REFUSED'))
+  }
+  const preflight = await get(`${BOARD}/count`, { method: 'OPTIONS', as: null, headers: foreign[0] })
+  t.is(preflight.headers['access-control-allow-origin'], undefined)
+  t.deepEqual(visitors, [])
+
+  await post(`${BOARD}/count`, undefined, { ...withCookie(foreign[0]), as: 'junk' })
+  t.like(visitors[0], { token: 'junk', headers: { cookie: undefined } })
+  for (const headers of [{}, { origin: APP }, { origin: 'https://own.example', 'sec-fetch-site': 'same-origin' }])
+    t.like(await post(`${BOARD}/whoami`, undefined, withCookie(headers)), { body: 'ada' })
+  const asked = { origin: APP, 'access-control-request-headers': 'idempotency-key' }
+  t.like(await get(`${BOARD}/count`, { method: 'OPTIONS', as: null, headers: asked }), {
+    status: 204,
+    headers: { 'access-control-allow-origin': APP, 'access-control-allow-headers': 'idempotency-key' },
+  })
+})
+
+// Errors
+
+test('a replied error reaches the client, and any other one only as an id that the log has', async (t) => {
+  const { post, get, logged } = await setUp()
+  t.like(await post(`${BOARD}/refuse`), problem(422, 'REPLY_ERROR', { detail: 'not today', outcome: 'failed' }))
+  t.like(await post(`${BOARD}/refuse`, 'CLOSED'), problem(422, 'CLOSED'))
+  t.like(await post(`${BOARD}/refuse`, 'NOT_FOUND'), problem(404, 'NOT_FOUND'))
+  for (const response of [await post(`${BOARD}/leak`), await get(`${BOARD}/leak/follow`)]) {
+    t.like(response, problem(500, 'INTERNAL', { outcome: 'failed' }))
+    t.false(response.text.includes(SECRET))
+    t.true(logged.some((line) => line.includes(response.body.errorId) && line.includes(SECRET)))
+  }
+  t.like(await get(`${BOARD}/clear/follow`), problem(422, 'INVALID_OPTION'))
+  t.like(await post(`${BOARD}/self`), problem(500, 'INTERNAL', { outcome: 'unknown' }))
+})
+
+test('an ask without an answer gets 504 after the time of Prefer: wait', async (t) => {
+  const { post, world } = await setUp()
+  const startMs = world.nowMs
+  const response = await post(`${BOARD}/hang`, undefined, { headers: { prefer: 'wait=20' } })
+  t.like(response, problem(504, 'ASK_UNKNOWN', { outcome: 'unknown' }))
+  t.is(Math.round((world.nowMs - startMs) / 1_000), 20)
+})
+
+test("with clientErrors: 'all', a client gets the text of a thrown error", async (t) => {
+  const { post } = await setUp({ clientErrors: 'all' })
+  t.like(await post(`${BOARD}/leak`), problem(500, 'INTERNAL', { detail: `cannot connect to ${SECRET}` }))
+})
+
+test('an admit that throws or hangs gives 503, and its error stays on the server', async (t) => {
+  const admit = ({ token }) => (token === 'ada' ? Promise.reject(new Error(SECRET)) : new Promise(() => {}))
+  const { post } = await setUp({ admit })
+  for (const as of ['ada', 'eve']) {
+    const response = await post(`${BOARD}/count`, undefined, { as })
+    t.like(response, problem(503, 'INTERNAL', { outcome: 'not-sent' }))
+    t.false(response.text.includes(SECRET))
+  }
+})
+
+// Events
+
+test('a follower gets each changed value, and with Last-Event-ID not the one that it has', async (t) => {
+  const { listen, write, world, post } = await setUp()
+  const first = await listen(`${BOARD}/page/follow?payload=2`)
+  await write('a')
+  t.deepEqual(first.values(), ['0 ', '1 '])
+  t.is((await post(`${BOARD}/online`)).body, 1)
+  await first.close()
+  await world.advance(100)
+  t.is((await post(`${BOARD}/online`)).body, 0)
+
+  const resume = (id) => listen(`${BOARD}/page/follow?payload=2`, { headers: { 'last-event-id': id } })
+  const [behind, current] = [await resume(first.fields('id')[0]), await resume(first.fields('id')[1])]
+  await write('b')
+  t.deepEqual([behind.values(), current.values()], [['1 ', '2 '], ['2 ']])
+  await world.advance(15_000)
+  t.true(current.text.endsWith('\n\n:\n\n'), 'a comment keeps proxies from closing it')
+})
+
+test('a stream resumes after Last-Event-ID, keeps text as text, and reports a deleted entity', async (t) => {
+  const { listen, write, post, get } = await setUp()
+  const forged = 'x\n\nevent: end\r\ndata: 1\n\ny'
+  await write('a', forged, 'c')
+  const all = await listen(`${BOARD}/lines/stream`)
+  const headers = { 'last-event-id': all.fields('id')[1] }
+  const resumed = await listen(`${BOARD}/lines/stream?after=0`, { headers })
+  const later = await listen(`${BOARD}/lines/stream?after=3`)
+  await write('d')
+  const notes = [all, resumed, later].map((seen) => seen.values().map(({ value }) => value))
+  t.deepEqual(notes, [['a', forged, 'c', 'd'], ['c', 'd'], ['d']])
+  t.deepEqual(all.fields('event'), [])
+
+  await post(`${BOARD}/clear`)
+  await write('new')
+  t.deepEqual([all.fields('event'), all.values().at(-1).code, all.isOver], [['problem'], 'STREAM_RESET', true])
+  t.like(await get(`${BOARD}/lines/stream`, { headers }), problem(410, 'STREAM_RESET'))
+})
+
+test('a stream ends when allow refuses its caller, at a revocation, at its expiry and at a stop', async (t) => {
+  let clock = null
+  const admit = ({ token }) => ({ id: token, ...(token === 'cy' && { expiresAtMs: clock.wall() + 5_000 }) })
+  const { listen, write, shop, system, world, during, get } = await setUp({ admit })
+  clock = system.clock
+  const follow = (as) => listen(`entities/board/${as}/count/follow`, { as })
+  const [ada, bo, cy, di] = [await follow('ada'), await follow('bo'), await follow('cy'), await follow('di')]
+  shop.banned.add('ada')
+  await write('secret')
+  t.like(ada.values(), [0, { code: 'ACCESS_DENIED' }])
+  await during(system.revoke({ id: 'bo' }))
+  await world.advance(100)
+  t.like(bo.values(), [0, { code: 'UNAUTHENTICATED' }])
+  t.deepEqual([ada.isOver, bo.isOver, cy.isOver], [true, true, false])
+  await world.advance(5_000)
+  t.deepEqual([cy.isOver, di.isOver], [true, false])
+  await during(system.stop())
+  t.deepEqual([di.isOver, di.values()], [true, [0]])
+  t.like(await get(`${BOARD}/count/follow`), problem(503, 'UNAVAILABLE'))
+})
+
+test('a revocation refuses a request whose admit is still running', async (t) => {
+  let release = null
+  const admit = () => new Promise((resolve) => (release = () => resolve({ id: 'ada' })))
+  const { send, system, during } = await setUp({ admit })
+  const response = send(`${BOARD}/count`, { method: 'POST' })
+  await during(system.revoke({ id: 'ada' }))
+  release()
+  t.is((await during(response)).status, 401)
+})
+
+test('a reader that stalls holds one chunk, delays no other reader, and is dropped after a minute', async (t) => {
+  const { send, listen, write, during, world, post } = await setUp()
+  const [slow, stalled] = [await during(send(`${BOARD}/count/follow`)), await during(send(`${BOARD}/count/follow`))]
+  const quick = await listen(`${BOARD}/count/follow`)
+  await write('a', 'b', 'c')
+  t.is(quick.values().at(-1), 3)
+  const reader = slow.body.pipeThrough(new TextDecoderStream()).getReader()
+  t.regex((await during(reader.read())).value, /data: 0\n\n$/)
+  t.regex((await during(reader.read())).value, /data: 3\n\n$/)
+  await reader.cancel()
+  await world.advance(76_000)
+  await t.throwsAsync(stalled.text(), { message: /stopped reading/ })
+  t.is((await post(`${BOARD}/online`)).body, 1)
+})
+
+test('above clientMemoryBytes, the caller with the most unread events loses its streams', async (t) => {
+  const { send, listen, write, during } = await setUp({ clientMemoryBytes: 250_000 })
+  const quick = await listen(`${BOARD}/count/follow`)
+  const unread = []
+  for (let i = 0; i < 3; i++)
+    unread.push(await during(send('entities/board/eve/page/follow?payload=100000', { as: 'eve' })))
+  await write('a')
+  await t.throwsAsync(unread[0].text())
+  t.deepEqual([quick.isOver, quick.values()], [false, [0, 1]])
+})
+
+test('a caller has at most 256 streams of one entity', async (t) => {
+  const { send, get, during } = await setUp()
+  const open = await during(Promise.all(Array.from({ length: 256 }, () => send(`${BOARD}/count/follow`))))
+  t.like(await get(`${BOARD}/count/follow`), problem(429, 'TOO_MANY_STREAMS'))
+  await open[0].body.cancel()
+  t.is((await during(send(`${BOARD}/count/follow`))).status, 200)
+})
+
+// Workflows and queues
+
+test('a client starts, follows, signals and awaits a run, and another caller can do none of it', async (t) => {
+  const { post, get, send, listen, world, during, refunds } = await setUp()
+  for (const path of ['', '/result', '/output']) t.like(await get(RUN + path), problem(404, 'RUN_NOT_FOUND'))
+  t.like(await post(`${RUN}/signals/approve`, true), problem(404, 'RUN_NOT_FOUND'))
+  t.like(await post(RUN, { cents: 'many' }), problem(422, 'INVALID_PAYLOAD'))
+  t.is(await during(refunds.get('ada-1').status()), null)
+  t.like(await post(RUN, { cents: 5 }), { status: 201, body: { id: 'ada-1', isNew: true } })
+  t.like(await post(RUN, { cents: 6 }), { status: 200, body: { isNew: false } })
+
+  const eve = { as: 'eve' }
+  for (const path of ['', '/follow', '/output', '/result']) t.is((await get(RUN + path, eve)).status, 403)
+  for (const path of ['', '/signals/approve', '/cancel']) t.is((await post(RUN + path, true, eve)).status, 403)
+  t.is((await post(`${RUN}/signals/poke`)).status, 404)
+  t.is((await post(`${RUN}/signals/approve`, 'yes')).status, 422)
+  t.is((await post('workflows/refund/%24troupe%2Fretention', { cents: 1 }, { as: '$' })).status, 422)
+
+  const [status, output] = [await listen(`${RUN}/follow`), await listen(`${RUN}/output`)]
+  t.like(await get(`${RUN}/result`), { status: 202, headers: { 'retry-after': '1' }, body: { status: 'running' } })
+  const result = send(`${RUN}/result`).then((response) => response.json())
+  const once = { headers: { 'idempotency-key': 'k' } }
+  t.is((await post(`${RUN}/signals/approve`, true, once)).status, 204)
+  t.is(await during(result), 'refunded 5')
+  t.is((await post(`${RUN}/signals/approve`, true, once)).status, 204)
+  t.like(await post(`${RUN}/signals/approve`, true), problem(409, 'RUN_ENDED'))
+  await world.advance(100)
+  t.like(status.values().at(-2), { status: 'completed', progress: 'approved' })
+  t.deepEqual(output.values(), [{ key: 1, value: 'waiting' }, { key: 2, value: 'approved' }, null])
+  for (const [path, seen] of [
+    ['follow', status],
+    ['output', output],
+  ]) {
+    t.deepEqual([seen.fields('event'), seen.isOver], [['end'], true])
+    t.is((await get(`${RUN}/${path}`, { headers: { 'last-event-id': seen.fields('id').at(-1) } })).status, 204)
+  }
+})
+
+test('the error of a failed run stays on the server, and a cancelled run says so', async (t) => {
+  const { post, get, logged } = await setUp()
+  await post(RUN, { cents: 5 })
+  await post(`${RUN}/signals/approve`, false)
+  const [result, status, events] = [await get(`${RUN}/result`), await get(RUN), await get(`${RUN}/follow`)]
+  t.like(result, problem(409, 'RUN_FAILED'))
+  t.like(status.body, { status: 'failed', error: { step: 'decline', cause: null } })
+  for (const { text } of [result, status, events]) t.false(text.includes(SECRET))
+  const id = result.body.detail.split(' ').at(-1)
+  t.is(logged.filter((line) => line.includes(id) && line.includes(SECRET)).length, 1)
+
+  await post('workflows/refund/ada-2', { cents: 5 })
+  t.is((await post('workflows/refund/ada-2/cancel')).body, true)
+  t.like(await get('workflows/refund/ada-2/result'), problem(409, 'RUN_CANCELLED'))
+})
+
+test('a client adds a job once for each Idempotency-Key, which no other caller can take', async (t) => {
+  const { post, shop, world } = await setUp()
+  const add = (to, as) => post('queues/mails', { to }, { as, headers: { 'idempotency-key': 'k' } })
+  const [first, again, other] = [await add('a', 'ada'), await add('b', 'ada'), await add('c', 'bo')]
+  t.deepEqual([first.status, again.status, other.status], [201, 200, 201])
+  t.deepEqual(again.body, { id: first.body.id, isNew: false })
+  t.is((await add('d', 'eve')).status, 403)
+  t.is((await add(5, 'cy')).status, 422)
+  t.is((await post('queues/mails/', { to: 'e' })).status, 201)
+  await world.advance(1_000)
+  t.deepEqual(shop.mails.map(({ to }) => to).sort(), ['a', 'c', 'e'])
+})
+
+test('a WebSocket client uses workflows and queues under the same rules', async (t) => {
+  const { page, during, shop, world } = await setUp()
+  const [ada, eve] = [await page('ada'), await page('eve')]
+  const codeOf = (work) => during(work.then(null, (error) => error.cause.causeCode))
+  const collect = async (rows) => {
+    const values = []
+    for await (const { value } of rows) values.push(value)
+    return values
+  }
+  const refunds = clientWorkflows(ada, Refund)
+  const run = refunds.get('ada-1')
+  t.is(await codeOf(run.result()), 'RUN_NOT_FOUND')
+  t.is(await codeOf(refunds.start('ada-1', {})), 'INVALID_PAYLOAD')
+  t.deepEqual(
+    [await during(refunds.start('ada-1', { cents: 5 })), await during(refunds.start('ada-1', { cents: 5 }))],
+    [true, false],
+  )
+  const foreign = clientWorkflows(eve, Refund).get('ada-1')
+  const attempts = [foreign.status(), foreign.result(), foreign.signal('approve', true), foreign.cancel()]
+  const refused = [
+    ...attempts,
+    collect(foreign.output()),
+    run.signal('poke'),
+    clientQueue(eve, 'mails').add({ to: 'x' }),
+  ]
+  for (const code of await during(Promise.all(refused.map((work) => work.catch((error) => error.cause.causeCode)))))
+    t.is(code, 'ACCESS_DENIED')
+  const abort = new AbortController()
+  const aborted = run.result({ signal: abort.signal })
+  abort.abort(new Error('enough'))
+  await t.throwsAsync(aborted, { message: 'enough' })
+  const waiting = Promise.all([run.result(), collect(run.output())])
+  await during(run.signal('approve', true))
+  t.deepEqual(await during(waiting), ['refunded 5', ['waiting', 'approved']])
+
+  const statuses = []
+  await during(refunds.start('ada-2', { cents: 5 }))
+  refunds
+    .get('ada-2')
+    .follow()
+    .subscribe((info) => statuses.push(info))
+  await during(refunds.get('ada-2').signal('approve', false))
+  t.is(await codeOf(refunds.get('ada-2').result()), 'RUN_FAILED')
+  t.is(statuses.at(-1).status, 'failed')
+  t.false(JSON.stringify(statuses).includes(SECRET))
+
+  for (const isNew of [true, false])
+    t.like(await during(clientQueue(ada, 'mails').add({ to: 'a' }, { id: 'k' })), { isNew })
+  const partition = clientEntities(ada, protocol('queue-mails')).get('0')
+  t.is(await codeOf(partition.ask('pause', true)), 'ACCESS_DENIED')
+  await world.advance(1_000)
+  t.deepEqual(shop.mails, [{ to: 'a' }])
+})
+
+test('a full queue gets 503 with Retry-After', async (t) => {
+  const { post, system } = await setUp({ expose: [queueOf('idle', { add: true })] })
+  queue(system, 'idle', { shards: 1, maxPartitionJobs: 1 })
+  for (let i = 0; i < 8; i++) t.is((await post('queues/idle', i)).status, 201)
+  const response = await post('queues/idle', 8)
+  t.like(response, problem(503, 'JOB_QUEUE_FULL'))
+  t.is(response.headers['retry-after'], '1')
+})
+
+test('httpHandler, workflowsOf and queueOf reject invalid options', async (t) => {
+  const system = await createSystem({ name: 'a', log: false })
+  t.teardown(() => system.stop())
+  t.throws(() => httpHandler(system), { message: /"admit"/ })
+  t.throws(() => httpHandler(system, { origins: ['example.org'] }), { message: /"origins"/ })
+  t.throws(() => httpHandler(system, { path: 'api' }), { message: /"path"/ })
+  t.throws(() => workflowsOf(Refund, { signal: ['approve'] }), { message: /did you mean "signals"/ })
+  t.throws(() => queueOf('mails', {}), { message: /"add" must be true or a Standard Schema/ })
+  const expose = [workflowsOf(Refund, { read: true, allow: () => true })]
+  await t.throwsAsync(createSystem({ name: 'a', expose }), { message: /^workflowsOf.*"admit"/ })
+})

@@ -1,0 +1,56 @@
+import { protocol } from '@troupe/core'
+import type { ClientSystem } from '@troupe/core/client'
+import { queueOf, type RunInfo, workflowsOf } from '@troupe/workflows'
+import { workflows } from '@troupe/workflows/client'
+import { z } from 'zod'
+import { type HttpRunInfo, httpClient } from '../http-client/client.ts'
+
+declare const page: ClientSystem
+const Refund = protocol<{
+  run: (order: { cents: number }) => string
+  approve: (yes: boolean) => void
+  poke: () => void
+}>('refund')
+const Board = protocol<{
+  write: (note: string) => number
+  count: () => number
+  lines: (after: number) => { key: number; value: string }[]
+}>('board')
+
+workflowsOf(Refund, {
+  start: z.object({ cents: z.number() }),
+  signals: { approve: z.boolean(), poke: true },
+  allow: (caller, id, action) => id === caller.id && action !== 'signal:approve',
+})
+workflowsOf(Refund, { start: true, signals: ['poke'] })
+// @ts-expect-error: the schema does not give the input
+workflowsOf(Refund, { start: z.string() })
+// @ts-expect-error: `run` is no signal
+workflowsOf(Refund, { signals: ['run'] })
+// @ts-expect-error: the schema does not give the payload
+queueOf<{ to: string }>('mails', { add: z.string() })
+
+export async function calls(info: RunInfo): Promise<void> {
+  info satisfies HttpRunInfo
+  const troupe = httpClient('/troupe')
+  const board = troupe.entities(Board).get('a')
+  ;(await board.ask('write', 'tea', { id: '1' })) satisfies number
+  for await (const count of board.follow('count')) count satisfies number
+  for await (const { value } of board.stream('lines')) value satisfies string
+  // @ts-expect-error: a wrong payload
+  await board.ask('write', 5)
+  // @ts-expect-error: not a stream
+  board.stream('count')
+  for (const refunds of [troupe.workflows(Refund), workflows(page, Refund)]) {
+    await refunds.start('a', { cents: 1 })
+    ;(await refunds.get('a').result()) satisfies string
+    // @ts-expect-error: a wrong input
+    await refunds.start('a', 'tea')
+  }
+  await troupe.workflows(Refund).get('a').signal('poke')
+  await workflows(page, Refund).get('a').signal('approve', true, { id: '1' })
+  // @ts-expect-error: a wrong payload
+  await troupe.workflows(Refund).get('a').signal('approve', 'yes')
+  // @ts-expect-error: no such signal
+  await workflows(page, Refund).get('a').signal('reject')
+}

@@ -1,0 +1,312 @@
+// [real time]
+// Tests of `httpHandler` and `httpClient` over sockets: in `startServer`, Express and Hono, and in three processes.
+import { execFile, fork, spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { createServer } from 'node:http'
+import { connect } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { createInterface } from 'node:readline'
+import { fileURLToPath } from 'node:url'
+import { promisify } from 'node:util'
+import { gzipSync } from 'node:zlib'
+import { createAdaptorServer } from '@hono/node-server'
+import { createSystem } from '@troupe/core'
+import { webSocketTransport } from '@troupe/transport-ws'
+import { workflows as clientWorkflows } from '@troupe/workflows/client'
+import test from 'ava'
+import { build } from 'esbuild'
+import express from 'express'
+import { Hono } from 'hono'
+import { bundlePrograms } from '../../../../scripts/testing/bundle-programs.ts'
+import { freePort } from '../../../../scripts/testing/free-port.ts'
+import { slowTest } from '../../../../scripts/testing/slow-suite.ts'
+import { HttpError, httpClient } from '../http-client/client.ts'
+import { httpHandler, startServer } from '../index.ts'
+import { Board, Refund, SECRET, Shop } from '../testing/shop.ts'
+
+const admit = ({ token }) => (token === undefined ? null : { id: token })
+const HEADERS = { authorization: 'Bearer ada', 'content-type': 'application/json' }
+
+let shared = null
+/** One node in memory, without a transport, for all tests that bring their own server. */
+function node() {
+  shared ??= (async () => {
+    const shop = new Shop()
+    const logged = []
+    const log = (_level, _path, line, error) => logged.push(`${line}: ${error?.message}`)
+    const system = await createSystem({ name: 'a', admit, expose: shop.expose, log })
+    return { system, shop, logged, ...shop.join(system), handler: httpHandler(system) }
+  })()
+  return shared
+}
+test.after.always(async () => (await shared)?.system.stop())
+
+async function listening(t, server) {
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  t.teardown(() => server.close().closeAllConnections())
+  return `http://127.0.0.1:${server.address().port}`
+}
+
+function emptyFolder(t) {
+  const folder = mkdtempSync(join(tmpdir(), 'troupe-http-'))
+  t.teardown(() => rmSync(folder, { recursive: true, force: true }))
+  return folder
+}
+
+async function collect(values) {
+  const all = []
+  for await (const value of values) all.push(value)
+  return all
+}
+
+const SERVERS = {
+  'node:http': (handler) =>
+    createServer((request, response) => handler.node(request, response, () => response.end('app'))),
+  Express: (handler) =>
+    createServer(
+      express()
+        .use('/troupe', handler.node)
+        .use(express.json(), (_, response) => response.end('app')),
+    ),
+  Hono: (handler) => {
+    const app = new Hono().all('/troupe/*', (c) => handler.fetch(c.req.raw)).all('*', (c) => c.text('app'))
+    return createAdaptorServer({ fetch: app.fetch, overrideGlobalObjects: false })
+  },
+}
+
+for (const [name, serverOf] of Object.entries(SERVERS))
+  test(`in ${name}, the handler answers asks, limits bodies, and ends the follower of a client that is gone`, async (t) => {
+    const { handler, boards } = await node()
+    const url = await listening(t, serverOf(handler))
+    const key = `ada/${name}`
+    const board = httpClient(`${url}/troupe`, { token: 'ada' }).entities(Board).get(key)
+    const counts = board.follow('count')
+    t.is((await counts.next()).value, 0)
+    t.is(await board.ask('write', 'tea'), 1)
+    t.is((await counts.next()).value, 1)
+    t.is(await board.ask('online'), 1)
+    await counts.return()
+    for await (const online of boards.get(key).follow('online')) if (online === 1) break
+
+    const large = JSON.stringify('x'.repeat(1_100_000))
+    for (const body of [large, new Blob([large]).stream()]) {
+      const init = { method: 'POST', headers: HEADERS, body, duplex: 'half' }
+      t.is((await fetch(`${url}/troupe/entities/board/ada/echo`, init)).status, 413)
+    }
+    t.is(await (await fetch(`${url}/other`)).text(), 'app')
+  })
+
+test('behind a body parser, the handler fails, and the log names the way out', async (t) => {
+  const { handler, logged } = await node()
+  const url = await listening(t, createServer(express().use(express.json(), handler.node)))
+  const board = httpClient(`${url}/troupe`, { token: 'ada' }).entities(Board).get('ada')
+  const { errorId } = await t.throwsAsync(board.ask('echo', {}), { code: 'INTERNAL' })
+  t.true(logged.some((line) => line.includes(errorId) && line.includes('before any body parser')))
+})
+
+test('a socket that reads no events holds one value, and delays no other follower', async (t) => {
+  const { handler } = await node()
+  const responses = []
+  const server = createServer((request, response) => {
+    responses.push(response)
+    handler.node(request, response)
+  })
+  const url = await listening(t, server)
+  const size = 2_000_000
+  const socket = connect(server.address().port, '127.0.0.1').pause()
+  t.teardown(() => socket.destroy())
+  const path = `/troupe/entities/board/ada-slow/page/follow?payload=${size}`
+  socket.write(`GET ${path} HTTP/1.1\r\nHost: a\r\nAuthorization: Bearer ada\r\n\r\n`)
+  await once(server, 'request')
+  const board = httpClient(`${url}/troupe`, { token: 'ada' }).entities(Board).get('ada-slow')
+  for await (const page of board.follow('page', size)) {
+    if (Number(page) === 10) break
+    await board.ask('write', 'x')
+  }
+  t.true(responses[0].writableLength < 1.1 * size, `${responses[0].writableLength} bytes`)
+})
+
+test('httpClient keeps the types of values, and reports problems as HttpError', async (t) => {
+  const { handler, shop } = await node()
+  const troupe = httpClient(`${await listening(t, createServer(handler.node))}/troupe/`, { token: async () => 'ada' })
+  const board = troupe.entities('board').get('ada?#%')
+  const value = {
+    plain: [1, 'ü\n', null, undefined, { $date: 'no tag' }],
+    tagged: [new Date(5), 2n ** 64n, Uint8Array.of(0, 255), new Map([[1, new Set(['a'])]]), Number.NaN, 2 ** 60],
+  }
+  t.deepEqual(await board.ask('echo', value), value)
+  t.like(await t.throwsAsync(board.ask('refuse', 'CLOSED'), { instanceOf: HttpError }), {
+    status: 422,
+    code: 'CLOSED',
+    outcome: 'failed',
+    message: 'not today',
+  })
+  await t.throwsAsync(troupe.entities(Board).get('eve').follow('count').next(), { code: 'ACCESS_DENIED' })
+  for (const key of ['', '.', '..']) t.throws(() => troupe.entities(Board).get(key), { message: /cannot be a key/ })
+
+  const refunds = troupe.workflows(Refund)
+  const run = refunds.get('ada/1')
+  t.is(await run.status(), null)
+  t.true(await refunds.start('ada/1', { cents: 5 }))
+  t.is(await run.result({ signal: AbortSignal.timeout(20) }).catch((error) => error.name), 'TimeoutError')
+  const waiting = Promise.all([run.result(), collect(run.output()), collect(run.follow())])
+  await run.signal('approve', true)
+  t.like(await waiting, ['refunded 5', [{ value: 'waiting' }, { value: 'approved' }]])
+  t.is((await waiting)[2].at(-1).status, 'completed')
+  t.false(await run.cancel())
+  t.like(await troupe.queue('mails').add({ to: 'ada' }, { id: ' "k" ' }), { isNew: true })
+  t.like(await troupe.queue('mails').add({ to: 'ada' }, { id: ' "k" ' }), { isNew: false })
+  t.false(shop.started.includes('eve'))
+})
+
+test('after a lost response, httpClient repeats only a request with an id, and resumes a stream', async (t) => {
+  const { handler } = await node()
+  let losses = 0
+  const server = createServer((request, response) => {
+    if (request.method === 'POST' && losses-- > 0) response.end = () => server.closeAllConnections()
+    handler.node(request, response)
+  })
+  const board = httpClient(`${await listening(t, server)}/troupe`, { token: 'ada' })
+    .entities(Board)
+    .get('ada-lossy')
+  await board.ask('write', 'a')
+  const lines = board.stream('lines')
+  t.deepEqual((await lines.next()).value, { key: 1, value: 'a' })
+  losses = 1
+  t.like(await t.throwsAsync(board.ask('write', 'b')), { status: 0, outcome: 'unknown' })
+  losses = 1
+  t.is(await board.ask('write', 'c', { id: 'c' }), 3)
+  t.is(await board.ask('write', 'd'), 4)
+  for (const note of ['b', 'c', 'd']) t.is((await lines.next()).value.value, note)
+  await lines.return()
+})
+
+test('httpClient has at most 3.5 kB of gzip, and bundles nothing but itself', async (t) => {
+  const { outputFiles, metafile } = await build({
+    entryPoints: [fileURLToPath(new URL('../http-client/client.ts', import.meta.url))],
+    ...{ bundle: true, minify: true, format: 'esm', platform: 'neutral', write: false, metafile: true },
+  })
+  const bytes = gzipSync(outputFiles[0].contents, { level: 9 }).length
+  t.true(bytes <= 3_500, `${bytes} bytes`)
+  t.true(Object.keys(metafile.inputs).every((path) => path.includes('/http-client/')))
+})
+
+async function started(t, options = {}, env = {}) {
+  const shop = new Shop()
+  const port = await freePort()
+  const system = await startServer({
+    server: createServer((_, response) => response.end('app')),
+    ...{ admit, expose: shop.expose, log: false, stopOnSignals: false, ...options },
+    env: { PORT: String(port), DATA_FOLDER: emptyFolder(t), ROW_MEMORY_MIB: 'all', ...env },
+  })
+  t.teardown(() => system.stop())
+  return { system, shop, url: `http://127.0.0.1:${port}/troupe` }
+}
+
+slowTest(
+  'startServer mounts the handler, shows errors in development, and ends event streams at its stop',
+  async (t) => {
+    const { system, shop, url } = await started(t, { clientErrors: 'replied' }, { NODE_ENV: 'development' })
+    shop.join(system)
+    const board = httpClient(url, { token: 'ada' }).entities(Board).get('ada')
+    await t.throwsAsync(board.ask('leak'), { message: `cannot connect to ${SECRET}` })
+    t.is(await (await fetch(`${url}/other`)).text(), 'app')
+
+    const seeds = [url.replace('http', 'ws')]
+    const script = await createSystem({
+      name: 's',
+      role: 'client',
+      transport: webSocketTransport(),
+      seeds,
+      token: 'ada',
+    })
+    t.true(await clientWorkflows(script, Refund).start('ada-1', { cents: 1 }, { timeoutMs: 60_000 }))
+    await script.stop()
+    const events = await fetch(`${url}/workflows/refund/ada-1/follow`, { headers: HEADERS })
+    await system.stop()
+    t.regex(await events.text(), /"status":"running"/)
+  },
+)
+
+slowTest('startServer mounts no handler with http: false, or by default with a clientSecret', async (t) => {
+  const secrets = { secret: 'x'.repeat(16), clientSecret: 'y'.repeat(16) }
+  for (const [options, isMounted] of [
+    [{ http: false }, false],
+    [secrets, false],
+    [{ ...secrets, http: true }, true],
+  ]) {
+    const { url } = await started(t, options)
+    t.is((await (await fetch(`${url}/queues/mails`)).text()) !== 'app', isMounted)
+  }
+})
+
+const hasCurl = spawnSync('curl', ['--version']).status === 0
+const CURL = 'with curl alone, a user follows a run through a kill of its node, signals it and reads its result'
+const curlTest = hasCurl ? slowTest : (title, run) => test.skip(`${title} [needs curl]`, run)
+
+curlTest(CURL, async (t) => {
+  t.timeout(240_000)
+  const programs = await bundlePrograms([fileURLToPath(new URL('../testing/shop-main.ts', import.meta.url))])
+  t.teardown(() => programs.remove())
+  const ports = []
+  for (let i = 0; i < 3; i++) ports.push({ PORT: await freePort(), NODE_PORT: await freePort() })
+  const common = {
+    SEEDS: ports.map(({ NODE_PORT }) => `ws://127.0.0.1:${NODE_PORT}`).join(),
+    TROUPE_SECRET: 'x'.repeat(16),
+  }
+  const nodes = ports.map((own) => {
+    const env = { ...common, ...own, DATA_FOLDER: emptyFolder(t), ROW_MEMORY_MIB: 'all' }
+    const child = fork(programs.path('shop-main.ts'), { env, execArgv: [] })
+    t.teardown(() => child.kill('SIGKILL'))
+    return { child, run: `http://127.0.0.1:${own.PORT}/troupe/workflows/refund/ada-1` }
+  })
+  await Promise.all(nodes.map(({ child }) => once(child, 'message')))
+  const optionsOf = (user) => [
+    '-q',
+    '--noproxy',
+    '*',
+    '-sN',
+    '-H',
+    `Authorization: Bearer ${user}`,
+    '-H',
+    'Prefer: wait=60',
+  ]
+  const curl = async (user, url, json) => {
+    const body = json === undefined ? [] : ['-H', 'Content-Type: application/json', '-d', json]
+    return (await promisify(execFile)('curl', [...optionsOf(user), '-w', ' %{http_code}', ...body, url])).stdout
+  }
+  const follow = (url, ...more) => {
+    const child = spawn('curl', [...optionsOf('ada'), ...more, url])
+    t.teardown(() => child.kill())
+    return createInterface(child.stdout)[Symbol.asyncIterator]()
+  }
+  const next = async (lines, field) => {
+    for (let line = await lines.next(); !line.done; line = await lines.next())
+      if (line.value.startsWith(`${field}: `)) return line.value.slice(field.length + 2)
+    return null
+  }
+
+  t.is(await curl('ada', nodes[0].run, '{"cents":500}'), '{"id":"ada-1","isNew":true} 201')
+  const hasRun = await Promise.all(
+    nodes.map(async ({ child }) => child.send('ada-1') && (await once(child, 'message'))[0]),
+  )
+  const owner = nodes[hasRun.indexOf(true)]
+  const [second, third] = nodes.filter((one) => one !== owner)
+  const [status, output] = [follow(`${second.run}/follow`), follow(`${owner.run}/output`)]
+  t.like(JSON.parse(await next(status, 'data')), { status: 'running' })
+  const lastEventId = await next(output, 'id')
+  t.is(await next(output, 'data'), '{"key":1,"value":"waiting"}')
+
+  owner.child.kill('SIGKILL')
+  t.is(await next(output, 'data'), null)
+  for (const [path, json] of [['', '{"cents":1}'], ['/follow'], ['/signals/approve', 'false'], ['/result']])
+    t.regex(await curl('eve', third.run + path, json), /"ACCESS_DENIED".* 403$/)
+  t.is(await curl('ada', `${third.run}/signals/approve`, 'true'), ' 204')
+  t.is(await curl('ada', `${third.run}/result`), '"refunded 500" 200')
+  const later = (await collect(status)).filter((line) => /^(data|event)/.test(line))
+  t.regex(later.join('\n'), /"status":"completed".*\nevent: end\ndata: null$/)
+  const resumed = follow(`${third.run}/output`, '-H', `Last-Event-ID: ${lastEventId}`)
+  t.deepEqual([await next(resumed, 'data'), await next(resumed, 'event')], ['{"key":2,"value":"approved"}', 'end'])
+})

@@ -1,0 +1,245 @@
+import type { ActorSystem, AskOutcome } from '@troupe/core'
+import { type AdmittedRequest, type RequestAdmission, warnLimited } from '@troupe/core/internal'
+import { type ExposedType, exposedType, problemOf as invalidMessage, type Update } from '@troupe/data/internal'
+import { toJson } from '../http-client/tagged-json.ts'
+import { type Chunk, chunkOf, EVENT_HEADERS, EventStream, hasEnded, streamStartOf } from './events.ts'
+import type { Exchange, ResponseHeaders } from './exchange.ts'
+import { bodyOf, malformed, payloadOf, requestIdOf, tokenOf, waitMsOf } from './input.ts'
+import { corsHeaders, foreignOrigin, preflightHeaders } from './origins.ts'
+import { headersFor, Problem, type ProblemDetails, problemOf } from './problems.ts'
+import { queryOf, type Route, routeOf } from './routes.ts'
+import { type OpenWatches, openWatches, type Watch, type Watched } from './watches.ts'
+
+/** A subscription waits this long for its first value, before it has a status. */
+const FIRST_VALUE_MS = 15_000
+/** A request for a result waits this long by default, which is below the time limit of common proxies. */
+const RESULT_MS = 25_000
+
+const COMMON_HEADERS: ResponseHeaders = { 'cache-control': 'no-store', 'x-content-type-options': 'nosniff' }
+
+/** The function of `expose` for each collection, and the prefix of its entity types. */
+const COLLECTIONS = {
+  entities: { exposedBy: 'entitiesOf', prefix: '' },
+  workflows: { exposedBy: 'workflowsOf', prefix: '' },
+  queues: { exposedBy: 'queueOf', prefix: 'queue-' },
+} as const
+
+/** One request on its way through the service. */
+interface Visit {
+  readonly exchange: Exchange
+  /** The headers of any response to it. */
+  readonly headers: ResponseHeaders
+  /** The effect that it has had so far. */
+  outcome: AskOutcome
+}
+
+/** A request that has a caller, and an exposed message. */
+interface Admitted {
+  readonly visit: Visit
+  readonly route: Route
+  readonly request: AdmittedRequest
+  readonly type: ExposedType
+}
+
+/** Handles each request in this order: origin, route, `admit`, rate limit, body, `allow`, schema, and only then the entity. */
+export class HttpService {
+  readonly #system: ActorSystem
+  readonly #admission: RequestAdmission
+  readonly #path: string
+  readonly #origins: ReadonlySet<string>
+  readonly #watches: OpenWatches
+  /** By name. `expose` never changes. */
+  readonly #types = new Map<string, ExposedType>()
+
+  constructor(system: ActorSystem, admission: RequestAdmission, path: string, origins: ReadonlySet<string>) {
+    this.#system = system
+    this.#admission = admission
+    this.#path = path
+    this.#origins = origins
+    this.#watches = system.extension(openWatches)
+  }
+
+  /** Always responds, and never rejects. */
+  async serve(exchange: Exchange): Promise<void> {
+    const { origin } = exchange.headers
+    const isListed = origin !== undefined && this.#origins.has(origin)
+    const headers = isListed ? { ...COMMON_HEADERS, ...corsHeaders(origin) } : COMMON_HEADERS
+    const visit: Visit = { exchange, headers, outcome: 'not-sent' }
+    try {
+      if (isListed && exchange.method === 'OPTIONS')
+        return exchange.respond(204, { ...headers, ...preflightHeaders(exchange.headers) }, null)
+      const admitted = await this.#admit(visit)
+      const { mode } = admitted.route
+      if (mode === 'ask') await this.#ask(admitted)
+      else if (mode === 'wait') await this.#awaitResult(admitted)
+      else await this.#follow(admitted)
+    } catch (error) {
+      const problem = this.#explain(visit, error)
+      const own = { ...headersFor(problem), ...(error instanceof Problem && error.headers) }
+      const all = { ...headers, ...own, 'content-type': 'application/problem+json' }
+      exchange.respond(problem.status, all, JSON.stringify(problem))
+    }
+  }
+
+  #explain({ exchange, outcome }: Visit, error: unknown): ProblemDetails {
+    // The query may contain a credential.
+    const subject = `${exchange.method} ${JSON.stringify(exchange.url.split('?', 1)[0])}`
+    return problemOf(this.#system, error, subject, outcome)
+  }
+
+  async #admit(visit: Visit): Promise<Admitted> {
+    const { method, url, address } = visit.exchange
+    const token = tokenOf(visit.exchange.headers)
+    const headers = this.#trustedHeaders(visit.exchange, token)
+    const route = routeOf(this.#path, method, url)
+    if (this.#system.stopped) throw new Problem('UNAVAILABLE', 'this node has stopped; retry')
+    const request = await this.#admission.admit({ headers, url, address, token }).catch((cause) => {
+      // As over WebSockets, the client may try again.
+      throw Object.assign(new Error(`"admit" failed: ${cause?.message}`, { cause }), { retryable: true })
+    })
+    if (request === null)
+      throw new Problem('UNAUTHENTICATED', 'the server did not admit this request; sign in, or send a valid token')
+    const excess = request.limit(route.mode !== 'ask')
+    if (excess !== null) {
+      const retryAfter = String(Math.max(1, Math.ceil(excess.waitMs / 1_000)))
+      throw new Problem('RATE_LIMITED', excess.error.message, { headers: { 'retry-after': retryAfter } })
+    }
+    return { visit, route, request, type: this.#typeOf(route) }
+  }
+
+  /** A browser adds its cookies to the requests of any page, so those of a foreign page count for nothing. */
+  #trustedHeaders({ headers }: Exchange, token: string | undefined): Exchange['headers'] {
+    const origin = foreignOrigin(headers, this.#origins)
+    if (origin === null) return headers
+    if (token !== undefined) return { ...headers, cookie: undefined }
+    const refusal = `refused a request from the origin ${JSON.stringify(origin.slice(0, 200))}`
+    const line = `${refusal}; if you trust this origin, add it to "origins" (ORIGIN for startServer)`
+    warnLimited(this.#system, line, undefined, 'origin')
+    throw new Problem('ORIGIN_REFUSED', line)
+  }
+
+  #typeOf(route: Route): ExposedType {
+    const { exposedBy, prefix } = COLLECTIONS[route.collection]
+    const name = prefix + route.type
+    const type = this.#types.get(name) ?? exposedType(this.#system, name)
+    const isExposed = type !== null && (type.facade?.definedBy ?? 'entitiesOf') === exposedBy
+    if (!isExposed || !type.isListed(route.name)) {
+      const what = JSON.stringify((isExposed ? route.name : route.type).slice(0, 100))
+      throw new Problem(
+        'NOT_FOUND',
+        `${what} is not exposed; check the name, and ${exposedBy} in the server's "expose"`,
+      )
+    }
+    this.#types.set(name, type)
+    const invalid = invalidMessage(route)
+    if (invalid !== null) throw malformed(invalid.message)
+    if (type.feeds === null)
+      throw new Problem('UNAVAILABLE', `this node has not joined "${route.type}" yet; retry, or check its program`)
+    return type
+  }
+
+  async #ask({ visit, route, request, type }: Admitted): Promise<void> {
+    const { exchange } = visit
+    const { key, name } = route
+    const id = requestIdOf(exchange.headers)
+    const body = route.method === 'GET' ? '' : await bodyOf(exchange, this.#admission.settings.clientMessageBytes)
+    request.charge(body.length)
+    const payload = await request.check(type.id, { key, name, payload: payloadOf(body) })
+    const waitMs = waitMsOf(exchange.headers)
+    visit.outcome = 'unknown'
+    const timeoutMs = waitMs === undefined ? undefined : Math.max(1_000, waitMs)
+    const answer = await type.ask({ key, name, payload, id }, request.caller, timeoutMs)
+    if (route.collection === 'entities') respond(visit, 200, answer)
+    else if (name === 'start') respond(visit, answer ? 201 : 200, { id: key, isNew: answer })
+    else if (name === 'add') respond(visit, (answer as { readonly isNew: boolean }).isNew ? 201 : 200, answer)
+    else if (answer === null) throw noRun(visit)
+    else respond(visit, 200, answer)
+  }
+
+  /** Follows the status, so that the limits of subscriptions apply to the wait. */
+  async #awaitResult(admitted: Admitted): Promise<void> {
+    const { visit, route, request, type } = admitted
+    const call = { key: route.key, name: route.name, payload: undefined }
+    await request.check(type.id, call)
+    const { position, show } = type.viewOf({ ...call, name: 'status', isStream: false, cursor: null })
+    const watch = this.#watch(visit, { request, type, call, position, payloadBytes: 0 })
+    let latest = await this.#firstOf(watch)
+    const limit = this.#system.after(waitMsOf(visit.exchange.headers) ?? RESULT_MS, () => watch.end())
+    try {
+      while (latest.answer !== null && !hasEnded(latest.answer) && !watch.isOver)
+        latest = (await watch.next()) ?? latest
+    } finally {
+      limit.cancel()
+      watch.end()
+    }
+    if (latest.answer === null) throw noRun(visit)
+    const result = hasEnded(latest.answer) ? await type.ask(call, request.caller) : null
+    if (result !== null) respond(visit, 200, (result as { readonly value: unknown }).value)
+    else respond({ ...visit, headers: { ...visit.headers, 'retry-after': '1' } }, 202, show!(latest.answer))
+  }
+
+  async #follow({ visit, route, request, type }: Admitted): Promise<void> {
+    const { exchange } = visit
+    const { key, name } = route
+    const query = queryOf(exchange.url)
+    const lastEventId = exchange.headers['last-event-id']
+    const isStream = route.mode === 'stream'
+    const start = isStream
+      ? streamStartOf(lastEventId, query.get('after'))
+      : { payload: payloadOf(query.get('payload') ?? ''), cursor: null }
+    const call = { key, name, payload: start.payload }
+    const payload = await request.check(type.id, call)
+    const { position, show } = type.viewOf({ key, name, payload, isStream, cursor: start.cursor })
+    const watch = this.#watch(visit, { request, type, call, position, payloadBytes: exchange.url.length })
+    const next = async (): Promise<Chunk | null> => {
+      const update = await watch.next()
+      return update && chunkOf(update, route, show)
+    }
+    try {
+      const update = await this.#firstOf(watch)
+      const chunk = chunkOf(update, route, show)
+      const isKnown = !isStream && update.position.cursor!.digest === lastEventId
+      const first = isKnown ? { ...chunk, text: '' } : chunk
+      if (first.isLast && first.text === '') {
+        // This status ends the reconnections of an `EventSource`.
+        if (lastEventId) return exchange.respond(204, visit.headers, null)
+        if ((await type.ask({ key, name: 'status', payload: undefined }, request.caller)) === null) throw noRun(visit)
+      }
+      const stream = new EventStream(this.#system, watch, exchange.open({ ...visit.headers, ...EVENT_HEADERS }))
+      await stream.run(first, next, (error) => this.#explain(visit, error))
+    } finally {
+      watch.end()
+    }
+  }
+
+  #watch({ exchange }: Visit, watched: Watched): Watch {
+    const watch = this.#watches.add(watched)
+    exchange.onClose(() => watch.end())
+    return watch
+  }
+
+  /** The response waits for the first value, so that its status can report a failure. The subscription ends if there is none. */
+  async #firstOf(watch: Watch): Promise<Update> {
+    const limit = this.#system.after(FIRST_VALUE_MS, () => watch.end())
+    try {
+      const update = await watch.next()
+      if (update !== null) return update
+      throw new Problem('UNAVAILABLE', 'the entity has not answered yet; retry')
+    } catch (error) {
+      watch.end()
+      throw error
+    } finally {
+      limit.cancel()
+    }
+  }
+}
+
+function respond({ exchange, headers }: Visit, status: number, value: unknown): void {
+  if (value === undefined) exchange.respond(204, headers, null)
+  else exchange.respond(status, { 'content-type': 'application/json', ...headers }, toJson(value))
+}
+
+function noRun(visit: Visit): Problem {
+  visit.outcome = 'failed'
+  return new Problem('RUN_NOT_FOUND', 'no run has this id')
+}
