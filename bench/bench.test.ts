@@ -348,12 +348,14 @@ slowTest(
 )
 
 slowTest('the bench of entities measures the chosen figures, also with spread: false', async (t) => {
-  const only = '--only=workerd,rows,followers,hops,saved,transfers'
+  const only = '--only=workerd,handler,rows,followers,hops,saved,transfers'
   const { status, out, err } = await called('entities', '--quick', '--rounds=1', only, '--json')
 
   t.is(status, 0, err)
   const { spread, laterWriteHops, readsPerSecond, ...figures } = JSON.parse(out)
-  for (const name of 'readOverHttpPerSecond pageManyVsFew followedBy50Vs1 savedCpuUs transfersVsSaved'.split(' '))
+  for (const name of 'readOverHttpPerSecond fetchVsBare pageManyVsFew followedBy50Vs1 savedCpuUs transfersVsSaved'.split(
+    ' ',
+  ))
     t.true(figures[name] > 0, name)
   t.true(spread.savedSyncsPer1000 > 0)
   t.deepEqual([laterWriteHops, readsPerSecond], [4, undefined])

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { type Bench, chosen, listOf, median, type Report, type RunOptions, rotated } from '../bench.ts'
 import { type Bundle, bundle, COMMIT } from '../bundle.ts'
 import type { Load } from '../replication/load.ts'
-import { besideWorkerd, manyRows } from './over-http.ts'
+import { besideWorkerd, manyRows, throughHandler } from './over-http.ts'
 import { Postgres, Variant, type VariantName } from './variant.ts'
 import type { Request } from './work.ts'
 
@@ -185,6 +185,7 @@ const MEASUREMENTS: Readonly<Record<string, Measurement>> = {
 /** Measurements of this checkout that start their own processes, and return all their rounds. */
 const OVER_HTTP: Readonly<Record<string, (options: RunOptions) => Promise<Partial<Record<Column, Sample>>>>> = {
   workerd: besideWorkerd,
+  handler: throughHandler,
   rows: manyRows,
 }
 const NAMES = Object.keys({ ...OVER_HTTP, ...MEASUREMENTS })
@@ -193,7 +194,7 @@ const NAMES = Object.keys({ ...OVER_HTTP, ...MEASUREMENTS })
 export const entities: Bench = {
   name: 'entities',
   about:
-    'entities: memory, followers, lone requests, saved changes, reads, rows, workerd, transfers, a killed process, busy handlers; [--only=NAME,...] [--before=COMMIT]',
+    'entities: memory, followers, lone requests, saved changes, reads, rows, workerd, the HTTP handler, transfers, a killed process, busy handlers; [--only=NAME,...] [--before=COMMIT]',
   rounds: 5,
   extra: { only: listOf(NAMES), before: COMMIT },
   async run(options: RunOptions): Promise<Report> {

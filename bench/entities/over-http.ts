@@ -49,6 +49,43 @@ export function besideWorkerd({ rounds, quick }: RunOptions): Promise<Record<'no
   })
 }
 
+/** Measures saved increments in turns: through a bare route, through both functions of `httpHandler`, and in workerd. */
+export function throughHandler({ rounds, quick }: RunOptions): Promise<Record<'now' | 'workerd', Figures>> {
+  return withNode(async (port, dir, servers) => {
+    const workerd = await startWorkerd(dir, servers)
+    const ways = [
+      { name: 'bareGet', port, pathOf: (key: string) => `/add/${key}/1` },
+      { name: 'bare', port, pathOf: (key: string) => `/add/${key}` },
+      { name: 'handler', port, pathOf: (key: string) => `/troupe/entities/document/${key}/add` },
+      { name: 'fetch', port, pathOf: (key: string) => `/fetch/entities/document/${key}/add` },
+      ...(workerd === null ? [] : [{ name: 'workerd', port: workerd, pathOf: (key: string) => `/add/${key}/1` }]),
+    ]
+    const figures: Record<'now' | 'workerd', Figures> = { now: {}, workerd: {} }
+    // Round -1 warms up.
+    for (let round = quick ? 0 : -1; round < rounds; round++) {
+      const rates: Record<string, number> = {}
+      for (const { name, port, pathOf } of rotated(ways, round + 1)) {
+        const endMs = performance.now() + (quick ? 50 : round < 0 ? 4_000 : 2_000)
+        const next = (i: number): string | null =>
+          i < IN_FLIGHT || performance.now() < endMs ? pathOf(`small-${i % 256}`) : null
+        // A GET costs a server less than a POST with a token and a body.
+        const isGet = name === 'bareGet' || name === 'workerd'
+        rates[name] = await load(port, IN_FLIGHT, WORKLOADS.add, next, isGet ? getOf : postOf)
+      }
+      if (round < 0) continue
+      for (const name of ['bareGet', 'bare']) add(figures.now, `${name}PerSecond`, rates[name]!)
+      for (const name of ['handler', 'fetch']) {
+        add(figures.now, `${name}PerSecond`, rates[name]!)
+        add(figures.now, `${name}VsBare`, rates[name]! / rates.bare!)
+        add(figures.now, `${name}VsBareGet`, rates[name]! / rates.bareGet!)
+        if (workerd !== null) add(figures.now, `${name}VsWorkerd`, rates[name]! / rates.workerd!)
+      }
+      if (workerd !== null) add(figures.workerd, 'handlerPerSecond', rates.workerd!)
+    }
+    return figures
+  })
+}
+
 /** Measures sequential appends and pages in turns, in an entity with 1,000,000 rows and in entities with 100. */
 export function manyRows({ rounds, quick }: RunOptions): Promise<Record<'now', Figures>> {
   return withNode(async (port) => {
@@ -135,8 +172,17 @@ async function startWorkerd(dir: string, servers: ChildProcess[]): Promise<numbe
   throw new Error(`workerd has ended with status ${server.exitCode}`)
 }
 
+function getOf(path: string): string {
+  return `GET ${path} HTTP/1.1\r\nHost: bench\r\n\r\n`
+}
+
+function postOf(path: string): string {
+  const headers = 'Host: bench\r\nAuthorization: Bearer bench\r\nContent-Type: application/json\r\nContent-Length: 1'
+  return `POST ${path} HTTP/1.1\r\n${headers}\r\n\r\n1`
+}
+
 /**
- * Sends GET requests over plain sockets, because an HTTP client would need as much CPU time as the servers.
+ * Sends requests over plain sockets, because an HTTP client would need as much CPU time as the servers.
  *
  * @param pathOf the path of request number `i`; null ends the load
  * @returns requests per second. Rejects if an answer does not match
@@ -146,6 +192,7 @@ async function load(
   inFlight: number,
   answer: RegExp,
   pathOf: (i: number) => string | null,
+  requestOf: (path: string) => string = getOf,
 ): Promise<number> {
   const sockets = Array.from({ length: inFlight }, () => connect({ port, host: '127.0.0.1', noDelay: true }))
   await Promise.all(sockets.map((socket) => once(socket, 'connect')))
@@ -159,7 +206,7 @@ async function load(
         const send = (): void => {
           const path = pathOf(sent++)
           if (path === null) resolve()
-          else socket.write(`GET ${path} HTTP/1.1\r\nHost: bench\r\n\r\n`)
+          else socket.write(requestOf(path))
         }
         socket.on('error', reject).on('close', () => reject(new Error(`port ${port} closed a connection`)))
         socket.setEncoding('latin1').on('data', (text: string) => {
