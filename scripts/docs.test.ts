@@ -182,6 +182,7 @@ const programPages = [
   'docs/entities.md',
   'docs/workflows.md',
   'docs/queues.md',
+  'docs/http.md',
   'docs/engines.md',
   'docs/replication.md',
 ].map((path) => {
