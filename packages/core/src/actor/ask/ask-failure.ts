@@ -21,7 +21,7 @@ export function relayed<E>(error: E, cause?: Error): E {
 }
 
 export function isRelayed(error: Error): boolean {
-  return read(error, CAUSE as never) !== undefined
+  return CAUSE in error
 }
 
 /** Answers whoever stands behind `origin` with an error that the actor has chosen. */

@@ -8,6 +8,7 @@ import {
   protocol,
   type Ref,
 } from '@troupe/core'
+import { isReplied } from '@troupe/core/internal'
 import { DIALECT, type Dialect, Feature } from '@troupe/core/testing'
 import { memoryNetwork } from '@troupe/transport-memory'
 import test, { type ExecutionContext } from 'ava'
@@ -823,6 +824,21 @@ for (const secret of [undefined, SECRET]) {
   })
 }
 
+test('a replied error has its mark only for a node that announces the feature, and stays retryable for any node', async (t) => {
+  for (const hasFeature of [true, false]) {
+    const world = new World()
+    const a = await world.node('a')
+    const b = await world.node('b', {}, { ...DIALECT, features: hasFeature ? Feature.repliedErrors : 0 })
+    await world.connect(b, a)
+    const busy = Object.assign(new Error('busy'), { retryable: true })
+    const desk = a.system.spawn(actor(protocol('desk'), (ctx) => ({ get: () => ctx.replyError(busy) })))
+    const asking = (await world.lend(desk, a, b)).ask('get').catch((error) => error)
+    await world.time.advance(100)
+    const { retryable, cause } = await asking
+    t.deepEqual([retryable, isReplied(cause)], [true, hasFeature])
+  }
+})
+
 test('a greeting has versions, features and limits, and a welcome the highest version and the common features', async (t) => {
   const world = new World()
   const a = await world.node('a', {}, dialectFor(1, 3, 0b1011))
@@ -833,7 +849,7 @@ test('a greeting has versions, features and limits, and a welcome the highest ve
   const connecting = a.system.connect(raw.address).catch(() => {})
   await world.until('hello', () => raw.links[0]?.frames.length === 1)
   const { messageBytes, frameBytes } = DIALECT
-  t.like(raw.links[0]!.frames[0] as object, { min: 1, max: 3, features: 0b11011, messageBytes, frameBytes })
+  t.like(raw.links[0]!.frames[0] as object, { min: 1, max: 3, features: 0b1011, messageBytes, frameBytes })
   raw.links[0]!.send(raw.welcome({ version: 2, uid: 'other' }))
   await world.during(connecting)
   await world.stop()
