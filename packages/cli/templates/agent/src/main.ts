@@ -37,6 +37,7 @@ const system = await startServer({
   server: createAdaptorServer(app),
   admit: ({ headers }) => callerOf(headers.cookie),
   expose: [rules],
+  clientErrors: 'replied',
 })
 const conversations = entities(system, conversation(model))
 

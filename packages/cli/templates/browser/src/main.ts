@@ -20,6 +20,7 @@ const system = await startServer({
   server: createServer(route),
   admit: ({ headers }) => callerOf(headers.cookie),
   expose,
+  clientErrors: 'replied',
 })
 entities(system, board)
 
