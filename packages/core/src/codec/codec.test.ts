@@ -444,6 +444,11 @@ test('decode rejects malformed items with the reason, before cbor-x gets them', 
     t.throws(() => cbor.decode(hex(bytes), noRef), { instanceOf: MalformedFrameError, message }, what)
 })
 
+test('decode accepts the largest big integers that encode accepts', (t) => {
+  for (const value of [2n ** 8192n - 1n, -(2n ** 8192n)]) t.is(there(value), value)
+  t.throws(() => there(2n ** 8192n), { instanceOf: NotSerializableError })
+})
+
 test('decode rejects a big integer of more than 1,024 bytes, as 256 KiB of one take many seconds', (t) => {
   const bytes = new Uint8Array(256 * 1024 + 6).fill(255)
   bytes.set([0xc2, 0x5a, 0, 4, 0, 0])

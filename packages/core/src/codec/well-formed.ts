@@ -102,7 +102,8 @@ function skip(bytes: Uint8Array, at: number, depth: number, hashed: typeof ARRAY
   if (major === 6) {
     if (!ALLOWED_TAGS.has(value)) throw new MalformedFrameError(`CBOR tag ${value} is not allowed`)
     const end = skip(bytes, afterHead, depth + 1, value === SET_TAG ? ARRAY : value === MAP_TAG ? MAP : null)
-    if (isBigInteger(value) && end - afterHead > MAX_BIGINT_BYTES)
+    // The byte string of the largest one has a head of 3 bytes.
+    if (isBigInteger(value) && end - afterHead > MAX_BIGINT_BYTES + 3)
       throw new MalformedFrameError(`a big integer exceeds ${MAX_BIGINT_BYTES} bytes`)
     return end
   }
