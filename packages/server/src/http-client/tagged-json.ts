@@ -3,8 +3,8 @@
 /** Each reads the content of its field. @returns null for an invalid one */
 const TAGS: Readonly<Record<string, (content: unknown) => { readonly value: unknown } | null>> = {
   $undefined: () => ({ value: undefined }),
-  // The length is that of the largest integer of a message.
-  $bigint: (text) => (matches(text, /^-?\d{1,2466}$/) ? { value: BigInt(text) } : null),
+  // Every node can decode an integer of this length.
+  $bigint: (text) => (matches(text, /^-?\d{1,2400}$/) ? { value: BigInt(text) } : null),
   $number: (text) => (matches(text, /^(NaN|-?Infinity|-?\d[\d.e+-]*)$/) ? { value: Number(text) } : null),
   $date: (text) =>
     typeof text === 'string' && !Number.isNaN(new Date(text).getTime()) ? { value: new Date(text) } : null,

@@ -11,8 +11,11 @@ export interface Exchange {
   readonly address: string
   /** Whether other code has consumed the body. */
   readonly isBodyUsed: boolean
-  /** @returns null as soon as the body exceeds `maxBytes`. Rejects if the client is gone */
-  read(maxBytes: number): Promise<Uint8Array | null>
+  /**
+   * @param hasRoom is called with the size of each chunk, until it returns false
+   * @returns null as soon as there is no room. Rejects if the client is gone
+   */
+  read(hasRoom: (bytes: number) => boolean): Promise<Uint8Array | null>
   /** Sends the whole response. */
   respond(status: number, headers: ResponseHeaders, body: string | null): void
   /** Starts a response with the status 200. */

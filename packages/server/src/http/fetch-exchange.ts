@@ -1,5 +1,8 @@
 import type { Exchange, ResponseHeaders, ResponseStream } from './exchange.ts'
 
+/** A body of at most this size is read whole. */
+const SMALL_BYTES = 16 * 1024
+
 const utf8 = new TextEncoder()
 
 /** A `Request` of the Fetch API. */
@@ -31,19 +34,17 @@ export class FetchExchange implements Exchange {
     return this.#request.bodyUsed
   }
 
-  async read(maxBytes: number): Promise<Uint8Array | null> {
+  async read(hasRoom: (bytes: number) => boolean): Promise<Uint8Array | null> {
     // The server holds a client to this length. A stream takes half the time of a request in the bench `handler`.
-    if (Number(this.headers['content-length']) <= maxBytes) {
+    if (Number(this.headers['content-length']) <= SMALL_BYTES) {
       const body = new Uint8Array(await this.#request.arrayBuffer())
-      return body.length <= maxBytes ? body : null
+      return hasRoom(body.length) ? body : null
     }
     const reader = this.#request.body?.getReader()
     const chunks: Uint8Array[] = []
-    let size = 0
     for (let next = await reader?.read(); next?.done === false; next = await reader!.read()) {
-      size += next.value.length
       // Cancelling the body would make some servers close the connection before the response.
-      if (size > maxBytes) return null
+      if (!hasRoom(next.value.length)) return null
       chunks.push(next.value)
     }
     return Buffer.concat(chunks)

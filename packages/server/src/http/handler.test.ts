@@ -115,7 +115,7 @@ test('a request that admit, the rules or a schema rejects starts nothing', async
 })
 
 test('a bad body, key or header gets a clear problem, and starts nothing', async (t) => {
-  const { raw, get, shop } = await setUp()
+  const { raw, get, shop } = await setUp({ clientMessageBytes: 2 ** 21, clientRate: false })
   const echo = `${BOARD}/echo`
   for (const type of ['text/plain', 'application/x-www-form-urlencoded', 'application/json; charset=utf-16'])
     t.like(await raw(echo, '1', { headers: { 'content-type': type } }), problem(415, 'UNSUPPORTED_MEDIA_TYPE'))
@@ -129,6 +129,8 @@ test('a bad body, key or header gets a clear problem, and starts nothing', async
     ['1e999', /too large/],
     ['{"a":{"__proto__":{}}}', /__proto__/],
     ['{"$date":"soon"}', /\$date/],
+    [`{"$bigint":"${'9'.repeat(2_401)}"}`, /\$bigint/],
+    [`[${'[],'.repeat(524_288)}1]`, /send it in parts/],
     ['{"$bytes":"!"}', /not valid/],
     [JSON.stringify({ $set: Array.from({ length: 4_097 }, (_, i) => i) }), /use arrays/],
     [Uint8Array.of(34, 0xff, 34), /UTF-8/],
@@ -155,6 +157,21 @@ test('a byte-order mark, a trailing slash, another letter case and an encoded sl
   const deep = `${'['.repeat(48)}${']'.repeat(48)}`
   const text = String.raw`["\\",9007199254740991,"[[9007199254740993\"",0.12345678901234568,{"$ref":1}]`
   for (const body of [deep, text]) t.is((await raw(`${BOARD}/echo`, body)).text, body)
+})
+
+test('the unfinished bodies of a caller hold at most a quarter of clientMemoryBytes', async (t) => {
+  const { send, post, during, world } = await setUp({ clientMemoryBytes: 4 * 2 ** 20 })
+  let upload = null
+  const body = new ReadableStream({ start: (controller) => (upload = controller) })
+  const unfinished = send(`${BOARD}/count`, { method: 'POST', headers: JSON_TYPE, body })
+  upload.enqueue(Buffer.from(' '.repeat(1_000_000)))
+  await world.advance(100)
+  const large = 'x'.repeat(100_000)
+  t.like(await post(`${BOARD}/echo`, large), problem(429, 'RATE_LIMITED'))
+  t.is((await post('entities/board/bo/echo', large, { as: 'bo' })).status, 200)
+  upload.error(new Error('gone'))
+  t.is((await during(unfinished)).status, 400)
+  t.is((await post(`${BOARD}/echo`, large)).status, 200)
 })
 
 test('Idempotency-Key gives a repeated request its first answer, for each caller apart', async (t) => {
@@ -244,7 +261,9 @@ test("with clientErrors: 'all', a client gets the text of a thrown error", async
 
 test('an admit that throws or hangs gives 503, and its error stays on the server', async (t) => {
   const admit = ({ token }) => (token === 'ada' ? Promise.reject(new Error(SECRET)) : new Promise(() => {}))
-  const { post } = await setUp({ admit })
+  const { post, logged } = await setUp({ admit })
+  for (const key of ['a', 'b', 'c']) await post(`entities/board/${key}/count`)
+  t.is(logged.filter((line) => line.includes(SECRET)).length, 1, 'strangers cannot fill the log')
   for (const as of ['ada', 'eve']) {
     const response = await post(`${BOARD}/count`, undefined, { as })
     t.like(response, problem(503, 'INTERNAL', { outcome: 'not-sent' }))

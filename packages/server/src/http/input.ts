@@ -7,35 +7,12 @@ import { Problem } from './problems.ts'
 const MAX_DEPTH = 48
 /** Numbers can be chosen to collide in a hash table, which makes a `Set` quadratic. WebSocket clients have the same limit. */
 const MAX_HASHED = 4_096
+/** A message may have about twice as many arrays and objects. Only a body above 1 MiB can exceed this. */
+const MAX_OBJECTS = 524_288
 const MAX_WAIT_SECONDS = 300
-const JSON_TYPE = /^application\/(?:[\w.-]+\+)?json\s*(?:;|$)/i
-const OTHER_CHARSET = /;\s*charset\s*=\s*"?(?!utf-?8\b)\w/i
 
 /** It drops a byte-order mark. */
 const utf8 = new TextDecoder('utf-8', { fatal: true })
-
-/** @returns the bytes of a JSON body, which may be empty */
-export async function bodyOf(exchange: Exchange, maxBytes: number): Promise<Uint8Array> {
-  const { 'content-type': type, 'content-encoding': encoding, 'content-length': length } = exchange.headers
-  if (type !== undefined && (!JSON_TYPE.test(type) || OTHER_CHARSET.test(type))) throw wrongType()
-  if (encoding !== undefined && encoding.toLowerCase() !== 'identity')
-    throw new Problem('UNSUPPORTED_MEDIA_TYPE', 'the body must not be compressed; remove Content-Encoding')
-  if (exchange.isBodyUsed)
-    throw new Error('other code has read the body of the request; mount the handler of Troupe before any body parser')
-  const body = Number(length) > maxBytes ? null : await exchange.read(maxBytes).catch(incomplete)
-  if (body === null)
-    throw new Problem('PAYLOAD_TOO_LARGE', `the body exceeds ${maxBytes} bytes (clientMessageBytes); send it in parts`)
-  if (type === undefined && body.length > 0) throw wrongType()
-  return body
-}
-
-function wrongType(): Problem {
-  return new Problem('UNSUPPORTED_MEDIA_TYPE', 'the body must be JSON in UTF-8; send Content-Type: application/json')
-}
-
-function incomplete(): never {
-  throw malformed('the body is incomplete; send the request again')
-}
 
 /** @returns undefined for an empty body */
 export function payloadOf(body: Uint8Array | string): unknown {
@@ -63,12 +40,14 @@ function textOf(body: Uint8Array): string {
 /** Finds what `JSON.parse` would accept with harm: deep nesting, and numbers that it would change. One pass. */
 function checkText(text: string): void {
   let depth = 0
+  let objects = 0
   for (let at = 0; at < text.length; at++) {
     const character = text[at]!
     if (character === '"') at = endOfString(text, at)
     else if (character === ']' || character === '}') depth--
     else if (character === '[' || character === '{') {
       if (++depth > MAX_DEPTH) throw malformed(`the payload is nested more than ${MAX_DEPTH} levels deep; flatten it`)
+      if (++objects > MAX_OBJECTS) throw malformed(`the payload has over ${MAX_OBJECTS} objects; send it in parts`)
     } else if (isDigit(character)) at = checkNumber(text, at)
   }
 }

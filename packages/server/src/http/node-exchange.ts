@@ -44,31 +44,30 @@ export class NodeExchange implements Exchange {
     return this.#request.readableDidRead
   }
 
-  read(maxBytes: number): Promise<Uint8Array | null> {
+  read(hasRoom: (bytes: number) => boolean): Promise<Uint8Array | null> {
     const request = this.#request
-    const { readableLength } = request
     // A small body arrives with its headers.
-    if (readableLength <= maxBytes && readableLength === Number(this.headers['content-length'])) {
+    if (request.readableLength === Number(this.headers['content-length'])) {
       const body: Uint8Array = request.read() ?? new Uint8Array()
       request.resume()
-      return Promise.resolve(body)
+      return Promise.resolve(hasRoom(body.length) ? body : null)
     }
     return new Promise((resolve, reject) => {
       const chunks: Buffer[] = []
-      let size = 0
       const gone = (): void => {
         if (!request.readableEnded) reject(new Error('the client is gone'))
       }
       if (request.readableEnded) return resolve(new Uint8Array())
       if (request.destroyed) return gone()
-      // The rest of a body is read and dropped: a closed connection could lose the response.
-      request.on('data', (chunk: Buffer) => {
-        size += chunk.length
-        if (size <= maxBytes) return void chunks.push(chunk)
+      const take = (chunk: Buffer): void => {
+        if (hasRoom(chunk.length)) return void chunks.push(chunk)
+        // The rest keeps flowing, and is dropped: a closed connection could lose the response.
+        request.off('data', take)
         chunks.length = 0
         resolve(null)
-      })
-      request.on('end', () => resolve(chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks)))
+      }
+      request.on('data', take)
+      request.on('end', () => resolve(Buffer.concat(chunks.splice(0))))
       request.on('close', gone)
     })
   }

@@ -2,9 +2,10 @@ import type { ActorSystem, AskOutcome } from '@troupe/core'
 import { type AdmittedRequest, type RequestAdmission, warnLimited } from '@troupe/core/internal'
 import { type ExposedType, exposedType, problemOf as invalidMessage, type Update } from '@troupe/data/internal'
 import { toJson } from '../http-client/tagged-json.ts'
+import { Bodies } from './bodies.ts'
 import { type Chunk, chunkOf, EVENT_HEADERS, EventStream, hasEnded, streamStartOf } from './events.ts'
 import type { Exchange, ResponseHeaders } from './exchange.ts'
-import { bodyOf, malformed, payloadOf, requestIdOf, tokenOf, waitMsOf } from './input.ts'
+import { malformed, payloadOf, requestIdOf, tokenOf, waitMsOf } from './input.ts'
 import { corsHeaders, foreignOrigin, preflightHeaders } from './origins.ts'
 import { headersFor, Problem, type ProblemDetails, problemOf } from './problems.ts'
 import { queryOf, type Route, routeOf } from './routes.ts'
@@ -29,6 +30,7 @@ interface Visit {
   readonly exchange: Exchange
   /** The headers of any response to it. */
   readonly headers: ResponseHeaders
+  isAdmitted: boolean
   /** The effect that it has had so far. */
   outcome: AskOutcome
 }
@@ -47,6 +49,7 @@ export class HttpService {
   readonly #admission: RequestAdmission
   readonly #path: string
   readonly #origins: ReadonlySet<string>
+  readonly #bodies: Bodies
   readonly #watches: OpenWatches
   /** By name. `expose` never changes. */
   readonly #types = new Map<string, ExposedType>()
@@ -56,6 +59,7 @@ export class HttpService {
     this.#admission = admission
     this.#path = path
     this.#origins = origins
+    this.#bodies = new Bodies(admission.settings)
     this.#watches = system.extension(openWatches)
   }
 
@@ -64,7 +68,7 @@ export class HttpService {
     const { origin } = exchange.headers
     const isListed = origin !== undefined && this.#origins.has(origin)
     const headers = isListed ? { ...COMMON_HEADERS, ...corsHeaders(origin) } : COMMON_HEADERS
-    const visit: Visit = { exchange, headers, outcome: 'not-sent' }
+    const visit: Visit = { exchange, headers, isAdmitted: false, outcome: 'not-sent' }
     try {
       if (isListed && exchange.method === 'OPTIONS')
         return exchange.respond(204, { ...headers, ...preflightHeaders(exchange.headers) }, null)
@@ -81,9 +85,10 @@ export class HttpService {
     }
   }
 
-  #explain({ exchange, outcome }: Visit, error: unknown): ProblemDetails {
-    // The query may contain a credential.
-    const subject = `${exchange.method} ${JSON.stringify(exchange.url.split('?', 1)[0])}`
+  #explain({ exchange, isAdmitted, outcome }: Visit, error: unknown): ProblemDetails {
+    // The query may contain a credential. Strangers have no rate limit, so their paths must not make each error a new line.
+    const path = JSON.stringify(exchange.url.split('?', 1)[0])
+    const subject = isAdmitted ? `${exchange.method} ${path}` : 'the admission of an HTTP request'
     return problemOf(this.#system, error, subject, outcome)
   }
 
@@ -99,6 +104,7 @@ export class HttpService {
     })
     if (request === null)
       throw new Problem('UNAUTHENTICATED', 'the server did not admit this request; sign in, or send a valid token')
+    visit.isAdmitted = true
     const excess = request.limit(route.mode !== 'ask')
     if (excess !== null) {
       const retryAfter = String(Math.max(1, Math.ceil(excess.waitMs / 1_000)))
@@ -142,7 +148,7 @@ export class HttpService {
     const { exchange } = visit
     const { key, name } = route
     const id = requestIdOf(exchange.headers)
-    const body = route.method === 'GET' ? '' : await bodyOf(exchange, this.#admission.settings.clientMessageBytes)
+    const body = route.method === 'GET' ? '' : await this.#bodies.read(exchange, request.caller.id)
     request.charge(body.length)
     const payload = await request.check(type.id, { key, name, payload: payloadOf(body) })
     const waitMs = waitMsOf(exchange.headers)
