@@ -115,7 +115,7 @@ test('a request that admit, the rules or a schema rejects starts nothing', async
 })
 
 test('a bad body, key or header gets a clear problem, and starts nothing', async (t) => {
-  const { raw, get, shop } = await setUp({ clientMessageBytes: 2 ** 21, clientRate: false })
+  const { raw, get, shop } = await setUp()
   const echo = `${BOARD}/echo`
   for (const type of ['text/plain', 'application/x-www-form-urlencoded', 'application/json; charset=utf-16'])
     t.like(await raw(echo, '1', { headers: { 'content-type': type } }), problem(415, 'UNSUPPORTED_MEDIA_TYPE'))
@@ -130,7 +130,7 @@ test('a bad body, key or header gets a clear problem, and starts nothing', async
     ['{"a":{"__proto__":{}}}', /__proto__/],
     ['{"$date":"soon"}', /\$date/],
     [`{"$bigint":"${'9'.repeat(2_401)}"}`, /\$bigint/],
-    [`[${'[],'.repeat(524_288)}1]`, /send it in parts/],
+    [`[${'[],'.repeat(100_000)}1]`, /send it in parts/],
     ['{"$bytes":"!"}', /not valid/],
     [JSON.stringify({ $set: Array.from({ length: 4_097 }, (_, i) => i) }), /use arrays/],
     [Uint8Array.of(34, 0xff, 34), /UTF-8/],

@@ -7,8 +7,8 @@ import { Problem } from './problems.ts'
 const MAX_DEPTH = 48
 /** Numbers can be chosen to collide in a hash table, which makes a `Set` quadratic. WebSocket clients have the same limit. */
 const MAX_HASHED = 4_096
-/** A message may have about twice as many arrays and objects. Only a body above 1 MiB can exceed this. */
-const MAX_OBJECTS = 524_288
+/** Each array or object costs microseconds on its way, and an empty one takes only two bytes of the body. */
+const MAX_OBJECTS = 100_000
 const MAX_WAIT_SECONDS = 300
 
 /** It drops a byte-order mark. */
