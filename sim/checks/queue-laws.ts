@@ -93,7 +93,7 @@ export class Ledger {
     const failedMs = Math.min(...attempts.flatMap((one) => (one.number === number - 1 ? one.startMs : [])))
     const dueMs = number === 1 ? entry.sentMs + entry.delayMs : failedMs + BACKOFF.minMs
     this.check(startMs + ROUNDING_MS >= dueMs, 'Q5', `attempt ${number} of ${name} starts ${dueMs - startMs} ms early`)
-    for (const later of this.isRepaired ? [] : this.#groupOf(entry)) {
+    for (const later of this.isRepaired || entry.news > 1 ? [] : this.#groupOf(entry)) {
       if (entry.savedMs === null || later.sentMs <= entry.savedMs || later.attempts.length === 0) continue
       later.passed.add(entry)
       this.check(
@@ -130,7 +130,8 @@ export class Ledger {
     for (const entry of entries) {
       const { name, savedMs, news } = entry
       this.check(savedMs === null || !isKept(entry) || hasRun(entry), 'Q1', `${name} was added, and is lost`)
-      this.check(news <= 1, 'Q2', `${name} was added ${news} times`)
+      // A purge between two calls of `add` frees the id.
+      this.check(news <= (entry.mayBeDropped ? 2 : 1), 'Q2', `${name} was added ${news} times`)
       for (const { startMs } of entry.attempts) {
         const isRunning = ({ attempts }: Entry): boolean =>
           attempts.some((other) => other.startMs < startMs && startMs + ROUNDING_MS < other.aliveMs)
