@@ -42,6 +42,7 @@ export { entitiesOf } from './entities/api/exposure.ts'
 export { finishing, type JobContext, job, query } from './entities/api/handlers.ts'
 export { Entities, type EntitiesOptions } from './entities/entities.ts'
 export type { EntityGate } from './entities/format/gate-protocol.ts'
+export type { IndexValue } from './entities/format/sorted-terms.ts'
 export {
   type EntityAskOptions,
   type FollowedRef,
@@ -50,8 +51,13 @@ export {
   type StreamName,
   type StreamRow,
 } from './entities/live/live.ts'
-export type { IndexValue } from './entities/row/indexes.ts'
-export type { EntityListOptions, ListedEntity } from './entities/storage/saved-entities.ts'
+export type {
+  EntityListOptions,
+  EntityPage,
+  EntityPageOptions,
+  ListedEntity,
+} from './entities/storage/saved-entities.ts'
+export type { IndexRange } from './entities/storage/selection.ts'
 export { entities, keyspace } from './join.ts'
 export { byColumn } from './keyspace/columns/by-column.ts'
 export { columnGroups } from './keyspace/columns/column-groups.ts'

@@ -84,6 +84,18 @@ for (const hasEngine of [false, true])
     t.deepEqual(calls, ['old'])
   })
 
+slowTest('a restored entity is in an index that is newer than its backup', async (t) => {
+  const index = {}
+  const cluster = await EntityCluster.start({ cart: cartOf([]) }, { actor: { index } })
+  await cluster.ask('ada', 'set', 'paid')
+  const backup = await backupOf(cluster)
+  Object.assign(index, INDEXED.index)
+  await cluster.restart()
+  await cluster.ask('ada', 'set', 'broken')
+  await restore(cluster, 'ada', backup)
+  t.is(await cluster.during(cluster.entitiesOf().count({ where: { status: 'paid' } })), 1)
+})
+
 slowTest('a restore falls between two turns, tells followers, and repeats no request', async (t) => {
   const cluster = await EntityCluster.start({ cart: cartOf([]) })
   await cluster.ask('ada', 'add')

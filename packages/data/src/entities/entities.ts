@@ -27,9 +27,16 @@ import { Rosters } from './live/rosters.ts'
 import { RegionNode } from './region/region.ts'
 import { SAVE_MS } from './region/residents.ts'
 import { Router } from './routing/router.ts'
+import { isSorted } from './row/indexes.ts'
 import { HostedType } from './shard/hosted-type.ts'
 import { ReplicatedShards } from './storage/replicated-shards.ts'
-import { type EntityListOptions, type ListedEntity, SavedEntities } from './storage/saved-entities.ts'
+import {
+  type EntityListOptions,
+  type EntityPage,
+  type EntityPageOptions,
+  type ListedEntity,
+  SavedEntities,
+} from './storage/saved-entities.ts'
 
 /** `disk`, `copies`, `rows` and `replaceAfterMs` default to those of the node's `store`. */
 export interface EntitiesOptions extends Pick<KeyspaceOptions, 'rows' | 'replaceAfterMs'> {
@@ -154,7 +161,8 @@ export function joinEntities<P>(
     keyed: {
       find: async (prefix, limit) => residents.find(prefix, limit),
       refOf: (key) => all.get(key),
-      indexes: Object.keys(definition.index ?? {}),
+      // A console filters by a value and a key prefix, which a sorted index cannot combine.
+      indexes: Object.entries(definition.index ?? {}).flatMap(([name, index]) => (isSorted(index) ? [] : name)),
       list: (query) => saved.list(query),
       saved: (key, waiting) => saved.inspect(key, waiting),
     },
@@ -197,8 +205,8 @@ export class Entities<P> {
   }
 
   /**
-   * Yields the entities that have saved a state or rows, in the order of their keys. It starts none of them. The listing reflects
-   * every turn that was answered before it began, but it is no snapshot.
+   * Yields the entities that have saved a state or rows, in the order of their keys or of a sorted index. It starts none of them.
+   * The listing reflects every turn that was answered before it began, but it is no snapshot.
    *
    * ```ts
    * for await (const { key, state } of orders.list<Order>({ where: { status: 'open' } })) show(key, state)
@@ -208,6 +216,37 @@ export class Entities<P> {
    */
   list<S = unknown>(range: string | EntityListOptions = {}): AsyncGenerator<ListedEntity<S>, void, undefined> {
     return this.#saved.list(range) as AsyncGenerator<ListedEntity<S>, void, undefined>
+  }
+
+  /**
+   * One page of a listing. Its cost does not depend on the number of entities, or on the pages before it.
+   *
+   * ```ts
+   * const { items, cursor } = await orders.page<Order>({ where: { total: { gte: 100 } }, reverse: true, cursor: previous })
+   * ```
+   * @throws {InvalidOptionError | UnknownOptionError | KeyspaceUnavailableError}
+   */
+  page<S = unknown>(options: EntityPageOptions = {}): Promise<EntityPage<S>> {
+    return this.#saved.page(options) as Promise<EntityPage<S>>
+  }
+
+  /**
+   * The number of entities that `list` would yield. With `where` it reads only the keys of the index. It stops at `limit`.
+   *
+   * @throws {InvalidOptionError | UnknownOptionError | KeyspaceUnavailableError}
+   */
+  count(options: EntityListOptions = {}): Promise<number> {
+    return this.#saved.count(options)
+  }
+
+  /**
+   * Resolves when the indexes cover the entities that were saved before those indexes were added or changed. `timeoutMs` defaults
+   * to 60 s.
+   *
+   * @throws {KeyspaceUnavailableError}
+   */
+  indexed(options: AskOptions = {}): Promise<void> {
+    return this.#saved.indexed(options)
   }
 
   /** Whether values may have 15 MiB. It is false until all nodes are known to run a version of Troupe that supports them. */

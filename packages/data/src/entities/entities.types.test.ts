@@ -85,6 +85,13 @@ export async function listed(system: ActorSystem): Promise<void> {
   // @ts-expect-error an index has no objects
   entity(Account, setup, { index: { all: (state: object) => state } })
   for await (const { state } of all.list<{ cents: number }>({ where: { rich: true } })) state.cents.toFixed()
+  entity(Account, setup, { index: { by: { sortBy: (state: { to: string; at?: number }) => [state.to, state.at] } } })
+  // @ts-expect-error only a sorted index has arrays
+  entity(Account, setup, { index: { by: (state: { to: string }) => [state.to] } })
+  const { items, cursor } = await all.page<{ cents: number }>({ where: { by: ['ada', { gte: 1 }] } })
+  await all.page({ cursor, limit: items[0]!.state.cents })
+  // @ts-expect-error a range has no such bound
+  await all.count({ where: { by: { min: 1 } } })
 }
 
 export async function use(system: ActorSystem, page: ClientSystem): Promise<readonly number[]> {

@@ -274,7 +274,10 @@ export interface Entity<P> {
 export type EntityOptions<P> = Omit<ActorOptions<P>, 'interleave'> & {
   /**
    * The indexes for `list`, by name: `{ status: (state: Order) => state.status }`. Each is saved together with the state. An index
-   * omits an entity for which it returns null or undefined.
+   * omits an entity for which it returns null or undefined. For ranges and an order, declare a sorted index, whose function may also
+   * return an array: `{ newest: { sortBy: (state: Order) => [state.status, state.createdAt] } }`.
+   *
+   * A new or changed index is filled in the background, by activating the entities that it lacks.
    *
    * If an index function fails for a saved state, Troupe logs a warning. Reads still work, but the next change must fix the value.
    */

@@ -35,6 +35,13 @@ export interface Region {
   $roster: (report: PackedReport) => PackedSizes
   /** Returns when the step is saved, or rejects with {@link MovedError}. */
   $restore: (step: RestoreStep) => void
+  /** Returns true once the shard's indexes are filled, and false if this node lacks the claim or one of the indexes. */
+  $indexed: (query: IndexedQuery) => boolean
+}
+
+export interface IndexedQuery extends Addressed {
+  /** The names of the indexes, each with whether it is sorted. */
+  readonly indexes: readonly (readonly [name: string, isSorted: boolean])[]
 }
 
 export function regionProtocol(type: string): Protocol<Region> {

@@ -6,10 +6,12 @@
  * other row must be `placed`.
  */
 import { hash32 } from '@troupe/core'
-import { rangeOf } from '../../rows/limits.ts'
+import { KeyspaceLimitError } from '../../rows/errors.ts'
+import { lengthWithin, rangeOf } from '../../rows/limits.ts'
 import { evenStarts, hashOf, type Partition } from '../../rows/partition.ts'
 import { numberAt, ordered } from '../../rows/table.ts'
 import { placed, SUFFIX_LENGTH } from './placed-keys.ts'
+import { SORTED } from './sorted-terms.ts'
 
 /** The length of an `ordered` number. */
 const NUMBER_LENGTH = 4
@@ -18,7 +20,7 @@ const STATE = 'e'
 export const ALARMS = 'a'
 /** The prefix of the rows of collections. */
 const COLLECTIONS = 'r'
-/** The prefix of the rows of declared indexes. */
+/** The prefix of the rows of unsorted indexes. */
 const INDEXES = 'i'
 const BESIDE = 'v'
 /** The prefix of side rows. The second character of an event row is the length of its key, which is smaller. */
@@ -39,6 +41,7 @@ export const byEntity: Partition = {
 export function keyOf(row: string): string {
   if (row.startsWith(COLLECTIONS)) return row.slice(2, 2 + row.charCodeAt(1))
   if (row.startsWith(INDEXES)) return rowKeyAt(row, 2 + row.charCodeAt(1)) as string
+  if (row.startsWith(SORTED)) return keyOfSorted(row)
   if (row.startsWith(BESIDE)) return row.slice(2, -NUMBER_LENGTH)
   return row.slice(row.startsWith(ALARMS) ? 5 : 1)
 }
@@ -119,7 +122,11 @@ export function encodedRowKey(key: RowKey): string {
 /** Decodes the key at an offset in the row of a collection or an index. */
 export function rowKeyAt(row: string, at: number): RowKey {
   if (row[at] === NUMBER) return numberAt(row, at + 1)
-  return row.slice(at + 1, -2 - SUFFIX_LENGTH).replaceAll('\0\x01', '\0')
+  return decodedString(row.slice(at, -SUFFIX_LENGTH))
+}
+
+function decodedString(encoded: string): string {
+  return encoded.slice(1, -2).replaceAll('\0\x01', '\0')
 }
 
 /** @returns null if the row is not in a collection */
@@ -134,13 +141,35 @@ export function partsOfRow(
   return { generation, collection: row.slice(nameAt, keyAt), key: rowKeyAt(row, keyAt) }
 }
 
-/** The prefix of the index rows of all entities with one term. */
+/** The prefix of the index rows of all entities with one term of an unsorted index. */
 export function indexRows(term: string): string {
   return INDEXES + String.fromCharCode(term.length) + term
 }
 
+/** @throws {KeyspaceLimitError} */
 export function indexRow(term: string, key: string): string {
-  return placed(indexRows(term) + encodedRowKey(key), key)
+  return term.startsWith(SORTED) ? sortedRow(term, key) : placed(indexRows(term) + encodedRowKey(key), key)
+}
+
+/** The limits of PostgreSQL and LMDB, with room for the longer row that a node of 9d0ad4c3 derives from the same term. */
+const MAX_SORTED_LENGTH = 1_310
+const MAX_SORTED_BYTES = 1_940
+
+/** A length before the term would disturb the order, so the row ends with the length of the encoded key. */
+function sortedRow(term: string, key: string): string {
+  const encoded = encodedRowKey(key)
+  const row = term + encoded + String.fromCharCode(encoded.length)
+  if (row.length <= MAX_SORTED_LENGTH && lengthWithin(row, MAX_SORTED_BYTES) === row.length) return placed(row, key)
+  throw new KeyspaceLimitError(
+    'key',
+    `an indexed value of the entity "${key}" is too long; at most 1,300 characters and 1,900 bytes of UTF-8 are allowed, ` +
+      "including the entity's key and the name of the index",
+  )
+}
+
+function keyOfSorted(row: string): string {
+  const end = row.length - SUFFIX_LENGTH - 1
+  return decodedString(row.slice(end - row.charCodeAt(end), end))
 }
 
 /** The smallest string after all rows with a prefix. */

@@ -132,10 +132,12 @@ export class Claims implements ShardListener, ShardOwner {
     )
     this.#claiming.delete(number)
     if (shard === null) return this.#claimSoon(number, RETRY_MS)
-    this.claimed.set(number, new ShardEntities(shard, this.#region))
+    const entities = new ShardEntities(shard, this.#region)
+    this.claimed.set(number, entities)
     const newest = this.#newest.get(number) ?? 0
     if (type.isStopping || !this.#spans.has(number) || newest > shard.fence) return shard.end()
     shard.start()
+    if (!type.isRehearsal) void entities.indexes?.fill()
     this.#checkSpans(shard)
     const claim = this.#claimOf(shard)
     // Other nodes read a published claim from the storage, but the previous holder should end its own immediately.
@@ -183,7 +185,8 @@ export class Claims implements ShardListener, ShardOwner {
   // The claimed shards
 
   fire({ number }: ClaimedShard, key: string, atMs: number): boolean {
-    return fire(this.#entitiesOf(number).activationOf(key), atMs)
+    const entities = this.#entitiesOf(number)
+    return key !== entities.indexes?.marker && fire(entities.activationOf(key), atMs)
   }
 
   ended(shard: ClaimedShard, moved: Error): void {

@@ -28,6 +28,7 @@ import {
   type Acquittal,
   type EntityRequest,
   entityAt,
+  type IndexedQuery,
   MovedError,
   type OutboxQuery,
   type Region,
@@ -41,6 +42,7 @@ import {
 } from '../format/region-protocol.ts'
 import type { RestoreStep } from '../format/restore-protocol.ts'
 import { copyOf } from '../format/values.ts'
+import { isSorted } from '../row/indexes.ts'
 import { chase } from '../runner/deadlocks.ts'
 import type { Flushing, HostedType } from '../shard/hosted-type.ts'
 import { canRun } from '../shard/lending.ts'
@@ -144,6 +146,7 @@ export class RegionNode {
       $roster: answered((report, origin) => this.#roster(unpackReport(report), origin)),
       $delivered: answered((query, origin) => this.#delivered(unpackOutboxQuery(query), origin)),
       $restore: answered((step, origin) => this.#restore(step, origin)),
+      $indexed: answered((query, origin) => this.#indexed(query, origin)),
       $claimed: (claim) => claims.applyClaim(claim),
       $claims: (asker) => claims.announce(asker),
       $borrow: (shard) => claims.borrow(shard),
@@ -250,10 +253,21 @@ export class RegionNode {
   #restore(step: RestoreStep, origin: Origin): void {
     const entities = this.#entitiesFor(step)
     if (entities === null) return void origin.fail(new MovedError('the entity is on another node'), 'refused')
-    takeRestoreStep(entities.runnerOf(step.key), step).then(
-      () => origin.settle(undefined),
-      (error) => origin.fail(error, 'refused'),
-    )
+    const runner = entities.runnerOf(step.key)
+    takeRestoreStep(runner, step)
+      .then(() => (step.kind === 'replace' ? entities.indexes?.restored(runner.activation.row) : undefined))
+      .then(
+        () => origin.settle(undefined),
+        (error) => origin.fail(error, 'refused'),
+      )
+  }
+
+  #indexed({ shard, fence, indexes }: IndexedQuery, origin: Origin): void {
+    const entities = this.claims.claimed.get(shard)
+    const { index: own = {} } = this.type.definition
+    const hasAll = indexes.every(([name, sorted]) => Object.hasOwn(own, name) && isSorted(own[name]!) === sorted)
+    if (entities?.shard.fence !== fence || !hasAll) origin.settle(false)
+    else void entities.indexes?.fill().then(() => origin.settle(!entities.shard.isOver))
   }
 
   #delivered({ shard: number, position, receiver }: OutboxQuery, origin: Origin): void {

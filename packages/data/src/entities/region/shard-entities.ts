@@ -7,6 +7,7 @@ import { Addresses } from '../runner/addresses.ts'
 import { Deadlocks } from '../runner/deadlocks.ts'
 import { Runner, type RunnerHost } from '../runner/runner.ts'
 import type { ClaimedShard } from '../shard/claimed-shard.ts'
+import { IndexFill } from './index-fill.ts'
 
 const SIDE_ROWS_PER_TIDY = 100
 
@@ -17,6 +18,8 @@ export class ShardEntities implements RunnerHost {
   readonly shard: ClaimedShard
   readonly addresses: Addresses
   readonly deadlocks: Deadlocks = new Deadlocks()
+  /** Null for a type without indexes. */
+  readonly indexes: IndexFill | null
   readonly spawn: (runner: Runner) => ActorRef<never>
   readonly stop: (actor: AnyRef) => void
   readonly #runners = new Map<string, Runner>()
@@ -25,6 +28,8 @@ export class ShardEntities implements RunnerHost {
     this.shard = shard
     this.spawn = spawn
     this.stop = stop
+    const { index = {} } = shard.type.definition
+    this.indexes = Object.keys(index).length === 0 ? null : new IndexFill(shard, this, index)
     this.addresses = new Addresses(shard.type, this.#runners, (key, started) => {
       const runner = this.runnerOf(key)
       const { loading } = runner.activation

@@ -128,6 +128,11 @@ export class EntityRow {
     return TERM_BYTES * (terms.length + Math.max(this.terms.length, this.#savedTerms.length))
   }
 
+  /** Whether a row of an index belongs to one of the entity's terms. */
+  hasIndexRow(row: string): boolean {
+    return this.terms.some((term) => indexRow(term, this.key) === row)
+  }
+
   // The alarm index
 
   /**

@@ -3,7 +3,7 @@ import { lostClassIn, toError } from '@troupe/core/internal'
 import type { Activation } from '../activation/activation.ts'
 import type { StateOptions } from '../api/entity.ts'
 import { areEqual, Copier, copyOf, hasSharedObject } from '../format/values.ts'
-import { termsOf } from '../row/indexes.ts'
+import { areSameTerms, termsOf } from '../row/indexes.ts'
 import { encoded } from '../turn/limits.ts'
 import type { Turn } from '../turn/turn.ts'
 
@@ -121,7 +121,7 @@ export class EntityState {
     if (state === null || type.definition.index === undefined) return null
     try {
       const current = this.#terms(activation)
-      return current.length === terms.length && current.every((term) => terms.includes(term)) ? null : current
+      return areSameTerms(current, terms) ? null : current
     } catch (error) {
       // A failed setup would leave no handler that could correct the state.
       const wayOut = 'changes to this entity will fail until you correct the value or the index'

@@ -1,11 +1,10 @@
 /** Finds a node whose program has what an entity needs, during a rolling update or after a rollback. */
-import { AskError, type Clock, type Ref } from '@troupe/core'
+import { AskError, type Ref } from '@troupe/core'
 import { sleep } from '../../time/sleep.ts'
-import type { EntityContext, StateOptions } from '../api/entity.ts'
 import { handlerOf } from '../api/handlers.ts'
 import { type Need, packProgramQuery, type Region } from '../format/region-protocol.ts'
-import { copyOf } from '../format/values.ts'
 import type { ClaimedShard } from './claimed-shard.ts'
+import { declaredBy } from './dry-run.ts'
 import type { HostedType } from './hosted-type.ts'
 
 const ASK = { timeoutMs: 1_000 } as const
@@ -49,55 +48,11 @@ async function canRunOn(other: Ref<Region>, shard: ClaimedShard, key: string, ne
 }
 
 /** Whether the program of this node has what an entity needs. */
-export function canRun({ definition, types, system }: HostedType, key: string, need: Need): boolean {
-  if ('type' in need) return types.joined.has(need.type)
-  const dryRun = new DryRun(key, system.clock)
-  try {
-    const handlers = definition.setup(dryRun.context)
-    return 'handler' in need
-      ? handlerOf(handlers, need.handler) !== undefined
-      : dryRun.stateVersion >= need.stateVersion
-  } catch {
-    return false
-  } finally {
-    const report = (error: unknown): void => system.log.error(`a cleanup of entity "${key}" failed`, error)
-    for (const cleanUp of dryRun.cleanUps.reverse()) (async () => cleanUp())().catch(report)
-  }
-}
-
-/** Accepts any call, and does nothing. */
-const INERT: unknown = /* @__PURE__ */ new Proxy(() => {}, {
-  apply: () => INERT,
-  get: (_, name) => (name === Symbol.toPrimitive ? () => '' : typeof name === 'symbol' ? undefined : INERT),
-})
-
-/** A dry run of the setup, with a context that saves, sends and starts nothing. Only the setup reveals the entity's handlers. */
-class DryRun {
-  stateVersion = 0
-  readonly cleanUps: (() => unknown)[] = []
-  readonly context: EntityContext<never>
-
-  constructor(key: string, clock: Clock) {
-    const state = (initial: object, options?: StateOptions<object>): object => {
-      this.stateVersion = options?.version ?? 1
-      return copyOf(initial)
-    }
-    const known: Record<string | symbol, unknown> = {
-      key,
-      clock,
-      fence: 0,
-      caller: null,
-      children: [],
-      followers: [],
-      alarms: () => [],
-      state,
-      events: (initial: object, _: unknown, options?: StateOptions<object>) => ({
-        state: state(initial, options),
-        add: INERT,
-        read: INERT,
-      }),
-      onStop: (cleanUp: () => unknown) => this.cleanUps.push(cleanUp),
-    }
-    this.context = new Proxy(known, { get: (_, name) => known[name] ?? INERT }) as unknown as EntityContext<never>
-  }
+export function canRun(type: HostedType, key: string, need: Need): boolean {
+  if ('type' in need) return type.types.joined.has(need.type)
+  const declared = declaredBy(type, key)
+  if (declared === null) return false
+  return 'handler' in need
+    ? handlerOf(declared.handlers, need.handler) !== undefined
+    : declared.stateVersion >= need.stateVersion
 }

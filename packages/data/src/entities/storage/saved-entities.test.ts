@@ -1,11 +1,13 @@
 // The section "List entities" of docs/entities.md.
 import { protocol } from '@troupe/core'
 import test from 'ava'
+import fc from 'fast-check'
 import { slowTest } from '../../../../../scripts/testing/slow-suite.ts'
 import { entity } from '../../index.ts'
 import { hashOf } from '../../rows/partition.ts'
 import { EntityCluster, FRONT } from '../../testing/entity-cluster.ts'
-import { byEntity, indexRow } from '../format/row-keys.ts'
+import { byEntity, indexRow, keyOf } from '../format/row-keys.ts'
+import { sortedTerm } from '../format/sorted-terms.ts'
 import { termOf } from '../row/indexes.ts'
 
 const run = (ctx) => {
@@ -91,16 +93,6 @@ slowTest('a listing has each entity once, in several pages and while shards spli
   t.is(layouts.size, 3)
 })
 
-test('an index that an update adds covers an entity from its next activation', async (t) => {
-  const index = {}
-  const cluster = await EntityCluster.start({ run }, { actor: { index } })
-  for (const key of ['a', 'b']) await cluster.ask(key, 'set', 'on')
-  Object.assign(index, INDEXED.actor.index)
-  await cluster.restart()
-  await cluster.ask('b', 'get')
-  t.deepEqual(await keysOf(cluster, { where: { status: 'on' } }), ['b'])
-})
-
 test('an entity still runs if a new index rejects its saved state, and a turn can correct the value (E8)', async (t) => {
   const index = {}
   const cluster = await EntityCluster.start({ run }, { actor: { index } })
@@ -129,7 +121,161 @@ test('a value that no index can hold fails its turn, and a wrong listing is refu
 
 test('a replica of bd99a459 gives a row of an index the position of its entity', (t) => {
   for (const key of ['', 'ada', 'a\0', '\uffff'.repeat(512)]) {
-    const row = indexRow(termOf('test', 'status', 'on'), key)
-    t.deepEqual([hashOf(row.slice(1)), byEntity.positionOf(row)], [hashOf(key), hashOf(key)])
+    for (const term of [termOf('test', 'status', 'on'), sortedTerm('status', ['on\0', -1])]) {
+      const row = indexRow(term, key)
+      t.deepEqual([hashOf(row.slice(1)), byEntity.positionOf(row)], [hashOf(key), hashOf(key)])
+    }
   }
+})
+
+const SORTED = { actor: { index: { status: { sortBy: (state) => state.status }, plain: () => 'all' } } }
+const pageOf = (cluster, options) => cluster.during(cluster.entitiesOf().page(options))
+const countOf = (cluster, options) => cluster.during(cluster.entitiesOf().count(options))
+
+async function setAll(cluster, values) {
+  await cluster.during(Promise.all(Object.entries(values).map(([key, value]) => cluster.send(key, 'set', value))))
+}
+
+/** The keys of each page. */
+async function pagesOf(cluster, options) {
+  const pages = []
+  let cursor = null
+  do {
+    const page = await pageOf(cluster, { ...options, cursor })
+    pages.push(page.items.map(({ key }) => key))
+    cursor = page.cursor
+  } while (cursor !== null)
+  return pages
+}
+
+test('the rows of a sorted index compare like their values, and then like their keys', (t) => {
+  const text = fc
+    .array(fc.constantFrom('\0', '\x01', 'a', '\ud800', '\uffff'), { maxLength: 3 })
+    .map((all) => all.join(''))
+  const value = fc.oneof(
+    fc.boolean(),
+    fc.double({ noNaN: true, noDefaultInfinity: true }),
+    fc.integer({ min: -2, max: 2 }),
+    text,
+  )
+  const entry = fc.tuple(fc.array(value, { minLength: 1, maxLength: 3 }), text)
+  const compare = (a, b) => Number(a > b) - Number(a < b)
+  const compareArrays = ([a, ...restA], [b, ...restB]) => {
+    if (a === undefined || b === undefined) return compare(a !== undefined, b !== undefined)
+    return compare(typeof a, typeof b) || compare(a, b) || compareArrays(restA, restB)
+  }
+  const rowOf = ([values, key]) => indexRow(sortedTerm('name', values), key)
+  const holds = (a, b) =>
+    keyOf(rowOf(a)) === a[1] && compare(rowOf(a), rowOf(b)) === (compareArrays(a[0], b[0]) || compare(a[1], b[1]))
+  const zeros = [
+    [[0], 'a'],
+    [[-0], 'a'],
+  ]
+  t.notThrows(() => fc.assert(fc.property(entry, entry, holds), { numRuns: 1_000, examples: [zeros] }))
+})
+
+test('a sorted index lists and counts ranges in the order of its values', async (t) => {
+  const cluster = await EntityCluster.start({ run }, { shards: 3, ...SORTED })
+  await setAll(cluster, { a: 10, b: 9, c: -0.5, d: 10, e: 'ab', f: 'b', g: 'a', h: true, omitted: null })
+  await setAll(cluster, { i: ['open', 2], j: ['open', 1], k: ['paid', 0], l: ['opened', 5], partial: ['open', null] })
+  const cases = [
+    [{}, 'hcbadgefjilk'],
+    [10, 'ad'],
+    [{ gt: 9 }, 'ad'],
+    [{ gte: 9, lt: undefined }, 'bad'],
+    [{ lt: 10 }, 'cb'],
+    [{ gt: -1, lte: 10 }, 'cbad'],
+    [{ gt: 10, lt: 9 }, ''],
+    [{ prefix: 'a' }, 'ge'],
+    [{ prefix: 'open' }, 'jil'],
+    [['open'], 'ji'],
+    [['open', { gt: 1 }], 'i'],
+    [['open', 1], 'j'],
+  ]
+  for (const [status, expected] of cases) {
+    const where = { status }
+    t.deepEqual(await keysOf(cluster, { where }), [...expected], JSON.stringify(status))
+    t.deepEqual(await keysOf(cluster, { where, reverse: true }), [...expected].reverse())
+    t.is(await countOf(cluster, { where }), expected.length)
+  }
+  t.deepEqual([await countOf(cluster), await countOf(cluster, { where: { plain: 'all' }, prefix: 'p' })], [13, 1])
+  for (const limit of [0, 2]) t.is(await countOf(cluster, { where: { status: {} }, limit }), limit)
+
+  await cluster.ask('a', 'set', 0)
+  t.deepEqual(await keysOf(cluster, { where: { status: { gte: 0 } } }), ['a', 'b', 'd'])
+  for (const key of await keysOf(cluster)) await cluster.ask(key, 'forget')
+  await cluster.world.advance(200_000)
+  t.is(await cluster.rows(), 0)
+})
+
+test('a cursor continues a listing in either direction, also after its entity is deleted', async (t) => {
+  const cluster = await EntityCluster.start({ run }, { shards: 2, ...SORTED })
+  await setAll(cluster, { a: 2, b: 1, c: 1, d: 1 })
+  const where = { status: {} }
+  const joined = async (options) => (await pagesOf(cluster, { limit: 2, ...options })).map((keys) => keys.join(''))
+  t.deepEqual(await joined({ where }), ['bc', 'da'])
+  t.deepEqual(await joined({ where, reverse: true, limit: 3 }), ['adc', 'b'])
+  t.deepEqual(await joined({ where: { plain: 'all' }, start: 'b' }), ['bc', 'd'])
+  t.deepEqual(await joined({ reverse: true }), ['dc', 'ba'])
+  t.deepEqual(await joined({ where: { status: 3 } }), [''])
+
+  const { cursor } = await pageOf(cluster, { where, limit: 1, cursor: '' })
+  t.is(encodeURIComponent(cursor), cursor)
+  await cluster.ask('b', 'forget')
+  t.deepEqual((await pageOf(cluster, { where, limit: 1, cursor })).items, [
+    { key: 'c', state: { status: 1 }, stateVersion: 1 },
+  ])
+  // The cursor is before this range, and must not widen it.
+  t.is((await pageOf(cluster, { where: { status: { gt: 1 } }, cursor })).items.length, 1)
+  for (const wrong of [
+    { where: { status: 2 }, cursor },
+    { cursor },
+    { where, cursor: 'ä' },
+    { where, cursor: 'abcde' },
+  ])
+    await t.throwsAsync(pageOf(cluster, wrong), { code: 'INVALID_OPTION', message: /cursor of a page/ })
+})
+
+test('a page reads about as many rows as it has, and a count reads no state', async (t) => {
+  const cluster = await EntityCluster.start({ run }, { shards: 2, ...SORTED })
+  await setAll(cluster, Object.fromEntries(Array.from({ length: 300 }, (_, i) => [i, i])))
+  const { shards } = cluster.regionOf().type
+  const read = { get: 0, list: 0 }
+  for (const method of ['get', 'list']) {
+    const original = shards[method].bind(shards)
+    shards[method] = async (...all) => {
+      const result = await original(...all)
+      read[method] += result.rows.length
+      return result
+    }
+  }
+  const { items } = await pageOf(cluster, { where: { status: { lt: 200 } }, reverse: true, limit: 5 })
+  t.is(String(items.map(({ key }) => key)), '199,198,197,196,195')
+  t.deepEqual(read, { get: 6, list: 12 })
+  t.is(await countOf(cluster, { where: { status: { gte: 50 } } }), 250)
+  t.is(read.get, 6)
+})
+
+test('a wrong range is refused with the remedy, and a wrong sorted value fails its turn (E9)', async (t) => {
+  const cluster = await EntityCluster.start({ run }, SORTED)
+  const refused = [
+    [{ where: { plain: { gt: 'a' } } }, /declare the index as plain: \{ sortBy/],
+    [{ where: { status: { min: 1 } } }, /gt, gte, lt, lte, prefix/],
+    [{ where: { status: { gt: 1, lt: '5' } } }, /one type/],
+    [{ where: { status: { prefix: 1 } } }, /a prefix is a string/],
+    [{ where: { status: { gt: Number.NaN } } }, /finite number/],
+    [{ where: { status: new Date(0) } }, /finite number/],
+    [{ where: { status: undefined } }, /finite number/],
+    [{ where: { status: [{ gt: 1 }, 2] } }, /only the last element/],
+    [{ where: { status: 1 }, prefix: 'a' }, /put the range into "where"/],
+    [{ limit: 0 }, /limit/],
+  ]
+  for (const [options, message] of refused)
+    await t.throwsAsync(pageOf(cluster, options), { code: 'INVALID_OPTION', message })
+  for (const value of [[], Array(9).fill(1), ['x'.repeat(200), 'x'.repeat(57)], [[1]], 1n])
+    t.regex((await cluster.ask('a', 'set', value)).message, /index of .*\/a.*at most 256 characters/)
+  t.regex((await cluster.ask('茶'.repeat(512), 'set', '茶'.repeat(200))).message, /1,900 bytes/)
+  t.is(await countOf(cluster), 0)
+  for (const status of [{ sortBy: 'status' }, { sortBy: () => 1, reverse: true }, null])
+    t.throws(() => entity(protocol('run'), run, { index: { status } }), { message: /sortBy: function/ })
 })

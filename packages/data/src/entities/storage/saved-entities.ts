@@ -1,4 +1,4 @@
-import { type AskOptions, checkOptions, InvalidOptionError, is } from '@troupe/core'
+import { type AskOptions, checkOptions, is } from '@troupe/core'
 import { Attempt, type SavedActor } from '@troupe/core/internal'
 import { ALL_POSITIONS, type MergedPage, pageOfAll } from '../../keyspace/client/pages.ts'
 import type { KeyRange } from '../../keyspace/keyspace.ts'
@@ -9,28 +9,22 @@ import { rangeAt } from '../../shards/shard-map.ts'
 import { sleep } from '../../time/sleep.ts'
 import { pendingOf } from '../context/alarms.ts'
 import { storedBound } from '../format/placed-keys.ts'
-import {
-  after,
-  collectionRows,
-  encodedRowKey,
-  generationRows,
-  indexRows,
-  keyOf,
-  partsOfRow,
-  positionOf,
-  stateRow,
-} from '../format/row-keys.ts'
+import { after, collectionRows, generationRows, keyOf, partsOfRow, positionOf, stateRow } from '../format/row-keys.ts'
 import { EntityRow } from '../row/entity-row.ts'
-import { type IndexValue, termOf } from '../row/indexes.ts'
+import { isSorted } from '../row/indexes.ts'
 import type { HostedType } from '../shard/hosted-type.ts'
+import { type Condition, cursorOf, type Query, type Selection, select } from './selection.ts'
 
 /** `timeoutMs` applies to each page of the listing, and defaults to 60 s. */
 export interface EntityListOptions extends KeyRange, AskOptions {
-  /** Only entities with this value in one index: `{ status: 'running' }`. Default: all. */
-  readonly where?: Readonly<Record<string, IndexValue>> | undefined
+  /**
+   * Only entities with this value in one index: `{ status: 'running' }`. A sorted index also takes a range, `{ total: { gte: 100 } }`,
+   * or the first values of its array, `{ byStatus: ['open', { lt: today }] }`. Default: all.
+   */
+  readonly where?: Readonly<Record<string, Condition>> | undefined
   /** The maximum number of entities. Default: all. */
   readonly limit?: number | undefined
-  /** Lists the last key first. Default false. */
+  /** Lists the last entity first. Default false. */
   readonly reverse?: boolean | undefined
 }
 
@@ -42,7 +36,34 @@ export interface ListedEntity<S> {
   readonly stateVersion: number
 }
 
+export interface EntityPageOptions extends EntityListOptions {
+  /** The maximum number of entities. Default 50. */
+  readonly limit?: number | undefined
+  /** The `cursor` of the previous page. Default: the first page. */
+  readonly cursor?: string | null | undefined
+}
+
+export interface EntityPage<S> {
+  readonly items: ListedEntity<S>[]
+  /** Continues after these items; null on the last page. It is safe in a URL, and is not encrypted. */
+  readonly cursor: string | null
+}
+
+/** Options whose `prefix` has become `start` and `end`. */
+type Bounded = Omit<EntityPageOptions, 'prefix'>
+
+/** An entity, and the row by which a listing has found it. */
+interface Found {
+  readonly row: string
+  readonly entity: EntityRow
+}
+
 const isText = (value: unknown): string | null => (typeof value === 'string' ? null : 'a string')
+
+const WAITING = {
+  timeoutMs: is.number(1, 2 ** 31 - 1),
+  signal: is.objectWith('an AbortSignal', 'addEventListener'),
+} as const
 
 const OPTIONS = {
   prefix: isText,
@@ -51,11 +72,19 @@ const OPTIONS = {
   where: is.object,
   limit: is.integer(0),
   reverse: is.boolean,
-  timeoutMs: is.number(1, 2 ** 31 - 1),
-  signal: is.objectWith('an AbortSignal', 'addEventListener'),
+  ...WAITING,
 } as const
 
+const PAGE_OPTIONS = {
+  ...OPTIONS,
+  limit: is.integer(1),
+  cursor: (value: unknown): string | null => (value === null ? null : isText(value)),
+} as const
+
+const PAGE_ENTITIES = 50
 const PAGE_ROWS = 1_000
+/** A count reads this many index rows at a time. They have no values. */
+const COUNTED_ROWS = 4_000
 /** The size of an index row does not bound that of its state, so a page of an index is smaller. */
 const INDEX_PAGE_ROWS = 100
 /** Long enough for a failover, and for the first shards of a cluster. */
@@ -80,65 +109,133 @@ export class SavedEntities {
 
   async *list(range: string | EntityListOptions): AsyncGenerator<ListedEntity<unknown>, void, undefined> {
     if (typeof range !== 'string') checkOptions('list', range, OPTIONS)
-    const options: Omit<EntityListOptions, 'prefix'> = withoutPrefix('list', range)
-    const { start = '', end, where, limit = Number.POSITIVE_INFINITY, reverse = false } = options
-    const term = where === undefined ? null : this.#termOf(where)
-    const prefix = term === null ? stateRow('') : indexRows(term)
-    const boundOf = (key: string): string => storedBound(prefix + (term === null ? key : encodedRowKey(key)))
-    const pageRows = term === null ? Math.min(PAGE_ROWS, Math.max(limit, INDEX_PAGE_ROWS)) : INDEX_PAGE_ROWS
-    const { codec } = this.#type
-    let next: Listing | null = {
-      start: boundOf(start),
-      end: end === undefined ? after(prefix) : boundOf(end),
-      reverse,
-      limit: pageRows,
+    const options: Bounded = withoutPrefix('list', range)
+    for await (const { entity } of this.#entities(this.#select('list', options), options)) yield this.#listed(entity)
+  }
+
+  async page(range: EntityPageOptions): Promise<EntityPage<unknown>> {
+    checkOptions('page', range, PAGE_OPTIONS)
+    const options: Bounded = withoutPrefix('page', range)
+    const { limit = PAGE_ENTITIES } = options
+    const found: Found[] = []
+    // One more entity shows whether a page follows.
+    for await (const one of this.#entities(this.#select('page', options), { ...options, limit: limit + 1 }))
+      found.push(one)
+    const items = found.slice(0, limit).map(({ entity }) => this.#listed(entity))
+    return { items, cursor: found.length > limit ? cursorOf(found[limit - 1]!.row) : null }
+  }
+
+  async count(range: EntityListOptions): Promise<number> {
+    checkOptions('count', range, OPTIONS)
+    const options: Bounded = withoutPrefix('count', range)
+    const { limit = Number.POSITIVE_INFINITY } = options
+    const selection = this.#select('count', options)
+    const { start, end } = selection
+    let count = 0
+    if (!selection.isIndex) {
+      // Only its content shows whether a row is that of an existing entity.
+      for await (const _ of this.#entities(selection, options)) count++
+      return count
     }
-    for (let left = limit; next !== null && left > 0; ) {
+    let next: Listing | null = { start, end, reverse: false, limit: Math.min(COUNTED_ROWS, limit) }
+    while (next !== null && count < limit) {
       const listing: Listing = next
-      const page: MergedPage = await this.#retry(options, (untilMs) => this.#page(listing, term !== null, untilMs))
-      for (const [row, stored] of page.rows) {
-        const { exists, terms, state, stateVersion } = new EntityRow(this.#type, keyOf(row), stored)
-        // The entity may have changed since its index row was read.
-        if (!exists || (term !== null && !terms.includes(term))) continue
-        yield { key: keyOf(row), state: state === null ? undefined : codec.decode(state), stateVersion }
-        if (--left === 0) return
-      }
+      const page: MergedPage = await this.#retry(options, (untilMs) => this.#page(listing, untilMs))
+      count += page.rows.length
       next = page.next
     }
+    return Math.min(count, limit)
   }
 
-  #termOf(where: Readonly<Record<string, unknown>>): string {
-    const names = Object.keys(this.#type.definition.index ?? {})
-    const [name = '', ...others] = Object.keys(where)
-    if (names.includes(name) && others.length === 0) return termOf('list({ where })', name, where[name])
-    const declared = names.length === 0 ? 'this entity type has no indexes' : names.join(', ')
-    throw new InvalidOptionError('list', 'where', `an object that names exactly one index (${declared})`, where)
+  /** Waits until the owner of each shard has filled the indexes of this program. */
+  async indexed(options: AskOptions): Promise<void> {
+    checkOptions('indexed', options, WAITING)
+    const { definition, router, name } = this.#type
+    const indexes = Object.entries(definition.index ?? {}).map(([name, index]) => [name, isSorted(index)] as const)
+    if (indexes.length === 0) return
+    const isFilled = async (shard: number): Promise<boolean> => {
+      const claim = router.claimOf(shard)
+      return claim !== null && (await claim.region.ask('$indexed', { shard, fence: claim.fence, indexes }))
+    }
+    const read = async (): Promise<true | null> => {
+      const { layout } = router
+      const shards = new Set(layout.ranges.map(({ shard }) => shard))
+      const answers = await Promise.allSettled([...shards].map(isFilled))
+      const areFilled = answers.every((answer) => answer.status === 'fulfilled' && answer.value)
+      if (areFilled && shards.size > 0) return true
+      router.askForClaims()
+      return null
+    }
+    const why =
+      'a large shard may need a longer timeoutMs, and all nodes that run the entities must declare the indexes'
+    await this.#retry(options, read, (ms) => `the indexes of "${name}" were not filled within ${ms} ms; ${why}`)
   }
 
-  /** A page of entities' rows. @returns null if positions have moved between shards meanwhile */
-  async #page(listing: Listing, isIndex: boolean, untilMs: number): Promise<MergedPage | null> {
+  #select(call: string, options: Query): Selection {
+    return select(call, this.#type.definition.index ?? {}, options)
+  }
+
+  #listed({ key, state, stateVersion }: EntityRow): ListedEntity<unknown> {
+    return { key, state: state === null ? undefined : this.#type.codec.decode(state), stateVersion }
+  }
+
+  async *#entities({ isIndex, start, end }: Selection, options: Bounded): AsyncGenerator<Found, void, undefined> {
+    const { limit = Number.POSITIVE_INFINITY, reverse = false } = options
+    const pageRows = isIndex ? INDEX_PAGE_ROWS : Math.min(PAGE_ROWS, Math.max(limit, INDEX_PAGE_ROWS))
+    let next: Listing | null = { start, end, reverse, limit: Math.min(pageRows, limit) }
+    for (let left = limit; next !== null && left > 0; ) {
+      const listing: Listing = next
+      const page: MergedPage = await this.#retry(options, (untilMs) =>
+        isIndex ? this.#indexPage(listing, untilMs) : this.#page(listing, untilMs),
+      )
+      for (const [row, stored] of page.rows) {
+        const entity = new EntityRow(this.#type, keyOf(row), stored)
+        // The entity may have changed since its index row was read.
+        if (!entity.exists || (isIndex && !entity.hasIndexRow(row))) continue
+        yield { row, entity }
+        if (--left === 0) return
+      }
+      next = page.next && { ...page.next, limit: pageRows }
+    }
+  }
+
+  /** @param revisions receives the revision of each shard @returns null if positions have moved between shards meanwhile */
+  #page(listing: Listing, untilMs: number, revisions?: Map<number, number>): Promise<MergedPage | null> {
+    const { shards, router } = this.#type
+    if (listing.start >= listing.end!) return Promise.resolve({ rows: [], next: null })
+    return pageOfAll(router.layout, listing, ALL_POSITIONS, async (shard, limit) => {
+      const own = await shards.list(shard, { ...listing, limit }, undefined, untilMs)
+      revisions?.set(shard, own.revision)
+      return own
+    })
+  }
+
+  /** The keys of index rows, each with the content of its entity's row. @returns null as `#page` does */
+  async #indexPage(listing: Listing, untilMs: number): Promise<MergedPage | null> {
     const { shards, router } = this.#type
     const { layout } = router
     const revisions = new Map<number, number>()
-    const page = await pageOfAll(layout, listing, ALL_POSITIONS, async (shard, limit) => {
-      const own = await shards.list(shard, { ...listing, limit }, undefined, untilMs)
-      revisions.set(shard, own.revision)
-      return own
-    })
-    if (page === null || !isIndex) return page
-    const rows = page.rows.map(([row]) => stateRow(keyOf(row)))
+    const page = await this.#page(listing, untilMs, revisions)
+    if (page === null) return null
+    const owned = new Map<number, string[]>([...revisions.keys()].map((shard) => [shard, []]))
+    // An entity has two rows here if a node of 9d0ad4c3 has left one.
+    const keys = new Set(page.rows.map(([row]) => keyOf(row)))
+    for (const key of keys) owned.get(layout.ranges[rangeAt(layout, positionOf(key))]!.shard)!.push(stateRow(key))
     const found = new Map<string, StoredRow | null>()
-    const read = async ([shard, revision]: readonly [number, number]): Promise<void> => {
-      const keys = rows.filter((row) => layout.ranges[rangeAt(layout, positionOf(keyOf(row)))]!.shard === shard)
-      while (keys.length > 0) {
-        const some = await shards.get(shard, keys, revision, untilMs)
+    const read = async ([shard, rows]: readonly [number, string[]]): Promise<void> => {
+      while (rows.length > 0) {
+        const some = await shards.get(shard, rows, revisions.get(shard)!, untilMs)
         if ('elsewhere' in some) return
-        for (const [i, key] of keys.splice(0, some.rows.length).entries()) found.set(key, some.rows[i]!)
+        for (const [i, row] of rows.splice(0, some.rows.length).entries()) found.set(keyOf(row), some.rows[i]!)
       }
     }
-    await Promise.all([...revisions].map(read))
-    if (found.size < rows.length) return null
-    return { rows: rows.flatMap((row) => (found.get(row) ? [[row, found.get(row)!] as const] : [])), next: page.next }
+    await Promise.all([...owned].map(read))
+    if (found.size < keys.size) return null
+    const rows = page.rows.flatMap(([row]) => {
+      const stored = found.get(keyOf(row))
+      return stored ? [[row, stored] as const] : []
+    })
+    return { rows, next: page.next }
   }
 
   /** The state, the alarms and the last rows of an entity, for consoles. @returns null if it has none of them */
@@ -179,7 +276,11 @@ export class SavedEntities {
   }
 
   /** Repeats a read until it returns a result. @returns rejects with {@link KeyspaceUnavailableError}, or the reason of the signal */
-  #retry<T>({ timeoutMs = TIMEOUT_MS, signal }: AskOptions, read: (untilMs: number) => Promise<T | null>): Promise<T> {
+  #retry<T>(
+    { timeoutMs = TIMEOUT_MS, signal }: AskOptions,
+    read: (untilMs: number) => Promise<T | null>,
+    explain?: (timeoutMs: number) => string,
+  ): Promise<T> {
     const { system, name, router } = this.#type
     const untilMs = system.clock.now() + timeoutMs
     const attempt = new Attempt()
@@ -197,6 +298,7 @@ export class SavedEntities {
       throw attempt.reason
     }
     const error = (): Error => {
+      if (explain !== undefined) return new KeyspaceUnavailableError('not-sent', explain(timeoutMs), cause)
       const what = `entity type "${name}" could not be listed within ${timeoutMs} ms, because a shard did not respond`
       return new KeyspaceUnavailableError('not-sent', `${what}; ${router.problem() ?? router.stallReason}`, cause)
     }

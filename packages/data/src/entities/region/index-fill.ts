@@ -1,0 +1,210 @@
+/*
+ * Adds the saved entities of a claimed shard to the indexes of this program. A pass reads their rows, and activates each entity whose
+ * terms may be wrong, because only its setup knows its defaults and its migration. The setup's turn then corrects the terms.
+ *
+ * A pass that was costly leaves a marker, so that later claims skip it. The marker is a row of the alarm index, due at each claim,
+ * for a key that no entity has. That key depends on the index functions and on the shard's positions. Any other program, also on an
+ * older version of Troupe, deletes the row as a stale alarm when it claims the shard: it may remove entities from the indexes.
+ */
+import { hash32 } from '@troupe/core'
+import type { Change, StoredRow } from '../../rows/operations.ts'
+import { Inbound } from '../activation/inbound.ts'
+import type { Handler } from '../api/handlers.ts'
+import type { Outcome } from '../format/outcome.ts'
+import { after, alarmRow, keyOf, stateRow } from '../format/row-keys.ts'
+import { SORTED } from '../format/sorted-terms.ts'
+import { AT_CLAIM, EntityRow } from '../row/entity-row.ts'
+import { areSameTerms, type Indexes, indexNameOf, isSorted, termsOf } from '../row/indexes.ts'
+import type { Runner } from '../runner/runner.ts'
+import type { ClaimedShard } from '../shard/claimed-shard.ts'
+import { type Declared, declaredBy } from '../shard/dry-run.ts'
+import type { Row } from '../shard/listings.ts'
+
+/** A pass reads and activates this many entities at a time, so that requests get their turns in between. */
+const BATCH = 200
+const RETRY_MS = 1_000
+
+/** The entities of the shard that are in memory. */
+interface Runners {
+  readonly runners: ReadonlyMap<string, Runner>
+  runnerOf(key: string): Runner
+  evict(runner: Runner): boolean
+}
+
+export class IndexFill {
+  /** The key of the marker. */
+  readonly marker: string
+  readonly #shard: ClaimedShard
+  readonly #entities: Runners
+  readonly #indexes: Indexes
+  #filled: Promise<void> | null = null
+  /** The state that the setup declares, read at most once; null if the setup throws. */
+  #declared: Declared | null | undefined
+
+  constructor(shard: ClaimedShard, entities: Runners, indexes: Indexes) {
+    this.#shard = shard
+    this.#entities = entities
+    this.#indexes = indexes
+    this.marker = markerOf(shard, indexes)
+  }
+
+  /** Starts the pass, unless it has started. @returns resolves after the pass. If the claim ends first, it resolves early or never */
+  fill(): Promise<void> {
+    this.#filled ??= this.#fill()
+    return this.#filled
+  }
+
+  async #fill(): Promise<void> {
+    const { type, number } = this.#shard
+    if (this.#shard.spans.length === 0) return
+    if ((await this.#load(alarmRow(AT_CLAIM, this.marker))) !== null) return
+    for (;;) {
+      try {
+        return await this.#pass()
+      } catch (error) {
+        type.retries(`fill the indexes of shard ${number}`, error)
+        await this.#pause()
+      }
+    }
+  }
+
+  async #pass(): Promise<void> {
+    const { type, number } = this.#shard
+    if (Object.values(this.#indexes).some(isSorted))
+      for await (const rows of this.#batches(SORTED)) await this.#deleteOrphans(rows)
+    let read = 0
+    let activated = 0
+    const failed: string[] = []
+    for await (const rows of this.#batches(stateRow(''))) {
+      const saved = rows.map(([row, stored]) => new EntityRow(type, keyOf(row), stored))
+      const stale = saved.filter((row) => this.#mayBeStale(row))
+      while (stale.length > 0 && (type.shards.growthRefusal?.() ?? null) !== null) await this.#pause()
+      const areIndexed = await Promise.all(stale.map(({ key }) => this.#activate(key)))
+      failed.push(...stale.filter((_, i) => !areIndexed[i]).map(({ key }) => key))
+      read += saved.length
+      activated += stale.length
+    }
+    if (this.#shard.isOver) return
+    if (failed.length > 0) {
+      const what = `${failed.length} entities of "${type.name}", such as "${failed[0]}", could not start`
+      return type.warn(`${what}, so an index may lack them; fix their setup or migration, and restart`, 'fill')
+    }
+    if (activated > 0) type.system.log.info(`the indexes of "${type.name}" are filled in shard ${number}`)
+    if (activated > 0 || read > BATCH)
+      await this.#write({ key: alarmRow(AT_CLAIM, this.marker), value: new Uint8Array() })
+  }
+
+  /** Activates an entity whose row a restore has replaced, if that row has the terms of another program. */
+  async restored(row: EntityRow): Promise<void> {
+    if (this.#mayBeStale(row)) await this.#activate(row.key)
+  }
+
+  /** Whether an activation could change the entity's terms. Those of an index that this program lacks do not count. */
+  #mayBeStale(row: EntityRow): boolean {
+    if (row.state === null) return false
+    const indexes = this.#indexes
+    const saved = row.terms.filter((term) => Object.hasOwn(indexes, indexNameOf(term)))
+    let state: object
+    try {
+      state = this.#shard.type.codec.decode(row.state) as object
+      if (!areSameTerms(termsOf(indexes, state, row.key, row.path), saved)) return true
+    } catch {
+      return true
+    }
+    if (saved.length === Object.keys(indexes).length) return false
+    // An index omits the saved state, but may include it after a migration or with a new default.
+    if (this.#declared === undefined) this.#declared = declaredBy(this.#shard.type, row.key)
+    if (this.#declared === null || this.#declared.stateVersion > row.stateVersion) return true
+    return this.#declared.fields.some((name) => !Object.hasOwn(state, name) && !row.deleted.includes(name))
+  }
+
+  /** @returns false if the entity could not start */
+  async #activate(key: string): Promise<boolean> {
+    if (this.#shard.isOver) return false
+    const entities = this.#entities
+    const wasInMemory = entities.runners.has(key)
+    const runner = entities.runnerOf(key)
+    const { activation } = runner
+    // A running entity has corrected its terms, and its handler may take long.
+    if (runner.life !== null) return new Promise((resolve) => activation.gate.release(() => resolve(true)))
+    const hasStarted = await new Promise<boolean>((resolve) => runner.enqueue(new Start(runner, resolve)))
+    if (!wasInMemory && entities.runners.get(key) === runner) entities.evict(runner)
+    return hasStarted
+  }
+
+  /** Nodes of 9d0ad4c3 drop the terms of a sorted index from an entity, but leave their rows. */
+  async #deleteOrphans(rows: readonly Row[]): Promise<void> {
+    const deleteIfOrphan = async ([row, { revision }]: Row): Promise<void> => {
+      const key = keyOf(row)
+      const entity = new EntityRow(this.#shard.type, key, await this.#load(stateRow(key)))
+      // If the entity has regained the term since the listing, the row has another revision.
+      if (!entity.hasIndexRow(row)) await this.#write({ key: row, value: null, revision })
+    }
+    await Promise.all(rows.map(deleteIfOrphan))
+  }
+
+  /** The rows with a prefix. Ends early if the claim ends. */
+  async *#batches(prefix: string): AsyncGenerator<readonly Row[], void, undefined> {
+    let rows: Row[] = []
+    for await (const row of this.#shard.listings.rows(prefix, after(prefix))) {
+      if (rows.push(row) < BATCH) continue
+      yield rows
+      rows = []
+    }
+    if (!this.#shard.isOver) yield rows
+  }
+
+  #load(row: string): Promise<StoredRow | null> {
+    return new Promise((loaded) => this.#shard.load({ row, loaded }))
+  }
+
+  #write(change: Change): Promise<unknown> {
+    return new Promise((resolve) => this.#shard.save({ batch: () => [change], saved: resolve, conflicted: resolve }))
+  }
+
+  #pause(): Promise<void> {
+    return new Promise((resolve) => this.#shard.after(RETRY_MS, resolve))
+  }
+}
+
+/** A key that the shard owns. The search takes as many steps as there are shards, on average. */
+function markerOf(shard: ClaimedShard, indexes: Indexes): string {
+  const sources = Object.entries(indexes).map(([name, index]) =>
+    isSorted(index) ? [name, SORTED, String(index.sortBy)] : [name, String(index)],
+  )
+  const text = JSON.stringify([sources.sort(), shard.spans.map(({ from, to }) => [from, to])])
+  for (let attempt = 0; ; attempt++) {
+    const key = `\uffffindexes ${hash32(text)} ${hash32(text, 1)} ${attempt}`
+    if (shard.owns(key) || shard.spans.length === 0) return key
+  }
+}
+
+/** A message whose turn does nothing. It is answered when the effects of the setup are saved. */
+class Start extends Inbound {
+  readonly #runner: Runner
+  readonly #answered: (hasStarted: boolean) => void
+
+  constructor(runner: Runner, answered: (hasStarted: boolean) => void) {
+    super(runner.activation, '$index', '$index')
+    this.isAwaited = true
+    this.#runner = runner
+    this.#answered = answered
+  }
+
+  override get ownHandler(): Handler {
+    return () => {}
+  }
+
+  override get recreates(): boolean {
+    return false
+  }
+
+  /** Expires instead of waiting for a program that can read a newer state. */
+  override remainingMs(): number | null {
+    return this.#runner.isFailing ? 0 : null
+  }
+
+  override answer(outcome: Outcome | null): void {
+    this.#answered(outcome instanceof Uint8Array)
+  }
+}

@@ -1,0 +1,67 @@
+import type { Clock } from '@troupe/core'
+import { isHandlers } from '@troupe/core/internal'
+import type { EntityContext, StateOptions } from '../api/entity.ts'
+import { copyOf } from '../format/values.ts'
+import type { HostedType } from './hosted-type.ts'
+
+/** The declarations of an entity's setup. */
+export interface Declared {
+  readonly handlers: object
+  /** 0 without a state. */
+  readonly stateVersion: number
+  /** The fields of the initial state. */
+  readonly fields: readonly string[]
+}
+
+/** Runs the setup without effects. @returns null if it fails */
+export function declaredBy({ definition, system }: HostedType, key: string): Declared | null {
+  const dryRun = new DryRun(key, system.clock)
+  try {
+    const handlers = definition.setup(dryRun.context)
+    return isHandlers(handlers) ? { handlers, stateVersion: dryRun.stateVersion, fields: dryRun.fields } : null
+  } catch {
+    return null
+  } finally {
+    const report = (error: unknown): void => system.log.error(`a cleanup of entity "${key}" failed`, error)
+    for (const cleanUp of dryRun.cleanUps.reverse()) (async () => cleanUp())().catch(report)
+  }
+}
+
+/** Accepts any call, and does nothing. */
+const INERT: unknown = /* @__PURE__ */ new Proxy(() => {}, {
+  apply: () => INERT,
+  get: (_, name) => (name === Symbol.toPrimitive ? () => '' : typeof name === 'symbol' ? undefined : INERT),
+})
+
+/** A dry run of the setup, with a context that saves, sends and starts nothing. Only the setup reveals the entity's handlers. */
+class DryRun {
+  stateVersion = 0
+  readonly fields: string[] = []
+  readonly cleanUps: (() => unknown)[] = []
+  readonly context: EntityContext<never>
+
+  constructor(key: string, clock: Clock) {
+    const state = (initial: object, options?: StateOptions<object>): object => {
+      this.stateVersion = options?.version ?? 1
+      this.fields.push(...Object.keys(initial))
+      return copyOf(initial)
+    }
+    const known: Record<string | symbol, unknown> = {
+      key,
+      clock,
+      fence: 0,
+      caller: null,
+      children: [],
+      followers: [],
+      alarms: () => [],
+      state,
+      events: (initial: object, _: unknown, options?: StateOptions<object>) => ({
+        state: state(initial, options),
+        add: INERT,
+        read: INERT,
+      }),
+      onStop: (cleanUp: () => unknown) => this.cleanUps.push(cleanUp),
+    }
+    this.context = new Proxy(known, { get: (_, name) => known[name] ?? INERT }) as unknown as EntityContext<never>
+  }
+}
