@@ -13,6 +13,7 @@ import { fairness } from './fairness/fairness.ts'
 import { fileSystem } from './file-system/file-system.ts'
 import { growth } from './growth/growth.ts'
 import { hello } from './hello.ts'
+import { lists } from './lists/lists.ts'
 import { membership } from './membership/membership.ts'
 import { nodes } from './nodes/nodes.ts'
 import { outages } from './outages/outages.ts'
@@ -50,6 +51,7 @@ const benches: readonly Bench[] = [
   membership,
   nodes,
   values,
+  lists,
   connections,
   room,
   checker,
