@@ -650,7 +650,8 @@ const QUICK = ['handlers-overlap', 'timers-late', 'frames-come-twice', 'first-an
 const FIRST_SEEDS = {
   'old-fence': 29,
   'outbox-delivers-twice': 88,
-  'indexes-are-not-saved': 11,
+  'indexes-are-not-saved': 52,
+  'sorted-indexes-are-not-saved': 11,
   'stream-skips-rows': 3,
   'stream-outlives-forget': 8,
   'followers-stay': 8,

@@ -1,6 +1,15 @@
 import { type ActorSystem, actor, SystemStoppedError } from '@troupe/core'
 import type { ClientSystem } from '@troupe/core/client'
-import { type EngineFault, type Entities, entities, entitiesOf, memoryEngine, store } from '@troupe/data'
+import {
+  type EngineFault,
+  type Entities,
+  type EntityPage,
+  entities,
+  entitiesOf,
+  type ListedEntity,
+  memoryEngine,
+  store,
+} from '@troupe/data'
 import { entities as clientEntities, type FollowedRef } from '@troupe/data/client'
 import type { SimulatedCluster, SimulatedNode, World } from '@troupe/testkit'
 import { join } from '../checks/members.ts'
@@ -13,6 +22,10 @@ import { judge } from './judge.ts'
 import type { Complaint } from './model.ts'
 import { Plain } from './neighbours.ts'
 import { ADDED, FAULTS, has, keysOf, keysOfPart, type Part, type Program, SPLIT_BYTES, settingOf } from './program.ts'
+
+interface Written {
+  readonly writes: readonly number[]
+}
 
 /** Long enough for all faults of a program, in ms. */
 const PATIENT_MS = 30_000
@@ -255,14 +268,23 @@ export class Director {
     this.#unsubscribes.set(key, [...(this.#unsubscribes.get(key) ?? []), end])
   }
 
+  /** The odd entities are read from a range of the sorted index, a page at a time. */
   async #list(node: SimulatedNode, type: string, parity: number | null): Promise<void> {
     const { clock, listings } = this.#journal
     const atMs = clock.now()
     const all = node.outside(joinedOf).get(node)!.get(type)!
     const found: Listing['found'][number][] = []
+    const add = ({ key, state }: ListedEntity<Written>): void =>
+      void found.push({ key: `${type}/${key}`, writes: state.writes.map(Math.abs) })
     try {
-      for await (const { key, state } of all.list<{ writes: number[] }>(parity === null ? {} : { where: { parity } }))
-        found.push({ key: `${type}/${key}`, writes: state.writes.map(Math.abs) })
+      if (parity === 1) {
+        let cursor: string | null = null
+        do {
+          const page: EntityPage<Written> = await all.page({ where: { sorted: { gt: 0 } }, limit: 1, cursor })
+          for (const one of page.items) add(one)
+          cursor = page.cursor
+        } while (cursor !== null)
+      } else for await (const one of all.list<Written>(parity === null ? {} : { where: { parity } })) add(one)
       listings.push({ type, parity, atMs, found })
     } catch (error) {
       if (!(error instanceof SystemStoppedError)) throw error

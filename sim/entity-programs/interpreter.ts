@@ -104,9 +104,13 @@ export function interpreter(type: string, node: Surroundings): Entity<Interprete
   return entity(PROTOCOLS[type]!, setup, {
     ...(has(partsOf(program), 'hang') && { overdueHandlerMs: OVERDUE_MS }),
     ...(has(program, 'list') && {
-      index: { parity: ({ writes }: State) => (writes.length === 0 ? null : writes.length % 2) },
+      index: { parity, sorted: { sortBy: parity } },
     }),
   })
+}
+
+function parity({ writes }: State): number | null {
+  return writes.length === 0 ? null : writes.length % 2
 }
 
 /** Sends a message, and then changes its payload if the program reuses payloads. */

@@ -316,6 +316,7 @@ export const catalogue: readonly Mutant[] = [
   mutant('rows-are-not-saved', entityPrograms, skippedRows('r')),
   // Entities: a listing by an index reflects all answered turns.
   mutant('indexes-are-not-saved', entityPrograms, skippedRows('i')),
+  mutant('sorted-indexes-are-not-saved', entityPrograms, skippedRows('o')),
   // Entities: a stream yields each row.
   mutant(
     'stream-skips-rows',
