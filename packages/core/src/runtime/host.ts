@@ -5,7 +5,7 @@ import type { Cancellable, Runtime, Scheduler } from './runtime.ts'
 import { hostSignals } from './signals.ts'
 
 /** Taken once: tests replace the globals by fake timers, which hold up whatever waits for them. */
-const { queueMicrotask, setImmediate } = globalThis
+const { queueMicrotask, setImmediate, setTimeout: realSetTimeout } = globalThis
 
 interface HostPerformance {
   now(): number
@@ -75,6 +75,10 @@ class HostScheduler implements Scheduler {
 
   after(delayMs: number, task: () => void, background = false): Cancellable {
     return startTimer(delayMs, task, background)
+  }
+
+  afterRealTime(delayMs: number, task: () => void): void {
+    if (setTimeout !== realSetTimeout) realSetTimeout(task, delayMs)
   }
 }
 

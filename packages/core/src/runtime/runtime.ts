@@ -64,6 +64,11 @@ export interface Scheduler {
    * Optional: without it the wait is a guess.
    */
   afterInput?(task: () => void): void
+  /**
+   * Runs `task` after a short real delay if a test framework has replaced the host's timers, and otherwise never. It backs up a
+   * timer that no test would think of advancing. Optional.
+   */
+  afterRealTime?(delayMs: number, task: () => void): void
 }
 
 /** Starts work that does not belong to the caller's request. It runs immediately if the scheduler cannot detach it. */

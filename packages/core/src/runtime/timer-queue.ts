@@ -172,6 +172,14 @@ export class TimerQueue {
     return timeout
   }
 
+  /** Expires a deadline before the host's timer fires, unless it has expired or is cancelled. */
+  expireNow(deadline: Deadline): void {
+    if (deadline.queue !== this) return
+    this.remove(deadline)
+    if (this.around === null) deadline.expire()
+    else this.around(() => deadline.expire())
+  }
+
   remove(deadline: Deadline): void {
     if (deadline.queue !== this) return
     deadline.queue = null

@@ -88,7 +88,7 @@ export interface ActorSystem {
    * Runs `task` once, `delayMs` from now, unless the system has stopped by then. Its errors go to the log. In an actor use
    * `ctx.after`, which ends with the actor.
    *
-   * @param delayMs a negative one counts as 0; Infinity is never
+   * @param delayMs a negative one counts as 0; Infinity is never. A delay of 0 does not wait for fake timers
    * @throws {InvalidOptionError} unless `delayMs` is a number
    */
   after(delayMs: number, task: () => void): Cancellable

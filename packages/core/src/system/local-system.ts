@@ -346,13 +346,17 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
   after(delayMs: number, task: () => void): Cancellable {
     // Armed after the end, the timer would keep the process alive.
     if (this.#stopped) return NEVER
-    return this.timers.after(delayOf('system.after', delayMs), () => {
+    const waitMs = delayOf('system.after', delayMs)
+    const timer = this.timers.after(waitMs, () => {
       try {
         task()
       } catch (thrown) {
         this.#reports.threw('a system.after callback failed', toError(thrown))
       }
     })
+    // Entities and workflows use a delay of 0 to leave the current turn, which must also work under fake timers.
+    if (waitMs === 0) this.runtime.scheduler.afterRealTime?.(0, () => this.timers.expireNow(timer))
+    return timer
   }
 
   yield(): Promise<void> {

@@ -1,6 +1,6 @@
 import { AskError, type TerminationReason } from '@troupe/core'
 import type { Watcher } from '@troupe/core/internal'
-import { sleep } from '../../time/sleep.ts'
+import { pause } from '../../time/pause.ts'
 import { type Poll, packPoll, type Shown, unpackShown } from '../format/following.ts'
 import { isUpdated, pathOf } from '../format/region-protocol.ts'
 import { positionOf } from '../format/row-keys.ts'
@@ -48,7 +48,7 @@ export class LongPolls {
           throw new AskError(pathOf(router.type, key), String(name), outcome, reason, why, { cause })
       }
       if (!router.isStopped) router.askForClaims()
-      await sleep(system, RETRY_MS)
+      await pause(system, RETRY_MS)
     }
     return null
   }

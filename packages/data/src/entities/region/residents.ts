@@ -1,5 +1,5 @@
 import { internalsOf, type KeyedActor, type SuspectView } from '@troupe/core/internal'
-import { sleep } from '../../time/sleep.ts'
+import { pause } from '../../time/pause.ts'
 import type { Activation } from '../activation/activation.ts'
 import type { Runner } from '../runner/runner.ts'
 import type { HostedType } from '../shard/hosted-type.ts'
@@ -139,7 +139,7 @@ export class Residents {
   async #until(timeoutMs: number, isDone: () => boolean): Promise<void> {
     const { system } = this.#type
     const untilMs = system.clock.now() + timeoutMs
-    while (!isDone() && system.clock.now() < untilMs) await sleep(system, POLL_MS)
+    while (!isDone() && system.clock.now() < untilMs) await pause(system, POLL_MS)
   }
 
   // Reports

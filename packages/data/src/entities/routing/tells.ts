@@ -1,6 +1,6 @@
 import type { ActorSystem } from '@troupe/core'
 import { assert } from '../../rows/errors.ts'
-import { sleep } from '../../time/sleep.ts'
+import { pause } from '../../time/pause.ts'
 
 /** The memory limit of unhandled tells. Further tells are dead letters. */
 const MAX_BYTES = 64 * 1024 * 1024
@@ -52,7 +52,7 @@ export class Tells {
       if (oldest > lastNumber || nowMs - startMs > DRAIN_MS) return
       if (progress.bytes !== this.#bytes) progress = { bytes: this.#bytes, atMs: nowMs }
       this.#isStuck = nowMs - progress.atMs > IDLE_MS
-      await sleep(system, POLL_MS)
+      await pause(system, POLL_MS)
     }
   }
 }

@@ -6,7 +6,7 @@ import { isOverload, KeyspaceUnavailableError } from '../../rows/errors.ts'
 import { withoutPrefix } from '../../rows/limits.ts'
 import type { Listing, StoredRow } from '../../rows/operations.ts'
 import { rangeAt } from '../../shards/shard-map.ts'
-import { sleep } from '../../time/sleep.ts'
+import { pause } from '../../time/pause.ts'
 import { pendingOf } from '../context/alarms.ts'
 import { storedBound } from '../format/placed-keys.ts'
 import { after, collectionRows, generationRows, keyOf, partsOfRow, positionOf, stateRow } from '../format/row-keys.ts'
@@ -286,7 +286,7 @@ export class SavedEntities {
     const attempt = new Attempt()
     let cause: unknown
     const repeat = async (): Promise<T> => {
-      for (; !attempt.isAborted; await sleep(system, RETRY_MS)) {
+      for (; !attempt.isAborted; await pause(system, RETRY_MS)) {
         if (this.#type.types.isHeld) continue
         const found = await read(untilMs).catch((error) => {
           if (isOverload(error)) throw new KeyspaceUnavailableError('not-sent', error.message, error)
