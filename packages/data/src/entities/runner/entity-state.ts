@@ -6,6 +6,7 @@ import { areEqual, Copier, copyOf, hasSharedObject } from '../format/values.ts'
 import { areSameTerms, termsOf } from '../row/indexes.ts'
 import { encoded } from '../turn/limits.ts'
 import type { Turn } from '../turn/turn.ts'
+import { misfitOf } from './state-shape.ts'
 
 type Migrate = (saved: unknown, version: number) => unknown
 
@@ -30,6 +31,7 @@ export class EntityState {
     const isOld = saved !== null && stateVersion < version && migrate !== undefined
     const current = isOld ? migrated(activation, saved, migrate, version) : saved
     const { deleted } = activation.row
+    if (saved !== null && !isOld) warnOfMisfit(activation, saved, initial, version)
     const defaults = defaultsOf(initial, deleted)
     const isWhole = current !== null && Object.keys(defaults).every((name) => Object.hasOwn(current, name))
     // Fields keep their saved order, unless there are new ones.
@@ -164,6 +166,16 @@ export class EntityState {
       'the instance loses its class and methods after a restart, and may be shared between keys, so store plain data only'
     activation.type.warn(`the state of ${activation.path} contains an instance of ${name}: ${why}`, name)
   }
+}
+
+function warnOfMisfit({ type, row, path }: Activation, saved: object, initial: object, version: number): void {
+  // The states of workflows and queues are not the user's.
+  const misfit = type.wrapsValues ? null : misfitOf(saved, initial, row.deleted)
+  if (misfit === null) return
+  const remedy =
+    `convert it with ctx.state(initial, { version: ${version + 1}, migrate: (saved) => ... }), or discard it with migrate: () => ({}); ` +
+    'if the field has several shapes on purpose, give it the initial value null'
+  type.warn(`the saved state of ${path} does not fit its initial state: ${misfit}; ${remedy}`, 'misfit')
 }
 
 /** A copy of the initial state without some fields. */
