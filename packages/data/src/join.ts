@@ -1,5 +1,6 @@
 // The public ways to join data. They stand above the store, because the backup of a node covers both kinds of data.
 import type { ActorSystem } from '@troupe/core'
+import { joinOnce } from '@troupe/core/internal'
 import type { Entity } from './entities/api/entity.ts'
 import { type Entities, type EntitiesOptions, joinEntities } from './entities/entities.ts'
 import { joinKeyspace } from './keyspace/join-keyspace.ts'
@@ -17,10 +18,10 @@ import { offerStore } from './store/store.ts'
  * @param system a system with the option `membership`, or a standalone one
  * @param name 1 to 32 characters of A-Z, a-z, 0-9, `_` and `-`
  * @throws {InvalidOptionError | UnknownOptionError}
- * @throws {NameTakenError} when this node has already joined the keyspace
+ * @throws {NameTakenError} when this node has already joined the keyspace, unless it is a `sharedSystem`
  */
 export function keyspace<V>(system: ActorSystem, name: string, options: KeyspaceOptions = {}): Keyspace<V> {
-  const joined = joinKeyspace<V>(system, name, options)
+  const joined = joinOnce(system, `keyspace ${name}`, () => joinKeyspace<V>(system, name, options))
   offerStore(system)
   return joined
 }
@@ -35,7 +36,7 @@ export function keyspace<V>(system: ActorSystem, name: string, options: Keyspace
  * ```
  * @param system a system with the option `membership`, or a standalone one
  * @throws {InvalidOptionError | UnknownOptionError}
- * @throws {NameTakenError} when this node has already joined the type
+ * @throws {NameTakenError} when this node has already joined the type, unless it is a `sharedSystem`
  */
 export function entities<P>(system: ActorSystem, definition: Entity<P>, options: EntitiesOptions = {}): Entities<P> {
   const joined = joinEntities(system, definition, options)

@@ -7,7 +7,7 @@ import {
   is,
   SystemStoppedError,
 } from '@troupe/core'
-import { defined, internalsOf, statusParts } from '@troupe/core/internal'
+import { defined, internalsOf, joinOnce, statusParts } from '@troupe/core/internal'
 import { isRowsOption } from '../embedded/replicas/row-stores.ts'
 import { checkNoReplicaOptions, type EngineNode } from '../engine/node/engine-node.ts'
 import { EngineShards } from '../engine/node/engine-shards.ts'
@@ -71,12 +71,29 @@ export interface EntitiesOptions extends Pick<KeyspaceOptions, 'rows' | 'replace
   readonly stopTimeoutMs?: number
 }
 
-/** Builds the parts of an entity type on one node. `entities` documents it. */
+/** `entities` documents it. */
 export function joinEntities<P>(
   system: ActorSystem,
   definition: Entity<P>,
   options: EntitiesOptions = {},
 ): Entities<P> {
+  // Another protocol, or a workflow, with the same name is a conflict and not a reload.
+  const identity = `entities ${options?.name ?? definition.id} ${definition.id} ${definition.wrapsValues}`
+  const { all } = joinOnce(
+    system,
+    identity,
+    () => build(system, definition, options),
+    ({ region }) => region.reload(definition as unknown as Entity<never>),
+  )
+  return all
+}
+
+/** Builds the parts of an entity type on one node. */
+function build<P>(
+  system: ActorSystem,
+  definition: Entity<P>,
+  options: EntitiesOptions,
+): { readonly all: Entities<P>; readonly region: RegionNode } {
   checkOptions('entities', options, {
     name: is.string,
     disk: is.object,
@@ -162,12 +179,14 @@ export function joinEntities<P>(
       find: async (prefix, limit) => residents.find(prefix, limit),
       refOf: (key) => all.get(key),
       // A console filters by a value and a key prefix, which a sorted index cannot combine.
-      indexes: Object.entries(definition.index ?? {}).flatMap(([name, index]) => (isSorted(index) ? [] : name)),
+      get indexes() {
+        return Object.entries(type.definition.index ?? {}).flatMap(([name, index]) => (isSorted(index) ? [] : name))
+      },
       list: (query) => saved.list(query),
       saved: (key, waiting) => saved.inspect(key, waiting),
     },
   })
-  return all
+  return { all, region }
 }
 
 function joinEngine(engine: EngineNode, router: Router, options: EntitiesOptions): EngineShards {

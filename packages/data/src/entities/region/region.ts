@@ -7,6 +7,7 @@ import {
   type Handlers,
   type Protocol,
   type Ref,
+  type Supervision,
 } from '@troupe/core'
 import { type ActorRef, type Origin, spawnedActor } from '@troupe/core/internal'
 import { isIn } from '../../rows/ownership.ts'
@@ -15,6 +16,7 @@ import { arrive } from '../activation/arrival.ts'
 import { followersOf, presenceOf } from '../activation/audience.ts'
 import { Delivery } from '../activation/delivery.ts'
 import { Request } from '../activation/request.ts'
+import type { Entity } from '../api/entity.ts'
 import { entityActor, supervisionOf } from '../context/entity-actor.ts'
 import {
   type Addressed,
@@ -44,6 +46,7 @@ import type { RestoreStep } from '../format/restore-protocol.ts'
 import { copyOf } from '../format/values.ts'
 import { isSorted } from '../row/indexes.ts'
 import { chase } from '../runner/deadlocks.ts'
+import type { Runner } from '../runner/runner.ts'
 import type { Flushing, HostedType } from '../shard/hosted-type.ts'
 import { canRun } from '../shard/lending.ts'
 import { ReturnAddress } from '../shard/streams.ts'
@@ -62,6 +65,11 @@ interface Inner extends Region, Flushing {
   $sweep: () => void
 }
 
+interface Program {
+  readonly definition: Actor<object, Runner>
+  readonly supervise: Supervision
+}
+
 /** How long a follower waits for a change before it must poll again. */
 const FOLLOWED_MS = 10_000
 
@@ -71,16 +79,19 @@ export class RegionNode {
   readonly claims: Claims
   readonly residents: Residents
   readonly #runsEntities: boolean
+  #program: Program
   #ctx: Context<Inner> | null = null
   #followsRegions = false
 
   constructor(type: HostedType, options: RegionOptions) {
-    const definition = entityActor(type.definition)
-    const supervise = supervisionOf(type.definition)
     this.type = type
+    this.#program = programOf(type.definition)
     this.#runsEntities = options.runsEntities
     this.claims = new Claims(type, {
-      spawn: (runner) => this.#ctx!.spawn(definition, { args: runner, supervise }) as unknown as ActorRef<never>,
+      spawn: (runner) => {
+        const { definition, supervise } = this.#program
+        return this.#ctx!.spawn(definition, { args: runner, supervise }) as unknown as ActorRef<never>
+      },
       stop: (child) => this.#running?.stop(child),
       followRegions: () => this.#followRegions(),
     })
@@ -94,6 +105,13 @@ export class RegionNode {
 
   actorOf(key: string): ActorRef<never> | null {
     return this.residents.runnerOf(key)?.actor ?? null
+  }
+
+  /** Replaces the code of the entities. They restart as after a move, so their requests, jobs and followers continue. */
+  reload(definition: Entity<never>): void {
+    this.type.definition = definition
+    this.#program = programOf(definition)
+    this.claims.endAll()
   }
 
   actor(): Actor<Region> {
@@ -283,4 +301,8 @@ export class RegionNode {
     activation?.whenLoaded(() => activation.guard?.acquit(acquittal))
     return activation !== undefined
   }
+}
+
+function programOf(entity: Entity<never>): Program {
+  return { definition: entityActor(entity), supervise: supervisionOf(entity) }
 }

@@ -22,7 +22,8 @@ export interface Flushing {
 /** One entity type on this node: what all of its shards and entities share. */
 export class HostedType {
   readonly name: string
-  readonly definition: Entity<never>
+  /** Only a reload replaces it. */
+  definition: Entity<never>
   readonly shards: Shards
   readonly router: Router
   /** All entity types of the node. */

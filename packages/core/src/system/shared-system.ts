@@ -1,0 +1,73 @@
+/** One node for all runs of a module, because development servers run a module again, and may run it several times at once. */
+import { InvalidOptionError } from '../errors.ts'
+import type { ActorSystem } from './actor-system.ts'
+import { LocalSystem } from './local-system.ts'
+
+/** On the global object, which outlives the modules. */
+const SYSTEMS = /* @__PURE__ */ Symbol.for('troupe.sharedSystems')
+
+/** The things that each shared system has joined, by name. */
+const joinedBy = /* @__PURE__ */ new WeakMap<ActorSystem, Map<string, unknown>>()
+
+/**
+ * Starts a node once in a process, however often its module runs, as in `next dev` and Vite. On that node, a repeated call of
+ * `entities`, `workflows`, `queue` or `keyspace` returns the same object, and the new code replaces the old.
+ *
+ * ```ts
+ * const system = await sharedSystem('app', () => startNode())
+ * export const carts = entities(system, cart)
+ * ```
+ * @param key distinguishes the shared systems of a process
+ * @param start runs again only if it has failed, or if its system has stopped
+ * @throws {InvalidOptionError} also if a bundler has loaded a second copy of Troupe
+ */
+export async function sharedSystem(key: string, start: () => Promise<ActorSystem>): Promise<ActorSystem> {
+  if (typeof key !== 'string') throw new InvalidOptionError('sharedSystem', 'key', 'a string', key)
+  if (typeof start !== 'function')
+    throw new InvalidOptionError('sharedSystem', 'start', 'a function, such as () => startNode()', start)
+  const holder = globalThis as { [SYSTEMS]?: Map<string, Promise<ActorSystem>> }
+  holder[SYSTEMS] ??= new Map()
+  const systems = holder[SYSTEMS]
+  for (let known = systems.get(key); known !== undefined; known = systems.get(key)) {
+    const system = await known
+    if (!system.stopped) return ofThisCopy(system, key)
+    if (systems.get(key) === known) systems.delete(key)
+  }
+  const started = startShared(start)
+  systems.set(key, started)
+  started.catch(() => systems.delete(key))
+  return started
+}
+
+async function startShared(start: () => Promise<ActorSystem>): Promise<ActorSystem> {
+  const system = await start()
+  if (!(system instanceof LocalSystem))
+    throw new InvalidOptionError('sharedSystem', 'start', 'a function that returns the system it has started', system)
+  joinedBy.set(system, new Map())
+  return system
+}
+
+function ofThisCopy(system: ActorSystem, key: string): ActorSystem {
+  if (joinedBy.has(system)) return system
+  const expected =
+    'used by one copy of Troupe, but a bundler has loaded another; keep Troupe out of the bundle, ' +
+    "with serverExternalPackages: ['troupe'] in Next.js, or ssr: { external: ['troupe'] } in Vite"
+  throw new InvalidOptionError('sharedSystem', 'key', expected, key)
+}
+
+export function isShared(system: ActorSystem): boolean {
+  return joinedBy.has(system)
+}
+
+/**
+ * Calls `join`, unless a shared system has joined that name before.
+ *
+ * @param reload applies the caller's new code to the earlier result
+ */
+export function joinOnce<T>(system: ActorSystem, name: string, join: () => T, reload?: (joined: T) => void): T {
+  const all = joinedBy.get(system)
+  if (all === undefined) return join()
+  if (all.has(name)) reload?.(all.get(name) as T)
+  else all.set(name, join())
+  return all.get(name) as T
+}
