@@ -9,7 +9,7 @@ import {
   is,
   requireOptions,
 } from '@troupe/core'
-import { privateData, statusParts } from '@troupe/core/internal'
+import { isShared, joinOnce, privateData, statusParts } from '@troupe/core/internal'
 import { type Entities, type EntitiesOptions, type EntityRef, entities, KeyspaceLimitError } from '@troupe/data'
 import { type BulkAction, EACH_OPTIONS, type EachOptions, each, type Progress, runActions } from '../bulk.ts'
 import { codec, encodeData, MAX_VALUE_BYTES } from '../codec.ts'
@@ -161,6 +161,10 @@ const OWN_OPTIONS = {
  * @throws {NameTakenError} when this node has already joined the queue
  */
 export function queue<T>(system: ActorSystem, name: string, options: QueueOptions = {}): Queue<T> {
+  return joinOnce(system, `queue ${name}`, () => join<T>(system, name, options))
+}
+
+function join<T>(system: ActorSystem, name: string, options: QueueOptions): Queue<T> {
   if (typeof name !== 'string' || !/^[\w-]{1,26}$/.test(name))
     throw new InvalidOptionError('queue', 'name', '1 to 26 characters of A-Z, a-z, 0-9, _ and -', name)
   checkOptions('queue', options, { ...OWN_OPTIONS, ...STORAGE_OPTIONS })
@@ -346,7 +350,11 @@ export class Queue<T> {
    */
   work(handler: (payload: T, context: WorkContext) => unknown, options: WorkOptions<T> = {}): Worker {
     this.#isUnreachable = false
-    return new Worker(this.#local, this.#newId(), handler, options)
+    // The earlier workers of a shared system have the code from before a reload.
+    const outdated = isShared(this.#local.system) ? [...this.#local.workers] : []
+    const worker = new Worker(this.#local, this.#newId(), handler, options)
+    for (const one of outdated) void one.stop()
+    return worker
   }
 
   /** Adds a job at each time of a cron pattern or an interval. It replaces the schedule with the same id, which has 1 to 100 characters. */

@@ -26,7 +26,8 @@ interface HostSettings extends Pick<Program, 'version' | 'code'> {
 /** The parts that all runs of one workflow share on a node. */
 export class RunHost {
   readonly system: ActorSystem
-  readonly settings: HostSettings
+  /** Only a reload replaces them. */
+  settings: HostSettings
   /** Set once the entities exist, which is before any run starts. */
   runs!: Entities<RunMessages>
   readonly counts: { -readonly [K in keyof WorkflowsView]: number } = {

@@ -8,7 +8,7 @@ import {
   type Payload,
   requireOptions,
 } from '@troupe/core'
-import { statusParts } from '@troupe/core/internal'
+import { joinOnce, statusParts } from '@troupe/core/internal'
 import {
   type Entities,
   type EntitiesOptions,
@@ -105,8 +105,25 @@ export function workflows<P extends WorkflowShape>(
   const { keepMs = KEEP_MS, concurrency = Number.POSITIVE_INFINITY, idleMs = IDLE_MS, ...storage } = options
   const { id, version, blockOnBugs = false } = definition
   const code = definition.code as Program['code']
-  const host = new RunHost(system, { id, version, code, blockOnBugs, keepMs, concurrency })
-  const runs = entities(system, runEntity(host), { ...storage, idleMs })
+  const { all } = joinOnce(
+    system,
+    `workflows ${options.name ?? id} ${id}`,
+    () => join<P>(new RunHost(system, { id, version, code, blockOnBugs, keepMs, concurrency }), { ...storage, idleMs }),
+    ({ host }) => {
+      host.settings = { ...host.settings, version, code, blockOnBugs }
+      // This restarts the runs, which replay with the new code.
+      entities(system, runEntity(host), storage)
+    },
+  )
+  return all
+}
+
+function join<P extends WorkflowShape>(
+  host: RunHost,
+  options: EntitiesOptions,
+): { readonly host: RunHost; readonly all: Workflows<P> } {
+  const { system } = host
+  const runs = entities(system, runEntity(host), options)
   host.runs = runs
   if (options.runsEntities !== false) watchRetention(host)
   const all = new Workflows<P>(system, runs)
@@ -116,7 +133,7 @@ export function workflows<P extends WorkflowShape>(
     read: (): WorkflowsView => ({ ...host.counts }),
     ...workflowsPart(system, all as never),
   })
-  return all
+  return { host, all }
 }
 
 /** The runs of one workflow. */
