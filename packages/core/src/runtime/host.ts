@@ -9,8 +9,8 @@ const { queueMicrotask, setImmediate, setTimeout: realSetTimeout } = globalThis
 
 interface HostPerformance {
   now(): number
-  /** Browsers do not measure it. */
-  eventLoopUtilization?(): { readonly active: number }
+  /** Browsers do not measure it. Under the fake timers of Vitest and Jest it returns nothing. */
+  eventLoopUtilization?(): { readonly active: number } | undefined
 }
 
 /** The host's clock, event loop, random numbers and signals. This is the default of a system. */
@@ -25,7 +25,7 @@ export function realRuntime(): Runtime {
     clock: {
       now: () => performance.now(),
       wall: () => Date.now(),
-      ...(utilization !== undefined && { busyMs: () => utilization().active }),
+      ...(utilization !== undefined && { busyMs: () => utilization()?.active ?? 0 }),
     },
     scheduler: new HostScheduler(),
     random,

@@ -1,6 +1,6 @@
 /**
  * Uses entities, workflows and queues under timers that never fire, and prints each result. `node:test` replaces the timers and
- * `Date`. With the argument `frozen`, `performance.now` stands still too, as in Vitest and Jest.
+ * `Date`. With the argument `frozen`, `performance` is replaced too, as in Vitest and Jest.
  */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -72,7 +72,7 @@ async function use(folder: string | null): Promise<void> {
 }
 
 mock.timers.enable()
-if (process.argv[2] === 'frozen') mock.method(performance, 'now', () => 1_000)
+if (process.argv[2] === 'frozen') Object.assign(performance, { now: () => 0, eventLoopUtilization: () => {} })
 const folder = mkdtempSync(join(tmpdir(), 'troupe-fake-timers-'))
 process.on('exit', () => rmSync(folder, { recursive: true, force: true }))
 await use(null)
