@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { delimiter, join } from 'node:path'
+import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import test from 'ava'
@@ -16,7 +16,6 @@ import { Board } from '../templates/browser/src/messages.ts'
 import { called, emptyFolder } from './testing/called.ts'
 
 const TEMPLATES = fileURLToPath(new URL('../templates', import.meta.url))
-const BINARIES = fileURLToPath(new URL('../../../node_modules/.bin', import.meta.url))
 
 function devScriptOf(project: string): string {
   return JSON.parse(readFileSync(join(project, 'package.json'), 'utf8')).scripts.dev
@@ -40,45 +39,62 @@ test('each template has a dev script whose program exists', async (t) => {
   }
 })
 
-slowTest('npm run dev serves a saved handler with the same data, and an open page continues', async (t) => {
-  t.timeout(180_000)
-  const folder = emptyFolder(t)
-  await called(['create', 'board', '--template', 'browser', '--no-install'], { folder })
-  const project = join(folder, 'board')
-  // A script passes its cookie as a token.
-  edit(join(project, 'src/main.ts'), '({ headers }) => callerOf(headers.cookie)', '({ token }) => callerOf(token)')
-  edit(join(project, 'src/dev.ts'), 'bundle: true', "bundle: true, conditions: ['@troupe/source']")
-  const port = await freePort()
-  const env = {
-    PATH: BINARIES + delimiter + process.env.PATH,
-    NODE_OPTIONS: '--conditions=@troupe/source',
-    PORT: String(port),
-  }
-  const watcher = spawn('sh', ['-c', `exec ${devScriptOf(project)}`], { cwd: project, env })
-  const exit = once(watcher, 'exit')
-  t.teardown(async () => {
-    watcher.kill()
-    await exit
-  })
-  let output = ''
-  for (const stream of [watcher.stdout, watcher.stderr]) stream.on('data', (chunk) => (output += chunk))
-  while (!output.includes('dashboard: ') && watcher.exitCode === null) await sleep(20)
-  t.regex(output, /^page: /m)
+slowTest(
+  'npm run dev serves a saved handler with the same data, survives a syntax error, and lets an open page continue',
+  async (t) => {
+    t.timeout(180_000)
+    const folder = emptyFolder(t)
+    await called(['create', 'board', '--template', 'browser', '--no-install'], { folder })
+    const project = join(folder, 'board')
+    // A script passes its cookie as a token.
+    edit(join(project, 'src/main.ts'), '({ headers }) => callerOf(headers.cookie)', '({ token }) => callerOf(token)')
+    edit(join(project, 'src/dev.ts'), 'bundle: true', "bundle: true, conditions: ['@troupe/source']")
+    const port = await freePort()
+    const [_troupe, ...args] = devScriptOf(project).split(' ')
+    const command = fileURLToPath(new URL('testing/command.ts', import.meta.url))
+    const env = { PATH: process.env.PATH, PORT: String(port) }
+    const child = spawn(process.execPath, ['--conditions=@troupe/source', '--import=tsx', command, ...args], {
+      cwd: project,
+      env,
+    })
+    const closed = once(child, 'close')
+    t.teardown(() => child.kill())
+    let output = ''
+    for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (output += chunk))
+    const printed = async (text: string): Promise<void> => {
+      while (!output.includes(text) && child.exitCode === null) await sleep(20)
+      t.true(output.includes(text), output)
+    }
+    await printed('dashboard: ')
 
-  const token = newCookie()
-  const seeds = [`ws://127.0.0.1:${port}/troupe`]
-  const page = await createSystem({ name: 'page', transport: webSocketTransport(), seeds, token, log: false })
-  t.teardown(() => page.stop())
-  const board = entities(page, Board).get(callerOf(token)!.id)
-  await board.ask('write', { id: '1', text: 'tea' }, { timeoutMs: 60_000 })
-  const seen: string[] = []
-  for await (const notes of board.follow('notes')) {
-    if (seen.at(-1) !== notes[0]!.text) seen.push(notes[0]!.text)
-    if (seen.length === 2) break
-    const shouting = 'notes: () => state.notes.map((note) => ({ ...note, text: note.text.toUpperCase() }))'
-    edit(join(project, 'src/board.ts'), 'notes: () => state.notes,', `${shouting},`)
-  }
-  t.deepEqual(seen, ['tea', 'TEA'])
-  // The page is built beside the start of the server.
-  while (!existsSync(join(project, 'page/page.js'))) await sleep(20)
+    const token = newCookie()
+    const seeds = [`ws://127.0.0.1:${port}/troupe`]
+    const page = await createSystem({ name: 'page', transport: webSocketTransport(), seeds, token, log: false })
+    t.teardown(() => page.stop())
+    const board = entities(page, Board).get(callerOf(token)!.id)
+    await board.ask('write', { id: '1', text: 'tea' }, { timeoutMs: 60_000 })
+    let shown = ''
+    board.follow('notes').subscribe((notes) => (shown = notes[0]!.text))
+    while (shown !== 'tea') await sleep(20)
+
+    const file = join(project, 'src/board.ts')
+    edit(file, 'notes: () => state.notes,', 'notes: () => state.notes.map(,')
+    await printed('Save a file to start it again')
+    edit(file, '.map(,', '.map((note) => ({ ...note, text: note.text.toUpperCase() + process.env.NODE_ENV })),')
+    while (shown === 'tea') await sleep(20)
+    t.is(shown, 'TEAdevelopment')
+    // The page is built beside the start of the server.
+    while (!existsSync(join(project, 'page/page.js'))) await sleep(20)
+
+    // The streams close only when the program and its standby have ended too.
+    child.kill()
+    t.deepEqual(await closed, [0, null])
+  },
+)
+
+test('dev rejects a path that is not a file', async (t) => {
+  t.like(await called(['dev', 'missing.ts']), {
+    status: 2,
+    err: 'missing.ts is not a file. Pass the program of your node, such as src/main.ts.',
+  })
 })

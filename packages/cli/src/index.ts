@@ -5,6 +5,7 @@ import { type TopOptions, type TreeOptions, top, tree } from './commands/actors.
 import type { BackupCommandOptions } from './commands/backup.ts'
 import { completion } from './commands/completion.ts'
 import { type CreateOptions, create } from './commands/create.ts'
+import { dev } from './commands/dev.ts'
 import { type DoctorOptions, doctor } from './commands/doctor.ts'
 import { explain } from './commands/explain.ts'
 import type { NodeCommandOptions } from './commands/node.ts'
@@ -296,6 +297,12 @@ export async function run(
     .option('--json', 'print JSON')
     .action((folder: string, options: CreateOptions) => {
       result = create(folder, options, terminal)
+    })
+  program
+    .command('dev <file>')
+    .description('run a program, and restart it when a source file changes')
+    .action(async (file: string) => {
+      result = await dev(file, terminal)
     })
   try {
     await program.parseAsync([...args], { from: 'user' })

@@ -1,8 +1,6 @@
 // `npm run dev` runs this file again whenever you save a file of the server or of the page.
 import { build } from 'esbuild'
 
-process.env.NODE_ENV ??= 'development'
-
 // esbuild prints the errors of the page, and the server starts without it.
 build({ entryPoints: ['page/main.tsx'], outfile: 'public/main.js', bundle: true, format: 'esm' }).catch(() => {})
 
