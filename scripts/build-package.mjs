@@ -88,6 +88,7 @@ function entries() {
   const programs = [
     ...['command', 'nodes/gateway-process', 'nodes/storage-process'].map((name) => `packages/demo/src/${name}.ts`),
     'packages/cli/src/simulation/run-scenario.ts',
+    'packages/cli/src/dev/standby.ts',
   ]
   return [...modules, ...programs].map((file) => join(root, file))
 }
@@ -127,6 +128,6 @@ function place(from, name) {
 function renamed(text) {
   return text
     .replaceAll('@troupe/core', 'troupe')
-    .replaceAll(/@troupe\/data\/(postgres|react)\b/g, 'troupe/$1')
+    .replaceAll(/@troupe\/data\/(langgraph|postgres|react)\b/g, 'troupe/$1')
     .replaceAll('@troupe/', 'troupe/')
 }
