@@ -1,0 +1,20 @@
+/** The validation suite of LangGraph, as a test file for Vitest. */
+import { type CheckpointerTestInitializer, deltaChannelHistoryTests, validate } from '@langchain/langgraph-checkpoint-validation'
+import { type ActorSystem, createSystem } from '@troupe/core'
+import { TroupeSaver } from '../langgraph/checkpointer.ts'
+
+const systems = new Map<TroupeSaver, ActorSystem>()
+
+const initializer: CheckpointerTestInitializer<TroupeSaver> = {
+  checkpointerName: 'troupe',
+  async createCheckpointer() {
+    const system = await createSystem({ name: 'a', log: false })
+    const saver = new TroupeSaver(system, { shards: 1 })
+    systems.set(saver, system)
+    return saver
+  },
+  destroyCheckpointer: (saver) => systems.get(saver)?.stop(),
+}
+
+validate(initializer)
+deltaChannelHistoryTests(initializer)
