@@ -28,9 +28,9 @@ process.on('exit', () => rmSync(folder, { recursive: true, force: true, maxRetri
 const programsOf = (page) => readFileSync(join(root, page), 'utf8').match(/(?<=^```ts\n).*?(?=^```$)/gms)
 const programs = ['README.md', 'docs/getting-started.md'].flatMap(programsOf)
 const BUN = 'bun@1.5.0'
-/** Entry points that load without any optional peer. The adapter for Socket.IO and the hooks for React import theirs. */
+/** Entry points that load without any optional peer. The adapters for Socket.IO and LangGraph, and the hooks for React, import theirs. */
 const entries = Object.keys(manifest.exports)
-  .filter((entry) => entry !== './socket.io' && entry !== './react')
+  .filter((entry) => !['./socket.io', './react', './langgraph'].includes(entry))
   .map((entry) => `${manifest.name}${entry.slice(1)}`)
 
 const tarball = timed('npm pack', () => packRoot(folder))

@@ -61,8 +61,10 @@ const DIRECTIONS: Record<string, { allowed: (specifier: string) => boolean; wayO
       'strategies decide and do no I/O: import @troupe/core only, or make an adapter entry (ADAPTERS in scripts/rules.ts)',
   },
   data: {
-    allowed: (specifier) => /^(@troupe\/(core|strategies)(\/|$)|croner$|react$|sorted-btree(\/|$))/.test(specifier),
-    wayOut: 'data imports @troupe/core, @troupe/strategies, croner, sorted-btree and, in react.ts, react',
+    allowed: (specifier) =>
+      /^(@troupe\/(core|strategies)(\/|$)|croner$|react$|@langchain\/|sorted-btree(\/|$))/.test(specifier),
+    wayOut:
+      'data imports @troupe/core, @troupe/strategies, croner, sorted-btree, react in react.ts, and @langchain/* in langgraph/',
   },
   workflows: {
     allowed: (specifier) => /^@troupe\/(core(\/internal|\/client)?|data(\/client)?)$/.test(specifier),
@@ -141,6 +143,7 @@ const FLOORS: readonly (readonly string[])[] = [
   ['backup'],
   ['store'],
   ['.'],
+  ['langgraph'],
 ]
 
 /** Circles of imports between files, and in packages/data also between directories. */
