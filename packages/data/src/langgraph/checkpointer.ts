@@ -50,7 +50,6 @@ const VALUES = 'v'
 const WRITES = 'w'
 /** Sorts after the rest of any key. */
 const LAST = '\uffff'
-const VERSION_DIGITS = 16
 
 /** Numbers the versions and the chunks of this process. */
 let lastNumber = 0
@@ -62,7 +61,7 @@ let lastNumber = 0
  * const graph = builder.compile({ checkpointer: new TroupeSaver(system) })
  * ```
  */
-export class TroupeSaver extends BaseCheckpointSaver<string | number> {
+export class TroupeSaver extends BaseCheckpointSaver {
   readonly #threads: Entities<ThreadMessages>
   readonly #newId: () => string
 
@@ -73,10 +72,9 @@ export class TroupeSaver extends BaseCheckpointSaver<string | number> {
     this.#newId = () => `${system.uid}.${++lastNumber}`
   }
 
-  /** Unique, because two forks of a thread count alike, and would otherwise overwrite each other's values. */
-  override getNextVersion(current: string | number | undefined): string {
-    const count = Number.parseInt(String(current || 0), 10) + 1
-    return `${String(count).padStart(VERSION_DIGITS, '0')}.${this.#newId()}`
+  /** Adds a fraction of 32 bits, because two forks of a thread count alike, and would otherwise overwrite each other's values. */
+  override getNextVersion(current: number | undefined): number {
+    return Math.floor(current ?? 0) + 1 + hash32(this.#newId()) / 2 ** 32
   }
 
   async put(

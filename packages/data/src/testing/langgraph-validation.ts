@@ -1,11 +1,15 @@
 /** The validation suite of LangGraph, as a test file for Vitest. */
-import { type CheckpointerTestInitializer, deltaChannelHistoryTests, validate } from '@langchain/langgraph-checkpoint-validation'
+import {
+  type CheckpointSaverTestInitializer,
+  deltaChannelHistoryTests,
+  validate,
+} from '@langchain/langgraph-checkpoint-validation'
 import { type ActorSystem, createSystem } from '@troupe/core'
 import { TroupeSaver } from '../langgraph/checkpointer.ts'
 
 const systems = new Map<TroupeSaver, ActorSystem>()
 
-const initializer: CheckpointerTestInitializer<TroupeSaver> = {
+const initializer: CheckpointSaverTestInitializer<TroupeSaver> = {
   checkpointerName: 'troupe',
   async createCheckpointer() {
     const system = await createSystem({ name: 'a', log: false })
