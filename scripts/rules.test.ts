@@ -109,7 +109,7 @@ test('the package troupe has each entry, dependency and optional peer of its pac
       .filter(([entry]) => entry !== './server')
       .map(([entry, target]) => [
         // These entries are at the top, like a transport.
-        name === 'core' || ['./postgres', './react', './http-client'].includes(entry)
+        name === 'core' || ['./langgraph', './postgres', './react', './http-client'].includes(entry)
           ? entry
           : `./${name}${entry.slice(1)}`,
         {
