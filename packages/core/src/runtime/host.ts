@@ -5,7 +5,8 @@ import type { Cancellable, Runtime, Scheduler } from './runtime.ts'
 import { hostSignals } from './signals.ts'
 
 /** Taken once: tests replace the globals by fake timers, which hold up whatever waits for them. */
-const { queueMicrotask, setImmediate, setTimeout: realSetTimeout } = globalThis
+const { queueMicrotask, setImmediate } = globalThis
+const realSetTimeout = /* @__PURE__ */ Reflect.get(globalThis, 'setTimeout')
 
 interface HostPerformance {
   now(): number

@@ -172,14 +172,6 @@ export class TimerQueue {
     return timeout
   }
 
-  /** Expires a deadline before the host's timer fires, unless it has expired or is cancelled. */
-  expireNow(deadline: Deadline): void {
-    if (deadline.queue !== this) return
-    this.remove(deadline)
-    if (this.around === null) deadline.expire()
-    else this.around(() => deadline.expire())
-  }
-
   remove(deadline: Deadline): void {
     if (deadline.queue !== this) return
     deadline.queue = null
@@ -264,6 +256,15 @@ export class TimerQueue {
     this.#armed = null
     this.#armedFor = Number.POSITIVE_INFINITY
   }
+}
+
+/** Expires a deadline before the host's timer fires, unless it has expired or is cancelled. Pages do not load this function. */
+export function expireNow(deadline: Deadline): void {
+  const { queue } = deadline
+  if (queue === null) return
+  queue.remove(deadline)
+  if (queue.around === null) deadline.expire()
+  else queue.around(() => deadline.expire())
 }
 
 function isBefore(a: Deadline, b: Deadline): boolean {

@@ -32,7 +32,7 @@ import { clientUid } from '../remoting/handshake/proofs.ts'
 import { firstUidOf, type Peer, type PeerEvent, type RemoteStats, returnedUid } from '../remoting/peers/peer.ts'
 import { Dispatcher, TURN_MESSAGES } from '../runtime/dispatcher.ts'
 import type { Cancellable, Clock, Runtime } from '../runtime/runtime.ts'
-import { TimerQueue } from '../runtime/timer-queue.ts'
+import { expireNow, TimerQueue } from '../runtime/timer-queue.ts'
 import { alwaysResume } from '../supervision/strategies.ts'
 import type { Supervision } from '../supervision/supervision.ts'
 import type { ActorSystem, ConnectOptions, Extension } from './actor-system.ts'
@@ -355,7 +355,7 @@ export class LocalSystem implements ActorSystem, CellHost, Surroundings {
       }
     })
     // Entities and workflows use a delay of 0 to leave the current turn, which must also work under fake timers.
-    if (waitMs === 0) this.runtime.scheduler.afterRealTime?.(0, () => this.timers.expireNow(timer))
+    if (waitMs === 0) this.runtime.scheduler.afterRealTime?.(0, () => expireNow(timer))
     return timer
   }
 
