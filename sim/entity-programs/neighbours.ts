@@ -2,7 +2,7 @@ import { type ActorSystem, type AnyRef, actor, protocol, type Ref, SystemStopped
 import type { EntityContext } from '@troupe/data'
 import type { Interpreted } from './interpreter.ts'
 import type { Journal, Message, Turn } from './journal.ts'
-import type { Part } from './program.ts'
+import { has, type Part, RETRY } from './program.ts'
 
 const Child = protocol<{ end: () => void }>('child')
 export const Plain = protocol<Interpreted>('plain')
@@ -85,6 +85,7 @@ export class Neighbours {
         }
         return this.#watches.clear()
       case 'link': {
+        if (wouldRestartForEver(turn)) return
         const ref: AnyRef = this.#spawn(n, null, () => this.#fail(ref))
         this.#links.add(ref)
         return ctx.link(ref)
@@ -150,6 +151,12 @@ export class Neighbours {
     }
     throw new Error('a child fails')
   }
+}
+
+/** A restart does not count as an attempt, so an alarm or a job whose turn always restarts its entity would never end. */
+function wouldRestartForEver({ message }: Turn): boolean {
+  if (message === null || !has([message.part], 'alarm', 'new alarm', 'alarm with id', 'job')) return false
+  return message.turns.filter(({ isAborted }) => isAborted).length > RETRY.attempts
 }
 
 function cancel(watch: Spawned | undefined): void {
