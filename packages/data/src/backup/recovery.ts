@@ -5,7 +5,7 @@ import { BackupError } from '../rows/errors.ts'
 import type { Holdings, Load, Span, StoredRow } from '../rows/operations.ts'
 import { isIn } from '../rows/ownership.ts'
 import type { Partition } from '../rows/partition.ts'
-import type { Shard, ShardMap } from '../shards/shard-map.ts'
+import { isMoving, type Shard, type ShardMap } from '../shards/shard-map.ts'
 import { type SavedKeyspace, writeBackup } from './format.ts'
 import { partitionNamed, StoppedKeyspace, type StoppedShard } from './stopped-keyspace.ts'
 
@@ -169,12 +169,12 @@ function holdingsOf({ number: shard, machine }: StoppedShard): readonly Holding[
 }
 
 /** Whether at least one of these replicas has every acknowledged write of a shard. */
-function hasAllWrites({ terms }: ShardMap, { copies }: Shard, replicas: readonly string[]): boolean {
+function hasAllWrites({ terms }: ShardMap, shard: Shard, replicas: readonly string[]): boolean {
+  const { copies } = shard
   const found = copies.filter(({ id }) => replicas.includes(id)).length
   if (terms.replicate.startsWith('multi-writer/')) return copies.length === 1 && found === 1
   const hasQuorums = /^(consensus|voting)/.test(terms.replicate)
-  const isStable = copies.every(({ isJoining, isLeaving }) => !isJoining && !isLeaving)
-  return hasQuorums && isStable ? 2 * found >= copies.length : found === copies.length
+  return hasQuorums && !isMoving(shard) ? 2 * found >= copies.length : found === copies.length
 }
 
 async function* pagesIn(

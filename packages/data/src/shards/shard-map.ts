@@ -183,9 +183,13 @@ export function withDraining(map: ShardMap, node: string, isDraining: boolean): 
   return { ...map, draining: isDraining ? [...others, node] : others, unreplaced }
 }
 
+/** Whether a replica is joining or leaving. */
+export function isMoving({ copies }: Group): boolean {
+  return copies.some(({ isJoining, isLeaving }) => isJoining || isLeaving)
+}
+
 /** Whether replicas or spans are moving. */
 export function isChanging({ transfers, control, shards }: ShardMap): boolean {
-  const isMoving = ({ copies }: Group): boolean => copies.some(({ isJoining, isLeaving }) => isJoining || isLeaving)
   return transfers.length > 0 || isMoving(control) || shards.some(isMoving)
 }
 

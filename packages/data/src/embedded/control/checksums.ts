@@ -1,7 +1,7 @@
 import type { ActorSystem, Logger } from '@troupe/core'
 import { type Named, titleOf } from '../../rows/errors.ts'
 import type { Digest } from '../../rows/operations.ts'
-import { groupName, type Replica, type Shard, type ShardMap, withLeaving } from '../../shards/shard-map.ts'
+import { groupName, isMoving, type Replica, type Shard, type ShardMap, withLeaving } from '../../shards/shard-map.ts'
 import { sleep } from '../../time/sleep.ts'
 import type { Replication } from '../replication/replication.ts'
 import { type ClusterView, changeMap } from './control-group.ts'
@@ -71,7 +71,7 @@ export class Checksums {
       hosts.some((host) => host.node === node && host.standing === 'admitted' && host.isConnected)
     const replicas = shard.copies.filter(isAsked)
     if (shard.copies.length < 2) this.#unresolved.delete(number)
-    if (replicas.length < 2 || shard.copies.some(({ isJoining, isLeaving }) => isJoining || isLeaving)) return null
+    if (replicas.length < 2 || isMoving(shard)) return null
     const digests = await this.#digests(map, shard, replicas, start, read)
     const votes = (digest: Digest): number => [...digests.values()].filter((other) => areEqual(digest, other)).length
     const [common] = [...digests.values()].sort((a, b) => votes(b) - votes(a))

@@ -5,6 +5,7 @@ import {
   type Group,
   groupName,
   groupsOf,
+  isMoving,
   nodesOf,
   type Replica,
   type Shard,
@@ -42,7 +43,7 @@ export class Controller {
   readonly #leaders: LeaderPlacement
   readonly #moves: Moves
   readonly #splitMerge: SplitMerge
-  /** The confirmed replicas of each group, by group number. */
+  /** The replicas that each group last confirmed to this node, by group number. They may have changed since. */
   readonly #settled = new Map<number, string>()
   /** The time since which each node of the map has been offline. */
   readonly #offlineSinceMs = new Map<string, number>()
@@ -160,10 +161,8 @@ export class Controller {
     if (next !== map) return replace(client, map, next)
     const settled = await Promise.all(groupsOf(map).map((group) => this.#settle(map, group)))
     const done = new Set(groupsOf(map).filter((_, i) => settled[i]))
-    const cleared = <G extends Group>(group: G): G => {
-      const isChanged = group.copies.some(({ isJoining, isLeaving }) => isJoining || isLeaving)
-      return done.has(group) && isChanged ? { ...group, copies: group.copies.flatMap(joined) } : group
-    }
+    const cleared = <G extends Group>(group: G): G =>
+      done.has(group) && isMoving(group) ? { ...group, copies: group.copies.flatMap(joined) } : group
     const shards = map.shards.map(cleared)
     const control = cleared(map.control)
     if (control !== map.control || shards.some((shard, i) => shard !== map.shards[i]))
@@ -187,14 +186,16 @@ export class Controller {
   }
 
   /** @returns whether the group consists of exactly its target replicas */
-  async #settle(map: ShardMap, { number, copies }: Group): Promise<boolean> {
+  async #settle(map: ShardMap, group: Group): Promise<boolean> {
+    const { number, copies } = group
     const wanted = copies.filter(({ isLeaving }) => isLeaving !== true).map(({ id }) => id)
     const key = wanted.join()
-    if (this.#settled.get(number) === key) return true
+    // The end of a move deletes replicas, so only the group itself can confirm it.
+    if (!isMoving(group) && this.#settled.get(number) === key) return true
     const strategy = number === 0 ? CONTROL : this.#options.replicate
-    const group = groupName(this.#options.name, map, number)
+    const name = groupName(this.#options.name, map, number)
     // A group that cannot change now must not block the others.
-    const isSettled = await strategy.settle(this.#system, group, wanted).catch((error) => {
+    const isSettled = await strategy.settle(this.#system, name, wanted).catch((error) => {
       this.#moves.failed(number, error)
       return false
     })

@@ -1,7 +1,6 @@
 import { type ActorSystem, type Extension, extension } from '@troupe/core'
 import { internalsOf } from '@troupe/core/internal'
-import type { Replica, ShardMap } from '../../shards/shard-map.ts'
-import { groupName } from '../../shards/shard-map.ts'
+import { groupName, isMoving, type Replica, type ShardMap } from '../../shards/shard-map.ts'
 import type { Replication } from '../replication/replication.ts'
 import type { ShardLoad } from './split-merge.ts'
 import { type CpuLoad, SpreadNeed } from './spread-need.ts'
@@ -325,11 +324,10 @@ interface Handover {
 
 /** The replicas on `targets`, by shard; none for a shard that is rebalancing. */
 function candidatesOf({ shards }: ShardMap, targets: readonly string[]): ReadonlyMap<number, readonly Replica[]> {
-  const isRebalancing = ({ isJoining, isLeaving }: Replica): boolean => isJoining === true || isLeaving === true
   return new Map(
-    shards.map(({ number, copies }) => [
-      number,
-      copies.some(isRebalancing) ? [] : copies.filter(({ node }) => targets.includes(node)),
+    shards.map((shard) => [
+      shard.number,
+      isMoving(shard) ? [] : shard.copies.filter(({ node }) => targets.includes(node)),
     ]),
   )
 }

@@ -1,0 +1,43 @@
+import { World } from '@troupe/testkit'
+import test from 'ava'
+import { firstMap, leaving, type ShardMap } from '../../shards/shard-map.ts'
+import { Controller, type ControllerOptions } from './controller.ts'
+import type { HostView } from './hosts.ts'
+
+const hostOf = (node: string): HostView => ({
+  ...{ node, uid: node, name: node, version: { id: 'map', epoch: 1 }, problem: null },
+  ...{ holdsCopies: true, hasDisk: true, isStarting: false, isConnected: true, isReachable: true, isAvailable: true },
+})
+
+test('a leaving replica stays until its group confirms, although the group once had only the others', async (t) => {
+  const world = new World({ seed: 1 })
+  world.add('a', (node) => node.createSystem({ log: false }))
+  const { system } = await world.during(world.boot('a'))
+  let voters = ['a.2']
+  const replicate = { settle: async (_system, _group, wanted) => wanted.join() === voters.join() }
+  const options = { name: 'rows', replicate, leaders: 'together', priority: 1, shards: 1, replaceAfterMs: 60_000 }
+  const controller = new Controller(system, options as ControllerOptions, system.log)
+  const shard = { number: 1, founders: ['a.2'], copies: [{ node: 'a', id: 'a.2' }], first: null }
+  let map: ShardMap = { ...firstMap('map', { copies: 1 }, ['a']), shards: [shard], draining: ['b'] }
+  const control = {
+    async ask(_name, write) {
+      map = write.map
+    },
+  }
+  const replicasAfterSteps = async () => {
+    for (let step = 0; step < 10; step++) {
+      controller.place({ map, hosts: [hostOf('a'), hostOf('b')], control }, false)
+      await world.advance(200)
+    }
+    return map.shards[0].copies.map(({ id }) => id)
+  }
+  t.deepEqual(await replicasAfterSteps(), ['a.2'])
+
+  // Another controller has added a replica, and has then begun to remove it.
+  voters = ['a.2', 'b.3']
+  map = { ...map, shards: [{ ...shard, copies: [...shard.copies, leaving({ node: 'b', id: 'b.3' })] }] }
+  t.deepEqual(await replicasAfterSteps(), ['a.2', 'b.3'])
+
+  voters = ['a.2']
+  t.deepEqual(await replicasAfterSteps(), ['a.2'])
+})
