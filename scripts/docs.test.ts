@@ -12,7 +12,7 @@ import { checkMembershipOptions } from '../packages/core/src/cluster/membership/
 import { checkSystemOptions } from '../packages/core/src/system/system-options.ts'
 import { anchorOf, contents } from './manual.mjs'
 import { freePort } from './testing/free-port.ts'
-import { codeOf, projectOf, TEACHING_PAGES } from './testing/page-code.ts'
+import { codeOf, projectOf, QUOTING_PAGES, TEACHING_PAGES } from './testing/page-code.ts'
 import { printed } from './testing/printed.ts'
 import { isSlow, slowTest } from './testing/slow-suite.ts'
 
@@ -57,17 +57,19 @@ test('the changelog starts with the version of the packages', (t) => {
   t.is(/^## (\S+)/m.exec(readFileSync(join(root, 'CHANGELOG.md'), 'utf8'))?.[1], version)
 })
 
-test('the code of docs/chat.md is that of the template', (t) => {
-  const guide = readFileSync(join(root, 'docs', 'chat.md'), 'utf8')
-  const blocks = [...guide.matchAll(/^```tsx?\n\/\/ (\S+)\n(.*?)^```$/gms)]
-  const unindented = (code: string): string => code.replace(/^ +/gm, '')
+for (const [page, project] of QUOTING_PAGES) {
+  test(`the code of ${page} is that of ${project}`, (t) => {
+    const guide = readFileSync(join(root, page), 'utf8')
+    const blocks = [...guide.matchAll(/^```(?:tsx?|js)\n\/\/ (\S+)\n(.*?)^```$/gms)]
+    const unindented = (code: string): string => code.replace(/^ +/gm, '')
 
-  t.is(blocks.length, guide.match(/^```ts/gm)!.length)
-  for (const [, file, code] of blocks) {
-    const source = unindented(readFileSync(join(root, 'packages/cli/templates/chat', file!), 'utf8'))
-    for (const part of unindented(code!).split('// ...\n')) t.true(source.includes(part), `${file} lacks\n${part}`)
-  }
-})
+    t.is(blocks.length, guide.match(/^```[tj]s/gm)!.length)
+    for (const [, file, code] of blocks) {
+      const source = unindented(readFileSync(join(root, project, file!), 'utf8'))
+      for (const part of unindented(code!).split('// ...\n')) t.true(source.includes(part), `${file} lacks\n${part}`)
+    }
+  })
+}
 
 function foldersIn(parent: string): string[] {
   return readdirSync(parent)

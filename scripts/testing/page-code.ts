@@ -7,11 +7,17 @@ import type { ExecutionContext } from 'ava'
 
 const root = fileURLToPath(new URL('../../', import.meta.url))
 
-/** Paths from the root. */
+/** Guides whose blocks are excerpts, each with the folder of the tested project that it quotes. All paths start at the root. */
+export const QUOTING_PAGES: ReadonlyMap<string, string> = new Map([
+  ['docs/chat.md', 'packages/cli/templates/chat'],
+  ['docs/guides/next.md', 'packages/cli/templates/next'],
+])
+
+/** Pages whose blocks are whole files and programs. */
 export const TEACHING_PAGES: readonly string[] = [
   'docs/tutorial.md',
   ...readdirSync(join(root, 'docs', 'guides')).map((name) => `docs/guides/${name}`),
-]
+].filter((page) => !QUOTING_PAGES.has(page))
 
 /** Source texts by file name. */
 export type Files = Readonly<Record<string, string>>
