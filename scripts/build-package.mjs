@@ -22,7 +22,7 @@ import { llmsTxt } from './manual.mjs'
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
 const compiler = join(root, 'node_modules', 'typescript', 'bin', 'tsc')
-/** Folders of the repository, by where their output stands in dist/. */
+/** Folders of the repository, each with the name of its output in dist/. */
 const FOLDERS = new Map(
   readdirSync(join(root, 'packages'))
     .map((name) => [join('packages', name, 'src'), name])
@@ -43,13 +43,13 @@ if (!existsSync(compiler)) await import('./bootstrap.mjs')
 const { bin, exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
 const dist = join(root, 'dist')
 const program = join(root, bin.troupe)
-// From git npm runs this twice: in the copy's own installation, and before it packs the copy.
+// For a git dependency, npm runs this twice: when it installs the clone's dependencies, and before it packs the clone.
 if (!existsSync(program) || statSync(program).mtimeMs < lastChangeMs()) build()
 writeFileSync(join(root, 'llms.txt'), llmsTxt('docs/'))
 
 function build() {
   mkdirSync(dist, { recursive: true })
-  // Below the root, where tsc finds the types of Node.
+  // The folder is below the root, so that tsc finds the types of Node.
   const staging = mkdtempSync(join(dist, '.staging-'))
   try {
     compile(entries(), staging)
@@ -84,7 +84,7 @@ function lastChangeMs() {
   return Math.max(...[...files, ...others].map((file) => statSync(join(root, file)).mtimeMs))
 }
 
-/** Files that users import or run, and programs that these start. Their imports follow by themselves. */
+/** Files that users import or run, and programs that these start. tsc also compiles their imports. */
 function entries() {
   const modules = Object.values(exports).flatMap((entry) => entry['@troupe/source'] ?? [])
   const programs = [
@@ -101,7 +101,7 @@ function compile(files, staging) {
     rootDir: root,
     outDir: staging,
     noCheck: true,
-    // `npm run build` asks that of the packages. The demonstration needs no declarations.
+    // `npm run build` enforces this for the packages. The demonstration needs no declarations.
     isolatedDeclarations: false,
     composite: false,
     declarationMap: false,
@@ -126,7 +126,7 @@ function place(from, name) {
   }
 }
 
-/** Names this package in place of those it is made of: a package finds itself by its own name. */
+/** Rewrites `@troupe/*` to entry points of `troupe`. Node lets a package import itself by its name. */
 function renamed(text) {
   return text
     .replaceAll('@troupe/core', 'troupe')

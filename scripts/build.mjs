@@ -18,7 +18,7 @@ const options = { cwd: root, stdio: 'inherit' }
 const { status } = spawnSync(process.execPath, [tsc, '-b', ...process.argv.slice(2)], options)
 for (const name of readdirSync(join(root, 'packages'))) {
   const dist = join(root, 'packages', name, 'dist')
-  // tsc's notes live in dist so that deleting dist deletes them too, but no user has a use for them.
+  // tsc keeps its build info in dist, so that deleting dist deletes it too. Users do not need it.
   if (existsSync(dist)) writeFileSync(join(dist, '.npmignore'), '.tsbuildinfo\n')
 }
 const built = join(root, 'packages', 'console', 'dist')

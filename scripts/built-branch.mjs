@@ -1,5 +1,5 @@
 // `npm run pack:branch -- [NAME]`: commits the built package `troupe` to a branch that has nothing else, for maintainers to push.
-// pnpm installs from there, as it runs no build of a package from git unless its user allows that; npm gets it sooner.
+// pnpm needs that branch, because it does not build a git dependency by default. npm installs faster from it.
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -18,21 +18,21 @@ export function packRoot(folder) {
     encoding: 'utf8',
     stdio: ['ignore', 'pipe', 'inherit'],
   })
-  // The output of the build stands before it.
+  // The output of the build precedes the JSON.
   const [{ filename }] = JSON.parse(output.slice(output.search(/^\[/m)))
   return join(folder, filename)
 }
 
 /**
- * Commits what is in a tarball, on top of what the branch has.
+ * Commits the content of a tarball on top of a branch.
  *
- * @param from the commit that it was built from
- * @returns the new commit, or the last one where nothing has changed
+ * @param from the commit that the tarball was built from
+ * @returns the new commit, or the branch's last commit if nothing has changed
  */
 export function commitPackage(tarball, repository, branch, from) {
   const folder = mkdtempSync(join(dirname(tarball), 'branch-'))
   const content = join(folder, 'package')
-  // An index and a folder of its own: what the user has checked out stays as it is.
+  // A separate index and work tree leave the user's checkout unchanged.
   const env = { ...process.env, GIT_INDEX_FILE: join(folder, 'index'), GIT_WORK_TREE: content }
   const git = (...args) => execFileSync('git', args, { cwd: repository, env, encoding: 'utf8' }).trim()
   try {
@@ -46,7 +46,7 @@ export function commitPackage(tarball, repository, branch, from) {
     if (last !== '' && git('rev-parse', `${last}^{tree}`) === tree) return last
     const parents = last === '' ? [] : ['-p', last]
     const commit = git('commit-tree', tree, ...parents, '-m', `build: the package troupe of ${from}`)
-    // Refuses where the branch is checked out.
+    // Git rejects this if the branch is checked out.
     git('branch', '--force', branch, commit)
     return commit
   } finally {
@@ -54,7 +54,7 @@ export function commitPackage(tarball, repository, branch, from) {
   }
 }
 
-/** Without what needs the sources: a package manager that finds scripts or a source there would want to use them. */
+/** Removes the scripts and the source conditions from a manifest, because the built package has no sources. */
 export function builtManifest(text) {
   const { scripts, devDependencies, packageManager, exports, ...manifest } = JSON.parse(text)
   const entries = Object.entries(exports).map(([entry, { types, default: code }]) => [entry, { types, default: code }])

@@ -129,7 +129,7 @@ function checkTypes(home) {
   }
 }
 
-/** By the compiler of this checkout, as a project of its own would have it. */
+/** Compiles a file with this checkout's tsc, and the options of a user's project. */
 function compile(home, file, options) {
   const compilerOptions = {
     target: 'es2023',
@@ -215,7 +215,7 @@ function checkWebTemplates(home) {
   }
 }
 
-/** @returns what it prints; ends this check unless the status is the expected one */
+/** @returns the command's output. Ends this check unless the status is the expected one */
 function run(what, command, cwd, expected = 0) {
   // NODE_OPTIONS may carry a source condition or a loader; npm passes its own settings on to the npm that it runs.
   const env = Object.entries(process.env).filter(([name]) => name !== 'NODE_OPTIONS' && !/^npm_/i.test(name))

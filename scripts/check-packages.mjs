@@ -1,6 +1,6 @@
-// `npm run check:packages`, after a build: packs every package as pnpm would publish it and judges the tarballs, not the
-// folders, because `workspace:` ranges are replaced, and files left out, only in packing. publint reads the manifest,
-// attw the types; then each entry is imported from an installed copy, with no source condition.
+// `npm run check:packages`, after a build: packs every package as pnpm would publish it, and checks the tarballs.
+// The folders would not do, because only packing replaces `workspace:` ranges and omits files.
+// Each entry point is also imported from an installed copy, without the source condition.
 import { spawnSync } from 'node:child_process'
 import {
   existsSync,
@@ -22,8 +22,8 @@ const root = dirname(dirname(fileURLToPath(import.meta.url)))
 const folder = mkdtempSync(join(tmpdir(), 'troupe-packages-'))
 process.on('exit', () => rmSync(folder, { recursive: true, force: true }))
 
-const wrong = pack(folder)
-if (wrong !== null) fail('pnpm pack', wrong)
+const failure = pack(folder)
+if (failure !== null) fail('pnpm pack', failure)
 
 const packages = readdirSync(join(root, 'packages'))
   .filter((name) => existsSync(join(root, 'packages', name, 'package.json')))
@@ -33,7 +33,7 @@ const packages = readdirSync(join(root, 'packages'))
 for (const { name, tarball, manifest, files } of packages) {
   const faults = faultsOf(tarball, join(folder, 'node_modules', name))
   if (faults.length > 0) fail(name, faults.join('\n'))
-  contents(name, manifest, files)
+  checkContents(name, manifest, files)
   for (const entry of Object.keys(manifest.exports)) importEntry(`${name}${entry.slice(1)}`)
   console.log(`${name}: good to publish: ${Object.keys(manifest.exports).join(' ')}`)
 }
@@ -60,13 +60,13 @@ function install(source) {
   return { name, tarball, manifest, files: readdirSync(home, { recursive: true }) }
 }
 
-function contents(name, manifest, files) {
+function checkContents(name, manifest, files) {
   const ranges = Object.entries({
     ...manifest.dependencies,
     ...manifest.optionalDependencies,
     ...manifest.peerDependencies,
   })
-  const wrong = [
+  const faults = [
     ...ranges.filter(([, range]) => range.startsWith('workspace:')).map(([to]) => `${to} has a workspace: range`),
     // Templates bring the tests of new projects.
     ...files
@@ -74,7 +74,7 @@ function contents(name, manifest, files) {
       .map((file) => `${file} must not be published`),
     ...(files.includes('LICENSE') ? [] : ['LICENSE is missing']),
   ]
-  if (wrong.length > 0) fail(`${name}: contents`, wrong.join('\n'))
+  if (faults.length > 0) fail(`${name}: contents`, faults.join('\n'))
 }
 
 function importEntry(entry) {

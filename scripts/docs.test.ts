@@ -11,6 +11,7 @@ import test, { type ExecutionContext } from 'ava'
 import { checkMembershipOptions } from '../packages/core/src/cluster/membership/options.ts'
 import { checkSystemOptions } from '../packages/core/src/system/system-options.ts'
 import { anchorOf, contents } from './manual.mjs'
+import { nodeOptions } from './run-typescript.mjs'
 import { freePort } from './testing/free-port.ts'
 import { codeOf, projectOf, QUOTING_PAGES, TEACHING_PAGES } from './testing/page-code.ts'
 import { printed } from './testing/printed.ts'
@@ -78,29 +79,29 @@ function foldersIn(parent: string): string[] {
     .filter((path) => statSync(path).isDirectory())
 }
 
-/** Without those to the web. */
+/** @returns the links of a page, except web addresses */
 function linksOf(page: string): string[] {
-  return [...proseOf(page).matchAll(/\]\(([^)\s]+)\)/g)].map((match) => match[1]!).filter((link) => !/^\w+:/.test(link))
+  const text = proseOf(page).replace(/`[^`\n]*`/g, '')
+  return [...text.matchAll(/\]\(([^)\s]+)\)/g)].map((match) => match[1]!).filter((link) => !/^\w+:/.test(link))
 }
 
 function leadsSomewhere(page: string, link: string): boolean {
-  const [path, heading] = link.split('#') as [string, string?]
+  const [path = '', heading] = link.split('#')
   const file = path === '' ? page : join(dirname(page), path)
   if (!existsSync(file)) return false
   return heading === undefined || !file.endsWith('.md') || headingsOf(file).includes(heading)
 }
 
 function headingsOf(page: string): string[] {
-  return [...proseOf(page, false).matchAll(/^#+ (.+)$/gm)].map((match) => anchorOf(match[1]!))
+  return [...proseOf(page).matchAll(/^#+ (.+)$/gm)].map((match) => anchorOf(match[1]!))
 }
 
-/** A page without its blocks of code, and without code in its lines. */
-function proseOf(page: string, withoutInline = true): string {
-  const text = readFileSync(page, 'utf8').replace(/^```[\s\S]*?^```/gm, '')
-  return withoutInline ? text.replace(/`[^`\n]*`/g, '') : text
+/** @returns the text of a page, without its code blocks */
+function proseOf(page: string): string {
+  return readFileSync(page, 'utf8').replace(/^```[\s\S]*?^```/gm, '')
 }
 
-test('every error code has a heading in docs/errors.md, and every heading of a code an error', (t) => {
+test('every error code has a heading in docs/errors.md, and every such heading has an error', (t) => {
   const codes = librarySources()
     .flatMap(
       (text) =>
@@ -123,7 +124,7 @@ test('every error class has a brand, by which instanceof knows errors of other c
     t.is(line, `  static override readonly brand: symbol = Symbol.for('troupe.${name}')`)
 })
 
-/** Without the demonstration, which is an application with errors of its own. */
+/** Omits the demonstration, which is an application with errors of its own. */
 function librarySources(): string[] {
   return readdirSync(join(root, 'packages'))
     .filter((name) => name !== 'demo')
@@ -136,9 +137,9 @@ function sources(folder: string): string[] {
     .map((file) => readFileSync(join(folder, file), 'utf8'))
 }
 
-const [systemPart, membershipPart] = readFileSync(join(root, 'docs', 'reference.md'), 'utf8')
+const [systemPart = '', membershipPart = ''] = readFileSync(join(root, 'docs', 'reference.md'), 'utf8')
   .split('\n## Terms')[0]!
-  .split('\n### Options of `membership`') as [string, string]
+  .split('\n### Options of `membership`')
 
 const tables = [
   {
@@ -170,7 +171,7 @@ for (const { name, part, file, types, defaults } of tables) {
     t.deepEqual(rows.map(([option]) => option).sort(), options.sort())
     for (const [option, cell] of rows) {
       const value: unknown = Reflect.get(defaults, option!)
-      // Sizes and times only: others are described in words.
+      // Only sizes and times are compared. The table describes other defaults in words.
       if (typeof value === 'number' && /^\d/.test(cell!)) t.is(numberOf(cell!), value, option)
     }
   })
@@ -209,7 +210,7 @@ const programPages = [
   const text = readFileSync(join(root, path), 'utf8')
   const blocks = [...text.matchAll(/^```(\w*)\n(.*?)^```$/gms)]
     .map(([, language, code]) => ({ language: language!, code: code! }))
-    // Commands, what a terminal shows, settings of others, and a program that runs until it is stopped: that has a test of its own.
+    // These are commands, output and settings. A `typescript` block is a fragment, or a long-running program with its own test.
     .filter(({ language }) => !['sh', 'sql', 'text', 'yaml', 'typescript'].includes(language))
   return { path, blocks }
 })
@@ -217,7 +218,7 @@ const programs = programPages.flatMap(({ path, blocks }) =>
   blocks.map(({ code }, i) => ({
     title: `code block ${i + 1} of ${path}`,
     code,
-    // A second each: of these that of the first page stands for all where there is no time for more.
+    // A simulation takes a second, so only the slow suite runs it.
     isLong: /\b(explore|simulate)\(/.test(code),
   })),
 )
@@ -270,14 +271,12 @@ function withDataIn(folder: string, code: string): string {
 /**
  * Saves the program of a page that is started several times.
  *
- * @returns starts it with the port that it is to listen on
+ * @returns a function that starts the program on a port
  */
-async function startsOf(t: ExecutionContext, page: string, edited: (code: string) => string) {
+function startsOf(t: ExecutionContext, page: string, edited: (code: string) => string) {
   const file = join(root, 'examples', `.readme-${process.pid}-${page.replaceAll(/\W/g, '-')}.ts`)
   writeFileSync(file, edited(/^```typescript\n(.*?)^```$/ms.exec(readFileSync(join(root, page), 'utf8'))![1]!))
   t.teardown(() => rmSync(file, { force: true }))
-  const runTypescript: string = new URL('run-typescript.mjs', import.meta.url).href
-  const { nodeOptions } = (await import(runTypescript)) as { nodeOptions: readonly string[] }
   return (port: number) => {
     const node = spawn(process.execPath, [...nodeOptions, file, String(port)], { stdio: ['ignore', 'pipe', 'inherit'] })
     t.teardown(() => node.kill('SIGKILL'))
@@ -291,7 +290,7 @@ slowTest(
     t.timeout(170_000)
     const ports = await Promise.all([1, 2, 3].map(freePort))
     const folder = dataFolder(t)
-    const start = await startsOf(t, 'docs/getting-started.md', (code) =>
+    const start = startsOf(t, 'docs/getting-started.md', (code) =>
       withDataIn(folder, code).replace('7001, 7002, 7003', ports.join(', ')),
     )
     const counts: number[] = []
@@ -343,11 +342,11 @@ for (const place of ['in memory', 'on disks'])
           "'counts'",
           `'counts', { disk: nodeDisk(\`${folder}/\${port}\`) }`,
         )
-      const start = await startsOf(t, 'docs/data.md', (code) =>
+      const start = startsOf(t, 'docs/data.md', (code) =>
         (place === 'in memory' ? code : onDisks(code))
           .replace('7001, 7002, 7003, 7004', ports.slice(0, 4).join(', '))
           .replace('1_000', '50')
-          // The others may have counted before the fifth is there, which is nothing alone.
+          // The first nodes must stay, because the fifth may start after they have finished, and has no quorum alone.
           .replace('await system.stop()', ''),
       )
       const counts: number[] = []
@@ -370,7 +369,7 @@ for (const place of ['in memory', 'on disks'])
     },
   )
 
-/** Where a fault is sought, from a seed that shows it in a run that is soon made small: a second instead of five. */
+/** Starts the search for a fault at a seed that fails and shrinks quickly. That takes one second instead of five. */
 function hurried(code: string): string {
   return code.replace('seeds: 200', 'seeds: 200, from: 133')
 }

@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import test from 'ava'
+import { nodeOptions } from './run-typescript.mjs'
 import { freePort } from './testing/free-port.ts'
 import { codeOf, type Files, projectOf, TEACHING_PAGES } from './testing/page-code.ts'
 import { noPostgres, PostgresServer } from './testing/postgres-server.ts'
@@ -15,8 +16,6 @@ import { slowTest } from './testing/slow-suite.ts'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 const run = promisify(execFile)
-const runTypescript: string = new URL('run-typescript.mjs', import.meta.url).href
-const { nodeOptions } = (await import(runTypescript)) as { nodeOptions: readonly string[] }
 
 const pages = new Map(TEACHING_PAGES.map((page) => [page, codeOf(page)]))
 const tutorial = pages.get('docs/tutorial.md')!
@@ -98,6 +97,7 @@ slowTest('the crash test of the tutorial passes, and fails without disks', async
   const imports = "await import('./seat.test.ts'); await import('./diskless.test.ts')"
   const args = [...nodeOptions, '--test-reporter=tap', '--input-type=module', '--eval', imports]
 
+  // The second test fails on purpose, so the process exits with 1. The error has its output.
   const { stdout } = await run(process.execPath, args, { cwd }).catch((failure) => failure)
 
   t.regex(stdout, /^ok 1 .*^not ok 2 .*true !== false/ms)

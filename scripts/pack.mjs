@@ -1,5 +1,5 @@
-// `npm run pack -- FOLDER`: the packages as tarballs, for a project that has no checkout beside it, as in a container image.
-// By pnpm, because npm leaves `workspace:` ranges in, which nobody can install.
+// `npm run pack -- FOLDER`: writes a tarball of each package, for a project without a checkout, such as a container image.
+// It uses pnpm, because npm leaves `workspace:` ranges in the manifests, and those cannot be installed.
 import { spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
@@ -8,12 +8,12 @@ import { removePages } from './shipped-pages.mjs'
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
 
-/** @returns what pnpm says if it fails, else null */
+/** @returns the output of pnpm if it fails; otherwise null */
 export function pack(folder) {
   const { packageManager } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
   const packing = `pnpm -r --filter "./packages/*" --filter "!@troupe/demo" pack --pack-destination "${folder}"`
   const result = spawnSync(`npx -y -p ${packageManager} -- ${packing}`, { cwd: root, encoding: 'utf8', shell: true })
-  // Where it has failed, nobody has done so.
+  // A failed pack skips `postpack`, which would have removed the pages.
   for (const name of readdirSync(join(root, 'packages'))) removePages(join(root, 'packages', name))
   return result.status === 0 ? null : `${result.stdout}${result.stderr}`
 }
@@ -24,9 +24,12 @@ if (process.argv[1] === fileURLToPath(import.meta.url)) {
     console.error('usage: npm run pack -- FOLDER')
     process.exit(2)
   }
-  const wrong = pack(resolve(folder))
-  console.log(wrong ?? `packed; in your project: npm install ${join(folder, '*.tgz')}`)
-  // npm finds the packages that need each other among the tarballs, but pnpm looks in its registry alone.
-  if (wrong === null) console.log('pnpm wants @troupe/core and @troupe/transport-memory as "overrides" besides')
-  process.exit(wrong === null ? 0 : 1)
+  const failure = pack(resolve(folder))
+  if (failure !== null) {
+    console.error(failure)
+    process.exit(1)
+  }
+  console.log(`packed; in your project: npm install ${join(folder, '*.tgz')}`)
+  // npm resolves the dependencies between the packages from the tarballs, but pnpm asks only its registry.
+  console.log('with pnpm, also list the tarballs of @troupe/core and @troupe/transport-memory under "overrides"')
 }

@@ -1,14 +1,14 @@
-// The pages of a package in its tarball, where `../../docs` leads nowhere: its README and the pages of docs/ that
-// this links. `prepack` of each package puts them there, `postpack` takes them away again.
+// Copies the pages of docs/ that a package's README links into that package, because its tarball has no `../../docs`.
+// Each package runs this with `place` in `prepack`, and with `remove` in `postpack`.
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join, posix, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
-/** Code, or a link, or a picture: what looks like one in code is none. */
+/** Matches links and images. It also matches code, without a target, so that link syntax inside code is skipped. */
 const LINK = /```[\s\S]*?```|`[^`\n]*`|!?\[([^\]]*)\]\(([^)\s]+)\)/g
 
-/** @returns where the links of a page lead that are no web addresses, without what follows a # */
+/** @returns the files that a page links, without anchors and web addresses */
 export function linksOf(text) {
   return [...text.matchAll(LINK)].map(([, , target]) => fileOf(target)).filter((file) => file !== '')
 }
@@ -17,15 +17,15 @@ function fileOf(target = '') {
   return /^\w+:/.test(target) ? '' : target.split('#')[0]
 }
 
-/** Puts the pages into the folder of a package, and its README aside. */
+/** Writes the pages into a package's folder, and replaces its README with a relinked copy. */
 export function placePages(folder) {
   const readme = join(folder, 'README.md')
-  // One that is aside already is of a run that was broken off.
-  if (!existsSync(aside(folder))) renameSync(readme, aside(folder))
+  // An interrupted run may have left the original there.
+  if (!existsSync(originalReadme(folder))) renameSync(readme, originalReadme(folder))
   const home = posix.join('packages', relative(join(root, 'packages'), folder))
-  const text = readFileSync(aside(folder), 'utf8')
+  const text = readFileSync(originalReadme(folder), 'utf8')
   const linked = linksOf(text).map((file) => posix.join(home, file))
-  /** Where each page is in the tarball, by where it is in the repository. */
+  /** Maps a page's path in the repository to its path in the tarball. */
   const pages = new Map(linked.filter((file) => /^docs\/[^/]+\.md$/.test(file)).map((file) => [file, file]))
   if (pages.size > 0) mkdirSync(join(folder, 'docs'), { recursive: true })
   writeFileSync(readme, relinked(text, `${home}/README.md`, 'README.md', home, pages))
@@ -34,18 +34,18 @@ export function placePages(folder) {
   }
 }
 
-/** Leaves the folder of a package as it was. */
+/** Removes the pages, and restores the original README. */
 export function removePages(folder) {
-  if (!existsSync(aside(folder))) return
+  if (!existsSync(originalReadme(folder))) return
   rmSync(join(folder, 'docs'), { recursive: true, force: true })
-  renameSync(aside(folder), join(folder, 'README.md'))
+  renameSync(originalReadme(folder), join(folder, 'README.md'))
 }
 
-function aside(folder) {
+function originalReadme(folder) {
   return join(folder, '.repository-readme')
 }
 
-/** A page with links that lead somewhere in the tarball; of the others the text is left. */
+/** Rewrites a page's links for the tarball. A link to a file that is not packed becomes plain text. */
 function relinked(text, from, to, home, pages) {
   return text.replaceAll(LINK, (whole, words, target) => {
     const file = fileOf(target)
@@ -57,13 +57,13 @@ function relinked(text, from, to, home, pages) {
   })
 }
 
-/** Sources are, tests are not. */
+/** A tarball has the sources of its package, but not the tests. */
 function isPacked(file, home) {
   return file.startsWith(`${home}/src/`) && !file.includes('.test.') && existsSync(join(root, file))
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  const [what] = process.argv.slice(2)
-  if (what === 'place') placePages(resolve('.'))
+  const [action] = process.argv.slice(2)
+  if (action === 'place') placePages(resolve('.'))
   else removePages(resolve('.'))
 }

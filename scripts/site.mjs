@@ -1,5 +1,5 @@
 // `npm run docs`: builds the manual and the API reference into docs/site/dist, checks the result, and serves it on localhost.
-// `npm run docs -- --build` does not serve. The generator is no member of the workspace, so that only this command installs it.
+// `npm run docs -- --build` does not serve. The generator is not a member of the workspace, so that only this command installs it.
 import { spawnSync } from 'node:child_process'
 import { cpSync, existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -31,7 +31,7 @@ function isInstalled() {
   return existsSync(stamp) && statSync(stamp).mtimeMs >= statSync(join(site, 'package-lock.json')).mtimeMs
 }
 
-/** The tests check the links of the Markdown. This checks what the generator has made of them, and that a page loads only its own files. */
+/** The tests check the links of the Markdown. This checks the generated links, and that a page loads nothing from another host. */
 function faultsOf(page) {
   const html = readFileSync(join(dist, page), 'utf8')
   return [...html.matchAll(/<(a|img|link|script)\b[^>]*? (?:href|src)="([^"]*)"/g)].flatMap(([, tag, target]) => {

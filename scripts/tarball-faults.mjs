@@ -1,4 +1,4 @@
-// What every published tarball must pass: publint reads its manifest, are-the-types-wrong its types, and its pages link only its files.
+// Checks a tarball before it is published: its manifest with publint, its types with are-the-types-wrong, and the links of its pages.
 import { spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -10,24 +10,25 @@ const attw = join(dirname(fileURLToPath(import.meta.resolve('@arethetypeswrong/c
 
 /**
  * @param home the unpacked tarball
- * @returns a text for each fault
+ * @returns a message for each fault
  */
 export function faultsOf(tarball, home) {
   return [
-    ...complaints([publint, tarball, '--strict']),
-    ...complaints([attw, tarball, '--profile', 'esm-only', '--format', 'ascii', '--no-emoji']),
+    ...failuresOf([publint, tarball, '--strict']),
+    ...failuresOf([attw, tarball, '--profile', 'esm-only', '--format', 'ascii', '--no-emoji']),
     ...deadLinks(home),
   ]
 }
 
-function complaints(args) {
+/** @returns the output of a checker that fails; nothing if it passes */
+function failuresOf(args) {
   // NODE_OPTIONS may carry a source condition or a loader, which would hide a broken dist.
   const env = { ...process.env, NODE_OPTIONS: '' }
   const { status, stdout, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8', env })
   return status === 0 ? [] : [`${stdout}${stderr}`]
 }
 
-/** An installed package has no repository beside it. */
+/** A page may link only files of its tarball, because an installed package has no repository beside it. */
 function deadLinks(home) {
   const files = readdirSync(home, { recursive: true })
   return files

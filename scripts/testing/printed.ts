@@ -4,14 +4,15 @@ import { format } from 'node:util'
 let last: Promise<unknown> = Promise.resolve()
 
 /**
- * Runs a program in this thread and returns what it has printed by `console.log` when its top level is done. A process
- * for each would load Node, tsx and the packages anew: 0.6 s of CPU. One at a time, because there is one console, and
- * once per file and thread, as modules run once.
+ * Runs a program in this thread, which saves the 0.6 s of CPU time that a process would cost. Programs run one at a time, because they
+ * share the console. A file runs only once in a thread, because modules are cached.
  *
+ * @returns the output of `console.log`, up to the end of the program's top level
  * @throws what the program throws at its top level
  */
 export function printed(file: string): Promise<string> {
   const mine = last.then(() => capture(() => import(pathToFileURL(file).href)))
+  // The caller gets the failure. The next program only waits for this one to end.
   last = mine.catch(() => {})
   return mine
 }

@@ -57,7 +57,7 @@ export class Sessions {
   /** @returns null if the link has expired or was used */
   async redeemLink(token: string): Promise<Account | null> {
     const link = await this.#links.get(keyOf(token))
-    // Of concurrent requests, only one deletes the row.
+    // Only one request can delete the row, so concurrent requests cannot both use the link.
     const isFirst = link !== undefined && (await this.#links.delete(keyOf(token)))
     return isFirst ? link.value : null
   }

@@ -21,7 +21,7 @@ export interface Subscription {
 }
 export const Subscriptions: Protocol<Subscription> = protocol<Subscription>('subscription')
 
-/** One paid period. After a crash or a deployment, the function continues behind its last saved step. */
+/** One paid period. After a crash or a deployment, the function continues after its last saved step. */
 export function subscription(tenants: Entities<Tenant>, mails: Queue<Mail>): Workflow<Subscription> {
   return workflow(
     Subscriptions,
