@@ -25,6 +25,8 @@ export default {
   excludeInternal: true,
   excludePrivate: true,
   plugin: [nameModules],
+  // Otherwise a name such as Socket.IO becomes a link.
+  markdownItOptions: { html: true, linkify: false },
   // Comments name errors that their file does not import: those stay plain text.
   validation: { invalidLink: false },
 }

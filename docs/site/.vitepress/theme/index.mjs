@@ -1,3 +1,6 @@
-import './wide.css'
+import DefaultTheme from 'vitepress/theme'
+// This must follow the default theme, whose rules it overrides.
+import './style.css'
 
-export { default } from 'vitepress/theme'
+// biome-ignore lint/style/noDefaultExport: VitePress reads the default export
+export default DefaultTheme
